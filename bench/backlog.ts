@@ -9,10 +9,10 @@
 import { equal, ok } from "node:assert/strict";
 import { setTimeout as pause } from "node:timers/promises";
 import { parseArgs } from "node:util";
-import { Group, REPLICAS } from "../test/support/group.ts";
+import { ClusterController, REPLICAS } from "../test/support/group.ts";
 import { freePort } from "../test/support/ports.ts";
 import { startWorkerd } from "../test/support/workerd.ts";
-import { processorMs, vitalsOf } from "./vitals.ts";
+import { cpuMs, vitalsOf } from "./vitals.ts";
 
 const { values: flags } = parseArgs({
   options: { tasks: { type: "string", default: "20000" }, bytes: { type: "string", default: "60000" } },
@@ -25,7 +25,7 @@ const WORKERS = 8;
 const SLOTS = 100;
 const SNAPSHOT_MS_MAX = 1_200_000;
 
-async function fill({ client }: Group, tasks: number): Promise<void> {
+async function fill({ client }: ClusterController, tasks: number): Promise<void> {
   await client.circuits.put(CIRCUIT, { system: "sp1", program_vkey: `0x00${"b".repeat(62)}` });
   for (let at = 0; at < tasks; at += BATCH) {
     const batch = Array.from({ length: Math.min(BATCH, tasks - at) }, (_, nth) => ({
@@ -46,44 +46,44 @@ async function fill({ client }: Group, tasks: number): Promise<void> {
  * Replaces a follower and makes the new replica the leader, so that tasks are then served from its copy of
  * the state.
  */
-async function replaceFollower(group: Group): Promise<void> {
+async function replaceFollower(group: ClusterController): Promise<void> {
   const { client } = group;
   const leader = await group.leader();
-  const node_id = REPLICAS.find((name) => name !== leader) ?? "";
+  const nodeId = REPLICAS.find((name) => name !== leader) ?? "";
   const applied = async (name: string): Promise<number> => Number((await client.status(name)).applied_index);
   const index = await applied(leader);
-  await client.cluster.remove(node_id);
-  await client.cluster.add({ node_id });
+  await client.cluster.remove(nodeId);
+  await client.cluster.add({ node_id: nodeId });
   for (
     const end = Date.now() + SNAPSHOT_MS_MAX;
-    !((await applied(node_id).catch(() => 0)) > index);
+    !((await applied(nodeId).catch(() => 0)) > index);
     await pause(250)
   )
-    ok(Date.now() < end, `${node_id} does not catch up`);
-  await client.cluster.promote(node_id);
-  await client.cluster.transferLeadership(node_id);
+    ok(Date.now() < end, `${nodeId} does not catch up`);
+  await client.cluster.promote(nodeId);
+  await client.cluster.transferLeadership(nodeId);
 }
 
 /** Leases every task and checks its input. The tasks can't be proved, so each is then failed permanently. */
-async function handOut({ client }: Group, tasks: number): Promise<void> {
+async function leaseAll({ client }: ClusterController, tasks: number): Promise<void> {
   const { vk_hash } = await client.circuits.get(CIRCUIT);
   const received = new Set<unknown>();
-  const work = async (worker_id: string): Promise<void> => {
+  const work = async (workerId: string): Promise<void> => {
     for (let boot = 0; ; boot++) {
       // Use a new boot ID each time, because a worker that fails all its tasks is paused.
-      const boot_id = `boot-${boot}`;
+      const bootId = `boot-${boot}`;
       await client.workers.register({
-        worker_id,
-        boot_id,
+        worker_id: workerId,
+        boot_id: bootId,
         max_concurrent_tasks: SLOTS,
         circuits: [{ name: CIRCUIT, vk_hash }],
       });
-      const leases = await client.workers.pull(worker_id, { boot_id, max: SLOTS });
+      const leases = await client.workers.pull(workerId, { boot_id: bootId, max: SLOTS });
       if (leases.length === 0) return;
       for (const { input } of leases) if (input.data === DATA) received.add(input.number);
       await Promise.all(
         leases.map(({ lease_id }) =>
-          client.workers.fail(lease_id, { worker_id, error_code: "benchmark", retryable: false }),
+          client.workers.fail(lease_id, { worker_id: workerId, error_code: "benchmark", retryable: false }),
         ),
       );
     }
@@ -97,17 +97,17 @@ async function measure(tasks: number): Promise<ReadonlyMap<string, number>> {
   const workerd = await startWorkerd({}, [`--inspector-addr=127.0.0.1:${port}`], LIMITED, [
     "--max-heap-size=128",
   ]);
-  const group = new Group(workerd.url);
+  const group = new ClusterController(workerd.url);
   const figures = new Map<string, number>();
   const step = async (name: string, run: () => Promise<unknown>): Promise<void> => {
     const { pid } = workerd;
-    const before = processorMs(pid);
+    const before = cpuMs(pid);
     await run();
-    const ms = processorMs(workerd.pid) - (workerd.pid === pid ? before : 0);
+    const ms = cpuMs(workerd.pid) - (workerd.pid === pid ? before : 0);
     await group.client.cluster.checkpoint();
-    const heap_mb = ((await vitalsOf(workerd, port, true)).live_heap_bytes ?? Number.NaN) / 1e6;
-    figures.set(`${name}, ms per task`, ms / tasks).set(`${name}, live heap in MB`, heap_mb);
-    console.error(`${tasks} tasks, ${name}: ${ms} ms, ${heap_mb.toFixed(1)} MB`);
+    const heapMb = ((await vitalsOf(workerd, port, true)).live_heap_bytes ?? Number.NaN) / 1e6;
+    figures.set(`${name}, ms per task`, ms / tasks).set(`${name}, live heap in MB`, heapMb);
+    console.error(`${tasks} tasks, ${name}: ${ms} ms, ${heapMb.toFixed(1)} MB`);
   };
   try {
     await group.ready();
@@ -123,7 +123,7 @@ async function measure(tasks: number): Promise<ReadonlyMap<string, number>> {
       workerd.logs.some((line) => line.includes("snapshot: installed")),
       "no snapshot was needed: use more tasks",
     );
-    await step("hand out", () => handOut(group, tasks));
+    await step("hand out", () => leaseAll(group, tasks));
     equal(
       workerd.logs.find((line) => /stopping this instance|heap limit/.test(line)),
       undefined,

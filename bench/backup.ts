@@ -13,7 +13,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { parseArgs } from "node:util";
 import { INSTALLATION } from "../process/installation.ts";
-import { directoryEndsWithUs, endsWithUs } from "../test/support/children.ts";
+import { removeOnExit, killOnExit } from "../test/support/children.ts";
 import { freePort } from "../test/support/ports.ts";
 import { untilReady } from "../test/support/troika.ts";
 
@@ -27,7 +27,7 @@ const { values } = parseArgs({
     against: { type: "string" },
   },
 });
-const root = directoryEndsWithUs(mkdtempSync(join(tmpdir(), "troika-backup-")));
+const root = removeOnExit(mkdtempSync(join(tmpdir(), "troika-backup-")));
 const program = (checkout: string): string => join(checkout, "cli/troika.js");
 
 /** Runs a CLI command and returns its duration in seconds. */
@@ -37,23 +37,23 @@ function timed(checkout: string, ...args: readonly string[]): number {
   return (performance.now() - began) / 1_000;
 }
 
-function writeFolder(folder: string, count: number, bytes: number): void {
+function writeDirectory(directory: string, count: number, bytes: number): void {
   const files = Array.from({ length: count }, () => {
-    const [file_id, content] = [randomUUID(), randomBytes(bytes)];
-    mkdirSync(join(folder, "files", file_id), { recursive: true });
+    const [fileId, content] = [randomUUID(), randomBytes(bytes)];
+    mkdirSync(join(directory, "files", fileId), { recursive: true });
     const parts = Array.from({ length: Math.ceil(bytes / PART_BYTES) }, (_, part) => {
       const piece = content.subarray(part * PART_BYTES, (part + 1) * PART_BYTES);
-      writeFileSync(join(folder, "files", file_id, `${part}.ab`), piece);
+      writeFileSync(join(directory, "files", fileId, `${part}.ab`), piece);
       return "ab";
     });
     const held = { revision: 1, holds: 1, references: [], due: Date.now() + 86_400_000 };
     const sizes = { sha256: hash("sha256", content), bytes, part_bytes: PART_BYTES };
-    return { type: "file", record: { v: 1, file_id, ...sizes, state: "complete", parts, ...held } };
+    return { type: "file", record: { v: 1, file_id: fileId, ...sizes, state: "complete", parts, ...held } };
   });
   const place = { applied_index: 1, applied_time: Date.now(), events_forgotten: 0 };
   const head = { type: "export", v: 1, export_id: randomUUID(), cluster_id: "old", ...place };
   const lines = [head, ...files, { type: "end", lines: count + 2 }];
-  writeFileSync(join(folder, "backup.jsonl"), lines.map((line) => `${JSON.stringify(line)}\n`).join(""));
+  writeFileSync(join(directory, "backup.jsonl"), lines.map((line) => `${JSON.stringify(line)}\n`).join(""));
 }
 
 function summary(numbers: readonly number[]): string {
@@ -61,12 +61,12 @@ function summary(numbers: readonly number[]): string {
   return `${sorted[sorted.length >> 1]} (${sorted[0]} to ${sorted.at(-1)})`;
 }
 
-writeFolder(join(root, "source"), Number(values.files), Number(values.bytes));
+writeDirectory(join(root, "source"), Number(values.files), Number(values.bytes));
 const [peer, port] = [await freePort(), await freePort()];
 const name = `coordinator-1=http://127.0.0.1:${peer}`;
 timed(values.with, "hosts", "init", "hosts", "--name", name, "--public-port", String(port));
 const serve = [program(values.with), "serve", "hosts/coordinator-1"];
-endsWithUs(spawn(process.execPath, serve, { cwd: root, stdio: ["ignore", "ignore", "inherit"] }), "SIGTERM");
+killOnExit(spawn(process.execPath, serve, { cwd: root, stdio: ["ignore", "ignore", "inherit"] }), "SIGTERM");
 const url = `http://127.0.0.1:${port}`;
 await untilReady(url);
 console.log(`restore: ${timed(values.with, "import", "source", "--url", url).toFixed(1)} s`);
@@ -76,8 +76,8 @@ if (Number(values.runs) > 0) {
   const backUp = () => checkouts.map((checkout, at) => timed(checkout, "backup", `${at}`, "--url", url));
   console.log(`first backup: ${timed(INSTALLATION, "backup", "0", "--url", url).toFixed(1)} s`);
   cpSync(join(root, "0/files"), join(root, "1/files"), { recursive: true });
-  const [first_generation = 0] = backUp();
-  console.log(`backup that adds a generation: ${first_generation.toFixed(2)} s`);
+  const [firstGeneration = 0] = backUp();
+  console.log(`backup that adds a generation: ${firstGeneration.toFixed(2)} s`);
   // From the fourth backup on, each one reuses the links of a generation that has expired.
   backUp();
   const runs = Array.from({ length: Number(values.runs) }, backUp);

@@ -36,7 +36,7 @@ import { fileURLToPath } from "node:url";
 import { build } from "esbuild";
 import { Log, LogLevel, Miniflare } from "miniflare";
 import { taskContext } from "../src/proofs/context.ts";
-import { atOnce, circuits, newBlinding } from "../src/proofs/index.ts";
+import { runToCompletion, circuits, newBlinding } from "../src/proofs/index.ts";
 import { sampleOf } from "../test/proofs/samples.ts";
 import type { Proved } from "../worker-sim/contract/prover.ts";
 import { createProver } from "../worker-sim/prover/thread-prover.ts";
@@ -44,7 +44,7 @@ import { compareOnJob, compareOnMerkle, measureMemory } from "./provers/compare.
 import { measureOnAllCores, replayOnManyCores } from "./provers/cores.ts";
 import { fittedJob } from "./provers/fitted-job.ts";
 import { compareFrequentKey } from "./provers/frequent-key.ts";
-import { measureHandOver } from "./provers/hand-over.ts";
+import { measureWitnessOverhead } from "./provers/hand-over.ts";
 import { compareLoneProofs } from "./provers/lone-proof.ts";
 import { compareWithOtherCommit } from "./provers/other-commit.ts";
 import { comparePlonkTasks } from "./provers/plonk.ts";
@@ -81,17 +81,17 @@ async function measureCircuits(): Promise<void> {
   const prover = createProver({ threads: 1 });
   for (const circuit of circuits.values()) {
     const prove = async () => {
-      const task_id = crypto.randomUUID();
+      const taskId = crypto.randomUUID();
       const input = circuit.input.parse(sampleOf(circuit.name));
-      const context = taskContext(circuit.name, circuit.vk_hash, task_id);
+      const context = taskContext(circuit.name, circuit.vk_hash, taskId);
       const lease = { ...input, blinding: newBlinding(), context };
-      return prover.prove({ circuit: circuit.name, task_id, input: lease });
+      return prover.prove({ circuit: circuit.name, task_id: taskId, input: lease });
     };
     await prove();
     const proved = [];
     for (let i = 0; i < PROOFS_OF_EACH; i++) proved.push(await prove());
-    const median_ms = median(proved.map(({ duration_ms }) => duration_ms));
-    report(`${circuit.name}: witness and proof, median of ${PROOFS_OF_EACH}`, median_ms, "ms");
+    const medianMs = median(proved.map(({ duration_ms }) => duration_ms));
+    report(`${circuit.name}: witness and proof, median of ${PROOFS_OF_EACH}`, medianMs, "ms");
     report(`memory of the process, one thread, up to ${circuit.name}`, process.memoryUsage().rss / 1e6, "MB");
   }
   await prover.close();
@@ -101,14 +101,14 @@ async function measureProver(): Promise<Proved & { readonly task: ReturnType<typ
   const prover = createProver({ threads });
   const prove = async () => {
     const each = task(2);
-    const context = atOnce(merkle.statement(each)).public_inputs[2];
+    const context = runToCompletion(merkle.statement(each)).public_inputs[2];
     const input = { ...each.input, blinding: each.blinding, context };
     return { task: each, ...(await prover.prove({ circuit: "merkle", task_id: each.task_id, input })) };
   };
   await Promise.all(Array.from({ length: threads }, prove));
-  const began_ms = performance.now();
+  const beganMs = performance.now();
   const proved = await Promise.all(Array.from({ length: proofs }, prove));
-  const seconds = (performance.now() - began_ms) / 1000;
+  const seconds = (performance.now() - beganMs) / 1000;
   report(
     `witness and proof, median of ${proofs}`,
     median(proved.map(({ duration_ms }) => duration_ms)),
@@ -151,13 +151,13 @@ async function measureCoordinator(
 ) {
   /** The best of several batches, because other processes may slow some of them down. */
   const timed = async (times: number, job: object, batches = 8) => {
-    let best_ms = Number.POSITIVE_INFINITY;
+    let bestMs = Number.POSITIVE_INFINITY;
     for (let batch = 0; batch < batches; batch++) {
-      const began_ms = performance.now();
+      const beganMs = performance.now();
       await run({ ...job, times });
-      best_ms = Math.min(best_ms, (performance.now() - began_ms) / times);
+      bestMs = Math.min(bestMs, (performance.now() - beganMs) / times);
     }
-    return best_ms;
+    return bestMs;
   };
   const verification = { action: "verify", proof: proved.proof, public_inputs: proved.public_inputs };
   report(`${where}: first verification, key prepared`, await timed(1, verification, 1), "ms");
@@ -246,7 +246,7 @@ else if (what === "files") {
   if (!RAPIDSNARK_DIR)
     throw new Error("Set RAPIDSNARK_DIR to a directory with include/prover.h and lib/librapidsnark.so.");
   await compareLoneProofs(`${hashes} Poseidon hashes`, poseidonJob(hashes, "groth16"), RAPIDSNARK_DIR);
-} else if (what === "hand-over") await measureHandOver(constraints);
+} else if (what === "hand-over") await measureWitnessOverhead(constraints);
 else if (what === "saturated") await measureSaturatedDerivation();
 else if (what === "systems") await compareSystems(hashes);
 else if (what === "memory") await measureMemory(blocks);

@@ -28,9 +28,9 @@ import type { Workerd } from "../test/support/workerd.ts";
 import type { Counts } from "./counting/counts.ts";
 import { startPool } from "./pool.ts";
 import { bill, type Meter, MONTH_S, OBJECT_GB, PRICES, type Used } from "./prices.ts";
-import { checkpoint, vkHash } from "./sections/task-lifecycle.ts";
-import { metric, processorMs } from "./vitals.ts";
-import { live } from "./workloads.ts";
+import { checkpoint, fetchVkHash } from "./sections/task-lifecycle.ts";
+import { metric, cpuMs } from "./vitals.ts";
+import { runLifecycles } from "./workloads.ts";
 
 const MILLIONS = [1, 10, 100] as const;
 const PROFILES = ["latency", "balanced", "throughput", "geo", "cloudflare"] as const;
@@ -76,7 +76,7 @@ interface Sample {
   readonly database_bytes: number;
 }
 
-function counting(variables: Readonly<Record<string, string>> = {}): Promise<Workerd> {
+function startCountingCluster(variables: Readonly<Record<string, string>> = {}): Promise<Workerd> {
   // Use the text format, in which each log record is one line.
   return startTroika(
     { ...(deployed.vars as Record<string, string>), LOG_FORMAT: "text", ...variables },
@@ -91,19 +91,19 @@ async function metrics(url: string, replica: string): Promise<string> {
 
 async function sample({ url, pid, logs }: Workerd): Promise<Sample> {
   const counts = (await (await fetch(`${url}/bench/counts`)).json()) as Counts;
-  let database_bytes = 0;
+  let databaseBytes = 0;
   for (const name of REPLICAS)
-    database_bytes += metric(await metrics(url, name), "storage_database_bytes") ?? Number.NaN;
+    databaseBytes += metric(await metrics(url, name), "storage_database_bytes") ?? Number.NaN;
   return {
     at_ms: performance.now(),
     counts,
     log_records: logs.length,
-    processor_ms: processorMs(pid),
-    database_bytes,
+    processor_ms: cpuMs(pid),
+    database_bytes: databaseBytes,
   };
 }
 
-function less(after: Readonly<Record<string, number>>, before: Readonly<Record<string, number>>) {
+function subtractCounts(after: Readonly<Record<string, number>>, before: Readonly<Record<string, number>>) {
   return Object.fromEntries(
     Object.entries(after)
       .map(([name, count]) => [name, count - (before[name] ?? 0)] as const)
@@ -129,8 +129,8 @@ function spent(before: Sample, after: Sample): Spent {
     alarms: plain("alarms"),
     messages: plain("messages"),
     awake_ms: plain("awake_ms"),
-    rows: less(after.counts.rows, before.counts.rows),
-    object_requests: less(after.counts.object_requests, before.counts.object_requests),
+    rows: subtractCounts(after.counts.rows, before.counts.rows),
+    object_requests: subtractCounts(after.counts.object_requests, before.counts.object_requests),
     log_records: after.log_records - before.log_records,
     elapsed_ms: after.at_ms - before.at_ms,
     processor_ms: after.processor_ms - before.processor_ms,
@@ -141,7 +141,7 @@ function spent(before: Sample, after: Sample): Spent {
 /** Converts raw counts to billing units. Twenty WebSocket messages are billed as one request. */
 function used(one: Spent): Used {
   const invocations = sum(one.object_requests) + one.alarms + one.messages + one.worker_requests;
-  const log_bytes = LOG_RECORD_BYTES * (one.log_records + (logsInvocations ? invocations : 0));
+  const logBytes = LOG_RECORD_BYTES * (one.log_records + (logsInvocations ? invocations : 0));
   return {
     rows: sum(one.rows),
     object_requests: sum(one.object_requests) + one.alarms + one.messages / 20,
@@ -149,8 +149,8 @@ function used(one: Spent): Used {
     worker_requests: one.worker_requests,
     worker_cpu_ms: one.worker_requests * REQUEST_MS,
     stored_bytes: 0,
-    log_bytes,
-    stored_log_bytes: log_bytes * WEEK_OF_MONTH,
+    log_bytes: logBytes,
+    stored_log_bytes: logBytes * WEEK_OF_MONTH,
   };
 }
 
@@ -173,7 +173,7 @@ function times(one: Used, factor: number): Used {
   return Object.fromEntries(scaled) as Record<Meter, number>;
 }
 
-const shown = (value: number): string =>
+const formatNumber = (value: number): string =>
   value === 0
     ? "0"
     : value >= 100
@@ -208,7 +208,7 @@ function taskCells(one: Spent, tasks: number): readonly string[] {
     one.awake_ms,
     one.processor_ms,
   ];
-  return [String(tasks), ...counts.map((count) => shown(count / tasks))];
+  return [String(tasks), ...counts.map((count) => formatNumber(count / tasks))];
 }
 
 function perTask(name: string, one: Spent, tasks: number): void {
@@ -232,7 +232,7 @@ let contents = 0;
  * Submits tasks one at a time at a steady rate, waits for them to complete, and forces a checkpoint. Returns
  * the resources consumed.
  */
-async function paced(troika: Workerd, per_second: number, tasks: number): Promise<Spent> {
+async function runAtRate(troika: Workerd, perSecond: number, tasks: number): Promise<Spent> {
   const client = createClient({ url: troika.url, retry_for_ms: 60_000 });
   const completed = async (): Promise<number> => {
     const text = await (await fetch(`${troika.url}/metrics`)).text();
@@ -244,10 +244,10 @@ async function paced(troika: Workerd, per_second: number, tasks: number): Promis
   const began = performance.now();
   const submitted: Promise<unknown>[] = [];
   for (let nth = 0; nth < tasks; nth++) {
-    await pause(Math.max(0, began + (nth * 1_000) / per_second - performance.now()));
+    await pause(Math.max(0, began + (nth * 1_000) / perSecond - performance.now()));
     submitted.push(client.tasks.submit("noop", { data: `paced-${++contents}` }));
   }
-  await pause(1_000 / per_second);
+  await pause(1_000 / perSecond);
   await Promise.all(submitted);
   while ((await completed()) < already + tasks) await pause(5);
   await checkpoint(troika.url);
@@ -258,11 +258,11 @@ async function withPool<Result>(
   variables: Readonly<Record<string, string>>,
   run: (troika: Workerd) => Promise<Result>,
 ): Promise<Result> {
-  const troika = await counting(variables);
+  const troika = await startCountingCluster(variables);
   const pool = startPool(troika.url, "cost-pool", 2);
   try {
     // Run one task to make sure that the pool is ready.
-    await paced(troika, 1, 1);
+    await runAtRate(troika, 1, 1);
     return await run(troika);
   } finally {
     await pool.close();
@@ -274,9 +274,9 @@ if (wanted.has("steady")) {
   const found = await withPool({}, async (troika) => {
     const all: { readonly millions: number; readonly tasks: number; readonly one: Spent }[] = [];
     for (const millions of MILLIONS) {
-      const per_second = (millions * 1e6) / MONTH_S;
-      const tasks = Math.max(10, Math.round(per_second * seconds));
-      all.push({ millions, tasks, one: await paced(troika, per_second, tasks) });
+      const perSecond = (millions * 1e6) / MONTH_S;
+      const tasks = Math.max(10, Math.round(perSecond * seconds));
+      all.push({ millions, tasks, one: await runAtRate(troika, perSecond, tasks) });
     }
     return all;
   });
@@ -288,12 +288,12 @@ if (wanted.has("steady")) {
   const [, ten] = found;
   if (ten !== undefined) {
     heading("Rows per task by statement, at ten million a month", "statement", "rows");
-    for (const [kind, count] of Object.entries(ten.one.rows)) row(kind, shown(count / ten.tasks));
+    for (const [kind, count] of Object.entries(ten.one.rows)) row(kind, formatNumber(count / ten.tasks));
     heading("An hour of such load", "meter", "used");
     for (const [meter, amount] of Object.entries(times(used(ten.one), 3_600_000 / ten.one.elapsed_ms)))
-      row(meter, shown(amount));
+      row(meter, formatNumber(amount));
     console.log(
-      `\nBytes stored per finished task, per replica: ${shown(ten.one.database_bytes / ten.tasks / REPLICAS.length)}`,
+      `\nBytes stored per finished task, per replica: ${formatNumber(ten.one.database_bytes / ten.tasks / REPLICAS.length)}`,
     );
   }
 }
@@ -302,31 +302,31 @@ if (wanted.has("steady")) {
  * Registers a simulated prover. The returned function submits, leases and completes one task, sending
  * heartbeats for `seconds` instead of proving.
  */
-async function longProver(url: string, http: Http, worker_id: string): Promise<() => Promise<void>> {
-  const boot_id = crypto.randomUUID();
-  const circuits = [{ name: "noop", vk_hash: await vkHash(url) }];
-  const worker = { worker_id, boot_id, max_concurrent_tasks: 1, circuits };
+async function longProver(url: string, http: Http, workerId: string): Promise<() => Promise<void>> {
+  const bootId = crypto.randomUUID();
+  const circuits = [{ name: "noop", vk_hash: await fetchVkHash(url) }];
+  const worker = { worker_id: workerId, boot_id: bootId, max_concurrent_tasks: 1, circuits };
   const { heartbeat_interval_ms } = await http.post<{ readonly heartbeat_interval_ms: number }>(
     "/api/v1/workers",
     worker,
   );
   return async () => {
     await createClient({ url }).tasks.submit("noop", { data: `long-${++contents}` });
-    const path = `/api/v1/workers/${worker_id}`;
+    const path = `/api/v1/workers/${workerId}`;
     const { leases } = await http.post<{
       readonly leases: readonly { readonly lease_id: string; readonly public_inputs: unknown }[];
-    }>(`${path}/pull`, { boot_id, max: 1 });
+    }>(`${path}/pull`, { boot_id: bootId, max: 1 });
     const { lease_id, public_inputs } = leases[0] ?? {};
     for (let beat = 0; beat < (seconds * 1_000) / heartbeat_interval_ms; beat++) {
       await pause(heartbeat_interval_ms);
-      await http.post(`${path}/heartbeat`, { boot_id, leases: [{ lease_id }] });
+      await http.post(`${path}/heartbeat`, { boot_id: bootId, leases: [{ lease_id }] });
     }
-    await http.post(`/api/v1/leases/${lease_id}/complete`, { worker_id, proof: {}, public_inputs });
+    await http.post(`/api/v1/leases/${lease_id}/complete`, { worker_id: workerId, proof: {}, public_inputs });
   };
 }
 
 if (wanted.has("provers")) {
-  const troika = await counting();
+  const troika = await startCountingCluster();
   const http = httpTo(troika.url, PROVERS);
   try {
     const provers = await Promise.all(
@@ -347,13 +347,13 @@ if (wanted.has("provers")) {
 }
 
 if (wanted.has("bursts")) {
-  const troika = await counting();
+  const troika = await startCountingCluster();
   try {
     const http = httpTo(troika.url, 64);
-    const vk_hash = await vkHash(troika.url);
+    const vkHash = await fetchVkHash(troika.url);
     await checkpoint(troika.url);
     const before = await sample(troika);
-    const { lives } = await live(http, { provers: 4, slots: 12, seconds, vk_hash });
+    const { lives } = await runLifecycles(http, { provers: 4, slots: 12, seconds, vk_hash: vkHash });
     await checkpoint(troika.url);
     const one = spent(before, await sample(troika));
     await http.close();
@@ -364,9 +364,9 @@ if (wanted.has("bursts")) {
     for (const millions of MILLIONS)
       perMonth(`${millions} million`, monthOf(one, (millions * 1e6) / lives, millions * 1e6));
     heading("Rows per task by statement, in bursts", "statement", "rows");
-    for (const [kind, count] of Object.entries(one.rows)) row(kind, shown(count / lives));
+    for (const [kind, count] of Object.entries(one.rows)) row(kind, formatNumber(count / lives));
     console.log(
-      `\nBytes stored per finished task, per replica: ${shown(one.database_bytes / lives / REPLICAS.length)}`,
+      `\nBytes stored per finished task, per replica: ${formatNumber(one.database_bytes / lives / REPLICAS.length)}`,
     );
   } finally {
     await troika.close();
@@ -380,23 +380,30 @@ if (wanted.has("idle")) {
     await pause(Number(flags.idle) * 60_000);
     // Our own metrics requests don't wake the replicas, but they are counted, so subtract them.
     const one = spent(before, await sample(troika));
-    const { "/observe": ours = 0, ...object_requests } = one.object_requests;
-    const worker_requests = one.worker_requests - REPLICAS.length;
+    const { "/observe": ours = 0, ...objectRequests } = one.object_requests;
+    const workerRequests = one.worker_requests - REPLICAS.length;
     heading(`${flags.idle} idle minutes with the pool connected, after the first`, "meter", "used");
-    for (const [meter, amount] of Object.entries(used({ ...one, object_requests, worker_requests })))
-      row(meter, shown(amount));
-    row("requests of this measurement itself", shown(ours));
+    for (const [meter, amount] of Object.entries(
+      used({ ...one, object_requests: objectRequests, worker_requests: workerRequests }),
+    ))
+      row(meter, formatNumber(amount));
+    row("requests of this measurement itself", formatNumber(ours));
   });
 }
 
 if (wanted.has("retention")) {
   // Keep the cluster awake, because an idle cluster doesn't delete expired records.
-  const troika = await counting({ RETENTION_MS: String(RETENTION_MS), SLEEP_AFTER_MS: "0" });
+  const troika = await startCountingCluster({ RETENTION_MS: String(RETENTION_MS), SLEEP_AFTER_MS: "0" });
   try {
     const http = httpTo(troika.url, 64);
-    const vk_hash = await vkHash(troika.url);
+    const vkHash = await fetchVkHash(troika.url);
     const empty = await sample(troika);
-    const { lives } = await live(http, { provers: 4, slots: 12, seconds: Math.min(seconds, 5), vk_hash });
+    const { lives } = await runLifecycles(http, {
+      provers: 4,
+      slots: 12,
+      seconds: Math.min(seconds, 5),
+      vk_hash: vkHash,
+    });
     const deadline = performance.now() + 300_000;
     const kept = async (): Promise<number> => {
       const { items } = await http.get<{ readonly items: readonly unknown[] }>("/api/v1/tasks?limit=1");
@@ -412,8 +419,8 @@ if (wanted.has("retention")) {
     await checkpoint(troika.url);
     const one = spent(empty, await sample(troika));
     heading("Per task with everything that is deleted for its age, in bursts", "statement", "rows");
-    for (const [kind, count] of Object.entries(one.rows)) row(kind, shown(count / lives));
-    row("**all**", shown(sum(one.rows) / lives));
+    for (const [kind, count] of Object.entries(one.rows)) row(kind, formatNumber(count / lives));
+    row("**all**", formatNumber(sum(one.rows) / lives));
   } finally {
     await troika.close();
   }
@@ -422,9 +429,9 @@ if (wanted.has("retention")) {
 if (wanted.has("profiles")) {
   heading("Ten million tasks a month, by PROFILE", "PROFILE", "counted", ...TASK_COLUMNS, "dollars a month");
   for (const PROFILE of PROFILES) {
-    const per_second = 1e7 / MONTH_S;
-    const tasks = Math.round((per_second * seconds) / 2);
-    const one = await withPool({ PROFILE }, (troika) => paced(troika, per_second, tasks));
+    const perSecond = 1e7 / MONTH_S;
+    const tasks = Math.round((perSecond * seconds) / 2);
+    const one = await withPool({ PROFILE }, (troika) => runAtRate(troika, perSecond, tasks));
     row(PROFILE, ...taskCells(one, tasks), dollars(bill(monthOf(one, 1e7 / tasks, 1e7)).total));
   }
 }

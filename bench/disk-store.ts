@@ -18,7 +18,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { parseArgs } from "node:util";
 import { createClient, type FileSource } from "../src/client/index.ts";
 import { hashOfStored } from "../test/files/support.ts";
-import { directoryEndsWithUs, endsWithUs } from "../test/support/children.ts";
+import { removeOnExit, killOnExit } from "../test/support/children.ts";
 import { freeClusterPort } from "../test/support/cluster-port.ts";
 import { median, rounded } from "./figure.ts";
 import { fittedKey } from "./provers/fitted-key.ts";
@@ -31,11 +31,11 @@ const PART_BYTES = 8 * 2 ** 20;
 const TICKS_PER_S = 100;
 /** How long to wait for the processes to start up and release the memory that they used for it. */
 const SETTLE_MS = 15_000;
-const scratch = directoryEndsWithUs(mkdtempSync(join(tmpdir(), "troika-disk-store-")));
+const scratch = removeOnExit(mkdtempSync(join(tmpdir(), "troika-disk-store-")));
 
 function troika(checkout: string, ...args: readonly string[]) {
   const program = ["--no-warnings", join(checkout, "cli/troika.js"), ...args];
-  const child = endsWithUs(
+  const child = killOnExit(
     spawn(process.execPath, program, { cwd: checkout, stdio: ["ignore", "ignore", "inherit"] }),
   );
   return {
@@ -45,7 +45,7 @@ function troika(checkout: string, ...args: readonly string[]) {
 }
 
 /** Returns the `/proc/PID/stat` fields of a process and all its descendants, starting at the state field. */
-function family(pid: number | undefined): readonly (readonly number[])[] {
+function processTreeStats(pid: number | undefined): readonly (readonly number[])[] {
   const all = readdirSync("/proc")
     .filter((name) => /^\d+$/.test(name))
     .flatMap((name) => {
@@ -69,13 +69,13 @@ function family(pid: number | undefined): readonly (readonly number[])[] {
 
 const sum = (numbers: readonly number[]): number => numbers.reduce((total, one) => total + one, 0);
 /** Returns the CPU time of this process and its descendants, including those that have exited. */
-const processorSeconds = (): number =>
-  sum(family(process.pid).flatMap((fields) => fields.slice(11, 15))) / TICKS_PER_S;
+const cpuSeconds = (): number =>
+  sum(processTreeStats(process.pid).flatMap((fields) => fields.slice(11, 15))) / TICKS_PER_S;
 
 const summary = (values: readonly number[]): string =>
   `${rounded(median(values))} (${rounded(Math.min(...values))} to ${rounded(Math.max(...values))})`;
 
-async function settled(url: string): Promise<void> {
+async function waitUntilSettled(url: string): Promise<void> {
   await createClient({ url, retry_for_ms: 120_000 }).circuits.list();
   await sleep(SETTLE_MS);
 }
@@ -92,10 +92,10 @@ function copyOf(checkout: string): string {
 async function secondsOfAdd(checkout: string, zkey: string): Promise<number> {
   const [port, state] = [await freeClusterPort(), mkdtempSync(join(scratch, "state-"))];
   const cluster = troika(checkout, "start", "--no-pool", "--state", state, "--port", String(port));
-  await settled(`http://127.0.0.1:${port}`);
-  const before = processorSeconds();
+  await waitUntilSettled(`http://127.0.0.1:${port}`);
+  const before = cpuSeconds();
   await troika(checkout, "circuits", "add", "large", "--zkey", zkey, "--unchecked", "--state", state).ended;
-  const seconds = processorSeconds() - before;
+  const seconds = cpuSeconds() - before;
   cluster.child.kill();
   await cluster.ended;
   rmSync(state, { recursive: true });
@@ -134,7 +134,7 @@ async function growthMb(mb: number): Promise<number> {
     `--name=coordinator-1=http://127.0.0.1:${port + 10}`,
   ).ended;
   const host = troika(OWN, "serve", join(hosts, "coordinator-1"));
-  await settled(url);
+  await waitUntilSettled(url);
   const part = new Uint8Array(randomBytes(PART_BYTES));
   const source: FileSource = {
     size: PART_BYTES * Math.ceil((mb * 1e6) / PART_BYTES),
@@ -145,10 +145,10 @@ async function growthMb(mb: number): Promise<number> {
   const hash = createHash("sha256");
   for (let at = 0; at < source.size; at += PART_BYTES) hash.update(part);
   const sha256 = hash.digest("hex");
-  const page_bytes =
+  const pageBytes =
     1_024 * Number(/KernelPageSize:\s+(\d+)/.exec(readFileSync("/proc/self/smaps", "utf8"))?.[1]);
   const residentMb = (): number =>
-    Math.round((sum(family(host.child.pid).map((fields) => fields[21] ?? 0)) * page_bytes) / 1e6);
+    Math.round((sum(processTreeStats(host.child.pid).map((fields) => fields[21] ?? 0)) * pageBytes) / 1e6);
   const idle = residentMb();
   let peak = idle;
   const watching = setInterval(() => {
@@ -184,8 +184,8 @@ assert(
   what === (other === undefined ? "memory" : "add"),
   "usage: node bench/disk-store.ts (add OTHER | memory) [--mb N] [--runs N]",
 );
-const is_met =
+const isMet =
   other === undefined
     ? await memory(Number(values.mb ?? 5_000), Number(values.runs))
     : await add(resolve(other), Number(values.mb ?? 600), Number(values.runs));
-process.exit(is_met ? 0 : 1);
+process.exit(isMet ? 0 : 1);

@@ -1,6 +1,6 @@
 /** Clusters whose leader can be made to fail, in one process or in three. */
 import { eventually } from "../test/cluster/harness.ts";
-import { Group } from "../test/support/group.ts";
+import { ClusterController } from "../test/support/group.ts";
 import { type Host, startHosts } from "../test/support/hosts.ts";
 import { linksMissing } from "../test/support/links.ts";
 import { startWorkerd } from "../test/support/workerd.ts";
@@ -14,7 +14,7 @@ export interface Failure {
 }
 
 export interface FailingCluster {
-  readonly group: Group;
+  readonly group: ClusterController;
   readonly kinds: readonly string[];
   /** Returns the URL of the router that runs in the same process as a replica. */
   routerOf(replica: string): string;
@@ -36,7 +36,7 @@ function unknown(kind: string): never {
  */
 export async function oneProcess(): Promise<FailingCluster> {
   const workerd = await startWorkerd({ LOCAL_PORT_BASE: "8090", BENCH: "on" });
-  const group = new Group(workerd.url);
+  const group = new ClusterController(workerd.url);
   return {
     group,
     kinds: ["stop", "isolate", "reset", "kill"],
@@ -101,7 +101,7 @@ export async function threeProcesses(): Promise<FailingCluster> {
 }
 
 /** Re-adds a replica that has lost its storage, under the same name. */
-async function replace({ client }: Group, replica: string): Promise<void> {
+async function replace({ client }: ClusterController, replica: string): Promise<void> {
   const isLost = async () => String((await client.health(replica)).reason).startsWith("storage lost");
   await eventually(`${replica} reports its loss`, isLost, 30_000);
   await client.cluster.add({ node_id: replica });

@@ -18,7 +18,7 @@
  */
 import { parseArgs } from "node:util";
 import { longestGap, REPLICAS, recovery } from "../test/support/group.ts";
-import { answerOf, pause, READ_MS, TIMEOUT_MS } from "../test/support/load/clients.ts";
+import { tryFetchJson, pause, READ_MS, TIMEOUT_MS } from "../test/support/load/clients.ts";
 import { type Findings, startLoad } from "../test/support/load/load.ts";
 import { oneProcess, threeProcesses } from "./failing-cluster.ts";
 import { startRealProofs } from "./real-proofs.ts";
@@ -47,7 +47,7 @@ const { url } = group;
 const kinds = flags.kinds?.split(",") ?? cluster.kinds;
 const problems: string[] = [];
 
-function shown(times: readonly number[]): string {
+function formatTimes(times: readonly number[]): string {
   const sorted = times.toSorted((a, b) => a - b);
   const median = sorted[Math.floor(sorted.length / 2)];
   return `median ${median?.toFixed(0) ?? "-"} ms, max ${sorted.at(-1)?.toFixed(0) ?? "-"} ms`;
@@ -60,8 +60,8 @@ async function caughtUp(router: string, replica: string): Promise<number> {
   if (last === undefined) throw new Error("nothing was acknowledged");
   const url = `${router}/replicas/${replica}/events?after=${last.seq - 1}&limit=1&consistency=stale`;
   for (; performance.now() - since < TIMEOUT_MS; await pause(10)) {
-    const answer = await answerOf(url, {}, READ_MS);
-    if (answer?.status === 200 && JSON.stringify(answer.body).includes(`"${last.key}"`))
+    const response = await tryFetchJson(url, {}, READ_MS);
+    if (response?.status === 200 && JSON.stringify(response.body).includes(`"${last.key}"`))
       return performance.now() - since;
   }
   throw new Error(`${replica} has not caught up within ${TIMEOUT_MS} ms`);
@@ -93,15 +93,15 @@ try {
       const { since, replica, cure } = await cluster.fail(kind);
       times.push(await recovery(kind, since, load.acknowledged));
       await pause(300);
-      const cured_at = performance.now();
+      const curedAt = performance.now();
       await cure();
       if (replica !== undefined) returns.push(await caughtUp(cluster.routerOf(replica), replica));
       await group.ready();
       await pause(400);
-      gaps.push(longestGap(load.acknowledged, cured_at));
+      gaps.push(longestGap(load.acknowledged, curedAt));
     }
     console.log(
-      `${kind.padEnd(8)} rounds ${times.length}  next write ${shown(times)}  caught up after its return ${shown(returns)}  longest gap then ${shown(gaps)}`,
+      `${kind.padEnd(8)} rounds ${times.length}  next write ${formatTimes(times)}  caught up after its return ${formatTimes(returns)}  longest gap then ${formatTimes(gaps)}`,
     );
   }
 

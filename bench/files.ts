@@ -19,7 +19,7 @@ import { text } from "node:stream/consumers";
 import { fileURLToPath } from "node:url";
 import { parseArgs } from "node:util";
 import { createClient, type FileProgress, type FileSource } from "../src/client/index.ts";
-import { directoryEndsWithUs, endsWithUs } from "../test/support/children.ts";
+import { removeOnExit, killOnExit } from "../test/support/children.ts";
 import { startS3 } from "../test/support/s3.ts";
 import { startWorkerd } from "../test/support/workerd.ts";
 
@@ -57,8 +57,8 @@ async function speedRound(
   const left = keys.values();
   const put = async (): Promise<void> => {
     for (const key of left) {
-      const answer = await s3.fetch(key, { method: "PUT", body: part });
-      assert(answer.ok, await answer.text());
+      const response = await s3.fetch(key, { method: "PUT", body: part });
+      assert(response.ok, await response.text());
     }
   };
   const up = await timed(() => Promise.all([put(), put(), put(), put()]));
@@ -72,10 +72,10 @@ async function speedRound(
   let bytes = 0;
   const down = await timed(async () => {
     // Prefetch one part, as the router does.
-    const answers: Promise<Response>[] = [];
+    const responses: Promise<Response>[] = [];
     for (const nth of keys.keys()) {
-      for (const key of keys.slice(answers.length, nth + 2)) answers.push(s3.fetch(key));
-      for await (const chunk of (await answers[nth])?.body ?? []) bytes += chunk.length;
+      for (const key of keys.slice(responses.length, nth + 2)) responses.push(s3.fetch(key));
+      for await (const chunk of (await responses[nth])?.body ?? []) bytes += chunk.length;
     }
   });
   const read = await timed(async () => {
@@ -117,20 +117,20 @@ async function failLeader(): Promise<void> {
 
 async function size(): Promise<void> {
   const mb = Number(flags.mb);
-  const result_mb = Math.ceil(mb / 20);
-  const folder = directoryEndsWithUs(mkdtempSync(join(tmpdir(), "troika-files-")));
+  const resultMb = Math.ceil(mb / 20);
+  const directory = removeOnExit(mkdtempSync(join(tmpdir(), "troika-files-")));
   const expected = createHash("sha256");
   for (let nth = 0; nth < mb; nth++) {
     const block = randomBytes(MB);
-    appendFileSync(join(folder, "large"), block);
-    if (nth < result_mb) expected.update(block);
+    appendFileSync(join(directory, "large"), block);
+    if (nth < resultMb) expected.update(block);
   }
-  writeFileSync(join(folder, "small"), "small");
-  const run = ["dd", "if={file:data}", "of={output}", `bs=${MB}`, `count=${result_mb}`];
-  writeFileSync(join(folder, "provers.json"), JSON.stringify({ circuits: { head: { run } } }));
+  writeFileSync(join(directory, "small"), "small");
+  const run = ["dd", "if={file:data}", "of={output}", `bs=${MB}`, `count=${resultMb}`];
+  writeFileSync(join(directory, "provers.json"), JSON.stringify({ circuits: { head: { run } } }));
 
   // Drop connections often enough to interrupt each of the four transfers.
-  const cut_every = Math.max(0.9 * result_mb, 50) * MB;
+  const cutEvery = Math.max(0.9 * resultMb, 50) * MB;
   const seen = { bytes: 0, cuts: 0, leaders: 0 };
   let failing = Promise.resolve();
   const proxy = createServer((near) => {
@@ -142,7 +142,7 @@ async function size(): Promise<void> {
       from.on("error", () => to.destroy()).pipe(to);
       from.on("data", ({ length }) => {
         seen.bytes += length;
-        if (seen.bytes < (seen.cuts + 1) * cut_every) return;
+        if (seen.bytes < (seen.cuts + 1) * cutEvery) return;
         from.destroy(new Error("cut"));
         if (++seen.cuts % 10 === 2) failing = failing.then(failLeader).then(() => void seen.leaders++);
       });
@@ -157,12 +157,16 @@ async function size(): Promise<void> {
     CIRCUITS: "head",
     PROVERS_FILE: "provers.json",
     ARTIFACTS_DIR: "pool",
-    INIT_CWD: folder,
+    INIT_CWD: directory,
   };
   const program = fileURLToPath(new URL("../cli/troika.js", import.meta.url));
   const start = (...args: readonly string[]): ChildProcess =>
-    endsWithUs(
-      spawn(process.execPath, [program, ...args], { cwd: folder, env, stdio: ["ignore", "pipe", "inherit"] }),
+    killOnExit(
+      spawn(process.execPath, [program, ...args], {
+        cwd: directory,
+        env,
+        stdio: ["ignore", "pipe", "inherit"],
+      }),
     );
   const pool = start("pool");
   pool.stdout?.resume();
@@ -194,13 +198,13 @@ async function size(): Promise<void> {
   await failing;
   assert.equal(
     createHash("sha256")
-      .update(readFileSync(join(folder, "result.bin")))
+      .update(readFileSync(join(directory, "result.bin")))
       .digest("hex"),
     expected.digest("hex"),
   );
   const seconds = Math.round((performance.now() - began) / 1_000);
   console.log(
-    `${mb} MB there and ${result_mb} MB back in ${seconds} s, with ${seen.cuts} cuts and ${seen.leaders} failed leaders`,
+    `${mb} MB there and ${resultMb} MB back in ${seconds} s, with ${seen.cuts} cuts and ${seen.leaders} failed leaders`,
   );
   for (const [name, limit] of [
     ["client", 300],

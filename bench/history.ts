@@ -10,8 +10,8 @@ import { parseArgs } from "node:util";
 import { httpTo } from "../test/support/generator.ts";
 import { startTroika } from "../test/support/troika.ts";
 import { lineOf } from "./figure.ts";
-import { vkHash } from "./sections/task-lifecycle.ts";
-import { live } from "./workloads.ts";
+import { fetchVkHash } from "./sections/task-lifecycle.ts";
+import { runLifecycles } from "./workloads.ts";
 
 const ROUNDS = 5;
 const ROUND_TASKS = 2_000;
@@ -27,13 +27,13 @@ try {
     queue: 200,
     seconds: 1,
     warmup_seconds: 0,
-    vk_hash: await vkHash(cluster.url),
+    vk_hash: await fetchVkHash(cluster.url),
   };
   const written = (): number =>
     Number(/^write_bytes: (\d+)/m.exec(readFileSync(`/proc/${cluster.pid}/io`, "utf8"))?.[1]);
   let ended = 0;
   async function endTasks(total: number): Promise<void> {
-    while (ended < total) ended += (await live(http, options)).lives;
+    while (ended < total) ended += (await runLifecycles(http, options)).lives;
   }
   for (const size of flags.tasks.split(",").map(Number)) {
     await endTasks(size - (ROUNDS * ROUND_TASKS) / 2);

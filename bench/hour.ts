@@ -22,7 +22,7 @@ import { appendFileSync, mkdirSync, writeFileSync } from "node:fs";
 import { dirname } from "node:path";
 import { parseArgs } from "node:util";
 import { parseConfiguration } from "../src/config/configuration.ts";
-import { type Fault, Group, REPLICAS, recovery } from "../test/support/group.ts";
+import { type Fault, ClusterController, REPLICAS, recovery } from "../test/support/group.ts";
 import { pause } from "../test/support/load/clients.ts";
 import { type Findings, type Progress, startLoad } from "../test/support/load/load.ts";
 import { type Curve, svgOf } from "../test/support/plot.ts";
@@ -39,7 +39,7 @@ const { values: flags } = parseArgs({
   },
 });
 const minutes = Number(flags.minutes);
-const every_ms = Number(flags.every) * 1_000;
+const everyMs = Number(flags.every) * 1_000;
 
 const WRITERS = 4;
 const READERS = 3;
@@ -53,7 +53,7 @@ const KILLED_SHARE = 0.2;
 const KILL_EVERY_MS = 60_000;
 const COLLECT_EVERY = 6;
 /** Memory may grow by at most this factor from the second quarter of the run to the last. */
-const FLAT = 1.25;
+const MAX_GROWTH = 1.25;
 const JUDGED_MINUTES = 30;
 
 interface Line extends Vitals, Progress {
@@ -72,10 +72,10 @@ interface Failure {
 }
 
 const variables = { BENCH: "on", LEASE_MS: "10000" };
-const log_entries_max = parseConfiguration(variables).max_log_entries;
+const logEntriesMax = parseConfiguration(variables).max_log_entries;
 const inspector = await freePort();
 const workerd = await startWorkerd(variables, [`--inspector-addr=127.0.0.1:${inspector}`]);
-const group = new Group(workerd.url);
+const group = new ClusterController(workerd.url);
 const vitals: Line[] = [];
 const failures: Failure[] = [];
 const problems: string[] = [];
@@ -90,7 +90,7 @@ function record<Kind extends Line | Failure>(list: Kind[], line: Kind): void {
   appendFileSync(jsonl, `${JSON.stringify(line)}\n`);
 }
 
-const among = <Item>(items: readonly Item[]): Item => {
+const pickRandom = <Item>(items: readonly Item[]): Item => {
   const item = items[Math.floor(Math.random() * items.length)];
   if (item === undefined) throw new Error("nothing to choose from");
   return item;
@@ -108,7 +108,7 @@ const load = await startLoad({
   batch_items: BATCH_ITEMS,
 });
 
-async function look(nth: number): Promise<void> {
+async function takeSample(nth: number): Promise<void> {
   const seen = await vitalsOf(workerd, inspector, nth % COLLECT_EVERY === 0);
   record(vitals, {
     type: "vitals",
@@ -129,13 +129,13 @@ async function look(nth: number): Promise<void> {
 
 async function fail(kind: Failure["kind"]): Promise<void> {
   if (kind === "kill") {
-    const at_s = seconds();
+    const atS = seconds();
     await workerd.kill();
     const since = performance.now();
     await workerd.start();
     record(failures, {
       type: "failure",
-      at_s,
+      at_s: atS,
       kind,
       recovery_ms: await recovery(kind, since, load.acknowledged),
     });
@@ -143,37 +143,37 @@ async function fail(kind: Failure["kind"]): Promise<void> {
   }
   const leader = await group.leader();
   const led = Math.random() < 0.5;
-  const replica = led ? leader : among(REPLICAS.filter((name) => name !== leader));
+  const replica = led ? leader : pickRandom(REPLICAS.filter((name) => name !== leader));
   const fault: Fault =
     kind === "degrade"
       ? { action: kind, delay_ms: Math.round(50 * Math.random()), drop_rate: 0.2 * Math.random() }
       : { action: kind };
-  const at_s = seconds();
+  const atS = seconds();
   await group.fault(replica, fault);
   const since = performance.now();
-  const recovery_ms = await recovery(kind, since, load.acknowledged);
+  const recoveryMs = await recovery(kind, since, load.acknowledged);
   await pause(HELD_MS * Math.random());
   if (kind === "stop") await group.fault(replica, { action: "start" });
   if (kind === "isolate" || kind === "degrade") await group.fault(replica, { action: "heal" });
-  record(failures, { type: "failure", at_s, kind, replica, led, recovery_ms });
+  record(failures, { type: "failure", at_s: atS, kind, replica, led, recovery_ms: recoveryMs });
 }
 
-async function failing(until: number): Promise<void> {
-  const kills_until = began + KILLED_SHARE * (until - began);
-  for (let kill_at = began + 20_000; performance.now() < until; ) {
+async function injectFailuresUntil(until: number): Promise<void> {
+  const killsUntil = began + KILLED_SHARE * (until - began);
+  for (let killAt = began + 20_000; performance.now() < until; ) {
     await pause(CALM_MS * (0.5 + Math.random()));
-    const kill = performance.now() > kill_at && performance.now() < kills_until;
-    if (kill) kill_at = performance.now() + KILL_EVERY_MS;
-    await fail(kill ? "kill" : among(["stop", "isolate", "reset", "degrade"] as const));
+    const kill = performance.now() > killAt && performance.now() < killsUntil;
+    if (kill) killAt = performance.now() + KILL_EVERY_MS;
+    await fail(kill ? "kill" : pickRandom(["stop", "isolate", "reset", "degrade"] as const));
     await group.ready();
   }
 }
 
-async function looking(until: number): Promise<void> {
+async function sampleUntil(until: number): Promise<void> {
   for (let nth = 0; performance.now() < until; nth++) {
-    const due = began + nth * every_ms;
+    const due = began + nth * everyMs;
     await pause(Math.max(0, due - performance.now()));
-    await look(nth);
+    await takeSample(nth);
   }
 }
 
@@ -295,7 +295,7 @@ function draw(): string {
 let found: Findings;
 try {
   const until = began + minutes * 60_000;
-  await Promise.all([failing(until), looking(until)]);
+  await Promise.all([injectFailuresUntil(until), sampleUntil(until)]);
   await group.ready();
   const [wrong, findings] = await Promise.all([proofs.finish(), load.stop()]);
   problems.push(...wrong);
@@ -324,14 +324,15 @@ const late = failures.filter(({ recovery_ms }) => !Number.isFinite(recovery_ms))
 for (const { kind, at_s } of late) problems.push(`nothing was acknowledged after the ${kind} at ${at_s} s`);
 const longest = vitals.flatMap(({ log_entries }) => log_entries.flatMap((entries) => entries ?? []));
 const most = longest.reduce((max, entries) => Math.max(max, entries), 0);
-console.log(`log: at most ${most} entries of ${log_entries_max} allowed`);
-if (most > log_entries_max) problems.push(`the log grew to ${most} entries`);
+console.log(`log: at most ${most} entries of ${logEntriesMax} allowed`);
+if (most > logEntriesMax) problems.push(`the log grew to ${most} entries`);
 for (const [name, grown] of [
   ["live heap", growth(({ live_heap_bytes }) => live_heap_bytes)],
   ["RSS", growth(({ rss_bytes }) => rss_bytes)],
 ] as const) {
   console.log(`${name}: last quarter against the second ${grown.toFixed(2)}`);
-  if (minutes >= JUDGED_MINUTES && !(grown <= FLAT)) problems.push(`${name} grew by ${grown.toFixed(2)}`);
+  if (minutes >= JUDGED_MINUTES && !(grown <= MAX_GROWTH))
+    problems.push(`${name} grew by ${grown.toFixed(2)}`);
 }
 console.log(`guarantee violations: ${problems.length}`);
 for (const problem of problems.slice(0, 20)) console.log(`problem: ${problem.slice(0, 2_000)}`);

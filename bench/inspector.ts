@@ -42,8 +42,8 @@ export class Inspector {
 
   /** Connects to the one isolate that router and replicas share. */
   static async open(port: number): Promise<Inspector> {
-    const answer = await fetch(`http://127.0.0.1:${port}/json/list`);
-    const [target] = (await answer.json()) as readonly { readonly webSocketDebuggerUrl: string }[];
+    const response = await fetch(`http://127.0.0.1:${port}/json/list`);
+    const [target] = (await response.json()) as readonly { readonly webSocketDebuggerUrl: string }[];
     if (target === undefined) throw new Error("the inspector has nothing to inspect");
     const socket = new WebSocket(target.webSocketDebuggerUrl);
     await new Promise<void>((resolve, reject) => {

@@ -3,7 +3,7 @@
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { fileURLToPath } from "node:url";
-import { endsWithUs } from "../test/support/children.ts";
+import { killOnExit } from "../test/support/children.ts";
 
 export interface Pool {
   readonly pid: number;
@@ -14,19 +14,19 @@ export interface Pool {
 /** Starts a pool that runs up to `threads` proofs concurrently. */
 export function startPool(
   url: string,
-  worker_id: string,
+  workerId: string,
   threads = 1,
   checkout = new URL("..", import.meta.url),
   variables: NodeJS.ProcessEnv = {},
 ): Pool {
   const program = fileURLToPath(new URL("cli/troika.js", checkout));
-  const pool = endsWithUs(
+  const pool = killOnExit(
     spawn(process.execPath, [program, "pool"], {
       env: {
         ...process.env,
         TROIKA_URL: url,
         CONCURRENCY: String(threads),
-        WORKER_ID: worker_id,
+        WORKER_ID: workerId,
         ...variables,
       },
       stdio: ["ignore", "ignore", "inherit"],

@@ -16,7 +16,7 @@
  */
 import { setTimeout as pause } from "node:timers/promises";
 import { parseArgs } from "node:util";
-import { Group, REPLICAS } from "../test/support/group.ts";
+import { ClusterController, REPLICAS } from "../test/support/group.ts";
 import { type Conditions, DEPTH_RULES, type Observed } from "../test/support/production-rules.ts";
 import { startWorkerd } from "../test/support/workerd.ts";
 
@@ -36,7 +36,7 @@ const { values: flags } = parseArgs({
 });
 
 interface Subject {
-  readonly group: Group;
+  readonly group: ClusterController;
   /** Retries a write until it is acknowledged, and returns the elapsed milliseconds. */
   write(text?: string): Promise<number>;
   observed(): Promise<Observed>;
@@ -57,58 +57,69 @@ async function measure(
     const body = JSON.stringify({ event: { Critical: { Noted: { text } } } });
     for (; ; await pause(200)) {
       const response = await fetch(`${url}/events`, { method: "POST", headers, body });
-      const answer = await response.text();
+      const reply = await response.text();
       if (response.ok) return Date.now() - began;
-      if (response.status < 503 || Date.now() - began > 60_000) throw new Error(answer);
+      if (response.status < 503 || Date.now() - began > 60_000) throw new Error(reply);
     }
   };
-  let stall_ms = 0;
+  let stallMs = 0;
   let answeredAt = Date.now();
   const observed = async () => (await fetch(`${url}/production`)).json() as Promise<Observed>;
   const noteStall = (): void => {
-    stall_ms = Math.max(stall_ms, Date.now() - answeredAt - WATCH_MS);
+    stallMs = Math.max(stallMs, Date.now() - answeredAt - WATCH_MS);
     answeredAt = Date.now();
   };
   const watch = setInterval(() => observed().then(noteStall, () => {}), WATCH_MS);
   try {
     await write();
     const found = await run({
-      group: new Group(url),
+      group: new ClusterController(url),
       write,
       observed,
       logged: (text) => logs.filter((line) => line.includes(text)).length,
     });
     if (!found.ok) process.exitCode = 1;
-    return { ...conditions, ...found, stall_ms };
+    return { ...conditions, ...found, stall_ms: stallMs };
   } finally {
     clearInterval(watch);
     await close();
   }
 }
 
-function waking(round_trip_ms: number, write_ms: number): Promise<object> {
-  return measure({ round_trip_ms, write_ms }, {}, async ({ write, observed, logged }) => {
-    await pause(HIBERNATED_MS);
-    const { instances } = await observed();
-    const first_write_ms = await write();
-    const before = logged("entering candidate");
-    const times: number[] = [];
-    const until = Date.now() + 1_000 * Number(flags.seconds);
-    const client = async (pause_ms: number): Promise<void> => {
-      for (; Date.now() < until; await pause(pause_ms)) times.push(await write());
-    };
-    await Promise.all([300, 700].map(client));
-    const elections = logged("entering candidate") - before;
-    const woken = (await observed()).instances - instances;
-    const ok = woken === REPLICAS.length && first_write_ms < WAKING_MS_MAX && elections === 0;
-    return { woken, first_write_ms, writes: times.length, median_ms: median(times), elections, ok };
-  });
+function waking(roundTripMs: number, writeMs: number): Promise<object> {
+  return measure(
+    { round_trip_ms: roundTripMs, write_ms: writeMs },
+    {},
+    async ({ write, observed, logged }) => {
+      await pause(HIBERNATED_MS);
+      const { instances } = await observed();
+      const firstWriteMs = await write();
+      const before = logged("entering candidate");
+      const times: number[] = [];
+      const until = Date.now() + 1_000 * Number(flags.seconds);
+      const client = async (pauseMs: number): Promise<void> => {
+        for (; Date.now() < until; await pause(pauseMs)) times.push(await write());
+      };
+      await Promise.all([300, 700].map(client));
+      const elections = logged("entering candidate") - before;
+      const woken = (await observed()).instances - instances;
+      const ok = woken === REPLICAS.length && firstWriteMs < WAKING_MS_MAX && elections === 0;
+      return {
+        woken,
+        first_write_ms: firstWriteMs,
+        writes: times.length,
+        median_ms: median(times),
+        elections,
+        ok,
+      };
+    },
+  );
 }
 
-function snapshot(depth_rule: Conditions["depth_rule"]): Promise<object> {
+function snapshot(depthRule: Conditions["depth_rule"]): Promise<object> {
   const variables = { CHECKPOINT_ENTRIES: "10", LOG_TAIL_ENTRIES: "0" };
   return measure(
-    { round_trip_ms: 70, write_ms: 30, depth_rule },
+    { round_trip_ms: 70, write_ms: 30, depth_rule: depthRule },
     variables,
     async ({ group, write, observed, logged }) => {
       for (let nth = 0; nth < 54; nth++)
@@ -120,14 +131,14 @@ function snapshot(depth_rule: Conditions["depth_rule"]): Promise<object> {
       if (!added.ok) throw new Error(await added.text());
       while (logged("coordinator-4 snapshot: installed") === 0 && Date.now() - began < 180_000)
         await pause(100);
-      const snapshot_ms = Date.now() - began;
+      const snapshotMs = Date.now() - began;
       const { deepest, depth_errors } = await observed();
       const elections = logged("entering candidate") - before;
       const metrics = await (await fetch(`${group.url}/replicas/coordinator-4/metrics`)).text();
       const megabytes = Math.round(Number(/^storage_database_bytes\S* (\d+)/m.exec(metrics)?.[1]) / 1e6);
       const ok =
         logged("coordinator-4 snapshot: installed") > 0 && megabytes >= 30 && depth_errors + elections === 0;
-      return { megabytes, snapshot_ms, deepest, depth_errors, elections, ok };
+      return { megabytes, snapshot_ms: snapshotMs, deepest, depth_errors, elections, ok };
     },
   );
 }

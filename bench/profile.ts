@@ -11,9 +11,9 @@ import { drive, type Http, httpTo, type Send } from "../test/support/generator.t
 import { freePort } from "../test/support/ports.ts";
 import { startWorkerd } from "../test/support/workerd.ts";
 import { Inspector } from "./inspector.ts";
-import { vkHash } from "./sections/task-lifecycle.ts";
+import { fetchVkHash } from "./sections/task-lifecycle.ts";
 import { TASKS_PER_SECOND, verifiedLoad, WORKERS } from "./verified.ts";
-import { live, submitBatch, submitNoop } from "./workloads.ts";
+import { runLifecycles, submitBatch, submitNoop } from "./workloads.ts";
 
 const { values: flags, positionals } = parseArgs({
   allowPositionals: true,
@@ -54,8 +54,8 @@ const WORKLOADS: Readonly<Record<string, Workload>> = {
   life: {
     connections: 64,
     async run(http, seconds) {
-      const vk_hash = await vkHash(http.url);
-      const { per_second } = await live(http, { provers: 4, slots: 12, seconds, vk_hash });
+      const vkHash = await fetchVkHash(http.url);
+      const { per_second } = await runLifecycles(http, { provers: 4, slots: 12, seconds, vk_hash: vkHash });
       return `${per_second.toFixed(0)} lives/s`;
     },
   },

@@ -21,10 +21,10 @@ export interface RealProofs {
 }
 
 /**
- * Starts a single-threaded pool and submits Merkle tasks one at a time, waiting `every_ms` after each one
+ * Starts a single-threaded pool and submits Merkle tasks one at a time, waiting `everyMs` after each one
  * finishes.
  */
-export function startRealProofs(client: Client, url: string, every_ms: number): RealProofs {
+export function startRealProofs(client: Client, url: string, everyMs: number): RealProofs {
   const pool = startPool(url, "bench-pool");
   const ids: string[] = [];
   const problems: string[] = [];
@@ -42,7 +42,7 @@ export function startRealProofs(client: Client, url: string, every_ms: number): 
       } catch (error) {
         problems.push(`submission ${count}: ${String(error)}`);
       }
-      for (const due = performance.now() + every_ms; performance.now() < due && !stop.signal.aborted; )
+      for (const due = performance.now() + everyMs; performance.now() < due && !stop.signal.aborted; )
         await pause(50);
     }
   })();
@@ -56,13 +56,13 @@ export function startRealProofs(client: Client, url: string, every_ms: number): 
       stop.abort();
       await submitting;
       const deadline = Date.now() + CHECK_MS;
-      for (const task_id of ids) {
-        const timeout_ms = Math.max(0, deadline - Date.now());
-        const { status, error } = await client.tasks.wait(task_id, { timeout_ms });
-        if (status !== "completed") problems.push(`task ${task_id} is ${status}: ${error}`);
-        const { items } = await client.tasks.attempts(task_id);
+      for (const taskId of ids) {
+        const timeoutMs = Math.max(0, deadline - Date.now());
+        const { status, error } = await client.tasks.wait(taskId, { timeout_ms: timeoutMs });
+        if (status !== "completed") problems.push(`task ${taskId} is ${status}: ${error}`);
+        const { items } = await client.tasks.attempts(taskId);
         const results = items.filter(({ outcome }) => outcome === "completed").length;
-        if (results !== 1) problems.push(`task ${task_id} has ${results} results`);
+        if (results !== 1) problems.push(`task ${taskId} has ${results} results`);
       }
       await close();
       return problems;

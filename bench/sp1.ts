@@ -11,12 +11,12 @@ import { join } from "node:path";
 import { writeWorker } from "../cli/worker/worker.ts";
 import { createClient } from "../src/client/index.ts";
 import { definition, recorded } from "../test/proofs/sp1-compressed/recorded.ts";
-import { directoryEndsWithUs } from "../test/support/children.ts";
+import { removeOnExit } from "../test/support/children.ts";
 import { startHosts } from "../test/support/hosts.ts";
 import { startS3 } from "../test/support/s3.ts";
 import { lineOf } from "./figure.ts";
 
-const AT_ONCE = 20;
+const CONCURRENCY = 20;
 const ROUNDS = 5;
 const { PROFILE = "balanced" } = process.env;
 
@@ -25,7 +25,7 @@ function megabytesOf(pid: number): number {
   return Number(/RssAnon:\s*(\d+)/.exec(readFileSync(`/proc/${pid}/status`, "utf8"))?.[1]) / 1_000;
 }
 
-const directory = directoryEndsWithUs(mkdtempSync(join(tmpdir(), "troika-bench-")));
+const directory = removeOnExit(mkdtempSync(join(tmpdir(), "troika-bench-")));
 const worker = { directory, wasm: await writeWorker(directory) };
 const store = await startS3();
 
@@ -41,25 +41,25 @@ async function round(): Promise<{ seconds: number; elections: number; megabytes:
     });
     const { vk_hash } = await circuits.put("lines", definition);
     const proof = await files.upload(recorded("valid"));
-    await tasks.batch(Array.from({ length: AT_ONCE }, (_, n) => ({ circuit: "lines", input: { n } })));
-    const [worker_id, boot_id] = ["bench", "boot"];
+    await tasks.batch(Array.from({ length: CONCURRENCY }, (_, n) => ({ circuit: "lines", input: { n } })));
+    const [workerId, bootId] = ["bench", "boot"];
     await workers.register({
-      worker_id,
-      boot_id,
-      max_concurrent_tasks: AT_ONCE,
+      worker_id: workerId,
+      boot_id: bootId,
+      max_concurrent_tasks: CONCURRENCY,
       capabilities: ["files", "sp1-compressed"],
       circuits: [{ name: "lines", vk_hash }],
     });
     const leases = [];
-    while (leases.length < AT_ONCE)
-      leases.push(...(await workers.pull(worker_id, { boot_id, max: AT_ONCE, wait: 2 })));
+    while (leases.length < CONCURRENCY)
+      leases.push(...(await workers.pull(workerId, { boot_id: bootId, max: CONCURRENCY, wait: 2 })));
 
     const [{ current_term }, before, began] = [await status(), megabytesOf(host.pid), performance.now()];
     let peak = before;
     const watching = setInterval(() => (peak = Math.max(peak, megabytesOf(host.pid))), 20);
-    await Promise.all(leases.map(({ lease_id }) => workers.complete(lease_id, { worker_id, proof }))).finally(
-      () => clearInterval(watching),
-    );
+    await Promise.all(
+      leases.map(({ lease_id }) => workers.complete(lease_id, { worker_id: workerId, proof })),
+    ).finally(() => clearInterval(watching));
     const seconds = (performance.now() - began) / 1_000;
     return { seconds, elections: (await status()).current_term - current_term, megabytes: peak - before };
   } finally {
@@ -72,7 +72,7 @@ try {
   while (rounds.length < ROUNDS) rounds.push(await round());
   for (const unit of ["seconds", "elections", "megabytes"] as const) {
     const samples = rounds.map((each) => each[unit]);
-    console.log(lineOf({ name: `${AT_ONCE} completions, ${PROFILE}`, unit, better: "lower", samples }));
+    console.log(lineOf({ name: `${CONCURRENCY} completions, ${PROFILE}`, unit, better: "lower", samples }));
   }
 } finally {
   await store.stop();

@@ -10,7 +10,7 @@ import { startHosts } from "../test/support/hosts.ts";
 import { spread } from "../worker-sim/pool/connection/spread.ts";
 import { median } from "./figure.ts";
 import { verifiedLoad, WORKERS } from "./verified.ts";
-import { processorMs } from "./vitals.ts";
+import { cpuMs } from "./vitals.ts";
 
 const TASKS = 400;
 const ROUNDS = 5;
@@ -30,9 +30,9 @@ try {
   const run = await verifiedLoad({ ...first, post: (path, body) => httpOf(path, body).post(path, body) });
   const leaderMs = async (spreading: boolean): Promise<number> => {
     spreads = spreading;
-    const before = processorMs(leader.pid);
+    const before = cpuMs(leader.pid);
     await run(TASKS);
-    return (processorMs(leader.pid) - before) / TASKS;
+    return (cpuMs(leader.pid) - before) / TASKS;
   };
   // Warm up, so that every router compiles its verifier.
   await leaderMs(true);

@@ -8,25 +8,28 @@
 import { hash } from "node:crypto";
 import { createClient } from "../src/client/index.ts";
 import { drive, httpTo } from "../test/support/generator.ts";
-import { entryOf } from "../test/support/tokens.ts";
+import { tokenEntryOf } from "../test/support/tokens.ts";
 import { startTroika } from "../test/support/troika.ts";
 import { lineOf } from "./figure.ts";
-import { processorMs } from "./vitals.ts";
+import { cpuMs } from "./vitals.ts";
 import { submitNoop } from "./workloads.ts";
 
 const PAIRS = 9;
 const LOAD = { connections: 32, seconds: 1.5, warmup_seconds: 0 };
 
-const TROIKA_TOKENS = JSON.stringify([entryOf("root", "operator"), entryOf("variable", "submitter")]);
+const TROIKA_TOKENS = JSON.stringify([
+  tokenEntryOf("root", "operator"),
+  tokenEntryOf("variable", "submitter"),
+]);
 const workerd = await startTroika({ TROIKA_TOKENS, MEMORY_MB: "500" });
 
 async function measure(
   token: string,
 ): Promise<{ readonly per_second: number; readonly processor_ms: number }> {
   const http = httpTo(workerd.url, LOAD.connections, token);
-  const before = processorMs(workerd.pid);
+  const before = cpuMs(workerd.pid);
   const { per_second, count } = await drive(submitNoop(http), LOAD).finally(() => http.close());
-  return { per_second, processor_ms: (processorMs(workerd.pid) - before) / count };
+  return { per_second, processor_ms: (cpuMs(workerd.pid) - before) / count };
 }
 
 try {

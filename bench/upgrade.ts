@@ -11,7 +11,7 @@ import { mkdtemp } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { parseArgs } from "node:util";
-import { directoryEndsWithUs } from "../test/support/children.ts";
+import { removeOnExit } from "../test/support/children.ts";
 import { buildHostWorker, startHosts } from "../test/support/hosts.ts";
 import { rollingUpgrade } from "../test/support/rolling-upgrade.ts";
 import { unpackHostWorker } from "../test/upgrade/recorded.ts";
@@ -20,7 +20,7 @@ import { unpackHostWorker } from "../test/upgrade/recorded.ts";
 const FIRST = "f673a3f";
 
 const { values: flags } = parseArgs({ options: { rounds: { type: "string", default: "5" } } });
-const scratch = directoryEndsWithUs(await mkdtemp(join(tmpdir(), "troika-upgrade-")));
+const scratch = removeOnExit(await mkdtemp(join(tmpdir(), "troika-upgrade-")));
 const older = await unpackHostWorker(FIRST, join(scratch, "older"));
 const newer = await buildHostWorker(join(scratch, "newer"));
 let broken = 0;

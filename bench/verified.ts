@@ -8,7 +8,7 @@ import key from "../src/proofs/merkle/verifying-key.json" with { type: "json" };
 import { merkleFixture } from "../test/proofs/fixture.ts";
 import { g1Of, g1Text, g2Of, g2Text } from "../test/proofs/points.ts";
 import { type Http, HttpError } from "../test/support/generator.ts";
-import { firstWrite, whenNotTooBusy } from "./workloads.ts";
+import { firstWrite, retryWhileBusy } from "./workloads.ts";
 
 export const WORKERS = 32;
 /** The nominal rate used to convert a round's duration into a number of tasks. */
@@ -41,12 +41,12 @@ interface Leases {
  * Registers the Merkle circuit's key. The returned function runs a given number of tasks to completion, and
  * returns the elapsed seconds.
  *
- * @param bad_every Makes every nth proof invalid: its points are well-formed, but it fails the pairing check.
+ * @param badEvery Makes every nth proof invalid: its points are well-formed, but it fails the pairing check.
  *   Its task isn't retried.
  */
 export async function verifiedLoad(
   http: Http,
-  bad_every = Number.POSITIVE_INFINITY,
+  badEvery = Number.POSITIVE_INFINITY,
 ): Promise<(tasks: number) => Promise<number>> {
   const signals = [{ name: "signals", from: "input", count: public_inputs.length }];
   const { vk_hash } = await http.put<{ readonly vk_hash: string }>(`/api/v1/circuits/${CIRCUIT}`, {
@@ -54,39 +54,41 @@ export async function verifiedLoad(
     verifying_key: key,
     signals,
   });
-  const post = <Answer>(path: string, body: object) =>
-    whenNotTooBusy(() => http.post<Answer>(`/api/v1/${path}`, body));
+  const post = <Reply>(path: string, body: object) =>
+    retryWhileBusy(() => http.post<Reply>(`/api/v1/${path}`, body));
   const nextProof = rerandomizer();
-  const boot_id = "boot";
+  const bootId = "boot";
 
   return async (tasks) => {
     const proofs = Array.from({ length: tasks }, nextProof);
     const workers = Array.from({ length: WORKERS }, (_, n) => `prover-${n}`);
     const circuits = [{ name: CIRCUIT, vk_hash }];
     await Promise.all(
-      workers.map((worker_id) => post("workers", { worker_id, boot_id, max_concurrent_tasks: 1, circuits })),
+      workers.map((workerId) =>
+        post("workers", { worker_id: workerId, boot_id: bootId, max_concurrent_tasks: 1, circuits }),
+      ),
     );
     const began = performance.now();
     let ended = began;
 
-    async function complete(worker_id: string, lease_id: string): Promise<Leases | undefined> {
-      const bad = proofs.length % bad_every === 0;
+    async function complete(workerId: string, leaseId: string): Promise<Leases | undefined> {
+      const bad = proofs.length % badEvery === 0;
       const sent = { ...proofs.pop(), ...(bad && { pi_c: proof.pi_a }) };
-      const body = { worker_id, proof: sent, public_inputs, next: { max: 1, boot_id } };
-      const answer = await post<Leases>(`leases/${lease_id}/complete`, body).catch((error: unknown) => {
+      const body = { worker_id: workerId, proof: sent, public_inputs, next: { max: 1, boot_id: bootId } };
+      const response = await post<Leases>(`leases/${leaseId}/complete`, body).catch((error: unknown) => {
         if (bad && error instanceof HttpError && error.status === 422) return undefined;
         throw error;
       });
-      if (bad && answer !== undefined) throw new Error("a bad proof was accepted");
+      if (bad && response !== undefined) throw new Error("a bad proof was accepted");
       ended = performance.now();
-      return answer;
+      return response;
     }
-    async function work(worker_id: string): Promise<void> {
+    async function work(workerId: string): Promise<void> {
       for (let held: Leases | undefined; proofs.length > 0; ) {
         const lease = held?.leases[0];
         held = await (lease === undefined
-          ? post<Leases | undefined>(`workers/${worker_id}/pull`, { boot_id, max: 1, wait: 0.2 })
-          : complete(worker_id, lease.lease_id));
+          ? post<Leases | undefined>(`workers/${workerId}/pull`, { boot_id: bootId, max: 1, wait: 0.2 })
+          : complete(workerId, lease.lease_id));
       }
     }
     async function submit(): Promise<void> {
@@ -99,7 +101,7 @@ export async function verifiedLoad(
         const { items } = await post<{ readonly items: readonly object[] }>("tasks/batch", {
           items: Array.from({ length: Math.min(left, BATCH) }, item),
         });
-        if (!items.every((answer) => "task_id" in answer)) throw new Error("a task was not accepted");
+        if (!items.every((response) => "task_id" in response)) throw new Error("a task was not accepted");
       }
     }
     await Promise.all([submit(), ...workers.map(work)]);

@@ -10,7 +10,7 @@ import { bbWasm } from "../src/dashboard/build.ts";
 import type { Verdict } from "../src/proofs/circuit.ts";
 import { bls12381 } from "../src/proofs/curves/bls12-381.ts";
 import { bn254 } from "../src/proofs/curves/bn254.ts";
-import { compiled } from "../src/proofs/poseidon/poseidon.ts";
+import { compileModule } from "../src/proofs/poseidon/poseidon.ts";
 import { circuitDefinition, registeredVerifier } from "../src/proofs/registered/index.ts";
 import type { Steps } from "../src/proofs/steps.ts";
 import { SIGNALS_MAX } from "../src/proofs/systems/bounds.ts";
@@ -18,7 +18,7 @@ import { keyVerifier } from "../src/proofs/systems/circom/protocol.ts";
 import { installBb } from "../src/proofs/systems/noir/bb-wasm.ts";
 import { protocols } from "../src/proofs/systems/protocols.ts";
 import { type Recorded, recorded, SCHEMES } from "../test/circuits/index.ts";
-import { mcl, together } from "../test/proofs/agreement.ts";
+import { mcl, runConcurrently } from "../test/proofs/agreement.ts";
 import { recorded as recordedNoir } from "../test/proofs/noir/recorded.ts";
 import { seeded } from "../test/proofs/random.ts";
 import { trapdoor } from "../test/proofs/trapdoor.ts";
@@ -26,7 +26,7 @@ import { freePort } from "../test/support/ports.ts";
 import { startTroika } from "../test/support/troika.ts";
 import { median, rounded } from "./figure.ts";
 import { termOf } from "./verified.ts";
-import { processorMs, vitalsOf } from "./vitals.ts";
+import { cpuMs, vitalsOf } from "./vitals.ts";
 
 const ROUNDS = 15;
 const KEYS = 1_000;
@@ -50,7 +50,7 @@ function timed(
       yield;
     }
   }
-  if (!together(Array.from({ length: proofs }, () => watched(verify()))).every(({ valid }) => valid))
+  if (!runConcurrently(Array.from({ length: proofs }, () => watched(verify()))).every(({ valid }) => valid))
     throw new Error("a valid proof was refused");
   return { each: times.reduce((sum, ms) => sum + ms) / proofs, longest: Math.max(...times) };
 }
@@ -72,7 +72,7 @@ for (const scheme of SCHEMES) {
 }
 
 const rssWithoutNoir = process.memoryUsage.rss();
-installBb(compiled(await bbWasm()));
+installBb(compileModule(await bbWasm()));
 for (const target of ["evm", "noir-recursive"] as const) {
   const { definition, proof, public_inputs } = recordedNoir(target);
   const verify = registeredVerifier(circuitDefinition.parse(definition));
@@ -96,16 +96,16 @@ async function registerAndVerify(
   circuit: string,
   { verifying_key, proof, public_inputs }: Recorded,
 ): Promise<string> {
-  const began = processorMs(troika.pid);
+  const began = cpuMs(troika.pid);
   await client.circuits.put(circuit, {
     system: "groth16",
     verifying_key,
     signals: [{ name: "s", count: public_inputs.length }],
   });
-  const registered = processorMs(troika.pid);
+  const registered = cpuMs(troika.pid);
   if (!(await client.circuits.verify({ circuit, proof, public_inputs })).valid)
     throw new Error(`a valid proof of ${circuit} was refused`);
-  return `registration ${registered - began} ms, first proof ${processorMs(troika.pid) - registered} ms`;
+  return `registration ${registered - began} ms, first proof ${cpuMs(troika.pid) - registered} ms`;
 }
 
 try {
@@ -125,14 +125,14 @@ try {
   for (const curve of [noble, bls12_381]) {
     const { key, prove } = trapdoor(SIGNALS_MAX, 1, curve);
     const random = seeded(1);
-    const public_inputs = Array.from({ length: SIGNALS_MAX }, () =>
+    const publicInputs = Array.from({ length: SIGNALS_MAX }, () =>
       String(random.bigBelow(curve.fields.Fr.ORDER)),
     );
     const term = await termOf(troika.url);
     const took = await registerAndVerify(key.curve, {
       verifying_key: { ...key },
-      proof: prove(public_inputs),
-      public_inputs,
+      proof: prove(publicInputs),
+      public_inputs: publicInputs,
     });
     console.log(
       `${SIGNALS_MAX} full signals on ${key.curve}: ${took}, ${(await termOf(troika.url)) - term} elections`,

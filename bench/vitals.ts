@@ -33,13 +33,13 @@ interface HeapUsage {
 const TICK_MS = 1_000 / 100;
 
 /** Returns the user and system time of all threads of a process. */
-export function processorMs(pid: number): number {
+export function cpuMs(pid: number): number {
   const fields = readFileSync(`/proc/${pid}/stat`, "utf8").split(") ")[1]?.split(" ") ?? [];
   return (Number(fields[11]) + Number(fields[12])) * TICK_MS;
 }
 
 /** Returns the total CPU time of these processes and their children, including children that have exited. */
-export function familyProcessorMs(pids: readonly number[]): number {
+export function processTreeCpuMs(pids: readonly number[]): number {
   const members = processIds().filter((pid) => pids.includes(pid) || pids.includes(statOf(pid)?.parent ?? 0));
   const ticks = members.flatMap(
     (pid) => readFileSync(`/proc/${pid}/stat`, "utf8").split(") ")[1]?.split(" ").slice(11, 15) ?? [],
@@ -111,7 +111,7 @@ export async function vitalsOf(workerd: Workerd, inspector: number, collect: boo
     rss_bytes: await orNull(() => rssBytes(workerd.pid)),
     heap_bytes: used?.used ?? null,
     live_heap_bytes: used?.live ?? null,
-    processor_ms: await orNull(() => processorMs(workerd.pid)),
+    processor_ms: await orNull(() => cpuMs(workerd.pid)),
     file_bytes: fileBytes(join(workerd.directory, "storage")),
     log_entries: of("consensus_log_size"),
     database_bytes: of("storage_database_bytes"),

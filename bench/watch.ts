@@ -10,12 +10,12 @@ import { join } from "node:path";
 import { parseArgs } from "node:util";
 import { createClient } from "../src/client/index.ts";
 import { CIRCUITS, type CircuitName, recorded } from "../test/circuits/index.ts";
-import { directoryEndsWithUs } from "../test/support/children.ts";
+import { removeOnExit } from "../test/support/children.ts";
 import { launch, writeBuild } from "../test/support/watched-cluster.ts";
 import { median } from "./figure.ts";
 
 const { values: flags } = parseArgs({ options: { rounds: { type: "string", default: "5" } } });
-const scratch = directoryEndsWithUs(mkdtempSync(join(tmpdir(), "troika-watch-")));
+const scratch = removeOnExit(mkdtempSync(join(tmpdir(), "troika-watch-")));
 const secondsSince = (start: number): number => (performance.now() - start) / 1_000;
 
 async function timeStart(): Promise<{ readonly ready: number; readonly sample: number }> {

@@ -24,10 +24,13 @@ export const submitBatch =
   (http: Http, size: number): Send =>
   async () => {
     const items = Array.from({ length: size }, () => ({ circuit: "noop", input: { data: name() } }));
-    const answer = await http.post<{ readonly items: readonly Partial<Submitted>[] }>("/api/v1/tasks/batch", {
-      items,
-    });
-    const missing = answer.items.filter(({ task_id }) => task_id === undefined);
+    const response = await http.post<{ readonly items: readonly Partial<Submitted>[] }>(
+      "/api/v1/tasks/batch",
+      {
+        items,
+      },
+    );
+    const missing = response.items.filter(({ task_id }) => task_id === undefined);
     if (missing.length > 0) throw new Error(`${missing.length} of ${size} were not accepted`);
   };
 
@@ -35,8 +38,8 @@ export const submitBatch =
 export const putOperation =
   (http: Http): Send =>
   async () => {
-    const operation_id = name().replaceAll("/", "-");
-    await http.put(`/api/v1/operations/${operation_id}`, { type: "bench", payload: VALUE });
+    const operationId = name().replaceAll("/", "-");
+    await http.put(`/api/v1/operations/${operationId}`, { type: "bench", payload: VALUE });
   };
 
 export const appendEvent =
@@ -72,7 +75,7 @@ export const publish =
     await stream.publish(SUBJECT, `${name()} ${VALUE}`);
   };
 
-export interface Lives {
+export interface LifecycleResult {
   readonly per_second: number;
   /** The number of completions acknowledged during the measurement window. */
   readonly completed: number;
@@ -93,7 +96,7 @@ const BUSY_MS = 20;
 const BUSY_MAX = 500;
 
 /** Sends a request, retrying on 503. That status means that the request had no effect. */
-export async function whenNotTooBusy<Answer>(send: () => Promise<Answer>): Promise<Answer> {
+export async function retryWhileBusy<Reply>(send: () => Promise<Reply>): Promise<Reply> {
   for (let attempt = 1; ; attempt++) {
     try {
       return await send();
@@ -112,7 +115,7 @@ export async function firstWrite(url: string): Promise<number> {
   const http = httpTo(url, 1);
   const began = performance.now();
   try {
-    await whenNotTooBusy(() => submitNoop(http)(0));
+    await retryWhileBusy(() => submitNoop(http)(0));
     return performance.now() - began;
   } finally {
     await http.close();
@@ -124,7 +127,7 @@ export async function firstWrite(url: string): Promise<number> {
  * and each prover requests its next lease as part of completing the current one. When time is up, the provers
  * drain the queue.
  */
-export async function live(
+export async function runLifecycles(
   http: Http,
   options: {
     readonly provers: number;
@@ -138,7 +141,7 @@ export async function live(
     /** The target number of outstanding tasks. */
     readonly queue?: number;
   },
-): Promise<Lives> {
+): Promise<LifecycleResult> {
   const { provers, slots, seconds, warmup_seconds = 1, vk_hash, batch = 100, queue = 2_000 } = options;
   const started = performance.now();
   const begins = started + warmup_seconds * 1000;
@@ -156,36 +159,36 @@ export async function live(
       if (submitted - done > queue) await new Promise((resolve) => setTimeout(resolve, 5));
       else {
         submitted += batch;
-        await whenNotTooBusy(() => submit(0));
+        await retryWhileBusy(() => submit(0));
       }
     }
     submitting--;
   };
   const prover = async (number: number): Promise<void> => {
-    const worker_id = `bench-${process.pid}-${number}`;
-    const boot_id = crypto.randomUUID();
+    const workerId = `bench-${process.pid}-${number}`;
+    const bootId = crypto.randomUUID();
     await http.post("/api/v1/workers", {
-      worker_id,
-      boot_id,
+      worker_id: workerId,
+      boot_id: bootId,
       max_concurrent_tasks: slots,
       circuits: [{ name: "noop", vk_hash }],
       labels: {},
     });
     const complete = async (lease: Lease): Promise<readonly Lease[]> => {
-      const answer = await whenNotTooBusy(() =>
+      const response = await retryWhileBusy(() =>
         http.post<{ readonly leases: readonly Lease[] }>(`/api/v1/leases/${lease.lease_id}/complete`, {
-          worker_id,
+          worker_id: workerId,
           proof: {},
           public_inputs: lease.public_inputs,
           duration_ms: 0,
-          next: { max: 1, boot_id },
+          next: { max: 1, boot_id: bootId },
         }),
       );
       const now = performance.now();
       done++;
       last = now;
       if (now >= begins && now < ends) completed++;
-      return answer.leases;
+      return response.leases;
     };
     const slot = async (lease: Lease): Promise<void> => {
       for (let held: readonly Lease[] = [lease]; held.length > 0; ) {
@@ -198,8 +201,8 @@ export async function live(
     while (!finished()) {
       if (busy.size === slots) await Promise.race(busy);
       const pulled = await http.post<{ readonly leases: readonly Lease[] } | undefined>(
-        `/api/v1/workers/${worker_id}/pull`,
-        { boot_id, max: slots - busy.size, wait: 0.2 },
+        `/api/v1/workers/${workerId}/pull`,
+        { boot_id: bootId, max: slots - busy.size, wait: 0.2 },
       );
       for (const lease of pulled?.leases ?? []) {
         const working: Promise<void> = slot(lease).finally(() => busy.delete(working));
@@ -212,8 +215,8 @@ export async function live(
     ...Array.from({ length: SUBMITTERS }, submitter),
     ...Array.from({ length: provers }, (_, number) => prover(number)),
   ]);
-  const lives_seconds = (last - started) / 1000;
-  return { per_second: completed / seconds, completed, lives: done, lives_seconds };
+  const livesSeconds = (last - started) / 1000;
+  return { per_second: completed / seconds, completed, lives: done, lives_seconds: livesSeconds };
 }
 
 /**

@@ -11,7 +11,7 @@ import { fileURLToPath } from "node:url";
 import type { ReplicaCount } from "../cli/connection/running.ts";
 import { layoutOf } from "../cli/local-cluster/layout.ts";
 import { wranglerArguments, wranglerEnvironment } from "../cli/local-cluster/runtime.ts";
-import { directoryEndsWithUs, groupEndsWithUs, killGroup } from "../test/support/children.ts";
+import { removeOnExit, killGroupOnExit, killGroup } from "../test/support/children.ts";
 import { freePort } from "../test/support/ports.ts";
 import { untilReady } from "../test/support/troika.ts";
 
@@ -24,11 +24,11 @@ export async function startWrangler(
   replicas: ReplicaCount,
   variables: Readonly<Record<string, string>>,
 ): Promise<Wrangler> {
-  const stateRoot = directoryEndsWithUs(await mkdtemp(join(tmpdir(), "troika-bench-")));
+  const stateRoot = removeOnExit(await mkdtemp(join(tmpdir(), "troika-bench-")));
   const layout = layoutOf({ stateRoot, replicas, port: await freePort(), https: false });
   await mkdir(layout.directory, { recursive: true });
   const root = fileURLToPath(new URL("..", import.meta.url));
-  const started = groupEndsWithUs(
+  const started = killGroupOnExit(
     spawn(
       process.execPath,
       wranglerArguments({ config: join(root, "wrangler.toml"), layout, port: layout.routerPort }, variables),

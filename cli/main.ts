@@ -19,11 +19,11 @@ setDefaultAutoSelectFamilyAttemptTimeout(
   Math.max(getDefaultAutoSelectFamilyAttemptTimeout(), DISTANT_CONNECTION.autoSelectFamilyAttemptTimeout),
 );
 
-const is_only_pool = manifest.name === "troika-pool" || process.argv[1]?.endsWith("/troika-pool.js");
+const isOnlyPool = manifest.name === "troika-pool" || process.argv[1]?.endsWith("/troika-pool.js");
 // Skip a leading `pool`, which deployment manifests written for the full package's image still pass.
-const typed = process.argv.slice(is_only_pool && process.argv[2] === "pool" ? 3 : 2);
-const argv = is_only_pool ? typed : await resolveSynonyms(typed);
-const program = await (is_only_pool ? createPoolProgram() : createProgram(argv[0]));
+const typed = process.argv.slice(isOnlyPool && process.argv[2] === "pool" ? 3 : 2);
+const argv = isOnlyPool ? typed : await resolveSynonyms(typed);
+const program = await (isOnlyPool ? createPoolProgram() : createProgram(argv[0]));
 try {
   await run(program, argv);
   process.exitCode = 0;

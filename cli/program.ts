@@ -138,7 +138,7 @@ const COMMANDS: Readonly<Record<string, Readonly<Record<string, Entry>>>> = {
  * Gives every boolean flag its opposite, such as `--no-json` for `--json`, and a default so that it is never
  * undefined.
  */
-function completeSwitches(command: Command): void {
+function addFlagNegations(command: Command): void {
   for (const option of [...command.options]) {
     if (!option.isBoolean() && !option.negate) continue;
     const opposite = option.negate ? option.name().replace("no-", "--") : `--no-${option.name()}`;
@@ -146,7 +146,7 @@ function completeSwitches(command: Command): void {
     command.addOption(new Option(opposite).hideHelp());
     command.setOptionValueWithSource(option.attributeName(), option.negate, "default");
   }
-  command.commands.forEach(completeSwitches);
+  command.commands.forEach(addFlagNegations);
 }
 
 /**
@@ -185,7 +185,7 @@ export async function createPoolProgram(): Promise<Command> {
   const program = emptyProgram("troika-pool").description(description);
   (await load())(program);
   addExamples(program, program.name(), EXAMPLES.pool);
-  completeSwitches(program);
+  addFlagNegations(program);
   return program;
 }
 
@@ -210,7 +210,7 @@ export async function createProgram(only = ""): Promise<Command> {
       addExamples(command, `troika ${name}`, EXAMPLES[name]);
     }
   }
-  program.commands.forEach(completeSwitches);
+  program.commands.forEach(addFlagNegations);
   return program;
 }
 

@@ -90,13 +90,13 @@ function privateNode() {
  * worker-sim/machine/address-space.ts.
  */
 function missingFlags() {
-  const [limits, no_guards] = ["/proc/self/limits", "--disable-wasm-trap-handler"];
-  if (process.execArgv.includes(no_guards) || !existsSync(limits)) return [];
+  const [limits, noGuards] = ["/proc/self/limits", "--disable-wasm-trap-handler"];
+  if (process.execArgv.includes(noGuards) || !existsSync(limits)) return [];
   const [, bytes] = /^Max address space +(\d+)/m.exec(readFileSync(limits, "utf8")) ?? [];
   if (bytes === undefined) return [];
   // Limit each WebAssembly memory to 1/16 of the address space. A page is 2^16 bytes, and the maximum is 2^16
   // pages.
-  return [no_guards, `--wasm-max-mem-pages=${Math.min(Math.floor(Number(bytes) / 2 ** 20), 2 ** 16)}`];
+  return [noGuards, `--wasm-max-mem-pages=${Math.min(Math.floor(Number(bytes) / 2 ** 20), 2 ** 16)}`];
 }
 
 /**

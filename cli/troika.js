@@ -15,11 +15,11 @@ const main = inClone ? "./main.ts" : "../dist/package/cli/main.js";
  * service, owns or can write to the directory.
  */
 function enableOwnCompileCache() {
-  const folder = join(tmpdir(), `node-compile-cache-${process.getuid?.() ?? ""}`);
+  const directory = join(tmpdir(), `node-compile-cache-${process.getuid?.() ?? ""}`);
   try {
-    mkdirSync(folder, { recursive: true, mode: 0o700 });
-    const { uid, mode } = lstatSync(folder);
-    if (uid === process.getuid?.() && (mode & 0o022) === 0) module.enableCompileCache(folder);
+    mkdirSync(directory, { recursive: true, mode: 0o700 });
+    const { uid, mode } = lstatSync(directory);
+    if (uid === process.getuid?.() && (mode & 0o022) === 0) module.enableCompileCache(directory);
   } catch {
     // The command also works without a cache.
   }

@@ -36,16 +36,16 @@ export function watchChildren(isNeeded: () => boolean): () => boolean {
   if (MARKER.test(basename(parent))) succeeds(() => rmSync(parent));
   const marker = resolve(tmpdir(), `troika-hook-${randomUUID()}`);
   process.env[PARENT] = marker;
-  let is_marked = false;
-  let answer: boolean | undefined;
+  let isMarked = false;
+  let hadHookedChild: boolean | undefined;
   // Node publishes to this channel before it spawns the child, so the marker is created in time.
   subscribe("child_process", () => {
-    if (answer === undefined && isNeeded())
-      is_marked ||= succeeds(() => writeFileSync(marker, "", { flag: "wx" }));
+    if (hadHookedChild === undefined && isNeeded())
+      isMarked ||= succeeds(() => writeFileSync(marker, "", { flag: "wx" }));
   });
   return () => {
-    answer ??= is_marked && !existsSync(marker);
-    if (is_marked) succeeds(() => rmSync(marker));
-    return answer;
+    hadHookedChild ??= isMarked && !existsSync(marker);
+    if (isMarked) succeeds(() => rmSync(marker));
+    return hadHookedChild;
   };
 }

@@ -7,7 +7,7 @@ import type { RegisteredCircuit } from "../src/api/circuits.ts";
 import { rootOf } from "../src/proofs/signal-input.ts";
 import { printable } from "../src/telemetry/printable.ts";
 import { type Calculator, loadCalculator } from "../worker-sim/prover/calculator/calculator.ts";
-import { assertFits, bytesAt, type LocalKey, withSource } from "./local-files.ts";
+import { assertWitnessMatchesKey, bytesAt, type LocalKey, withSource } from "./local-files.ts";
 import type { FileArgument } from "./types.ts";
 
 /** Maps each signal to its values, as decimal strings. Bus fields use their full name, such as `p[0].x`. */
@@ -23,16 +23,16 @@ const notSent = (reason: string) => new Error(`Nothing was sent: ${reason}`);
 
 /**
  * Returns the public inputs for a `prove` call. The cluster supplies only the names. All values come from
- * `public_values`, so no private value can leak.
+ * `publicValues`, so no private value can leak.
  */
-export function namedPublicValues(circuit: RegisteredCircuit, public_values: readonly string[]): Signals {
+export function namedPublicValues(circuit: RegisteredCircuit, publicValues: readonly string[]): Signals {
   const named: [string, readonly string[]][] = [];
   let at = 0;
   for (const { name, from, count } of circuit.signals ?? []) {
-    if (from === "input") named.push([name, public_values.slice(at, at + count)]);
+    if (from === "input") named.push([name, publicValues.slice(at, at + count)]);
     at += count;
   }
-  if (at !== public_values.length)
+  if (at !== publicValues.length)
     throw notSent(
       `the public signals of ${printable(circuit.name)} don't match the zkey. Check the circuit's registration.`,
     );
@@ -55,7 +55,7 @@ async function locatorOf(wasm: FileArgument, key: LocalKey): Promise<Locate | st
   const calculator = await loadCalculator(await withSource(wasm, (all) => bytesAt(all, 0, all.size)));
   if (calculator === undefined) return "a wasm from circom 1 doesn't show which inputs are public";
   // If the key belonged to a different circuit, its range of public signals could include private inputs.
-  assertFits(calculator, key);
+  assertWitnessMatchesKey(calculator, key);
   // Setting the last input triggers the witness calculation, after which we could mistake an output for that
   // input.
   if (calculator.input_size === 1)

@@ -7,10 +7,10 @@ import { mayUseCircuit } from "../src/state-machine/owners.ts";
 import { printable } from "../src/telemetry/printable.ts";
 import type { Settings } from "./settings.ts";
 
-export interface Wanted {
+export interface CircuitQuery {
   readonly zkey: { readonly sha256: string; readonly path: string | undefined };
   /** Only `fullProve` has a wasm. */
-  readonly wasm?: Wanted["zkey"];
+  readonly wasm?: CircuitQuery["zkey"];
   /**
    * Returns the signal names for `--public`. This compiles the wasm, so we only call it when the user needs
    * to register a circuit.
@@ -59,7 +59,7 @@ async function readList(client: Client, signal: AbortSignal): Promise<readonly R
  * Suggests an unused circuit name. It includes a prefix of the key's hash, because libraries tend to use
  * generic file names such as `final.zkey`.
  */
-function nameFor({ zkey, wasm }: Wanted, all: readonly RegisteredCircuit[]): string {
+function nameFor({ zkey, wasm }: CircuitQuery, all: readonly RegisteredCircuit[]): string {
   const stem = /[a-z0-9][\w.-]{0,63}/i.exec(parse(wasm?.path ?? zkey.path ?? "").name)?.[0] ?? "circuit";
   const first = `${stem}-${zkey.sha256.slice(0, 8)}`;
   let name = first;
@@ -71,7 +71,7 @@ function nameFor({ zkey, wasm }: Wanted, all: readonly RegisteredCircuit[]): str
  * Builds the `troika circuits add` command that we suggest to the user. It works from any directory and
  * doesn't need a `.sym` file.
  */
-async function addCommand(wanted: Wanted, all: readonly RegisteredCircuit[]): Promise<string> {
+async function addCommand(wanted: CircuitQuery, all: readonly RegisteredCircuit[]): Promise<string> {
   const quoted = (word: string) =>
     /^[\w@%+=:,./-]+$/.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`;
   const files = (["wasm", "zkey"] as const).flatMap((kind) => {
@@ -87,44 +87,44 @@ async function addCommand(wanted: Wanted, all: readonly RegisteredCircuit[]): Pr
 
 function choose(
   all: readonly RegisteredCircuit[],
-  wanted: Wanted,
+  wanted: CircuitQuery,
   preferred: readonly string[],
 ): { readonly circuit: RegisteredCircuit } | Miss {
   const { zkey, wasm } = wanted;
   const namesOf = (some: readonly RegisteredCircuit[]) => printable(some.map(({ name }) => name).join(", "));
-  const with_key = all.filter(({ artifacts }) => artifacts?.zkey?.sha256 === zkey.sha256);
-  if (with_key.length === 0)
+  const withKey = all.filter(({ artifacts }) => artifacts?.zkey?.sha256 === zkey.sha256);
+  if (withKey.length === 0)
     return {
       reason: `No circuit available to this token uses this zkey (SHA-256 ${zkey.sha256}). If it is from a retired version or an earlier build, use the current key. Otherwise, register it:`,
       needs_circuit: true,
     };
-  function flawOf({ signals = [], witness_only, artifacts }: RegisteredCircuit): string | undefined {
+  function mismatchReason({ signals = [], witness_only, artifacts }: RegisteredCircuit): string | undefined {
     if (signals.some(({ from }) => from === "context"))
       return "the cluster would replace its --context input";
     if (wasm === undefined) return undefined;
     if (witness_only) return "it has no wasm, which fullProve needs";
     return (artifacts?.wasm ?? wasm).sha256 === wasm.sha256 ? undefined : "with a different wasm";
   }
-  const fitting = with_key.filter((circuit) => flawOf(circuit) === undefined);
-  if (fitting.length === 0)
+  const matching = withKey.filter((circuit) => mismatchReason(circuit) === undefined);
+  if (matching.length === 0)
     return {
-      reason: `The zkey is registered as ${namesOf(with_key)}, but ${with_key.map(flawOf)[0]}. Register it under a new name:`,
+      reason: `The zkey is registered as ${namesOf(withKey)}, but ${withKey.map(mismatchReason)[0]}. Register it under a new name:`,
       needs_circuit: true,
     };
-  const chosen = fitting.filter(
-    ({ name }) => fitting.length === 1 || mayUseCircuit(name, { circuits: preferred }),
+  const chosen = matching.filter(
+    ({ name }) => matching.length === 1 || mayUseCircuit(name, { circuits: preferred }),
   );
   const [only] = chosen;
   if (only !== undefined && chosen.length === 1) return { circuit: only };
   return {
-    reason: `The circuits ${namesOf(fitting)} have the same zkey. Choose one with TROIKA_CIRCUITS, or retire the others.`,
+    reason: `The circuits ${namesOf(matching)} have the same zkey. Choose one with TROIKA_CIRCUITS, or retire the others.`,
     needs_circuit: false,
   };
 }
 
 export async function findCircuit(
   { client, preferred }: Settings,
-  wanted: Wanted,
+  wanted: CircuitQuery,
   signal: AbortSignal,
 ): Promise<RegisteredCircuit> {
   const known = choose(lists.get(client) ?? [], wanted, preferred);

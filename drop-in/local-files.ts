@@ -108,18 +108,18 @@ async function sectionsOf(source: FileSource, kind: "zkey" | "wtns") {
   const head = await bytesAt(source, 0, HEAD_BYTES);
   if (head.length < HEAD_BYTES || head.toString("latin1", 0, 4) !== kind) throw invalid();
   if (head.readUInt32LE(8) > SECTIONS_MAX) throw invalid();
-  const places = new Map<number, { readonly at: number; readonly length: number }>();
+  const sections = new Map<number, { readonly at: number; readonly length: number }>();
   for (let left = head.readUInt32LE(8), at = HEAD_BYTES; left > 0; left--) {
     if (at + HEAD_BYTES > source.size) throw invalid();
     const entry = await bytesAt(source, at, HEAD_BYTES);
     const [id, length] = [entry.readUInt32LE(0), Number(entry.readBigUInt64LE(4))];
-    if (places.has(id)) throw invalid();
-    places.set(id, { at: at + HEAD_BYTES, length });
+    if (sections.has(id)) throw invalid();
+    sections.set(id, { at: at + HEAD_BYTES, length });
     at += HEAD_BYTES + length;
     if (at > source.size) throw invalid();
   }
   return async (id: number, bytes: number) => {
-    const { at, length } = places.get(id) ?? { at: 0, length: 0 };
+    const { at, length } = sections.get(id) ?? { at: 0, length: 0 };
     const content = await bytesAt(source, at, Math.min(length, bytes));
     let done = 0;
     function integer(size: number): bigint {
@@ -137,20 +137,20 @@ export function readKey(zkey: FileArgument): Promise<LocalKey> {
     const protocol = PROTOCOLS.get((await section(1, 4)).count());
     if (protocol === undefined) throw new Error("The zkey isn't a Groth16, PLONK or FFLONK key.");
     const { content, integer, count } = await section(2, HEADER_BYTES_MAX);
-    const [_base_field, order] = [integer(count()), integer(count())];
-    const [variables, public_count, _domain] = [count(), count(), count()];
-    const witness_size = protocol === "groth16" ? variables : variables - count();
+    const [_baseField, order] = [integer(count()), integer(count())];
+    const [variables, publicCount, _domain] = [count(), count(), count()];
+    const witnessSize = protocol === "groth16" ? variables : variables - count();
     // Programs often load the same key into a new buffer for each proof. To avoid rehashing it, we identify
     // it by its header and its first and last bytes, which contain the points of the verifying key.
     const fingerprint = createHash("sha256").update(`${source.size}`).update(content);
     for (const at of [0, Math.max(0, source.size - SAMPLE_BYTES)])
       fingerprint.update(await bytesAt(source, at, SAMPLE_BYTES));
     const sha256 = await hashOf(source, fingerprint.digest("hex"));
-    return { protocol, order, witness_size, public_count, sha256 };
+    return { protocol, order, witness_size: witnessSize, public_count: publicCount, sha256 };
   });
 }
 
-export function assertFits(witness: WitnessShape, key: LocalKey): void {
+export function assertWitnessMatchesKey(witness: WitnessShape, key: LocalKey): void {
   if (witness.order !== key.order)
     throw new Error("The curve of the witness does not match the curve of the proving key.");
   if (witness.witness_size !== key.witness_size)
@@ -164,7 +164,7 @@ export function assertFits(witness: WitnessShape, key: LocalKey): void {
 export async function publicValuesOf(witness: FileSource, key: LocalKey): Promise<readonly string[]> {
   const section = await sectionsOf(witness, "wtns");
   const header = await section(1, HEADER_BYTES_MAX);
-  assertFits({ order: header.integer(header.count()), witness_size: header.count() }, key);
+  assertWitnessMatchesKey({ order: header.integer(header.count()), witness_size: header.count() }, key);
   const { integer } = await section(2, (1 + key.public_count) * ELEMENT_BYTES);
   if (integer(ELEMENT_BYTES) !== 1n)
     throw new Error("The wtns file is invalid, because it doesn't start with the constant 1.");

@@ -10,7 +10,7 @@ import {
   requestedInputs,
   type Signals,
 } from "./clear-inputs.ts";
-import { findCircuit, forgetCircuits, type Wanted } from "./find-circuit.ts";
+import { findCircuit, forgetCircuits, type CircuitQuery } from "./find-circuit.ts";
 import { hashOf, type LocalKey, pathOf, publicValuesOf, readKey, withSource } from "./local-files.ts";
 import { type Order, runTask } from "./run-task.ts";
 import { readSettings, type Settings } from "./settings.ts";
@@ -55,7 +55,7 @@ async function withCall(
 
 async function proveOn(
   { settings, key, signal }: Call,
-  wanted: Wanted,
+  wanted: CircuitQuery,
   orderFor: (circuit: RegisteredCircuit) => Promise<Omit<Order, "circuit">>,
 ): Promise<ProofResult> {
   async function run() {

@@ -29,8 +29,8 @@ function assertVerifiable(protocol: Protocol, entry: string | undefined): void {
  *
  * @param findEntry Returns the entry point of the snarkjs that will verify the proofs, if one is installed.
  */
-export function provingOf(protocol: Protocol, findEntry: () => string | undefined): Proving {
-  function calls() {
+export function createProving(protocol: Protocol, findEntry: () => string | undefined): Proving {
+  function loadProver() {
     assertVerifiable(protocol, findEntry());
     return import("./prove.ts");
   }
@@ -38,8 +38,8 @@ export function provingOf(protocol: Protocol, findEntry: () => string | undefine
     async fullProve(input, wasm, zkey) {
       // Copy the input synchronously. With snarkjs, callers may modify it without waiting for the promise.
       const copy = copyOf(input) as object;
-      return (await calls()).fullProve(protocol, copy, wasm, zkey);
+      return (await loadProver()).fullProve(protocol, copy, wasm, zkey);
     },
-    prove: async (zkey, witness) => (await calls()).prove(protocol, zkey, witness),
+    prove: async (zkey, witness) => (await loadProver()).prove(protocol, zkey, witness),
   };
 }

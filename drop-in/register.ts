@@ -7,7 +7,7 @@ import { types } from "node:util";
 import { getEnvironmentData, isMainThread, setEnvironmentData } from "node:worker_threads";
 import { watchChildren } from "./children.ts";
 import { COMMON_JS, initialize, load, REPLACE } from "./module-hooks.ts";
-import { provingOf } from "./proving.ts";
+import { createProving } from "./proving.ts";
 import { inspectSoon } from "./required-modules.ts";
 import { type Findings, markFound, newFindings, warnOfCopy, warnOnce, wasFound } from "./warnings.ts";
 
@@ -30,7 +30,7 @@ function replace(own: Readonly<Record<string, object | undefined>>, entry: strin
   markFound(findings);
   const protocols = (["groth16", "plonk", "fflonk"] as const).filter((name) => name in own);
   return Object.fromEntries(
-    protocols.map((name) => [name, { ...own[name], ...provingOf(name, () => entry) }]),
+    protocols.map((name) => [name, { ...own[name], ...createProving(name, () => entry) }]),
   );
 }
 Object.assign(globalThis, { [Symbol.for(REPLACE)]: replace });
@@ -46,9 +46,9 @@ function hasWorkingSyncHooks(): boolean {
   return (isFrom("22.22.3") && !isFrom("23")) || (isFrom("24.11.1") && !isFrom("25")) || isFrom("26");
 }
 
-const has_sync_hooks = typeof Module.registerHooks === "function" && hasWorkingSyncHooks();
+const hasSyncHooks = typeof Module.registerHooks === "function" && hasWorkingSyncHooks();
 initialize(findings);
-if (has_sync_hooks) Module.registerHooks({ load });
+if (hasSyncHooks) Module.registerHooks({ load });
 else Module.register("./module-hooks.js", import.meta.url, { data: findings });
 
 const modules = Module.prototype as unknown as { load(this: Module, filename: string): void };
@@ -63,7 +63,7 @@ modules.load = function (filename) {
     );
   loadModule.call(this, filename);
   if (COMMON_JS.test(filename)) Object.assign(this.exports, replace(this.exports, filename));
-  else if (!has_sync_hooks && types.isModuleNamespaceObject(this.exports)) inspectSoon(findings);
+  else if (!hasSyncHooks && types.isModuleNamespaceObject(this.exports)) inspectSoon(findings);
 };
 
 /** Warns if the hook has never seen snarkjs. This catches loaders that bypass all the checks above. */

@@ -39,17 +39,17 @@ function inspect(findings: Findings): void {
   }
 }
 
-let is_due = false;
+let isScheduled = false;
 
 /**
  * Schedules an inspection in a microtask, so that consecutive `require` calls share one. It still runs before
  * any proof, because proving has to read files first.
  */
 export function inspectSoon(findings: Findings): void {
-  if (is_due) return;
-  is_due = true;
+  if (isScheduled) return;
+  isScheduled = true;
   queueMicrotask(() => {
-    is_due = false;
+    isScheduled = false;
     inspect(findings);
   });
 }

@@ -3,7 +3,7 @@
  * cluster.
  */
 import { createRequire } from "node:module";
-import { provingOf } from "./proving.ts";
+import { createProving } from "./proving.ts";
 import type { Proving } from "./types.ts";
 
 export type { FileArgument, ProofResult, Proving } from "./types.ts";
@@ -14,9 +14,9 @@ type Common = "verify" | "exportSolidityCallData";
 
 /** Finds the entry point of the program's own snarkjs, since this package doesn't include one. */
 function findEntry(): string | undefined {
-  for (const place of [process.argv[1], `${process.cwd()}/`, import.meta.url]) {
+  for (const base of [process.argv[1], `${process.cwd()}/`, import.meta.url]) {
     try {
-      return createRequire(place ?? "").resolve("snarkjs");
+      return createRequire(base ?? "").resolve("snarkjs");
     } catch (error) {
       if (!["MODULE_NOT_FOUND", "ERR_INVALID_ARG_VALUE"].includes(Object(error).code)) throw error;
     }
@@ -33,14 +33,14 @@ function ownSnarkjs() {
 }
 
 function namespace<Name extends string = never>(
-  protocol: Parameters<typeof provingOf>[0],
+  protocol: Parameters<typeof createProving>[0],
   ...more: Name[]
 ): Proving & Own<Common | Name> {
   const others = ["verify", "exportSolidityCallData", ...more].map((name) => [
     name,
     async (...args: unknown[]) => ownSnarkjs()[protocol][name](...args),
   ]);
-  return { ...Object.fromEntries(others), ...provingOf(protocol, findEntry) };
+  return { ...Object.fromEntries(others), ...createProving(protocol, findEntry) };
 }
 
 export const groth16: Proving & Own<Common> = namespace("groth16");

@@ -13,9 +13,9 @@ import { getPriority, setPriority } from "node:os";
 import { setImmediate as nextTurn, setTimeout as sleep } from "node:timers/promises";
 import { fileURLToPath } from "node:url";
 import { otherThreadIds, processIds, statOf } from "./proc.ts";
-import { shortPathOf } from "./short-path.ts";
+import { createShortPath } from "./short-path.ts";
 
-export interface GuardOrder {
+export interface GuardOptions {
   /** The program's working directory. This and `env` default to the guard's own. */
   readonly cwd?: string;
   readonly env?: NodeJS.ProcessEnv;
@@ -60,16 +60,16 @@ const ORPHAN_GRACE_MS = 1_000;
 const KILL_WAIT_MS = 2_000;
 
 /** Whether any process in the group is still running. */
-export function groupLives(group: number): boolean {
+export function isGroupAlive(group: number): boolean {
   try {
     process.kill(-group, 0);
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code !== "EPERM") return false;
   }
-  return process.platform !== "linux" || groupRuns(group);
+  return process.platform !== "linux" || hasRunningProcess(group);
 }
 
-function groupRuns(group: number): boolean {
+function hasRunningProcess(group: number): boolean {
   return processIds().some((pid) => {
     const stat = statOf(pid);
     return stat?.group === group && !stat.zombie;
@@ -85,20 +85,20 @@ export function signalGroup(group: number, signal: NodeJS.Signals): void {
 }
 
 /** Sends SIGTERM to the group, and SIGKILL after `grace_ms` if a process is left. */
-export async function endGroup(group: number, grace_ms: number): Promise<void> {
+export async function terminateGroup(group: number, graceMs: number): Promise<void> {
   signalGroup(group, "SIGTERM");
-  const asked = performance.now();
-  while (groupLives(group) && performance.now() - asked < grace_ms) await sleep(POLL_MS);
+  const terminatedAt = performance.now();
+  while (isGroupAlive(group) && performance.now() - terminatedAt < graceMs) await sleep(POLL_MS);
   signalGroup(group, "SIGKILL");
   const killed = performance.now();
-  while (groupLives(group) && performance.now() - killed < KILL_WAIT_MS) await sleep(POLL_MS);
+  while (isGroupAlive(group) && performance.now() - killed < KILL_WAIT_MS) await sleep(POLL_MS);
 }
 
 /**
  * Waits until the listeners have seen every signal that was sent so far. Any thread can receive a signal and pass it to the event
  * loop, so on a busy machine, a child's exit or a message can overtake a signal that came before it.
  */
-async function signalsHandled(): Promise<void> {
+async function waitForPendingSignals(): Promise<void> {
   // There is no timeout, because a stalled thread may still have a signal to deliver. The launcher can still
   // stop the guard.
   while (otherThreadIds().some((id) => statOf(id)?.busy)) await sleep(1);
@@ -120,13 +120,21 @@ function failToStart(error: Error): never {
  * Spawns the program. Node emits some spawn errors as events and throws others, such as ENOMEM and ETXTBSY.
  * We report both as a failure to start, so that they aren't mistaken for the program exiting.
  */
-function start({ command, args, cwd, env = process.env, nice, stdin, temporary }: GuardOrder): ChildProcess {
+function start({
+  command,
+  args,
+  cwd,
+  env = process.env,
+  nice,
+  stdin,
+  temporary,
+}: GuardOptions): ChildProcess {
   try {
     // Only root may lower its niceness.
     if (nice > Math.max(0, getPriority())) setPriority(nice);
     return spawn(command, args, {
       cwd,
-      env: temporary === undefined ? env : { ...env, TMPDIR: shortPathOf(temporary) },
+      env: temporary === undefined ? env : { ...env, TMPDIR: createShortPath(temporary) },
       stdio: [stdin ? "inherit" : "ignore", "inherit", "inherit"],
       detached: true,
     }).on("error", failToStart);
@@ -135,7 +143,7 @@ function start({ command, args, cwd, env = process.env, nice, stdin, temporary }
   }
 }
 
-function guard(order: GuardOrder): void {
+function guard(order: GuardOptions): void {
   // Install the listeners before spawning. Otherwise, a signal could kill the guard and leave the program
   // running.
   for (const signal of ["SIGTERM", "SIGINT", "SIGHUP"] as const) {
@@ -143,30 +151,30 @@ function guard(order: GuardOrder): void {
   }
   const child = start(order);
   let ending: Promise<void> | undefined;
-  let interrupted_by: string | undefined;
-  const end = (grace_ms: number) => {
+  let interruptedBy: string | undefined;
+  const end = (graceMs: number) => {
     if (child.pid === undefined) process.exit(1);
-    ending ??= endGroup(child.pid, grace_ms);
+    ending ??= terminateGroup(child.pid, graceMs);
     return ending;
   };
   async function finish(code: number | null, signal: string | null): Promise<never> {
     await end(order.grace_ms);
-    const is_cut = order.lingers && code === 0 && interrupted_by !== undefined;
-    const outcome = is_cut ? { code: null, signal: interrupted_by ?? null } : { code, signal };
+    const wasInterrupted = order.lingers && code === 0 && interruptedBy !== undefined;
+    const outcome = wasInterrupted ? { code: null, signal: interruptedBy ?? null } : { code, signal };
     report({ type: "ended", ...outcome });
     process.exit(outcome.code ?? 1);
   }
   let resume = () => {};
-  function interrupt(signal: string, grace_ms: number): void {
-    if (ending === undefined) interrupted_by = signal;
-    void end(grace_ms);
+  function interrupt(signal: string, graceMs: number): void {
+    if (ending === undefined) interruptedBy = signal;
+    void end(graceMs);
     resume();
   }
   child.on("spawn", () => report({ type: "running", group: child.pid ?? 0 }));
   child.on("exit", (code, signal) => {
     if (!order.lingers || code !== 0 || ending !== undefined) return void finish(code, signal);
     resume = () => void finish(code, signal);
-    process.once("message", () => signalsHandled().then(resume));
+    process.once("message", () => waitForPendingSignals().then(resume));
     report({ type: "lingering" });
   });
   const orphaned = () => interrupt("SIGHUP", Math.min(order.grace_ms, ORPHAN_GRACE_MS));
@@ -178,5 +186,5 @@ if (import.meta.main) {
   if (process.env.NODE_COMPILE_CACHE === COMPILE_CACHE) delete process.env.NODE_COMPILE_CACHE;
   const [, , order] = process.argv;
   if (order === undefined) process.once("message", guard);
-  else guard(JSON.parse(order) as GuardOrder);
+  else guard(JSON.parse(order) as GuardOptions);
 }

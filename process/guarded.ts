@@ -4,9 +4,9 @@ import { type ChildProcess, spawn } from "node:child_process";
 import { existsSync } from "node:fs";
 import type { Readable, Writable } from "node:stream";
 import { fileURLToPath } from "node:url";
-import { COMPILE_CACHE, endGroup, type GuardMessage, type GuardOrder } from "./guard.ts";
+import { COMPILE_CACHE, terminateGroup, type GuardMessage, type GuardOptions } from "./guard.ts";
 
-export interface Ended {
+export interface ExitStatus {
   readonly code: number | null;
   readonly signal: string | null;
   /** Why the program could not be started. */
@@ -23,7 +23,7 @@ export interface Guarded {
   readonly stdout: Readable;
   readonly stderr: Readable;
   /** Resolves once the program and all its child processes have exited. */
-  readonly ended: Promise<Ended>;
+  readonly ended: Promise<ExitStatus>;
   /**
    * Resolves to true when a program started with `lingers` exits with status 0, or to false on any other
    * exit.
@@ -40,7 +40,7 @@ export interface Guarded {
   kill(): void;
 }
 
-export interface Program extends Pick<GuardOrder, "lingers" | "temporary"> {
+export interface Program extends Pick<GuardOptions, "lingers" | "temporary"> {
   readonly command: string;
   readonly args: readonly string[];
   readonly cwd: string;
@@ -99,7 +99,7 @@ export function startSpareGuard(env: NodeJS.ProcessEnv): SpareGuard {
 }
 
 export function startGuarded(program: Program, spare?: SpareGuard): Guarded {
-  const order: GuardOrder = {
+  const order: GuardOptions = {
     command: program.command,
     args: program.args,
     nice: program.nice ?? 0,
@@ -110,26 +110,26 @@ export function startGuarded(program: Program, spare?: SpareGuard): Guarded {
   };
   const waiting = order.stdin ? undefined : spare?.take();
   // Ignore send errors. If the guard has just exited, the `exit` handler reports it.
-  waiting?.send({ ...order, cwd: program.cwd, env: program.env } satisfies GuardOrder, () => {});
+  waiting?.send({ ...order, cwd: program.cwd, env: program.env } satisfies GuardOptions, () => {});
   const guard = waiting ?? startGuard([JSON.stringify(order)], program);
   const { stdin, stdout, stderr } = guard;
   if (stdout === null || stderr === null) throw new Error("the guard was started without pipes");
 
   let group: number | undefined;
   let ending = false;
-  let outcome: Ended | undefined;
+  let outcome: ExitStatus | undefined;
   guard.on("message", (message: GuardMessage) => {
     if (message.type === "running") group = message.group;
     else if (message.type === "failed") outcome = { code: 1, signal: null, reason: message.reason };
     else if (message.type === "ended") outcome = { code: message.code, signal: message.signal };
   });
-  const ended = new Promise<Ended>((resolve) => {
+  const ended = new Promise<ExitStatus>((resolve) => {
     guard.on("error", (error) => resolve({ code: 1, signal: null, reason: error.message }));
     guard.on("exit", async (code, signal) => {
       // Node can report the exit before it has read the guard's last messages.
       if (guard.connected) await new Promise((resume) => guard.once("disconnect", resume));
       // If the guard was killed, its group is still running.
-      if (group !== undefined) await endGroup(group, ending ? program.grace_ms : 0);
+      if (group !== undefined) await terminateGroup(group, ending ? program.grace_ms : 0);
       resolve(outcome ?? { code, signal });
     });
   });
@@ -139,7 +139,7 @@ export function startGuarded(program: Program, spare?: SpareGuard): Guarded {
   });
   const kill = () => {
     ending = true;
-    if (group !== undefined) void endGroup(group, 0);
+    if (group !== undefined) void terminateGroup(group, 0);
     guard.kill("SIGTERM");
   };
   return {

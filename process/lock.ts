@@ -6,7 +6,7 @@
 import { linkSync, mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { Problem } from "./problem.ts";
-import { lives, statOf } from "./proc.ts";
+import { isAlive, statOf } from "./proc.ts";
 
 export interface Running {
   readonly router_url: string;
@@ -16,7 +16,7 @@ export interface Running {
   readonly certificate?: string | undefined;
 }
 
-interface Held extends Running {
+interface LockContents extends Running {
   readonly v: 1;
   readonly pid: number;
   /** Start time of the process in clock ticks since boot. Only on Linux. */
@@ -37,9 +37,9 @@ function lockFile(directory: string): string {
  * Reads the lock file with minimal validation, since only a launcher writes it. Nearly every command reads
  * it, and loading a schema would double the command's running time.
  */
-function readLock(file: string): Held | undefined {
+function readLock(file: string): LockContents | undefined {
   try {
-    const held = JSON.parse(readFileSync(file, "utf8")) as Held;
+    const held = JSON.parse(readFileSync(file, "utf8")) as LockContents;
     return held.v === 1 && Number.isInteger(held.pid) && held.pid > 0 ? held : undefined;
   } catch {
     return undefined;
@@ -49,7 +49,7 @@ function readLock(file: string): Held | undefined {
 /** Returns the cluster that is running in this state directory, if any. */
 export function runningCluster(directory: string): (Running & { readonly pid: number }) | undefined {
   const held = readLock(lockFile(directory));
-  return held !== undefined && lives(held.pid, held.started) ? held : undefined;
+  return held !== undefined && isAlive(held.pid, held.started) ? held : undefined;
 }
 
 /**
@@ -57,7 +57,7 @@ export function runningCluster(directory: string): (Running & { readonly pid: nu
  *
  * @throws {Problem} If another launcher holds the lock.
  */
-export function takeLock(directory: string, running: Running): Lock {
+export function acquireLock(directory: string, running: Running): Lock {
   mkdirSync(directory, { recursive: true });
   const file = lockFile(directory);
   const own = `${file}.${process.pid}`;
@@ -77,7 +77,7 @@ export function takeLock(directory: string, running: Running): Lock {
         if ((error as NodeJS.ErrnoException).code !== "EEXIST") throw error;
       }
       const held = readLock(file);
-      if ((held !== undefined && lives(held.pid, held.started)) || attempt === 3) {
+      if ((held !== undefined && isAlive(held.pid, held.started)) || attempt === 3) {
         throw new Problem(
           `A cluster is already running on ${directory} (process ${held?.pid ?? "unknown"}, ${held?.router_url ?? "address unknown"}). Stop it with Ctrl-C or \`kill ${held?.pid ?? ""}\` first.`,
         );
@@ -86,7 +86,7 @@ export function takeLock(directory: string, running: Running): Lock {
       try {
         renameSync(file, `${own}.stale`);
         const moved = readLock(`${own}.stale`);
-        if (moved !== undefined && lives(moved.pid, moved.started)) linkSync(`${own}.stale`, file);
+        if (moved !== undefined && isAlive(moved.pid, moved.started)) linkSync(`${own}.stale`, file);
         else takenOver = true;
         rmSync(`${own}.stale`, { force: true });
       } catch (error) {

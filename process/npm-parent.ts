@@ -3,7 +3,7 @@
  * forward signals, so the script would otherwise keep running after npm is killed.
  */
 import { basename } from "node:path";
-import { listOf, statOf } from "./proc.ts";
+import { readProcList, statOf } from "./proc.ts";
 
 const RUNNERS = /npm|npx|yarn|pnpm|bun/;
 /** Matches an npm script that runs Troika directly, rather than through a program that might detach it. */
@@ -13,7 +13,7 @@ const RUNS_TROIKA =
 const IN_BACKGROUND = /(?<![&>])&(?![&>])/;
 
 const parentOf = (pid: number): number | undefined => statOf(pid)?.parent;
-const commandOf = (pid: number): readonly string[] => listOf(pid, "cmdline");
+const commandOf = (pid: number): readonly string[] => readProcList(pid, "cmdline");
 
 /** Returns the PIDs of our ancestors, up to npm. Outside Linux, only the parent is available. */
 function ancestry(): readonly (number | undefined)[] {
@@ -29,8 +29,8 @@ function ancestry(): readonly (number | undefined)[] {
 export function npmMayHoldSignal(): boolean {
   const [parent = 0] = ancestry();
   const [program = "", script = ""] = commandOf(parent).join(" ").split(" ");
-  const is_npm = RUNNERS.test(basename(program)) || RUNNERS.test(basename(script));
-  if (!is_npm || process.env.npm_lifecycle_event === undefined) return false;
+  const isNpm = RUNNERS.test(basename(program)) || RUNNERS.test(basename(script));
+  if (!isNpm || process.env.npm_lifecycle_event === undefined) return false;
   // If select-node.js relaunched this command, the signal passes through npm and then that wrapper, so check
   // them in that order.
   return [parent, process.ppid].map(statOf).some((stat) => stat?.busy || stat?.suspended);

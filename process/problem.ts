@@ -3,17 +3,17 @@ export class Problem extends Error {
   override readonly name = "Problem";
   readonly exitCode: number;
 
-  constructor(sentence: string, exitCode = 1) {
+  constructor(message: string, exitCode = 1) {
     // The sentence may end with the message of another error, which has its own final punctuation.
-    super(sentence.replace(/([.?])\.$/, "$1"));
+    super(message.replace(/([.?])\.$/, "$1"));
     this.exitCode = exitCode;
   }
 }
 
 /** An unknown command or an invalid flag. The command's usage is printed after the message. */
 export class UsageProblem extends Problem {
-  constructor(sentence: string) {
-    super(sentence, 2);
+  constructor(message: string) {
+    super(message, 2);
   }
 }
 

@@ -28,7 +28,7 @@ export function otherThreadIds(): readonly number[] {
 }
 
 /** Returns a process's command-line arguments or environment variables. */
-export function listOf(pid: number, file: "cmdline" | "environ"): readonly string[] {
+export function readProcList(pid: number, file: "cmdline" | "environ"): readonly string[] {
   return onLinux(() => readFileSync(`/proc/${pid}/${file}`, "utf8"))?.split("\0") ?? [];
 }
 
@@ -62,7 +62,7 @@ export function statOf(pid: number): ProcessStat | undefined {
   };
 }
 
-export function lives(pid: number, started: string | undefined): boolean {
+export function isAlive(pid: number, started: string | undefined): boolean {
   try {
     process.kill(pid, 0);
   } catch (error) {
@@ -89,5 +89,5 @@ export const THIS_PROCESS = [NAMESPACE, process.pid, statOf(process.pid)?.starte
  */
 export function hasExited(name: string): boolean | undefined {
   const [namespace, pid, started, host = HOST] = name.split(".");
-  return namespace === NAMESPACE && host === HOST ? !lives(Number(pid), started || undefined) : undefined;
+  return namespace === NAMESPACE && host === HOST ? !isAlive(Number(pid), started || undefined) : undefined;
 }

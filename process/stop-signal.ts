@@ -12,7 +12,7 @@ const SAME_SIGNAL_MS = 1_000;
 const FORWARD_POLL_MS = 100;
 
 /** Waits until a forwarded copy of a signal would have reached the listeners, even if npm or this process stalls. */
-async function forwardingDone(): Promise<void> {
+async function waitForForwardedSignals(): Promise<void> {
   const pause = () => sleep(FORWARD_POLL_MS, undefined, { ref: false });
   while (npmMayHoldSignal()) await pause();
   await pause();
@@ -39,8 +39,8 @@ export function listenForStop(
 ): StopSignal {
   const controller = new AbortController();
   const stop = () => controller.abort(new Error("stopped by a signal"));
-  let asked_at: number | undefined;
-  let expects_copy = true;
+  let firstSignalAt: number | undefined;
+  let expectsCopy = true;
   function receive(name: NodeJS.Signals): void {
     if (name === "SIGHUP" && onHangup !== undefined) {
       // SIGHUP kills npm, so stop treating npm's exit as a request to stop.
@@ -51,25 +51,25 @@ export function listenForStop(
     stop();
     // A terminal that closes can send SIGHUP twice.
     if (name === "SIGHUP") return;
-    if (asked_at === undefined) {
-      asked_at = performance.now();
-      void forwardingDone().then(() => {
-        expects_copy = false;
+    if (firstSignalAt === undefined) {
+      firstSignalAt = performance.now();
+      void waitForForwardedSignals().then(() => {
+        expectsCopy = false;
       });
-    } else if (expects_copy) expects_copy = false;
-    else if (performance.now() - asked_at >= SAME_SIGNAL_MS) onSecondSignal();
+    } else if (expectsCopy) expectsCopy = false;
+    else if (performance.now() - firstSignalAt >= SAME_SIGNAL_MS) onSecondSignal();
   }
   for (const name of SIGNALS) process.on(name, receive);
 
   const npmGone = npmWatch(script);
-  let was_gone = false;
+  let wasGone = false;
   // Wait one more poll before stopping. If a SIGHUP killed npm, that gives our own SIGHUP handler time to
   // run.
-  function look(): void {
-    if (was_gone) stop();
-    was_gone = npmGone?.() === true;
+  function pollNpm(): void {
+    if (wasGone) stop();
+    wasGone = npmGone?.() === true;
   }
-  const watch = npmGone && setInterval(look, PARENT_POLL_MS).unref();
+  const watch = npmGone && setInterval(pollNpm, PARENT_POLL_MS).unref();
   return {
     signal: controller.signal,
     dispose() {

@@ -5,14 +5,14 @@
 import { parse, TomlError } from "smol-toml";
 import { decodeText } from "../src/api/json-file.ts";
 
-function jsonOf(value: unknown, place: string): unknown {
+function jsonOf(value: unknown, path: string): unknown {
   if (typeof value === "bigint") return Number.isSafeInteger(Number(value)) ? Number(value) : String(value);
   if (typeof value === "number" || value instanceof Date)
-    throw new SyntaxError(`${place} is a fraction or a date, but must be an integer or a quoted string`);
+    throw new SyntaxError(`${path} is a fraction or a date, but must be an integer or a quoted string`);
   if (typeof value !== "object" || value === null) return value;
-  if (Array.isArray(value)) return value.map((item, i) => jsonOf(item, `${place}[${i}]`));
+  if (Array.isArray(value)) return value.map((item, i) => jsonOf(item, `${path}[${i}]`));
   return Object.fromEntries(
-    Object.entries(value).map(([name, part]) => [name, jsonOf(part, place ? `${place}.${name}` : name)]),
+    Object.entries(value).map(([name, part]) => [name, jsonOf(part, path ? `${path}.${name}` : name)]),
   );
 }
 

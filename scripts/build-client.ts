@@ -67,13 +67,13 @@ function bundle(
   });
 }
 
-await pack(README, async (folder, scratch) => {
+await pack(README, async (directory, scratch) => {
   const declarations = join(scratch, "declarations");
   compile(declarations, "--emitDeclarationOnly");
-  copyDeclarations(declarations, join(folder, "types"));
+  copyDeclarations(declarations, join(directory, "types"));
   // On Node 20, `register.js` loads `module-hooks.js` by its path.
-  await bundle([ENTRY, SEALED, SNARKJS, REGISTER, "drop-in/module-hooks"], folder, "neutral");
-  await bundle([ENTRY, SEALED], join(folder, "browser"), "browser");
+  await bundle([ENTRY, SEALED, SNARKJS, REGISTER, "drop-in/module-hooks"], directory, "neutral");
+  await bundle([ENTRY, SEALED], join(directory, "browser"), "browser");
   return {
     name: "troika-client",
     version: manifest.version,

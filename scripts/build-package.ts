@@ -1,7 +1,7 @@
 /** Compiles the Node programs into `dist/package`, and bundles the Worker into `dist/worker`. */
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { SWITCHES } from "../cli/worker/switches.ts";
+import { OPTIONAL_VERIFIERS } from "../cli/worker/switches.ts";
 import { buildPrograms } from "./build-programs.ts";
 import { ROOT } from "./packing.ts";
 
@@ -18,4 +18,4 @@ export default router;
 process.chdir(ROOT);
 await buildPrograms(join(ROOT, "dist"), "npx troika");
 writeFileSync("dist/worker/worker.d.ts", WORKER_TYPES);
-for (const name of SWITCHES) writeFileSync(`dist/worker/${name}.d.ts`, "export {};\n");
+for (const name of OPTIONAL_VERIFIERS) writeFileSync(`dist/worker/${name}.d.ts`, "export {};\n");

@@ -61,14 +61,14 @@ async function dependencies(): Promise<Record<string, string>> {
   );
 }
 
-await pack(README, async (folder) => {
+await pack(README, async (directory) => {
   const { version, license, type, engines, peerDependencies, peerDependenciesMeta } = manifest;
   const identity = { name: "troika-pool", version, type };
-  compile(join(folder, "dist/package"), "--declaration", "false");
+  compile(join(directory, "dist/package"), "--declaration", "false");
   // The programs read their name and version from this copy.
-  writeFileSync(join(folder, "dist/package/package.json"), JSON.stringify(identity));
+  writeFileSync(join(directory, "dist/package/package.json"), JSON.stringify(identity));
   for (const path of FILES)
-    cpSync(join(ROOT, path), join(folder, path), {
+    cpSync(join(ROOT, path), join(directory, path), {
       recursive: true,
       filter: (file) => !NOT_SHIPPED.test(file),
     });

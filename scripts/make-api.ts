@@ -191,17 +191,17 @@ function operationSection(document: Document, route: Route): string {
   const { summary, description, parameters = [], requestBody, responses } = operation;
   const own = parameters.filter((parameter) => parameter.in !== "path");
   const [bodyType, body] = Object.entries(requestBody?.content ?? {})[0] ?? [];
-  const answers = Object.entries(responses)
+  const replies = Object.entries(responses)
     .filter(
       ([, { content }]) =>
         content === undefined || Object.keys(content).some((type) => !type.includes("problem")),
     )
-    .map(([status, answer]) => {
-      const shapes = Object.entries(answer.content ?? {})
+    .map(([status, response]) => {
+      const shapes = Object.entries(response.content ?? {})
         .filter(([type]) => !type.includes("problem"))
         .map(([type, { schema }]) => (type === "application/json" ? typeOf(schema) : `\`${type}\``));
-      const headers = Object.keys(answer.headers ?? {}).map((name) => `\`${name}\``);
-      return `| ${status} | ${cell(answer.description)} | ${cell(shapes.join(", "))} | ${headers.join(" ")} |`;
+      const headers = Object.keys(response.headers ?? {}).map((name) => `\`${name}\``);
+      return `| ${status} | ${cell(response.description)} | ${cell(shapes.join(", "))} | ${headers.join(" ")} |`;
     });
   const introduction = [`### \`${route.method} ${path}\``, `${summary}. ${description}`];
   // A strict route has the same parameters, body and responses as the route that it refers to.
@@ -230,7 +230,7 @@ function operationSection(document: Document, route: Route): string {
     ...(body === undefined
       ? []
       : [bodyType === "application/json" ? bodySection(document, body.schema) : `Body: \`${bodyType}\``]),
-    ["| Status | Description | Body | Headers |", "|---|---|---|---|", ...answers].join("\n"),
+    ["| Status | Description | Body | Headers |", "|---|---|---|---|", ...replies].join("\n"),
     problemsLine(route),
   ].join("\n\n");
 }

@@ -68,26 +68,30 @@ async function pipeline(): Promise<string> {
     await join(await block(1), await block(2)),
     await join(await block(3), await block(4)),
   );
-  const [worker_id, boot_id] = ["gpu-1", "1"];
+  const [workerId, bootId] = ["gpu-1", "1"];
   const circuits = [await client.circuits.get("block")];
   await client.workers.register({
-    worker_id,
-    boot_id,
+    worker_id: workerId,
+    boot_id: bootId,
     max_concurrent_tasks: 4,
     circuits,
     capabilities: ["files"],
   });
-  const [first, second, third, fourth] = await client.workers.pull(worker_id, { boot_id, max: 4, wait: 10 });
+  const [first, second, third, fourth] = await client.workers.pull(workerId, {
+    boot_id: bootId,
+    max: 4,
+    wait: 10,
+  });
   if (!first || !second || !third || !fourth) throw new Error("the cluster has had this pipeline before");
   for (const { lease_id } of [first, third])
     await client.workers.complete(lease_id, {
-      worker_id,
+      worker_id: workerId,
       proof: await client.files.upload(Buffer.from(lease_id)),
     });
   const failure = { error_code: "bad-block", message: "the block has no receipts", retryable: false };
-  await client.workers.fail(second.lease_id, { worker_id, ...failure });
+  await client.workers.fail(second.lease_id, { worker_id: workerId, ...failure });
   const leases = [{ lease_id: fourth.lease_id, progress: 0.6 }];
-  setInterval(() => client.workers.heartbeat(worker_id, { boot_id, leases }), 1_000).unref();
+  setInterval(() => client.workers.heartbeat(workerId, { boot_id: bootId, leases }), 1_000).unref();
   return last;
 }
 

@@ -41,22 +41,22 @@ function termsOf(name: string, license: string): string {
   return terms;
 }
 
-/** Returns the paragraphs of the notice for the package in `folder`. */
-export function packageNotices(folder: string): readonly string[] {
+/** Returns the paragraphs of the notice for the package in `directory`. */
+export function packageNotices(directory: string): readonly string[] {
   const {
     name,
     version,
     license,
     author = "",
     homepage = "",
-  } = JSON.parse(read(join(folder, "package.json")));
-  const files = readdirSync(resolve(ROOT, folder))
+  } = JSON.parse(read(join(directory, "package.json")));
+  const files = readdirSync(resolve(ROOT, directory))
     .filter((file) => /^(licen[cs]e|notice|copy(right|ing))/i.test(file))
     .sort();
   return [
     `==== ${name} ${version} (${license}) ${author.name ?? author} ${homepage}`,
     ...(CREDITS[name] ? [CREDITS[name]] : []),
-    ...(files.length === 0 ? [termsOf(name, license)] : files.map((file) => read(join(folder, file)))),
+    ...(files.length === 0 ? [termsOf(name, license)] : files.map((file) => read(join(directory, file)))),
     ...(EMBEDDED[name] ?? []).flatMap(({ license, notices, terms = termsOf(name, license) }) => [
       `---- Libraries in ${name} (${license})`,
       notices.join("\n"),
@@ -82,11 +82,11 @@ export function workerNotices(): string {
     termsOf("@aztec/bb.js", "Apache-2.0"),
   ];
   for (const name of names) {
-    const folder = join("node_modules", name);
-    if (!existsSync(join(ROOT, folder))) continue;
-    const { dependencies: own = {} } = JSON.parse(read(join(folder, "package.json")));
+    const directory = join("node_modules", name);
+    if (!existsSync(join(ROOT, directory))) continue;
+    const { dependencies: own = {} } = JSON.parse(read(join(directory, "package.json")));
     for (const next of Object.keys(own)) names.add(next);
-    texts.push(...packageNotices(folder));
+    texts.push(...packageNotices(directory));
   }
   return `${texts.join("\n\n")}\n`;
 }

@@ -9,11 +9,11 @@ const TSC = join(ROOT, "node_modules/typescript/bin/tsc");
 /** These files are read by path rather than imported, so the compiler doesn't copy them. */
 const ASSETS = "src/**/*.wasm";
 
-/** Compiles the Node programs into `folder`, passing `flags` to the compiler. */
-export function compile(folder: string, ...flags: readonly string[]): void {
-  const project = ["-p", join(ROOT, "tsconfig.package.json"), "--outDir", folder];
+/** Compiles the Node programs into `directory`, passing `flags` to the compiler. */
+export function compile(directory: string, ...flags: readonly string[]): void {
+  const project = ["-p", join(ROOT, "tsconfig.package.json"), "--outDir", directory];
   execFileSync(process.execPath, [TSC, ...project, ...flags], { stdio: "inherit" });
-  for (const file of globSync(ASSETS, { cwd: ROOT })) cpSync(join(ROOT, file), join(folder, file));
+  for (const file of globSync(ASSETS, { cwd: ROOT })) cpSync(join(ROOT, file), join(directory, file));
 }
 
 /**
@@ -22,20 +22,20 @@ export function compile(folder: string, ...flags: readonly string[]): void {
  */
 export async function pack(
   readme: string,
-  fill: (folder: string, scratch: string) => Promise<object>,
+  fill: (directory: string, scratch: string) => Promise<object>,
 ): Promise<void> {
   const scratch = mkdtempSync(join(tmpdir(), "troika-pack-"));
   try {
-    const folder = join(scratch, "package");
-    mkdirSync(folder);
-    const manifest = await fill(folder, scratch);
-    writeFileSync(join(folder, "package.json"), `${JSON.stringify(manifest, undefined, 2)}\n`);
-    writeFileSync(join(folder, "README.md"), readme);
-    cpSync(join(ROOT, "LICENSE"), join(folder, "LICENSE"));
+    const directory = join(scratch, "package");
+    mkdirSync(directory);
+    const manifest = await fill(directory, scratch);
+    writeFileSync(join(directory, "package.json"), `${JSON.stringify(manifest, undefined, 2)}\n`);
+    writeFileSync(join(directory, "README.md"), readme);
+    cpSync(join(ROOT, "LICENSE"), join(directory, "LICENSE"));
     const destination = resolve(process.argv[2] ?? ".");
     mkdirSync(destination, { recursive: true });
     execFileSync("npm", ["pack", "--silent", "--pack-destination", destination], {
-      cwd: folder,
+      cwd: directory,
       stdio: "inherit",
     });
   } finally {

@@ -8,8 +8,8 @@ import { WorkerEntrypoint } from "cloudflare:workers";
 import { NODE_ID } from "./api/members.ts";
 import { parseConfiguration } from "./config/configuration.ts";
 import { FOUNDING_HEADER, hostFounding } from "./protocol/host-founding.ts";
-import { refusedKey } from "./protocol/host-mismatch.ts";
-import { ADDRESSEE_HEADER, ASK_PREFIX, KEY_HEADER, SENDER_HEADER } from "./protocol/remote-replica.ts";
+import { reportRejectedKey } from "./protocol/host-mismatch.ts";
+import { RECIPIENT_HEADER, ASK_PREFIX, KEY_HEADER, SENDER_HEADER } from "./protocol/remote-replica.ts";
 import type { Leadership, ReplicaStub, Unavailable } from "./protocol/rpc.ts";
 import { stubsOf } from "./protocol/stubs.ts";
 import type { Env } from "./replica/replica.ts";
@@ -50,13 +50,13 @@ export class PeerEntrance extends WorkerEntrypoint<Env> {
     const { env } = this;
     const configuration = parseConfiguration(env as unknown as Record<string, unknown>);
     const { hosts } = configuration;
-    const [addressee, sender, given] = [ADDRESSEE_HEADER, SENDER_HEADER, KEY_HEADER].map(
+    const [addressee, sender, given] = [RECIPIENT_HEADER, SENDER_HEADER, KEY_HEADER].map(
       (name) => request.headers.get(name) ?? "",
     );
     const own = hosts?.own ?? addressee ?? "";
     const key = NODE_ID.test(own) ? hosts?.keyOf(own, sender ?? "") : undefined;
     if (key === undefined || !equalDigests(key, given ?? "")) {
-      if (key !== undefined && sender && NODE_ID.test(sender)) refusedKey(own, sender, own);
+      if (key !== undefined && sender && NODE_ID.test(sender)) reportRejectedKey(own, sender, own);
       return new Response("the key does not match the sender", { status: 403 });
     }
     const replica = stubsOf(env.REPLICA, configuration)(own);
@@ -86,7 +86,7 @@ export class PeerEntrance extends WorkerEntrypoint<Env> {
     const path = pathname.slice(ASK_PREFIX.length);
     // Messages between replicas must go through `fetch`, which tells the replica who sent them.
     if (path.startsWith("/peer")) return new Response(null, { status: 404 });
-    const request_id = request.headers.get("x-request-id") ?? undefined;
-    return replica.ask(path, await request.text(), request_id).then((text) => new Response(text), failed);
+    const requestId = request.headers.get("x-request-id") ?? undefined;
+    return replica.ask(path, await request.text(), requestId).then((text) => new Response(text), failed);
   }
 }

@@ -122,8 +122,8 @@ const POOL_LAYERS = [
 type Imports = ReadonlyMap<string, readonly string[]>;
 
 function partOf(file: string): string {
-  const folders = posix.dirname(file).split("/");
-  return folders.slice(0, folders[0] === "src" ? 2 : 1).join("/");
+  const directories = posix.dirname(file).split("/");
+  return directories.slice(0, directories[0] === "src" ? 2 : 1).join("/");
 }
 
 /** Reports the files that are in no layer, and the imports that do not point to a lower one. */
@@ -148,9 +148,9 @@ function cyclic(imports: Imports): readonly string[] {
   return [...left.keys()];
 }
 
-const folders = LAYERS.flat().filter((part) => !part.includes("/"));
+const directories = LAYERS.flat().filter((part) => !part.includes("/"));
 const imports: Imports = new Map(
-  globSync(`{${folders}}/**/*.{ts,tsx}`, { cwd: ROOT, exclude: ["**/node_modules"] }).map((file) => {
+  globSync(`{${directories}}/**/*.{ts,tsx}`, { cwd: ROOT, exclude: ["**/node_modules"] }).map((file) => {
     const source = readFileSync(posix.join(ROOT, file), "utf8");
     const named = source.matchAll(/\b(?:from |import[ (])"(\.[^"]+\.tsx?)"/g);
     return [file, Array.from(named, ([, name = ""]) => posix.join(posix.dirname(file), name))];
@@ -186,12 +186,12 @@ test.each([
   ["worker-sim", WORKER_SIM_LAYERS],
   ["worker-sim/prover", PROVER_LAYERS],
   ["worker-sim/pool", POOL_LAYERS],
-])("modules in %s import only from lower layers", (folder, layers) => {
-  const isInside = (file: string) => file.startsWith(`${folder}/`);
+])("modules in %s import only from lower layers", (directory, layers) => {
+  const isInside = (file: string) => file.startsWith(`${directory}/`);
   const inside = new Map(
     [...imports].filter(([file]) => isInside(file)).map(([file, names]) => [file, names.filter(isInside)]),
   );
-  const part = (file: string) => file.slice(folder.length).split("/")[1] ?? "";
+  const part = (file: string) => file.slice(directory.length).split("/")[1] ?? "";
   expect(new Set([...inside.keys()].map(part))).toEqual(new Set(layers.flat()));
   expect(againstDirection(inside, layers, part)).toEqual([]);
 });

@@ -44,7 +44,7 @@ export interface CircuitFiles {
  * The command's output can be large, because it includes the verifying key, which grows with the number of
  * signals.
  */
-const ANSWER_BYTES_MAX = 16 * 2 ** 20;
+const OUTPUT_BYTES_MAX = 16 * 2 ** 20;
 
 export async function addCircuit(
   cluster: { readonly url: string; readonly token: string | undefined },
@@ -62,7 +62,7 @@ export async function addCircuit(
   ];
   // Clear npm's `INIT_CWD`, or the command would resolve relative paths against it.
   const env = { ...process.env, TROIKA_TOKEN: cluster.token ?? "", TROIKA_TOKEN_FILE: "", INIT_CWD: "" };
-  const options = { env, maxBuffer: ANSWER_BYTES_MAX };
+  const options = { env, maxBuffer: OUTPUT_BYTES_MAX };
   try {
     const { stdout } = await promisify(execFile)(process.execPath, [...LAUNCHER, ...args], options);
     return JSON.parse(stdout);

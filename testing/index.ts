@@ -77,11 +77,11 @@ function failure(what: string, logs: readonly string[]): Error {
 async function until<Value>(
   what: string,
   logs: readonly string[],
-  look: () => Promise<Value | false | null | undefined>,
+  check: () => Promise<Value | false | null | undefined>,
 ): Promise<Value> {
   // Count iterations instead of reading the clock, which the test may have mocked.
   for (let waited = 0; waited < TIMEOUT_MS; waited += POLL_MS) {
-    const value = await look();
+    const value = await check();
     if (value) return value;
     await sleep(POLL_MS);
   }
@@ -143,14 +143,14 @@ export async function startCluster(options: ClusterOptions = {}): Promise<TestCl
   bundle ??= loadBundle();
   const { url, names, logs, directory, stop } = await startRuntime(await bundle, options);
   const client = createClient({ url, ...(token === undefined ? {} : { token }) });
-  let endPool: (() => Promise<void>) | undefined;
+  let stopPool: (() => Promise<void>) | undefined;
   let closed: Promise<void> | undefined;
-  const close = (): Promise<void> => (closed ??= Promise.resolve(endPool?.()).then(stop));
+  const close = (): Promise<void> => (closed ??= Promise.resolve(stopPool?.()).then(stop));
   try {
     await until("the cluster to become ready", logs, () => client.ready());
     if (pool !== false) {
       const own = { TROIKA_URL: url, TROIKA_TOKEN: token ?? "", ARTIFACTS_DIR: join(directory, "artifacts") };
-      endPool = await startPool({ ...own, ...(pool === true ? {} : pool) }, logs);
+      stopPool = await startPool({ ...own, ...(pool === true ? {} : pool) }, logs);
     }
   } catch (error) {
     await close();

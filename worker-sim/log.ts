@@ -11,9 +11,9 @@ export type PoolLog = (
 /** The secret part at the end of a lease id. */
 const LEASE_SECRET = /([0-9a-f-]{36}\.\d+)\.[0-9a-f]{16}/g;
 
-export function createPoolLog(worker_id: string, write: (line: string) => void = console.log): PoolLog {
+export function createPoolLog(workerId: string, write: (line: string) => void = console.log): PoolLog {
   return (message, fields = {}, level = "info") => {
-    const head = [`time=${new Date().toISOString()}`, `level=${level}`, `worker=${worker_id}`, message];
+    const head = [`time=${new Date().toISOString()}`, `level=${level}`, `worker=${workerId}`, message];
     write(printable([...head, ...pairsOf(fields)].join(" ")).replaceAll(LEASE_SECRET, "$1"));
   };
 }

@@ -9,7 +9,7 @@ import { startTroika } from "../../test/support/troika.ts";
 import { median, rounded } from "../figure.ts";
 import { type Comparison, measureInPairs, type Side, type Start } from "./pairs.ts";
 import type { Row } from "./rows.ts";
-import { LEAST_RATIO, PAIRS_MAX, PAIRS_MIN, type Verdict, verdictOf } from "./verdict.ts";
+import { MIN_RATIO, PAIRS_MAX, PAIRS_MIN, type Verdict, verdictOf } from "./verdict.ts";
 
 interface Options {
   readonly pairs: number;
@@ -47,7 +47,7 @@ export async function compareWith(
   note(`${results.length} figures: ${count("ok")} ok, ${count("FAIL")} failed, ${count("unclear")} unclear`);
   if (count("unclear") > 0)
     note(
-      `unclear: the interval reaches below ${LEAST_RATIO}; repeat with more --pairs or on a quieter machine`,
+      `unclear: the interval reaches below ${MIN_RATIO}; repeat with more --pairs or on a quieter machine`,
     );
   return count("FAIL") > 0;
 }

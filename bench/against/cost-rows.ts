@@ -4,12 +4,12 @@
  */
 import { once } from "node:events";
 import { burst, httpTo } from "../../test/support/generator.ts";
-import { vkHash } from "../sections/task-lifecycle.ts";
-import { processorMs } from "../vitals.ts";
-import { live, submitBatch } from "../workloads.ts";
+import { fetchVkHash } from "../sections/task-lifecycle.ts";
+import { cpuMs } from "../vitals.ts";
+import { runLifecycles, submitBatch } from "../workloads.ts";
 import type { Reading, Row, Started } from "./rows.ts";
 
-const boot_id = "boot";
+const bootId = "boot";
 
 function ratio(name: string, amount: number, per: number): readonly Reading[] {
   return [{ name, unit: "times", better: "lower", amount, per }];
@@ -21,7 +21,7 @@ function ratio(name: string, amount: number, per: number): readonly Reading[] {
  */
 async function busyWorkers(cluster: Started, count: number) {
   const http = httpTo(cluster.url, 8);
-  const circuits = [{ name: "noop", vk_hash: await vkHash(cluster.url) }];
+  const circuits = [{ name: "noop", vk_hash: await fetchVkHash(cluster.url) }];
   await submitBatch(http, count + 10)(0);
   const workers: {
     readonly path: string;
@@ -30,29 +30,34 @@ async function busyWorkers(cluster: Started, count: number) {
   }[] = [];
   for (let nth = 0; nth < count; nth++) {
     const path = `/api/v1/workers/w${nth}`;
-    await http.post("/api/v1/workers", { worker_id: `w${nth}`, boot_id, max_concurrent_tasks: 1, circuits });
-    const socket = new WebSocket(`${cluster.url.replace("http", "ws")}${path}/hints?boot_id=${boot_id}`);
+    await http.post("/api/v1/workers", {
+      worker_id: `w${nth}`,
+      boot_id: bootId,
+      max_concurrent_tasks: 1,
+      circuits,
+    });
+    const socket = new WebSocket(`${cluster.url.replace("http", "ws")}${path}/hints?boot_id=${bootId}`);
     await once(socket, "open");
     const pulled = await http.post<{ readonly leases: readonly { readonly lease_id: string }[] }>(
       `${path}/pull`,
-      { boot_id, max: 1 },
+      { boot_id: bootId, max: 1 },
     );
     const leases = pulled.leases.map(({ lease_id }) => ({ lease_id }));
-    await http.post(`${path}/heartbeat`, { boot_id, leases });
+    await http.post(`${path}/heartbeat`, { boot_id: bootId, leases });
     // Each worker received a hint while its lease was being granted. Half of them respond by pulling again.
-    if (nth % 2 === 0) await http.post(`${path}/pull`, { boot_id, max: 1 });
+    if (nth % 2 === 0) await http.post(`${path}/pull`, { boot_id: bootId, max: 1 });
     workers.push({ path, socket, leases });
   }
   let turn = 0;
   const beat = async (): Promise<void> => {
     const { path, leases } = workers[turn++ % count] ?? {};
-    await http.post(`${path}/heartbeat`, { boot_id, leases });
+    await http.post(`${path}/heartbeat`, { boot_id: bootId, leases });
   };
   return {
     async measure(): Promise<number> {
-      const before = processorMs(cluster.pid);
+      const before = cpuMs(cluster.pid);
       const sent = await burst(beat, { connections: 1, seconds: 1 });
-      return (processorMs(cluster.pid) - before) / sent.count;
+      return (cpuMs(cluster.pid) - before) / sent.count;
     },
     async close(): Promise<void> {
       for (const { socket } of workers) socket.close();
@@ -99,14 +104,22 @@ const streams: Row = {
     const [quiet, watched] = [await start(), await start()];
     const closed = new AbortController();
     await openStreams(watched.url, 50, closed.signal);
-    const vk_hash = await vkHash(quiet.url);
+    const vkHash = await fetchVkHash(quiet.url);
     async function completionMs(cluster: Started): Promise<number> {
       const http = httpTo(cluster.url, 4);
-      const before = processorMs(cluster.pid);
-      const options = { provers: 1, slots: 1, batch: 20, queue: 20, seconds: 1, warmup_seconds: 0, vk_hash };
-      const { lives } = await live(http, options);
+      const before = cpuMs(cluster.pid);
+      const options = {
+        provers: 1,
+        slots: 1,
+        batch: 20,
+        queue: 20,
+        seconds: 1,
+        warmup_seconds: 0,
+        vk_hash: vkHash,
+      };
+      const { lives } = await runLifecycles(http, options);
       await http.close();
-      return (processorMs(cluster.pid) - before) / lives;
+      return (cpuMs(cluster.pid) - before) / lives;
     }
     return {
       measure: async () =>

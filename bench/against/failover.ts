@@ -5,7 +5,7 @@
 
 import { setTimeout as pause } from "node:timers/promises";
 import { httpTo } from "../../test/support/generator.ts";
-import { Group } from "../../test/support/group.ts";
+import { ClusterController } from "../../test/support/group.ts";
 
 const WRITERS = 4;
 const RECOVERY_MS = 30_000;
@@ -20,24 +20,24 @@ interface Acknowledged {
  * milliseconds.
  */
 export async function stopLeaders(url: string, rounds: number): Promise<readonly number[]> {
-  const group = new Group(url);
+  const group = new ClusterController(url);
   const http = httpTo(url, WRITERS);
   let stopping = false;
   let last: Acknowledged = { sent_at: 0, at: 0 };
-  let first_after = 0;
+  let firstAfter = 0;
   let recovered: ((at: number) => void) | undefined;
   let count = 0;
   const write = async (): Promise<void> => {
     while (!stopping) {
-      const sent_at = performance.now();
+      const sentAt = performance.now();
       const data = `failover-${process.pid}-${count++}`;
       const taken = await http.post("/api/v1/tasks/noop", { data }).then(
         () => true,
         () => false,
       );
       if (taken) {
-        last = { sent_at, at: performance.now() };
-        if (sent_at >= first_after) recovered?.(last.at);
+        last = { sent_at: sentAt, at: performance.now() };
+        if (sentAt >= firstAfter) recovered?.(last.at);
       } else await pause(5);
     }
   };
@@ -50,13 +50,13 @@ export async function stopLeaders(url: string, rounds: number): Promise<readonly
       await pause(300 * Math.random());
       const next = new Promise<number>((resolve) => {
         recovered = resolve;
-        first_after = Number.POSITIVE_INFINITY;
+        firstAfter = Number.POSITIVE_INFINITY;
       });
       await group.fault(leader, { action: "stop" });
-      const stopped_at = performance.now();
-      first_after = stopped_at;
+      const stoppedAt = performance.now();
+      firstAfter = stoppedAt;
       const at = await Promise.race([next, pause(RECOVERY_MS, Number.POSITIVE_INFINITY, { ref: false })]);
-      times.push(at - stopped_at);
+      times.push(at - stoppedAt);
       recovered = undefined;
       await group.fault(leader, { action: "start" });
     }

@@ -24,7 +24,7 @@ function order(pair: number, times: number): readonly Side[] {
 /** The timeout for one step, generous enough for a busy machine. */
 const STEP_MS_MAX = 180_000;
 
-async function bounded<Result>(what: string, step: Promise<Result>): Promise<Result> {
+async function withTimeout<Result>(what: string, step: Promise<Result>): Promise<Result> {
   const ended = new AbortController();
   const late = after(STEP_MS_MAX, undefined, { signal: ended.signal }).then(() => {
     throw new Error(`${what} has not ended after ${STEP_MS_MAX / 1000} s, so the comparison stops`);
@@ -46,7 +46,7 @@ export async function measureInPairs(
   // Start both versions concurrently, so that neither has more time to warm up.
   const open = async (measurements: number): Promise<Record<Side, Subject>> => {
     const opening = [row.open(starts.new, measurements), row.open(starts.old, measurements)] as const;
-    const [now, before] = await bounded(`${row.name}: the preparation`, Promise.all(opening));
+    const [now, before] = await withTimeout(`${row.name}: the preparation`, Promise.all(opening));
     return { new: now, old: before };
   };
   const close = (subjects: Record<Side, Subject>) =>
@@ -57,7 +57,7 @@ export async function measureInPairs(
     const subjects = same ?? (await open(times));
     const readings: Record<Side, Reading[]> = { new: [], old: [] };
     for (const [nth, side] of order(pair, warmups + times).entries()) {
-      const reading = await bounded(
+      const reading = await withTimeout(
         `${row.name}: a measurement of the ${side} version`,
         subjects[side].measure(),
       );

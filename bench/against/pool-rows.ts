@@ -5,7 +5,7 @@
 import { availableParallelism } from "node:os";
 import { createClient } from "../../src/client/index.ts";
 import { startPool } from "../pool.ts";
-import { processorMs } from "../vitals.ts";
+import { cpuMs } from "../vitals.ts";
 import type { Reading, Row } from "./rows.ts";
 
 const CORES = availableParallelism();
@@ -36,13 +36,13 @@ function proving(
       await Promise.all(Array.from({ length: 2 * CORES }, prove));
       return {
         async measure() {
-          const [began, before] = [performance.now(), processorMs(pool.pid)];
+          const [began, before] = [performance.now(), cpuMs(pool.pid)];
           await Promise.all(Array.from({ length: tasks }, prove));
           const figure = reading(performance.now() - began);
           // Don't compare CPU time for a single proof, because the prover may use extra CPU to finish it
           // sooner.
           if (tasks === 1) return [figure];
-          const amount = processorMs(pool.pid) - before;
+          const amount = cpuMs(pool.pid) - before;
           return [
             figure,
             { name: `${figure.name}: CPU time`, unit: "ms", better: "lower", amount, per: tasks },

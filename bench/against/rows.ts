@@ -4,13 +4,20 @@
  */
 
 import { burst, type Http, httpTo, type Send } from "../../test/support/generator.ts";
-import { Group, REPLICAS } from "../../test/support/group.ts";
+import { ClusterController, REPLICAS } from "../../test/support/group.ts";
 import type { Workerd } from "../../test/support/workerd.ts";
 import type { Figure } from "../figure.ts";
-import { checkpoint, rowsWritten, vkHash } from "../sections/task-lifecycle.ts";
+import { checkpoint, rowsWritten, fetchVkHash } from "../sections/task-lifecycle.ts";
 import { verifiedLoad, WORKERS } from "../verified.ts";
-import { processorMs } from "../vitals.ts";
-import { appendEvent, firstWrite, live, putOperation, submitBatch, submitNoop } from "../workloads.ts";
+import { cpuMs } from "../vitals.ts";
+import {
+  appendEvent,
+  firstWrite,
+  runLifecycles,
+  putOperation,
+  submitBatch,
+  submitNoop,
+} from "../workloads.ts";
 import { stopLeaders } from "./failover.ts";
 import { restart, submitWaiting } from "./start-up.ts";
 
@@ -81,9 +88,9 @@ function load(
       const send = await workload(http);
       return {
         async measure() {
-          const before = processorMs(cluster.pid);
+          const before = cpuMs(cluster.pid);
           const { count, seconds } = await burst(send, { connections, seconds: BURST_S });
-          const ms = processorMs(cluster.pid) - before;
+          const ms = cpuMs(cluster.pid) - before;
           return [
             { name: title, unit: "/s", better: "higher", amount: count, per: seconds },
             { name: `${title}: CPU time`, unit: "ms", better: "lower", amount: ms, per: count },
@@ -101,7 +108,7 @@ function load(
 /** A linearizable read of one task at a replica that has to ask the leader first. */
 async function readAtFollower(http: Http): Promise<Send> {
   const { task_id } = await http.post<{ readonly task_id: string }>("/api/v1/tasks/noop", { data: "read" });
-  const leader = await new Group(http.url).leader();
+  const leader = await new ClusterController(http.url).leader();
   const follower = REPLICAS.find((name) => name !== leader);
   return async () => {
     await http.get(`/replicas/${follower}/api/v1/tasks/${task_id}`);
@@ -115,14 +122,14 @@ const life: Row = {
   async open(start) {
     const cluster = await start();
     const http = httpTo(cluster.url, 64);
-    const vk_hash = await vkHash(cluster.url);
-    const options = { provers: 4, slots: 12, vk_hash, queue: 200, seconds: 0.5, warmup_seconds: 0 };
+    const vkHash = await fetchVkHash(cluster.url);
+    const options = { provers: 4, slots: 12, vk_hash: vkHash, queue: 200, seconds: 0.5, warmup_seconds: 0 };
     return {
       async measure() {
         await checkpoint(http.url);
-        const [rowsBefore, msBefore] = [await rowsWritten(http.url), processorMs(cluster.pid)];
-        const { lives, lives_seconds } = await live(http, options);
-        const ms = processorMs(cluster.pid) - msBefore;
+        const [rowsBefore, msBefore] = [await rowsWritten(http.url), cpuMs(cluster.pid)];
+        const { lives, lives_seconds } = await runLifecycles(http, options);
+        const ms = cpuMs(cluster.pid) - msBefore;
         await checkpoint(http.url);
         const rows = (await rowsWritten(http.url)) - rowsBefore;
         const name = "whole lives of tasks";
@@ -142,7 +149,7 @@ const life: Row = {
 
 const VERIFIED_TASKS = 200;
 
-function verified(name: string, title: string, bad_every?: number): Row {
+function verified(name: string, title: string, badEvery?: number): Row {
   return {
     name,
     times: 1,
@@ -151,13 +158,13 @@ function verified(name: string, title: string, bad_every?: number): Row {
     async open(start) {
       const cluster = await start();
       const http = httpTo(cluster.url, 2 * WORKERS);
-      const run = await verifiedLoad(http, bad_every);
-      const valid = VERIFIED_TASKS - (bad_every === undefined ? 0 : VERIFIED_TASKS / bad_every);
+      const run = await verifiedLoad(http, badEvery);
+      const valid = VERIFIED_TASKS - (badEvery === undefined ? 0 : VERIFIED_TASKS / badEvery);
       return {
         async measure() {
-          const before = processorMs(cluster.pid);
+          const before = cpuMs(cluster.pid);
           const seconds = await run(VERIFIED_TASKS);
-          const ms = processorMs(cluster.pid) - before;
+          const ms = cpuMs(cluster.pid) - before;
           return [
             { name: title, unit: "/s", better: "higher", amount: valid, per: seconds },
             { name: `${title}: CPU time`, unit: "ms", better: "lower", amount: ms, per: valid },
@@ -231,11 +238,11 @@ const wake: Row = {
       clusters.push(cluster);
       await firstWrite(cluster.url);
     }
-    const idle_at = performance.now() + ASLEEP_MS;
+    const idleAt = performance.now() + ASLEEP_MS;
     const idle = clusters.values();
     return {
       async measure() {
-        await new Promise((resolve) => setTimeout(resolve, Math.max(0, idle_at - performance.now())));
+        await new Promise((resolve) => setTimeout(resolve, Math.max(0, idleAt - performance.now())));
         const { value: cluster } = idle.next();
         if (cluster === undefined) throw new Error(`only ${measurements} measurements were prepared`);
         const lines = cluster.logs.length;

@@ -7,20 +7,20 @@
 import { httpTo } from "../../test/support/generator.ts";
 import { REPLICAS } from "../../test/support/group.ts";
 import type { Workerd } from "../../test/support/workerd.ts";
-import { firstWrite, submitBatch, whenNotTooBusy } from "../workloads.ts";
+import { firstWrite, submitBatch, retryWhileBusy } from "../workloads.ts";
 
 const SIZE = 500;
-const AT_ONCE = 4;
+const CONCURRENCY = 4;
 
 /** Submits the given number of tasks, which remain queued because no worker pulls them. */
 export async function submitWaiting(url: string, tasks: number): Promise<void> {
-  const http = httpTo(url, AT_ONCE);
+  const http = httpTo(url, CONCURRENCY);
   const submit = submitBatch(http, SIZE);
   let left = tasks / SIZE;
   const fill = async (): Promise<void> => {
-    while (left-- > 0) await whenNotTooBusy(() => submit(0));
+    while (left-- > 0) await retryWhileBusy(() => submit(0));
   };
-  await Promise.all(Array.from({ length: AT_ONCE }, fill));
+  await Promise.all(Array.from({ length: CONCURRENCY }, fill));
   await http.close();
 }
 
@@ -37,7 +37,7 @@ export async function restart(
     const { items } = (await response.json()) as { readonly items: readonly unknown[] };
     if (items.length !== 1) throw new Error(`${replica} does not show its tasks`);
   }
-  const load_ms = performance.now() - asked;
+  const loadMs = performance.now() - asked;
   await firstWrite(troika.url);
-  return { load_ms, first_write_ms: performance.now() - started };
+  return { load_ms: loadMs, first_write_ms: performance.now() - started };
 }

@@ -3,7 +3,7 @@ import { median } from "../figure.ts";
 import type { Comparison } from "./pairs.ts";
 
 /** The lowest acceptable ratio of new speed to old speed. */
-export const LEAST_RATIO = 0.95;
+export const MIN_RATIO = 0.95;
 export const PAIRS_MIN = 3;
 export const PAIRS_MAX = 31;
 
@@ -21,7 +21,7 @@ export interface Verdict {
   readonly median: number;
   /** The confidence interval of the mean ratio. */
   readonly interval: readonly [low: number, high: number];
-  /** `unclear` means that the interval spans `LEAST_RATIO`. Measuring more pairs narrows it. */
+  /** `unclear` means that the interval spans `MIN_RATIO`. Measuring more pairs narrows it. */
   readonly result: "ok" | "unclear" | "FAIL";
 }
 
@@ -36,6 +36,6 @@ export function verdictOf({ better, pairs }: Pick<Comparison, "better" | "pairs"
   const t = T[Math.min(logs.length - 1, T.length) - 1] ?? Number.NaN;
   const half = t * Math.sqrt(variance / logs.length);
   const interval = [Math.exp(mean - half), Math.exp(mean + half)] as const;
-  const result = interval[1] < LEAST_RATIO ? "FAIL" : interval[0] < LEAST_RATIO ? "unclear" : "ok";
+  const result = interval[1] < MIN_RATIO ? "FAIL" : interval[0] < MIN_RATIO ? "unclear" : "ok";
   return { median: median(ratios), interval, result };
 }

@@ -24,7 +24,7 @@ const counts = {
   rows: {} as Record<string, number>,
   awake_ms: 0,
 } satisfies Counts;
-let heard = Number.NEGATIVE_INFINITY;
+let lastActivityAt = Number.NEGATIVE_INFINITY;
 let counting = false;
 
 function add(to: Record<string, number>, name: string, count: number): void {
@@ -34,16 +34,16 @@ function add(to: Record<string, number>, name: string, count: number): void {
 /** All replicas become idle and active together, so activity of one replica counts for all. */
 function recordActivity(): void {
   const now = Date.now();
-  if (now - heard < AWAKE_GAP_MS) counts.awake_ms += now - heard;
-  heard = now;
+  if (now - lastActivityAt < AWAKE_GAP_MS) counts.awake_ms += now - lastActivityAt;
+  lastActivityAt = now;
 }
 
 /** Counts a request to a Durable Object, which is considered active until it responds. */
-async function asked<Answer>(path: string, answer: () => Promise<Answer>): Promise<Answer> {
+async function countRequest<Reply>(path: string, response: () => Promise<Reply>): Promise<Reply> {
   recordActivity();
   add(counts.object_requests, path.startsWith("/peer") ? "peers" : path, 1);
   try {
-    return await answer();
+    return await response();
   } finally {
     recordActivity();
   }
@@ -90,16 +90,16 @@ export class Replica extends Deployed {
     super(context, env);
   }
 
-  override ask(path: string, text: string, request_id?: string): Promise<string | undefined> {
-    return asked(path, async () => {
-      const answer = await super.ask(path, text, request_id);
-      if (path.startsWith("/peer")) counts.peer_bytes += text.length + (answer?.length ?? 0);
-      return answer;
+  override ask(path: string, text: string, requestId?: string): Promise<string | undefined> {
+    return countRequest(path, async () => {
+      const response = await super.ask(path, text, requestId);
+      if (path.startsWith("/peer")) counts.peer_bytes += text.length + (response?.length ?? 0);
+      return response;
     });
   }
 
   override fetch(request: Request): Promise<Response> {
-    return asked(new URL(request.url).pathname, () => super.fetch(request));
+    return countRequest(new URL(request.url).pathname, () => super.fetch(request));
   }
 
   override async alarm(): Promise<void> {

@@ -8,7 +8,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { connect } from "node:tls";
 import type { Client } from "../../src/client/index.ts";
 
-export const PATIENCE_MS = 300_000;
+export const TIMEOUT_MS = 300_000;
 /**
  * How long an unresponsive client goes without reading. We then close its connection, as a proxy or the
  * kernel eventually would.
@@ -43,14 +43,14 @@ export class Load {
   }
 
   /**
-   * Starts a step every `gap_ms` for `length_ms`. If a busy machine delays some steps, later ones run sooner
+   * Starts a step every `gapMs` for `lengthMs`. If a busy machine delays some steps, later ones run sooner
    * to catch up.
    */
-  async run(length_ms: number, gap_ms: number): Promise<void> {
+  async run(lengthMs: number, gapMs: number): Promise<void> {
     const began = performance.now();
     const open = new Set<Promise<unknown>>();
-    for (let nth = 1; nth * gap_ms <= length_ms && performance.now() < began + length_ms; nth++) {
-      await sleep(Math.max(0, began + nth * gap_ms - performance.now()));
+    for (let nth = 1; nth * gapMs <= lengthMs && performance.now() < began + lengthMs; nth++) {
+      await sleep(Math.max(0, began + nth * gapMs - performance.now()));
       while (open.size >= OPEN_TASKS_MAX) await Promise.race(open);
       this.#abandon(nth);
       const task: Promise<unknown> = this.#complete(nth).then(() => open.delete(task));
@@ -71,7 +71,7 @@ export class Load {
       : nth % 50 === 0
         ? tasks.submit("bits", { input: { tag: 2, s: Math.abs(nth) + 1 } })
         : tasks.submit(data ? "copy" : "plain", { input: { nth }, ...(data && { files: { data } }) }));
-    const task = await tasks.wait(task_id, { timeout_ms: PATIENCE_MS });
+    const task = await tasks.wait(task_id, { timeout_ms: TIMEOUT_MS });
     assert.equal(task.status, "completed", JSON.stringify(task));
     if (nth % 20 === 0) await events.append({ Critical: { Proved: { task_id } } });
     this.counts.completed++;
@@ -91,8 +91,8 @@ export class Load {
       `GET ${path} HTTP/1.1\r\nhost: 127.0.0.1:${this.#port}\r\naccept: ${accept}\r\nauthorization: Bearer ${this.#token}\r\n\r\n`,
     );
     socket.on("error", () => socket.destroy());
-    socket.once("data", (answer: Buffer) => {
-      assert.match(answer.toString(), /^HTTP\/1.1 200/);
+    socket.once("data", (response: Buffer) => {
+      assert.match(response.toString(), /^HTTP\/1.1 200/);
       socket.pause();
     });
     socket.once("secureConnect", () => {

@@ -20,13 +20,13 @@ import { parseArgs } from "node:util";
 import { createClient } from "../../src/client/index.ts";
 import { circuitFiles } from "../../test/circuits/index.ts";
 import { eventually } from "../../test/cluster/harness.ts";
-import { directoryEndsWithUs, groupEndsWithUs } from "../../test/support/children.ts";
+import { removeOnExit, killGroupOnExit } from "../../test/support/children.ts";
 import { freePort } from "../../test/support/ports.ts";
 import { addCircuit } from "../../testing/add-circuit.ts";
 import { Inspector } from "../inspector.ts";
 import { deriveOnce, putIntoCache } from "../provers/frequent-key.ts";
-import { processorMs, rssBytes } from "../vitals.ts";
-import { Load, PATIENCE_MS } from "./load.ts";
+import { cpuMs, rssBytes } from "../vitals.ts";
+import { Load, TIMEOUT_MS } from "./load.ts";
 import { leaksOf, type Usage } from "./verdict.ts";
 
 const SAMPLES = 24;
@@ -43,37 +43,37 @@ function positive(name: keyof typeof values): number {
   assert.ok(value > 0 && Number.isFinite(value), `--${name} must be a positive number`);
   return value;
 }
-const load_ms = positive("minutes") * MINUTE_MS;
-const idle_ms = positive("idle-minutes") * MINUTE_MS;
-const gap_ms = MINUTE_MS / positive("tasks-per-minute");
+const loadMs = positive("minutes") * MINUTE_MS;
+const idleMs = positive("idle-minutes") * MINUTE_MS;
+const gapMs = MINUTE_MS / positive("tasks-per-minute");
 
 const MAIN = fileURLToPath(new URL("../../cli/main.ts", import.meta.url));
 const { default: WORKERD } = createRequire(import.meta.url)("workerd") as { readonly default: string };
-const root = directoryEndsWithUs(mkdtempSync(join(tmpdir(), "troika-memory-")));
+const root = removeOnExit(mkdtempSync(join(tmpdir(), "troika-memory-")));
 const troika = (...args: string[]): string =>
   execFileSync(process.execPath, [MAIN, ...args], { cwd: root, env: {}, encoding: "utf8", stdio: "pipe" });
 const tokenFor = (role: string): string =>
   JSON.parse(troika("token", role, role, "--file", "variables.json", "--json")).token;
 
 let log = "";
-let has_switched = false;
+let hasSwitched = false;
 function fail(reason: unknown): never {
   console.error(`The end of the logs:\n${log}\nFailed:`, reason);
   process.exit(1);
 }
 process.on("uncaughtException", fail);
-setTimeout(() => fail("the trial did not end in time"), load_ms + idle_ms + 4 * PATIENCE_MS);
+setTimeout(() => fail("the trial did not end in time"), loadMs + idleMs + 4 * TIMEOUT_MS);
 
 function start(args: readonly string[], variables: Readonly<Record<string, string>>) {
   const env = { PATH: process.env.PATH, HOME: root, TMPDIR: root, ...variables };
   const probe = ["--import", new URL("probe.ts", import.meta.url).href];
-  const child = groupEndsWithUs(
+  const child = killGroupOnExit(
     spawn(process.execPath, [...probe, MAIN, ...args], { cwd: root, env, detached: true }),
   );
   for (const output of [child.stdout, child.stderr])
     output.on("data", (text) => {
       log = `${log}${text}`.slice(-4_000);
-      has_switched ||= log.includes("switched to faster proofs");
+      hasSwitched ||= log.includes("switched to faster proofs");
     });
   const ended = (): never => fail(`troika ${args[0]} has ended by itself`);
   child.once("exit", ended);
@@ -90,10 +90,10 @@ const port = await freePort();
 const url = `https://127.0.0.1:${port}`;
 const name = `coordinator-1=https://127.0.0.1:${await freePort()}`;
 troika("hosts", "init", "hosts", "--variables", "variables.json", "--public-port", `${port}`, "--name", name);
-const authority = join(root, "hosts/coordinator-1/tls/ca.pem");
-setDefaultCACertificates([readFileSync(authority, "utf8")]);
+const caFile = join(root, "hosts/coordinator-1/tls/ca.pem");
+setDefaultCACertificates([readFileSync(caFile, "utf8")]);
 // `addCircuit` spawns the CLI, which inherits this variable.
-process.env.NODE_EXTRA_CA_CERTS = authority;
+process.env.NODE_EXTRA_CA_CERTS = caFile;
 
 const inspectors = { workerd: await freePort(), supervisor: await freePort(), pool: await freePort() };
 const inspected = `#!/bin/sh\necho $$ > "$HOME/workerd.pid"\nexec "$WORKERD" "$@" --inspector-addr=127.0.0.1:${inspectors.workerd}\n`;
@@ -103,8 +103,8 @@ const host = start(["serve", "hosts/coordinator-1"], {
   PROBE_WORKERD: join(root, "workerd"),
   PROBE_PORT: `${inspectors.supervisor}`,
 });
-const client = createClient({ url, token, retry_for_ms: PATIENCE_MS });
-await eventually("the host listens", async () => (await fetch(`${url}/livez`)).ok, PATIENCE_MS);
+const client = createClient({ url, token, retry_for_ms: TIMEOUT_MS });
+await eventually("the host listens", async () => (await fetch(`${url}/livez`)).ok, TIMEOUT_MS);
 
 const circuits = {
   plain: { run: ["/bin/sh", "-c", 'echo 1 > "$0"', "{output}"] },
@@ -118,7 +118,7 @@ putIntoCache((await deriveOnce(zkey, root)).file, join(root, "artifacts"));
 const pool = start(["pool"], {
   TROIKA_URL: url,
   TROIKA_TOKEN: workerToken,
-  NODE_EXTRA_CA_CERTS: authority,
+  NODE_EXTRA_CA_CERTS: caFile,
   CONCURRENCY: "2",
   CIRCUITS: "plain,copy,preimage,bits",
   ARTIFACTS_DIR: "artifacts",
@@ -155,26 +155,28 @@ async function sample(phase: string, name: Name): Promise<Usage> {
   const usage = await read();
   inspector.close();
   const minute = Math.round((performance.now() - began) / 6_000) / 10;
-  const processor_s = processorMs(pid) / 1_000;
-  console.log(JSON.stringify({ minute, phase, name, ...usage, uncollected, processor_s, ...load.counts }));
+  const processorS = cpuMs(pid) / 1_000;
+  console.log(
+    JSON.stringify({ minute, phase, name, ...usage, uncollected, processor_s: processorS, ...load.counts }),
+  );
   return usage;
 }
 
 for (const name of NAMES) await sample("start", name);
 const loaded: Record<Name, Usage[]> = { workerd: [], supervisor: [], pool: [] };
-const working = load.run(load_ms, gap_ms);
+const working = load.run(loadMs, gapMs);
 for (let nth = 1; nth <= SAMPLES; nth++) {
-  await sleep(Math.max(0, began + (nth * load_ms) / SAMPLES - performance.now()));
+  await sleep(Math.max(0, began + (nth * loadMs) / SAMPLES - performance.now()));
   for (const name of NAMES) loaded[name].push(await sample("load", name));
 }
 await working;
-await sleep(idle_ms);
+await sleep(idleMs);
 const failures: string[] = [];
 for (const name of NAMES)
   failures.push(...leaksOf(loaded[name], await sample("idle", name)).map((leak) => `${name}: ${leak}`));
-if (load.counts.completed < (0.9 * load_ms) / gap_ms)
-  failures.push(`only ${load.counts.completed} of ${Math.round(load_ms / gap_ms)} tasks were completed`);
-if (!has_switched) failures.push("the pool never used derived points");
+if (load.counts.completed < (0.9 * loadMs) / gapMs)
+  failures.push(`only ${load.counts.completed} of ${Math.round(loadMs / gapMs)} tasks were completed`);
+if (!hasSwitched) failures.push("the pool never used derived points");
 await pool.stop();
 await host.stop();
 console.log(failures.length === 0 ? "Passed: nothing kept growing." : `Failed:\n${failures.join("\n")}`);

@@ -8,10 +8,10 @@ import { chown, mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { promisify } from "node:util";
-import { directoryEndsWithUs } from "../../test/support/children.ts";
+import { removeOnExit } from "../../test/support/children.ts";
 import { freePort } from "../../test/support/ports.ts";
 import { clientsMissing, pg } from "./clients.ts";
-import { type Running, startProgram } from "./process.ts";
+import { type ProcessOptions, startProgram } from "./process.ts";
 
 const VERSIONS = "/usr/lib/postgresql";
 const STANDBYS = ["standby_1", "standby_2"] as const;
@@ -49,7 +49,7 @@ export function postgresMissing(): string | undefined {
 /**
  * Returns the IDs of the package's `postgres` user if we are root, because PostgreSQL refuses to run as root.
  */
-function user(): Pick<Running, "uid" | "gid"> {
+function user(): Pick<ProcessOptions, "uid" | "gid"> {
   if (process.getuid?.() !== 0) return {};
   const id = (kind: string): number => Number(execFileSync("id", [kind, "postgres"], { encoding: "utf8" }));
   return { uid: id("-u"), gid: id("-g") };
@@ -61,8 +61,8 @@ export async function startPostgres(): Promise<Postgres> {
   const bin = programs();
   const missing = postgresMissing();
   if (bin === undefined || missing !== undefined) throw new Error(missing);
-  const directory = directoryEndsWithUs(await mkdtemp(join(tmpdir(), "troika-bench-postgres-")));
-  const running: Running = { ...user(), cwd: directory };
+  const directory = removeOnExit(await mkdtemp(join(tmpdir(), "troika-bench-postgres-")));
+  const running: ProcessOptions = { ...user(), cwd: directory };
   if (running.uid !== undefined) await chown(directory, running.uid, running.gid ?? running.uid);
   const initdb = ["--username=postgres", "--auth=trust", "--encoding=UTF8", "--locale=C", "--no-sync"];
   await run(join(bin, "initdb"), [...initdb, "--pgdata=primary"], running);
@@ -93,8 +93,8 @@ export async function startPostgres(): Promise<Postgres> {
     await start("primary", port, { synchronous_standby_names: `ANY 1 (${STANDBYS.join(", ")})` }),
   ];
   for (const name of STANDBYS) {
-    const primary_conninfo = `${source} application_name=${name}`;
-    started.push(await start(name, await freePort(), { primary_conninfo }));
+    const primaryConninfo = `${source} application_name=${name}`;
+    started.push(await start(name, await freePort(), { primary_conninfo: primaryConninfo }));
   }
   const url = `postgres://postgres@127.0.0.1:${port}/postgres`;
   await untilSynchronous(url);

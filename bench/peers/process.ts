@@ -1,7 +1,7 @@
 /** Runs an external program for the duration of a benchmark. */
 import { spawn } from "node:child_process";
 import { once } from "node:events";
-import { endsWithUs } from "../../test/support/children.ts";
+import { killOnExit } from "../../test/support/children.ts";
 
 const READY_MS = 20_000;
 
@@ -10,7 +10,7 @@ export interface Started {
   close(): Promise<void>;
 }
 
-export interface Running {
+export interface ProcessOptions {
   /** Defaults to the current user. */
   readonly uid?: number;
   readonly gid?: number;
@@ -21,18 +21,18 @@ export interface Running {
  * Starts a program and waits until it is ready. If it exits or times out first, rejects with the tail of its
  * output.
  *
- * @param ends_with The signal used to stop the program.
+ * @param stopSignal The signal used to stop the program.
  */
 export async function startProgram(
   program: string,
   args: readonly string[],
   ready: () => Promise<boolean>,
-  running: Running = {},
-  ends_with: NodeJS.Signals = "SIGKILL",
+  running: ProcessOptions = {},
+  stopSignal: NodeJS.Signals = "SIGKILL",
 ): Promise<Started> {
-  const child = endsWithUs(
+  const child = killOnExit(
     spawn(program, args, { ...running, stdio: ["ignore", "pipe", "pipe"] }),
-    ends_with,
+    stopSignal,
   );
   let written = "";
   const keep = (chunk: Buffer): void => {
@@ -50,7 +50,7 @@ export async function startProgram(
   const close = async (): Promise<void> => {
     if (child.exitCode !== null || child.signalCode !== null || failure !== undefined) return;
     const gone = once(child, "exit");
-    child.kill(ends_with);
+    child.kill(stopSignal);
     await gone;
   };
   const deadline = performance.now() + READY_MS;

@@ -109,18 +109,18 @@ async function submit(items: readonly { readonly circuit: string; readonly input
   return rows.map(({ id }) => ({ task_id: id }));
 }
 
-async function lease(worker_id: string, max: number) {
-  const { rows } = await pool.query({ ...LEASE, values: [worker_id, max] });
+async function lease(workerId: string, max: number) {
+  const { rows } = await pool.query({ ...LEASE, values: [workerId, max] });
   return rows.map(({ id, attempt, circuit, input, leased_until }) => ({
     lease_id: `${id}.${attempt}`,
     ...{ task_id: id, circuit, input, expires_at: leased_until },
   }));
 }
 
-async function leaseOrWait(worker_id: string, { max, wait }: z.output<typeof pull>) {
+async function leaseOrWait(workerId: string, { max, wait }: z.output<typeof pull>) {
   const ends = performance.now() + wait * 1_000;
   for (;;) {
-    const leases = await lease(worker_id, max);
+    const leases = await lease(workerId, max);
     if (leases.length > 0 || performance.now() + POLL_MS > ends) return leases;
     await new Promise((resolve) => setTimeout(resolve, POLL_MS));
   }
@@ -142,14 +142,14 @@ function registerCircuit(name: string, body: unknown) {
   return { vk_hash: name };
 }
 
-async function verify(lease_id: string, proof: unknown): Promise<void> {
+async function verify(leaseId: string, proof: unknown): Promise<void> {
   if (verifiers === undefined) return;
   const { rows } = await pool.query<{
     readonly circuit: string;
     readonly input: { readonly signals: unknown };
   }>({
     ...STATEMENT,
-    values: lease_id.split(".", 1),
+    values: leaseId.split(".", 1),
   });
   const [task] = rows;
   if (task === undefined) return;
@@ -158,17 +158,17 @@ async function verify(lease_id: string, proof: unknown): Promise<void> {
     throw new Refused(422, "the proof is not valid");
 }
 
-async function complete(lease_id: string, { worker_id, proof, next }: z.output<typeof completion>) {
-  await verify(lease_id, proof);
+async function complete(leaseId: string, { worker_id, proof, next }: z.output<typeof completion>) {
+  await verify(leaseId, proof);
   const { rowCount } = await pool.query({
     ...COMPLETE,
-    values: [...lease_id.split("."), JSON.stringify({ proof })],
+    values: [...leaseId.split("."), JSON.stringify({ proof })],
   });
-  if (rowCount === 0) throw new Refused(409, `the lease ${lease_id} has ended`);
+  if (rowCount === 0) throw new Refused(409, `the lease ${leaseId} has ended`);
   return next === undefined ? [] : lease(worker_id, next.max);
 }
 
-async function answer(method: string, path: string, body: unknown): Promise<unknown> {
+async function handleRequest(method: string, path: string, body: unknown): Promise<unknown> {
   const [resource = "", id = "", verb = ""] = path.replace("/api/v1/", "").split("/");
   switch (`${method} ${resource} ${verb}`) {
     case "PUT circuits ":
@@ -210,7 +210,7 @@ const server = createServer(async (request, response) => {
   response.setHeader("content-type", "application/json");
   try {
     const { method = "GET", url = "/" } = request;
-    const answered = url === "/livez" ? {} : await answer(method, url, await bodyOf(request));
+    const answered = url === "/livez" ? {} : await handleRequest(method, url, await bodyOf(request));
     response.end(JSON.stringify(answered));
   } catch (error) {
     response.statusCode = statusOf(error);

@@ -16,7 +16,7 @@ import type { ThreadJob } from "../../worker-sim/prover/thread-job.ts";
 import { startThreads, type Threads } from "../../worker-sim/prover/dispatch/threads.ts";
 import { lineOf } from "../figure.ts";
 import { startPool } from "../pool.ts";
-import { processorMs } from "./cpu-time.ts";
+import { cpuMs } from "./cpu-time.ts";
 import { sha256Job } from "./sha256.ts";
 
 const CORES = availableParallelism();
@@ -34,33 +34,33 @@ export interface Contender {
   close(): Promise<unknown>;
 }
 
-export { processorMs };
+export { cpuMs };
 
 /** Runs `count` proofs. The default concurrency of two tasks per slot keeps a pool saturated. */
 export async function proveMany(
   { prove }: Pick<Contender, "prove">,
   count: number,
-  at_once = 2 * CORES,
+  concurrency = 2 * CORES,
 ): Promise<void> {
   let left = count;
   const submit = async () => {
     while (left-- > 0) await prove();
   };
-  await Promise.all(Array.from({ length: at_once }, submit));
+  await Promise.all(Array.from({ length: concurrency }, submit));
 }
 
 /** Returns the time per proof in milliseconds, indexed by contender and then by round. */
-export async function timeInTurns(
+export async function timeInterleaved(
   contenders: readonly Contender[],
   proofs: number,
-  at_once?: number,
-  clock: (pid: number) => number = processorMs,
+  concurrency?: number,
+  clock: (pid: number) => number = cpuMs,
 ): Promise<number[][]> {
   const times = contenders.map((): number[] => []);
   for (let round = 0; round < ROUNDS; round++) {
     for (const [i, contender] of contenders.entries()) {
       const before = clock(contender.pid);
-      await proveMany(contender, proofs, at_once);
+      await proveMany(contender, proofs, concurrency);
       times[i]?.push((clock(contender.pid) - before) / proofs);
     }
     const latest = times.map((samples) => Math.round(samples.at(-1) ?? Number.NaN));
@@ -115,7 +115,7 @@ export async function compareOnMerkle(): Promise<void> {
     // Warm up. The built-in prover only builds its precomputed tables after enough proofs.
     for (const contender of contenders)
       await proveMany(contender, contender.name === "built-in" ? 120 : 2 * CORES);
-    printComparison("Merkle, full pool", contenders, await timeInTurns(contenders, 3 * CORES));
+    printComparison("Merkle, full pool", contenders, await timeInterleaved(contenders, 3 * CORES));
   } finally {
     for (const { close } of contenders) await close();
     await cluster.close();
@@ -175,7 +175,7 @@ export async function compareOnJob(work: string, job: ThreadJob): Promise<void> 
     printComparison(
       `${work}, key of ${Math.round(bytes / 1e6)} MB`,
       contenders,
-      await timeInTurns(contenders, CORES),
+      await timeInterleaved(contenders, CORES),
     );
   } finally {
     for (const { close } of contenders) await close();
@@ -196,9 +196,9 @@ export async function measureMemory(blocks: number): Promise<void> {
   const samples: number[] = [];
   await run(job);
   while (samples.length < ROUNDS) {
-    const began_ms = processorMs(process.pid);
+    const beganMs = cpuMs(process.pid);
     await run(job);
-    samples.push(processorMs(process.pid) - began_ms);
+    samples.push(cpuMs(process.pid) - beganMs);
   }
   const memory = status("VmHWM") - before;
   await proveWrongWitness(run, job);

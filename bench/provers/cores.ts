@@ -37,14 +37,14 @@ const total = (values: readonly number[]) => values.reduce((sum, value) => sum +
  * clock, and scales them to the CPU time of their stage.
  */
 function timeParts(count: number, run: (part: number) => void): number[] {
-  const began_ms = threadMs();
-  const clock_times = Array.from({ length: count }, (_, part) => {
-    const start_ms = performance.now();
+  const beganMs = threadMs();
+  const clockTimes = Array.from({ length: count }, (_, part) => {
+    const startMs = performance.now();
     run(part);
-    return performance.now() - start_ms;
+    return performance.now() - startMs;
   });
-  const scale = (threadMs() - began_ms) / total(clock_times);
-  return clock_times.map((ms) => ms * scale);
+  const scale = (threadMs() - beganMs) / total(clockTimes);
+  return clockTimes.map((ms) => ms * scale);
 }
 
 function threadMs(): number {
@@ -58,22 +58,22 @@ function processMs(): number {
 }
 
 async function measurePhases(key: Groth16Key, file: string, cores: number): Promise<Phases> {
-  const verifying_key = key.header.verifying_key as unknown as VerifyingKey;
+  const verifyingKey = key.header.verifying_key as unknown as VerifyingKey;
   // Other threads read the file, so the serial steps are timed for the whole process.
-  const began_ms = processMs();
+  const beganMs = processMs();
   const witness = await loadWitness(file, key.header.witness_size);
-  const msm_sizes = msmSizesOf(key, witness);
-  const work = createWork(key, witness, msm_sizes, threadsFor(key, msm_sizes, cores));
-  const before_ms = processMs() - began_ms;
+  const msmSizes = msmSizesOf(key, witness);
+  const work = createWork(key, witness, msmSizes, threadsFor(key, msmSizes, cores));
+  const beforeMs = processMs() - beganMs;
   const stages = stagesOf(work).map(({ parts, run }) => timeParts(parts, run));
-  const ended_ms = processMs();
+  const endedMs = processMs();
   const msms = work.parts.map(({ msm, result }) => ({ msm, ...result }));
-  const proof = proofOf(blinded(unblinded(msms, verifying_key), verifying_key));
+  const proof = proofOf(blinded(unblinded(msms, verifyingKey), verifyingKey));
   assertValid("fitted", key.header, {
     proof,
-    public_inputs: publicSignalsOf(witness, verifying_key.nPublic),
+    public_inputs: publicSignalsOf(witness, verifyingKey.nPublic),
   });
-  return { serial: before_ms + processMs() - ended_ms, stages };
+  return { serial: beforeMs + processMs() - endedMs, stages };
 }
 
 /**
@@ -120,9 +120,9 @@ export async function measureOnAllCores(work: string, job: ThreadJob): Promise<v
       const made = await run(job);
       times.push(made.type === "proved" ? made.duration_ms : Number.NaN);
     }
-    const [on_one = 0, on_all = 0] = times;
+    const [onOne = 0, onAll = 0] = times;
     // The first round starts the helpers, and compiles their code.
-    if (round > 0) samples.push(on_one / on_all);
+    if (round > 0) samples.push(onOne / onAll);
   }
   await Promise.all(sides.map(({ close }) => close()));
   report(`${work}: speed on ${cores} cores, measured`, samples);

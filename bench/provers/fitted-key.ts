@@ -56,7 +56,7 @@ function distinctPoints<T extends Coordinate>(Point: WeierstrassPointCons<T>): B
 }
 
 /** The first three sections of the key. */
-function headerOf(signals: number, domain: number, ic_0: bigint): Buffer {
+function headerOf(signals: number, domain: number, ic0: bigint): Buffer {
   const g1 = (scalar: bigint) => bytesOf(bn254.G1.Point.BASE.multiplyUnsafe(scalar));
   const g2 = (scalar: bigint) => bytesOf(bn254.G2.Point.BASE.multiplyUnsafe(scalar));
   const points = [g1(ALPHA), g1(BETA), g2(BETA), g2(GAMMA), g1(DELTA), g2(DELTA)];
@@ -68,25 +68,25 @@ function headerOf(signals: number, domain: number, ic_0: bigint): Buffer {
       2,
       Buffer.concat([fieldOf(Fp.ORDER), fieldOf(Fr.ORDER), integers(signals, 1, domain), ...points]),
     ),
-    section(3, Buffer.concat([g1(ic_0), g1(IC_1)])),
+    section(3, Buffer.concat([g1(ic0), g1(IC_1)])),
   ]);
 }
 
 /** Cached because every key uses the same points, and they take seconds to compute. */
-let all_points: Buffer | undefined;
+let allPoints: Buffer | undefined;
 
 function runGenerator(parameters: readonly (string | number)[]): bigint[] {
-  const folder = mkdtempSync(join(tmpdir(), "troika-fitted-key-"));
+  const directory = mkdtempSync(join(tmpdir(), "troika-fitted-key-"));
   try {
-    const program = join(folder, "fitted-key");
+    const program = join(directory, "fitted-key");
     execFileSync("cc", ["-O3", join(import.meta.dirname, "fitted-key.c"), "-o", program]);
-    all_points ??= Buffer.concat([distinctPoints(bn254.G1.Point), distinctPoints(bn254.G2.Point)]);
-    return String(execFileSync(program, parameters.map(String), { input: all_points }))
+    allPoints ??= Buffer.concat([distinctPoints(bn254.G1.Point), distinctPoints(bn254.G2.Point)]);
+    return String(execFileSync(program, parameters.map(String), { input: allPoints }))
       .trim()
       .split("\n")
       .map(BigInt);
   } finally {
-    rmSync(folder, { recursive: true });
+    rmSync(directory, { recursive: true });
   }
 }
 
@@ -97,18 +97,18 @@ export function fittedKey(
 ): { readonly zkey: string; readonly witness: string } {
   if (!Number.isInteger(constraints) || constraints < 2) throw new Error("CONSTRAINTS must be 2 or more");
   const [zkey, witness] = [`${prefix}.zkey`, `${prefix}.wtns`];
-  const log_domain = 32 - Math.clz32(constraints - 1);
-  writeFileSync(zkey, headerOf(constraints, 2 ** log_domain, 1n));
+  const logDomain = 32 - Math.clz32(constraints - 1);
+  writeFileSync(zkey, headerOf(constraints, 2 ** logDomain, 1n));
   const shape = section(1, Buffer.concat([fieldOf(Fr.ORDER), integers(constraints)]));
   writeFileSync(
     witness,
     Buffer.concat([Buffer.from("wtns"), integers(2, 2), shape, integers(2, 32 * constraints, 0)]),
   );
   const padding = Math.floor((padding_gb * 1e9) / TERM_BYTES);
-  const [a = 0n, b = 0n, c = 0n] = runGenerator([prefix, log_domain, constraints, terms, long, padding]);
-  // In discrete logarithms, the verifier checks (alpha + a)·(beta + b) = alpha·beta + gamma·(ic_0 + ic_1) + delta·c.
-  const ic_0 = Fr.sub(Fr.div(Fr.create((ALPHA + a) * (BETA + b) - ALPHA * BETA - DELTA * c), GAMMA), IC_1);
-  writeFileSync(zkey, headerOf(constraints, 2 ** log_domain, ic_0), { flag: "r+" });
+  const [a = 0n, b = 0n, c = 0n] = runGenerator([prefix, logDomain, constraints, terms, long, padding]);
+  // In discrete logarithms, the verifier checks (alpha + a)·(beta + b) = alpha·beta + gamma·(ic0 + ic_1) + delta·c.
+  const ic0 = Fr.sub(Fr.div(Fr.create((ALPHA + a) * (BETA + b) - ALPHA * BETA - DELTA * c), GAMMA), IC_1);
+  writeFileSync(zkey, headerOf(constraints, 2 ** logDomain, ic0), { flag: "r+" });
   return { zkey, witness };
 }
 

@@ -18,7 +18,14 @@ import { mclReady } from "../../worker-sim/prover/common/mcl.ts";
 import { derive } from "../../worker-sim/prover/groth16/derivation.ts";
 import { loadKey } from "../../worker-sim/prover/groth16/key.ts";
 import { lineOf, median } from "../figure.ts";
-import { AVX2, type Contender, otherCheckout, printComparison, proveMany, timeInTurns } from "./compare.ts";
+import {
+  AVX2,
+  type Contender,
+  otherCheckout,
+  printComparison,
+  proveMany,
+  timeInterleaved,
+} from "./compare.ts";
 import { TASKS_PER_TURN, type TaskPaths, WARM_UP, withTaskPools } from "./whole-task.ts";
 
 /**
@@ -33,9 +40,9 @@ function derivedName(zkey: string): string {
 }
 
 /** Puts a file of derived points into the cache of the pools that have this ARTIFACTS_DIR. */
-export function putIntoCache(file: string, artifacts_dir: string): void {
-  mkdirSync(join(artifacts_dir, "files"), { recursive: true });
-  copyFileSync(file, join(artifacts_dir, "files", basename(file)));
+export function putIntoCache(file: string, artifactsDir: string): void {
+  mkdirSync(join(artifactsDir, "files"), { recursive: true });
+  copyFileSync(file, join(artifactsDir, "files", basename(file)));
 }
 
 /** Returns the file with the derived points of a key, and the CPU time of their derivation on one thread. */
@@ -82,31 +89,31 @@ export async function compareFrequentKey(paths: TaskPaths): Promise<void> {
       await proveMany(contender, WARM_UP);
       return contender;
     }
-    async function addPoolWithPoints(name: string, has_command: boolean): Promise<Contender> {
+    async function addPoolWithPoints(name: string, hasCommand: boolean): Promise<Contender> {
       const port = await freePort();
       const env = { ARTIFACTS_DIR, METRICS_PORT: String(port), METRICS_HOST: "127.0.0.1" };
-      const pool = await warm(addPool(name, { has_command, env }));
+      const pool = await warm(addPool(name, { has_command: hasCommand, env }));
       console.log(`# the ${pool.name} has ${(await hasSwitched(port)) ? "" : "NOT "}switched`);
       return pool;
     }
-    const with_wasm = [await addPoolWithPoints("points", false), await warm(addPool("no-points"))];
-    if (other) with_wasm.push(await warm(addPool("other-commit", { checkout: other })));
-    const with_command = paths.calculator ? [await addPoolWithPoints("points-and-command", true)] : [];
+    const withWasm = [await addPoolWithPoints("points", false), await warm(addPool("no-points"))];
+    if (other) withWasm.push(await warm(addPool("other-commit", { checkout: other })));
+    const withCommand = paths.calculator ? [await addPoolWithPoints("points-and-command", true)] : [];
     const peer = paths.calculator ? addPeer() : undefined;
     if (peer) {
-      for (const pool of with_command) await proveMany(pool, LONG_WARM_UP);
-      with_command.push(await warm(peer));
+      for (const pool of withCommand) await proveMany(pool, LONG_WARM_UP);
+      withCommand.push(await warm(peer));
     }
 
-    const times = await timeInTurns([...with_wasm, ...with_command], TASKS_PER_TURN);
-    printComparison(work, with_wasm, times);
-    if (other) printComparison(work, with_wasm.slice(1), times.slice(1));
-    printComparison(work, with_command, times.slice(with_wasm.length));
+    const times = await timeInterleaved([...withWasm, ...withCommand], TASKS_PER_TURN);
+    printComparison(work, withWasm, times);
+    if (other) printComparison(work, withWasm.slice(1), times.slice(1));
+    printComparison(work, withCommand, times.slice(withWasm.length));
     const [switched = [], ordinary = []] = times;
-    const saved_ms = median(ordinary.map((each, round) => each - (switched[round] ?? Number.NaN)));
-    if (saved_ms > 0)
+    const savedMs = median(ordinary.map((each, round) => each - (switched[round] ?? Number.NaN)));
+    if (savedMs > 0)
       console.log(
-        lineOf({ name: `${work}: break-even`, unit: "proofs", better: "lower", samples: [ms / saved_ms] }),
+        lineOf({ name: `${work}: break-even`, unit: "proofs", better: "lower", samples: [ms / savedMs] }),
       );
   });
 }

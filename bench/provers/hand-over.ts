@@ -11,23 +11,23 @@ import { readWitness } from "../../worker-sim/prover/files/binary-files.ts";
 import { loadWitness } from "../../worker-sim/prover/common/reading.ts";
 import { startThreads } from "../../worker-sim/prover/dispatch/threads.ts";
 import { lineOf } from "../figure.ts";
-import { AVX2, processorMs, ROUNDS } from "./compare.ts";
+import { AVX2, cpuMs, ROUNDS } from "./compare.ts";
 import { fittedJob } from "./fitted-job.ts";
 
 /** We average several runs, because the kernel counts CPU time in 10 ms ticks. */
 const REPEATS = 5;
 
 async function timeOf(work: () => Promise<unknown>): Promise<number> {
-  const before = processorMs(process.pid);
+  const before = cpuMs(process.pid);
   await work();
-  return processorMs(process.pid) - before;
+  return cpuMs(process.pid) - before;
 }
 
-export async function measureHandOver(signals: number): Promise<void> {
+export async function measureWitnessOverhead(signals: number): Promise<void> {
   const job = fittedJob(signals);
   const { run, close } = startThreads(1, 1, { avx2: AVX2 });
 
-  async function handOver(directory: string): Promise<void> {
+  async function passWitness(directory: string): Promise<void> {
     const path = await calculateWitness({
       command: { witness: ["mv", "finished", "{witness}"], grace_s: 10, disk_gb: 10 },
       job,
@@ -54,7 +54,7 @@ export async function measureHandOver(signals: number): Promise<void> {
     for (let i = 0; i < REPEATS; i++) {
       const directory = mkdtempSync(join(tmpdir(), "troika-bench-"));
       copyFileSync(job.task_files.witness, join(directory, "finished"));
-      cost += (await timeOf(() => handOver(directory))) / REPEATS;
+      cost += (await timeOf(() => passWitness(directory))) / REPEATS;
     }
     costs.push(cost);
     shares.push((100 * cost) / (await timeOf(() => run(job))));

@@ -8,32 +8,32 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { ThreadJob } from "../../worker-sim/prover/thread-job.ts";
 import { startThreads } from "../../worker-sim/prover/dispatch/threads.ts";
-import { type Contender, forkedContender, printComparison, timeInTurns } from "./compare.ts";
+import { type Contender, forkedContender, printComparison, timeInterleaved } from "./compare.ts";
 import { peerContender, WARM_UP } from "./whole-task.ts";
 
 const PROOFS_PER_TURN = 3;
 
 export async function compareLoneProofs(work: string, job: ThreadJob, rapidsnark: string): Promise<void> {
-  const folder = mkdtempSync(join(tmpdir(), "troika-bench-"));
-  const witness = join(folder, "witness.wtns");
+  const directory = mkdtempSync(join(tmpdir(), "troika-bench-"));
+  const witness = join(directory, "witness.wtns");
   const { run, close } = startThreads(1, 1);
   const contenders: Contender[] = [];
   try {
     await run({ ...job, witness_file: witness });
-    const from_file = { ...job, input: undefined, task_files: { witness } };
+    const fromFile = { ...job, input: undefined, task_files: { witness } };
     // The peer's "calculator" only copies the witness.
     const paths = { zkey: job.files?.zkey ?? "", calculator: "/bin/cp", input: witness };
-    contenders.push(forkedContender("built-in", new URL("../..", import.meta.url), from_file), {
-      ...peerContender(rapidsnark, paths, folder, (to_verify) => run({ ...job, to_verify })),
+    contenders.push(forkedContender("built-in", new URL("../..", import.meta.url), fromFile), {
+      ...peerContender(rapidsnark, paths, directory, (toVerify) => run({ ...job, to_verify: toVerify })),
       name: "loaded rapidsnark",
     });
     for (const { prove } of contenders) for (let i = 0; i < WARM_UP; i++) await prove();
-    printComparison(`${work}, CPU time`, contenders, await timeInTurns(contenders, PROOFS_PER_TURN, 1));
-    const elapsed = await timeInTurns(contenders, PROOFS_PER_TURN, 1, () => performance.now());
+    printComparison(`${work}, CPU time`, contenders, await timeInterleaved(contenders, PROOFS_PER_TURN, 1));
+    const elapsed = await timeInterleaved(contenders, PROOFS_PER_TURN, 1, () => performance.now());
     printComparison(`${work}, elapsed time`, contenders, elapsed);
   } finally {
     for (const contender of contenders) await contender.close();
     await close();
-    rmSync(folder, { recursive: true });
+    rmSync(directory, { recursive: true });
   }
 }

@@ -35,26 +35,26 @@ const { values, positionals } = parseArgs({
 const [prefix] = positionals;
 const [proofs, cores] = [Number(values.proofs), Number(values.cores ?? availableParallelism())];
 const files = { zkey: `${prefix}.zkey`, wasm: values.wasm };
-const folder = mkdtempSync(join(tmpdir(), "troika-memory-"));
+const directory = mkdtempSync(join(tmpdir(), "troika-memory-"));
 
 function wrongWitness(): string {
   const content = readFileSync(`${prefix}.wtns`);
   writeFileSync(
-    join(folder, "wrong.wtns"),
+    join(directory, "wrong.wtns"),
     content.fill(7, WITNESS_HEAD_BYTES + 64, WITNESS_HEAD_BYTES + 72),
   );
-  return join(folder, "wrong.wtns");
+  return join(directory, "wrong.wtns");
 }
 
 const { demand } = await estimateOf(files, { rapidsnark: false, built_in: true });
 const machine = new Machine({ memory_gb: Number(values["memory-gb"]) }, fixedBytes(proofs, cores));
 const { derived } = values;
-let has_switched = false;
+let hasSwitched = false;
 const threads = startThreads(proofs, cores, {
   spareBytes: () => machine.spare_bytes,
   store: { pathFor: () => derived, save: async () => false },
   onSwitch() {
-    has_switched = true;
+    hasSwitched = true;
   },
 });
 const cancel = new AbortController();
@@ -62,7 +62,7 @@ const timer = setInterval(() => {
   const { user, system } = process.cpuUsage();
   if ((user + system) / 1e6 > Number(values["cpu-seconds"])) cancel.abort();
 }, 100);
-let [running, at_once, reserved] = [0, 0, 0];
+let [running, peakConcurrency, reserved] = [0, 0, 0];
 machine.on("change", () => {
   reserved = Math.max(reserved, machine.memory_bytes - machine.spare_bytes);
 });
@@ -70,10 +70,10 @@ machine.on("change", () => {
 async function prove(nth: number): Promise<string> {
   const input: unknown = values.input === undefined ? {} : JSON.parse(readFileSync(values.input, "utf8"));
   const given = values.wasm === undefined ? `${prefix}.wtns` : undefined;
-  const task_files = { witness: nth < Number(values.wrong) ? wrongWitness() : given };
-  const job = { circuit: "bench", task_id: String(nth), input, files, task_files };
+  const taskFiles = { witness: nth < Number(values.wrong) ? wrongWitness() : given };
+  const job = { circuit: "bench", task_id: String(nth), input, files, task_files: taskFiles };
   const reservation = await machine.enter(demand, cancel.signal);
-  at_once = Math.max(at_once, ++running);
+  peakConcurrency = Math.max(peakConcurrency, ++running);
   try {
     return (await threads.run(job, cancel.signal, reservation.fallBack)).type;
   } finally {
@@ -82,30 +82,30 @@ async function prove(nth: number): Promise<string> {
   }
 }
 
-const endOf = (error: NodeJS.ErrnoException) =>
+const outcomeOf = (error: NodeJS.ErrnoException) =>
   cancel.signal.aborted ? "cancelled" : (error.code ?? String(error));
-for (let tries = 0; derived !== undefined && !has_switched; tries++) {
+for (let tries = 0; derived !== undefined && !hasSwitched; tries++) {
   if (tries === SWITCH_PROOFS_MAX) throw new Error("the key has not switched to its derived points");
   await prove(Infinity);
 }
-const derived_bytes = derived === undefined ? 0 : statSync(derived).size;
-const ends = await Promise.all(Array.from({ length: proofs }, (_, nth) => prove(nth).catch(endOf)));
+const derivedBytes = derived === undefined ? 0 : statSync(derived).size;
+const ends = await Promise.all(Array.from({ length: proofs }, (_, nth) => prove(nth).catch(outcomeOf)));
 const peak = 1_024 * process.resourceUsage().maxRSS;
 clearInterval(timer);
 await threads.close();
-rmSync(folder, { recursive: true });
+rmSync(directory, { recursive: true });
 
 const mb = (bytes = 0) => Math.round(bytes / 1e6);
 console.log(
   JSON.stringify({
     ends: Object.fromEntries(Array.from(Map.groupBy(ends, String), ([end, { length }]) => [end, length])),
-    at_once,
+    at_once: peakConcurrency,
     fixed_mb: mb(fixedBytes(proofs, cores)),
     key_mb: mb(demand.built_in?.key_bytes),
     proof_mb: mb(demand.bytes),
     reserved_mb: mb(reserved),
-    derived_mb: mb(derived_bytes),
+    derived_mb: mb(derivedBytes),
     peak_mb: mb(peak),
   }),
 );
-if (peak > reserved + derived_bytes) process.exitCode = 1;
+if (peak > reserved + derivedBytes) process.exitCode = 1;

@@ -9,10 +9,10 @@ import {
   type Contender,
   otherCheckout,
   printComparison,
-  processorMs,
+  cpuMs,
   proveMany,
   ROUNDS,
-  timeInTurns,
+  timeInterleaved,
 } from "./compare.ts";
 import { TASKS_PER_TURN, type TaskPaths, WARM_UP, withTaskPools } from "./whole-task.ts";
 
@@ -35,14 +35,14 @@ export async function compareWithOtherCommit(paths: TaskPaths): Promise<void> {
       await proveMany(pool, WARM_UP);
       warm.push(pool);
     }
-    printComparison(`${work}, later tasks`, warm, await timeInTurns(warm, LATER_TASKS_PER_TURN));
+    printComparison(`${work}, later tasks`, warm, await timeInterleaved(warm, LATER_TASKS_PER_TURN));
     for (const { close } of warm) await close();
 
     for (let round = 0; round < ROUNDS; round++) {
       for (const { name, options, first_ms } of sides) {
         const pool = addPool(`${name}-${round}`, options);
         await proveMany(pool, TASKS_PER_TURN);
-        first_ms.push(processorMs(pool.pid));
+        first_ms.push(cpuMs(pool.pid));
         await pool.close();
       }
     }

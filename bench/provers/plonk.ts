@@ -10,7 +10,7 @@ import { ready, startCluster } from "../../test/cluster/harness.ts";
 import { addCircuit } from "../../testing/add-circuit.ts";
 import { readProvingKey } from "../../worker-sim/prover/files/binary-files.ts";
 import { startPool } from "../pool.ts";
-import { type Contender, printComparison, timeInTurns } from "./compare.ts";
+import { type Contender, printComparison, timeInterleaved } from "./compare.ts";
 import { poseidonJob } from "./poseidon-chain.ts";
 
 /**
@@ -23,7 +23,7 @@ const TASK_TIMEOUT_MS = 1_800_000;
 export async function comparePlonkTasks(hashes: number): Promise<void> {
   const { circuit, files } = poseidonJob(hashes, "plonk");
   const { domain } = await readProvingKey(files.zkey);
-  const folder = mkdtempSync(join(tmpdir(), "troika-bench-"));
+  const directory = mkdtempSync(join(tmpdir(), "troika-bench-"));
   const cluster = await startCluster();
   const client = createClient({ url: cluster.url, retry_for_ms: 600_000 });
   // Give each task a unique input, because a duplicate would reuse the first task's result.
@@ -34,7 +34,7 @@ export async function comparePlonkTasks(hashes: number): Promise<void> {
       GROTH16_PROVER,
       PROOF_CORES: "1",
       LABELS: `prover=${name}`,
-      ARTIFACTS_DIR: join(folder, name),
+      ARTIFACTS_DIR: join(directory, name),
     };
     async function prove(): Promise<void> {
       const task = { input: { in: ++submitted }, requires: { prover: name } };
@@ -55,10 +55,10 @@ export async function comparePlonkTasks(hashes: number): Promise<void> {
     );
     for (const { name, prove } of pools)
       for (let left = name === "snarkjs" ? 1 : WARM_UP; left > 0; left--) await prove();
-    printComparison(`PLONK, 2^${Math.log2(domain)} gates`, pools, await timeInTurns(pools, 1));
+    printComparison(`PLONK, 2^${Math.log2(domain)} gates`, pools, await timeInterleaved(pools, 1));
   } finally {
     for (const { close } of pools) await close();
     await cluster.stop();
-    rmSync(folder, { recursive: true });
+    rmSync(directory, { recursive: true });
   }
 }

@@ -42,15 +42,15 @@ export async function measureSaturatedDerivation(): Promise<void> {
   const key = await loadKey(files.zkey, await readProvingKey(files.zkey));
   const samples: number[] = [];
   while (samples.length < ROUNDS) {
-    let has_switched = false;
+    let hasSwitched = false;
     const keys = new KeyCache(() => Infinity, {
       onSwitch() {
-        has_switched = true;
+        hasSwitched = true;
       },
     });
     await keys.load(await keys.begin("key"), async () => key);
     async function keepBusy(): Promise<void> {
-      while (!has_switched) await run(job);
+      while (!hasSwitched) await run(job);
     }
     await proveMany({ prove: () => run(job) }, 2 * CORES);
     const proving = Promise.all(Array.from({ length: 2 * CORES }, keepBusy));
@@ -58,16 +58,15 @@ export async function measureSaturatedDerivation(): Promise<void> {
     const counts = { circuit: "bits", msm_sizes: [], domain_sizes: { U: 0, Q: 0 } };
     for (let i = 0; i < COUNTS_MAX; i++) keys.countOnDomain("key", counts);
     for (; ticksAt(PRIORITY_LOW) === 0; await sleep(100)) keys.countOnDomain("key", counts);
-    const [before, startup, began_ms] = [
+    const [before, startup, beganMs] = [
       ticksAt(PRIORITY_BELOW_NORMAL),
       ticksAt(PRIORITY_LOW),
       performance.now(),
     ];
     let derivation = 0;
-    for (; !has_switched; await sleep(100))
-      derivation = Math.max(derivation, ticksAt(PRIORITY_LOW) - startup);
+    for (; !hasSwitched; await sleep(100)) derivation = Math.max(derivation, ticksAt(PRIORITY_LOW) - startup);
     samples.push((ticksAt(PRIORITY_BELOW_NORMAL) - before) / CORES / derivation);
-    const seconds = ((performance.now() - began_ms) / 1_000).toFixed(1);
+    const seconds = ((performance.now() - beganMs) / 1_000).toFixed(1);
     console.log(
       `# ${key.header.domain} rows: ${derivation / 100} s of CPU time in ${seconds} s, at a load average of ${loadavg()[0]}`,
     );

@@ -1,7 +1,7 @@
 // Benchmarks the same circuit under three proof systems: Groth16 and PLONK with the built-in prover, and
 // FFLONK with snarkjs.
 
-import { type Contender, forkedContender, printComparison, timeInTurns } from "./compare.ts";
+import { type Contender, forkedContender, printComparison, timeInterleaved } from "./compare.ts";
 import { CONSTRAINTS_PER_HASH, poseidonJob } from "./poseidon-chain.ts";
 
 export async function compareSystems(hashes: number): Promise<void> {
@@ -16,7 +16,7 @@ export async function compareSystems(hashes: number): Promise<void> {
     printComparison(
       `Poseidon, ${CONSTRAINTS_PER_HASH * hashes} constraints`,
       contenders,
-      await timeInTurns(contenders, 1),
+      await timeInterleaved(contenders, 1),
     );
   } finally {
     for (const { close } of contenders) await close();

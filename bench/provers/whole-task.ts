@@ -16,7 +16,7 @@ import { ready, startCluster } from "../../test/cluster/harness.ts";
 import { addCircuit } from "../../testing/add-circuit.ts";
 import type { ThreadProof } from "../../worker-sim/prover/thread-job.ts";
 import { startPool } from "../pool.ts";
-import { type Contender, printComparison, proveMany, timeInTurns } from "./compare.ts";
+import { type Contender, printComparison, proveMany, timeInterleaved } from "./compare.ts";
 
 const CORES = availableParallelism();
 const CIRCUIT = "measured";
@@ -38,13 +38,13 @@ export type TaskPaths = Readonly<Record<"zkey" | "wasm" | "calculator" | "input"
 export function peerContender(
   installed: string,
   { zkey, calculator, input }: Omit<TaskPaths, "wasm">,
-  folder: string,
+  directory: string,
   verify: (made: ThreadProof) => Promise<unknown>,
 ): Contender {
-  const [program, lib] = [join(folder, "loaded-rapidsnark"), resolve(installed, "lib")];
+  const [program, lib] = [join(directory, "loaded-rapidsnark"), resolve(installed, "lib")];
   const flags = [`-I${installed}/include`, `-L${lib}`, `-Wl,-rpath,${lib}`, "-lrapidsnark"];
   execFileSync("cc", ["-O2", join(import.meta.dirname, "loaded-rapidsnark.c"), ...flags, "-o", program]);
-  const child = spawn(program, [zkey, calculator, input, join(folder, "peer.wtns")], {
+  const child = spawn(program, [zkey, calculator, input, join(directory, "peer.wtns")], {
     stdio: ["pipe", "pipe", "inherit"],
   });
   const exit = once(child, "exit");
@@ -87,20 +87,20 @@ export async function withTaskPools(
 ): Promise<void> {
   const { zkey, wasm, calculator } = paths;
   const input: object = JSON.parse(readFileSync(paths.input, "utf8"));
-  const folder = mkdtempSync(join(tmpdir(), "troika-bench-"));
+  const directory = mkdtempSync(join(tmpdir(), "troika-bench-"));
   const cluster = await startCluster();
   const client = createClient({ url: cluster.url, retry_for_ms: 600_000 });
   const started: Contender[] = [];
   let submitted = 0;
 
   const addPool: TaskPools["addPool"] = (name, { has_command, env, checkout } = {}) => {
-    const PROVERS_FILE = join(folder, `${name}.json`);
+    const PROVERS_FILE = join(directory, `${name}.json`);
     const circuits = has_command ? { [CIRCUIT]: { witness: [calculator, "{input}", "{witness}"] } } : {};
     writeFileSync(PROVERS_FILE, JSON.stringify({ circuits }));
     const variables = {
       PROVERS_FILE,
       LABELS: `witness=${name}`,
-      ARTIFACTS_DIR: join(folder, "cache"),
+      ARTIFACTS_DIR: join(directory, "cache"),
       RAPIDSNARK: "",
       ...env,
     };
@@ -124,7 +124,7 @@ export async function withTaskPools(
   function addPeer(): Contender | undefined {
     const { RAPIDSNARK_DIR } = process.env;
     if (!RAPIDSNARK_DIR) return undefined;
-    const peer = peerContender(RAPIDSNARK_DIR, paths, folder, async ({ proof, public_inputs }) => {
+    const peer = peerContender(RAPIDSNARK_DIR, paths, directory, async ({ proof, public_inputs }) => {
       const { valid, reason } = await client.circuits.verify({
         circuit: CIRCUIT,
         proof,
@@ -139,11 +139,11 @@ export async function withTaskPools(
   try {
     await ready(cluster);
     await addCircuit({ url: cluster.url, token: undefined }, CIRCUIT, { zkey, wasm, unchecked: true });
-    await use({ folder, input, addPool, addPeer });
+    await use({ folder: directory, input, addPool, addPeer });
   } finally {
     for (const { close } of started) await close();
     await cluster.stop();
-    rmSync(folder, { recursive: true });
+    rmSync(directory, { recursive: true });
   }
 }
 
@@ -154,6 +154,6 @@ export function compareWholeTasks(paths: TaskPaths): Promise<void> {
     const peer = addPeer();
     if (peer) provers.push(peer);
     for (const prover of provers) await proveMany(prover, CORES);
-    printComparison(basename(paths.zkey), provers, await timeInTurns(provers, TASKS_PER_TURN));
+    printComparison(basename(paths.zkey), provers, await timeInterleaved(provers, TASKS_PER_TURN));
   });
 }

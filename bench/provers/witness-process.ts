@@ -8,16 +8,16 @@ import { setImmediate } from "node:timers/promises";
 import { readSignals } from "../../src/proofs/signal-input.ts";
 import type * as Calculators from "../../worker-sim/prover/calculator/calculator.ts";
 import { recompile } from "../../worker-sim/prover/recompiler/recompile.ts";
-import { processorMs } from "./cpu-time.ts";
+import { cpuMs } from "./cpu-time.ts";
 import { proverModule } from "./prover-module.ts";
 
-export interface Turn {
+export interface Measurement {
   readonly ms: number;
   readonly sha256: string;
 }
 
 /** The kernel counts CPU time in steps of 10 ms, so a short witness is repeated for this long. */
-const TURN_MS = 500;
+const MEASUREMENT_MS = 500;
 const [kind, checkout, program = "", input = "", output = ""] = process.argv.slice(2);
 
 async function prepare(): Promise<() => Uint8Array | undefined> {
@@ -35,16 +35,16 @@ async function prepare(): Promise<() => Uint8Array | undefined> {
 
 const calculate = await prepare();
 process.on("message", async () => {
-  const startMs = processorMs(process.pid);
+  const startMs = cpuMs(process.pid);
   for (let count = 1; ; count++) {
     const witness = calculate();
     await setImmediate();
-    const elapsedMs = processorMs(process.pid) - startMs;
-    if (elapsedMs < TURN_MS) continue;
+    const elapsedMs = cpuMs(process.pid) - startMs;
+    if (elapsedMs < MEASUREMENT_MS) continue;
     process.send?.({
       ms: elapsedMs / count,
       sha256: hash("sha256", witness ?? readFileSync(output)),
-    } satisfies Turn);
+    } satisfies Measurement);
     return;
   }
 });

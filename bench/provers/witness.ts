@@ -8,7 +8,7 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { basename, join } from "node:path";
 import { otherCheckout, printComparison, ROUNDS } from "./compare.ts";
-import type { Turn } from "./witness-process.ts";
+import type { Measurement } from "./witness-process.ts";
 
 /** V8 optimizes the code during the first rounds. */
 const WARM_UP_ROUNDS = 2;
@@ -29,7 +29,7 @@ export async function compareWitnesses(wasm: string, input: string, native?: str
     for (let round = -WARM_UP_ROUNDS; round < ROUNDS; round++) {
       for (const { name, child, exit, times } of contenders) {
         child.send("go");
-        const [turn]: Turn[] = await Promise.race([once(child, "message"), exit]);
+        const [turn]: Measurement[] = await Promise.race([once(child, "message"), exit]);
         if (turn === undefined) throw new Error(`The ${name} calculator failed.`);
         if (hashes.add(turn.sha256).size > 1) throw new Error("The witnesses differ.");
         if (round >= 0) times.push(turn.ms);

@@ -5,7 +5,7 @@
 import { randomUUID } from "node:crypto";
 import { setTimeout as sleep } from "node:timers/promises";
 import { eventually } from "../../test/cluster/harness.ts";
-import { openWorkshop, script } from "../../test/real-fleet/workshop.ts";
+import { openPoolHarness, script } from "../../test/real-fleet/workshop.ts";
 
 const WORKERS = 4;
 const BACKLOG = 42;
@@ -29,11 +29,11 @@ export interface Urgent {
 }
 
 export async function measureUrgent(url: string, checkout?: URL): Promise<Urgent> {
-  const shop = await openWorkshop(url, checkout);
+  const shop = await openPoolHarness(url, checkout);
   try {
-    const downloaded_at = new Map<string, number>();
+    const downloadedAt = new Map<string, number>();
     shop.bucket.answer = (path, response) => {
-      if (!downloaded_at.has(path)) downloaded_at.set(path, Date.now() + DOWNLOAD_MS);
+      if (!downloadedAt.has(path)) downloadedAt.set(path, Date.now() + DOWNLOAD_MS);
       return Boolean(setTimeout(() => response.end(shop.bucket.files.get(path)), DOWNLOAD_MS));
     };
     const circuit = await shop.circuit();
@@ -58,8 +58,8 @@ export async function measureUrgent(url: string, checkout?: URL): Promise<Urgent
     while (urgent.length < URGENT) {
       await sleep(URGENT_EVERY_MS);
       const [seconds, at] = [shop.file("1.5"), Date.now()];
-      const task_id = await shop.submit(circuit, { priority: 100, files: { seconds } });
-      urgent.push({ task_id, path: new URL(seconds.url).pathname, at });
+      const taskId = await shop.submit(circuit, { priority: 100, files: { seconds } });
+      urgent.push({ task_id: taskId, path: new URL(seconds.url).pathname, at });
     }
     let end = start;
     for (const item of [...items.toReversed(), ...urgent]) {
@@ -69,11 +69,11 @@ export async function measureUrgent(url: string, checkout?: URL): Promise<Urgent
       end = Math.max(end, Date.parse(completed_at));
     }
     const lines = pools.flatMap((pool) => pool.lines("starts")).map((line) => line.split(" "));
-    const began = new Map(lines.map(([task_id, at]) => [task_id, Number(at)]));
-    const beganAt = (task_id: string): number => began.get(task_id) ?? Infinity;
+    const began = new Map(lines.map(([taskId, at]) => [taskId, Number(at)]));
+    const beganAt = (taskId: string): number => began.get(taskId) ?? Infinity;
     // With a backlog, every slot that opens up starts a task, so counting starts counts free slots.
     const slots = urgent.map(({ task_id, path }) => {
-      const from = downloaded_at.get(path) ?? 0;
+      const from = downloadedAt.get(path) ?? 0;
       return 1 + [...began.values()].filter((at) => at > from && at < beganAt(task_id)).length;
     });
     return { slots, waits_ms: urgent.map(({ task_id, at }) => beganAt(task_id) - at), ms: end - start };

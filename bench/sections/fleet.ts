@@ -10,7 +10,7 @@ import { randomUUID } from "node:crypto";
 import { setTimeout as sleep } from "node:timers/promises";
 import { pathToFileURL } from "node:url";
 import { eventually, ready, startCluster } from "../../test/cluster/harness.ts";
-import { openWorkshop, resident, script } from "../../test/real-fleet/workshop.ts";
+import { openPoolHarness, longRunningScript, script } from "../../test/real-fleet/workshop.ts";
 import { checkOut } from "../../test/support/checkout.ts";
 import type { Figure, Section } from "../figure.ts";
 import { measureUrgent, URGENT_TITLE } from "./fleet-urgent.ts";
@@ -69,7 +69,7 @@ async function isIdle(): Promise<boolean> {
 
 async function measure(work: Case, url: string, checkout?: URL): Promise<{ ms: number; loads: number }> {
   const { tasks, proof_ms, download_ms, upload_ms = 0, load_ms, circuits = 1, workers = 1 } = work;
-  const shop = await openWorkshop(url, checkout);
+  const shop = await openPoolHarness(url, checkout);
   try {
     shop.bucket.answer = (path, response) =>
       Boolean(setTimeout(() => response.end(shop.bucket.files.get(path)), download_ms));
@@ -86,7 +86,11 @@ async function measure(work: Case, url: string, checkout?: URL): Promise<{ ms: n
         const entry =
           load_ms === undefined
             ? script(`${prove} "$0"`, on)
-            : resident(`echo >> ~/loads; sleep ${load_ms / 1_000}`, `${prove} "$output"; echo {}`, on);
+            : longRunningScript(
+                `echo >> ~/loads; sleep ${load_ms / 1_000}`,
+                `${prove} "$output"; echo {}`,
+                on,
+              );
         return shop.pool(Object.fromEntries(names.map((name) => [name, entry])), { fetch: slowly });
       }),
     );
@@ -108,13 +112,13 @@ async function measure(work: Case, url: string, checkout?: URL): Promise<{ ms: n
     await eventually("this process is idle", isIdle, 60_000);
     const start = Date.now();
     const submitted = await shop.client.tasks.batch(items);
-    const task_ids = submitted.items.flatMap((item) => ("task_id" in item ? item.task_id : []));
-    if (task_ids.length < tasks) throw new Error(`tasks were refused: ${JSON.stringify(submitted)}`);
+    const taskIds = submitted.items.flatMap((item) => ("task_id" in item ? item.task_id : []));
+    if (taskIds.length < tasks) throw new Error(`tasks were refused: ${JSON.stringify(submitted)}`);
     // Wait for the last task first, so that our polling doesn't compete with the pools' requests.
     let end = start;
-    for (const task_id of task_ids.toReversed()) {
-      const { status, error, completed_at = "" } = await shop.ended(task_id);
-      if (status !== "completed") throw new Error(`task ${task_id} is ${status}: ${error}`);
+    for (const taskId of taskIds.toReversed()) {
+      const { status, error, completed_at = "" } = await shop.ended(taskId);
+      if (status !== "completed") throw new Error(`task ${taskId} is ${status}: ${error}`);
       end = Math.max(end, Date.parse(completed_at));
     }
     return { ms: end - start, loads: pools.flatMap((pool) => pool.lines("loads")).length };
@@ -126,7 +130,7 @@ async function measure(work: Case, url: string, checkout?: URL): Promise<{ ms: n
 export const fleet: Section = {
   name: "fleet",
   async run(bench) {
-    const { RELEASE_CHECKOUT: folder, FLEET_CASES: only, FLEET_RUNS: runs = "1" } = process.env;
+    const { RELEASE_CHECKOUT: directory, FLEET_CASES: only, FLEET_RUNS: runs = "1" } = process.env;
     const start = async (from?: URL) => {
       const cluster = await startCluster({ variables: { PROFILE: "balanced" } }, from);
       await bench.keep(Promise.resolve({ close: cluster.stop }));
@@ -137,8 +141,8 @@ export const fleet: Section = {
       { label: "", url: await start() },
     ];
     if (!bench.quick) {
-      const entry = folder
-        ? pathToFileURL(`${folder}/src/worker.ts`)
+      const entry = directory
+        ? pathToFileURL(`${directory}/src/worker.ts`)
         : (await checkOut(RELEASE, bench.note)).entry;
       versions.push({ label: `: ${RELEASE}`, url: await start(entry), checkout: new URL("..", entry) });
     }

@@ -11,7 +11,7 @@ import { startNats } from "../peers/nats.ts";
 import { startQueue } from "../peers/queue.ts";
 import { LARGE_BACKLOG, publish, putOne, putOneByGrpc, submitNoop } from "../workloads.ts";
 
-interface Beside {
+interface ComparisonOptions {
   readonly connections: number;
   readonly what: string;
   readonly figure: (measured: Measured) => number;
@@ -21,7 +21,7 @@ interface Beside {
 
 const NAMES: Readonly<Record<string, string>> = { grpc: "etcd by gRPC", queue: "queue in PostgreSQL" };
 
-async function beside(bench: Bench, { connections, what, figure, unit, better }: Beside) {
+async function compareSystems(bench: Bench, { connections, what, figure, unit, better }: ComparisonOptions) {
   const troika = await bench.keep(startTroika(LARGE_BACKLOG));
   const etcd = await bench.keep(startEtcd());
   const nats = await bench.keep(startNats());
@@ -56,7 +56,7 @@ async function beside(bench: Bench, { connections, what, figure, unit, better }:
 export const single: Section = {
   name: "single",
   run: (bench) =>
-    beside(bench, {
+    compareSystems(bench, {
       connections: 128,
       what: "single submissions, 128 connections",
       figure: ({ per_second }) => per_second,
@@ -68,7 +68,7 @@ export const single: Section = {
 export const latency: Section = {
   name: "latency",
   run: (bench) =>
-    beside(bench, {
+    compareSystems(bench, {
       connections: 1,
       what: "one connection, p50",
       figure: ({ p50_ms }) => p50_ms,

@@ -8,8 +8,8 @@ import { REPLICAS } from "../../test/support/group.ts";
 import { startTroika } from "../../test/support/troika.ts";
 import type { Section } from "../figure.ts";
 import { startQueue } from "../peers/queue.ts";
-import { familyProcessorMs, metric } from "../vitals.ts";
-import { live } from "../workloads.ts";
+import { processTreeCpuMs, metric } from "../vitals.ts";
+import { runLifecycles } from "../workloads.ts";
 
 const PROVERS = 4;
 const SLOTS = 12;
@@ -20,7 +20,7 @@ interface Round {
   readonly processor_ms: number;
 }
 
-export async function vkHash(url: string): Promise<string> {
+export async function fetchVkHash(url: string): Promise<string> {
   const response = await fetch(`${url}/api/v1/circuits/noop`);
   return ((await response.json()) as { readonly vk_hash: string }).vk_hash;
 }
@@ -30,13 +30,13 @@ export const life: Section = {
   async run(bench) {
     const troika = await bench.keep(startTroika());
     const queue = await bench.keep(startQueue());
-    const vk_hash = await vkHash(troika.url);
+    const vkHash = await fetchVkHash(troika.url);
     const livesAt = async (url: string, pids: readonly number[]): Promise<Round> => {
       const http = httpTo(url, CONNECTIONS);
-      const before = familyProcessorMs(pids);
-      const options = { provers: PROVERS, slots: SLOTS, seconds: bench.seconds, vk_hash };
-      const { per_second, lives } = await live(http, options).finally(() => http.close());
-      return { per_second, processor_ms: (familyProcessorMs(pids) - before) / lives };
+      const before = processTreeCpuMs(pids);
+      const options = { provers: PROVERS, slots: SLOTS, seconds: bench.seconds, vk_hash: vkHash };
+      const { per_second, lives } = await runLifecycles(http, options).finally(() => http.close());
+      return { per_second, processor_ms: (processTreeCpuMs(pids) - before) / lives };
     };
     const rounds: { readonly ours: Round; readonly theirs: Round }[] = [];
     while (rounds.length < bench.rounds)

@@ -3,7 +3,7 @@
 
 import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
-import { folder } from "../../test/worker-sim/groth16/changed-keys.ts";
+import { directory } from "../../test/worker-sim/groth16/changed-keys.ts";
 import { startThreads } from "../../worker-sim/prover/dispatch/threads.ts";
 import { fittedKey } from "../provers/fitted-key.ts";
 
@@ -18,10 +18,10 @@ test("snarkjs keeps its engine after a small proof, and frees it after a large o
 }, async () => {
   const threads = startThreads(1, 2, { off: true });
   onTestFinished(() => threads.close());
-  async function prove(padding_gb: number) {
-    const { zkey, witness } = fittedKey(join(folder, `key-${padding_gb}`), {
+  async function prove(paddingGb: number) {
+    const { zkey, witness } = fittedKey(join(directory, `key-${paddingGb}`), {
       constraints: 1_000,
-      padding_gb,
+      padding_gb: paddingGb,
     });
     const job = { circuit: "fitted", task_id: "task", input: {}, files: { zkey }, task_files: { witness } };
     expect(await threads.run(job)).toMatchObject({ type: "proved" });

@@ -1,7 +1,7 @@
 import { expect, test } from "vitest";
 import { leaksOf, type Usage } from "../memory/verdict.ts";
 
-const usage = (heap_mb: number): Usage => ({ heap_mb, resident_mb: 200, descriptors: 30 });
+const usage = (heapMb: number): Usage => ({ heap_mb: heapMb, resident_mb: 200, descriptors: 30 });
 const samples = (heapAt: (nth: number) => number) =>
   Array.from({ length: 24 }, (_, nth) => usage(heapAt(nth)));
 

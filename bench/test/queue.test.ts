@@ -8,7 +8,7 @@ import { type Http, HttpError, httpTo } from "../../test/support/generator.ts";
 import { pg } from "../peers/clients.ts";
 import { postgresMissing } from "../peers/postgres.ts";
 import { type Queue, startQueue } from "../peers/queue.ts";
-import { live, submitBatch } from "../workloads.ts";
+import { runLifecycles, submitBatch } from "../workloads.ts";
 
 interface Leases {
   readonly leases: readonly {
@@ -36,8 +36,8 @@ afterAll(async () => {
 const pull = (worker: string, max: number, wait = 0) =>
   http.post<Leases>(`/api/v1/workers/${worker}/pull`, { max, wait });
 
-const complete = (lease_id: string, next?: { readonly max: number }) =>
-  http.post<Leases>(`/api/v1/leases/${lease_id}/complete`, { worker_id: "a", proof: { pi: 3 }, next });
+const complete = (leaseId: string, next?: { readonly max: number }) =>
+  http.post<Leases>(`/api/v1/leases/${leaseId}/complete`, { worker_id: "a", proof: { pi: 3 }, next });
 
 async function query(text: string, values: readonly unknown[] = []) {
   const { Client } = pg();
@@ -98,7 +98,7 @@ test("the workload of the benchmark completes every task that it submits", async
     batch: 10,
     queue: 20,
   };
-  const { lives } = await live(http, options);
+  const { lives } = await runLifecycles(http, options);
   expect(lives).toBeGreaterThan(0);
   expect(lives % 10).toBe(0);
   expect((await pull("a", 1)).leases).toEqual([]);

@@ -11,7 +11,7 @@ import type { ExportLine } from "../../src/state-machine/export-format.ts";
 import { BACKUP_REPORTS_MAX } from "../../src/state-machine/records.ts";
 import type { Origin } from "./export.ts";
 import { type Contents, EXPORT, linesIn, scanExport } from "./export-file.ts";
-import type { FolderSettings } from "./folder-settings.ts";
+import type { DirectorySettings } from "./folder-settings.ts";
 import { backupWith, hasGenerationOf } from "./generations.ts";
 import type { LastBackup } from "./last-backup.ts";
 import { WorkCounts } from "./work-counts.ts";
@@ -23,7 +23,7 @@ import { WorkCounts } from "./work-counts.ts";
 export const REHEARSAL_PREFIX = "troika-rehearsal-";
 const ROLLED_BACK = "the cluster was rolled back to an earlier state";
 
-export interface Next extends Contents {
+export interface NewExport extends Contents {
   /**
    * Whether the history has diverged from the last backup: tasks that it counted are missing, or a log index
    * that it covers now has a newer record.
@@ -49,31 +49,37 @@ function forks(line: ExportLine, last: LastBackup | undefined): boolean {
   );
 }
 
-export async function scanNext(lines: AsyncIterable<string>, last: LastBackup | undefined): Promise<Next> {
+export async function scanNewExport(
+  lines: AsyncIterable<string>,
+  last: LastBackup | undefined,
+): Promise<NewExport> {
   const work = new WorkCounts();
-  let has_forked = false;
+  let hasForked = false;
   const contents = await scanExport(lines, "the new export", (line) => {
     work.add(line);
-    has_forked ||= forks(line, last);
+    hasForked ||= forks(line, last);
   });
-  if (last?.state.type === "intact") has_forked ||= work.isBelow(last.state.work, contents.head.applied_time);
-  return { ...contents, has_forked };
+  if (last?.state.type === "intact") hasForked ||= work.isBelow(last.state.work, contents.head.applied_time);
+  return { ...contents, has_forked: hasForked };
 }
 
 /**
  * Checks whether a later backup may be missing data from `earlier`, because the cluster was bootstrapped
  * again or rolled back in between.
  */
-export async function lacksDataOf(earlier: LastBackup, { founding_id, path }: LastBackup): Promise<boolean> {
+export async function isMissingDataFrom(
+  earlier: LastBackup,
+  { founding_id, path }: LastBackup,
+): Promise<boolean> {
   if (path === undefined || founding_id !== earlier.founding_id) return true;
-  return (await scanNext(linesIn(path), earlier)).has_forked;
+  return (await scanNewExport(linesIn(path), earlier)).has_forked;
 }
 
 /**
  * Checks whether the cluster has forgotten our last backup report. A report is appended to the log after its
  * export is taken, so a cluster that remembers the report can't have lost that backup's data.
  */
-function hasForgotten({ reported }: Origin, { folder_id, reported_ms }: FolderSettings): boolean {
+function hasForgotten({ reported }: Origin, { folder_id, reported_ms }: DirectorySettings): boolean {
   if (reported_ms === undefined) return false;
   const later = reported.filter(({ time }) => time >= reported_ms);
   // The cluster retains a limited number of reports, so those from other directories may have evicted ours.
@@ -86,30 +92,30 @@ function hasForgotten({ reported }: Origin, { folder_id, reported_ms }: FolderSe
  *   an empty cluster, whose backup must not become the latest.
  */
 export async function reasonToHold(
-  folder: string,
+  directory: string,
   last: LastBackup,
-  settings: FolderSettings,
-  next: Next,
+  settings: DirectorySettings,
+  next: NewExport,
   origin: Origin,
 ): Promise<string | undefined> {
   const { state, founding_id, export_id } = last;
   if (next.head.cluster_id.startsWith(REHEARSAL_PREFIX) && founding_id !== origin.founding_id)
     throw new Problem("This cluster is a rehearsal, so it can't replace another cluster's backup.");
   if (state.type === "renamed") return `its ${EXPORT} was renamed or moved away`;
-  const is_another =
+  const isDifferentCluster =
     (founding_id !== undefined && founding_id !== origin.founding_id) ||
     (state.type === "intact" && state.head.cluster_id !== next.head.cluster_id);
-  if (is_another) {
+  if (isDifferentCluster) {
     if (origin.imported === export_id && state.type === "intact") return undefined;
     if (
       origin.imported !== undefined &&
       (origin.imported === export_id ||
-        hasGenerationOf(folder, origin.imported) ||
-        (await backupWith(folder, origin.imported)))
+        hasGenerationOf(directory, origin.imported) ||
+        (await backupWith(directory, origin.imported)))
     )
       return "the cluster was restored from a different backup";
     throw new Problem(
-      `The existing backup was not replaced, because it belongs to another cluster, or to this one before it lost its data. Restore it, or choose another directory. To continue here without its data, rename ${join(folder, EXPORT)}, and the next backup will set it aside with its files.`,
+      `The existing backup was not replaced, because it belongs to another cluster, or to this one before it lost its data. Restore it, or choose another directory. To continue here without its data, rename ${join(directory, EXPORT)}, and the next backup will set it aside with its files.`,
     );
   }
   if (state.type === "damaged") return "its export or manifest is damaged";

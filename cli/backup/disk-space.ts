@@ -17,19 +17,19 @@ export function isDiskFull(error: unknown): boolean {
   return code === "ENOSPC" || code === "EDQUOT" || errno === -122;
 }
 
-export function mayLackSpace(error: unknown): boolean {
+export function mayBeOutOfSpace(error: unknown): boolean {
   return error instanceof HostNeedsSpace || error instanceof NotCopied || isDiskFull(error);
 }
 
-export function freeBytes(folder: string): number {
-  const { bfree, bsize } = statfsSync(folder);
+export function freeBytes(directory: string): number {
+  const { bfree, bsize } = statfsSync(directory);
   return bfree * bsize;
 }
 
-export function fits(folder: string, bytes: number): boolean {
-  const { bavail, bsize } = statfsSync(folder);
+export function fits(directory: string, bytes: number): boolean {
+  const { bavail, bsize } = statfsSync(directory);
   try {
-    hostReserveIn(folder)(bytes);
+    hostReserveIn(directory)(bytes);
   } catch (error) {
     if (error instanceof HostNeedsSpace) return false;
     throw error;
@@ -53,8 +53,8 @@ export function deletionCounter(): (path: string) => number {
   };
 }
 
-function hasHardLinks(folder: string, file: string): boolean {
-  const probe = join(folder, TRASH);
+function hasHardLinks(directory: string, file: string): boolean {
+  const probe = join(directory, TRASH);
   try {
     linkSync(file, probe);
     rmSync(probe);
@@ -65,29 +65,29 @@ function hasHardLinks(folder: string, file: string): boolean {
 }
 
 /** The additional space that the last backup occupies when it becomes a generation. */
-export function bytesToKeep(folder: string, { path, file_ids }: LastBackup): number {
-  const has_links = path !== undefined && hasHardLinks(folder, path);
+export function bytesToKeep(directory: string, { path, file_ids }: LastBackup): number {
+  const hasLinks = path !== undefined && hasHardLinks(directory, path);
   const bytesOf = (entry: string): number => {
     const stats = lstatSync(entry);
-    if (!stats.isDirectory()) return has_links ? 0 : stats.blocks * 512;
+    if (!stats.isDirectory()) return hasLinks ? 0 : stats.blocks * 512;
     return readdirSync(entry).reduce((sum, name) => sum + bytesOf(join(entry, name)), stats.blocks * 512);
   };
   const entries = [
     ...(path === undefined ? [] : [path]),
-    ...file_ids.map((file_id) => join(folder, "files", file_id)),
+    ...file_ids.map((fileId) => join(directory, "files", fileId)),
   ];
   return entries.filter(existsSync).reduce((sum, entry) => sum + bytesOf(entry), 0);
 }
 
-export function bytesToSave(folder: string, { bytes, files }: Contents): number {
-  const { bsize } = statfsSync(folder);
+export function bytesToSave(directory: string, { bytes, files }: Contents): number {
+  const { bsize } = statfsSync(directory);
   let blocks = OVERHEAD_BLOCKS + Math.ceil(bytes / bsize);
   for (const file of files) {
-    const lacking = [...file.parts.keys()].filter(
-      (part) => sizeOf(partPath(join(folder, "files"), file, part)) !== partLength(file, part),
+    const missing = [...file.parts.keys()].filter(
+      (part) => sizeOf(partPath(join(directory, "files"), file, part)) !== partLength(file, part),
     );
-    for (const part of lacking) blocks += Math.ceil(partLength(file, part) / bsize);
-    if (lacking.length > 0) blocks++;
+    for (const part of missing) blocks += Math.ceil(partLength(file, part) / bsize);
+    if (missing.length > 0) blocks++;
   }
   return blocks * bsize;
 }

@@ -8,16 +8,16 @@ import { flush } from "../../process/files/flush.ts";
 import { type Client, ClientError } from "../../src/client/index.ts";
 import type { FileRecord } from "../../src/state-machine/file-records.ts";
 import { warn } from "../terminal/output.ts";
-import { flawOf, flawText, isServed, partName, type Transfer, transferEach } from "./file-copy.ts";
+import { findDefect, defectText, isServed, partName, type Transfer, transferEach } from "./file-copy.ts";
 import { moveAside } from "./foreign-entries.ts";
-import { isFolder } from "./hard-links.ts";
+import { isDirectory } from "./hard-links.ts";
 import type { RequireSpace } from "./host-reserve.ts";
 
 /**
  * Why a file is missing from a backup: the cluster deleted it after the export, or the file store lost or
  * corrupted it.
  */
-export type Absence = "deleted" | "lost" | "damaged";
+export type MissingReason = "deleted" | "lost" | "damaged";
 
 const PROBES_MAX = 5;
 const LARGE_BYTES = 2 ** 24;
@@ -25,7 +25,7 @@ const RETRY_MS = 2_000;
 
 /** Writes a download to disk as one file per part, and returns the SHA-256 of the entire download. */
 async function writeParts(
-  folder: string,
+  directory: string,
   file: FileRecord,
   chunks: AsyncIterable<Uint8Array>,
   count: (bytes: number) => void,
@@ -39,7 +39,7 @@ async function writeParts(
       count(chunk.length);
       if (position + chunk.length > file.bytes) break;
       while (chunk.length > 0) {
-        part ??= await open(join(folder, partName(file, position / file.part_bytes)), "wx", 0o600);
+        part ??= await open(join(directory, partName(file, position / file.part_bytes)), "wx", 0o600);
         const piece = chunk.subarray(0, file.part_bytes - (position % file.part_bytes));
         await part.writeFile(piece);
         position += piece.length;
@@ -62,13 +62,13 @@ async function writeParts(
  */
 async function moveIn(partial: string, destination: string): Promise<void> {
   const prefix = join(dirname(destination), "moved");
-  if (!isFolder(destination)) {
+  if (!isDirectory(destination)) {
     if (lstatSync(destination, { throwIfNoEntry: false })) await moveAside(destination, prefix);
     await flush(partial);
     return rename(partial, destination);
   }
   for (const part of await readdir(partial)) {
-    if (isFolder(join(destination, part))) await moveAside(join(destination, part), prefix);
+    if (isDirectory(join(destination, part))) await moveAside(join(destination, part), prefix);
     await rename(join(partial, part), join(destination, part));
   }
   await flush(destination);
@@ -115,10 +115,10 @@ export interface Target {
 async function download(
   client: Client,
   file: FileRecord,
-  is_repair: boolean,
+  isRepair: boolean,
   { folder, scratch, requireSpace, onRepair }: Target,
   { count, ...options }: Transfer & { readonly retry_for_ms?: number },
-): Promise<Absence | undefined> {
+): Promise<MissingReason | undefined> {
   const partial = join(scratch, file.file_id);
   const admit = (bytes: number): void => {
     requireSpace(bytes);
@@ -128,7 +128,7 @@ async function download(
   try {
     if ((await writeParts(partial, file, client.files.read(file.file_id, options), admit)) !== file.sha256)
       return "damaged";
-    if (is_repair) await onRepair(file);
+    if (isRepair) await onRepair(file);
     await moveIn(partial, join(folder, file.file_id));
     return undefined;
   } catch (error) {
@@ -148,24 +148,24 @@ export async function downloadFiles(
   client: Client,
   files: readonly FileRecord[],
   target: Target,
-): Promise<ReadonlyMap<string, Absence>> {
+): Promise<ReadonlyMap<string, MissingReason>> {
   const { folder, requireSpace, intact } = target;
   const isNeeded = ({ file_id }: FileRecord) => !intact.has(file_id);
   const damaged = new Set<FileRecord>();
   await transferEach("Checking files", files.filter(isNeeded), async (file, { count }) => {
-    const flaw = await flawOf(folder, file, (bytes) => count(bytes.length));
-    if (flaw === undefined) intact.add(file.file_id);
-    if (flaw === undefined || flaw === "missing") return;
+    const defect = await findDefect(folder, file, (bytes) => count(bytes.length));
+    if (defect === undefined) intact.add(file.file_id);
+    if (defect === undefined || defect === "missing") return;
     damaged.add(file);
     warn(
-      `the copy of file ${file.file_id} is ${flawText(flaw)} and will be downloaded again. Check the backup disk`,
+      `the copy of file ${file.file_id} is ${defectText(defect)} and will be downloaded again. Check the backup disk`,
     );
   });
-  const lacking = files.filter(isNeeded);
+  const missing = files.filter(isNeeded);
   // Fail early if the files won't all fit. A partial backup would only take space that uploads need.
-  requireSpace(lacking.reduce((sum, { bytes }) => sum + bytes, 0));
-  const absent = new Map<string, Absence>();
-  await transferEach("Downloading files", lacking, async (file, transfer) => {
+  requireSpace(missing.reduce((sum, { bytes }) => sum + bytes, 0));
+  const absent = new Map<string, MissingReason>();
+  await transferEach("Downloading files", missing, async (file, transfer) => {
     async function requireOthersServed(error: unknown): Promise<void> {
       if (!(error instanceof ClientError && error.retryable && (await servesOthers(client, files, file))))
         throw error;

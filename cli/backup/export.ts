@@ -24,13 +24,13 @@ export async function saveLines(
   lines: AsyncIterable<string>,
   requireSpace?: RequireSpace,
 ): Promise<void> {
-  async function* ended(): AsyncGenerator<string> {
+  async function* withNewlines(): AsyncGenerator<string> {
     for await (const line of lines) {
       requireSpace?.(line.length);
       yield `${line}\n`;
     }
   }
-  const text = ended();
+  const text = withNewlines();
   if (file === "-") {
     protectOutput();
     return pipeline(text, process.stdout, { end: false });
@@ -67,7 +67,10 @@ function originIn(headers: Headers): Origin {
     created_at: new Date(Date.parse(headers.get("date") ?? "") || Date.now()).toISOString(),
     founding_id: headers.get("x-founding-id") ?? undefined,
     imported: headers.get("x-imported-export") ?? undefined,
-    reported: Array.from(reports, ([, folder_id = "", time]) => ({ folder_id, time: Number(time) })),
+    reported: Array.from(reports, ([, directoryId = "", time]) => ({
+      folder_id: directoryId,
+      time: Number(time),
+    })),
   };
 }
 
@@ -82,10 +85,10 @@ export async function fetchExport<Taken>(
   readonly bytes: number;
 }> {
   let origin = originIn(new Headers());
-  const onAnswer = ({ pathname }: URL, { ok, headers }: Response): void => {
+  const onResponse = ({ pathname }: URL, { ok, headers }: Response): void => {
     if (ok && pathname.endsWith("/api/v1/cluster/export")) origin = originIn(headers);
   };
-  const { cluster } = clientFor({ ...flags, onAnswer });
+  const { cluster } = clientFor({ ...flags, onAnswer: onResponse });
   let [lines, bytes] = [0, 0];
   async function* counted(report: (state: string) => void): AsyncGenerator<string> {
     for await (const line of cluster.export(flags.stale ? { consistency: "stale" } : {})) {

@@ -33,20 +33,20 @@ const PART = /^\d+\.[0-9a-f]{16}(?:\.\w+\.partial)?$/;
  * also fails when the cluster deletes an object during the copy. {@link requireCopied} checks the result
  * instead.
  */
-export async function copyFiles(from: string, folder: string, requireSpace: RequireSpace): Promise<void> {
+export async function copyFiles(from: string, directory: string, requireSpace: RequireSpace): Promise<void> {
   // Skip existing files, so that an object that was truncated in the store can't overwrite a good copy.
   // Objects are immutable, and the backup verifies their hashes afterward.
-  const rclone = spawn("rclone", ["copy", "--ignore-existing", "--", from, folder], {
+  const rclone = spawn("rclone", ["copy", "--ignore-existing", "--", from, directory], {
     stdio: ["ignore", 2, 2],
   });
-  const ended = once(rclone, "exit").catch((error: Error) => {
+  const exited = once(rclone, "exit").catch((error: Error) => {
     throw new Problem(`--files-from requires rclone on your PATH (${describeError(error)}).`);
   });
   try {
-    while (!(await Promise.race([ended, sleep(SPACE_CHECK_MS)]))) requireSpace(0);
+    while (!(await Promise.race([exited, sleep(SPACE_CHECK_MS)]))) requireSpace(0);
   } catch (error) {
     rclone.kill();
-    await ended;
+    await exited;
     throw error;
   }
 }
@@ -55,20 +55,20 @@ export function partName({ parts }: FileRecord, part: number): string {
   return `${part}.${parts[part]}`;
 }
 
-export function partPath(folder: string, file: FileRecord, part: number): string {
-  return join(folder, file.file_id, partName(file, part));
+export function partPath(directory: string, file: FileRecord, part: number): string {
+  return join(directory, file.file_id, partName(file, part));
 }
 
-let yielded_at = 0;
+let yieldedAt = 0;
 
 /**
  * Yields to the event loop at most once every YIELD_MS. We use synchronous I/O for small files because it is
  * much cheaper, but it would otherwise starve timers and sockets.
  */
 export async function yieldSometimes(): Promise<void> {
-  if (performance.now() - yielded_at < YIELD_MS) return;
+  if (performance.now() - yieldedAt < YIELD_MS) return;
   await setImmediate();
-  yielded_at = performance.now();
+  yieldedAt = performance.now();
 }
 
 /** Returns a part's size on disk, or undefined if it doesn't exist. */
@@ -82,31 +82,31 @@ export function sizeOf(path: string): number | undefined {
   }
 }
 
-export type Flaw = "missing" | "cut" | "damaged";
+export type Defect = "missing" | "cut" | "damaged";
 
 /** Rewords a defect for human-readable output. `backup --verify --json` prints the raw value. */
-export const flawText = (flaw: string): string => flaw.replace(/\bcut\b/, "truncated");
+export const defectText = (defect: string): string => defect.replace(/\bcut\b/, "truncated");
 
 /**
  * Checks a file's copy against the size and hash in its record, and returns the defect, if any. Permission
  * errors are thrown, because the copy may still be intact.
  * @param onPart Called with the contents of each part.
  */
-export async function flawOf(
-  folder: string,
+export async function findDefect(
+  directory: string,
   file: FileRecord,
   onPart?: (bytes: Buffer) => void,
-): Promise<Flaw | undefined> {
+): Promise<Defect | undefined> {
   await yieldSometimes();
-  const paths = file.parts.map((_, part) => partPath(folder, file, part));
-  const whole = createHash("sha256");
+  const paths = file.parts.map((_, part) => partPath(directory, file, part));
+  const fileHash = createHash("sha256");
   try {
     const sizes = paths.map(sizeOf);
     if (sizes.some((size, part) => size !== partLength(file, part)))
       return sizes.every((size) => size === undefined) ? "missing" : "cut";
     for (const path of paths) {
       const bytes = file.bytes <= SMALL_BYTES ? readFileSync(path) : await readFile(path);
-      whole.update(bytes);
+      fileHash.update(bytes);
       onPart?.(bytes);
     }
   } catch (error) {
@@ -116,7 +116,7 @@ export async function flawOf(
     if (code === "EIO") return "damaged";
     throw error;
   }
-  return whole.digest("hex") === file.sha256 ? undefined : "damaged";
+  return fileHash.digest("hex") === file.sha256 ? undefined : "damaged";
 }
 
 export interface Transfer {
@@ -163,13 +163,13 @@ type RequestOptions = { readonly signal?: AbortSignal };
 /** Whether the cluster still has the byte at `offset`. */
 export async function isServed(
   { files }: Client,
-  file_id: string,
+  fileId: string,
   offset: number,
   options: RequestOptions = {},
 ): Promise<boolean> {
   try {
-    await withProgress(`file ${file_id}`, async (report) => {
-      for await (const _ of files.read(file_id, { offset, ...options, ...reportingTo(report) })) break;
+    await withProgress(`file ${fileId}`, async (report) => {
+      for await (const _ of files.read(fileId, { offset, ...options, ...reportingTo(report) })) break;
     });
     return true;
   } catch (error) {
@@ -191,12 +191,12 @@ export class NotCopied extends Problem {}
  */
 export async function requireCopied(
   client: Client,
-  folder: string,
+  directory: string,
   files: readonly FileRecord[],
 ): Promise<void> {
-  const advice = `See rclone's errors above, if any. --files-from must point to the files directory in the cluster's bucket, and ${folder} needs enough disk space.`;
+  const advice = `See rclone's errors above, if any. --files-from must point to the files directory in the cluster's bucket, and ${directory} needs enough disk space.`;
   for (const file of files) {
-    const paths = file.parts.map((_, part) => partPath(folder, file, part));
+    const paths = file.parts.map((_, part) => partPath(directory, file, part));
     const gap = paths.findIndex((path) => sizeOf(path) === undefined);
     if (gap < 0) for (const path of [...paths, ...new Set(paths.map(dirname))]) await flush(path);
     // If the cluster can't read the file, leave it for the download step to handle.
@@ -208,8 +208,8 @@ export async function requireCopied(
 export const isPart = (entry: Dirent): boolean => entry.isFile() && PART.test(entry.name);
 
 /** Lists the file IDs in a directory. Entries that aren't named with a UUID are never ours. */
-export async function fileIdsIn(folder: string): Promise<readonly string[]> {
-  return (await readdir(folder)).filter((name) => UUID.test(name));
+export async function fileIdsIn(directory: string): Promise<readonly string[]> {
+  return (await readdir(directory)).filter((name) => UUID.test(name));
 }
 
 /**
@@ -225,21 +225,21 @@ function removeParts(path: string): void {
 }
 
 /**
- * Deletes the copies of all files except `file_ids`. Otherwise the backup would keep every private input that
+ * Deletes the copies of all files except `fileIds`. Otherwise the backup would keep every private input that
  * the cluster has erased.
  *
  * @param beforeEach Called before each deletion. It can throw to stop the remaining ones.
  */
 export async function removeOtherFiles(
-  folder: string,
-  file_ids: readonly string[],
+  directory: string,
+  fileIds: readonly string[],
   beforeEach?: () => void,
 ): Promise<void> {
-  const needed = new Set(file_ids);
-  for (const name of (await fileIdsIn(folder)).filter((name) => !needed.has(name))) {
+  const needed = new Set(fileIds);
+  for (const name of (await fileIdsIn(directory)).filter((name) => !needed.has(name))) {
     await yieldSometimes();
     beforeEach?.();
-    removeParts(join(folder, name));
+    removeParts(join(directory, name));
   }
 }
 

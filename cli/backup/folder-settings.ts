@@ -20,28 +20,28 @@ const settingsFile = z.object({
   reported_ms: z.number().optional(),
 });
 
-export type FolderSettings = z.output<typeof settingsFile>;
+export type DirectorySettings = z.output<typeof settingsFile>;
 
 /**
  * Reads the settings, or returns undefined if the file is missing or damaged. Permission errors are thrown,
  * because a file owned by another user may be intact.
  */
-export function parseSettings(folder: string): FolderSettings | undefined {
+export function parseSettings(directory: string): DirectorySettings | undefined {
   try {
-    return settingsFile.parse(JSON.parse(readFileSync(join(folder, SETTINGS), "utf8").trim()));
+    return settingsFile.parse(JSON.parse(readFileSync(join(directory, SETTINGS), "utf8").trim()));
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code === "EACCES") throw error;
     return undefined;
   }
 }
 
-export function readFolderSettings(folder: string): FolderSettings | undefined {
-  const [path, settings] = [join(folder, SETTINGS), parseSettings(folder)];
+export function readDirectorySettings(directory: string): DirectorySettings | undefined {
+  const [path, settings] = [join(directory, SETTINGS), parseSettings(directory)];
   if (settings === undefined && existsSync(path))
     warn(`${path} is damaged and will be rewritten. Check the backup disk, and set --keep again`);
   return settings;
 }
 
-export function writeFolderSettings(folder: string, settings: FolderSettings): Promise<void> {
-  return replaceFile(folder, SETTINGS, `${JSON.stringify(settings)}\n`, "backup");
+export function writeDirectorySettings(directory: string, settings: DirectorySettings): Promise<void> {
+  return replaceFile(directory, SETTINGS, `${JSON.stringify(settings)}\n`, "backup");
 }

@@ -41,19 +41,24 @@ import { Problem } from "../../process/problem.ts";
 import { NO_CONTENT } from "../../src/client/answers.ts";
 import { createChannel } from "../../src/client/channel.ts";
 import { ClientError } from "../../src/client/index.ts";
-import { explained } from "../connection/errors.ts";
+import { explainError } from "../connection/errors.ts";
 import type { TargetFlags } from "../connection/flags.ts";
 import { clientFor, clientOptions } from "../connection/target.ts";
 import { refuseRootIn } from "../system/ownership.ts";
 import { print, printJson, warn } from "../terminal/output.ts";
 import { fileSize, withProgress } from "../terminal/progress.ts";
-import { type Next, reasonToHold, scanNext } from "./data-loss.ts";
-import { isDiskFull, mayLackSpace } from "./disk-space.ts";
-import { type Absence, downloadFiles, type Target } from "./download.ts";
+import { type NewExport, reasonToHold, scanNewExport } from "./data-loss.ts";
+import { isDiskFull, mayBeOutOfSpace } from "./disk-space.ts";
+import { type MissingReason, downloadFiles, type Target } from "./download.ts";
 import { fetchExport, type Origin, saveLines } from "./export.ts";
 import { EXPORT, linesIn } from "./export-file.ts";
 import { copyFiles, removeOtherFiles, removeTree, requireCopied } from "./file-copy.ts";
-import { type FolderSettings, readFolderSettings, SETTINGS, writeFolderSettings } from "./folder-settings.ts";
+import {
+  type DirectorySettings,
+  readDirectorySettings,
+  SETTINGS,
+  writeDirectorySettings,
+} from "./folder-settings.ts";
 import { earlierIn, GENERATIONS } from "./generations.ts";
 import { hostReserveIn } from "./host-reserve.ts";
 import { FOUNDING, findLastBackup, type LastBackup } from "./last-backup.ts";
@@ -91,7 +96,7 @@ const REPORT_RETRY_MS = 10_000;
 
 interface Run extends Workspace {
   readonly flags: BackupFlags;
-  readonly settings: FolderSettings;
+  readonly settings: DirectorySettings;
   /** The backup that this run replaces. */
   readonly last: LastBackup | undefined;
   /** A first backup has been started here, but none has completed. */
@@ -101,20 +106,20 @@ interface Run extends Workspace {
 
 /** A new backup whose export is in the scratch directory, and whose files are in `files/`. */
 interface Collected {
-  readonly next: Next;
+  readonly next: NewExport;
   readonly origin: Origin;
   /** Whether the last backup was set aside because the cluster may have lost its data. */
   readonly is_held: boolean;
-  readonly absent: ReadonlyMap<string, Absence>;
+  readonly absent: ReadonlyMap<string, MissingReason>;
 }
 
-const idsOf = ({ files }: Next): readonly string[] => files.map(({ file_id }) => file_id);
+const idsOf = ({ files }: NewExport): readonly string[] => files.map(({ file_id }) => file_id);
 
 async function begin(workspace: Workspace, flags: BackupFlags): Promise<Run> {
   const { folder, scratch } = workspace;
-  const saved = readFolderSettings(folder);
-  const is_new = saved?.is_new === true;
-  const last = await findLastBackup(folder, is_new);
+  const saved = readDirectorySettings(folder);
+  const isNew = saved?.is_new === true;
+  const last = await findLastBackup(folder, isNew);
   const {
     keep_days,
     folder_id = randomUUID(),
@@ -128,20 +133,20 @@ async function begin(workspace: Workspace, flags: BackupFlags): Promise<Run> {
     intact: new Set(),
     onRepair: (file) => repair(workspace, file),
   };
-  return { ...workspace, flags, last, is_new, target, settings };
+  return { ...workspace, flags, last, is_new: isNew, target, settings };
 }
 
 /**
  * Deletes the files that neither the last backup nor `next` needs. This keeps a failed run's downloads for
  * reuse only as long as the cluster still has those files.
  */
-function removeLeftovers({ last, target, requireLease }: Run, next?: Next): Promise<void> {
+function removeLeftovers({ last, target, requireLease }: Run, next?: NewExport): Promise<void> {
   const needed = [...(last?.file_ids ?? []), ...(next ? idsOf(next) : [])];
   return removeOtherFiles(target.folder, needed, requireLease);
 }
 
 /** Sets the last backup aside if the cluster may have lost its data, and returns whether it did so. */
-async function holdLastIfLost(run: Run, next: Next, origin: Origin): Promise<boolean> {
+async function holdLastIfLost(run: Run, next: NewExport, origin: Origin): Promise<boolean> {
   const { folder, last, settings } = run;
   if (last === undefined) return false;
   const reason = await reasonToHold(folder, last, settings, next, origin);
@@ -155,7 +160,7 @@ async function collect(run: Run): Promise<Collected> {
   const client = clientFor(flags);
   const file = join(scratch, EXPORT);
   const copy = async () => flags.filesFrom && copyFiles(flags.filesFrom, target.folder, target.requireSpace);
-  let is_held = false;
+  let isHeld = false;
   // Run rclone both before and after the export. The first run saves files that the cluster deletes during
   // the export, and the second picks up new ones.
   await copy();
@@ -163,10 +168,10 @@ async function collect(run: Run): Promise<Collected> {
     const { origin } = await fetchExport({ ...flags, stale: false }, (lines) =>
       saveLines(file, lines, target.requireSpace),
     );
-    const next = await scanNext(linesIn(file), last);
+    const next = await scanNewExport(linesIn(file), last);
     // Check before downloading, which may fail. The evidence of data loss could be gone by the time a later
     // run succeeds.
-    is_held ||= await holdLastIfLost(run, next, origin);
+    isHeld ||= await holdLastIfLost(run, next, origin);
     await copy();
     // Also delete leftovers before downloading, because they may be what is filling the disk.
     await removeLeftovers(run, next);
@@ -174,7 +179,7 @@ async function collect(run: Run): Promise<Collected> {
     const absent = await downloadFiles(client, next.files, target);
     // During a long download, tasks finish and their inputs are erased. A newer export has their results, and needs few additional files.
     const isOutdated = !flags.filesFrom && [...absent.values()].includes("deleted");
-    if (!isOutdated || round === EXPORTS_MAX) return { next, origin, is_held, absent };
+    if (!isOutdated || round === EXPORTS_MAX) return { next, origin, is_held: isHeld, absent };
     await removeTree(file);
   }
 }
@@ -192,18 +197,18 @@ async function writeMetadata({ folder, scratch, settings, last }: Run, collected
   };
   // A restored or rolled-back cluster won't remember our last report. Forget it, or the next run would detect
   // data loss again.
-  const reported_ms = is_held || last?.founding_id !== origin.founding_id ? undefined : settings.reported_ms;
+  const reportedMs = is_held || last?.founding_id !== origin.founding_id ? undefined : settings.reported_ms;
   const contents = {
     [MANIFEST]: manifest,
     [FOUNDING]: { founding_id: origin.founding_id, export_id },
-    [SETTINGS]: { ...settings, reported_ms },
+    [SETTINGS]: { ...settings, reported_ms: reportedMs },
   };
   for (const [name, content] of Object.entries(contents))
     await writeFile(join(scratch, name), `${JSON.stringify(content)}\n`, { mode: 0o600, flush: true });
 }
 
 /** Does everything that needs disk space, so that publishing takes only renames. */
-async function prepare(run: Run, keeps_last: boolean): Promise<Collected> {
+async function prepare(run: Run, keepsLast: boolean): Promise<Collected> {
   const { folder, scratch, settings, last } = run;
   // Create the scratch directory before checking the lease. A machine that takes over later deletes it, which
   // fences this run.
@@ -212,10 +217,10 @@ async function prepare(run: Run, keeps_last: boolean): Promise<Collected> {
   ignoreInGit(folder, IGNORED);
   // Write the settings before the first download, so that we still recognize the files as ours if this run is
   // killed.
-  if (last === undefined) await writeFolderSettings(folder, { ...settings, is_new: true });
+  if (last === undefined) await writeDirectorySettings(folder, { ...settings, is_new: true });
   const collected = await collect(run);
   await writeMetadata(run, collected);
-  if (keeps_last && last !== undefined && !collected.is_held)
+  if (keepsLast && last !== undefined && !collected.is_held)
     await withProgress("Keeping the previous backup", () => keepLast(run, last));
   return collected;
 }
@@ -224,35 +229,35 @@ async function prepare(run: Run, keeps_last: boolean): Promise<Collected> {
  * Frees disk space for the new backup. Deletes temporary and unneeded files first, and evicts generations
  * only if that isn't enough.
  */
-async function freeSpace(run: Run, keeps_last: boolean): ReturnType<typeof evictFor> {
+async function freeSpace(run: Run, keepsLast: boolean): ReturnType<typeof evictFor> {
   const { folder, flags, settings, last } = run;
   await clearScratch(run);
   await discardSpare(run);
   // Measure this export without saving it, because the disk may be full.
   const { taken: next, origin } = await fetchExport({ ...flags, stale: false }, (lines) =>
-    scanNext(lines, last),
+    scanNewExport(lines, last),
   );
   const reason = last && (await reasonToHold(folder, last, settings, next, origin));
   await removeLeftovers(run, next);
   run.target.intact.clear();
   if (reason !== undefined) return evictFor(run, next, last, "hold");
-  return evictFor(run, next, last, keeps_last ? "keep" : "drop");
+  return evictFor(run, next, last, keepsLast ? "keep" : "drop");
 }
 
 /** Prepares the backup. If the disk fills up, frees space and tries once more. */
 async function prepareOrFreeSpace(run: Run): Promise<Collected> {
-  const keeps_last = Boolean(run.settings.keep_days);
+  const keepsLast = Boolean(run.settings.keep_days);
   try {
-    return await prepare(run, keeps_last);
+    return await prepare(run, keepsLast);
   } catch (error) {
-    if (!mayLackSpace(error)) throw error;
+    if (!mayBeOutOfSpace(error)) throw error;
     try {
-      const space = await freeSpace(run, keeps_last);
+      const space = await freeSpace(run, keepsLast);
       if (space === "full") throw error;
-      return await prepare(run, keeps_last && space === "fits");
+      return await prepare(run, keepsLast && space === "fits");
     } catch (again) {
       // Don't leave the disk full, which would break other programs that use it.
-      if (mayLackSpace(again)) await removeLeftovers(run);
+      if (mayBeOutOfSpace(again)) await removeLeftovers(run);
       if (!isDiskFull(again)) throw again;
       throw new Problem(
         `The backup failed: there is not enough disk space in ${run.folder}. Free up space, or use another disk.`,
@@ -267,20 +272,20 @@ async function report({ folder, flags, settings }: Run, { next, absent }: Collec
     const channel = createChannel(clientOptions(flags, REPORT_RETRY_MS));
     await channel({ method: "POST", path: "/api/v1/cluster/backups", body, expects: NO_CONTENT });
     // Only a confirmed report is recorded, because the next run treats one that the cluster doesn't know as data loss.
-    await writeFolderSettings(folder, { ...settings, reported_ms: next.head.applied_time });
+    await writeDirectorySettings(folder, { ...settings, reported_ms: next.head.applied_time });
   } catch (error) {
     // A cluster accepts reports only once its upgrade is finalized, and already warns about that itself.
     if (error instanceof ClientError && (error.code === "upgrade-pending" || error.status === 404)) return;
     warn(
-      `the backup is complete, but reporting it to the cluster failed: ${error instanceof ClientError ? explained(error) : (error as Error).message}`,
+      `the backup is complete, but reporting it to the cluster failed: ${error instanceof ClientError ? explainError(error) : (error as Error).message}`,
     );
   }
 }
 
 function printResult({ folder, flags }: Run, { next, origin, absent }: Collected): void {
-  for (const [file_id, why] of absent)
+  for (const [fileId, why] of absent)
     warn(
-      `the backup is missing file ${file_id}, which ${why === "damaged" ? "is damaged in the cluster's file store" : "the cluster no longer has"}`,
+      `the backup is missing file ${fileId}, which ${why === "damaged" ? "is damaged in the cluster's file store" : "the cluster no longer has"}`,
     );
   if (origin.founding_id === undefined)
     warn(
@@ -325,17 +330,19 @@ async function replaceBackup(workspace: Workspace, flags: BackupFlags): Promise<
   }
 }
 
-export async function backUp(folder: string, flags: BackupFlags): Promise<void> {
-  for (const name of ["files", GENERATIONS]) refuseRootIn(join(folder, name));
-  await withOwnerAdvice(folder, async () => {
+export async function backUp(directory: string, flags: BackupFlags): Promise<void> {
+  for (const name of ["files", GENERATIONS]) refuseRootIn(join(directory, name));
+  await withOwnerAdvice(directory, async () => {
     // Check before writing anything, so that a rejected directory is left unchanged.
-    await requireOwnEntries(folder);
-    await mkdir(folder, { recursive: true, mode: 0o700 });
+    await requireOwnEntries(directory);
+    await mkdir(directory, { recursive: true, mode: 0o700 });
     // Do this before creating any entry, because `ignoreInGit` ignores the entire directory only if it is
     // empty.
-    if (!existsSync(join(folder, "files"))) ignoreInGit(folder, IGNORED);
-    await mkdir(join(folder, "files"), { recursive: true, mode: 0o700 });
-    const scratch = join(folder, SCRATCH, randomUUID());
-    await withLease(folder, (requireLease) => replaceBackup({ folder, scratch, requireLease }, flags));
+    if (!existsSync(join(directory, "files"))) ignoreInGit(directory, IGNORED);
+    await mkdir(join(directory, "files"), { recursive: true, mode: 0o700 });
+    const scratch = join(directory, SCRATCH, randomUUID());
+    await withLease(directory, (requireLease) =>
+      replaceBackup({ folder: directory, scratch, requireLease }, flags),
+    );
   });
 }

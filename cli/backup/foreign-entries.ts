@@ -24,8 +24,8 @@ export const BACKUP_LAYOUT: Layout = (entry) =>
  * Recognizes the metadata that file managers and NAS systems add to directories. It only describes other
  * entries, so we delete it along with them.
  */
-export const isMetadata = (name: string, is_directory = false): boolean =>
-  [".DS_Store", "@eaDir", "Thumbs.db"].includes(name) || (name.startsWith("._") && !is_directory);
+export const isMetadata = (name: string, isDirectory = false): boolean =>
+  [".DS_Store", "@eaDir", "Thumbs.db"].includes(name) || (name.startsWith("._") && !isDirectory);
 
 /** Most file systems limit names to 255 bytes, and we need some of those for the prefix. */
 const NAME_BYTES_MAX = 200;

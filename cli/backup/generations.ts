@@ -20,7 +20,7 @@ const NUMBER_DIGITS = 7;
 export const BACKUP_ENTRIES: readonly string[] = [EXPORT, MANIFEST, FOUNDING, SERVER_FILE, "files"];
 const HELD = /^earlier-/;
 
-function foldersIn(parent: string, pattern: RegExp): readonly string[] {
+function directoriesIn(parent: string, pattern: RegExp): readonly string[] {
   const entries = existsSync(parent) ? readdirSync(parent, { withFileTypes: true }) : [];
   return entries
     .flatMap((entry) => (entry.isDirectory() && pattern.test(entry.name) ? join(parent, entry.name) : []))
@@ -28,19 +28,22 @@ function foldersIn(parent: string, pattern: RegExp): readonly string[] {
 }
 
 /** Returns the paths of a backup directory's generations, oldest first. */
-export const generationsIn = (folder: string): readonly string[] =>
-  foldersIn(join(folder, GENERATIONS), EXPIRING);
-export const heldIn = (folder: string): readonly string[] => foldersIn(folder, HELD);
-export const earlierIn = (folder: string): readonly string[] => [...generationsIn(folder), ...heldIn(folder)];
+export const generationsIn = (directory: string): readonly string[] =>
+  directoriesIn(join(directory, GENERATIONS), EXPIRING);
+export const heldIn = (directory: string): readonly string[] => directoriesIn(directory, HELD);
+export const earlierIn = (directory: string): readonly string[] => [
+  ...generationsIn(directory),
+  ...heldIn(directory),
+];
 
 /**
  * Derives a directory name suffix from an export ID. The ID comes from a file, so it is sanitized to prevent
  * path traversal.
  */
-export const suffixOf = (export_id: string): string => `-${export_id.slice(0, 8).replaceAll(/\W/g, "-")}`;
+export const suffixOf = (exportId: string): string => `-${exportId.slice(0, 8).replaceAll(/\W/g, "-")}`;
 
-export function hasGenerationOf(folder: string, export_id: string): boolean {
-  return earlierIn(folder).some((path) => path.endsWith(suffixOf(export_id)));
+export function hasGenerationOf(directory: string, exportId: string): boolean {
+  return earlierIn(directory).some((path) => path.endsWith(suffixOf(exportId)));
 }
 
 /** Returns a generation's name without its number, which leaves its time and ID. */
@@ -48,18 +51,18 @@ export const unnumbered = (generation: string): string => basename(generation).s
 export const dayOf = (generation: string): string => unnumbered(generation).slice(0, 10);
 
 /** Returns the path of this backup's generation, whether or not that exists yet. */
-export function generationPath(folder: string, { created_at, export_id }: LastBackup): string {
+export function generationPath(directory: string, { created_at, export_id }: LastBackup): string {
   const name = `${created_at.slice(0, 19).replaceAll(":", "")}Z${suffixOf(export_id)}`;
-  const generations = generationsIn(folder);
+  const generations = generationsIn(directory);
   const number = Number.parseInt(basename(generations.at(-1) ?? "0"), 10) + 1;
   return (
     generations.find((path) => path.endsWith(name)) ??
-    join(folder, GENERATIONS, `${String(number).padStart(NUMBER_DIGITS, "0")}-${name}`)
+    join(directory, GENERATIONS, `${String(number).padStart(NUMBER_DIGITS, "0")}-${name}`)
   );
 }
 
-export function heldPath(folder: string, { created_at, export_id }: LastBackup): string {
-  return join(folder, `earlier-${created_at.slice(0, 10)}${suffixOf(export_id)}`);
+export function heldPath(directory: string, { created_at, export_id }: LastBackup): string {
+  return join(directory, `earlier-${created_at.slice(0, 10)}${suffixOf(export_id)}`);
 }
 
 const headIn = (path: string) => headOf(join(path, EXPORT)).catch(() => undefined);
@@ -68,13 +71,13 @@ const headIn = (path: string) => headOf(join(path, EXPORT)).catch(() => undefine
  * Finds an export in the directory itself, in an earlier backup, or in any subdirectory where an operator has saved another export of
  * the same cluster, such as that of a surviving host.
  */
-export async function backupWith(folder: string, export_id: string): Promise<string | undefined> {
-  for (const path of [folder, ...earlierIn(folder)])
-    if ((await headIn(path))?.export_id === export_id) return path;
-  const latest = await headIn(folder);
-  for (const path of foldersIn(folder, /^[^.]/)) {
+export async function backupWith(directory: string, exportId: string): Promise<string | undefined> {
+  for (const path of [directory, ...earlierIn(directory)])
+    if ((await headIn(path))?.export_id === exportId) return path;
+  const latest = await headIn(directory);
+  for (const path of directoriesIn(directory, /^[^.]/)) {
     const head = await headIn(path);
-    if (head?.export_id === export_id && head.cluster_id === latest?.cluster_id) return path;
+    if (head?.export_id === exportId && head.cluster_id === latest?.cluster_id) return path;
   }
   return undefined;
 }

@@ -13,7 +13,7 @@ import { isPart, removeTree, yieldSometimes } from "./file-copy.ts";
 /** We run fsyncs concurrently, because the disk can serve several with a single flush. */
 const CONCURRENT_SYNCS = 16;
 
-export const isFolder = (path: string): boolean =>
+export const isDirectory = (path: string): boolean =>
   lstatSync(path, { throwIfNoEntry: false })?.isDirectory() === true;
 
 function isSameFile(one: string, other: string): boolean {
@@ -32,7 +32,7 @@ export function sharesParts(one: string, other: string): boolean {
   );
 }
 
-const foldersIn = (parent: string): ReadonlySet<string> =>
+const directoriesIn = (parent: string): ReadonlySet<string> =>
   new Set(
     readdirSync(parent, { withFileTypes: true }).flatMap((entry) => (entry.isDirectory() ? entry.name : [])),
   );
@@ -41,9 +41,9 @@ const foldersIn = (parent: string): ReadonlySet<string> =>
  * Makes `to` contain exactly the listed files of `from`. Existing links are reused without an fsync, so they
  * must already be durable.
  */
-export async function duplicateFiles(from: string, to: string, file_ids: readonly string[]): Promise<void> {
-  const [present, reusable] = [foldersIn(from), foldersIn(to)];
-  const missing = new Set(file_ids.filter((file_id) => present.has(file_id)));
+export async function duplicateFiles(from: string, to: string, fileIds: readonly string[]): Promise<void> {
+  const [present, reusable] = [directoriesIn(from), directoriesIn(to)];
+  const missing = new Set(fileIds.filter((fileId) => present.has(fileId)));
   for (const name of readdirSync(to)) {
     await yieldSometimes();
     if (missing.has(name) && reusable.has(name) && sharesParts(`${from}/${name}`, `${to}/${name}`))

@@ -5,7 +5,7 @@
 import { existsSync, statfsSync } from "node:fs";
 import { Problem } from "../../process/problem.ts";
 import { StoreFull } from "../../src/files/store.ts";
-import { Room } from "../disk-store/room.ts";
+import { SpaceGuard } from "../disk-store/room.ts";
 import { PATHS } from "../system/paths.ts";
 
 /** Matches the reserve of a host's disk store. */
@@ -19,13 +19,14 @@ export class HostNeedsSpace extends Problem {}
  */
 export type RequireSpace = (bytes: number) => void;
 
-export function hostReserveIn(folder: string): RequireSpace {
+export function hostReserveIn(directory: string): RequireSpace {
   // Detect a shared disk by its size, because subvolumes of the same disk have different device numbers.
-  if (!existsSync(PATHS.host) || statfsSync(PATHS.host).blocks !== statfsSync(folder).blocks) return () => {};
-  const room = new Room(folder, RESERVE_BYTES);
+  if (!existsSync(PATHS.host) || statfsSync(PATHS.host).blocks !== statfsSync(directory).blocks)
+    return () => {};
+  const space = new SpaceGuard(directory, RESERVE_BYTES);
   return (bytes) => {
     try {
-      room.require(bytes, false);
+      space.require(bytes, false);
     } catch (error) {
       if (!(error instanceof StoreFull)) throw error;
       throw new HostNeedsSpace(

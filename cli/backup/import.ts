@@ -17,7 +17,7 @@ import { asOwnerOf, isRootAmongOthers } from "../system/ownership.ts";
 import { print, printJson, warn } from "../terminal/output.ts";
 import { withProgress } from "../terminal/progress.ts";
 import { EXPORT, isPipe, linesIn } from "./export-file.ts";
-import { flawOf } from "./file-copy.ts";
+import { findDefect } from "./file-copy.ts";
 import { heldIn } from "./generations.ts";
 import { FOUNDING } from "./last-backup.ts";
 import {
@@ -25,7 +25,7 @@ import {
   exportPathIn,
   type Findings,
   type OpenedExport,
-  requireWhole,
+  requireIntact,
   withExport,
 } from "./opened-backup.ts";
 import { cleanUp, type PartHashes, restoreFiles } from "./restore.ts";
@@ -58,18 +58,18 @@ function withoutUnfinishedParts(text: string): string {
 }
 
 async function hashFiles(
-  folder: string,
+  directory: string,
   backup: OpenedExport,
 ): Promise<Findings & { readonly hashes: PartHashes }> {
   const hashes = new Map<FileRecord, readonly string[]>();
-  const findings = await checkFiles(folder, backup, async (copy, file, onPart) => {
-    const ofParts: string[] = [];
-    const flaw = await flawOf(copy, file, (bytes) => {
-      ofParts.push(hash("sha256", bytes));
+  const findings = await checkFiles(directory, backup, async (copy, file, onPart) => {
+    const partHashes: string[] = [];
+    const defect = await findDefect(copy, file, (bytes) => {
+      partHashes.push(hash("sha256", bytes));
       onPart?.(bytes);
     });
-    if (flaw === undefined) hashes.set(file, ofParts);
-    return flaw;
+    if (defect === undefined) hashes.set(file, partHashes);
+    return defect;
   });
   return { ...findings, hashes };
 }
@@ -127,23 +127,23 @@ async function importLines(
  * Deletes orphaned parts and warns about files that the cluster can't serve. A failure is only a warning,
  * because no data is lost and the next import cleans up too.
  */
-async function finish({ client, channel }: Import, has_files: boolean): Promise<void> {
+async function finish({ client, channel }: Import, hasFiles: boolean): Promise<void> {
   try {
-    if (has_files) await withProgress("Cleaning up", () => cleanUp(channel));
-    for await (const sentence of unservedFiles(client)) warn(sentence);
+    if (hasFiles) await withProgress("Cleaning up", () => cleanUp(channel));
+    for await (const message of unservedFiles(client)) warn(message);
   } catch (error) {
     warn(`the files were not checked: ${(error as Error).message}`);
   }
 }
 
-async function importFolder(run: Import, backup: OpenedExport): Promise<void> {
+async function importDirectory(run: Import, backup: OpenedExport): Promise<void> {
   const { channel, path, flags } = run;
   const findings = await hashFiles(path, backup);
-  if (!flags.acceptLoss) requireWhole(path, backup, findings);
+  if (!flags.acceptLoss) requireIntact(path, backup, findings);
   // A directory with nothing but an export, such as a surviving host's, relies on the old bucket. `finish` checks that it has the files.
-  const is_export_only =
+  const isExportOnly =
     backup.manifest === undefined && !["files", FOUNDING].some((name) => existsSync(join(path, name)));
-  if (backup.manifest === undefined && !is_export_only)
+  if (backup.manifest === undefined && !isExportOnly)
     warn(
       `${path} has no manifest for its export, so the export could not be checked. It may come from an older release, or be an incomplete copy`,
     );
@@ -159,10 +159,11 @@ async function importFolder(run: Import, backup: OpenedExport): Promise<void> {
     for await (const line of backup.read()) yield withoutUnfinishedParts(line);
   }
   await importLines(run, lines(), backup.lines);
-  const flawed = is_export_only ? [] : [...findings.flaws.keys()];
-  for (const { file_id } of [...findings.known, ...flawed])
+  const damaged = isExportOnly ? [] : [...findings.flaws.keys()];
+  for (const { file_id } of [...findings.known, ...damaged])
     warn(`the backup is missing file ${file_id}, so a task or circuit that needs it may fail`);
-  if (flawed.length > 0) warn("if you find a better copy, rerun the import with it to add the missing files");
+  if (damaged.length > 0)
+    warn("if you find a better copy, rerun the import with it to add the missing files");
   await finish(run, backup.files.length > 0);
   if (restored === undefined)
     throw new Problem(
@@ -171,21 +172,21 @@ async function importFolder(run: Import, backup: OpenedExport): Promise<void> {
 }
 
 async function isIntactOrDeleted({ files }: Client, { file_id, sha256 }: FileRecord): Promise<boolean> {
-  const whole = createHash("sha256");
+  const fileHash = createHash("sha256");
   try {
-    for await (const chunk of files.read(file_id, { retry_for_ms: UNSERVED_MS })) whole.update(chunk);
+    for await (const chunk of files.read(file_id, { retry_for_ms: UNSERVED_MS })) fileHash.update(chunk);
   } catch (error) {
     if (!(error instanceof ClientError)) throw error;
     return error.code === "file-not-found";
   }
-  return whole.digest("hex") === sha256;
+  return fileHash.digest("hex") === sha256;
 }
 
 async function repairFiles(run: Import, backup: OpenedExport): Promise<void> {
   const { client, channel, path, flags } = run;
   const { hashes, known, flaws } = await hashFiles(path, backup);
   const needed = await restoreFiles({ channel, export_id: undefined, folder: join(path, "files") }, hashes);
-  const repaired = [...needed].flatMap(([{ file_id }, is_written]) => (is_written ? file_id : [])).sort();
+  const repaired = [...needed].flatMap(([{ file_id }, isWritten]) => (isWritten ? file_id : [])).sort();
   if (flags.json) printJson({ repaired, intact: needed.size - repaired.length });
   else
     print(
@@ -196,25 +197,25 @@ async function repairFiles(run: Import, backup: OpenedExport): Promise<void> {
   for (const file of [...known, ...flaws.keys()])
     if (!(await isIntactOrDeleted(client, file))) lost.push(file.file_id);
   if (lost.length === 0) return;
-  const sentence = `${path} has no intact copy of these files, which the cluster cannot serve either: ${lost.sort().join(", ")}`;
-  if (!flags.acceptLoss) throw new Problem(`${sentence}. Try another copy of the backup.`);
-  warn(sentence);
+  const message = `${path} has no intact copy of these files, which the cluster cannot serve either: ${lost.sort().join(", ")}`;
+  if (!flags.acceptLoss) throw new Problem(`${message}. Try another copy of the backup.`);
+  warn(message);
 }
 
 async function importWith(run: Import): Promise<void> {
   const { path, flags } = run;
-  const is_folder = path !== "-" && statSync(path, { throwIfNoEntry: false })?.isDirectory() === true;
-  if (flags.filesOnly && !is_folder) throw new UsageProblem("--files-only requires a backup directory.");
+  const isDirectory = path !== "-" && statSync(path, { throwIfNoEntry: false })?.isDirectory() === true;
+  if (flags.filesOnly && !isDirectory) throw new UsageProblem("--files-only requires a backup directory.");
   async function importExport(lines: AsyncIterable<string>, total?: number): Promise<void> {
     await importLines(run, lines, total);
     await finish(run, false);
   }
-  if (!is_folder && isPipe(path)) return orProblem("The import stopped", importExport(linesIn(path)));
+  if (!isDirectory && isPipe(path)) return orProblem("The import stopped", importExport(linesIn(path)));
   const use = (backup: OpenedExport): Promise<void> => {
-    if (!is_folder) return importExport(backup.read(), backup.lines);
-    return (flags.filesOnly ? repairFiles : importFolder)(run, backup);
+    if (!isDirectory) return importExport(backup.read(), backup.lines);
+    return (flags.filesOnly ? repairFiles : importDirectory)(run, backup);
   };
-  return withExport(is_folder ? exportPathIn(path) : path, (backup) =>
+  return withExport(isDirectory ? exportPathIn(path) : path, (backup) =>
     orProblem("The import stopped", use(backup)),
   );
 }

@@ -32,29 +32,29 @@ export interface LastBackup {
     | { readonly type: "renamed" };
 }
 
-export async function notedFounding(
-  folder: string,
+export async function readFoundingFile(
+  directory: string,
 ): Promise<{ export_id?: string; founding_id?: string } | undefined> {
-  return readFile(join(folder, FOUNDING), "utf8")
+  return readFile(join(directory, FOUNDING), "utf8")
     .then(JSON.parse)
     .catch(() => undefined);
 }
 
-async function findExport(folder: string, export_id: string): Promise<string | undefined> {
-  for (const entry of readdirSync(folder, { withFileTypes: true }).filter((entry) => entry.isFile())) {
-    const path = join(folder, entry.name);
+async function findExport(directory: string, exportId: string): Promise<string | undefined> {
+  for (const entry of readdirSync(directory, { withFileTypes: true }).filter((entry) => entry.isFile())) {
+    const path = join(directory, entry.name);
     const head = await headOf(path).catch(() => undefined);
-    if (head?.export_id === export_id) return path;
+    if (head?.export_id === exportId) return path;
   }
   return undefined;
 }
 
-async function intactBackup(folder: string): Promise<LastBackup> {
-  const path = join(folder, EXPORT);
+async function intactBackup(directory: string): Promise<LastBackup> {
+  const path = join(directory, EXPORT);
   const work = new WorkCounts();
   const contents = await scanExport(linesIn(path), path, (line) => work.add(line));
   const { head, files } = contents;
-  const [noted, manifest] = [await notedFounding(folder), await manifestOf(folder, contents)];
+  const [recorded, manifest] = [await readFoundingFile(directory), await manifestOf(directory, contents)];
   return {
     export_id: head.export_id,
     created_at: manifest?.created_at ?? statSync(path).mtime.toISOString(),
@@ -62,34 +62,37 @@ async function intactBackup(folder: string): Promise<LastBackup> {
     file_ids: files.map(({ file_id }) => file_id),
     // Trust founding.json only if it matches this export. A crash, a user or an older release may have
     // replaced one without the other.
-    founding_id: noted?.export_id === head.export_id ? noted.founding_id : undefined,
+    founding_id: recorded?.export_id === head.export_id ? recorded.founding_id : undefined,
     state: { type: "intact", head, work, has_manifest: manifest !== undefined },
   };
 }
 
 /**
  * Inspects the directory's latest backup, or returns undefined if there isn't one.
- * @param is_new Whether a first backup was started but never completed. If so, files with no trace of an
+ * @param isNew Whether a first backup was started but never completed. If so, files with no trace of an
  *   export are treated as its leftovers.
  */
-export async function findLastBackup(folder: string, is_new: boolean): Promise<LastBackup | undefined> {
-  const has = (name: string): boolean => existsSync(join(folder, name));
+export async function findLastBackup(directory: string, isNew: boolean): Promise<LastBackup | undefined> {
+  const has = (name: string): boolean => existsSync(join(directory, name));
   if (has(EXPORT))
     try {
-      return await intactBackup(folder);
+      return await intactBackup(directory);
     } catch (error) {
       if (!(error instanceof DamagedExport || (error as NodeJS.ErrnoException).code === "EIO")) throw error;
     }
-  const file_ids = await fileIdsIn(join(folder, "files"));
-  if (![EXPORT, MANIFEST, FOUNDING].some(has) && (is_new || file_ids.length === 0)) return undefined;
-  const [noted, manifest] = [await notedFounding(folder), await readManifest(folder).catch(() => undefined)];
-  const export_id = String(noted?.export_id ?? manifest?.export_id ?? hash("sha256", file_ids.join()));
+  const fileIds = await fileIdsIn(join(directory, "files"));
+  if (![EXPORT, MANIFEST, FOUNDING].some(has) && (isNew || fileIds.length === 0)) return undefined;
+  const [recorded, manifest] = [
+    await readFoundingFile(directory),
+    await readManifest(directory).catch(() => undefined),
+  ];
+  const exportId = String(recorded?.export_id ?? manifest?.export_id ?? hash("sha256", fileIds.join()));
   return {
-    export_id,
-    created_at: manifest?.export_id === export_id ? manifest.created_at : new Date().toISOString(),
-    path: has(EXPORT) ? join(folder, EXPORT) : await findExport(folder, export_id),
-    file_ids,
-    founding_id: noted?.founding_id,
+    export_id: exportId,
+    created_at: manifest?.export_id === exportId ? manifest.created_at : new Date().toISOString(),
+    path: has(EXPORT) ? join(directory, EXPORT) : await findExport(directory, exportId),
+    file_ids: fileIds,
+    founding_id: recorded?.founding_id,
     state: { type: has(EXPORT) ? "damaged" : "renamed" },
   };
 }

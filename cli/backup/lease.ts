@@ -21,13 +21,13 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { Worker } from "node:worker_threads";
 import { Problem } from "../../process/problem.ts";
 import { hasExited, THIS_PROCESS } from "../../process/proc.ts";
-import { withFolderLock } from "../system/folder-lock.ts";
+import { withDirectoryLock } from "../system/folder-lock.ts";
 import { withProgress } from "../terminal/progress.ts";
 
 const PREFIX = ".troika-backup-lease_";
 const HEARTBEAT_MS = 1_000;
-const SILENCE_MS = 60_000;
-const PAUSE_MS_MAX = 1_000;
+const LEASE_TIMEOUT_MS = 60_000;
+const RETRY_DELAY_MS_MAX = 1_000;
 
 /**
  * The heartbeat script. It runs in its own thread, because one call to a slow network share can block the
@@ -76,27 +76,28 @@ function currentSize(path: string): number | undefined {
 }
 
 /** Waits until we hold the lease, and returns the path of our lease file. */
-async function acquire(folder: string): Promise<string> {
+async function acquire(directory: string): Promise<string> {
   const boot = bootId();
   const seen = new Map<string, { readonly size: number; readonly since: number }>();
   function isAlive(name: string): boolean {
-    const [, its_boot, its_process = ""] = name.split("_");
-    const size = currentSize(join(folder, name));
+    const [, holderBoot, holderProcess = ""] = name.split("_");
+    const size = currentSize(join(directory, name));
     if (size === undefined) return false;
     if (seen.get(name)?.size !== size) seen.set(name, { size, since: performance.now() });
-    const is_silent = performance.now() - (seen.get(name)?.since ?? 0) > SILENCE_MS;
-    if (!is_silent && !(its_boot === boot && hasExited(its_process))) return true;
-    rmSync(join(folder, name), { force: true });
+    const isExpired = performance.now() - (seen.get(name)?.since ?? 0) > LEASE_TIMEOUT_MS;
+    if (!isExpired && !(holderBoot === boot && hasExited(holderProcess))) return true;
+    rmSync(join(directory, name), { force: true });
     return false;
   }
   const hasOthers = (own?: string): boolean =>
-    readdirSync(folder).filter((name) => name.startsWith(PREFIX) && name !== own && isAlive(name)).length > 0;
-  for (; ; await sleep(randomInt(PAUSE_MS_MAX))) {
+    readdirSync(directory).filter((name) => name.startsWith(PREFIX) && name !== own && isAlive(name)).length >
+    0;
+  for (; ; await sleep(randomInt(RETRY_DELAY_MS_MAX))) {
     if (hasOthers()) continue;
     const own = `${PREFIX}${boot}_${THIS_PROCESS}_${randomUUID()}`;
-    writeFileSync(join(folder, own), "", { flag: "wx", mode: 0o600 });
-    if (!hasOthers(own)) return join(folder, own);
-    rmSync(join(folder, own), { force: true });
+    writeFileSync(join(directory, own), "", { flag: "wx", mode: 0o600 });
+    if (!hasOthers(own)) return join(directory, own);
+    rmSync(join(directory, own), { force: true });
   }
 }
 
@@ -105,20 +106,24 @@ async function acquire(folder: string): Promise<string> {
  * on another machine, because all hosts start their nightly jobs at the same time.
  */
 export function withLease(
-  folder: string,
+  directory: string,
   work: (requireLease: RequireLease) => Promise<void>,
 ): Promise<void> {
   // Also take the local lock, which is the only one that release 0.7.0 checks.
-  const lock = { folder, name: "backup", busy: `Another backup to ${folder} is already running.` };
-  return withFolderLock(lock, async () => {
-    const path = await withProgress(`Waiting for another machine's backup to ${folder}`, () =>
-      acquire(folder),
+  const lock = {
+    folder: directory,
+    name: "backup",
+    busy: `Another backup to ${directory} is already running.`,
+  };
+  return withDirectoryLock(lock, async () => {
+    const path = await withProgress(`Waiting for another machine's backup to ${directory}`, () =>
+      acquire(directory),
     );
     const heartbeat = new Worker(HEARTBEAT, { eval: true, execArgv: [], workerData: path });
     function requireLease(): void {
       if (currentSize(path) !== undefined) return;
       throw new Problem(
-        `The backup stopped because ${folder} is gone, or another machine has taken over while this one couldn't reach it. Run the backup again.`,
+        `The backup stopped because ${directory} is gone, or another machine has taken over while this one couldn't reach it. Run the backup again.`,
       );
     }
     try {

@@ -20,10 +20,10 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { flush } from "../../process/files/flush.ts";
 import type { FileRecord } from "../../src/state-machine/file-records.ts";
 import { warn } from "../terminal/output.ts";
-import { lacksDataOf } from "./data-loss.ts";
+import { isMissingDataFrom } from "./data-loss.ts";
 import { bytesToKeep, bytesToSave, deletionCounter, fits, freeBytes } from "./disk-space.ts";
 import { type Contents, EXPORT } from "./export-file.ts";
-import { fileIdsIn, flawOf, partPath, removeOtherFiles, removeTree } from "./file-copy.ts";
+import { fileIdsIn, findDefect, partPath, removeOtherFiles, removeTree } from "./file-copy.ts";
 import { BACKUP_LAYOUT, FILES_LAYOUT, rescueForeignEntries } from "./foreign-entries.ts";
 import {
   dayOf,
@@ -36,7 +36,7 @@ import {
   suffixOf,
   unnumbered,
 } from "./generations.ts";
-import { duplicate, duplicateFiles, isFolder, sharesParts } from "./hard-links.ts";
+import { duplicate, duplicateFiles, isDirectory, sharesParts } from "./hard-links.ts";
 import { FOUNDING, findLastBackup, type LastBackup } from "./last-backup.ts";
 import { MANIFEST } from "./manifest.ts";
 import { discard, SCRATCH, type Workspace } from "./scratch.ts";
@@ -77,7 +77,7 @@ async function copyLast({ folder, scratch }: Workspace, last: LastBackup, path: 
   }
   await mkdir(partial, { mode: 0o700 });
   const spare = join(folder, SPARE);
-  if (isFolder(spare)) {
+  if (isDirectory(spare)) {
     await rescueForeignEntries(spare, FILES_LAYOUT);
     await rename(spare, join(partial, "files"));
   } else await mkdir(join(partial, "files"), { mode: 0o700 });
@@ -119,17 +119,17 @@ export async function holdGenerationIfLost(
   // The name records which backup caused the hold, so that a retry doesn't hold one more generation each time.
   const prefix = `earlier-before${suffixOf(last?.export_id ?? randomUUID())}-`;
   if (heldIn(folder).some((path) => basename(path).startsWith(prefix))) return;
-  const is_comparable = last?.state.type === "intact";
+  const isComparable = last?.state.type === "intact";
   for (const path of generationsIn(folder).toReversed()) {
-    const generation = isFolder(join(path, "files")) ? await findLastBackup(path, false) : undefined;
+    const generation = isDirectory(join(path, "files")) ? await findLastBackup(path, false) : undefined;
     if (generation?.state.type !== "intact") continue;
-    if (is_comparable && !(await lacksDataOf(generation, last))) return;
+    if (isComparable && !(await isMissingDataFrom(generation, last))) return;
     const held = join(folder, prefix + unnumbered(path));
     await rename(path, held);
     // The new name is synced first, so that a power loss can't lose both.
     await flush(folder);
     await flush(dirname(path));
-    const reason = is_comparable
+    const reason = isComparable
       ? "may be missing data that the cluster has lost"
       : "can't be compared with the cluster";
     return warn(`the latest backup ${reason}, so the one before it was set aside in ${held}. ${CHECK_HELD}`);
@@ -152,36 +152,36 @@ function expired(
 ): readonly string[] {
   if (days === 0) return paths;
   const [kept, begun] = [new Set([second]), new Set<string>()];
-  let next_day = today;
+  let nextDay = today;
   for (const path of paths.toReversed()) {
     const day = dayOf(path);
-    if (day < next_day) begun.add(next_day);
-    if (day !== next_day && begun.size < days) kept.add(path);
-    next_day = day;
+    if (day < nextDay) begun.add(nextDay);
+    if (day !== nextDay && begun.size < days) kept.add(path);
+    nextDay = day;
   }
   return paths.filter((path) => !kept.has(path));
 }
 
 export async function discardSpare({ folder }: Workspace): Promise<void> {
   const spare = join(folder, SPARE);
-  if (isFolder(spare)) await rescueForeignEntries(spare, FILES_LAYOUT);
+  if (isDirectory(spare)) await rescueForeignEntries(spare, FILES_LAYOUT);
   await discard(folder, spare);
 }
 
 /**
  * Saves an expiring generation's hard links for the next generation to reuse.
- * @param file_ids The latest backup's files. All others are deleted, because they may be erased inputs.
+ * @param fileIds The latest backup's files. All others are deleted, because they may be erased inputs.
  */
-async function saveAsSpare(folder: string, doomed: string, file_ids: readonly string[]): Promise<void> {
+async function saveAsSpare(directory: string, doomed: string, fileIds: readonly string[]): Promise<void> {
   const files = join(doomed, "files");
-  if (!isFolder(files) || existsSync(join(folder, SPARE))) return;
-  await removeOtherFiles(files, file_ids);
+  if (!isDirectory(files) || existsSync(join(directory, SPARE))) return;
+  await removeOtherFiles(files, fileIds);
   // Without hard links, the spare would only waste space.
   const sample = (await fileIdsIn(files)).find((name) =>
-    [files, join(folder, "files")].every((parent) => isFolder(join(parent, name))),
+    [files, join(directory, "files")].every((parent) => isDirectory(join(parent, name))),
   );
-  if (sample !== undefined && sharesParts(join(folder, "files", sample), join(files, sample)))
-    await rename(files, join(folder, SPARE));
+  if (sample !== undefined && sharesParts(join(directory, "files", sample), join(files, sample)))
+    await rename(files, join(directory, SPARE));
 }
 
 /**
@@ -196,8 +196,8 @@ export async function expire(
 ): Promise<void> {
   const { folder, requireLease } = workspace;
   const generations = generationsIn(folder);
-  const previous_path = previous && generationPath(folder, previous);
-  const second = generations.find((path) => path === previous_path);
+  const previousPath = previous && generationPath(folder, previous);
+  const second = generations.find((path) => path === previousPath);
   // A spare that this run hasn't used may contain inputs that have since been erased.
   await discardSpare(workspace);
   for (const path of expired(generations, days, latest.day, second)) {
@@ -213,37 +213,37 @@ export async function expire(
   }
 }
 
-const markersIn = (folder: string): readonly string[] =>
-  readdirSync(folder, { withFileTypes: true }).flatMap((entry) =>
+const markersIn = (directory: string): readonly string[] =>
+  readdirSync(directory, { withFileTypes: true }).flatMap((entry) =>
     entry.isDirectory() && entry.name.startsWith(MARKER) ? entry.name : [],
   );
 
 /** Finishes any eviction that has begun. Returns whether its space has been freed. */
-async function settleEviction(folder: string): Promise<boolean> {
-  for (const name of markersIn(folder)) {
-    const marker = join(folder, name);
+async function settleEviction(directory: string): Promise<boolean> {
+  for (const name of markersIn(directory)) {
+    const marker = join(directory, name);
     for (const entry of readdirSync(marker)) await removeTree(join(marker, entry));
-    if (freeBytes(folder) < Number(name.slice(MARKER.length))) return false;
+    if (freeBytes(directory) < Number(name.slice(MARKER.length))) return false;
     await removeTree(marker);
   }
   return true;
 }
 
 /** Deletes a generation that occupies `bytes`. Returns whether that space has been freed. */
-async function evict(folder: string, generation: string, bytes: number): Promise<boolean> {
+async function evict(directory: string, generation: string, bytes: number): Promise<boolean> {
   // As in `expire`, move other people's files out before the rename.
   await rescueForeignEntries(generation, BACKUP_LAYOUT);
-  const before = freeBytes(folder);
+  const before = freeBytes(directory);
   // We wait for all of the space but settle for half, because other programs write to the disk too.
   const enough = before + Math.ceil(bytes / 2);
   const expected = Math.max(enough, before + bytes - UNFREED_BYTES);
   // The marker is durable before anything is deleted, so a crash can't make the next run evict another generation.
-  await rename(generation, join(folder, `${MARKER}${enough}`));
-  await flush(folder);
-  await settleEviction(folder);
+  await rename(generation, join(directory, `${MARKER}${enough}`));
+  await flush(directory);
+  await settleEviction(directory);
   const deadline = performance.now() + FREEING_TIMEOUT_MS;
-  while (freeBytes(folder) < expected && performance.now() < deadline) await sleep(FREEING_POLL_MS);
-  return settleEviction(folder);
+  while (freeBytes(directory) < expected && performance.now() < deadline) await sleep(FREEING_POLL_MS);
+  return settleEviction(directory);
 }
 
 /**
@@ -268,29 +268,29 @@ export async function evictFor(
   fate: "hold" | "keep" | "drop",
 ): Promise<"fits" | "fits-without-last" | "full"> {
   const path = last && fate !== "drop" && (fate === "hold" ? heldPath : generationPath)(folder, last);
-  let is_freed = await settleEviction(folder);
+  let isFreed = await settleEviction(folder);
   const freedBy = deletionCounter();
   const candidates = generationsIn(folder).map((path) => ({ path, bytes: freedBy(path) }));
   const freeable = candidates.reduce((sum, { bytes }) => sum + bytes, 0);
-  const for_next = bytesToSave(folder, next);
-  const for_last = last && path && !existsSync(path) ? bytesToKeep(folder, last) : 0;
-  const keeps_last = fits(folder, for_next + for_last - freeable);
-  if (!keeps_last && (fate === "hold" || !fits(folder, for_next - freeable))) return "full";
-  const needed = for_next + (keeps_last ? for_last : 0);
+  const forNext = bytesToSave(folder, next);
+  const forLast = last && path && !existsSync(path) ? bytesToKeep(folder, last) : 0;
+  const keepsLast = fits(folder, forNext + forLast - freeable);
+  if (!keepsLast && (fate === "hold" || !fits(folder, forNext - freeable))) return "full";
+  const needed = forNext + (keepsLast ? forLast : 0);
   for (const { path, bytes } of candidates) {
     if (fits(folder, needed)) break;
-    if (!is_freed) {
+    if (!isFreed) {
       warn(
         "deleting a generation freed no disk space, so no more will be deleted. It may still be in the disk's snapshots or recycle bin",
       );
       return "full";
     }
     requireLease();
-    is_freed = await evict(folder, path, bytes);
+    isFreed = await evict(folder, path, bytes);
     warn(`the disk is nearly full, so ${path} was deleted to free space for the new backup`);
   }
-  if (!keeps_last) warn("the disk is nearly full, so the previous backup won't be kept as a generation");
-  return keeps_last ? "fits" : "fits-without-last";
+  if (!keepsLast) warn("the disk is nearly full, so the previous backup won't be kept as a generation");
+  return keepsLast ? "fits" : "fits-without-last";
 }
 
 /**
@@ -299,7 +299,7 @@ export async function evictFor(
  */
 export async function repair({ folder, scratch }: Workspace, file: FileRecord): Promise<void> {
   for (const files of earlierIn(folder).map((path) => join(path, "files"))) {
-    if (((await flawOf(files, file)) ?? "missing") === "missing") continue;
+    if (((await findDefect(files, file)) ?? "missing") === "missing") continue;
     for (const part of file.parts.keys()) {
       const partial = join(scratch, `${file.file_id}.repair`);
       await duplicate(partPath(scratch, file, part), partial);

@@ -28,8 +28,8 @@ export type Manifest = z.output<typeof manifestFile>;
  * Reads the manifest, or returns undefined if there is none.
  * @throws {DamagedExport} If it can't be parsed.
  */
-export async function readManifest(folder: string): Promise<Manifest | undefined> {
-  const path = join(folder, MANIFEST);
+export async function readManifest(directory: string): Promise<Manifest | undefined> {
+  const path = join(directory, MANIFEST);
   try {
     return manifestFile.parse(JSON.parse((await readFile(path, "utf8")).trim()));
   } catch (error) {
@@ -46,13 +46,16 @@ export async function readManifest(folder: string): Promise<Manifest | undefined
  * without updating the manifest.
  * @throws {DamagedExport} If the export has changed since it was saved.
  */
-export async function manifestOf(folder: string, { head, sha256 }: Contents): Promise<Manifest | undefined> {
-  const manifest = await readManifest(folder);
+export async function manifestOf(
+  directory: string,
+  { head, sha256 }: Contents,
+): Promise<Manifest | undefined> {
+  const manifest = await readManifest(directory);
   if (manifest === undefined || manifest.sha256 === sha256) return manifest;
   // Compare the IDs loosely, because the ID itself may be what is corrupted.
   const differing = Array.from(manifest.export_id).filter((letter, at) => letter !== head.export_id[at]);
   if (differing.length > DAMAGED_CHARACTERS_MAX) return undefined;
   throw new DamagedExport(
-    `${join(folder, EXPORT)} is damaged: its SHA-256 doesn't match the manifest. Use a good copy or another generation.`,
+    `${join(directory, EXPORT)} is damaged: its SHA-256 doesn't match the manifest. Use a good copy or another generation.`,
   );
 }

@@ -9,11 +9,11 @@ import type { FileRecord } from "../../src/state-machine/file-records.ts";
 import { refuseRootIn } from "../system/ownership.ts";
 import { withProgress } from "../terminal/progress.ts";
 import { type Contents, DamagedExport, EXPORT, linesIn, scanExport } from "./export-file.ts";
-import { type Flaw, flawOf, flawText, partPath, transferEach } from "./file-copy.ts";
+import { type Defect, findDefect, defectText, partPath, transferEach } from "./file-copy.ts";
 import { generationsIn } from "./generations.ts";
 import { type Manifest, manifestOf } from "./manifest.ts";
 
-const NAMED_MAX = 20;
+const LISTED_FILES_MAX = 20;
 
 export interface OpenedExport extends Contents {
   readonly manifest: Manifest | undefined;
@@ -36,10 +36,10 @@ export function rejectFileAsBackup(path: string): void {
  * Returns the path of a backup directory's export.
  * @throws {Problem} If there is no export.
  */
-export function exportPathIn(folder: string): string {
-  const path = join(folder, EXPORT);
+export function exportPathIn(directory: string): string {
+  const path = join(directory, EXPORT);
   if (statSync(path, { throwIfNoEntry: false }) !== undefined) return path;
-  throw new Problem(`${folder} has no ${EXPORT}. ${adviceForMissingBackup(folder)}`);
+  throw new Problem(`${directory} has no ${EXPORT}. ${adviceForMissingBackup(directory)}`);
 }
 
 export function adviceForMissingBackup(directory: string): string {
@@ -98,7 +98,7 @@ export interface Findings {
   /** The files that the manifest already lists as missing. */
   readonly known: readonly FileRecord[];
   /** The other files that are not intact. */
-  readonly flaws: ReadonlyMap<FileRecord, Flaw>;
+  readonly flaws: ReadonlyMap<FileRecord, Defect>;
 }
 
 /**
@@ -106,38 +106,42 @@ export interface Findings {
  * @param check Verifies one file. Override it to skip files or to collect data as it is read.
  */
 export async function checkFiles(
-  folder: string,
+  directory: string,
   backup: OpenedExport,
-  check: typeof flawOf = flawOf,
+  check: typeof findDefect = findDefect,
 ): Promise<Findings> {
-  const copy = join(folder, "files");
-  const lacking = new Set(backup.manifest?.lacking);
-  const [known, flaws] = [[] as FileRecord[], new Map<FileRecord, Flaw>()];
+  const copy = join(directory, "files");
+  const knownMissing = new Set(backup.manifest?.lacking);
+  const [known, flaws] = [[] as FileRecord[], new Map<FileRecord, Defect>()];
   await transferEach("Checking files", backup.files, async (file, { count }) => {
     for (const part of file.parts.keys()) refuseRootIn(partPath(copy, file, part));
-    const flaw = await check(copy, file, (bytes) => count(bytes.length));
-    if (flaw === undefined) return;
-    if (lacking.has(file.file_id)) known.push(file);
-    else flaws.set(file, flaw);
+    const defect = await check(copy, file, (bytes) => count(bytes.length));
+    if (defect === undefined) return;
+    if (knownMissing.has(file.file_id)) known.push(file);
+    else flaws.set(file, defect);
   });
   if (flaws.size > 0) await backup.requireCurrent();
   return { known, flaws };
 }
 
 /** Formats a summary such as `2 of 8 files are not intact: A is missing, B is truncated`. */
-function flawsText(flaws: Findings["flaws"], total: number): string {
-  const all = Array.from(flaws, ([{ file_id }, flaw]) => `${file_id} is ${flawText(flaw)}`).sort();
-  const more = all.length > NAMED_MAX ? `, and ${all.length - NAMED_MAX} more` : "";
-  return `${all.length} of ${total} files ${all.length === 1 ? "is" : "are"} not intact: ${all.slice(0, NAMED_MAX).join(", ")}${more}`;
+function describeDefects(flaws: Findings["flaws"], total: number): string {
+  const all = Array.from(flaws, ([{ file_id }, defect]) => `${file_id} is ${defectText(defect)}`).sort();
+  const more = all.length > LISTED_FILES_MAX ? `, and ${all.length - LISTED_FILES_MAX} more` : "";
+  return `${all.length} of ${total} files ${all.length === 1 ? "is" : "are"} not intact: ${all.slice(0, LISTED_FILES_MAX).join(", ")}${more}`;
 }
 
 /**
  * Throws if a file is damaged or missing, unless the manifest already lists it as missing. Without a
  * manifest, missing files are allowed, because the cluster may have lost them before the backup.
  */
-export function requireWhole(folder: string, { manifest, files }: OpenedExport, { flaws }: Findings): void {
-  if ([...flaws.values()].every((flaw) => flaw === "missing" && manifest === undefined)) return;
+export function requireIntact(
+  directory: string,
+  { manifest, files }: OpenedExport,
+  { flaws }: Findings,
+): void {
+  if ([...flaws.values()].every((defect) => defect === "missing" && manifest === undefined)) return;
   throw new Problem(
-    `Nothing was imported. In ${folder}, ${flawsText(flaws, files.length)}. Use another copy of the backup, since its generations may share these files, or add --accept-loss to import the rest.`,
+    `Nothing was imported. In ${directory}, ${describeDefects(flaws, files.length)}. Use another copy of the backup, since its generations may share these files, or add --accept-loss to import the rest.`,
   );
 }

@@ -11,7 +11,7 @@ import { UUID } from "./file-copy.ts";
 import { parseSettings, SETTINGS } from "./folder-settings.ts";
 import { isMetadata } from "./foreign-entries.ts";
 import { BACKUP_ENTRIES, earlierIn, GENERATIONS } from "./generations.ts";
-import { FOUNDING, notedFounding } from "./last-backup.ts";
+import { FOUNDING, readFoundingFile } from "./last-backup.ts";
 import { SPARE } from "./lifecycle.ts";
 import { readManifest } from "./manifest.ts";
 import { SCRATCH, TRASH } from "./scratch.ts";
@@ -46,16 +46,16 @@ function containsData(path: string): boolean {
  * Checks whether Troika has used this directory for backups. A single recognizable file is enough, so that a
  * damaged backup can still be replaced.
  */
-async function isBackupFolder(folder: string): Promise<boolean> {
+async function isBackupDirectory(directory: string): Promise<boolean> {
   function unlessDenied(error: NodeJS.ErrnoException): undefined {
     if (error.code === "EACCES") throw error;
   }
   return (
-    Object.keys(parseSettings(folder) ?? {}).length > 0 ||
-    (await headOf(join(folder, EXPORT)).catch(unlessDenied)) !== undefined ||
-    (await readManifest(folder).catch(unlessDenied)) !== undefined ||
-    typeof (await notedFounding(folder))?.export_id === "string" ||
-    earlierIn(folder).some((path) => existsSync(join(path, EXPORT)))
+    Object.keys(parseSettings(directory) ?? {}).length > 0 ||
+    (await headOf(join(directory, EXPORT)).catch(unlessDenied)) !== undefined ||
+    (await readManifest(directory).catch(unlessDenied)) !== undefined ||
+    typeof (await readFoundingFile(directory))?.export_id === "string" ||
+    earlierIn(directory).some((path) => existsSync(join(path, EXPORT)))
   );
 }
 
@@ -66,8 +66,8 @@ async function isBackupFolder(folder: string): Promise<boolean> {
 const isOwnScratch = (name: string): boolean =>
   UUID.test(name) || [EXPORT, FOUNDING, "earlier-"].some((prefix) => name.startsWith(prefix));
 
-function foreignScratchIn(folder: string): string | undefined {
-  const path = join(folder, SCRATCH);
+function foreignScratchIn(directory: string): string | undefined {
+  const path = join(directory, SCRATCH);
   if (statSync(path, { throwIfNoEntry: false })?.isDirectory() === false) return path;
   const name = entriesOf(path).find((name) => !isOwnScratch(name) && !isMetadata(name));
   return name && join(path, name);
@@ -83,12 +83,12 @@ export function foreignEntry(path: string): Problem {
  * Checks that no other program uses a name that the backup needs. Doesn't write anything.
  * @throws {Problem} If there is a conflict.
  */
-export async function requireOwnEntries(folder: string): Promise<void> {
+export async function requireOwnEntries(directory: string): Promise<void> {
   // Look for data first. A concurrent first backup writes its settings before any data, so if we see its
   // data, we will see its settings too.
-  const used = RESERVED.map((name) => join(folder, name)).find(containsData);
+  const used = RESERVED.map((name) => join(directory, name)).find(containsData);
   if (used === undefined) return;
-  const foreign = (await isBackupFolder(folder)) ? foreignScratchIn(folder) : used;
+  const foreign = (await isBackupDirectory(directory)) ? foreignScratchIn(directory) : used;
   if (foreign !== undefined) throw foreignEntry(foreign);
 }
 
@@ -96,22 +96,22 @@ export async function requireOwnEntries(folder: string): Promise<void> {
  * Builds a chown command that covers only the backup's own entries, because other programs may share the
  * directory.
  */
-function chownCommand(folder: string, uid: number): string {
+function chownCommand(directory: string, uid: number): string {
   const own = [...RESERVED, GENERATIONS, ".gitignore"];
-  const paths = entriesOf(folder)
+  const paths = entriesOf(directory)
     .filter(
       (name) => own.includes(name) || name.startsWith(`${SCRATCH}-`) || /^earlier-(\d{4}|before)-/.test(name),
     )
-    .map((name) => shellWord(resolve(folder, name)));
+    .map((name) => shellWord(resolve(directory, name)));
   return `\`sudo chown -hR ${uid} ${paths.join(" ")}\``;
 }
 
-function isDeniedInside(folder: string, error: unknown): error is NodeJS.ErrnoException {
+function isDeniedInside(directory: string, error: unknown): error is NodeJS.ErrnoException {
   const { code, path = "" } = error as NodeJS.ErrnoException;
-  if (code !== "EACCES" || !resolve(path).startsWith(`${resolve(folder)}/`)) return false;
+  if (code !== "EACCES" || !resolve(path).startsWith(`${resolve(directory)}/`)) return false;
   try {
     // If the directory itself is inaccessible, the original error already explains the problem.
-    accessSync(folder, constants.R_OK | constants.W_OK);
+    accessSync(directory, constants.R_OK | constants.W_OK);
     return true;
   } catch {
     return false;
@@ -123,20 +123,20 @@ function isDeniedInside(folder: string, error: unknown): error is NodeJS.ErrnoEx
  * Both runs then print the command that repairs this. Root doesn't run it automatically, because it can't tell whether it is now the
  * regular job itself, and a recursive chown in another user's directory can be redirected with links.
  */
-export async function withOwnerAdvice(folder: string, backUp: () => Promise<void>): Promise<void> {
-  const ownerOfExport = () => statSync(join(folder, EXPORT), { throwIfNoEntry: false })?.uid;
+export async function withOwnerAdvice(directory: string, backUp: () => Promise<void>): Promise<void> {
+  const ownerOfExport = () => statSync(join(directory, EXPORT), { throwIfNoEntry: false })?.uid;
   const before = ownerOfExport();
   try {
     await backUp();
   } catch (error) {
     const uid = process.geteuid?.();
-    if (!uid || !isDeniedInside(folder, error)) throw error;
+    if (!uid || !isDeniedInside(directory, error)) throw error;
     throw new Problem(
-      `The backup failed: permission denied for ${error.path}. Another user, such as root, may have run a backup in this directory. If the regular job runs as that user, run this command as that user too. Otherwise, restore the ownership with ${chownCommand(folder, uid)}.`,
+      `The backup failed: permission denied for ${error.path}. Another user, such as root, may have run a backup in this directory. If the regular job runs as that user, run this command as that user too. Otherwise, restore the ownership with ${chownCommand(directory, uid)}.`,
     );
   }
   if (before && before !== ownerOfExport())
     warn(
-      `the previous backup belonged to user ${before}, who can't read this one. If the regular job runs as that user, restore the ownership with ${chownCommand(folder, before)}`,
+      `the previous backup belonged to user ${before}, who can't read this one. If the regular job runs as that user, restore the ownership with ${chownCommand(directory, before)}`,
     );
 }

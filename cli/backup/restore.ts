@@ -53,8 +53,8 @@ interface Batch {
 function batchesOf(hashes: PartHashes): readonly Batch[] {
   const batches: Batch[] = [];
   let small: Batch | undefined;
-  for (const [file, ofParts] of hashes)
-    for (const [number, sha256] of ofParts.entries()) {
+  for (const [file, partHashes] of hashes)
+    for (const [number, sha256] of partHashes.entries()) {
       const [part, bytes] = [{ file, number, sha256 }, partLength(file, number)];
       if (bytes > SMALL_BYTES) {
         batches.push({ parts: [part], bytes });
@@ -74,8 +74,8 @@ function batchesOf(hashes: PartHashes): readonly Batch[] {
   return batches;
 }
 
-async function readPart(folder: string, { file, number, sha256 }: Part): Promise<Buffer> {
-  const path = partPath(folder, file, number);
+async function readPart(directory: string, { file, number, sha256 }: Part): Promise<Buffer> {
+  const path = partPath(directory, file, number);
   const bytes = await readFile(path).catch((error: NodeJS.ErrnoException) => {
     if (error.code !== "ENOENT") throw error;
   });
@@ -141,15 +141,15 @@ export async function restoreFiles(
   hashes: PartHashes,
 ): Promise<ReadonlyMap<FileRecord, boolean>> {
   const written = new Map<FileRecord, boolean>();
-  let has_batches = true;
+  let hasBatches = true;
   async function send({ parts }: Batch, options: Options): Promise<readonly PartOutcome[]> {
-    if (has_batches && parts.length > 1)
+    if (hasBatches && parts.length > 1)
       try {
         return await postParts(restore, parts, options);
       } catch (error) {
         // Release 0.7.0 doesn't have the batch route, so fall back to one request per part.
         if (!(error instanceof ClientError && [404, 405].includes(error.status ?? 0))) throw error;
-        has_batches = false;
+        hasBatches = false;
       }
     const outcomes: PartOutcome[] = [];
     for (const part of parts) outcomes.push(await putPart(restore, part, options));

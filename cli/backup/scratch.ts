@@ -9,8 +9,8 @@ import { flush } from "../../process/files/flush.ts";
 import { EXPORT, headOf } from "./export-file.ts";
 import { removeTree } from "./file-copy.ts";
 import { SETTINGS } from "./folder-settings.ts";
-import { isFolder } from "./hard-links.ts";
-import { FOUNDING, notedFounding } from "./last-backup.ts";
+import { isDirectory } from "./hard-links.ts";
+import { FOUNDING, readFoundingFile } from "./last-backup.ts";
 import type { RequireLease } from "./lease.ts";
 import { MANIFEST } from "./manifest.ts";
 
@@ -32,11 +32,11 @@ export interface Workspace {
  * @param salvage Called after the rename, to move out anything worth keeping.
  */
 export async function discard(
-  folder: string,
+  directory: string,
   path: string,
   salvage?: (doomed: string) => Promise<void>,
 ): Promise<void> {
-  const doomed = join(folder, TRASH);
+  const doomed = join(directory, TRASH);
   await removeTree(doomed);
   if (!existsSync(path)) return;
   await rename(path, doomed);
@@ -50,9 +50,9 @@ export async function clearScratch({ folder, requireLease }: Workspace): Promise
   await discard(folder, join(folder, SCRATCH));
 }
 
-async function moveOut(scratch: string, folder: string, names: readonly string[]): Promise<void> {
-  for (const name of names) await rename(join(scratch, name), join(folder, name));
-  await flush(folder);
+async function moveOut(scratch: string, directory: string, names: readonly string[]): Promise<void> {
+  for (const name of names) await rename(join(scratch, name), join(directory, name));
+  await flush(directory);
 }
 
 /**
@@ -68,11 +68,11 @@ export function publish({ folder, scratch }: Workspace): Promise<void> {
 /** Completes the renames of a run that was killed after its commit point. */
 export async function finishPublishing({ folder }: Workspace): Promise<void> {
   const parent = join(folder, SCRATCH);
-  if (!isFolder(parent)) return;
+  if (!isDirectory(parent)) return;
   const head = await headOf(join(folder, EXPORT)).catch(() => undefined);
   for (const scratch of readdirSync(parent).map((name) => join(parent, name))) {
-    if (head === undefined || !isFolder(scratch)) continue;
-    if ((await notedFounding(scratch))?.export_id !== head.export_id) continue;
+    if (head === undefined || !isDirectory(scratch)) continue;
+    if ((await readFoundingFile(scratch))?.export_id !== head.export_id) continue;
     const left = [MANIFEST, FOUNDING].filter((name) => existsSync(join(scratch, name)));
     await moveOut(scratch, folder, left);
   }

@@ -17,8 +17,8 @@ export function withHash<Content extends object>(content: Content): Content & { 
  * Returns what is wrong with `server.json`, or undefined if it is intact. Files from release 0.7.0 have no
  * hash. Parse errors are discarded, because they could quote a secret.
  */
-export function flawOfServerFile(folder: string): "missing" | "cut or damaged" | undefined {
-  const path = join(folder, SERVER_FILE);
+export function findServerFileDefect(directory: string): "missing" | "cut or damaged" | undefined {
+  const path = join(directory, SERVER_FILE);
   if (!existsSync(path)) return "missing";
   const bytes = readFileSync(path);
   try {
@@ -30,14 +30,16 @@ export function flawOfServerFile(folder: string): "missing" | "cut or damaged" |
 }
 
 /** The prefix that every release writes, ignoring whitespace. */
-const BEGINNING = '{"v":1,"urls":[';
+const EXPECTED_PREFIX = '{"v":1,"urls":[';
 
 /**
  * Checks whether `server.json` belongs to another program. A file that starts with our prefix counts as ours,
  * even if the rest is truncated or damaged.
  */
-export function hasForeignServerFile(folder: string): boolean {
-  const path = join(folder, SERVER_FILE);
+export function hasForeignServerFile(directory: string): boolean {
+  const path = join(directory, SERVER_FILE);
   if (!existsSync(path)) return false;
-  return !BEGINNING.startsWith(readFileSync(path, "utf8").replaceAll(/\s/g, "").slice(0, BEGINNING.length));
+  return !EXPECTED_PREFIX.startsWith(
+    readFileSync(path, "utf8").replaceAll(/\s/g, "").slice(0, EXPECTED_PREFIX.length),
+  );
 }

@@ -6,10 +6,10 @@ import { type Client, ClientError } from "../../src/client/index.ts";
 import { pagesOf } from "../../src/client/pages.ts";
 
 /** Tries to read the start and end of a file, and returns the error message if that fails. */
-async function failureOf({ files }: Client, file_id: string, bytes: number): Promise<string | undefined> {
+async function failureOf({ files }: Client, fileId: string, bytes: number): Promise<string | undefined> {
   try {
     for (const offset of [0, bytes])
-      for await (const _ of files.read(file_id, { offset, retry_for_ms: 0 })) break;
+      for await (const _ of files.read(fileId, { offset, retry_for_ms: 0 })) break;
     return undefined;
   } catch (error) {
     if (!(error instanceof ClientError)) throw error;

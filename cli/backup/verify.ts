@@ -7,7 +7,7 @@ import { orProblem } from "../connection/errors.ts";
 import { asOwnerOf, isRootAmongOthers } from "../system/ownership.ts";
 import { print, printJson } from "../terminal/output.ts";
 import { EXPORT } from "./export-file.ts";
-import { flawOf, flawText, partPath } from "./file-copy.ts";
+import { findDefect, defectText, partPath } from "./file-copy.ts";
 import { earlierIn } from "./generations.ts";
 import {
   checkFiles,
@@ -16,26 +16,26 @@ import {
   rejectFileAsBackup,
   withExport,
 } from "./opened-backup.ts";
-import { flawOfServerFile, SERVER_FILE } from "./server-file.ts";
+import { findServerFileDefect, SERVER_FILE } from "./server-file.ts";
 
 /** Display labels for the states in the JSON output. */
-const WORDS = { whole: "intact", unchecked: "not fully checked", flawed: "DAMAGED" } as const;
+const STATE_LABELS = { whole: "intact", unchecked: "not fully checked", flawed: "DAMAGED" } as const;
 
 interface Verdict {
   readonly folder: string;
-  readonly state: keyof typeof WORDS;
+  readonly state: keyof typeof STATE_LABELS;
   readonly summary: string;
   /** One message for each missing or damaged file. */
   readonly files: readonly string[];
 }
 
 /** Returns a cache key that is equal for copies whose parts are hard links to the same data. */
-function linksOf(folder: string, file: FileRecord): string | undefined {
+function linksOf(directory: string, file: FileRecord): string | undefined {
   try {
-    const parts = file.parts.map((_, part) => statSync(partPath(folder, file, part), { bigint: true }));
+    const parts = file.parts.map((_, part) => statSync(partPath(directory, file, part), { bigint: true }));
     return [
       file.file_id,
-      ...parts.map(({ dev, ino, nlink }) => (nlink > 1 ? `${dev}:${ino}` : folder)),
+      ...parts.map(({ dev, ino, nlink }) => (nlink > 1 ? `${dev}:${ino}` : directory)),
     ].join();
   } catch {
     return undefined;
@@ -45,22 +45,22 @@ function linksOf(folder: string, file: FileRecord): string | undefined {
 /**
  * Returns a file checker that skips hard links to files that it has already verified in another generation.
  */
-function sharedCheck(): typeof flawOf {
+function sharedCheck(): typeof findDefect {
   const intact = new Set<string>();
-  return async (folder, file, onPart) => {
-    const key = linksOf(folder, file);
+  return async (directory, file, onPart) => {
+    const key = linksOf(directory, file);
     if (key !== undefined && intact.has(key)) return undefined;
-    const flaw = await flawOf(folder, file, onPart);
-    if (key !== undefined && flaw === undefined) intact.add(key);
-    return flaw;
+    const defect = await findDefect(directory, file, onPart);
+    if (key !== undefined && defect === undefined) intact.add(key);
+    return defect;
   };
 }
 
-async function verdictOf(folder: string, check: typeof flawOf): Promise<Verdict> {
+async function verdictOf(directory: string, check: typeof findDefect): Promise<Verdict> {
   async function judge(backup: OpenedExport): Promise<Verdict> {
-    const { known, flaws } = await checkFiles(folder, backup, check);
+    const { known, flaws } = await checkFiles(directory, backup, check);
     const files = [
-      ...Array.from(flaws, ([{ file_id }, flaw]) => `file ${file_id} is ${flaw}`).sort(),
+      ...Array.from(flaws, ([{ file_id }, defect]) => `file ${file_id} is ${defect}`).sort(),
       ...known.map(({ file_id }) => `file ${file_id} was already lost in the cluster`).sort(),
     ];
     const { manifest, lines } = backup;
@@ -68,38 +68,39 @@ async function verdictOf(folder: string, check: typeof flawOf): Promise<Verdict>
     const origin = manifest
       ? `from ${manifest.created_at}`
       : "but no manifest for its export, so damage could go unnoticed. It may come from an older release or from `troika export`, or be an incomplete copy";
-    const server_flaw = flawOfServerFile(folder);
-    const lacks_server = server_flaw === "missing" ? manifest?.has_server_file : server_flaw !== undefined;
-    if (lacks_server) files.push(`${SERVER_FILE} is ${server_flaw}`);
-    const state = flaws.size > 0 || lacks_server ? "flawed" : manifest ? "whole" : "unchecked";
-    return { folder, state, summary: `${counts}, ${origin}.`, files };
+    const serverDefect = findServerFileDefect(directory);
+    const hasBadServerFile =
+      serverDefect === "missing" ? manifest?.has_server_file : serverDefect !== undefined;
+    if (hasBadServerFile) files.push(`${SERVER_FILE} is ${serverDefect}`);
+    const state = flaws.size > 0 || hasBadServerFile ? "flawed" : manifest ? "whole" : "unchecked";
+    return { folder: directory, state, summary: `${counts}, ${origin}.`, files };
   }
-  const checking = async () => withExport(exportPathIn(folder), judge);
+  const checking = async () => withExport(exportPathIn(directory), judge);
   return orProblem("The rest of this backup wasn't checked", checking()).catch((error: unknown) => {
     if (!(error instanceof Problem)) throw error;
-    return { folder, state: "flawed", summary: error.message, files: [] };
+    return { folder: directory, state: "flawed", summary: error.message, files: [] };
   });
 }
 
-export async function verify(folder: string, json: boolean): Promise<void> {
-  rejectFileAsBackup(folder);
+export async function verify(directory: string, json: boolean): Promise<void> {
+  rejectFileAsBackup(directory);
   const check = sharedCheck();
   const verdicts: Verdict[] = [];
   async function checkAll(): Promise<void> {
-    const earlier = earlierIn(folder).toReversed();
-    if (earlier.length === 0) exportPathIn(folder);
-    for (const path of [folder, ...earlier]) verdicts.push(await verdictOf(path, check));
+    const earlier = earlierIn(directory).toReversed();
+    if (earlier.length === 0) exportPathIn(directory);
+    for (const path of [directory, ...earlier]) verdicts.push(await verdictOf(path, check));
   }
-  await (isRootAmongOthers() ? asOwnerOf(join(folder, EXPORT), checkAll) : checkAll());
+  await (isRootAmongOthers() ? asOwnerOf(join(directory, EXPORT), checkAll) : checkAll());
   if (json) printJson({ backups: verdicts });
   else
     for (const { folder, state, summary, files } of verdicts) {
-      print(`${folder} is ${WORDS[state]}: ${summary}`);
-      for (const sentence of files) print(`  ${flawText(sentence)}`);
+      print(`${folder} is ${STATE_LABELS[state]}: ${summary}`);
+      for (const message of files) print(`  ${defectText(message)}`);
     }
-  const flawed = verdicts.filter(({ state }) => state === "flawed").length;
-  if (flawed > 0)
+  const damaged = verdicts.filter(({ state }) => state === "flawed").length;
+  if (damaged > 0)
     throw new Problem(
-      `${flawed} of the ${verdicts.length} backups in ${folder} ${flawed === 1 ? "is" : "are"} damaged.`,
+      `${damaged} of the ${verdicts.length} backups in ${directory} ${damaged === 1 ? "is" : "are"} damaged.`,
     );
 }

@@ -11,7 +11,7 @@ import { pipeline } from "node:stream/promises";
 import { usableCores } from "../../process/cgroup.ts";
 import { Problem } from "../../process/problem.ts";
 import { sentence } from "../../process/sentence.ts";
-import { statementOf, vkHash } from "../../src/proofs/registered/index.ts";
+import { statementOf, vkHashOf } from "../../src/proofs/registered/index.ts";
 import { elementNames } from "../../src/proofs/signal-input.ts";
 import { signalsOf } from "../../src/proofs/systems/noir/abi.ts";
 import {
@@ -31,17 +31,17 @@ import { ProverError } from "../../worker-sim/failures/prover-error.ts";
 import { startThreads } from "../../worker-sim/prover/dispatch/threads.ts";
 import type { Target } from "../connection/target.ts";
 import { withProgress } from "../terminal/progress.ts";
-import { checked, type Defined } from "./define.ts";
+import { validateDefinition, type Defined } from "./define.ts";
 import { readInput } from "./input.ts";
 import { openNoirSource } from "./noir-source.ts";
 import { downloadLikePool } from "./pool-download.ts";
 import { publish } from "./publish.ts";
-import { openSource, reading, type Source } from "./source.ts";
+import { openSource, withFileErrors, type Source } from "./source.ts";
 import { registeredSubmission } from "./submission.ts";
 import { trialProblem } from "./trial.ts";
 
 /** The flags of `circuits add --noir`. */
-export interface NoirAddition extends Target {
+export interface NoirAddOptions extends Target {
   readonly name: string;
   readonly noir: string;
   readonly target?: NoirTarget | undefined;
@@ -62,9 +62,9 @@ const IGNITION = [
 ];
 const NO_CRS = "Without --crs, bb downloads the CRS from Aztec on each pool that does not have it.";
 
-function crsIn(folder: string): Promise<string> {
-  const path = join(folder, CRS_FILE);
-  return reading(path, async () => {
+function crsIn(directory: string): Promise<string> {
+  const path = join(directory, CRS_FILE);
+  return withFileErrors(path, async () => {
     const file = await open(path);
     const { buffer } = await file.read(Buffer.alloc(2 * POINT_BYTES)).finally(() => file.close());
     if (numbersIn(buffer).join() !== IGNITION.join())
@@ -88,8 +88,8 @@ type Setting = Omit<BbOptions, "directory">;
  * @throws {Problem} If that doesn't produce a valid proof.
  */
 async function tryProgram(
-  { name, try: file }: NoirAddition & { readonly try: string },
-  definition: ReturnType<typeof checked>["definition"],
+  { name, try: file }: NoirAddOptions & { readonly try: string },
+  definition: ReturnType<typeof validateDefinition>["definition"],
   { abi }: Program,
   setting: Setting & { readonly directory: string },
 ): Promise<void> {
@@ -105,7 +105,7 @@ async function tryProgram(
   try {
     const prove = createNoirProver(threads.run);
     await withProgress(`Proving ${file}`, () =>
-      prove({ ...job, vk_hash: vkHash(definition), verify: true }, directory, signal),
+      prove({ ...job, vk_hash: vkHashOf(definition), verify: true }, directory, signal),
     );
   } catch (error) {
     throw error instanceof ProverError ? failed(error.message) : error;
@@ -114,10 +114,10 @@ async function tryProgram(
   }
 }
 
-export async function defineNoir(options: NoirAddition): Promise<Defined> {
+export async function defineNoir(options: NoirAddOptions): Promise<Defined> {
   const { name, target = "evm", setup } = options;
   const scratch = await mkdtemp(join(tmpdir(), "troika-circuit-"));
-  const folder = (): Promise<string> => mkdtemp(join(scratch, "bb-"));
+  const directory = (): Promise<string> => mkdtemp(join(scratch, "bb-"));
   // Handle Ctrl-C ourselves, because bb doesn't receive it and we must not leave a witness on disk.
   const interrupted = new AbortController();
   const interrupt = () =>
@@ -126,12 +126,12 @@ export async function defineNoir(options: NoirAddition): Promise<Defined> {
     requireNoirPackages();
     const source = await openNoirSource(options.noir, scratch);
     const hostWarnings = options.try === undefined ? [] : await downloadLikePool([source], options);
-    const program = await reading(source.given, () => readProgram(source.path));
-    const ofVersion = `${source.given} was compiled by Noir ${program.noir_version}`;
+    const program = await withFileErrors(source.given, () => readProgram(source.path));
+    const compiledBy = `${source.given} was compiled by Noir ${program.noir_version}`;
     const crs = options.crs === undefined ? undefined : await crsIn(options.crs);
     const { signal } = interrupted;
     const setting = { target, program: source.path, crs, cores: usableCores(), signal };
-    const bb = await openBb({ ...setting, directory: await folder() });
+    const bb = await openBb({ ...setting, directory: await directory() });
     process.once("SIGINT", interrupt);
     const points = await withProgress(`Counting the gates of ${source.given}`, bb.countPoints).catch(
       (error: unknown) => {
@@ -140,7 +140,7 @@ export async function defineNoir(options: NoirAddition): Promise<Defined> {
           throw new Problem(
             `${source.given} has a function with #[fold], which bb cannot prove. Remove that attribute, and compile again.`,
           );
-        throw new Problem(`${ofVersion}, and bb cannot read it. ${VERSIONS}.\n${error.message}`);
+        throw new Problem(`${compiledBy}, and bb cannot read it. ${VERSIONS}.\n${error.message}`);
       },
     );
     const body = {
@@ -151,11 +151,11 @@ export async function defineNoir(options: NoirAddition): Promise<Defined> {
       abi: program.abi,
       ...(setup === undefined ? {} : { setup }),
     } as const;
-    const { definition } = checked(name, body);
+    const { definition } = validateDefinition(name, body);
     const needed = crs === undefined ? undefined : await firstPoints(crs, points, scratch);
     const { try: tried } = options;
     if (tried !== undefined) {
-      const asInPool = { ...setting, crs: needed?.path, directory: await folder() };
+      const asInPool = { ...setting, crs: needed?.path, directory: await directory() };
       await tryProgram({ ...options, try: tried }, definition, program, asInPool);
     }
     process.off("SIGINT", interrupt);
@@ -167,7 +167,7 @@ export async function defineNoir(options: NoirAddition): Promise<Defined> {
     const warnings = [
       ...hostWarnings,
       ...(crs === undefined ? [NO_CRS] : []),
-      ...(untested ? [`${ofVersion}, and pools may not be able to run it. ${VERSIONS}.`] : []),
+      ...(untested ? [`${compiledBy}, and pools may not be able to run it. ${VERSIONS}.`] : []),
     ];
     return { definition: { ...body, artifacts }, warnings };
   } catch (error) {

@@ -13,7 +13,11 @@ import { sentence } from "../../process/sentence.ts";
 import type { CircuitDefinition } from "../../src/api/circuits.ts";
 import { ignoring } from "../../src/client/errors.ts";
 import { checkDefinition, circuitDefinition } from "../../src/proofs/registered/index.ts";
-import { misfit, type ProvingKey, readProvingKey } from "../../worker-sim/prover/files/binary-files.ts";
+import {
+  shapeMismatch,
+  type ProvingKey,
+  readProvingKey,
+} from "../../worker-sim/prover/files/binary-files.ts";
 import { type Calculator, loadCalculator } from "../../worker-sim/prover/calculator/calculator.ts";
 import { sizeWarning } from "../../worker-sim/prover/common/limits.ts";
 import { clientFor, type Target } from "../connection/target.ts";
@@ -25,13 +29,13 @@ import {
   type Signal,
   symbolSignals,
   unnamedSignals,
-  withWholeLists,
+  mergeBusArrays,
 } from "./signals.ts";
-import { isUrl, openSource, reading } from "./source.ts";
+import { isUrl, openSource, withFileErrors } from "./source.ts";
 import type { TriedSignal } from "./trial.ts";
 
 /** The flags of `circuits add`. */
-export interface Addition extends Target {
+export interface AddOptions extends Target {
   readonly name: string;
   /**
    * The witness calculator. If neither this nor `nativeWitness` is set, each task must supply its own
@@ -57,21 +61,21 @@ export interface Defined {
   readonly tried?: readonly TriedSignal[] | undefined;
 }
 
-export async function define(options: Addition): Promise<Defined> {
+export async function define(options: AddOptions): Promise<Defined> {
   const { name, setup } = options;
   const scratch = await mkdtemp(join(tmpdir(), "troika-circuit-"));
   try {
-    const witness_only = options.wasm === undefined && !options.nativeWitness;
-    if (witness_only && options.context !== undefined)
+    const witnessOnly = options.wasm === undefined && !options.nativeWitness;
+    if (witnessOnly && options.context !== undefined)
       throw new UsageProblem(
         "--context needs --wasm or --native-witness, because the context is chosen after a task is submitted.",
       );
     const wasm = options.wasm === undefined ? undefined : await openSource(options.wasm, scratch);
     const calculator =
-      wasm && (await reading(wasm.given, async () => loadCalculator(await readFile(wasm.path))));
+      wasm && (await withFileErrors(wasm.given, async () => loadCalculator(await readFile(wasm.path))));
     const zkey = await openSource(options.zkey, scratch);
-    const key = await reading(zkey.given, () => readProvingKey(zkey.path));
-    const reason = calculator && misfit(calculator, key);
+    const key = await withFileErrors(zkey.given, () => readProvingKey(zkey.path));
+    const reason = calculator && shapeMismatch(calculator, key);
     if (reason !== undefined)
       throw new Problem(
         `${wasm?.given} doesn't match ${zkey.given}: ${reason}. Use a wasm and a zkey from the same build.`,
@@ -85,13 +89,13 @@ export async function define(options: Addition): Promise<Defined> {
       signals,
       ...(setup === undefined ? {} : { setup }),
     };
-    const { definition } = checked(name, body);
+    const { definition } = validateDefinition(name, body);
     if (system === "plonk" && nPublic === 0)
       warnings.push(
         "Only the built-in prover can prove PLONK without a public signal. Pools that use snarkjs will fail.",
       );
-    const too_large = sizeWarning(key);
-    if (too_large !== undefined) warnings.push(too_large);
+    const tooLarge = sizeWarning(key);
+    if (tooLarge !== undefined) warnings.push(tooLarge);
     const sym = symbolsOf(options);
     const listed =
       calculator && sym !== undefined ? await readInputList(sym, nPublic, calculator) : undefined;
@@ -116,7 +120,10 @@ export async function define(options: Addition): Promise<Defined> {
     };
     const notStored = inputs && (await whyNotStored(clientFor(options)));
     if (notStored !== undefined) warnings.push(notStored);
-    const optional = { ...(witness_only && { witness_only }), ...(inputs && !notStored && { inputs }) };
+    const optional = {
+      ...(witnessOnly && { witness_only: witnessOnly }),
+      ...(inputs && !notStored && { inputs }),
+    };
     return { definition: { ...body, ...optional, artifacts }, warnings, tried };
   } finally {
     await rm(scratch, { recursive: true, force: true });
@@ -129,19 +136,19 @@ export async function define(options: Addition): Promise<Defined> {
  */
 async function asRegistered(
   found: Signal[],
-  options: Addition,
+  options: AddOptions,
 ): Promise<{ signals: Signal[]; warnings: string[] }> {
-  const whole = withWholeLists(found);
-  if (isDeepStrictEqual(whole, found)) return { signals: found, warnings: [] };
+  const merged = mergeBusArrays(found);
+  if (isDeepStrictEqual(merged, found)) return { signals: found, warnings: [] };
   const circuit = await clientFor(options).circuits.get(options.name).catch(ignoring("circuit-unknown"));
   const stored = (circuit?.source === "registered" && circuit.signals) || [];
-  if (!whole.every(({ name }, i) => name === stored[i]?.name)) return { signals: found, warnings: [] };
+  if (!merged.every(({ name }, i) => name === stored[i]?.name)) return { signals: found, warnings: [] };
   // Release 0.1.0 didn't recognize a bus array nested in another bus as an input.
-  const unbound = whole.filter(
+  const unbound = merged.filter(
     ({ name, from }, i) => from === "input" && !stored[i]?.from && !found.some((one) => one.name === name),
   );
   return {
-    signals: whole.map((one) => (unbound.includes(one) ? { name: one.name, count: one.count } : one)),
+    signals: merged.map((one) => (unbound.includes(one) ? { name: one.name, count: one.count } : one)),
     warnings: unbound.map(
       ({ name }) =>
         `${name} is a public input, but this registration lets the prover choose it. To fix that, register the circuit under a new name.`,
@@ -150,7 +157,7 @@ async function asRegistered(
 }
 
 /** Validates a definition the same way as the cluster, to catch mistakes before a long proof or upload. */
-export function checked(name: string, body: unknown) {
+export function validateDefinition(name: string, body: unknown) {
   const refused = (reason: string) => new Problem(`${sentence(reason)}\n${name} was not registered.`);
   const { data, error } = circuitDefinition.safeParse(body);
   if (data === undefined) throw refused(`${error.issues[0]?.path.join(".")}: ${error.issues[0]?.message}`);
@@ -160,7 +167,7 @@ export function checked(name: string, body: unknown) {
 }
 
 function verifyingKey(
-  { key: file, zkey }: Addition,
+  { key: file, zkey }: AddOptions,
   { verifying_key }: ProvingKey,
 ): ProvingKey["verifying_key"] {
   if (file === undefined) return verifying_key;
@@ -177,7 +184,7 @@ function verifyingKey(
 }
 
 async function publicSignals(
-  options: Addition,
+  options: AddOptions,
   total: number,
   calculator: Calculator | undefined,
 ): Promise<readonly Signal[]> {
@@ -213,7 +220,7 @@ function symbolsName(wasm: string): string {
 }
 
 /** Finds the wasm's `.sym` file. circom writes `age.sym` next to the directory `age_js`, which contains `age.wasm`. */
-function symbolsOf({ sym, wasm, key, zkey }: Addition): string | undefined {
+function symbolsOf({ sym, wasm, key, zkey }: AddOptions): string | undefined {
   if (sym !== undefined || wasm === undefined) return sym;
   return [wasm, isUrl(wasm) ? undefined : dirname(resolve(wasm)), key, zkey]
     .flatMap((path) => (path === undefined || isUrl(path) ? [] : join(dirname(path), symbolsName(wasm))))
@@ -224,7 +231,7 @@ function symbolsOf({ sym, wasm, key, zkey }: Addition): string | undefined {
  * Looks for a `.sym` file next to the zkey, such as `age.sym` for `age.zkey`, `age_final.zkey` or
  * `age.groth16.zkey`.
  */
-function symbolsNear({ name, zkey }: Addition): readonly string[] {
+function symbolsNear({ name, zkey }: AddOptions): readonly string[] {
   if (isUrl(zkey)) return [`${name}.sym`].filter(existsSync);
   const stem = basename(zkey, ".zkey");
   const stems = new Set([stem, stem.replace(/[._-][^._-]*$/, ""), name]);
@@ -235,7 +242,7 @@ function symbolsNear({ name, zkey }: Addition): readonly string[] {
 
 export function withContext(
   signals: readonly Signal[],
-  { context, unchecked }: Pick<Addition, "context" | "unchecked">,
+  { context, unchecked }: Pick<AddOptions, "context" | "unchecked">,
 ): Signal[] {
   const inputs = signals.flatMap(({ name, from }) => (from === "input" ? [name] : []));
   if (context === undefined || inputs.includes(context)) {

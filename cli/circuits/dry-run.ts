@@ -11,20 +11,20 @@ import { identifier } from "../../src/api/fields.ts";
 import { ignoring } from "../../src/client/errors.ts";
 import type { Client } from "../../src/client/index.ts";
 import { isReservedName } from "../../src/proofs/index.ts";
-import { type CircuitDefinition, immutablePart, vkHash } from "../../src/proofs/registered/index.ts";
+import { type CircuitDefinition, immutablePart, vkHashOf } from "../../src/proofs/registered/index.ts";
 import type { NamedPaths } from "../connection/transfers.ts";
-import { checked } from "./define.ts";
-import { requireStore, unpublished } from "./publish.ts";
+import { validateDefinition } from "./define.ts";
+import { requireStore, placeholderFile } from "./publish.ts";
 import { openSource } from "./source.ts";
 
 export async function describeAll(
   client: Client,
   paths: NamedPaths,
-): Promise<Record<string, ReturnType<typeof unpublished>>> {
-  const files: Record<string, ReturnType<typeof unpublished>> = {};
+): Promise<Record<string, ReturnType<typeof placeholderFile>>> {
+  const files: Record<string, ReturnType<typeof placeholderFile>> = {};
   for (const [name, path] of Object.entries(paths)) {
     await requireStore(client);
-    files[name] = unpublished(await openSource(path, tmpdir()));
+    files[name] = placeholderFile(await openSource(path, tmpdir()));
   }
   return files;
 }
@@ -35,7 +35,7 @@ export async function describeAll(
  */
 const RESERVED = "batch";
 
-async function askCluster(client: Client, definition: unknown): Promise<void> {
+async function validateWithCluster(client: Client, definition: unknown): Promise<void> {
   await client.circuits.put(RESERVED, definition as CircuitDefinition).catch(ignoring("circuit-exists"));
 }
 
@@ -46,9 +46,9 @@ async function askCluster(client: Client, definition: unknown): Promise<void> {
 export async function dryRun(client: Client, name: string, body: unknown): Promise<RegisteredCircuit> {
   const named = identifier.safeParse(name);
   if (!named.success) throw new Problem(`The circuit's name ${named.error.issues[0]?.message}.`);
-  await askCluster(client, body);
-  const { definition, check } = checked(name, body);
-  const vk_hash = vkHash(definition);
+  await validateWithCluster(client, body);
+  const { definition, check } = validateDefinition(name, body);
+  const vkHash = vkHashOf(definition);
   const known = await client.circuits.get(name).catch(ignoring("circuit-unknown"));
   // We can't compare files that are referenced by ID, because only the cluster knows their hashes.
   const isComparable = Object.values(definition.artifacts).every(({ sha256 }) => sha256);
@@ -58,9 +58,9 @@ export async function dryRun(client: Client, name: string, body: unknown): Promi
     throw new Problem(
       `"${name}" is ${known ? "a built-in circuit" : "a reserved name"}. Choose another name, such as ${name}-v1.`,
     );
-  if (known && (known.system === undefined || known.vk_hash !== vk_hash || differs(known)))
+  if (known && (known.system === undefined || known.vk_hash !== vkHash || differs(known)))
     throw new Problem(
-      `${name} already exists with a different ${known.vk_hash === vk_hash ? "definition" : "key"}. Use a new name.`,
+      `${name} already exists with a different ${known.vk_hash === vkHash ? "definition" : "key"}. Use a new name.`,
     );
   const taken =
     known && !isComparable
@@ -69,5 +69,5 @@ export async function dryRun(client: Client, name: string, body: unknown): Promi
         ]
       : [];
   const findings = { binds: [...check.binds], warnings: [...check.warnings, ...taken] };
-  return { source: "registered", name, vk_hash, ...definition, ...findings } as RegisteredCircuit;
+  return { source: "registered", name, vk_hash: vkHash, ...definition, ...findings } as RegisteredCircuit;
 }

@@ -5,15 +5,15 @@ import { FILE_EXTENSION } from "../../src/proofs/systems/fields.ts";
 import type { NamedPaths } from "../connection/transfers.ts";
 
 /** Caches each cluster's support for extensions, so that a command with many uploads checks only once. */
-const answers = new WeakMap<Client, Promise<boolean>>();
+const supportCache = new WeakMap<Client, Promise<boolean>>();
 
 /**
  * Checks whether the cluster accepts the `extension` field, which older releases reject. If the check fails,
  * we assume that it does and let the real request report the error.
  */
-function takesExtensions(client: Client): Promise<boolean> {
-  const answer =
-    answers.get(client) ??
+function supportsExtensions(client: Client): Promise<boolean> {
+  const supported =
+    supportCache.get(client) ??
     client.session({ retry_for_ms: 0 }).then(
       ({ file_extensions }) => file_extensions === true,
       (error: unknown) => {
@@ -21,8 +21,8 @@ function takesExtensions(client: Client): Promise<boolean> {
         throw error;
       },
     );
-  answers.set(client, answer);
-  return answer;
+  supportCache.set(client, supported);
+  return supported;
 }
 
 /**
@@ -30,7 +30,7 @@ function takesExtensions(client: Client): Promise<boolean> {
  */
 export async function extensionField(client: Client, path: string): Promise<{ readonly extension?: string }> {
   const extension = extname(path);
-  return FILE_EXTENSION.test(extension) && (await takesExtensions(client)) ? { extension } : {};
+  return FILE_EXTENSION.test(extension) && (await supportsExtensions(client)) ? { extension } : {};
 }
 
 /**

@@ -8,13 +8,13 @@ import { Decoder } from "../../src/proofs/systems/gnark/decoder.ts";
 import { groth16Key, isPlonkKey, plonkKey } from "../../src/proofs/systems/gnark/files.ts";
 import type { COMMITMENT_HASHES } from "../../src/proofs/systems/gnark/hashes.ts";
 import { protocols } from "../../src/proofs/systems/protocols.ts";
-import { checked, type Defined, withContext } from "./define.ts";
+import { validateDefinition, type Defined, withContext } from "./define.ts";
 import { listedSignals, type Signal, sizeOf, unnamedSignals } from "./signals.ts";
-import { reading } from "./source.ts";
+import { withFileErrors } from "./source.ts";
 import { rejectSnarkjsKey } from "./snarkjs-key.ts";
 
 /** The flags of `circuits add --gnark`. */
-export interface GnarkAddition {
+export interface GnarkAddOptions {
   readonly name: string;
   readonly gnark: string;
   readonly commitmentHash?: (typeof COMMITMENT_HASHES)[number] | undefined;
@@ -29,29 +29,35 @@ const DEFAULT_HASH =
   "The key has commitments, and only proofs with gnark's default hash for them will verify. A prover for Solidity " +
   "(WithProverTargetSolidityVerifier) uses a different hash, so register its circuit with --commitment-hash keccak256.";
 
-export async function defineGnark(options: GnarkAddition): Promise<Defined> {
-  const { name, gnark: file, commitmentHash: commitment_hash, setup } = options;
-  const bytes = await reading(file, async () => readFileSync(file));
-  let verifying_key: Fields;
+export async function defineGnark(options: GnarkAddOptions): Promise<Defined> {
+  const { name, gnark: file, commitmentHash, setup } = options;
+  const bytes = await withFileErrors(file, async () => readFileSync(file));
+  let verifyingKey: Fields;
   try {
-    verifying_key = keyIn(bytes);
+    verifyingKey = parseKey(bytes);
   } catch (error) {
     if (!(error instanceof Malformed)) throw error;
     throw new Problem(`${file} is not a gnark verifying key that Troika can read: ${error.message}.`);
   }
-  const system = verifying_key.protocol as "groth16" | "gnark-plonk";
-  const signals = withContext(publicSignals(options, Number(verifying_key.nPublic)), options);
-  const { definition } = checked(name, { system, verifying_key, commitment_hash, signals, setup });
+  const system = verifyingKey.protocol as "groth16" | "gnark-plonk";
+  const signals = withContext(publicSignals(options, Number(verifyingKey.nPublic)), options);
+  const { definition } = validateDefinition(name, {
+    system,
+    verifying_key: verifyingKey,
+    commitment_hash: commitmentHash,
+    signals,
+    setup,
+  });
   // Warn only for Groth16, because gnark's PLONK contracts always use the default hash.
   const isGuess =
     system === "groth16" &&
-    commitment_hash === undefined &&
-    protocols.groth16.dialect?.hasCommitments(verifying_key);
+    commitmentHash === undefined &&
+    protocols.groth16.dialect?.hasCommitments(verifyingKey);
   return { definition, warnings: isGuess ? [DEFAULT_HASH] : [] };
 }
 
 /** Parses a binary or JSON key. Unlike the router, the CLI can afford to decompress any number of points. */
-function keyIn(bytes: Uint8Array): Fields {
+function parseKey(bytes: Uint8Array): Fields {
   const key = jsonIn(bytes) ?? (isPlonkKey(bytes) ? plonkKey : groth16Key)(new Decoder(bytes, "the key"));
   rejectSnarkjsKey(key);
   if (!isObject(key) || !("Kzg" in key || "G1" in key))
@@ -76,7 +82,7 @@ function jsonIn(bytes: Uint8Array): unknown {
  * variables.
  */
 function publicSignals(
-  { public: list, outputs = "", unchecked }: GnarkAddition,
+  { public: list, outputs = "", unchecked }: GnarkAddOptions,
   total: number,
 ): readonly Signal[] {
   if (list === undefined) {

@@ -69,7 +69,7 @@ export function readInput(argument: string): object {
     return argument.startsWith("@") ? parseInputFile(argument, content) : parseInput(content);
   } catch (error) {
     if (!(error instanceof SyntaxError)) throw error;
-    throw new UsageProblem(mistakeIn(argument, error));
+    throw new UsageProblem(describeParseError(argument, error));
   }
 }
 
@@ -77,7 +77,7 @@ export function readInput(argument: string): object {
  * Explains why an input couldn't be parsed. Quotes the argument only if it is a path, because anything else
  * may be a private input.
  */
-function mistakeIn(argument: string, error: SyntaxError): string {
+function describeParseError(argument: string, error: SyntaxError): string {
   const file = argument.startsWith("@") ? argument.slice(1) : undefined;
   const fact = `${file ?? "The input"} ${error.message}.`;
   if (error instanceof InputIsArray || /\.(jsonl|ndjson|csv)$/i.test(argument))

@@ -4,7 +4,7 @@ import { join } from "node:path";
 import * as z from "zod";
 import { Problem } from "../../process/problem.ts";
 import { parseJson } from "../../src/api/json-file.ts";
-import { isUrl, openSource, reading, type Source } from "./source.ts";
+import { isUrl, openSource, withFileErrors, type Source } from "./source.ts";
 
 const wasmOutput = z.object({ program: z.looseObject({ bytecode: z.string() }) });
 
@@ -25,6 +25,6 @@ export async function openNoirSource(given: string, scratch: string): Promise<So
       `${given} contains the entire output of noir_wasm, which pools cannot read. Serve only its "program" field, or pass a local file.`,
     );
   const path = join(scratch, "program.json");
-  await reading(given, () => writeFile(path, JSON.stringify(data.program)));
+  await withFileErrors(given, () => writeFile(path, JSON.stringify(data.program)));
   return { ...(await openSource(path, scratch)), given };
 }

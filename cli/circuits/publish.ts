@@ -6,7 +6,7 @@ import { addresses } from "../../process/addresses.ts";
 import { Problem } from "../../process/problem.ts";
 import { sentence } from "../../process/sentence.ts";
 import { type Client, ClientError } from "../../src/client/index.ts";
-import { explained } from "../connection/errors.ts";
+import { explainError } from "../connection/errors.ts";
 import { requireRunning, runningAt } from "../connection/running.ts";
 import { clientFor, currentToken, type Target, urlOf } from "../connection/target.ts";
 import { transfer } from "../connection/transfers.ts";
@@ -19,7 +19,7 @@ import { isUrl, type Source } from "./source.ts";
 const NO_STORE: readonly string[] = ["no-file-store", "not-found"];
 
 /** Returns a placeholder file reference for a dry run, which doesn't upload anything. */
-export function unpublished({ sha256, bytes }: Pick<Source, "sha256" | "bytes">) {
+export function placeholderFile({ sha256, bytes }: Pick<Source, "sha256" | "bytes">) {
   return { url: `https://dry-run.invalid/${sha256}`, sha256, bytes };
 }
 
@@ -43,7 +43,7 @@ export async function publish(
   source: Source,
   target: Target & { readonly dryRun?: boolean },
 ): Promise<Published> {
-  const file = await place(source, target);
+  const file = await storeFile(source, target);
   const name = isUrl(source.given) ? new URL(source.given).pathname : source.given;
   return { ...file, ...(await extensionField(clientFor(target), name)) };
 }
@@ -57,7 +57,7 @@ export function localClusterOf(target: Target): ReturnType<typeof runningAt> {
     : runningAt(stateRoot, addresses("The address", address));
 }
 
-async function place(
+async function storeFile(
   { given, path, sha256, bytes }: Source,
   target: Target & { readonly dryRun?: boolean },
 ): Promise<Published> {
@@ -68,18 +68,18 @@ async function place(
   if (local === undefined || currentToken() === undefined) {
     const client = clientFor(target);
     try {
-      if (target.dryRun) return await requireStore(client).then(() => unpublished({ sha256, bytes }));
+      if (target.dryRun) return await requireStore(client).then(() => placeholderFile({ sha256, bytes }));
       const file = await transfer(given, (options) => client.files.upload(path, { ...options, sha256 }));
       return { ...file, ...(local && { url: `${local.router_url}/api/v1/files/${file.file_id}` }) };
     } catch (error) {
       if (!(error instanceof ClientError)) throw error;
-      const failure = sentence(explained(error));
+      const failure = sentence(explainError(error));
       if (!NO_STORE.includes(error.code)) throw new Problem(`${failure}\n${given} was not uploaded.`);
       if (local === undefined)
         throw new Problem(`${failure} Alternatively, put ${given} on a web server and pass its URL.`);
     }
   }
-  if (target.dryRun) return unpublished({ sha256, bytes });
+  if (target.dryRun) return placeholderFile({ sha256, bytes });
   const directory = localFilesDirectory(dirname(local.log_directory));
   mkdirSync(directory, { recursive: true });
   copyFileSync(path, join(directory, sha256));

@@ -30,25 +30,32 @@ export async function registeredAs(client: Client, name: string): Promise<Regist
 
 /**
  * Returns the settings to merge into a definition. For flags that weren't passed, uses the values of the
- * existing circuit, `kept`.
+ * existing circuit, `existing`.
  */
-export function settingsOf({ maxRuntime, setup }: SettingFlags, kept: RegisteredCircuit | undefined): object {
+export function settingsOf(
+  { maxRuntime, setup }: SettingFlags,
+  existing: RegisteredCircuit | undefined,
+): object {
   return {
-    ...(kept && { description: kept.description, setup: kept.setup, max_runtime_ms: kept.max_runtime_ms }),
+    ...(existing && {
+      description: existing.description,
+      setup: existing.setup,
+      max_runtime_ms: existing.max_runtime_ms,
+    }),
     ...(setup !== undefined && { setup }),
     ...(maxRuntime !== undefined && { max_runtime_ms: maxRuntime === "none" ? undefined : maxRuntime }),
   };
 }
 
 export function limitLines(
-  before_ms: number | undefined,
-  now_ms: number | undefined,
+  beforeMs: number | undefined,
+  nowMs: number | undefined,
   dry = false,
 ): readonly string[] {
   const is = dry ? "would be" : "is";
-  if (now_ms === undefined)
-    return before_ms === undefined ? [] : [`Its time limit of ${before_ms / 1_000} s ${is} removed.`];
-  return now_ms === before_ms
-    ? [`It keeps its time limit of ${now_ms / 1_000} s. To remove the limit, use --max-runtime none.`]
-    : [`Its time limit ${is} ${now_ms / 1_000} s.`];
+  if (nowMs === undefined)
+    return beforeMs === undefined ? [] : [`Its time limit of ${beforeMs / 1_000} s ${is} removed.`];
+  return nowMs === beforeMs
+    ? [`It keeps its time limit of ${nowMs / 1_000} s. To remove the limit, use --max-runtime none.`]
+    : [`Its time limit ${is} ${nowMs / 1_000} s.`];
 }

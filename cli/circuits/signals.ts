@@ -5,7 +5,7 @@
 import { Problem, UsageProblem } from "../../process/problem.ts";
 import { rootOf } from "../../src/proofs/signal-input.ts";
 import type { Calculator } from "../../worker-sim/prover/calculator/calculator.ts";
-import { chunksOf, reading } from "./source.ts";
+import { chunksOf, withFileErrors } from "./source.ts";
 
 export interface Signal {
   readonly name: string;
@@ -27,7 +27,7 @@ export function unnamedSignals(count: number): readonly Signal[] {
 /**
  * Merges each bus array into one signal, as release 0.1.0 did. For example, `p[0].x` and `p[1].x` become `p`.
  */
-export function withWholeLists(signals: readonly Signal[]): readonly Signal[] {
+export function mergeBusArrays(signals: readonly Signal[]): readonly Signal[] {
   const lists = Map.groupBy(signals, ({ name }) => name.replace(/\[.*/, ""));
   return Array.from(lists, ([name, fields]) => ({ ...fields[0], name, count: sizeOf(fields) }));
 }
@@ -48,13 +48,16 @@ export function listedSignals(
     const [, name, sizes] = DECLARATION.exec(text) ?? [];
     if (name === undefined)
       throw new UsageProblem(`"${text}" is not a signal name. --public takes names like a,b[3],m[2][2].`);
-    const place = locate?.(name);
+    const location = locate?.(name);
     const count =
-      sizes?.match(/\d+/g)?.reduce((product, size) => product * Number(size), 1) ?? place?.count ?? 1;
-    if (locate !== undefined && place?.index === undefined)
-      mistakes.push(`${name} is ${place === undefined ? "not an input" : "a private input"} of the circuit`);
-    else if (count !== (place?.count ?? count)) mistakes.push(`the length of ${name} is ${place?.count}`);
-    return { name, count, index: place?.index };
+      sizes?.match(/\d+/g)?.reduce((product, size) => product * Number(size), 1) ?? location?.count ?? 1;
+    if (locate !== undefined && location?.index === undefined)
+      mistakes.push(
+        `${name} is ${location === undefined ? "not an input" : "a private input"} of the circuit`,
+      );
+    else if (count !== (location?.count ?? count))
+      mistakes.push(`the length of ${name} is ${location?.count}`);
+    return { name, count, index: location?.index };
   });
   if (mistakes.length > 0) throw wrong(mistakes.join("; "));
   if (inputs.length === 0)
@@ -96,20 +99,20 @@ async function* linesOf(file: string): AsyncGenerator<string> {
  *
  * Each line is `label,witness,component,name`. Witness 0 is the constant 1, and the public signals follow it.
  */
-export async function readSymbols(file: string, total: number, input_size: number) {
-  const public_names = new Map<number, string>();
+export async function readSymbols(file: string, total: number, inputSize: number) {
+  const publicNames = new Map<number, string>();
   const others = new Map<string, number>();
-  let left = total + input_size;
+  let left = total + inputSize;
   for await (const line of linesOf(file)) {
     const [, witness, , text = ""] = line.trim().split(",");
     const name = DECLARATION.exec(text)?.[1];
     if (name === undefined) continue;
     const index = Number(witness) - 1;
-    if (index >= 0 && index < total && !public_names.has(index)) public_names.set(index, name);
+    if (index >= 0 && index < total && !publicNames.has(index)) publicNames.set(index, name);
     else others.set(name, (others.get(name) ?? 0) + 1);
     if (--left <= 0) break;
   }
-  return { public_names, others };
+  return { public_names: publicNames, others };
 }
 
 export async function symbolSignals(
@@ -118,7 +121,7 @@ export async function symbolSignals(
   calculator: Calculator,
 ): Promise<readonly Signal[]> {
   const { input_size } = calculator;
-  const { public_names, others } = await reading(file, () => readSymbols(file, total, input_size));
+  const { public_names, others } = await withFileErrors(file, () => readSymbols(file, total, input_size));
   const stale = (reason: string) =>
     new Problem(
       `${file} doesn't match the wasm: ${reason}. Recompile with \`circom --wasm --sym\`, or list the public inputs with --public.`,
@@ -131,23 +134,25 @@ export async function symbolSignals(
     const name = public_names.get(index) ?? "";
     let count = 1;
     while (public_names.get(index + count) === name) count++;
-    const place = locate(name);
-    if (place === undefined && signals.at(-1)?.from === "input") throw stale(`the wasm has no input ${name}`);
-    if (place !== undefined && (place.index !== index || count !== (place.count ?? count))) {
+    const location = locate(name);
+    if (location === undefined && signals.at(-1)?.from === "input")
+      throw stale(`the wasm has no input ${name}`);
+    if (location !== undefined && (location.index !== index || count !== (location.count ?? count))) {
       throw stale(`the input ${name} has a different position or length in the wasm`);
     }
-    signals.push({ name, count, ...(place && { from: "input" }) });
+    signals.push({ name, count, ...(location && { from: "input" }) });
     index += count;
   }
   // If the first public input was renamed, it looks like an output. We can detect that only by counting the
   // inputs.
   let named = sizeOf(signals.filter(({ from }) => from === "input"));
   for (const [name, count] of others) {
-    const place = locate(name);
-    if (place === undefined) break;
+    const location = locate(name);
+    if (location === undefined) break;
     // Skip this check if there is only one input. Setting it runs the circuit, so we may have located an
     // output that copies it.
-    if (place.index !== undefined && input_size > 1) throw stale(`the input ${name} is public in the wasm`);
+    if (location.index !== undefined && input_size > 1)
+      throw stale(`the input ${name} is public in the wasm`);
     named += count;
   }
   // Allow a handwritten file that lists only the public signals.
@@ -158,21 +163,21 @@ export async function symbolSignals(
 
 /**
  * Throws unless the listed inputs match their positions in the `.sym` file.
- * @param is_given False if we found the file ourselves. It may then belong to a different circuit, so we
+ * @param isGiven False if we found the file ourselves. It may then belong to a different circuit, so we
  *   ignore it unless it contains all the names.
  */
-export async function assertOrder(listed: readonly Signal[], file: string, is_given: boolean): Promise<void> {
+export async function assertOrder(listed: readonly Signal[], file: string, isGiven: boolean): Promise<void> {
   const total = sizeOf(listed);
-  const { public_names } = await reading(file, () => readSymbols(file, total, 0));
+  const { public_names } = await withFileErrors(file, () => readSymbols(file, total, 0));
   const actual = Array.from({ length: total }, (_, index) => public_names.get(index) ?? "");
   const isPart = (name: string, whole: string) => name === whole || rootOf(name) === whole;
-  const places = listed.flatMap(({ name, count, from }) =>
+  const expectedNames = listed.flatMap(({ name, count, from }) =>
     Array<string | undefined>(count).fill(from && name),
   );
-  if (places.every((name, index) => name === undefined || isPart(actual[index] ?? "", name))) return;
+  if (expectedNames.every((name, index) => name === undefined || isPart(actual[index] ?? "", name))) return;
   const inputs = listed.filter(({ from }) => from !== undefined).map(({ name }) => name);
   const unknown = inputs.find((input) => !actual.some((name) => isPart(name, input)));
-  if (unknown !== undefined && !is_given) return;
+  if (unknown !== undefined && !isGiven) return;
   if (unknown !== undefined)
     throw new Problem(`--public lists ${unknown}, which is not a public signal in ${file}.`);
   // The inputs follow the outputs, so every signal after the first listed one is an input.

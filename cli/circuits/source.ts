@@ -26,7 +26,7 @@ export interface Source {
 export const isUrl = (text: string): boolean => /^https?:\/\//.test(text);
 
 /** Runs `read`, and converts any error into a {@link Problem} that mentions the file. */
-export async function reading<Content>(given: string, read: () => Promise<Content>): Promise<Content> {
+export async function withFileErrors<Content>(given: string, read: () => Promise<Content>): Promise<Content> {
   try {
     return await read();
   } catch (error) {
@@ -58,7 +58,7 @@ export async function* chunksOf(given: string): AsyncGenerator<Uint8Array> {
 
 /** Hashes the file. A URL is downloaded into `scratch`. */
 export function openSource(given: string, scratch: string): Promise<Source> {
-  return reading(given, () =>
+  return withFileErrors(given, () =>
     withProgress(`Reading ${given}`, async (report) => {
       if (
         !isUrl(given) &&

@@ -2,7 +2,7 @@
 import { open } from "node:fs/promises";
 import { Problem } from "../../process/problem.ts";
 import type { NamedPaths } from "../connection/transfers.ts";
-import { reading } from "./source.ts";
+import { withFileErrors } from "./source.ts";
 
 const ELF_NAME = /(^|[-_])elf$/;
 const MAGIC = "\x7fELF";
@@ -24,7 +24,7 @@ export async function checkGuests(definition: unknown, artifacts: NamedPaths = {
   if (!("program_vkey" in Object(definition))) return;
   for (const [name, path] of Object.entries(artifacts)) {
     if (!ELF_NAME.test(name)) continue;
-    const header = await reading(path, () => headerOf(path));
+    const header = await withFileErrors(path, () => headerOf(path));
     if (!header.toString("latin1").startsWith(MAGIC) || header.readUInt16LE(MACHINE.at) !== MACHINE.risc_v)
       throw new Problem(
         `${path} is not a RISC-V ELF file. Pass the guest program that \`cargo prove build\` writes.`,

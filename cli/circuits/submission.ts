@@ -1,7 +1,7 @@
 import { ExactNumber } from "../../src/proofs/exact-numbers.ts";
 
 /** Checks whether `files` contains file references, as opposed to being a circuit signal with that name. */
-export function namesFiles({ files }: { readonly files?: unknown }): boolean {
+export function hasFileReferences({ files }: { readonly files?: unknown }): boolean {
   return Object.values(files ?? {}).some((file) => file?.file_id !== undefined || file?.url !== undefined);
 }
 
@@ -10,7 +10,7 @@ export function isSealed({ sealed }: { readonly sealed?: unknown }): boolean {
   return typeof (Object(sealed).envelope ?? Object(sealed).Envelope) === "string";
 }
 
-export function namesParents({ after }: { readonly after?: unknown }): boolean {
+export function hasParentIds({ after }: { readonly after?: unknown }): boolean {
   return Object.values(after ?? {}).some((id) => /^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$/i.test(id));
 }
 
@@ -22,7 +22,7 @@ export function registeredSubmission(given: object): { readonly input: object; r
   const input =
     "input" in given && given.input !== null
       ? given.input
-      : namesFiles(given) || isSealed(given) || namesParents(given)
+      : hasFileReferences(given) || isSealed(given) || hasParentIds(given)
         ? {}
         : undefined;
   return typeof input === "object" &&

@@ -10,7 +10,7 @@ import {
   type CircuitDefinition,
   registeredVerifier,
   statementOf,
-  vkHash,
+  vkHashOf,
 } from "../../src/proofs/registered/index.ts";
 import { elementNames, readSignals, rootOf, toElement } from "../../src/proofs/signal-input.ts";
 import { readWitness } from "../../worker-sim/prover/files/binary-files.ts";
@@ -21,7 +21,7 @@ import { startThreads } from "../../worker-sim/prover/dispatch/threads.ts";
 import { withProgress } from "../terminal/progress.ts";
 import { printCircuitLog } from "./print-log.ts";
 import { type Signal, sizeOf } from "./signals.ts";
-import { reading } from "./source.ts";
+import { withFileErrors } from "./source.ts";
 import { registeredSubmission } from "./submission.ts";
 
 export interface Candidate {
@@ -48,8 +48,8 @@ export interface TriedSignal extends Signal {
   readonly values: readonly string[];
 }
 
-function withValues(signals: readonly Signal[], public_inputs: readonly string[]): readonly TriedSignal[] {
-  const rest = [...public_inputs];
+function withValues(signals: readonly Signal[], publicInputs: readonly string[]): readonly TriedSignal[] {
+  const rest = [...publicInputs];
   return signals.map((signal) => ({ ...signal, values: rest.splice(0, signal.count) }));
 }
 
@@ -62,7 +62,7 @@ async function inputOfWitness(
     throw new UsageProblem(
       `Without --wasm, --try needs a witness. Run your calculator on ${file}, and pass the .wtns file that it writes.`,
     );
-  const { public_inputs } = await reading(file, () => readWitness(file, sizeOf(signals)));
+  const { public_inputs } = await withFileErrors(file, () => readWitness(file, sizeOf(signals)));
   const inputs = withValues(signals, public_inputs).filter(({ from }) => from);
   return Object.fromEntries(inputs.map(({ name, values }) => [name, values]));
 }
@@ -84,14 +84,14 @@ export async function tryCircuit(
   const receiver = signals.find(({ from }) => from === "context");
   // A precomputed witness already contains its context, so use that value.
   const context =
-    (receiver && stated?.[receiver.name]?.[0]) ?? taskContext(name, vkHash(definition), TASK_ID);
+    (receiver && stated?.[receiver.name]?.[0]) ?? taskContext(name, vkHashOf(definition), TASK_ID);
   const result = statementOf(definition, { ...submission, context });
   if (!result.ok) throw failed(`${result.field} ${result.detail}`);
   const { public_inputs, warnings = [] } = result.statement;
   const input = { ...submission.input, ...(receiver && { [receiver.name]: context }) };
   const expected = elementNames(signals).map((name, i) => ({ name, value: public_inputs[i] ?? null }));
   // Check that estimation works on these files, because a pool runs it before accepting the circuit's tasks.
-  await reading("A circuit file", () => estimateOf(files, { rapidsnark: false, built_in: true }));
+  await withFileErrors("A circuit file", () => estimateOf(files, { rapidsnark: false, built_in: true }));
   const logging = { log_file: join(candidate.scratch, "circuit.log"), original_wasm: true };
   const threads = startThreads(1);
   try {

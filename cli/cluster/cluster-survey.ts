@@ -6,14 +6,14 @@ import type { Health } from "../../src/api/cluster.ts";
 import type { ClusterView } from "../../src/api/members.ts";
 import { otherRefusals } from "../../src/api/refusals.ts";
 import { type Client, ClientError } from "../../src/client/index.ts";
-import { namesExpiry, namesMismatch } from "../../src/protocol/host-mismatch.ts";
-import { explained } from "../connection/errors.ts";
+import { mentionsExpiredCertificate, mentionsHostMismatch } from "../../src/protocol/host-mismatch.ts";
+import { explainError } from "../connection/errors.ts";
 
 export type View =
   | { readonly name: string; readonly health: Health }
   | { readonly name: string; readonly trouble: string };
 
-export interface Answered {
+export interface SuccessfulSurvey {
   readonly url: string;
   readonly health: Health;
   readonly group: ClusterView;
@@ -26,10 +26,10 @@ export interface Answered {
  * endpoint needs no token.
  */
 export type Survey =
-  | Answered
+  | SuccessfulSurvey
   | { readonly url: string; readonly health: Health | undefined; readonly error: ClientError };
 
-const TROUBLE: Readonly<Record<string, string>> = {
+const ERROR_LABELS: Readonly<Record<string, string>> = {
   "replica-stopped": "stopped",
   "replica-unreachable": "does not respond",
 };
@@ -39,9 +39,9 @@ async function viewOf(client: Client, name: string): Promise<View> {
     return { name, health: await client.health(name) };
   } catch (error) {
     if (!(error instanceof ClientError) || error.code === "unreachable") throw error;
-    if (namesExpiry(error.message)) return { name, trouble: "certificate expired" };
-    if (namesMismatch(error.message)) return { name, trouble: "wrong key or CA" };
-    return { name, trouble: TROUBLE[error.code] ?? error.message };
+    if (mentionsExpiredCertificate(error.message)) return { name, trouble: "certificate expired" };
+    if (mentionsHostMismatch(error.message)) return { name, trouble: "wrong key or CA" };
+    return { name, trouble: ERROR_LABELS[error.code] ?? error.message };
   }
 }
 
@@ -50,14 +50,14 @@ async function viewOf(client: Client, name: string): Promise<View> {
  * @param client A client configured with only `url`.
  */
 export async function survey(url: string, client: Client): Promise<Survey> {
-  const asked = client.health();
+  const healthRequest = client.health();
   try {
-    const [health, group] = await Promise.all([asked, client.cluster.get()]);
+    const [health, group] = await Promise.all([healthRequest, client.cluster.get()]);
     const replicas = await Promise.all(group.members.map(({ node_id }) => viewOf(client, node_id)));
     return { url, health, group, replicas };
   } catch (error) {
     if (!(error instanceof ClientError)) throw error;
-    return { url, health: await asked.catch(() => undefined), error };
+    return { url, health: await healthRequest.catch(() => undefined), error };
   }
 }
 
@@ -65,7 +65,7 @@ export async function survey(url: string, client: Client): Promise<Survey> {
  * Returns a message if the addresses lead to different clusters. Older releases are skipped, because they
  * don't report a `founding_id`.
  */
-export function splitOf(seen: readonly Pick<Survey, "url" | "health">[]): string | undefined {
+export function describeSplit(seen: readonly Pick<Survey, "url" | "health">[]): string | undefined {
   const urls = new Map<string, readonly string[]>();
   for (const { url, health } of seen) {
     // If no replica responded, the health report contains only a status and a reason.
@@ -81,11 +81,11 @@ export function splitOf(seen: readonly Pick<Survey, "url" | "health">[]): string
  * Returns a message if healthy addresses disagree about the membership. A host restored from an old disk
  * image has the right `founding_id`, but may be leading a separate cluster.
  */
-function forkOf(all: readonly Survey[]): string | undefined {
+function describeFork(all: readonly Survey[]): string | undefined {
   const healthy = all
     .filter((seen) => seen.error === undefined)
     .filter((seen) => summaryOf(seen) === "healthy");
-  const namesAt = ({ group }: Answered): string =>
+  const namesAt = ({ group }: SuccessfulSurvey): string =>
     group.members
       .map(({ node_id }) => node_id)
       .sort()
@@ -103,21 +103,21 @@ function statusOf({ status, reason }: Health): string {
  * Summarizes the cluster's health. The reported status reflects only the leader, so we also list unhealthy
  * replicas, which an operator needs to know during a rolling restart.
  */
-function summaryOf({ health, group, replicas }: Answered): string {
+function summaryOf({ health, group, replicas }: SuccessfulSurvey): string {
   const { degraded, warnings, file_store_error } = group;
   const refusals = otherRefusals(group);
   if (statusOf(health) !== "healthy") return statusOf(health);
   if (replicas.length === 0)
     return `unhealthy: the replica that responded doesn't belong to a cluster (${warnings.join("; ")})`;
   const others = replicas.filter((view) => !("health" in view) || view.health.status !== "healthy");
-  const unwell = `${others.map(({ name }) => name).join(", ")} ${others.length === 1 ? "is" : "are"} not healthy`;
+  const unhealthy = `${others.map(({ name }) => name).join(", ")} ${others.length === 1 ? "is" : "are"} not healthy`;
   const failures = [
     ...(refusals.length > 0 ? [`new tasks are rejected, because ${refusals.join("; and because ")}`] : []),
     ...(file_store_error ? [`files cannot be stored or read, because ${file_store_error}`] : []),
   ];
   if (failures.length > 0)
-    return `degraded: ${[...(others.length > 0 ? [unwell] : []), ...failures].join(", and ")}`;
-  if (others.length > 0) return `degraded: the cluster accepts writes, but ${unwell}`;
+    return `degraded: ${[...(others.length > 0 ? [unhealthy] : []), ...failures].join(", and ")}`;
+  if (others.length > 0) return `degraded: the cluster accepts writes, but ${unhealthy}`;
   return degraded === undefined
     ? "healthy"
     : `degraded: the cluster cannot tolerate another failure, because ${degraded}`;
@@ -130,31 +130,31 @@ function summaryOf({ health, group, replicas }: Answered): string {
 export function summaryAt(seen: Survey): string {
   if (seen.error === undefined) return summaryOf(seen);
   if (seen.error.code === "unauthorized" && seen.health !== undefined) return statusOf(seen.health);
-  return `not usable: ${explained(seen.error)}`;
+  return `not usable: ${explainError(seen.error)}`;
 }
 
 /**
  * Combines the results from all addresses into a summary and warnings.
  * @param shown The address whose details will be printed.
- * @param is_token_of_host Whether the token belongs to a single host, so that the others are expected to
+ * @param isHostToken Whether the token belongs to a single host, so that the others are expected to
  *   reject it.
  */
 export function verdictOf(
-  shown: Answered,
+  shown: SuccessfulSurvey,
   all: readonly Survey[],
-  is_token_of_host = false,
+  isHostToken = false,
 ): { readonly summary: string; readonly warnings: readonly string[] } {
   const own = summaryAt(shown);
   const differing = all.filter((seen) => ![own, "healthy"].includes(summaryAt(seen)));
   const warnings = [
     ...differing.map((seen) => `at ${seen.url}, the cluster is ${summaryAt(seen)}`),
     ...all
-      .filter(({ error }) => error?.code === "unauthorized" && !is_token_of_host)
+      .filter(({ error }) => error?.code === "unauthorized" && !isHostToken)
       .map(({ url }) => `${url} rejects this token, which ${shown.url} accepts`),
   ];
   // Check the replicas too, since a peer address can also lead to a different cluster.
   const members = shown.replicas.flatMap((view) => ("health" in view ? [{ ...view, url: view.name }] : []));
-  const split = splitOf(all) ?? splitOf(members) ?? forkOf(all);
+  const split = describeSplit(all) ?? describeSplit(members) ?? describeFork(all);
   if (split !== undefined) return { summary: `unhealthy: ${split}`, warnings };
   if (own !== "healthy" || differing.length === 0) return { summary: own, warnings };
   const urls = differing.map(({ url }) => url).join(" and ");

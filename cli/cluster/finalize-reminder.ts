@@ -8,8 +8,8 @@ import { print } from "../terminal/output.ts";
  * Prints the reminder if needed. A failed health check is ignored, because the installation itself has
  * succeeded.
  */
-export async function remindOfFinalizing(asked: Promise<Partial<Health>>): Promise<void> {
-  const raft = await asked.then(
+export async function remindToFinalize(healthRequest: Promise<Partial<Health>>): Promise<void> {
+  const raft = await healthRequest.then(
     (health) => health.raft,
     () => undefined,
   );

@@ -6,7 +6,7 @@ import { isInstallerToken, roleOf, type TokenEntry } from "../../src/config/toke
 import type { TargetFlags } from "../connection/flags.ts";
 import { asOwnerOf } from "../system/ownership.ts";
 import { print, printJson } from "../terminal/output.ts";
-import { isOfHost, outlasts, stepsFor } from "../tokens/file-tokens.ts";
+import { isHostFile, outlasts, stepsFor } from "../tokens/file-tokens.ts";
 import { readTokens, withTokensLocked, writeTokens } from "../tokens/secrets-file.ts";
 import { connect, type Listed, orAdvice, survey } from "./tokens.ts";
 
@@ -62,7 +62,7 @@ async function move(file: string, target: TargetFlags): Promise<void> {
       ? new Set(items.filter(({ source }) => source === "variable").map(({ name }) => name))
       : await namesOnSomeHosts(client, items);
   const uneven = entries.filter((one) => !kept.includes(one) && partial.has(one.name));
-  const [moved, ended]: [TokenEntry[], TokenEntry[]] = [[], []];
+  const [moved, rejected]: [TokenEntry[], TokenEntry[]] = [[], []];
   for (const entry of entries.filter((one) => !kept.includes(one) && !uneven.includes(one))) {
     const { name, sha256, circuits, expires } = entry;
     const change = {
@@ -71,10 +71,10 @@ async function move(file: string, target: TargetFlags): Promise<void> {
       ...(expires && { expires }),
     };
     const stopped = `The move stopped at ${name}. Rerun the command to continue`;
-    const answer =
+    const response =
       isListed(entry, items) &&
       (await orAdvice(stopped, client.tokens.put(name, change).catch(ignoring("token-conflict"))));
-    (answer ? moved : ended).push(entry);
+    (response ? moved : rejected).push(entry);
   }
   if (moved.length > 0)
     await asOwnerOf(file, () =>
@@ -84,7 +84,12 @@ async function move(file: string, target: TargetFlags): Promise<void> {
       ),
     );
   if (target.json)
-    printJson({ moved: namesOf(moved), kept: namesOf(kept), refused: namesOf([...ended, ...uneven]), file });
+    printJson({
+      moved: namesOf(moved),
+      kept: namesOf(kept),
+      refused: namesOf([...rejected, ...uneven]),
+      file,
+    });
   else {
     print(`Moved into the cluster: ${namesOf(moved).join(", ") || "none"}.`);
     print(`Kept in ${file}, to work without a quorum: ${namesOf(kept).join(", ")}.`);
@@ -92,14 +97,14 @@ async function move(file: string, target: TargetFlags): Promise<void> {
   if (moved.length > 0)
     console.error(
       `Take a backup now, because earlier ones don't include these tokens. ${
-        isOfHost(file)
+        isHostFile(file)
           ? "If there are other hosts, run the same command on each. Don't copy this file to them, because it doesn't contain their own tokens."
           : `Then deploy the updated file.\n${stepsFor(file)}`
       }`,
     );
   const failures = [
-    ended.length > 0 &&
-      `These tokens were not moved, because the cluster has revoked or replaced them, or never had them: ${namesOf(ended).join(", ")}. Remove them from ${file} with --revoke and --file.`,
+    rejected.length > 0 &&
+      `These tokens were not moved, because the cluster has revoked or replaced them, or never had them: ${namesOf(rejected).join(", ")}. Remove them from ${file} with --revoke and --file.`,
     uneven.length > 0 &&
       `These tokens were not moved, because their secrets were found on only some hosts, and would then work on all: ${namesOf(uneven).join(", ")}. Check \`troika token --list\`. If a host is down or outdated, rerun this command later. Otherwise, replace each token with --rotate --overlap 0.`,
   ].filter((text) => text !== false);

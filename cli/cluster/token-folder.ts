@@ -13,7 +13,7 @@ import { PATHS } from "../system/paths.ts";
 import { warn } from "../terminal/output.ts";
 import { credentialFiles, readCertificates, readCredentials } from "../tokens/credentials.ts";
 import type { Rights } from "../tokens/token-options.ts";
-import { createFolder, folderExists } from "../tokens/token-out.ts";
+import { createDirectory, directoryExists } from "../tokens/token-out.ts";
 import { scrapeFiles } from "./scrape-configuration.ts";
 
 type Members = ClusterView["members"];
@@ -49,7 +49,7 @@ export async function allAddresses(given: readonly string[], members: Members, h
 
 export const isScraper = ({ role, circuits }: Rights): boolean => role === "viewer" && circuits === undefined;
 
-export class TokenFolder {
+export class TokenDirectory {
   readonly path: string;
   readonly #request: string;
 
@@ -75,7 +75,7 @@ export class TokenFolder {
       const isOwn = [process.geteuid?.(), Number(process.env.SUDO_UID)].includes(stats.uid);
       const isPrivate = stats.isDirectory() && isOwn && (stats.mode & 0o077) === 0;
       if (!isPrivate || !existsSync(mark) || readFileSync(mark, "utf8") !== this.#request)
-        throw folderExists(this.path);
+        throw directoryExists(this.path);
       return readCredentials(this.path).token;
     });
   }
@@ -85,7 +85,7 @@ export class TokenFolder {
     const { NODE_EXTRA_CA_CERTS } = process.env;
     const authority = NODE_EXTRA_CA_CERTS ? readCertificates(NODE_EXTRA_CA_CERTS) : undefined;
     const credentials = { url: urls.join(","), token, authority };
-    await createFolder(this.path, {
+    await createDirectory(this.path, {
       ...credentialFiles(credentials),
       ...(isScraper(rights) && (await scrapeFiles(credentials, members))),
       [UNCONFIRMED]: this.#request,

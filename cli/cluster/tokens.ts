@@ -20,10 +20,16 @@ import { stateRootOf } from "../system/directories.ts";
 import { installationOf, PATHS } from "../system/paths.ts";
 import { print, printJson, protectOutput, shellWord, table, warn } from "../terminal/output.ts";
 import { randomToken } from "../tokens/secrets-file.ts";
-import { described, printFolder, requireName, rightsOf, type TokenOptions } from "../tokens/token-options.ts";
-import { removeFolder } from "../tokens/token-out.ts";
+import {
+  describeToken,
+  printDirectory,
+  requireName,
+  rightsOf,
+  type TokenOptions,
+} from "../tokens/token-options.ts";
+import { removeDirectory } from "../tokens/token-out.ts";
 import { SCRAPE_FILE } from "./scrape-configuration.ts";
-import { isScraper, TokenFolder } from "./token-folder.ts";
+import { isScraper, TokenDirectory } from "./token-folder.ts";
 import {
   describeUnchecked,
   mayHaveSurvived,
@@ -119,8 +125,8 @@ function warnOfQuorum(name: string, before: Listed): void {
     );
 }
 
-const ifAny = (unchecked_hosts: readonly UncheckedHost[]) =>
-  unchecked_hosts.length > 0 && { unchecked_hosts };
+const ifAny = (uncheckedHosts: readonly UncheckedHost[]) =>
+  uncheckedHosts.length > 0 && { unchecked_hosts: uncheckedHosts };
 
 /** Lists the tokens, and the hosts whose own tokens are missing from the list. */
 export async function survey(client: Client, failure: string) {
@@ -159,11 +165,11 @@ export async function makeToken(options: Options): Promise<void> {
   requireName(name);
   const client = connect(options);
   const urls = urlsOf(options);
-  const folder =
-    out === undefined ? undefined : new TokenFolder(out, { urls, name, role, circuits, rotate, overlap });
-  const saved = await folder?.unconfirmedToken();
-  if (folder && saved !== undefined && (await isAccepted(options, saved))) {
-    await folder.confirm();
+  const directory =
+    out === undefined ? undefined : new TokenDirectory(out, { urls, name, role, circuits, rotate, overlap });
+  const saved = await directory?.unconfirmedToken();
+  if (directory && saved !== undefined && (await isAccepted(options, saved))) {
+    await directory.confirm();
     const survivors = rotate ? await survivorsOfRotation(options, saved) : [];
     if (survivors.length > 0) throw mayHaveSurvived("The new token is valid", name, survivors);
     return json ? printJson({ name, out }) : print(`The token for ${name} in ${out} is valid.`);
@@ -187,12 +193,12 @@ export async function makeToken(options: Options): Promise<void> {
   const token = saved ?? randomToken();
 
   // Print or save the secret before activating it, so that a failure can't lose it.
-  if (folder === undefined) {
+  if (directory === undefined) {
     protectOutput();
     if (json) printJson({ name, ...rights, token });
     else print(token);
   } else if (saved === undefined)
-    await folder.write(token, rights, urls, (await orProblem(UNCHANGED, client.cluster.get())).members);
+    await directory.write(token, rights, urls, (await orProblem(UNCHANGED, client.cluster.get())).members);
 
   const limit = rights.circuits ?? (rotate ? ["*"] : undefined);
   const change = {
@@ -205,28 +211,28 @@ export async function makeToken(options: Options): Promise<void> {
     .put(name, change)
     .catch(async (error: unknown): Promise<Partial<TokenPut>> => {
       if (isUnchanged(error) && saved === undefined) {
-        if (out !== undefined) await removeFolder(out);
-        return orAdvice(folder ? UNCHANGED : "The printed token is not valid", Promise.reject(error));
+        if (out !== undefined) await removeDirectory(out);
+        return orAdvice(directory ? UNCHANGED : "The printed token is not valid", Promise.reject(error));
       }
       if (await isAccepted(options, token)) {
-        await folder?.confirm();
+        await directory?.confirm();
         return rotate ? { may_survive_on: await survivorsOfRotation(options, token) } : {};
       }
-      const advice = folder
+      const advice = directory
         ? `Keep ${out}, and rerun the command`
         : "Keep the printed token, and rotate it if it does not work later";
       return orProblem(`The cluster may or may not have stored the token. ${advice}`, Promise.reject(error));
     });
   const { old_expires, may_survive_on = missedByOlderHost(unchecked), unchecked_hosts = [] } = put;
-  await folder?.confirm();
+  await directory?.confirm();
 
   if (out === undefined)
     console.error(
-      `This is the token for ${described(name, rights)}. Save it now: it is not shown again, and the cluster stores only its hash.`,
+      `This is the token for ${describeToken(name, rights)}. Save it now: it is not shown again, and the cluster stores only its hash.`,
     );
   else if (json) printJson({ name, ...rights, out, old_expires, ...ifAny(unchecked_hosts) });
   else {
-    printFolder(out, name, rights.role);
+    printDirectory(out, name, rights.role);
     if (isScraper(rights))
       print(`To scrape the cluster: prometheus --config.file ${shellWord(join(out, SCRAPE_FILE))}`);
   }
@@ -281,12 +287,12 @@ export async function revokeToken(options: Options): Promise<void> {
 }
 
 export async function listTokens(target: TargetFlags): Promise<void> {
-  const { items, unchecked: unchecked_hosts } = await survey(connect(target), "No tokens were listed");
-  if (unchecked_hosts.length > 0)
+  const { items, unchecked: uncheckedHosts } = await survey(connect(target), "No tokens were listed");
+  if (uncheckedHosts.length > 0)
     warn(
-      `the list may be incomplete, because ${describeUnchecked(unchecked_hosts)}. To see a host's own tokens, run this on that host: sudo troika token --list --file ${PATHS.variables}`,
+      `the list may be incomplete, because ${describeUnchecked(uncheckedHosts)}. To see a host's own tokens, run this on that host: sudo troika token --list --file ${PATHS.variables}`,
     );
-  if (target.json) return printJson({ tokens: items, ...ifAny(unchecked_hosts) });
+  if (target.json) return printJson({ tokens: items, ...ifAny(uncheckedHosts) });
   const rows = items.map(({ name, role, circuits, expires, source, hosts }) => [
     name,
     role,

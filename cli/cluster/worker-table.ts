@@ -33,7 +33,7 @@ function rowOf(name: string, worker: WorkerView): readonly string[] {
   return [name, stateOf(worker), slotsOf([worker]), circuits.join(",") + gpus, registered_at];
 }
 
-function poolRows([pool_id, workers]: readonly [
+function poolRows([poolId, workers]: readonly [
   string,
   readonly WorkerView[],
 ]): readonly (readonly string[])[] {
@@ -43,7 +43,7 @@ function poolRows([pool_id, workers]: readonly [
   const counted = living.length > 0 ? living : workers;
   const states = [...new Set(counted.flatMap((worker) => stateOf(worker).split(", ")))];
   return [
-    [pool_id, states.join(", "), slotsOf(counted)],
+    [poolId, states.join(", "), slotsOf(counted)],
     ...workers.map((worker, nth) =>
       rowOf(`${nth === workers.length - 1 ? "└" : "├"} ${worker.worker_id}`, worker),
     ),

@@ -6,7 +6,7 @@ import { type BackupFlags, backUp } from "../backup/folder.ts";
 import { abandon, type ImportFlags, importFrom } from "../backup/import.ts";
 import { verify } from "../backup/verify.ts";
 import { orProblem } from "../connection/errors.ts";
-import { wholeNumber, withTarget } from "../connection/flags.ts";
+import { integerFlag, withTarget } from "../connection/flags.ts";
 import { readRecord } from "../hosts/record.ts";
 import { installationOf } from "../system/paths.ts";
 
@@ -33,7 +33,7 @@ export function backupCommand(command: Command): void {
     .option(
       "--keep <days>",
       "keep daily backups for this many days, or only the latest backup if 0; also applies to later runs (default: 7)",
-      wholeNumber("keep", 0, KEEP_DAYS_MAX, "days"),
+      integerFlag("keep", 0, KEEP_DAYS_MAX, "days"),
     )
     .addOption(
       new Option("--verify", "check every backup in the directory; doesn't need a cluster").conflicts([
@@ -53,20 +53,20 @@ export function backupCommand(command: Command): void {
     )
     .action(
       async (
-        folder: string,
+        directory: string,
         flags: BackupFlags & { readonly verify?: boolean; readonly install?: string },
       ) => {
-        if ([folder, flags.install].includes("")) throw new UsageProblem("The directory name is empty.");
-        if (flags.verify) return verify(folder, flags.json);
+        if ([directory, flags.install].includes("")) throw new UsageProblem("The directory name is empty.");
+        if (flags.verify) return verify(directory, flags.json);
         if (flags.install === undefined) refuseRehearsal();
-        if (flags.install === undefined) return orProblem("The backup failed", backUp(folder, flags));
+        if (flags.install === undefined) return orProblem("The backup failed", backUp(directory, flags));
         const [{ installBackup }, { thisMachine }] = await Promise.all([
           import("../install/backup.ts"),
           import("../install/machine.ts"),
         ]);
         return orProblem(
           "The installation stopped",
-          installBackup(thisMachine(), folder, flags.install, flags.keep),
+          installBackup(thisMachine(), directory, flags.install, flags.keep),
         );
       },
     );

@@ -6,7 +6,7 @@ import { readJson } from "../../process/files/read-json.ts";
 import { commandLine } from "../../process/installation.ts";
 import { Problem, UsageProblem } from "../../process/problem.ts";
 import type {
-  CircuitAnswer,
+  CircuitResponse,
   CircuitDefinition,
   CircuitView,
   RegisteredCircuit,
@@ -20,10 +20,10 @@ import { isVerified } from "../../src/proofs/systems/catalog.ts";
 import { FORGERY_RISK, NO_SETUP } from "../../src/proofs/systems/circom/setup-warning.ts";
 import { COMMITMENT_HASHES } from "../../src/proofs/systems/gnark/hashes.ts";
 import { TARGET_NAMES } from "../../src/proofs/systems/noir/format.ts";
-import type { Addition, Defined } from "../circuits/define.ts";
-import type { NoirAddition } from "../circuits/define-noir.ts";
+import type { AddOptions, Defined } from "../circuits/define.ts";
+import type { NoirAddOptions } from "../circuits/define-noir.ts";
 import { withExtensions } from "../circuits/extensions.ts";
-import type { GnarkAddition } from "../circuits/gnark.ts";
+import type { GnarkAddOptions } from "../circuits/gnark.ts";
 import {
   limitLines,
   registeredAs,
@@ -37,15 +37,15 @@ import { clientFor } from "../connection/target.ts";
 import { type NamedPaths, namedPath, uploadAll } from "../connection/transfers.ts";
 import { print, printJson, shellWord, table } from "../terminal/output.ts";
 import { fileSize } from "../terminal/progress.ts";
-import { roughly } from "../terminal/progress-bar.ts";
+import { approximateDuration } from "../terminal/progress-bar.ts";
 import { rejectSnarkjsKey } from "../circuits/snarkjs-key.ts";
 
 interface AddFlags
   extends TargetFlags,
     SettingFlags,
-    Partial<Pick<Addition, "context" | "sym" | "public" | "try" | "key" | "wasm" | "zkey">>,
-    Partial<Pick<NoirAddition, "noir" | "target" | "crs">>,
-    Partial<Pick<GnarkAddition, "gnark" | "commitmentHash" | "outputs">> {
+    Partial<Pick<AddOptions, "context" | "sym" | "public" | "try" | "key" | "wasm" | "zkey">>,
+    Partial<Pick<NoirAddOptions, "noir" | "target" | "crs">>,
+    Partial<Pick<GnarkAddOptions, "gnark" | "commitmentHash" | "outputs">> {
   readonly unchecked: boolean;
   readonly nativeWitness?: boolean;
   readonly external?: boolean;
@@ -71,14 +71,14 @@ function sourceOf(circuit: CircuitView): string {
 function workOf({ waiting = 0, leased = 0, finish_ms, repair }: Partial<CircuitOverview> = {}): string {
   if (waiting + leased === 0) return "-";
   if (repair !== undefined) return `${waiting + leased} open, ${repairText({})}`;
-  return `${waiting + leased} open${finish_ms === undefined ? "" : `, about ${roughly(finish_ms)} left`}`;
+  return `${waiting + leased} open${finish_ms === undefined ? "" : `, about ${approximateDuration(finish_ms)} left`}`;
 }
 
 /**
  * Returns the fields for `circuits show`, where each array item gets its own line. Unrecognized fields of a
  * proof system are passed through unchanged.
  */
-function fieldsOf(circuit: CircuitAnswer): Readonly<Record<string, unknown>> {
+function fieldsOf(circuit: CircuitResponse): Readonly<Record<string, unknown>> {
   const { verifying_key: _, request_id: _r, paused: _p, ...shown } = circuit;
   const source = sourceOf(circuit);
   if (shown.source === "built-in") {
@@ -150,10 +150,10 @@ function describe(
   const remains = free === 1 ? "1 public signal remains" : `${free} public signals remain`;
   const listed = options.gnark === undefined ? options.public : undefined;
   const input = options.noir === undefined ? "@input.json" : "@Prover.toml";
-  const guest_input = "parent_elf" in artifacts ? "--after block-1=TASK_ID" : "'{}' --file data=input.bin";
+  const guestInput = "parent_elf" in artifacts ? "--after block-1=TASK_ID" : "'{}' --file data=input.bin";
   const [key, example] =
     "program_vkey" in circuit
-      ? [`program_vkey ${circuit.program_vkey}`, guest_input]
+      ? [`program_vkey ${circuit.program_vkey}`, guestInput]
       : [`key ${vk_hash.slice(0, 16)}`, input];
   return [
     ...(options.try === undefined ? [] : [`${options.try} was proved and verified on this machine.`]),
@@ -178,7 +178,7 @@ function describe(
 }
 
 /** Prompts for confirmation on a terminal. Non-interactive runs proceed without asking. */
-async function confirmed(question: string): Promise<boolean> {
+async function confirmAction(question: string): Promise<boolean> {
   if (!process.stdin.isTTY || !process.stdout.isTTY) return true;
   const terminal = createInterface({ input: process.stdin, output: process.stdout });
   try {
@@ -212,7 +212,7 @@ async function list(flags: TargetFlags): Promise<void> {
 async function remove(name: string, flags: TargetFlags): Promise<void> {
   const client = clientFor(flags);
   const question = `${name} will stop accepting tasks, and you can't reuse its name for a different circuit. Retire it?`;
-  if (!(await confirmed(question))) throw new Problem(`${name} was not retired.`);
+  if (!(await confirmAction(question))) throw new Problem(`${name} was not retired.`);
   await client.circuits.retire(name);
   if (flags.json) return printJson({ name, retired: true });
   console.log(

@@ -6,13 +6,13 @@ import type { Overview } from "../../src/api/overview.ts";
 import type { Client } from "../../src/client/index.ts";
 import { endsWithHost } from "../../src/config/tokens.ts";
 import { printable } from "../../src/telemetry/printable.ts";
-import { type Answered, summaryAt, survey, type View, verdictOf } from "../cluster/cluster-survey.ts";
+import { type SuccessfulSurvey, summaryAt, survey, type View, verdictOf } from "../cluster/cluster-survey.ts";
 import { roleOf } from "../cluster/replica-role.ts";
 import { type TargetFlags, withTarget } from "../connection/flags.ts";
 import { clientFor, urlsOf } from "../connection/target.ts";
 import { servingOldHosts } from "../install/old-cluster.ts";
 import { print, printJson, table } from "../terminal/output.ts";
-import { addMemberVerbs } from "./members.ts";
+import { addMemberCommands } from "./members.ts";
 
 const isOnHosts = (members: ClusterView["members"]): boolean =>
   members.some(({ address }) => URL.canParse(address ?? ""));
@@ -63,8 +63,8 @@ async function showCluster({
   const urls = urlsOf(target).filter((url) => !old.includes(url.replace(/\/$/, "")));
   const clientAt = (url: string): Client => clientFor({ ...target, url }, 0);
   const all = await Promise.all(urls.map((url) => survey(url, clientAt(url))));
-  const answered = all.filter((seen) => seen.error === undefined);
-  const shown = answered.find(({ health }) => health.status === "healthy") ?? answered[0];
+  const responded = all.filter((seen) => seen.error === undefined);
+  const shown = responded.find(({ health }) => health.status === "healthy") ?? responded[0];
   if (shown === undefined) {
     if (old.length > 0) throw new Problem(`The cluster is ${printable(stillServing(old))}.`);
     const failed = all.find(({ error }) => error?.code !== "unreachable") ?? all[0];
@@ -98,7 +98,7 @@ async function showCluster({
 }
 
 function printCluster(
-  { health, group, replicas }: Answered,
+  { health, group, replicas }: SuccessfulSurvey,
   warnings: readonly string[],
   fleet: Overview["fleet"],
 ): void {
@@ -114,13 +114,15 @@ function printCluster(
     if (typeof reason === "string" && reason !== health.reason) print(`warning: ${view.name}: ${reason}`);
   }
   console.log();
-  const place = isOnHosts(group.members) ? "ADDRESS" : "REGION";
-  console.log(table([["REPLICA", "ROLE", "TERM", "HEALTH", place, "MATCH"], ...groupRows(group, replicas)]));
+  const locationHeading = isOnHosts(group.members) ? "ADDRESS" : "REGION";
+  console.log(
+    table([["REPLICA", "ROLE", "TERM", "HEALTH", locationHeading, "MATCH"], ...groupRows(group, replicas)]),
+  );
 }
 
 export function clusterCommand(command: Command): void {
   withTarget(command)
     .option("--check", "exit with code 1 unless all addresses lead to one healthy cluster that accepts tasks")
     .action(showCluster);
-  addMemberVerbs(command);
+  addMemberCommands(command);
 }

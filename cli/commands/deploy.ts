@@ -17,7 +17,7 @@ import { type Client, createClient } from "../../src/client/index.ts";
 import type { Configuration } from "../../src/config/configuration.ts";
 import { S3_KEYS } from "../../src/config/file-store.ts";
 import { overlappingHints } from "../../src/config/regions.ts";
-import { remindOfFinalizing } from "../cluster/finalize-reminder.ts";
+import { remindToFinalize } from "../cluster/finalize-reminder.ts";
 import { orProblem } from "../connection/errors.ts";
 import { currentToken } from "../connection/target.ts";
 import { requireOwnBucket, warnOfMissingStore } from "../deploy/bucket.ts";
@@ -59,7 +59,7 @@ export interface DeployOptions {
  * Parses and validates the settings to deploy.
  * @throws {Problem} If they are invalid or unsafe for production.
  */
-export function checked(
+export function validateConfiguration(
   vars: Readonly<Record<string, unknown>>,
   secrets: Readonly<Record<string, unknown>> = {},
 ): Configuration {
@@ -120,10 +120,10 @@ function runWrangler(root: string): Wrangler {
  * @param deployed The names of the secrets that the script already has.
  */
 function requireStoreKeys(given: Readonly<Record<string, unknown>>, deployed: readonly string[]): void {
-  const lacking = S3_KEYS.find((name) => !given[name] && !deployed.includes(name));
-  if (given.S3_URL && lacking !== undefined)
+  const missing = S3_KEYS.find((name) => !given[name] && !deployed.includes(name));
+  if (given.S3_URL && missing !== undefined)
     throw new Problem(
-      `${lacking} is not set, but S3_URL needs it. Add it to the file that you pass with --secrets-file.`,
+      `${missing} is not set, but S3_URL needs it. Add it to the file that you pass with --secrets-file.`,
     );
 }
 
@@ -156,7 +156,10 @@ export async function deploy({
   const { config, path, vars, environment, script, account, secrets_file } = target;
   const dry = target.args.includes("--dry-run");
   const secrets = secrets_file === undefined ? {} : requireDeployable(secrets_file);
-  const { cluster_id, replicas, location_hints, jurisdiction, profile } = checked(vars, secrets);
+  const { cluster_id, replicas, location_hints, jurisdiction, profile } = validateConfiguration(
+    vars,
+    secrets,
+  );
   const where =
     location_hints.length === 0
       ? "with no LOCATION_HINTS, so they may run in the same region"
@@ -171,9 +174,9 @@ export async function deploy({
   const { routes = [], route } = config;
   const url = addressOf(process.env.TROIKA_URL, [...routes, ...(route === undefined ? [] : [route])]);
   const read = deployed ?? readDeployed(root, account);
-  const askCloudflare = () => readLayout(read, script, rolling ? replicas : 1);
+  const fetchLayout = () => readLayout(read, script, rolling ? replicas : 1);
   // With any of these flags, skip the automatic setup. The user is responsible for tokens and the file store.
-  const known = dry || skip || first || secrets_file !== undefined ? undefined : await askCloudflare();
+  const known = dry || skip || first || secrets_file !== undefined ? undefined : await fetchLayout();
   const founding = known && (await FirstDeployment.of(target, known, read));
   // Replicas that share a script may have bootstrapped already, and moving them requires a token.
   if (founding && rolling && isBootstrapped(known, cluster_id) && !deployedPeers(known, cluster_id))
@@ -191,7 +194,7 @@ export async function deploy({
     if (!skip)
       console.log(await checkRunning(url, currentToken(), { args: target.args, rolling: rolling === true }));
   } else if (!rolling && !dry && !founding && url !== undefined) await checkScripts(url, currentToken());
-  const layout = dry ? { replicas, existing: new Map() } : (known ?? (await askCloudflare()));
+  const layout = dry ? { replicas, existing: new Map() } : (known ?? (await fetchLayout()));
   requireSameJurisdiction(layout, cluster_id, jurisdiction);
   const own = layout.existing.get(script);
   if (target.is_renamed && own?.replicas.length === 0)
@@ -210,7 +213,7 @@ export async function deploy({
   if (!dry) requireOwnBucket({ ...target, vars: { ...vars, ...secrets } }, own);
   if (!dry && !founding) warnOfMissingStore({ ...target, vars: { ...vars, ...secrets } }, own);
   // An unfinished first deployment has no users yet, so its workers.dev setting needn't be preserved.
-  const workers_dev =
+  const workersDev =
     own && (!founding || founding.isAdopted) && !deployed ? await workersDevToKeep(root, target) : undefined;
   // Reload the configuration, because `prepare` may have changed it.
   const { raw: written, args } = founding
@@ -220,7 +223,7 @@ export async function deploy({
         rolling === true,
       )
     : target;
-  const raw = workers_dev === undefined ? written : { ...written, workers_dev };
+  const raw = workersDev === undefined ? written : { ...written, workers_dev: workersDev };
   const urls = new Set<string>();
   // A dry run skipped the safety checks, so append `--dry-run` last to override a possible `--dry-run false`.
   const run = async (more: readonly string[]): Promise<void> => {
@@ -248,7 +251,7 @@ export async function deploy({
     warn(
       `${script} has no tokens, so it rejects all requests. To create one, deploy again without ${first ? FIRST_FLAG : SKIP_FLAG}.`,
     );
-  if (!isNew && url !== undefined) await remindOfFinalizing(createClient({ url }).health());
+  if (!isNew && url !== undefined) await remindToFinalize(createClient({ url }).health());
   for (const address of urls)
     console.log(`To check the deployment: TROIKA_TOKEN=… ${commandLine("smoke")} ${address}`);
 }

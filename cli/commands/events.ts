@@ -1,7 +1,7 @@
 /** `events`: prints one event per line, as it was submitted. */
 import type { Command } from "commander";
 import { UsageProblem } from "../../process/problem.ts";
-import { type TargetFlags, wholeNumber, withTarget } from "../connection/flags.ts";
+import { type TargetFlags, integerFlag, withTarget } from "../connection/flags.ts";
 import { clientFor } from "../connection/target.ts";
 import { print } from "../terminal/output.ts";
 
@@ -16,15 +16,15 @@ interface EventsFlags extends TargetFlags {
 async function showEvents({ after, follow, system, json, ...target }: EventsFlags): Promise<void> {
   if (system && !follow) throw new UsageProblem("--system requires -f.");
   const client = clientFor(target);
-  const show = (place: string, text: string): void => {
-    print(json ? text : `${place.padStart(8)}  ${text}`);
+  const show = (eventId: string, text: string): void => {
+    print(json ? text : `${eventId.padStart(8)}  ${text}`);
   };
   if (follow) {
     const options = { after, ...(system ? { include: "system" as const } : {}) };
-    const followed = async (): Promise<void> => {
+    const followStream = async (): Promise<void> => {
       for await (const { id = "", text } of client.events.stream(options)) show(id, text);
     };
-    await followed();
+    await followStream();
     return;
   }
   if (after === "latest")
@@ -38,7 +38,7 @@ async function showEvents({ after, follow, system, json, ...target }: EventsFlag
 }
 
 function position(text: string): EventsFlags["after"] {
-  return text === "latest" ? text : wholeNumber("after", 0, Number.MAX_SAFE_INTEGER)(text);
+  return text === "latest" ? text : integerFlag("after", 0, Number.MAX_SAFE_INTEGER)(text);
 }
 
 export function eventsCommand(command: Command): void {

@@ -30,7 +30,7 @@ const doneOf: Readonly<Record<Action, string>> = {
 };
 
 async function leader(client: Client, except: string | undefined): Promise<string> {
-  const asked = Date.now();
+  const startedAt = Date.now();
   for (;;) {
     try {
       if (await client.ready()) {
@@ -41,7 +41,7 @@ async function leader(client: Client, except: string | undefined): Promise<strin
     } catch (error) {
       if (!(error instanceof ClientError)) throw error;
     }
-    if (Date.now() - asked > LEADER_MS)
+    if (Date.now() - startedAt > LEADER_MS)
       return "there is no leader, because an election needs a quorum of the replicas";
     await sleep(POLL_MS);
   }

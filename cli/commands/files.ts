@@ -3,10 +3,10 @@ import type { Command } from "commander";
 import { commandLine } from "../../process/installation.ts";
 import { Problem } from "../../process/problem.ts";
 import { sentence } from "../../process/sentence.ts";
-import { fileId as fileIdSchema, type ListedFile } from "../../src/api/files.ts";
+import { fileIdSchema, type ListedFile } from "../../src/api/files.ts";
 import { ClientError } from "../../src/client/index.ts";
 import { pagesOf } from "../../src/client/pages.ts";
-import { explained } from "../connection/errors.ts";
+import { explainError } from "../connection/errors.ts";
 import { type TargetFlags, withTarget } from "../connection/flags.ts";
 import { clientFor } from "../connection/target.ts";
 import { print, printJson, table } from "../terminal/output.ts";
@@ -44,22 +44,22 @@ async function listFiles(flags: TargetFlags): Promise<void> {
 }
 
 /** Deletes files, continuing with the rest if one is still in use. */
-async function deleteFiles(file_ids: readonly string[], flags: TargetFlags): Promise<void> {
+async function deleteFiles(fileIds: readonly string[], flags: TargetFlags): Promise<void> {
   const { files } = clientFor(flags);
   const deleted: string[] = [];
   const failures: string[] = [];
-  for (const file_id of new Set(file_ids)) {
-    if (!fileIdSchema.safeParse(file_id).success) {
-      failures.push(`"${file_id}" is not a file ID. Run \`${commandLine("files")}\` to list the IDs.`);
+  for (const fileId of new Set(fileIds)) {
+    if (!fileIdSchema.safeParse(fileId).success) {
+      failures.push(`"${fileId}" is not a file ID. Run \`${commandLine("files")}\` to list the IDs.`);
       continue;
     }
     try {
-      await files.delete(file_id);
-      deleted.push(file_id);
-      if (!flags.json) print(`Deleted file ${file_id}.`);
+      await files.delete(fileId);
+      deleted.push(fileId);
+      if (!flags.json) print(`Deleted file ${fileId}.`);
     } catch (error) {
       if (!(error instanceof ClientError)) throw error;
-      failures.push(`${file_id}: ${sentence(explained(error))}`);
+      failures.push(`${fileId}: ${sentence(explainError(error))}`);
       if (error.retryable) break;
     }
   }

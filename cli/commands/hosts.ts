@@ -4,7 +4,7 @@ import { resolve } from "node:path";
 import type { Command } from "commander";
 import { UsageProblem } from "../../process/problem.ts";
 import { NODE_ID } from "../../src/api/members.ts";
-import { PORT_MAX, wholeNumber } from "../connection/flags.ts";
+import { PORT_MAX, integerFlag } from "../connection/flags.ts";
 import { withPublicName } from "../host-settings/public-names.ts";
 import type { InitOptions } from "../hosts/init.ts";
 import type { InstallOptions } from "../install/options.ts";
@@ -17,7 +17,7 @@ interface InitFlags extends Pick<InitOptions, "publicPort" | "variables" | "from
   readonly clusterId: string | undefined;
 }
 
-function originIn(text: string): string | undefined {
+function parseOrigin(text: string): string | undefined {
   const [, url] = /^(https?:\/\/[^/?#@\s]+)\/?$/.exec(text) ?? [];
   return url !== undefined && URL.canParse(url) ? url : undefined;
 }
@@ -26,9 +26,9 @@ function originIn(text: string): string | undefined {
  * Parses a `NAME=URL` argument.
  * @param flag How to refer to the argument in error messages.
  */
-function peerIn(text: string, flag: string, nth: number): Addressee {
+function parsePeer(text: string, flag: string, nth: number): Addressee {
   const [, name, rest = ""] = /^([^=]+)=(.*)$/.exec(text) ?? [];
-  const url = originIn(rest);
+  const url = parseOrigin(rest);
   if (name !== undefined && /^[\w.-]+(:\d+)?$/.test(rest))
     throw new UsageProblem(
       `The address of ${name} must start with https://, as in ${name}=https://${rest}${rest.includes(":") ? "" : ":9443"}.`,
@@ -48,19 +48,19 @@ function peerIn(text: string, flag: string, nth: number): Addressee {
 export function withPeer(text: string, peers: InitOptions["peers"] = {}): InitOptions["peers"] {
   if (/=.*[,\s][\w-]+=/.test(text))
     throw new UsageProblem("--name takes one replica, not a list. Repeat --name for each replica.");
-  const { name, address } = peerIn(text, "--name", Object.keys(peers).length + 1);
+  const { name, address } = parsePeer(text, "--name", Object.keys(peers).length + 1);
   if (name in peers)
     throw new UsageProblem(`--name lists ${name} twice. Give each replica a different name.`);
   return { ...peers, [name]: address };
 }
 
 function ownAddress(text: string): string {
-  const url = originIn(text);
+  const url = parseOrigin(text);
   if (url !== undefined) return new URL(url).origin;
   throw new UsageProblem(`--address is "${text}", but it must be a URL, such as https://10.0.0.1:9443.`);
 }
 
-function entrance(text: string): string {
+function parseEntranceUrl(text: string): string {
   if (URL.canParse(text) && /^https?:\/\//.test(text)) return text;
   throw new UsageProblem(
     `--from is "${text}", but it must be a URL, such as https://troika-entrance.example.workers.dev.`,
@@ -75,7 +75,7 @@ function addInstallVerbs(command: Command): void {
     .description("install this host as a systemd service; run it again to upgrade")
     .argument("[dir]", "an invitation, or a directory from hosts init; omit it to create a single server")
     .option("--public-name <name>", PUBLIC_NAME, withPublicName)
-    .option("--public-port <n>", "port for clients (default: 8443)", wholeNumber("public-port", 1, PORT_MAX))
+    .option("--public-port <n>", "port for clients (default: 8443)", integerFlag("public-port", 1, PORT_MAX))
     .option(
       "--variables <file>",
       "settings for a new or restored server, or for the bucket to move a server's files to",
@@ -110,7 +110,7 @@ function addInstallVerbs(command: Command): void {
       ownAddress,
     )
     .action(async (text: string, flags: { readonly out: string; readonly address?: string }) => {
-      const { name, address } = peerIn(text, "The host", 2);
+      const { name, address } = parsePeer(text, "The host", 2);
       const { thisMachine } = await import("../install/machine.ts");
       const { inviteHost } = await import("../install/invite.ts");
       await inviteHost(thisMachine(), { ...flags, invited: { name, address: new URL(address).origin } });
@@ -141,13 +141,13 @@ export function hostsCommand(command: Command): void {
     .option(
       "--public-port <n>",
       "port for clients on every host (default: 8443)",
-      wholeNumber("public-port", 1, PORT_MAX),
+      integerFlag("public-port", 1, PORT_MAX),
     )
     .option("--cluster-id <id>", "name of the cluster (default: troika)")
     .option(
       "--from <url>",
       "when migrating from Cloudflare: the URL of that cluster's peer entrance",
-      entrance,
+      parseEntranceUrl,
     )
     .action(async (directory: string, { name = {}, clusterId, publicName, ...flags }: InitFlags) => {
       const { initHosts } = await import("../hosts/init.ts");

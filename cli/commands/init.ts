@@ -43,7 +43,7 @@ const textOf = (path: string): string => (existsSync(path) ? readFileSync(path, 
  * Finds an existing file that conflicts with ours. Wrangler's JSON files count, because they take precedence
  * over `wrangler.toml`.
  */
-function obstacleIn(root: string): string | undefined {
+function findConflictingFile(root: string): string | undefined {
   const names = [
     "wrangler.json",
     "wrangler.jsonc",
@@ -53,13 +53,13 @@ function obstacleIn(root: string): string | undefined {
   return names.map((name) => join(root, name)).find(existsSync);
 }
 
-function writeUnlessThere(path: string, text: string): void {
-  const there = existsSync(path);
-  if (!there) {
+function writeIfMissing(path: string, text: string): void {
+  const exists = existsSync(path);
+  if (!exists) {
     mkdirSync(dirname(path), { recursive: true });
     writeFileSync(path, text, { flag: "wx" });
   }
-  console.log(`${there ? "kept " : "wrote"} ${path}`);
+  console.log(`${exists ? "kept " : "wrote"} ${path}`);
 }
 
 function ignoreState(path: string): void {
@@ -77,13 +77,13 @@ function hasPackage(root: string): boolean {
 }
 
 function writeProject(root: string): void {
-  const obstacle = obstacleIn(root);
-  if (obstacle !== undefined)
+  const conflict = findConflictingFile(root);
+  if (conflict !== undefined)
     throw new Problem(
-      `${obstacle} already exists, so nothing was written. Choose a new directory, as in \`${commandLine("init queue")}\`.`,
+      `${conflict} already exists, so nothing was written. Choose a new directory, as in \`${commandLine("init queue")}\`.`,
     );
-  writeUnlessThere(join(root, CONFIGURATION), projectConfiguration());
-  writeUnlessThere(join(root, ENTRY), ENTRY_TEXT);
+  writeIfMissing(join(root, CONFIGURATION), projectConfiguration());
+  writeIfMissing(join(root, ENTRY), ENTRY_TEXT);
   ignoreState(join(root, ".gitignore"));
 }
 

@@ -2,11 +2,11 @@
 import type { Command } from "commander";
 import { UsageProblem } from "../../process/problem.ts";
 import type { BulkRequest, TaskStatus } from "../../src/api/tasks.ts";
-import { type TargetFlags, wholeNumber, withTarget } from "../connection/flags.ts";
+import { type TargetFlags, integerFlag, withTarget } from "../connection/flags.ts";
 import { clientFor } from "../connection/target.ts";
 import { changeAll } from "../tasks/change-all.ts";
 import { statusOption, warnOfUnknownCircuit } from "../tasks/filter-flags.ts";
-import { wholeId } from "../tasks/task-id.ts";
+import { resolveTaskId } from "../tasks/task-id.ts";
 import { print, printJson, warn } from "../terminal/output.ts";
 import { withProgress } from "../terminal/progress.ts";
 import { allows, TASK_STATUSES } from "../../src/state-machine/task-status.ts";
@@ -31,7 +31,7 @@ const DONE: Readonly<Record<Action, string>> = {
 };
 
 async function change(action: Action, id: string | undefined, flags: ChangeFlags): Promise<void> {
-  const { status, circuit, tag, json, dryRun: dry_run, expectedCount: expected_count } = flags;
+  const { status, circuit, tag, json, dryRun, expectedCount } = flags;
   const filter = {
     status,
     circuit,
@@ -40,22 +40,22 @@ async function change(action: Action, id: string | undefined, flags: ChangeFlags
     created_before: flags.createdBefore,
     created_after: flags.createdAfter,
   };
-  const many = dry_run || [expected_count, ...Object.values(filter)].some((value) => value !== undefined);
+  const many = dryRun || [expectedCount, ...Object.values(filter)].some((value) => value !== undefined);
   if (many === (id !== undefined))
     throw new UsageProblem("Specify either one task ID or filter flags, such as --circuit or --status.");
   const client = clientFor(flags);
   if (id !== undefined) {
-    const task_id = await wholeId(client, id);
+    const taskId = await resolveTaskId(client, id);
     // Retrying is idempotent, so its response doesn't show whether the task was already waiting.
-    const before = action === "retry" && !json ? await client.tasks.get(task_id) : undefined;
-    const changed = await client.tasks[action](task_id);
+    const before = action === "retry" && !json ? await client.tasks.get(taskId) : undefined;
+    const changed = await client.tasks[action](taskId);
     if (before?.status === "pending")
-      return print(`Task ${task_id} is already in the queue, waiting for a worker.`);
+      return print(`Task ${taskId} is already in the queue, waiting for a worker.`);
     return json
-      ? printJson(changed ?? { task_id, deleted: true })
-      : print(`Task ${task_id} was ${DONE[action]}.`);
+      ? printJson(changed ?? { task_id: taskId, deleted: true })
+      : print(`Task ${taskId} was ${DONE[action]}.`);
   }
-  const request = { action, filter, dry_run, expected_count };
+  const request = { action, filter, dry_run: dryRun, expected_count: expectedCount };
   const done = await withProgress("Changing tasks", (report) => changeAll(client, request, report));
   if (done.matched === 0) await warnOfUnknownCircuit(client, circuit);
   if (status !== undefined && !allows(status, action)) {
@@ -65,7 +65,7 @@ async function change(action: Action, id: string | undefined, flags: ChangeFlags
     );
   }
   if (json) return printJson(done);
-  const outcome = dry_run ? "none changed in this dry run" : `${done.changed} ${DONE[action]}`;
+  const outcome = dryRun ? "none changed in this dry run" : `${done.changed} ${DONE[action]}`;
   print(`${done.matched} matched, ${outcome}, ${done.skipped} skipped.`);
 }
 
@@ -82,9 +82,9 @@ function changeCommand(command: Command, action: Action): void {
     .option(
       "--expected-count <n>",
       "change nothing unless exactly this many tasks match",
-      wholeNumber("expected-count", 0, Number.MAX_SAFE_INTEGER),
+      integerFlag("expected-count", 0, Number.MAX_SAFE_INTEGER),
     )
-    .action((task_id: string | undefined, flags: ChangeFlags) => change(action, task_id, flags));
+    .action((taskId: string | undefined, flags: ChangeFlags) => change(action, taskId, flags));
 }
 
 export const cancelCommand = (command: Command): void => changeCommand(command, "cancel");

@@ -12,7 +12,7 @@ import { commandLine } from "../../process/installation.ts";
 import { runningCluster } from "../../process/lock.ts";
 import { Problem } from "../../process/problem.ts";
 import { printable } from "../../src/telemetry/printable.ts";
-import { type ClusterChoice, wholeNumber, withChoice } from "../connection/flags.ts";
+import { type ClusterChoice, integerFlag, withChoice } from "../connection/flags.ts";
 import type { ReplicaCount } from "../connection/running.ts";
 import { installedHostAdvice, runningAt } from "../connection/running.ts";
 import { stateRootOf } from "../system/directories.ts";
@@ -111,6 +111,6 @@ export function logsCommand(command: Command): void {
   withChoice(command)
     .argument("<name>", "router, wrangler, pool, or a replica such as coordinator-2")
     .option("-f, --follow", "wait for new lines")
-    .option("--lines <n>", "number of recent lines to show", wholeNumber("lines", 0, LINES_MAX), LINES)
+    .option("--lines <n>", "number of recent lines to show", integerFlag("lines", 0, LINES_MAX), LINES)
     .action(showLogs);
 }

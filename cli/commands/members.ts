@@ -35,9 +35,9 @@ interface GrowFlags extends TargetFlags {
   readonly name: Readonly<Record<string, string>>;
 }
 
-function show({ json }: TargetFlags, answer: object, sentence: string): void {
-  if (json) printJson(answer);
-  else print(sentence);
+function show({ json }: TargetFlags, response: object, message: string): void {
+  if (json) printJson(response);
+  else print(message);
 }
 
 /** Like `orProblem`, but replaces the `failed` message if the command may still have taken effect. */
@@ -52,48 +52,48 @@ function orFailure<Result>(failed: string, command: Promise<Result>): Promise<Re
   return orProblem(failed, explained);
 }
 
-async function add(node_id: string, { address, locationHint, ...flags }: AddFlags): Promise<void> {
+async function add(nodeId: string, { address, locationHint, ...flags }: AddFlags): Promise<void> {
   // Catch NAME=URL, an easy mistake because `cluster grow` and `hosts invite` use that form.
-  const [, name, url] = /^([\w-]+)=(.+)/.exec(node_id) ?? [];
+  const [, name, url] = /^([\w-]+)=(.+)/.exec(nodeId) ?? [];
   if (url !== undefined)
     throw new Problem(
       `Pass the replica's name and address separately: troika cluster add ${name} --address ${shellWord(url)}`,
     );
-  const adding = clientFor(flags).cluster.add({ node_id, address, location_hint: locationHint });
-  const added = await orFailure(`${node_id} was not added`, adding);
+  const adding = clientFor(flags).cluster.add({ node_id: nodeId, address, location_hint: locationHint });
+  const added = await orFailure(`${nodeId} was not added`, adding);
   show(
     flags,
     added,
-    `${node_id} was added as a learner. To make it a voter, run: troika cluster promote ${node_id}`,
+    `${nodeId} was added as a learner. To make it a voter, run: troika cluster promote ${nodeId}`,
   );
 }
 
 async function promoteWhenCaughtUp(
   { cluster }: Client,
-  node_id: string,
+  nodeId: string,
   report: (state: string) => void,
 ): Promise<MemberChanged> {
   for (const until = Date.now() + CATCH_UP_MS; ; ) {
     try {
-      return await cluster.promote(node_id);
+      return await cluster.promote(nodeId);
     } catch (error) {
-      const is_behind = error instanceof ClientError && error.code === "learner-behind";
-      if (!is_behind || Date.now() > until) throw error;
+      const isBehind = error instanceof ClientError && error.code === "learner-behind";
+      if (!isBehind || Date.now() > until) throw error;
       report(error.message);
     }
   }
 }
 
-function makeVoter(node_id: string, flags: TargetFlags): Promise<MemberChanged> {
+function makeVoter(nodeId: string, flags: TargetFlags): Promise<MemberChanged> {
   const client = clientFor(flags);
-  const promoting = withProgress(`Waiting for ${node_id}`, (report) =>
-    promoteWhenCaughtUp(client, node_id, report),
+  const promoting = withProgress(`Waiting for ${nodeId}`, (report) =>
+    promoteWhenCaughtUp(client, nodeId, report),
   );
-  return orFailure(`${node_id} was not promoted`, promoting);
+  return orFailure(`${nodeId} was not promoted`, promoting);
 }
 
-async function promote(node_id: string, flags: TargetFlags): Promise<void> {
-  show(flags, await makeVoter(node_id, flags), `${node_id} is a voter.`);
+async function promote(nodeId: string, flags: TargetFlags): Promise<void> {
+  show(flags, await makeVoter(nodeId, flags), `${nodeId} is a voter.`);
 }
 
 /**
@@ -102,10 +102,10 @@ async function promote(node_id: string, flags: TargetFlags): Promise<void> {
  */
 async function grow({ name: hosts, ...flags }: GrowFlags): Promise<void> {
   const { cluster } = clientFor(flags);
-  for (const [node_id, address] of Object.entries(hosts))
-    await orFailure(`${node_id} was not added`, cluster.add({ node_id, address }));
+  for (const [nodeId, address] of Object.entries(hosts))
+    await orFailure(`${nodeId} was not added`, cluster.add({ node_id: nodeId, address }));
   const promoted: MemberChanged[] = [];
-  for (const node_id of Object.keys(hosts)) promoted.push(await makeVoter(node_id, flags));
+  for (const nodeId of Object.keys(hosts)) promoted.push(await makeVoter(nodeId, flags));
   show(flags, promoted, promoted.map(({ node_id }) => `${node_id} is a voter.`).join(" "));
 }
 
@@ -125,14 +125,14 @@ async function sharedAdmins(client: Client): Promise<readonly string[]> {
   }
 }
 
-async function remove(node_id: string, flags: TargetFlags): Promise<void> {
+async function remove(nodeId: string, flags: TargetFlags): Promise<void> {
   // Check before the removal, because the removed host may be our only address.
-  const admins = node_id === FIRST_REPLICA ? await sharedAdmins(clientFor(flags, 0)) : [];
-  const removed = await orFailure(`${node_id} was not removed`, clientFor(flags).cluster.remove(node_id));
-  show(flags, removed, `${node_id} was removed.`);
+  const admins = nodeId === FIRST_REPLICA ? await sharedAdmins(clientFor(flags, 0)) : [];
+  const removed = await orFailure(`${nodeId} was not removed`, clientFor(flags).cluster.remove(nodeId));
+  show(flags, removed, `${nodeId} was removed.`);
   for (const name of admins)
     warn(
-      `if ${node_id} was an installed host, its disk may contain the token ${name}, which can work on the other hosts too. Rotate it: troika token ${name} --rotate --overlap 0`,
+      `if ${nodeId} was an installed host, its disk may contain the token ${name}, which can work on the other hosts too. Rotate it: troika token ${name} --rotate --overlap 0`,
     );
 }
 
@@ -154,7 +154,7 @@ async function finalize(flags: TargetFlags): Promise<void> {
   );
 }
 
-export function addMemberVerbs(cluster: Command): void {
+export function addMemberCommands(cluster: Command): void {
   const verb = (name: string, description: string): Command =>
     withTarget(cluster.command(name).description(description));
   verb("add", "add a replica as a learner, or replace one that has lost its storage")

@@ -9,11 +9,11 @@ import { createRequire } from "node:module";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { Problem, UsageProblem } from "../../process/problem.ts";
-import type { CircuitAnswer } from "../../src/api/circuits.ts";
+import type { CircuitResponse } from "../../src/api/circuits.ts";
 import { type Client, createClient } from "../../src/client/index.ts";
 import { taskContext } from "../../src/proofs/context.ts";
 import { writeExactJson } from "../../src/proofs/exact-numbers.ts";
-import { compiled } from "../../src/proofs/poseidon/poseidon.ts";
+import { compileModule } from "../../src/proofs/poseidon/poseidon.ts";
 import {
   type CircuitDefinition,
   circuitDefinition,
@@ -43,7 +43,7 @@ import { createProver } from "../../worker-sim/prover/thread-prover.ts";
 import type { Measured } from "../../worker-sim/failures/prover-error.ts";
 import { ProverError } from "../../worker-sim/failures/prover-error.ts";
 import { filesOf, inputOf, registeredCircuit } from "../../worker-sim/prover/downloads/registered-circuit.ts";
-import { INPUTS_FOLDER, OUTPUT_FILE } from "../../worker-sim/prover/downloads/task-files.ts";
+import { INPUTS_DIRECTORY, OUTPUT_FILE } from "../../worker-sim/prover/downloads/task-files.ts";
 import type { ProofJob } from "../../worker-sim/contract/proof-job.ts";
 import { openEnvelope } from "../../worker-sim/sealed/envelope.ts";
 import { poolIdentities } from "../../worker-sim/sealed/unsealing.ts";
@@ -54,7 +54,7 @@ import { registeredSubmission } from "../circuits/submission.ts";
 import type { NamedPaths } from "../connection/transfers.ts";
 import { checkArgument } from "../submit/bare-input.ts";
 import { storedJob } from "../tasks/stored-task.ts";
-import { wholeId } from "../tasks/task-id.ts";
+import { resolveTaskId } from "../tasks/task-id.ts";
 import { shellWord, warn } from "../terminal/output.ts";
 import { fileSize, withProgress } from "../terminal/progress.ts";
 
@@ -74,7 +74,7 @@ const TASK_ID = /^[0-9a-f]{8}(?:-[0-9a-f-]{27}|(?:…|\.\.\.)[0-9a-f]+)$/i;
 
 const SHELL_OPERATOR = /^(?:2?>>?|2>&1|<|\|\|?|&&)$/;
 
-const SILENCE_MS = 2_000;
+const RESPONSE_GRACE_MS = 2_000;
 
 const EFFECTS = {
   task: "In a pool, this would count toward max_attempts",
@@ -84,10 +84,10 @@ const EFFECTS = {
 
 async function loadSp1Verifier(): Promise<void> {
   const module = await readFile(createRequire(import.meta.url).resolve(SP1_WASM_FILE));
-  installSp1Verifier(compiled(withMemoryLimit(module)));
+  installSp1Verifier(compileModule(withMemoryLimit(module)));
 }
 
-type View = Extract<CircuitAnswer, { source: "registered" }>;
+type View = Extract<CircuitResponse, { source: "registered" }>;
 
 function definitionOf(view: View): CircuitDefinition {
   const {
@@ -117,8 +117,8 @@ async function newTask(client: Client, view: View, trial: Trial) {
     throw new UsageProblem(
       "The input for --try can't contain files, after or sealed. Pass each file with --file name=path.",
     );
-  const task_id = randomUUID();
-  const context = taskContext(name, vk_hash, task_id);
+  const taskId = randomUUID();
+  const context = taskContext(name, vk_hash, taskId);
   const result = statementOf(definitionOf(view), { ...submission, context });
   if (!result.ok) throw new Problem(`The cluster would reject this task: ${result.field} ${result.detail}.`);
   const { statement } = result;
@@ -127,7 +127,7 @@ async function newTask(client: Client, view: View, trial: Trial) {
   );
   const job: ProofJob = {
     circuit: name,
-    task_id,
+    task_id: taskId,
     context,
     input: submission.input,
     input_json: writeExactJson(submission.input),
@@ -144,15 +144,15 @@ async function newTask(client: Client, view: View, trial: Trial) {
  * Builds the job and statement for an existing task, decrypting a sealed one with the pool's key. Its errors
  * aren't redacted, because they stay on this machine.
  */
-async function existingTask(client: Client, view: View, task_id: string, identity_file: string | undefined) {
-  const { expected_values, ...stored } = await storedJob(client, task_id);
+async function existingTask(client: Client, view: View, taskId: string, identityFile: string | undefined) {
+  const { expected_values, ...stored } = await storedJob(client, taskId);
   const statement = {
     public_inputs: stored.public_inputs ?? [],
     ...(expected_values && { public_values: expected_values }),
   };
   const job = { ...stored, max_runtime_ms: stored.max_runtime_ms ?? view.max_runtime_ms };
   if (job.sealed === undefined) return { job, statement };
-  const identities = await poolIdentities(identity_file);
+  const identities = await poolIdentities(identityFile);
   if (!identities.has(job.sealed.recipient))
     throw new Problem(
       `The task is sealed. Pass the secret key for ${job.sealed.recipient} with --identity FILE.`,
@@ -172,7 +172,7 @@ function failureProblem(error: ProverError): Problem {
  * Returns a checker that reports why the cluster would reject a proof, or undefined if the cluster doesn't
  * verify this circuit.
  */
-function judgeOf(client: Client, view: View, statement: RegisteredStatement) {
+function createProofChecker(client: Client, view: View, statement: RegisteredStatement) {
   const { name } = view;
   const definition = definitionOf(view);
   async function refusalOf({ proof, public_inputs, output }: Proved): Promise<string | undefined> {
@@ -215,30 +215,30 @@ function forTrial(cache: ArtifactCache, directory: string): ArtifactCache {
  * Warns once if a long-running prover seems to have finished writing its result but hasn't responded. Returns
  * a function that stops watching.
  */
-function watchForSilence(directory: string, done: string | undefined): () => void {
-  const answer = done === undefined ? "{} on a line of its own" : `a line that ends with ${done}`;
+function watchForMissingResponse(directory: string, done: string | undefined): () => void {
+  const response = done === undefined ? "{} on a line of its own" : `a line that ends with ${done}`;
   const timer = setInterval(() => {
-    const is_written = [OUTPUT_FILE, "proof.json"].some((name) => {
+    const isWritten = [OUTPUT_FILE, "proof.json"].some((name) => {
       const found = lstatSync(join(directory, name), { throwIfNoEntry: false });
-      return found !== undefined && Date.now() - found.mtimeMs > SILENCE_MS;
+      return found !== undefined && Date.now() - found.mtimeMs > RESPONSE_GRACE_MS;
     });
-    if (!is_written) return;
+    if (!isWritten) return;
     clearInterval(timer);
     warn(
-      `The program has written to its result, but has not responded yet. When the proof is done, it must print ${answer}, and flush stdout.`,
+      `The program has written to its result, but has not responded yet. When the proof is done, it must print ${response}, and flush stdout.`,
     );
   }, 500);
   return () => clearInterval(timer);
 }
 
-function report(began_ms: number, { peak_memory_bytes }: Measured = {}): void {
+function report(beganMs: number, { peak_memory_bytes }: Measured = {}): void {
   const memory = peak_memory_bytes === undefined ? "" : ` Peak memory: ${fileSize(peak_memory_bytes)}.`;
-  console.log(`\nTime: ${((performance.now() - began_ms) / 1_000).toFixed(1)} s.${memory}`);
+  console.log(`\nTime: ${((performance.now() - beganMs) / 1_000).toFixed(1)} s.${memory}`);
 }
 
 /** Saves a task's input in the form that snarkjs and other tools read. Its files are already in the directory. */
 async function saveInput(input: object, directory: string): Promise<void> {
-  const [path, files] = [join(directory, "task-input.json"), join(directory, INPUTS_FOLDER)];
+  const [path, files] = [join(directory, "task-input.json"), join(directory, INPUTS_DIRECTORY)];
   await writeFile(path, `${writeExactJson(input)}\n`, { mode: 0o600 });
   console.log(`The task's input is saved in ${path}`);
   if (existsSync(files)) console.log(`Its files are in ${files}`);
@@ -254,20 +254,20 @@ export async function tryEntry(env: NodeJS.ProcessEnv, trial: Trial): Promise<vo
   const { urls, token, provers, identity_file } = configuration;
   const client = createClient({ urls, ...(token === undefined ? {} : { token }) });
   const { subject } = trial;
-  const is_task = TASK_ID.test(subject) && !provers?.names.includes(subject);
-  if (is_task && (trial.input !== undefined || Object.keys(trial.files).length > 0))
+  const isTask = TASK_ID.test(subject) && !provers?.names.includes(subject);
+  if (isTask && (trial.input !== undefined || Object.keys(trial.files).length > 0))
     throw new UsageProblem("--try TASK_ID takes no input or --file, because it uses the task's own.");
-  if (!is_task && provers === undefined)
+  if (!isTask && provers === undefined)
     throw new UsageProblem(
       "--try needs --provers-file to test a circuit's command. To rerun a task, pass its full ID instead.",
     );
-  const task = is_task ? await client.tasks.get(await wholeId(client, subject)) : undefined;
+  const task = isTask ? await client.tasks.get(await resolveTaskId(client, subject)) : undefined;
   const name = task?.circuit ?? subject;
-  const entry_name = entryFor(provers?.names ?? [], name) ?? "";
-  const group = provers?.groups.find(({ commands }) => Object.hasOwn(commands, entry_name));
-  const command = group?.commands[entry_name];
-  const entry = provers?.witnesses.get(entry_name);
-  if (!is_task && entry_name === "")
+  const entryName = entryFor(provers?.names ?? [], name) ?? "";
+  const group = provers?.groups.find(({ commands }) => Object.hasOwn(commands, entryName));
+  const command = group?.commands[entryName];
+  const entry = provers?.witnesses.get(entryName);
+  if (!isTask && entryName === "")
     throw new Problem(`${env.PROVERS_FILE} has no entry ${name} in "circuits".`);
   const view = await client.circuits.get(name, { inputs: true });
   if (view.source !== "registered")
@@ -276,9 +276,9 @@ export async function tryEntry(env: NodeJS.ProcessEnv, trial: Trial): Promise<vo
     task === undefined
       ? await newTask(client, view, trial)
       : await existingTask(client, view, task.task_id, identity_file);
-  const refusalOf = judgeOf(client, view, statement);
+  const refusalOf = createProofChecker(client, view, statement);
   const circuit = registeredCircuit.parse(view);
-  if (entry_name === "" && !isProvedByPool(circuit.system, circuit.artifacts, circuit.witness_only))
+  if (entryName === "" && !isProvedByPool(circuit.system, circuit.artifacts, circuit.witness_only))
     throw new Problem(`${name} needs a prover command. Pass --provers-file with an entry for it.`);
 
   const log = (text: string) => warn(text);
@@ -305,7 +305,7 @@ export async function tryEntry(env: NodeJS.ProcessEnv, trial: Trial): Promise<vo
       program === undefined ? undefined : { program, scratch: cache.scratch, env: withoutSecrets(env) },
     built_in: { off: groth16_prover === "snarkjs" },
   });
-  let began_ms: number | undefined;
+  let beganMs: number | undefined;
   let stopWatching = () => {};
   const options = {
     cache: forTrial(cache, directory),
@@ -316,12 +316,12 @@ export async function tryEntry(env: NodeJS.ProcessEnv, trial: Trial): Promise<vo
       started(run) {
         // If this is the check command, the prover has already responded.
         stopWatching();
-        began_ms ??= performance.now();
+        beganMs ??= performance.now();
         console.log(printable(`$ ${run.map(shellWord).join(" ")}`));
       },
       asked(line) {
         console.log(`> ${withoutControls(line)}`);
-        stopWatching = watchForSilence(directory, command?.done);
+        stopWatching = watchForMissingResponse(directory, command?.done);
       },
       printed: (line) => console.log(withoutControls(line)),
     },
@@ -346,7 +346,7 @@ export async function tryEntry(env: NodeJS.ProcessEnv, trial: Trial): Promise<vo
       stopWatching();
       printCircuitLog(logFile);
     });
-    report(began_ms ?? performance.now() - proved.duration_ms, proved.measured);
+    report(beganMs ?? performance.now() - proved.duration_ms, proved.measured);
     const refusal = await refusalOf?.(proved);
     if (refusal !== undefined) throw new Problem(`The cluster would reject the proof: ${refusal}.`);
     const checked = command?.check === undefined ? "It hasn't been verified" : "It passed the check command";
@@ -354,7 +354,7 @@ export async function tryEntry(env: NodeJS.ProcessEnv, trial: Trial): Promise<vo
   } catch (error) {
     interrupted.signal.throwIfAborted();
     if (!(error instanceof ProverError)) throw error;
-    if (began_ms !== undefined) report(began_ms, error.measured);
+    if (beganMs !== undefined) report(beganMs, error.measured);
     const operator = command?.run.find((word) => SHELL_OPERATOR.test(word));
     if (operator !== undefined)
       warn(
@@ -365,7 +365,7 @@ export async function tryEntry(env: NodeJS.ProcessEnv, trial: Trial): Promise<vo
     for (const part of [prover, threads, cache]) await part.close();
     process.off("SIGINT", interrupt);
     if (savesInput) await saveInput(inputOf(circuit, job), directory);
-    if (began_ms !== undefined) console.log(`The directory is kept: ${directory}`);
+    if (beganMs !== undefined) console.log(`The directory is kept: ${directory}`);
     else if (!savesInput) await rm(directory, { recursive: true, force: true });
   }
 }

@@ -7,7 +7,7 @@ import { join } from "node:path";
 import { type Command, Option } from "commander";
 import { SettingProblem, UsageProblem } from "../../process/problem.ts";
 import { type ClusterChoice, withChoice } from "../connection/flags.ts";
-import { localClusters, requireRunning, trusted } from "../connection/running.ts";
+import { localClusters, requireRunning, trustCluster } from "../connection/running.ts";
 import { type NamedPaths, namedPath } from "../connection/transfers.ts";
 import { stateRootOf } from "../system/directories.ts";
 import { shellWord } from "../terminal/output.ts";
@@ -86,7 +86,7 @@ function localUrl(choice: ClusterChoice): string | undefined {
     const running = localClusters(stateRoot);
     if (running.length === 0) return undefined;
     const usual = running.find(({ router_url }) => new URL(router_url).port === DEFAULT_PORT);
-    if (usual !== undefined) return trusted(usual).router_url;
+    if (usual !== undefined) return trustCluster(usual).router_url;
   }
   return requireRunning(stateRoot, choice.replicas).router_url;
 }
@@ -97,16 +97,16 @@ type PoolFlags = ClusterChoice & {
   readonly file?: NamedPaths;
 };
 
-async function install(folder: string, env: NodeJS.ProcessEnv): Promise<void> {
+async function install(directory: string, env: NodeJS.ProcessEnv): Promise<void> {
   const { requireSystemdForPool } = await import("../install/foreground.ts");
   const { thisMachine } = await import("../install/machine.ts");
   const { installPool } = await import("../install/pool.ts");
   const { orProblem } = await import("../connection/errors.ts");
   const settings = SETTINGS.flatMap(([variable]) => (env[variable] ? [[variable, env[variable]]] : []));
-  requireSystemdForPool(folder, Object.fromEntries(settings));
+  requireSystemdForPool(directory, Object.fromEntries(settings));
   await orProblem(
     "The installation stopped",
-    installPool(thisMachine(), folder, Object.fromEntries(settings)),
+    installPool(thisMachine(), directory, Object.fromEntries(settings)),
   );
 }
 

@@ -8,7 +8,7 @@ import { type TargetFlags, withTarget } from "../connection/flags.ts";
 import { clientFor } from "../connection/target.ts";
 import { commandFor, saveOrExplain } from "../submit/result.ts";
 import { type IdentityFlag, withIdentity } from "../submit/sealing.ts";
-import { TASK_ARGUMENT, wholeId } from "../tasks/task-id.ts";
+import { TASK_ARGUMENT, resolveTaskId } from "../tasks/task-id.ts";
 import { print, printJson, warn } from "../terminal/output.ts";
 
 interface ProofFlags extends TargetFlags, IdentityFlag {
@@ -18,23 +18,23 @@ interface ProofFlags extends TargetFlags, IdentityFlag {
 
 async function showProof(id: string, flags: ProofFlags): Promise<void> {
   const client = clientFor(flags);
-  const task_id = await wholeId(client, id);
-  const task = await client.tasks.get(task_id);
+  const taskId = await resolveTaskId(client, id);
+  const task = await client.tasks.get(taskId);
   if (task.proof === undefined) {
     const advice = endedStatuses.has(task.status)
-      ? `For details, run \`${commandLine(`tasks ${task_id}`)}\``
-      : `To wait for it, run \`${commandFor("watch", task_id, flags)}\``;
-    throw new Problem(`Task ${task_id} has no proof, because its status is ${task.status}. ${advice}.`);
+      ? `For details, run \`${commandLine(`tasks ${taskId}`)}\``
+      : `To wait for it, run \`${commandFor("watch", taskId, flags)}\``;
+    throw new Problem(`Task ${taskId} has no proof, because its status is ${task.status}. ${advice}.`);
   }
   if (flags.calldata) {
-    const answer = client.tasks.proof(task_id, { file: "calldata" });
-    const calldata = String(await answer).trimEnd();
-    return flags.json ? printJson({ task_id, calldata }) : print(calldata);
+    const response = client.tasks.proof(taskId, { file: "calldata" });
+    const calldata = String(await response).trimEnd();
+    return flags.json ? printJson({ task_id: taskId, calldata }) : print(calldata);
   }
   if (task.verified === false) warn("Troika hasn't verified this result, because its circuit is external.");
   if (flags.out === undefined) return printJson(task.proof);
   const files = await saveOrExplain(client, task, flags.out, flags);
-  if (flags.json) printJson({ task_id, files });
+  if (flags.json) printJson({ task_id: taskId, files });
   else for (const file of files) print(file);
 }
 

@@ -19,9 +19,9 @@ import { type Client, ClientError, createClient } from "../../src/client/index.t
 import { json } from "../../src/client/paths.ts";
 import { VERSION } from "../../src/config/version.ts";
 import { printable } from "../../src/telemetry/printable.ts";
-import { splitOf } from "../cluster/cluster-survey.ts";
-import { explained } from "../connection/errors.ts";
-import { required, wholeNumber, withTimeout } from "../connection/flags.ts";
+import { describeSplit } from "../cluster/cluster-survey.ts";
+import { explainError } from "../connection/errors.ts";
+import { required, integerFlag, withTimeout } from "../connection/flags.ts";
 import { currentToken } from "../connection/target.ts";
 import { namedPath } from "../connection/transfers.ts";
 import { type ProofOptions, prove, readProof } from "../smoke/smoke-proof.ts";
@@ -81,12 +81,12 @@ function clientAt(url: string, token: string | undefined): Client {
 }
 
 /**
- * Polls `look` until it succeeds. A string result is an error message, and the last one is thrown after
+ * Polls `poll` until it succeeds. A string result is an error message, and the last one is thrown after
  * `timeout_ms`.
  */
-async function until<Found>(timeout_ms: number, look: () => Promise<Found | string>): Promise<Found> {
-  for (const deadline = Date.now() + timeout_ms; ; ) {
-    const found = await look();
+async function until<Found>(timeoutMs: number, poll: () => Promise<Found | string>): Promise<Found> {
+  for (const deadline = Date.now() + timeoutMs; ; ) {
+    const found = await poll();
     if (typeof found !== "string") return found;
     if (Date.now() > deadline) throw new Problem(found);
     await sleep(POLL_MS);
@@ -126,7 +126,7 @@ const ready: Check = async ({ client, options }) => {
 };
 
 const replicas: Check = async ({ client, options, all, known }) => {
-  const split = splitOf(
+  const split = describeSplit(
     await Promise.all(all.map(async (at) => ({ url: at.url, health: await at.client.health() }))),
   );
   if (split !== undefined) throw new Problem(`${printable(split)}.`);
@@ -244,7 +244,7 @@ const proof: Check = async ({ client, options, known }) => {
  * Rejects incomplete or conflicting task flags. Ignoring them would let the test pass without the proof that
  * the user asked for.
  */
-function requireWholeTask({ circuit, input, file, seal, proof }: SmokeOptions): void {
+function validateTaskFlags({ circuit, input, file, seal, proof }: SmokeOptions): void {
   if ((input ?? file ?? seal) !== undefined) required(circuit, "--circuit flag");
   if (circuit === undefined) return;
   if (!proof) throw new UsageProblem("--circuit can't be used with --no-proof.");
@@ -252,7 +252,7 @@ function requireWholeTask({ circuit, input, file, seal, proof }: SmokeOptions): 
 }
 
 export async function smoke(options: SmokeOptions): Promise<void> {
-  requireWholeTask(options);
+  validateTaskFlags(options);
   const urls = options.urls.map((each) => each.replace(/\/+$/, ""));
   const url = urls.join(",");
   const plain = urls.find((each) => !isLocal(each) && !each.startsWith("https://"));
@@ -307,7 +307,7 @@ export async function smoke(options: SmokeOptions): Promise<void> {
           });
         const where = all.length === 1 ? "" : `at ${address.url}: `;
         throw new Problem(
-          `${name}: ${where}${error instanceof ClientError ? explained(error) : error.message}`,
+          `${name}: ${where}${error instanceof ClientError ? explainError(error) : error.message}`,
         );
       }
     }
@@ -339,7 +339,7 @@ export function smokeCommand(command: Command): void {
     .option(
       "--idle <seconds>",
       "with --thorough: how long to leave the cluster idle before waking it",
-      wholeNumber("idle", 0, IDLE_S_MAX, "seconds"),
+      integerFlag("idle", 0, IDLE_S_MAX, "seconds"),
       IDLE_S,
     )
     .option("--json", "print JSON")

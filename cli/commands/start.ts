@@ -1,7 +1,7 @@
 /** `start` and `demo`: run a local cluster with a worker pool. */
 import type { Command } from "commander";
 import { UsageProblem } from "../../process/problem.ts";
-import { type ClusterChoice, PORT_MAX, replicaCount, wholeNumber } from "../connection/flags.ts";
+import { type ClusterChoice, PORT_MAX, replicaCount, integerFlag } from "../connection/flags.ts";
 import { DEFAULT_PORT } from "../local-cluster/layout.ts";
 import type { Reloader, StartOptions } from "../local-cluster/start.ts";
 import { ROOT, stateRootOf } from "../system/directories.ts";
@@ -16,7 +16,7 @@ interface StartFlags
 }
 
 const THREADS_MAX = 256;
-const FLAGS_OF_A_REPLICA: readonly string[] = ["replicas", "state", "json"];
+const REPLICA_FLAGS: readonly string[] = ["replicas", "state", "json"];
 
 function withStartFlags(command: Command): Command {
   return command
@@ -28,12 +28,12 @@ function withStartFlags(command: Command): Command {
     .option(
       "--threads <n>",
       "number of proving threads (default: one per core, as memory allows)",
-      wholeNumber("threads", 1, THREADS_MAX),
+      integerFlag("threads", 1, THREADS_MAX),
     )
     .option(
       "--port <n>",
       "the router's port; pool metrics use n + 9, replicas use n + 10 and up, and the runtime picks free ports on 127.0.0.1",
-      wholeNumber("port", 1, PORT_MAX),
+      integerFlag("port", 1, PORT_MAX),
       DEFAULT_PORT,
     )
     .option("--state <dir>", "directory for state and logs (default: .troika)");
@@ -76,7 +76,7 @@ export function startCommand(command: Command): void {
         return startCluster(flags, false);
       }
       const other = Object.keys(flags).find(
-        (name) => command.getOptionValueSource(name) === "cli" && !FLAGS_OF_A_REPLICA.includes(name),
+        (name) => command.getOptionValueSource(name) === "cli" && !REPLICA_FLAGS.includes(name),
       );
       if (other !== undefined)
         throw new UsageProblem(`--${other} applies to the entire cluster, not to ${replica}.`);

@@ -6,7 +6,7 @@ import type { WorkerView } from "../../src/api/workers.ts";
 import { type Client, ClientError } from "../../src/client/index.ts";
 import { roleOf } from "../cluster/replica-role.ts";
 import { workerTable } from "../cluster/worker-table.ts";
-import { explained } from "../connection/errors.ts";
+import { explainError } from "../connection/errors.ts";
 import { type TargetFlags, withTarget } from "../connection/flags.ts";
 import { requireRunning } from "../connection/running.ts";
 import { clientFor, urlOf } from "../connection/target.ts";
@@ -17,22 +17,22 @@ type ReplicaReport =
   | { readonly name: string; readonly url: string; readonly status: Status; readonly health: Health }
   | { readonly name: string; readonly url: string; readonly trouble: string };
 
-async function askReplica(client: Client, name: string, url: string): Promise<ReplicaReport> {
+async function fetchReplicaReport(client: Client, name: string, url: string): Promise<ReplicaReport> {
   try {
     const [status, health] = await Promise.all([client.status(name), client.health(name)]);
     return { name, url, status, health };
   } catch (error) {
     if (!(error instanceof ClientError)) throw error;
-    return { name, url, trouble: error.code === "replica-stopped" ? "stopped" : explained(error) };
+    return { name, url, trouble: error.code === "replica-stopped" ? "stopped" : explainError(error) };
   }
 }
 
-async function askWorkers(client: Client): Promise<readonly WorkerView[] | string> {
+async function fetchWorkers(client: Client): Promise<readonly WorkerView[] | string> {
   try {
     return (await client.workers.list({ consistency: "stale", limit: 500, retry_for_ms: 0 })).items;
   } catch (error) {
     if (!(error instanceof ClientError)) throw error;
-    return explained(error);
+    return explainError(error);
   }
 }
 
@@ -69,8 +69,8 @@ async function showStatus(target: TargetFlags): Promise<void> {
       ? requireRunning(stateRootOf(target), target.replicas).members
       : await membersOf(client);
   const [reports, workers] = await Promise.all([
-    Promise.all(members.map(({ name, url }) => askReplica(client, name, url))),
-    askWorkers(client),
+    Promise.all(members.map(({ name, url }) => fetchReplicaReport(client, name, url))),
+    fetchWorkers(client),
   ]);
   if (target.json) return printJson({ replicas: reports, workers });
   const healths = reports.flatMap((report) => ("health" in report ? [report.health] : []));

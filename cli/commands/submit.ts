@@ -87,9 +87,9 @@ async function run(
         "--each with --seal requires --out DIR, where it records which inputs it has submitted.",
       );
     const isLimited = command.getOptionValueSource("timeout") !== "default";
-    const timeout_ms = isLimited ? flags.timeout * 1_000 : undefined;
+    const timeoutMs = isLimited ? flags.timeout * 1_000 : undefined;
     const { submitEach } = await import("../submit/each.ts");
-    return submitEach({ ...flags, circuit, each, input, timeout_ms });
+    return submitEach({ ...flags, circuit, each, input, timeout_ms: timeoutMs });
   }
   if (flags.out !== undefined && !flags.wait)
     throw new UsageProblem(

@@ -4,11 +4,11 @@ import type { Command } from "commander";
 import { headline } from "../../src/api/headline.ts";
 import type { List, TaskView } from "../../src/api/tasks.ts";
 import type { Client, TaskFilter } from "../../src/client/client.ts";
-import { type TargetFlags, wholeNumber, withTarget } from "../connection/flags.ts";
+import { type TargetFlags, integerFlag, withTarget } from "../connection/flags.ts";
 import { clientFor } from "../connection/target.ts";
 import { statusOption, warnOfUnknownCircuit } from "../tasks/filter-flags.ts";
 import { errorWithCause, reproduceHint } from "../tasks/task-error.ts";
-import { TASK_ARGUMENT, wholeId } from "../tasks/task-id.ts";
+import { TASK_ARGUMENT, resolveTaskId } from "../tasks/task-id.ts";
 import { relativesOf, relativesReader, treeRows } from "../tasks/task-tree.ts";
 import { linesOf, printJson, table } from "../terminal/output.ts";
 import { fileSize } from "../terminal/progress.ts";
@@ -56,11 +56,11 @@ function withLines(cells: readonly string[], text: string): readonly (readonly s
 
 async function showTask(id: string, flags: TargetFlags): Promise<void> {
   const client = clientFor(flags);
-  const task_id = await wholeId(client, id);
+  const taskId = await resolveTaskId(client, id);
   const [task, attempts, relatives] = await Promise.all([
-    client.tasks.get(task_id),
-    client.tasks.attempts(task_id),
-    relativesOf(client, task_id),
+    client.tasks.get(taskId),
+    client.tasks.attempts(taskId),
+    relativesOf(client, taskId),
   ]);
   const { parents = [], children = [] } = relatives ?? {};
   const family = parents.length + children.length === 0 ? {} : { parents, children };
@@ -81,7 +81,7 @@ async function showTask(id: string, flags: TargetFlags): Promise<void> {
     ),
   );
   if (parents.length + children.length > 0) {
-    const { read, names } = await relativesReader(client, task_id);
+    const { read, names } = await relativesReader(client, taskId);
     for (const direction of ["parents", "children"] as const) {
       const rows = await treeRows(read, relatives, direction, names);
       if (rows.length > 0) console.log(`\n${table(rows)}`);
@@ -180,7 +180,7 @@ export function tasksCommand(command: Command): void {
     .option("--name <name>", "only tasks with exactly this name")
     .option("--id <part>", "only tasks that match this partial or short ID")
     .option("--unmatched", "only waiting tasks whose requirements no worker meets")
-    .option("--limit <n>", "maximum number of tasks to show", wholeNumber("limit", 1, LIMIT_MAX), LIMIT)
+    .option("--limit <n>", "maximum number of tasks to show", integerFlag("limit", 1, LIMIT_MAX), LIMIT)
     .action((id: string | undefined, flags: TasksFlags) =>
       id === undefined ? showTasks(flags) : showTask(id, flags),
     );

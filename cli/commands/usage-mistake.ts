@@ -1,7 +1,7 @@
 /** Explains a command line that Commander has rejected. */
 import type { Command, CommanderError } from "commander";
 import { sentence } from "../../process/sentence.ts";
-import { nearMiss } from "../../src/config/near-miss.ts";
+import { closestMatch } from "../../src/config/near-miss.ts";
 import { tokenVerbAdvice } from "./synonyms.ts";
 
 const USE_FILTER = "To select several tasks, use a filter such as --tag or --status.";
@@ -17,7 +17,7 @@ function unknownSubcommand(called: Command): string | undefined {
     .createHelp()
     .visibleCommands(called)
     .map((command) => command.name());
-  const meant = nearMiss(verb, verbs);
+  const meant = closestMatch(verb, verbs);
   return `Unknown command '${verb}'. ${meant ? `Did you mean ${meant}?` : `Available commands: ${verbs.join(", ")}.`}`;
 }
 

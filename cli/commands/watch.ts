@@ -6,25 +6,25 @@ import { Problem } from "../../process/problem.ts";
 import { sentence } from "../../process/sentence.ts";
 import { endedStatuses } from "../../src/api/constants.ts";
 import { headline } from "../../src/api/headline.ts";
-import type { TaskAnswer } from "../../src/api/tasks.ts";
+import type { TaskResponse } from "../../src/api/tasks.ts";
 import { pause, RETRY_FOR_MS } from "../../src/client/channel.ts";
 import { ClientError, isUntrusted } from "../../src/client/errors.ts";
 import type { Client, StoredFile } from "../../src/client/index.ts";
-import { explained } from "../connection/errors.ts";
+import { explainError } from "../connection/errors.ts";
 import { type TargetFlags, withTarget, withTimeout } from "../connection/flags.ts";
 import { clientFor, type Target } from "../connection/target.ts";
 import { commandFor, type ResultFlags, saveOrExplain, warnIfOutIsFile } from "../submit/result.ts";
 import { withIdentity } from "../submit/sealing.ts";
 import { missingWorker, WORKER_MISSING_MS } from "../tasks/missing-worker.ts";
 import { errorWithCause, reproduceHint } from "../tasks/task-error.ts";
-import { TASK_ARGUMENT, titleOf, wholeId } from "../tasks/task-id.ts";
+import { TASK_ARGUMENT, titleOf, resolveTaskId } from "../tasks/task-id.ts";
 import { linesOf, print, printJson, short } from "../terminal/output.ts";
 import { fileSize } from "../terminal/progress.ts";
 
 /** The long-poll duration. It is short because we see status changes only between polls. */
 const POLL_S = 0.5;
 /** The router responds within this time, even without a quorum. */
-const ANSWER_MS = 5_000;
+const RESPONSE_MS = 5_000;
 
 export interface WatchOptions extends ResultFlags {
   readonly task_id: string;
@@ -42,7 +42,7 @@ function progress(json: boolean): (word: string, text: string) => void {
   };
 }
 
-function describe(task: TaskAnswer): string {
+function describe(task: TaskResponse): string {
   const { waiting, error } = task;
   if (waiting !== undefined && waiting.for !== "proof") {
     const next = waiting.until && `It will be tried by ${waiting.until}.`;
@@ -87,13 +87,13 @@ export async function follow(client: Client, options: WatchOptions): Promise<voi
   const say = progress(json);
   const began = Date.now();
   const deadline = began + timeout_ms;
-  let look_for_worker_at = Math.min(began + WORKER_MISSING_MS, deadline);
+  let lookForWorkerAt = Math.min(began + WORKER_MISSING_MS, deadline);
   let seen = "";
   function show(word: string, text: string, attempt = 0): void {
     if (seen !== `${word} ${attempt} ${text}`) say(word, text);
     seen = `${word} ${attempt} ${text}`;
   }
-  function endIfLate(state: string): void {
+  function throwIfTimedOut(state: string): void {
     if (Date.now() < deadline) return;
     throw new Problem(
       `Task ${task_id} ${state}. To keep waiting, run \`${commandFor("watch", task_id, options)}\`.`,
@@ -102,8 +102,8 @@ export async function follow(client: Client, options: WatchOptions): Promise<voi
   for (;;) {
     const task = await taskOrOutage(client, task_id);
     if (task instanceof ClientError) {
-      show("unknown", explained(task));
-      endIfLate(`has an unknown status: ${explained(task)} (${task.code})`);
+      show("unknown", explainError(task));
+      throwIfTimedOut(`has an unknown status: ${explainError(task)} (${task.code})`);
       await pause(1_000 * POLL_S, undefined);
       continue;
     }
@@ -111,12 +111,12 @@ export async function follow(client: Client, options: WatchOptions): Promise<voi
     show(task.status, describe(task), task.attempt);
     if (endedStatuses.has(task.status)) return conclude(client, task, options);
     // Skip our advice if the cluster has already reported that there is no worker.
-    if (task.status === "pending" && task.waiting?.for !== "worker" && Date.now() >= look_for_worker_at) {
-      look_for_worker_at = Number.POSITIVE_INFINITY;
+    if (task.status === "pending" && task.waiting?.for !== "worker" && Date.now() >= lookForWorkerAt) {
+      lookForWorkerAt = Number.POSITIVE_INFINITY;
       const advice = await missingWorker(client, task.circuit);
       if (advice !== undefined) say("pending", advice);
     }
-    endIfLate(`is still ${task.status} after ${timeout_ms / 1_000} s`);
+    throwIfTimedOut(`is still ${task.status} after ${timeout_ms / 1_000} s`);
   }
 }
 
@@ -124,14 +124,14 @@ export async function follow(client: Client, options: WatchOptions): Promise<voi
  * Polls the task, returning retryable errors instead of throwing them. Workers keep proving during an outage,
  * so we keep waiting.
  */
-function taskOrOutage(client: Client, task_id: string): Promise<TaskAnswer | ClientError> {
-  return client.tasks.get(task_id, { wait: POLL_S }).catch((error: unknown) => {
+function taskOrOutage(client: Client, taskId: string): Promise<TaskResponse | ClientError> {
+  return client.tasks.get(taskId, { wait: POLL_S }).catch((error: unknown) => {
     if (error instanceof ClientError && error.retryable && !isUntrusted(error.cause)) return error;
     throw error;
   });
 }
 
-async function conclude(client: Client, task: TaskAnswer, options: WatchOptions): Promise<void> {
+async function conclude(client: Client, task: TaskResponse, options: WatchOptions): Promise<void> {
   const { json, out } = options;
   const { status } = task;
   if (json) printJson(task);
@@ -151,7 +151,7 @@ async function conclude(client: Client, task: TaskAnswer, options: WatchOptions)
 
 type Row = readonly [name: string, value: string];
 
-function summary(task: TaskAnswer, saved: readonly string[] | undefined): readonly Row[] {
+function summary(task: TaskResponse, saved: readonly string[] | undefined): readonly Row[] {
   const files = saved?.map((path): Row => ["saved", path]);
   if (task.verified !== undefined) {
     return [
@@ -175,7 +175,7 @@ function summary(task: TaskAnswer, saved: readonly string[] | undefined): readon
  * timeout, even without a quorum.
  */
 export function waitingClient(options: Target & { readonly timeout_ms: number }): Client {
-  return clientFor(options, Math.min(RETRY_FOR_MS, Math.max(0, options.timeout_ms - ANSWER_MS)));
+  return clientFor(options, Math.min(RETRY_FOR_MS, Math.max(0, options.timeout_ms - RESPONSE_MS)));
 }
 
 export function watchCommand(command: Command): void {
@@ -185,6 +185,6 @@ export function watchCommand(command: Command): void {
     .action(async (id: string, flags: TargetFlags & { readonly timeout: number }) => {
       const options = { ...flags, timeout_ms: flags.timeout * 1_000 };
       const client = waitingClient(options);
-      await follow(client, { ...options, task_id: await wholeId(client, id) });
+      await follow(client, { ...options, task_id: await resolveTaskId(client, id) });
     });
 }

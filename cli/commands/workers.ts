@@ -16,15 +16,15 @@ async function allWorkers(client: Client): Promise<readonly WorkerView[]> {
   return workers;
 }
 
-async function showWorkers(worker_id: string | undefined, { json, ...target }: TargetFlags): Promise<void> {
+async function showWorkers(workerId: string | undefined, { json, ...target }: TargetFlags): Promise<void> {
   const client = clientFor(target);
   const items = await allWorkers(client);
-  if (worker_id === undefined || (LIST.includes(worker_id) && !byPool(items).has(worker_id)))
+  if (workerId === undefined || (LIST.includes(workerId) && !byPool(items).has(workerId)))
     return json ? printJson({ items }) : console.log(workerTable(items));
   // A pool that only runs prover commands has no worker with the pool's own ID.
-  const pool = byPool(items).get(worker_id);
-  if (json && pool?.every((worker) => worker.worker_id !== worker_id)) return printJson({ items: pool });
-  const worker = () => client.workers.get(worker_id);
+  const pool = byPool(items).get(workerId);
+  if (json && pool?.every((worker) => worker.worker_id !== workerId)) return printJson({ items: pool });
+  const worker = () => client.workers.get(workerId);
   if (json) printJson(await worker());
   else console.log(workerTable(pool ?? [await worker()]));
 }
@@ -36,9 +36,9 @@ export function workersCommand(command: Command): void {
 export function drainCommand(command: Command): void {
   withTarget(command)
     .argument("<worker>", "ID of the worker")
-    .action(async (worker_id: string, flags: TargetFlags) => {
-      await clientFor(flags).workers.drain(worker_id);
-      if (flags.json) printJson({ worker_id, draining: true });
-      else print(`${worker_id} will finish its current tasks, and won't receive new ones.`);
+    .action(async (workerId: string, flags: TargetFlags) => {
+      await clientFor(flags).workers.drain(workerId);
+      if (flags.json) printJson({ worker_id: workerId, draining: true });
+      else print(`${workerId} will finish its current tasks, and won't receive new ones.`);
     });
 }

@@ -61,7 +61,7 @@ function caFileError(): string | undefined {
 }
 
 /** Returns the error's message and our advice, without a final period, for use in a longer message. */
-export function explained({ code, message, cause }: ClientError): string {
+export function explainError({ code, message, cause }: ClientError): string {
   const caError = isUntrusted(cause) ? caFileError() : undefined;
   if (caError !== undefined)
     return `the server's certificate is from an unknown CA, and NODE_EXTRA_CA_CERTS can't be used (${caError}). Set it to the path of the cluster's ca.pem`;
@@ -89,7 +89,7 @@ export function asProblem(error: unknown, outcome?: string): unknown {
   if (!(error instanceof ClientError)) return error;
   // The request ID is for searching the cluster's log, which only helps if the cluster is at fault.
   const request = error.status >= 500 && error.request_id ? `, request ${error.request_id}` : "";
-  const problem = new Problem(`${sentence(explained(error))} (${error.code}${request})${after}`);
+  const problem = new Problem(`${sentence(explainError(error))} (${error.code}${request})${after}`);
   problem.cause = error;
   return problem;
 }

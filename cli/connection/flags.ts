@@ -26,7 +26,7 @@ export const TARGET_HEADING = "Cluster options:";
 const TIMEOUT_S = 120;
 const TIMEOUT_S_MAX = 86_400;
 
-export function wholeNumber(flag: string, min: number, max: number, unit?: string): (text: string) => number {
+export function integerFlag(flag: string, min: number, max: number, unit?: string): (text: string) => number {
   return (text) => {
     const value = Number(text);
     if (/^-?\d+$/.test(text) && value >= min && value <= max) return value;
@@ -91,7 +91,7 @@ export function withTimeout(command: Command, what = "the result of an accepted 
   return command.option(
     "--timeout <seconds>",
     `how long to wait for ${what}`,
-    wholeNumber("timeout", 1, TIMEOUT_S_MAX, "seconds"),
+    integerFlag("timeout", 1, TIMEOUT_S_MAX, "seconds"),
     TIMEOUT_S,
   );
 }

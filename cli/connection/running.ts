@@ -28,7 +28,7 @@ export function localClusters(stateRoot: string): readonly Running[] {
 }
 
 /** Makes this process trust the certificate of the cluster, if it has one. */
-export function trusted(cluster: Running): Running {
+export function trustCluster(cluster: Running): Running {
   if (cluster.certificate !== undefined)
     setDefaultCACertificates([...getCACertificates("default"), readFileSync(cluster.certificate, "utf8")]);
   return cluster;
@@ -84,5 +84,5 @@ export function requireRunning(
       `Several local clusters are running. Select one with --replicas ${running.map(({ members }) => members.length).join(" or ")}.`,
     );
   }
-  return trusted(only);
+  return trustCluster(only);
 }

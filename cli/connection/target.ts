@@ -15,7 +15,7 @@ export interface Target extends ClusterChoice {
    * Called with every response, including those to the client's own probes. Use it to read headers, which the
    * client doesn't expose.
    */
-  readonly onAnswer?: (url: URL, answer: Response) => void;
+  readonly onAnswer?: (url: URL, response: Response) => void;
 }
 
 /** Returns the addresses, separated by commas, or undefined for the running local cluster. */
@@ -71,7 +71,7 @@ export function urlsOf(target: Target): readonly string[] {
   return (urlOf(target) ?? requireRunning(stateRootOf(target), target.replicas).router_url).split(",");
 }
 
-export function clientOptions(target: Target, retry_for_ms?: number): ClientOptions {
+export function clientOptions(target: Target, retryForMs?: number): ClientOptions {
   const url = urlsOf(target).join(",");
   const token = currentToken();
   return {
@@ -82,10 +82,10 @@ export function clientOptions(target: Target, retry_for_ms?: number): ClientOpti
     }),
     onWarning: warnOnce,
     ...(token === undefined ? {} : { token: () => currentToken() ?? token }),
-    ...(retry_for_ms === undefined ? {} : { retry_for_ms }),
+    ...(retryForMs === undefined ? {} : { retry_for_ms: retryForMs }),
   };
 }
 
-export function clientFor(target: Target, retry_for_ms?: number): Client {
-  return createClient(clientOptions(target, retry_for_ms));
+export function clientFor(target: Target, retryForMs?: number): Client {
+  return createClient(clientOptions(target, retryForMs));
 }

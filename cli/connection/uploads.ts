@@ -8,8 +8,8 @@ import { releaseHolds } from "../../src/client/holds.ts";
 const KEEP_MS = 3_600_000;
 const uploaded: string[] = [];
 
-export function noteUpload(file_id: string): void {
-  uploaded.push(file_id);
+export function noteUpload(fileId: string): void {
+  uploaded.push(fileId);
 }
 
 export function releaseUploads(): Promise<void> {

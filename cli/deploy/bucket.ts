@@ -4,10 +4,10 @@
  */
 import { readFileSync } from "node:fs";
 import { parse, stringify } from "smol-toml";
-import { writeWhole } from "../../process/files/write-whole.ts";
+import { writeAtomically } from "../../process/files/write-whole.ts";
 import { Problem } from "../../process/problem.ts";
 import { describeError } from "../../process/system-error.ts";
-import { askWrangler } from "../project/wrangler.ts";
+import { execWrangler } from "../project/wrangler.ts";
 import { print, shellWord, warn } from "../terminal/output.ts";
 import type { DeployTarget } from "./deploy-target.ts";
 import type { Deployed } from "./deployed.ts";
@@ -86,7 +86,7 @@ async function configure({ path, environment }: DeployTarget, bucket: Bucket): P
   const text = old + `\n${stringify(patch).trim()}\n`.replaceAll("\n", old.includes("\r\n") ? "\r\n" : "\n");
   // Check that the result still parses, since TOML doesn't allow extending an inline array.
   parse(text.replace(/^\uFEFF/, ""));
-  await writeWhole(new Map([[path, text]]));
+  await writeAtomically(new Map([[path, text]]));
 }
 
 /**
@@ -100,10 +100,10 @@ export async function addBucket(
   id: string,
   jurisdiction: string | undefined,
 ): Promise<void> {
-  const bucket_name = `${stemOf(target.script)}-files-${id}`;
-  const place = jurisdiction === undefined ? [] : ["--jurisdiction", jurisdiction];
+  const bucketName = `${stemOf(target.script)}-files-${id}`;
+  const jurisdictionArgs = jurisdiction === undefined ? [] : ["--jurisdiction", jurisdiction];
   try {
-    await askWrangler(root, ["r2", "bucket", "create", bucket_name, ...place, ...target.account]);
+    await execWrangler(root, ["r2", "bucket", "create", bucketName, ...jurisdictionArgs, ...target.account]);
   } catch (error) {
     const { stderr = "", message } = error as Error & { readonly stderr?: string };
     if (stderr.includes(NO_SUBSCRIPTION))
@@ -112,15 +112,17 @@ export async function addBucket(
       );
     if (!stderr.includes(OWNED_ALREADY))
       throw new Problem(
-        `wrangler could not create the bucket ${bucket_name}:\n${stderr.trim() || message}\nNothing was deployed.`,
+        `wrangler could not create the bucket ${bucketName}:\n${stderr.trim() || message}\nNothing was deployed.`,
       );
   }
-  await configure(target, { binding: "FILES", bucket_name, ...(jurisdiction && { jurisdiction }) }).catch(
-    (error: Error) => {
-      throw new Problem(
-        `Couldn't update the configuration:\n${describeError(error, target.path)}\nAdd the bucket ${bucket_name} to its r2_buckets with the binding FILES, then rerun the command. Nothing was deployed.`,
-      );
-    },
-  );
-  print(`Created the bucket ${bucket_name}, and added it to ${target.path}. Commit that change.`);
+  await configure(target, {
+    binding: "FILES",
+    bucket_name: bucketName,
+    ...(jurisdiction && { jurisdiction }),
+  }).catch((error: Error) => {
+    throw new Problem(
+      `Couldn't update the configuration:\n${describeError(error, target.path)}\nAdd the bucket ${bucketName} to its r2_buckets with the binding FILES, then rerun the command. Nothing was deployed.`,
+    );
+  });
+  print(`Created the bucket ${bucketName}, and added it to ${target.path}. Commit that change.`);
 }

@@ -28,7 +28,7 @@ export interface RollingOptions extends Layout {
  * Makes the script's replica restart immediately. By default, a busy one keeps running the old code for
  * minutes.
  */
-const AT_ONCE = ["--durable-objects-code-update-mode", "immediate"];
+const IMMEDIATE_UPDATE_ARGS = ["--durable-objects-code-update-mode", "immediate"];
 
 export async function deployRolling(options: RollingOptions): Promise<void> {
   const { raw, replicas, group, dry, say } = options;
@@ -46,8 +46,8 @@ export async function deployRolling(options: RollingOptions): Promise<void> {
     return;
   }
   await group.healthy();
-  const places = await placesOf(group);
-  const vars = { PEERS: peersOf(places) };
+  const addresses = await memberAddresses(group);
+  const vars = { PEERS: peersOf(addresses) };
   for (const script of missing) await send(options, script, [script], vars);
   await deployEach(options, group, scripts);
   const moved = await spread(group, scripts, say);
@@ -56,7 +56,7 @@ export async function deployRolling(options: RollingOptions): Promise<void> {
 }
 
 /** The address of each member. */
-async function placesOf(group: RunningGroup): Promise<ReadonlyMap<string, string>> {
+async function memberAddresses(group: RunningGroup): Promise<ReadonlyMap<string, string>> {
   const { members } = await group.view();
   return new Map(members.map(({ node_id, address }) => [node_id, address ?? "REPLICA"]));
 }
@@ -67,20 +67,20 @@ async function deployEach(
   group: RunningGroup,
   scripts: readonly Script[],
 ): Promise<void> {
-  const places = await placesOf(group);
-  const vars = { PEERS: peersOf(places), DEPLOYMENT: randomUUID() };
+  const addresses = await memberAddresses(group);
+  const vars = { PEERS: peersOf(addresses), DEPLOYMENT: randomUUID() };
   const { leader } = await group.view();
-  const leading = places.get(leader ?? "");
+  const leading = addresses.get(leader ?? "");
   const inOrder = scripts.toSorted((a, b) => Number(a.binding === leading) - Number(b.binding === leading));
   for (const script of inOrder) {
     const { leader: now } = await group.view();
-    const successor = [...places].find(([, address]) => address !== script.binding)?.[0];
-    if (places.get(now ?? "") === script.binding && successor !== undefined) {
+    const successor = [...addresses].find(([, address]) => address !== script.binding)?.[0];
+    if (addresses.get(now ?? "") === script.binding && successor !== undefined) {
       await group.handOver(successor);
       options.say(`${successor} is now the leader`);
     }
     await send(options, script, scripts, vars);
-    const restarted = [...places].flatMap(([name, address]) => (address === script.binding ? [name] : []));
+    const restarted = [...addresses].flatMap(([name, address]) => (address === script.binding ? [name] : []));
     await group.healthy(vars.DEPLOYMENT, restarted);
   }
 }
@@ -93,10 +93,10 @@ async function spread(
 ): Promise<boolean> {
   let moved = false;
   for (const [at, { name, binding }] of scripts.entries()) {
-    const places = [...(await placesOf(group))];
-    if (places.some(([, address]) => address === binding)) continue;
-    const colocated = places.filter(
-      ([, address], nth) => places.findIndex(([, other]) => other === address) !== nth,
+    const addresses = [...(await memberAddresses(group))];
+    if (addresses.some(([, address]) => address === binding)) continue;
+    const colocated = addresses.filter(
+      ([, address], nth) => addresses.findIndex(([, other]) => other === address) !== nth,
     );
     const [replica] = colocated.find(([member]) => member === `coordinator-${at + 1}`) ?? colocated[0] ?? [];
     if (replica === undefined) continue;
@@ -115,7 +115,7 @@ async function send(
   vars: Readonly<Record<string, string>>,
 ): Promise<void> {
   await withConfiguration(path, script.name, configurationOf(raw, script, reached, vars), (file) =>
-    wrangler(["--config", file, ...AT_ONCE]),
+    wrangler(["--config", file, ...IMMEDIATE_UPDATE_ARGS]),
   );
   if (!dry) say(`${script.name} is deployed`);
 }

@@ -86,11 +86,11 @@ function splitFlags(args: readonly string[]): { readonly flags: Flags; readonly 
  * Reads the environment as wrangler will see it, including `.env` files. We use its function for local
  * secrets, which is the only access to its loader.
  */
-async function variablesIn(folder: string, flags: Flags): Promise<Variables> {
+async function variablesIn(directory: string, flags: Flags): Promise<Variables> {
   const { unstable_getVarsForDev } = await import("wrangler");
   const stems = [".env", ...(flags.env ?? []).map((name) => `.env.${name}`)];
   const files = (flags["env-file"] ?? stems.flatMap((stem) => [stem, `${stem}.local`])).map((file) =>
-    resolve(folder, file),
+    resolve(directory, file),
   );
   const { env } = process;
   process.env = { ...env, CLOUDFLARE_LOAD_DEV_VARS_FROM_DOT_ENV: "true" };
@@ -146,12 +146,12 @@ export async function deployTarget(
     throw new UsageProblem(
       "--dispatch-namespace isn't supported, because Troika can't check a cluster inside a dispatch namespace.",
     );
-  const folder = resolve(root, ...(flags.cwd ?? []));
-  const variables = await variablesIn(folder, flags);
+  const directory = resolve(root, ...(flags.cwd ?? []));
+  const variables = await variablesIn(directory, flags);
   if (rolling) requireOwnNames(flags, variables);
   const path = flags.config
-    ? resolve(flags.cwd ? folder : ".", ...flags.config)
-    : await prepareProject(folder);
+    ? resolve(flags.cwd ? directory : ".", ...flags.config)
+    : await prepareProject(directory);
   const environment = (flags.env?.[0] ?? variables.CLOUDFLARE_ENV) || undefined;
   const { config, raw } = await read(path, environment);
   const source = environment === undefined ? path : `the environment ${environment} of ${path}`;
@@ -177,7 +177,7 @@ export async function deployTarget(
     script,
     is_renamed: script !== chosen,
     isWorkersBuild: Boolean(process.env.WORKERS_CI || variables.WRANGLER_CI_MATCH_TAG),
-    secrets_file: flags["secrets-file"] && resolve(folder, ...flags["secrets-file"]),
+    secrets_file: flags["secrets-file"] && resolve(directory, ...flags["secrets-file"]),
     account: ["--config", path, ...written(["cwd", "env", "env-file", "profile"])],
     api: variables,
     args: [...rest, ...written(FLAGS.filter((name) => name !== "config"))],

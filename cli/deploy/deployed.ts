@@ -4,7 +4,7 @@
  */
 import * as z from "zod";
 import { Problem } from "../../process/problem.ts";
-import { askWrangler } from "../project/wrangler.ts";
+import { execWrangler } from "../project/wrangler.ts";
 
 export interface Deployed {
   /** The names of the Durable Object bindings for replicas. */
@@ -52,17 +52,19 @@ export function deployedOf(bindings: readonly z.output<typeof binding>[]): Deplo
  * @param flags Wrangler flags that select the configuration and account.
  */
 export function readDeployed(root: string, flags: readonly string[]): ReadDeployed {
-  async function ask(script: string, ...command: readonly string[]): Promise<unknown> {
-    const stdout = await askWrangler(root, [...command, "--name", script, "--json", ...flags]);
+  async function queryWrangler(script: string, ...command: readonly string[]): Promise<unknown> {
+    const stdout = await execWrangler(root, [...command, "--name", script, "--json", ...flags]);
     // Skip anything before the JSON, such as wrangler's notice about using a proxy.
     return JSON.parse(stdout.slice(stdout.search(/^\{/m)));
   }
   return async (script) => {
     let isFound = false;
     try {
-      const { versions } = deployment.parse(await ask(script, "deployments", "status"));
+      const { versions } = deployment.parse(await queryWrangler(script, "deployments", "status"));
       isFound = true;
-      const all = await Promise.all(versions.map((one) => ask(script, "versions", "view", one.version_id)));
+      const all = await Promise.all(
+        versions.map((one) => queryWrangler(script, "versions", "view", one.version_id)),
+      );
       return deployedOf(all.flatMap((one) => version.parse(one).resources.bindings));
     } catch (error) {
       const { stderr, message } = error as Error & { readonly stderr?: string };

@@ -62,13 +62,13 @@ function requireTroika({ path }: DeployTarget, { existing }: Layout): void {
 export class FirstDeployment {
   readonly #target: DeployTarget;
   readonly #layout: Layout;
-  readonly #folder: string;
+  readonly #directory: string;
   readonly #token: string;
 
-  private constructor(target: DeployTarget, layout: Layout, folder: string, token: string) {
+  private constructor(target: DeployTarget, layout: Layout, directory: string, token: string) {
     this.#target = target;
     this.#layout = layout;
-    this.#folder = folder;
+    this.#directory = directory;
     this.#token = token;
   }
 
@@ -81,10 +81,10 @@ export class FirstDeployment {
     layout: Layout,
     read: ReadDeployed,
   ): Promise<FirstDeployment | undefined> {
-    const folder = join(dirname(target.path), `${target.script}-${OPERATOR}`);
-    const names = existsSync(folder) ? readdirSync(folder) : [];
+    const directory = join(dirname(target.path), `${target.script}-${OPERATOR}`);
+    const names = existsSync(directory) ? readdirSync(directory) : [];
     const isUnfinished = names.includes("token") && !names.includes("url");
-    const token = isUnfinished ? readText(join(folder, "token")).trim() : randomToken();
+    const token = isUnfinished ? readText(join(directory, "token")).trim() : randomToken();
     const isUploaded = [...layout.existing.values()].some(({ vars }) => vars.DEPLOYMENT !== idOf(token));
     if (isUploaded && (await hasOtherTokens(target, layout, read, idOf(token)))) return undefined;
     if (target.isWorkersBuild)
@@ -97,9 +97,9 @@ export class FirstDeployment {
       : names.every((name) => [GITIGNORE, ".token.partial"].includes(name));
     if (!isOurs)
       throw new Problem(
-        `${folder} already exists, but ${isUploaded ? `the Worker ${target.script} has no tokens` : `this account has no Worker named ${target.script}`}. Check that wrangler uses the right account. If it does, move that directory elsewhere, and rerun the command to create a new token. Nothing was deployed.`,
+        `${directory} already exists, but ${isUploaded ? `the Worker ${target.script} has no tokens` : `this account has no Worker named ${target.script}`}. Check that wrangler uses the right account. If it does, move that directory elsewhere, and rerun the command to create a new token. Nothing was deployed.`,
       );
-    return new FirstDeployment(target, layout, folder, token);
+    return new FirstDeployment(target, layout, directory, token);
   }
 
   /** Whether something other than this setup uploaded the Worker. */
@@ -110,9 +110,9 @@ export class FirstDeployment {
 
   /** Saves the token and creates a bucket if needed. Returns additional arguments for wrangler. */
   async prepare(root: string, jurisdiction: string | undefined): Promise<readonly string[]> {
-    const [secrets, id] = [join(this.#folder, "tokens.json"), idOf(this.#token)];
+    const [secrets, id] = [join(this.#directory, "tokens.json"), idOf(this.#token)];
     await orProblem("Nothing was deployed", this.#save(secrets));
-    print(`Setting up a new cluster. Its operator token is in ${this.#folder}.`);
+    print(`Setting up a new cluster. Its operator token is in ${this.#directory}.`);
     const { existing, replicas } = this.#layout;
     if (!hasStore(this.#target) && !existing.get(this.#target.script)?.secrets.includes("S3_URL"))
       await addBucket(root, this.#target, id, jurisdiction);
@@ -127,11 +127,11 @@ export class FirstDeployment {
   }
 
   async #save(secrets: string): Promise<void> {
-    mkdirSync(this.#folder, { recursive: true, mode: 0o700 });
-    ignoreInGit(this.#folder);
-    await writePrivate(this.#folder, { token: this.#token });
+    mkdirSync(this.#directory, { recursive: true, mode: 0o700 });
+    ignoreInGit(this.#directory);
+    await writePrivate(this.#directory, { token: this.#token });
     if (!existsSync(secrets)) await writeTokens(secrets, [tokenEntry(OPERATOR, "operator", this.#token)]);
-    await flush(dirname(this.#folder)).catch(() => {});
+    await flush(dirname(this.#directory)).catch(() => {});
   }
 
   /**
@@ -147,17 +147,17 @@ export class FirstDeployment {
     print(`Waiting for the cluster at ${url} to become healthy. A new address can take a few minutes.`);
     try {
       await new RunningGroup(createClient({ url, token: this.#token })).healthy();
-      await writePrivate(this.#folder, { url });
+      await writePrivate(this.#directory, { url });
     } catch (error) {
       throw new Problem(
-        `${(error as Error).message}\nThe Worker is deployed, and its token is in ${this.#folder}. Rerun the command to continue.`,
+        `${(error as Error).message}\nThe Worker is deployed, and its token is in ${this.#directory}. Rerun the command to continue.`,
       );
     }
     print(`The cluster is healthy. Its dashboard is at ${url}/dashboard`);
-    print(`Keep a copy of ${this.#folder}, because Cloudflare has only the token's hash.`);
+    print(`Keep a copy of ${this.#directory}, because Cloudflare has only the token's hash.`);
     print("To use the cluster, and to add a proving machine:");
     print(
-      `  export TROIKA_URL=${shellWord(url)} TROIKA_TOKEN=$(cat ${shellWord(join(this.#folder, "token"))})`,
+      `  export TROIKA_URL=${shellWord(url)} TROIKA_TOKEN=$(cat ${shellWord(join(this.#directory, "token"))})`,
     );
     print(`  ${commandLine("token")} gpu-1 prover --out gpu-1`);
   }

@@ -29,17 +29,17 @@ export async function readLayout(read: ReadDeployed, name: string, configured: n
 }
 
 /** Returns the cluster's deployed `PEERS` setting, if any of its scripts has one. */
-export function deployedPeers({ existing }: Layout, cluster_id: string): string | undefined {
-  return scriptsWith(existing, cluster_id).find(({ vars }) => vars.PEERS)?.vars.PEERS;
+export function deployedPeers({ existing }: Layout, clusterId: string): string | undefined {
+  return scriptsWith(existing, clusterId).find(({ vars }) => vars.PEERS)?.vars.PEERS;
 }
 
 /**
  * Checks whether the cluster is fully deployed, in a single script or in several. If it isn't, `--first` is
  * allowed to create it, resume an interrupted deployment, or restore bindings that `wrangler deploy` removed.
  */
-export function isBootstrapped(layout: Layout, cluster_id: string): boolean {
-  const own = scriptsWith(layout.existing, cluster_id);
-  if (deployedPeers(layout, cluster_id) === undefined) return own.length > 0;
+export function isBootstrapped(layout: Layout, clusterId: string): boolean {
+  const own = scriptsWith(layout.existing, clusterId);
+  if (deployedPeers(layout, clusterId) === undefined) return own.length > 0;
   return own.filter(({ replicas }) => replicas.length >= layout.replicas).length === layout.replicas;
 }
 
@@ -49,14 +49,14 @@ export function isBootstrapped(layout: Layout, cluster_id: string): boolean {
  */
 export function requireSameJurisdiction(
   { existing }: Layout,
-  cluster_id: string,
+  clusterId: string,
   wanted: string | undefined,
 ): void {
-  for (const { vars } of scriptsWith(existing, cluster_id)) {
+  for (const { vars } of scriptsWith(existing, clusterId)) {
     const deployed = vars.JURISDICTION?.trim() || undefined;
     if (deployed === wanted) continue;
     throw new Problem(
-      `The cluster ${cluster_id} runs ${deployed === undefined ? "without JURISDICTION" : `with JURISDICTION=${deployed}`}, and that setting can't be changed. To move the data, export it, deploy with a new CLUSTER_ID, and import it. Nothing was deployed.`,
+      `The cluster ${clusterId} runs ${deployed === undefined ? "without JURISDICTION" : `with JURISDICTION=${deployed}`}, and that setting can't be changed. To move the data, export it, deploy with a new CLUSTER_ID, and import it. Nothing was deployed.`,
     );
   }
 }
@@ -65,8 +65,8 @@ export function requireSameJurisdiction(
  * Returns the scripts that belong to this cluster. Skips those without bindings, which `wrangler secret` can
  * create.
  */
-function scriptsWith(existing: Layout["existing"], cluster_id: string): readonly Deployed[] {
+function scriptsWith(existing: Layout["existing"], clusterId: string): readonly Deployed[] {
   return [...existing.values()].filter(
-    ({ replicas, vars }) => replicas.length > 0 && (vars.CLUSTER_ID || "troika") === cluster_id,
+    ({ replicas, vars }) => replicas.length > 0 && (vars.CLUSTER_ID || "troika") === clusterId,
   );
 }

@@ -12,16 +12,16 @@ const REFUSED: ReadonlySet<number> = new Set([401, 403]);
 
 const NO_LEADER = "no leader is responding";
 
-function isOfLeader({ node_id, leader }: ClusterView): boolean {
+function isLeaderView({ node_id, leader }: ClusterView): boolean {
   return node_id === leader;
 }
 
-/** Polls `look` until it reports no problem. On timeout, throws with the last problem that it reported. */
-async function untilNothing(look: () => Promise<string | undefined>): Promise<void> {
+/** Polls `check` until it reports no problem. On timeout, throws with the last problem that it reported. */
+async function waitUntilOk(check: () => Promise<string | undefined>): Promise<void> {
   for (const deadline = Date.now() + WAIT_MS_MAX; ; await sleep(POLL_MS)) {
     let found: string | undefined;
     try {
-      found = await look();
+      found = await check();
     } catch (error) {
       if (!(error instanceof ClientError) || REFUSED.has(error.status)) throw error;
       found = error.message;
@@ -47,10 +47,10 @@ export class RunningGroup {
    */
   async view(): Promise<ClusterView> {
     let view = await this.#client.cluster.get();
-    if (isOfLeader(view)) return view;
-    await untilNothing(async () => {
+    if (isLeaderView(view)) return view;
+    await waitUntilOk(async () => {
       view = await this.#client.cluster.get();
-      return isOfLeader(view) ? undefined : NO_LEADER;
+      return isLeaderView(view) ? undefined : NO_LEADER;
     });
     return view;
   }
@@ -60,12 +60,12 @@ export class RunningGroup {
    * @param deployment The deployment ID that each of `replicas` must be running.
    */
   async healthy(deployment?: string, replicas: readonly string[] = []): Promise<void> {
-    await untilNothing(async () => {
+    await waitUntilOk(async () => {
       // Wake the cluster if it is idle. We can only tell whether the replicas can communicate while they are
       // active.
       await this.#client.tasks.list({ limit: 1 });
       const view = await this.#client.cluster.get();
-      if (!isOfLeader(view)) return NO_LEADER;
+      if (!isLeaderView(view)) return NO_LEADER;
       const { leader, commit_index, members } = view;
       for (const { node_id } of members) {
         const { status, reason, raft } = await this.#client.health(node_id);
@@ -81,7 +81,7 @@ export class RunningGroup {
   }
 
   async handOver(to: string): Promise<void> {
-    await untilNothing(async () => {
+    await waitUntilOk(async () => {
       const { leader } = await this.#client.cluster.transferLeadership(to);
       return leader === to ? undefined : `the leader is ${leader} instead of ${to}`;
     });
@@ -91,10 +91,10 @@ export class RunningGroup {
    * Replaces a replica with one of the same name at a new address. The old one remains a member until the new
    * one has caught up.
    */
-  async move(node_id: string, address: string): Promise<void> {
-    await this.#client.cluster.add({ node_id, address });
-    await untilNothing(async () => {
-      await this.#client.cluster.promote(node_id);
+  async move(nodeId: string, address: string): Promise<void> {
+    await this.#client.cluster.add({ node_id: nodeId, address });
+    await waitUntilOk(async () => {
+      await this.#client.cluster.promote(nodeId);
       return undefined;
     });
   }

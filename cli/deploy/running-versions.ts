@@ -13,7 +13,7 @@ import { orProblem } from "../connection/errors.ts";
 
 export const SKIP_FLAG = "--skip-version-check";
 /** The wrangler flag that updates all replicas simultaneously. */
-const AT_ONCE = "--durable-objects-code-update-mode immediate";
+const IMMEDIATE_UPDATE_FLAG = "--durable-objects-code-update-mode immediate";
 const TIMEOUT_MS = 5_000;
 
 export type RunningVersions = Status["versions"];
@@ -34,15 +34,18 @@ export function addressOf(url: string | undefined, routes: readonly Route[]): st
 }
 
 /** Returns why this release can't replace the running one, or undefined if it can. */
-export function obstacleTo(running: RunningVersions, atOnce: boolean): string | undefined {
+export function findIncompatibility(
+  running: RunningVersions,
+  isImmediateUpdate: boolean,
+): string | undefined {
   for (const kind of ["tables", "log", "messages"] as const) {
     const { oldest, newest } = VERSIONS[kind];
     const version = running[kind];
     if (version >= oldest && version <= newest) continue;
     const found = `it uses version ${version} for its ${kind}, but this release supports ${oldest} to ${newest}`;
     if (kind !== "messages") return `${found}. ${version < oldest ? `To upgrade, ${MOVE}` : OLD_CHECKOUT}`;
-    if (!atOnce)
-      return `${found}, so old and new replicas can't communicate. Update all replicas at the same time with ${AT_ONCE}`;
+    if (!isImmediateUpdate)
+      return `${found}, so old and new replicas can't communicate. Update all replicas at the same time with ${IMMEDIATE_UPDATE_FLAG}`;
   }
   if (running.rules <= RULES_VERSION) return undefined;
   return `its state machine version is ${running.rules}, but this release supports up to ${RULES_VERSION}. ${OLD_CHECKOUT}`;
@@ -96,18 +99,18 @@ export async function checkRunning(
   { args, rolling }: Deployment = { args: [], rolling: false },
 ): Promise<string> {
   const client = createClient({ url, retry_for_ms: TIMEOUT_MS, ...(token === "" ? {} : { token }) });
-  const asking = `The version check of ${url} failed, so nothing was deployed. If the cluster has another address, set TROIKA_URL. If you know that this release is compatible, add ${SKIP_FLAG}`;
-  const { members } = await orProblem(asking, client.cluster.get());
+  const failureMessage = `The version check of ${url} failed, so nothing was deployed. If the cluster has another address, set TROIKA_URL. If you know that this release is compatible, add ${SKIP_FLAG}`;
+  const { members } = await orProblem(failureMessage, client.cluster.get());
   if (!rolling) requireOneScript(url, members);
-  const answers = await Promise.allSettled(members.map(({ node_id }) => client.status(node_id)));
-  const statuses = answers.flatMap((answer) => (answer.status === "fulfilled" ? answer.value : []));
-  if (statuses.length === 0) throw new Problem(`No replica responded. ${asking}.`);
+  const responses = await Promise.allSettled(members.map(({ node_id }) => client.status(node_id)));
+  const statuses = responses.flatMap((response) => (response.status === "fulfilled" ? response.value : []));
+  if (statuses.length === 0) throw new Problem(`No replica responded. ${failureMessage}.`);
   // Require a quorum, because a minority may have missed the log entry that raised the state machine version.
   const voters = members.filter(({ role }) => role !== "learner").map(({ node_id }) => node_id);
-  const answered = voters.filter((voter) => statuses.some(({ node_id }) => node_id === voter));
-  if (2 * answered.length <= voters.length)
+  const responded = voters.filter((voter) => statuses.some(({ node_id }) => node_id === voter));
+  if (2 * responded.length <= voters.length)
     throw new Problem(
-      `Only ${answered.length} of ${voters.length} ${voters.length === 1 ? "voter" : "voters"} responded. ${asking}.`,
+      `Only ${responded.length} of ${voters.length} ${voters.length === 1 ? "voter" : "voters"} responded. ${failureMessage}.`,
     );
   for (const { node_id, versions } of statuses) {
     // Older code does not report its versions.
@@ -116,10 +119,10 @@ export async function checkRunning(
         `${node_id} is too old to report its version, so nothing was deployed. If it runs commit d266651 (22 November 2026) or later, ` +
           `add ${SKIP_FLAG}. If it is older, ${MOVE}.`,
       );
-    const obstacle = obstacleTo(versions, args.join(" ").includes(AT_ONCE));
-    if (obstacle !== undefined)
+    const incompatibility = findIncompatibility(versions, args.join(" ").includes(IMMEDIATE_UPDATE_FLAG));
+    if (incompatibility !== undefined)
       throw new Problem(
-        `This release is incompatible with ${node_id} at ${url}: ${obstacle}. Nothing was deployed.`,
+        `This release is incompatible with ${node_id} at ${url}: ${incompatibility}. Nothing was deployed.`,
       );
   }
   return `This release is compatible with the cluster at ${url}: ${statuses.length} of ${members.length} replicas were checked.`;

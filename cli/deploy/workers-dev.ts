@@ -4,7 +4,7 @@
  */
 import * as z from "zod";
 import { Problem } from "../../process/problem.ts";
-import { askWrangler } from "../project/wrangler.ts";
+import { execWrangler } from "../project/wrangler.ts";
 import { print } from "../terminal/output.ts";
 import type { DeployTarget } from "./deploy-target.ts";
 
@@ -27,13 +27,16 @@ function hasRoutes({ config, args }: DeployTarget): boolean {
  * Checks whether the workers.dev address is enabled. No wrangler command reports this, so we call the API
  * with wrangler's credentials.
  */
-async function askApi(root: string, { api, config, account, script }: DeployTarget): Promise<boolean> {
-  async function ask<Value>(
+async function isWorkersDevEnabled(
+  root: string,
+  { api, config, account, script }: DeployTarget,
+): Promise<boolean> {
+  async function queryWrangler<Value>(
     schema: z.ZodType<Value>,
     what: string,
     ...args: readonly string[]
   ): Promise<Value> {
-    const stdout = await askWrangler(root, [...args, "--json", ...account]);
+    const stdout = await execWrangler(root, [...args, "--json", ...account]);
     try {
       return schema.parse(JSON.parse(stdout.slice(stdout.search(/^\{/m))));
     } catch {
@@ -44,9 +47,10 @@ async function askApi(root: string, { api, config, account, script }: DeployTarg
   const id =
     config.account_id ||
     api.CLOUDFLARE_ACCOUNT_ID ||
-    (await ask(soleAccount, "exactly one account, and account_id is not set", "whoami")).accounts[0].id;
+    (await queryWrangler(soleAccount, "exactly one account, and account_id is not set", "whoami")).accounts[0]
+      .id;
   const token = api.CLOUDFLARE_API_TOKEN;
-  const login = token ? { token } : await ask(credentials, "its credentials", "auth", "token");
+  const login = token ? { token } : await queryWrangler(credentials, "its credentials", "auth", "token");
   const url = `${api.CLOUDFLARE_API_BASE_URL || API}/accounts/${id}/workers/scripts/${script}/subdomain`;
   const response = await fetch(url, {
     headers:
@@ -68,17 +72,17 @@ async function askApi(root: string, { api, config, account, script }: DeployTarg
 export async function workersDevToKeep(root: string, target: DeployTarget): Promise<boolean | undefined> {
   const { config, path, script } = target;
   if (config.workers_dev !== undefined) return undefined;
-  const by_default = !hasRoutes(target);
-  const is_on = await askApi(root, target).catch((error: Error) => {
+  const byDefault = !hasRoutes(target);
+  const isOn = await isWorkersDevEnabled(root, target).catch((error: Error) => {
     throw new Problem(
-      `Deploying would turn the workers.dev address of ${script} ${by_default ? "on" : "off"}, and Troika could not check its current state (${error.message.trim()}). Set workers_dev to true or false in ${path}. Nothing was deployed.`,
+      `Deploying would turn the workers.dev address of ${script} ${byDefault ? "on" : "off"}, and Troika could not check its current state (${error.message.trim()}). Set workers_dev to true or false in ${path}. Nothing was deployed.`,
     );
   });
-  if (is_on === by_default) return undefined;
+  if (isOn === byDefault) return undefined;
   print(
-    is_on
+    isOn
       ? `The workers.dev address stays on, because pools and clients may still use it. To turn it off, set workers_dev = false in ${path}.`
       : `The workers.dev address stays off. To turn it on, set workers_dev = true in ${path}.`,
   );
-  return is_on;
+  return isOn;
 }

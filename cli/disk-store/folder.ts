@@ -17,7 +17,7 @@ const SEGMENT = /^[\w-][\w.-]*$/;
 const WRITE_BYTES = 2 ** 20;
 
 /** Returns the disk store's path. A host or local cluster has a disk store if this directory exists. */
-export function storeFolder(directory: string): string {
+export function storeDirectory(directory: string): string {
   return join(directory, "store");
 }
 
@@ -25,14 +25,14 @@ export function storeFolder(directory: string): string {
  * Returns the directory for objects that are still being written. Anything left there by a crash is safe to
  * delete.
  */
-export function scratchFolder(folder: string): string {
-  return join(folder, ".partial");
+export function scratchDirectory(directory: string): string {
+  return join(directory, ".partial");
 }
 
-export function objectPath(folder: string, key: string): string {
+export function objectPath(directory: string, key: string): string {
   if (!key.split("/").every((segment) => SEGMENT.test(segment)))
     throw new Error(`${JSON.stringify(key)} is not a valid object key`);
-  return join(folder, key);
+  return join(directory, key);
 }
 
 export function unlessMissing(error: NodeJS.ErrnoException): undefined {
@@ -40,18 +40,18 @@ export function unlessMissing(error: NodeJS.ErrnoException): undefined {
 }
 
 /** Returns an object's parent directories within the store, innermost first. */
-function parentsOf(folder: string, key: string): readonly string[] {
+function parentsOf(directory: string, key: string): readonly string[] {
   const parent = dirname(key);
-  return parent === "." ? [] : [join(folder, parent), ...parentsOf(folder, parent)];
+  return parent === "." ? [] : [join(directory, parent), ...parentsOf(directory, parent)];
 }
 
 /**
  * Writes an object atomically, and resolves once it is durable. If reading `content` fails, nothing is
  * stored.
  */
-export async function writeObject(folder: string, key: string, content: IncomingMessage): Promise<void> {
-  const path = objectPath(folder, key);
-  const partial = join(scratchFolder(folder), randomUUID());
+export async function writeObject(directory: string, key: string, content: IncomingMessage): Promise<void> {
+  const path = objectPath(directory, key);
+  const partial = join(scratchDirectory(directory), randomUUID());
   const file = createWriteStream(partial, { flags: "wx", mode: 0o600, highWaterMark: WRITE_BYTES });
   const closed = new Promise<void>((resolve) => file.once("close", resolve));
   try {
@@ -67,19 +67,19 @@ export async function writeObject(folder: string, key: string, content: Incoming
     await rm(partial, { force: true });
     throw error;
   }
-  await Promise.all([...parentsOf(folder, key), folder].map(flush));
+  await Promise.all([...parentsOf(directory, key), directory].map(flush));
 }
 
 /** Returns the SHA-256 of the objects' concatenated contents. */
 export async function hashObjects(
-  folder: string,
+  directory: string,
   keys: readonly string[],
   signal: AbortSignal,
 ): Promise<string> {
   const hash = createHash("sha256");
   for (const key of keys) {
     signal.throwIfAborted();
-    const file = await open(objectPath(folder, key));
+    const file = await open(objectPath(directory, key));
     try {
       for await (const chunk of chunksIn(file)) hash.update(chunk);
     } finally {
@@ -93,9 +93,9 @@ export async function hashObjects(
  * Deletes objects and any directories left empty. The deletions are fsynced, so that a power failure can't
  * bring back a private input.
  */
-export async function deleteObjects(folder: string, keys: readonly string[]): Promise<void> {
-  for (const key of keys) await rm(objectPath(folder, key), { force: true });
-  const parents = [...new Set(keys.flatMap((key) => parentsOf(folder, key)))].sort().reverse();
+export async function deleteObjects(directory: string, keys: readonly string[]): Promise<void> {
+  for (const key of keys) await rm(objectPath(directory, key), { force: true });
+  const parents = [...new Set(keys.flatMap((key) => parentsOf(directory, key)))].sort().reverse();
   for (const parent of parents) {
     await flush(parent).catch(unlessMissing);
     try {
@@ -107,15 +107,15 @@ export async function deleteObjects(folder: string, keys: readonly string[]): Pr
 }
 
 /** Yields the keys with this prefix in sorted order, as a bucket lists them. */
-export async function* keysIn(folder: string, prefix = ""): AsyncGenerator<string, undefined> {
+export async function* keysIn(dir: string, prefix = ""): AsyncGenerator<string, undefined> {
   const parent = prefix.slice(0, prefix.lastIndexOf("/") + 1);
-  const directory = parent === "" ? folder : objectPath(folder, parent.slice(0, -1));
+  const directory = parent === "" ? dir : objectPath(dir, parent.slice(0, -1));
   const entries = (await readdir(directory, { withFileTypes: true }).catch(unlessMissing)) ?? [];
   const keys = entries
     .filter(({ name }) => SEGMENT.test(name))
     .map((entry) => `${parent}${entry.name}${entry.isDirectory() ? "/" : ""}`);
   for (const key of keys.filter((key) => key.startsWith(prefix)).sort()) {
-    if (key.endsWith("/")) yield* keysIn(folder, key);
+    if (key.endsWith("/")) yield* keysIn(dir, key);
     else yield key;
   }
 }

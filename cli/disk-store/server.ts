@@ -20,12 +20,12 @@ import {
   hashObjects,
   keysIn,
   objectPath,
-  scratchFolder,
+  scratchDirectory,
   unlessMissing,
   writeObject,
 } from "./folder.ts";
 import { HeldParts } from "./held-parts.ts";
-import { Room } from "./room.ts";
+import { SpaceGuard } from "./room.ts";
 
 /** The space to leave for the Raft log. Matches the default of `MAX_BACKLOG_BYTES`. */
 const RESERVE_BYTES = 2e9;
@@ -37,8 +37,12 @@ export interface DiskStore {
   close(): Promise<void>;
 }
 
-async function sendObject(folder: string, query: URLSearchParams, response: ServerResponse): Promise<void> {
-  const file = await open(objectPath(folder, query.get("key") ?? "")).catch(unlessMissing);
+async function sendObject(
+  directory: string,
+  query: URLSearchParams,
+  response: ServerResponse,
+): Promise<void> {
+  const file = await open(objectPath(directory, query.get("key") ?? "")).catch(unlessMissing);
   if (file === undefined) return void response.writeHead(404).end();
   try {
     const { size } = await file.stat();
@@ -56,44 +60,46 @@ async function sendObject(folder: string, query: URLSearchParams, response: Serv
   }
 }
 
-async function answer(
-  folder: string,
-  room: Room,
+async function handleRequest(
+  directory: string,
+  space: SpaceGuard,
   held: HeldParts,
   request: IncomingMessage,
   response: ServerResponse,
 ): Promise<void> {
   const { pathname, searchParams: query } = new URL(request.url ?? "", "http://localhost");
   held.isStoreUsed = true;
-  const for_results = query.get("for_results") === "true";
+  const forResults = query.get("for_results") === "true";
   // Fail if the store's disk has been unmounted, so that we don't report its objects as lost or deleted.
-  await stat(scratchFolder(folder));
+  await stat(scratchDirectory(directory));
   switch (pathname.slice(1) as DiskCall) {
     case "get":
-      return sendObject(folder, query, response);
+      return sendObject(directory, query, response);
     case "list": {
       const keys: string[] = [];
-      for await (const key of keysIn(folder, query.get("prefix") ?? ""))
+      for await (const key of keysIn(directory, query.get("prefix") ?? ""))
         if (keys.push(key) === KEYS_MAX) break;
       return void response.end(JSON.stringify(keys));
     }
     case "hash": {
-      const late = AbortSignal.timeout(Number(query.get("ms")));
-      return void response.end(await hashObjects(folder, (await json(request)) as readonly string[], late));
+      const timeout = AbortSignal.timeout(Number(query.get("ms")));
+      return void response.end(
+        await hashObjects(directory, (await json(request)) as readonly string[], timeout),
+      );
     }
     case "put": {
       const ticket = query.get("ticket");
       const body = ticket === null ? request : held.take(ticket);
-      await room.use(Number(body.headers["content-length"]), for_results, () =>
-        writeObject(folder, query.get("key") ?? "", body),
+      await space.use(Number(body.headers["content-length"]), forResults, () =>
+        writeObject(directory, query.get("key") ?? "", body),
       );
       break;
     }
     case "delete":
-      await deleteObjects(folder, (await json(request)) as readonly string[]);
+      await deleteObjects(directory, (await json(request)) as readonly string[]);
       break;
     case "room":
-      room.require(Number(query.get("bytes")), for_results);
+      space.require(Number(query.get("bytes")), forResults);
       break;
     default:
       throw new Error(`the disk store doesn't support ${pathname}`);
@@ -101,7 +107,7 @@ async function answer(
   response.writeHead(204).end();
 }
 
-async function answerFailure(
+async function sendError(
   error: NodeJS.ErrnoException,
   request: IncomingMessage,
   response: ServerResponse,
@@ -115,32 +121,32 @@ async function answerFailure(
   else response.writeHead(error instanceof StoreFull ? STATUS_FULL : 500).end(error.message);
 }
 
-async function prepare(folder: string): Promise<void> {
+async function prepare(directory: string): Promise<void> {
   try {
-    await chmod(folder, 0o700);
+    await chmod(directory, 0o700);
     // Empty the scratch directory instead of recreating it, which could fail on a full disk.
-    const scratch = scratchFolder(folder);
+    const scratch = scratchDirectory(directory);
     await mkdir(scratch, { recursive: true });
     await chmod(scratch, 0o700);
     for (const name of await readdir(scratch)) await rm(join(scratch, name), { recursive: true });
-    await flush(dirname(folder));
+    await flush(dirname(directory));
   } catch (error) {
     throw new Problem(
-      `${sentence(describeError(error))} The file store ${folder} must be a writable directory that belongs to the user who runs Troika.`,
+      `${sentence(describeError(error))} The file store ${directory} must be a writable directory that belongs to the user who runs Troika.`,
     );
   }
 }
 
 /**
  * Starts the disk store on a loopback port.
- * @param folder An existing directory that no other process is serving.
- * @param reserve_bytes How much disk space uploads must leave for the Raft log.
+ * @param directory An existing directory that no other process is serving.
+ * @param reserveBytes How much disk space uploads must leave for the Raft log.
  */
-export async function serveDiskStore(folder: string, reserve_bytes = RESERVE_BYTES): Promise<DiskStore> {
-  await prepare(folder);
+export async function serveDiskStore(directory: string, reserveBytes = RESERVE_BYTES): Promise<DiskStore> {
+  await prepare(directory);
   const secret = randomBytes(32).toString("hex");
   const expected = hash("sha256", secret);
-  const room = new Room(folder, reserve_bytes);
+  const space = new SpaceGuard(directory, reserveBytes);
   const held = new HeldParts();
   // Leave request and idle timeouts to the Worker. If we closed idle connections, one could close just as the
   // Worker reused it.
@@ -149,8 +155,8 @@ export async function serveDiskStore(folder: string, reserve_bytes = RESERVE_BYT
     if (hash("sha256", request.headers.authorization ?? "") !== expected)
       response.writeHead(401, { connection: "close" }).end("wrong secret for the disk store");
     else
-      answer(folder, room, held, request, response).catch((error: Error) =>
-        answerFailure(error, request, response),
+      handleRequest(directory, space, held, request, response).catch((error: Error) =>
+        sendError(error, request, response),
       );
   });
   await once(server.listen(0, "127.0.0.1").unref(), "listening");

@@ -10,14 +10,14 @@ import { randomUUID } from "node:crypto";
 import { readFile, rm } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import { flush } from "../../process/files/flush.ts";
-import { writeWhole } from "../../process/files/write-whole.ts";
+import { writeAtomically } from "../../process/files/write-whole.ts";
 import { Problem } from "../../process/problem.ts";
 import { sentence } from "../../process/sentence.ts";
 import { describeError } from "../../process/system-error.ts";
 import { unlessMissing } from "./folder.ts";
 
-const inside = (folder: string): string => join(folder, ".stamp");
-const beside = (folder: string): string => `${folder}.stamp`;
+const innerStampPath = (directory: string): string => join(directory, ".stamp");
+const outerStampPath = (directory: string): string => `${directory}.stamp`;
 
 async function read(path: string): Promise<string> {
   const text = await readFile(path, "utf8")
@@ -31,16 +31,16 @@ async function read(path: string): Promise<string> {
 }
 
 async function write(path: string, text: string): Promise<void> {
-  await writeWhole(new Map([[path, text]]));
+  await writeAtomically(new Map([[path, text]]));
   await flush(dirname(path));
 }
 
 /** Throws a {@link Problem} if the store doesn't contain the expected stamp. */
-export async function requireSameStore(folder: string): Promise<void> {
-  const expected = await read(beside(folder));
-  if (expected === "" || (await read(inside(folder))).includes(expected)) return;
+export async function requireSameStore(directory: string): Promise<void> {
+  const expected = await read(outerStampPath(directory));
+  if (expected === "" || (await read(innerStampPath(directory))).includes(expected)) return;
   throw new Problem(
-    `The file store ${folder} is not the one that this host last used. Check that its disk is mounted. If that disk is lost, delete ${beside(folder)} to continue without its files.`,
+    `The file store ${directory} is not the one that this host last used. Check that its disk is mounted. If that disk is lost, delete ${outerStampPath(directory)} to continue without its files.`,
   );
 }
 
@@ -48,19 +48,19 @@ export async function requireSameStore(folder: string): Promise<void> {
  * Writes a new stamp to both files. The one inside the store also keeps the previous stamp, so they still
  * match if a crash or a full disk prevents the second write.
  */
-export async function renewStamp(folder: string): Promise<void> {
+export async function renewStamp(directory: string): Promise<void> {
   const stamp = `${randomUUID()}\n`;
   try {
-    await write(inside(folder), (await read(beside(folder))) + stamp);
-    await write(beside(folder), stamp);
+    await write(innerStampPath(directory), (await read(outerStampPath(directory))) + stamp);
+    await write(outerStampPath(directory), stamp);
   } catch (error) {
     // Ignore a full disk. The host has to start so that files can be deleted.
     if (!["ENOSPC", "EDQUOT"].includes((error as NodeJS.ErrnoException).code ?? "")) throw error;
   }
 }
 
-export async function removeStamp(folder: string): Promise<void> {
-  await rm(beside(folder), { force: true });
-  await flush(dirname(folder));
-  await rm(inside(folder), { force: true });
+export async function removeStamp(directory: string): Promise<void> {
+  await rm(outerStampPath(directory), { force: true });
+  await flush(dirname(directory));
+  await rm(innerStampPath(directory), { force: true });
 }

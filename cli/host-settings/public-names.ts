@@ -29,8 +29,8 @@ export function withPublicName(text: string, earlier: readonly string[] = []): r
  * with a public name listens on all interfaces.
  * @param own The hostname of its peer address.
  */
-export function listeningHost(own: string, public_names: readonly string[], hosts: number): string {
-  const remote = public_names.filter((name) => !isLoopback(urlHost(name)));
+export function listeningHost(own: string, publicNames: readonly string[], hosts: number): string {
+  const remote = publicNames.filter((name) => !isLoopback(urlHost(name)));
   // Several hosts on one machine cannot all listen on all addresses.
   if (remote.length === 0 || (hosts > 1 && isLoopback(own))) return own;
   return (

@@ -4,12 +4,12 @@ import { existsSync, mkdirSync } from "node:fs";
 import { isIP } from "node:net";
 import { join } from "node:path";
 import { readText } from "../../process/files/read-json.ts";
-import { writeWhole } from "../../process/files/write-whole.ts";
+import { writeAtomically } from "../../process/files/write-whole.ts";
 import { Problem } from "../../process/problem.ts";
 import { DAY_MS } from "../../src/config/variables.ts";
 import { createIdentity, type Identity } from "../system/x509.ts";
 
-const AUTHORITY_DAYS = 3_650;
+const CA_DAYS = 3_650;
 /** The lifetime of a host certificate. Apple platforms reject anything longer. */
 const HOST_DAYS = 825;
 /** RFC 5280 sets this limit as `ub-common-name`. */
@@ -22,11 +22,11 @@ const OWN_SUBJECT = /^CN=(Troika cluster .+)$/;
 
 async function write(directory: string, name: string, { key, certificate }: Identity): Promise<void> {
   mkdirSync(directory, { recursive: true });
-  await writeWhole(new Map([[join(directory, `${name}.key`), key]]), 0o600);
-  await writeWhole(new Map([[join(directory, `${name}.pem`), certificate]]));
+  await writeAtomically(new Map([[join(directory, `${name}.key`), key]]), 0o600);
+  await writeAtomically(new Map([[join(directory, `${name}.pem`), certificate]]));
 }
 
-function readAuthority(directory: string): Identity {
+function readCa(directory: string): Identity {
   const [key, text] = [readText(join(directory, "ca.key")), readText(join(directory, "ca.pem"))];
   try {
     const certificate = new X509Certificate(text);
@@ -47,10 +47,10 @@ function readAuthority(directory: string): Identity {
  * We do reissue its certificate if it would expire before a new host certificate, or isn't valid yet because
  * the clock was ahead. The name and key stay the same, so old and new copies accept the same hosts.
  */
-export async function ensureAuthority(directory: string, cluster_id: string): Promise<void> {
-  const request = { name: `Troika cluster ${cluster_id}`.slice(0, NAME_LENGTH_MAX), days: AUTHORITY_DAYS };
+export async function ensureCa(directory: string, clusterId: string): Promise<void> {
+  const request = { name: `Troika cluster ${clusterId}`.slice(0, NAME_LENGTH_MAX), days: CA_DAYS };
   if (!existsSync(join(directory, "ca.pem"))) return write(directory, "ca", await createIdentity(request));
-  const { key, certificate } = readAuthority(directory);
+  const { key, certificate } = readCa(directory);
   const { subject, validFromDate, validToDate, publicKey } = new X509Certificate(certificate);
   const [, name] = OWN_SUBJECT.exec(subject) ?? [];
   const isOurs = name !== undefined && publicKey.asymmetricKeyDetails?.namedCurve === "prime256v1";
@@ -68,13 +68,13 @@ interface Host {
 export function hostCertificate(
   issuer: Identity,
   { replica, hostname }: Host,
-  public_names: readonly string[] = [],
+  publicNames: readonly string[] = [],
 ): Promise<Identity> {
   // Include 127.0.0.1 for a host with a DNS name, which listens on all interfaces and may be reached over
   // loopback, such as through a container's published port. Always include localhost, because nginx verifies
   // all hosts against a single name and ignores IP addresses.
   const hostnames = [
-    ...new Set([hostname, ...public_names, "localhost", ...(isIP(hostname) === 0 ? ["127.0.0.1"] : [])]),
+    ...new Set([hostname, ...publicNames, "localhost", ...(isIP(hostname) === 0 ? ["127.0.0.1"] : [])]),
   ];
   return createIdentity({ name: replica, hostnames, days: HOST_DAYS, issuer });
 }
@@ -84,7 +84,7 @@ export async function issueCertificate(
   authority: string,
   directory: string,
   host: Host,
-  public_names: readonly string[] = [],
+  publicNames: readonly string[] = [],
 ): Promise<void> {
-  await write(directory, "host", await hostCertificate(readAuthority(authority), host, public_names));
+  await write(directory, "host", await hostCertificate(readCa(authority), host, publicNames));
 }

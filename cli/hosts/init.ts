@@ -4,14 +4,14 @@ import { randomBytes } from "node:crypto";
 import { copyFileSync, existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join, resolve } from "node:path";
 import { ignoreInGit } from "../../process/files/git-ignore.ts";
-import { writeWhole } from "../../process/files/write-whole.ts";
+import { writeAtomically } from "../../process/files/write-whole.ts";
 import { commandLine } from "../../process/installation.ts";
 import { Problem, UsageProblem } from "../../process/problem.ts";
 import { isLoopback } from "../../src/api/loopback.ts";
 import { parseConfiguration } from "../../src/config/configuration.ts";
 import { sharedKey } from "../../src/config/shared-key.ts";
 import { bareHost } from "../../worker-sim/artifacts/proxy.ts";
-import { storeFolder } from "../disk-store/folder.ts";
+import { storeDirectory } from "../disk-store/folder.ts";
 import { listeningHost, urlHost } from "../host-settings/public-names.ts";
 import {
   type HostSettings,
@@ -23,7 +23,7 @@ import {
 import { listeningAt } from "../server/host-process.ts";
 import { asOwnerOf } from "../system/ownership.ts";
 import { configurationIn, configurationOr } from "../tokens/secrets-file.ts";
-import { ensureAuthority, issueCertificate } from "./certificates.ts";
+import { ensureCa, issueCertificate } from "./certificates.ts";
 import { installedHost } from "./record.ts";
 import { storeWarnings } from "./store-address.ts";
 import { systemdUnit } from "./systemd-unit.ts";
@@ -57,7 +57,7 @@ const SECRET_BYTES = 32;
 const CLUSTER_ID = "troika";
 export const PUBLIC_PORT = 8443;
 
-const writeSecret = (path: string, text: string) => writeWhole(new Map([[path, text]]), 0o600);
+const writeSecret = (path: string, text: string) => writeAtomically(new Map([[path, text]]), 0o600);
 
 /**
  * Requires the standard replica names for a new cluster, because the first replica must find all the others
@@ -139,8 +139,8 @@ function clusterIdOf(given: string | undefined, earlier: HostSettings | undefine
 export async function initHosts(options: InitOptions): Promise<readonly string[]> {
   const { directory, variables, from } = options;
   const earlier = earlierSettings(directory);
-  const cluster_id = clusterIdOf(options.cluster_id, earlier[0]);
-  configurationOr({ CLUSTER_ID: cluster_id }, (sentence) => new UsageProblem(sentence));
+  const clusterId = clusterIdOf(options.cluster_id, earlier[0]);
+  configurationOr({ CLUSTER_ID: clusterId }, (message) => new UsageProblem(message));
   const publicPort = options.publicPort ?? (earlier[0] ? listeningAt(earlier[0].public).port : PUBLIC_PORT);
   const known = earlier.map(({ replica, peers }): [string, string] => [replica, peers[replica] ?? ""]);
   const peers = { ...Object.fromEntries(known), ...options.peers };
@@ -153,8 +153,8 @@ export async function initHosts(options: InitOptions): Promise<readonly string[]
   const authority = join(directory, "authority");
   const isNew = earlier.length === 0 && options.is_joining !== true;
   if (isNew) requireInitialMembers(names);
-  const public_names = options.public_names ?? earlier[0]?.public_names ?? [];
-  if (public_names.length > 0 && !secure)
+  const publicNames = options.public_names ?? earlier[0]?.public_names ?? [];
+  if (publicNames.length > 0 && !secure)
     throw new UsageProblem("--public-name needs addresses that begin with https://.");
   // A server created by `hosts install` keeps its tokens in a single file. Read that one, since a copy here
   // would go stale.
@@ -171,7 +171,7 @@ export async function initHosts(options: InitOptions): Promise<readonly string[]
       ? { INPUT_RETENTION: options.is_joining ? undefined : "until-proved" }
       : await asOwnerOf(existing, () => readVariables(existing));
   const file = variables ?? existing;
-  const isLocal = [...urls.map((url) => new URL(url).hostname), ...public_names.map(urlHost)].every(
+  const isLocal = [...urls.map((url) => new URL(url).hostname), ...publicNames.map(urlHost)].every(
     isLoopback,
   );
   const given = await asOwnerOf(file ?? directory, () => checkedVariables(file, isLocal));
@@ -179,7 +179,7 @@ export async function initHosts(options: InitOptions): Promise<readonly string[]
   ignoreInGit(directory, ["/authority/", ...names.map((name) => `/${name}/`)]);
   mkdirSync(authority, { recursive: true, mode: 0o700 });
   const secret = await clusterSecret(authority);
-  if (secure) await ensureAuthority(authority, cluster_id);
+  if (secure) await ensureCa(authority, clusterId);
 
   for (const [replica, url] of Object.entries(peers)) {
     const own = join(directory, replica);
@@ -188,14 +188,14 @@ export async function initHosts(options: InitOptions): Promise<readonly string[]
     // Give each host's directory its own .gitignore, because it will be copied to another machine.
     ignoreInGit(own);
     if (isNew && names.length === 1 && from === undefined && !given.S3_URL)
-      mkdirSync(storeFolder(own), { recursive: true, mode: 0o700 });
+      mkdirSync(storeDirectory(own), { recursive: true, mode: 0o700 });
     const { protocol, hostname } = new URL(url);
     const settings: HostSettings = {
       v: 1,
       replica,
-      cluster_id,
-      public: `${protocol}//${listeningHost(hostname, public_names, names.length)}:${publicPort}`,
-      ...(public_names.length > 0 && { public_names }),
+      cluster_id: clusterId,
+      public: `${protocol}//${listeningHost(hostname, publicNames, names.length)}:${publicPort}`,
+      ...(publicNames.length > 0 && { public_names: publicNames }),
       peers,
       ...(from === undefined ? {} : { from }),
       keys: keysOf(secret, replica, names),
@@ -208,7 +208,7 @@ export async function initHosts(options: InitOptions): Promise<readonly string[]
       );
     writeFileSync(join(own, "troika.service"), systemdUnit(replica));
     if (!secure) continue;
-    await issueCertificate(authority, tls, { replica, hostname: bareHost(new URL(url)) }, public_names);
+    await issueCertificate(authority, tls, { replica, hostname: bareHost(new URL(url)) }, publicNames);
     copyFileSync(join(authority, "ca.pem"), join(tls, "ca.pem"));
   }
   const tokens = parseConfiguration(given).tokens === undefined ? [noTokensWarning(addresses)] : [];

@@ -14,7 +14,7 @@ import type { S3Settings } from "../../src/config/file-store.ts";
 import { s3Store } from "../../src/files/s3.ts";
 import type { FileStore } from "../../src/files/store.ts";
 import { PART_MS_MAX } from "../../src/state-machine/file-records.ts";
-import { keysIn, objectPath, scratchFolder, storeFolder, unlessMissing } from "../disk-store/folder.ts";
+import { keysIn, objectPath, scratchDirectory, storeDirectory, unlessMissing } from "../disk-store/folder.ts";
 import { removeStamp, requireSameStore } from "../disk-store/stamp.ts";
 import { type HostSettings, readSettings, readVariables } from "../host-settings/settings.ts";
 import { listeningAt } from "../server/host-process.ts";
@@ -24,15 +24,15 @@ import { megabytes, withProgress } from "../terminal/progress.ts";
 import { configurationIn } from "../tokens/secrets-file.ts";
 
 /** The number of parts to copy concurrently. Each is buffered in memory. */
-const PARTS_AT_ONCE = 4;
-const RETRY_PAUSES_MS = [200, 1_000];
+const CONCURRENT_PARTS = 4;
+const RETRY_DELAYS_MS = [200, 1_000];
 
 /**
  * Permanently switches from root to the directory's owner. The service could plant symlinks there, so we must
  * not read or delete as root.
  */
 async function becomeOwnerOf(directory: string): Promise<void> {
-  const owner = serviceEntryTo(storeFolder(directory)) ?? (await stat(directory).catch(unlessMissing));
+  const owner = serviceEntryTo(storeDirectory(directory)) ?? (await stat(directory).catch(unlessMissing));
   if (process.getuid?.() !== 0 || owner === undefined || owner.uid === 0) return;
   process.setgroups?.([]);
   process.setgid?.(owner.gid || NO_GROUP);
@@ -89,15 +89,15 @@ async function copy(bucket: FileStore, key: string, content: Uint8Array<ArrayBuf
       if ((await hashIn(bucket, key)) === sha256) return;
       throw new Error(`the bucket returned different bytes than were uploaded for ${key}`);
     } catch (error) {
-      if (failures === RETRY_PAUSES_MS.length) throw error;
-      await sleep(RETRY_PAUSES_MS[failures]);
+      if (failures === RETRY_DELAYS_MS.length) throw error;
+      await sleep(RETRY_DELAYS_MS[failures]);
     }
   }
 }
 
 /** Copies all objects to the bucket, and returns their total size in bytes. */
 async function copyAll(
-  folder: string,
+  directory: string,
   keys: readonly string[],
   bucket: FileStore,
   report: (state: string) => void,
@@ -107,9 +107,9 @@ async function copyAll(
   await bucket.list("files/");
   const left = keys.toReversed();
   let [parts, bytes] = [0, 0];
-  const copying = Array.from({ length: PARTS_AT_ONCE }, async () => {
+  const copying = Array.from({ length: CONCURRENT_PARTS }, async () => {
     for (let key = left.pop(); key !== undefined; key = left.pop()) {
-      const content = await readFile(objectPath(folder, key));
+      const content = await readFile(objectPath(directory, key));
       await copy(bucket, key, content);
       bytes += content.length;
       report(`${++parts} of ${keys.length} parts, ${megabytes(bytes)}`);
@@ -122,16 +122,16 @@ async function copyAll(
   return bytes;
 }
 
-async function removeStore(folder: string): Promise<void> {
-  const scratch = scratchFolder(folder);
+async function removeStore(directory: string): Promise<void> {
+  const scratch = scratchDirectory(directory);
   await mkdir(scratch, { recursive: true });
-  await rename(join(folder, "files"), join(scratch, randomUUID())).catch(unlessMissing);
-  await flush(folder);
+  await rename(join(directory, "files"), join(scratch, randomUUID())).catch(unlessMissing);
+  await flush(directory);
   await rm(scratch, { recursive: true });
-  await removeStamp(folder);
+  await removeStamp(directory);
   // This fails if the directory is a mount point or has other contents. That is fine, because the host will
   // ignore it.
-  await rmdir(folder).catch(() => undefined);
+  await rmdir(directory).catch(() => undefined);
 }
 
 /** Moves the files, and returns a summary for the operator. */
@@ -140,28 +140,28 @@ export async function moveFiles(directory: string): Promise<string> {
   const settings = readSettings(directory);
   const bucket = bucketIn(join(directory, "variables.json"));
   await requireStopped(settings);
-  const folder = storeFolder(directory);
-  await requireSameStore(folder);
+  const dir = storeDirectory(directory);
+  await requireSameStore(dir);
   const listKeys = async (): Promise<readonly string[]> => {
     const keys: string[] = [];
-    for await (const key of keysIn(folder, "files/")) keys.push(key);
+    for await (const key of keysIn(dir, "files/")) keys.push(key);
     return keys;
   };
   const keys = await listKeys();
-  const bytes = await withProgress("Moving the files", (report) =>
-    copyAll(folder, keys, bucket, report),
-  ).catch(({ message, cause }: Error) => {
-    const reason = cause instanceof Error ? cause.message : message;
-    throw new Problem(
-      `The files were not moved: ${reason}. The disk still has all of them. Rerun the command to continue.`,
-    );
-  });
+  const bytes = await withProgress("Moving the files", (report) => copyAll(dir, keys, bucket, report)).catch(
+    ({ message, cause }: Error) => {
+      const reason = cause instanceof Error ? cause.message : message;
+      throw new Problem(
+        `The files were not moved: ${reason}. The disk still has all of them. Rerun the command to continue.`,
+      );
+    },
+  );
   // Check for changes, because the port check can't detect a host running in another container.
   if ((await listKeys()).join() !== keys.join())
     throw new Problem(
-      `${folder} changed during the move, so the host may still be running. Stop it, and rerun the command.`,
+      `${dir} changed during the move, so the host may still be running. Stop it, and rerun the command.`,
     );
-  await removeStore(folder);
+  await removeStore(dir);
   const files = new Set(keys.map((key) => key.split("/")[1])).size;
   return `Moved and checked ${files} ${files === 1 ? "file" : "files"} (${megabytes(bytes)}). The host will use the bucket when it next starts.`;
 }

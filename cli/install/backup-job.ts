@@ -20,7 +20,7 @@ import { realPath, requireMounted } from "./mounts.ts";
 import { reportBackup } from "./server-backup.ts";
 import { failureOf, isHandWritten, shippedUnit, troikaCommand, unitWord, writeUnit } from "./systemd.ts";
 
-export type BackupPlace = NonNullable<InstallRecord["backup"]>;
+export type BackupDestination = NonNullable<InstallRecord["backup"]>;
 
 export const BACKUP_UNIT = "troika-backup.service";
 const TIMER = "troika-backup.timer";
@@ -29,7 +29,7 @@ const TIMER = "troika-backup.timer";
  * Returns the systemd unit for the backup job.
  * @param completes Whether the job also saves the settings of this machine's server.
  */
-function backupUnit(machine: Machine, { folder, mount }: BackupPlace, completes: boolean): string {
+function backupUnit(machine: Machine, { folder, mount }: BackupDestination, completes: boolean): string {
   const variables = Object.entries(credentialVariables(pathsIn(machine.root).job));
   const completion = `# Adds the server's settings. If that fails, the job has failed, although the data is saved.
 ExecStartPost=+${troikaCommand(machine, "hosts", "complete-backup")}
@@ -64,21 +64,23 @@ PrivateTmp=yes
  * Resolves and validates a backup destination. It must be mounted, outside the host's data directory, and
  * safe for root to write to.
  */
-export function backupPlace(root: string, given: string): BackupPlace {
-  const folder = realPath(resolve(given));
-  unitWord(folder);
-  if (statSync(folder, { throwIfNoEntry: false })?.isDirectory() === false)
-    throw new Problem(`${folder} is not a directory.`);
-  const mount = requireMounted(root, folder);
-  if (`${folder}/`.startsWith(`${realPath(pathsIn(root).host)}/`))
-    throw new Problem(`${folder} is inside the host's data directory. Choose a directory on another disk.`);
-  for (const name of ["", "files", GENERATIONS]) requireProtected(join(folder, name));
-  return { folder, mount };
+export function resolveBackupDestination(root: string, given: string): BackupDestination {
+  const directory = realPath(resolve(given));
+  unitWord(directory);
+  if (statSync(directory, { throwIfNoEntry: false })?.isDirectory() === false)
+    throw new Problem(`${directory} is not a directory.`);
+  const mount = requireMounted(root, directory);
+  if (`${directory}/`.startsWith(`${realPath(pathsIn(root).host)}/`))
+    throw new Problem(
+      `${directory} is inside the host's data directory. Choose a directory on another disk.`,
+    );
+  for (const name of ["", "files", GENERATIONS]) requireProtected(join(directory, name));
+  return { folder: directory, mount };
 }
 
 export async function writeBackupUnits(
   machine: Machine,
-  backup: BackupPlace,
+  backup: BackupDestination,
   completes: boolean,
 ): Promise<void> {
   await writeUnit(machine, BACKUP_UNIT, backupUnit(machine, backup, completes));
@@ -112,7 +114,7 @@ export function requireNoOtherJob(root: string, urls: readonly string[]): void {
   );
 }
 
-export async function installBackupJob(machine: Machine, backup: BackupPlace): Promise<void> {
+export async function installBackupJob(machine: Machine, backup: BackupDestination): Promise<void> {
   const paths = pathsIn(machine.root);
   if (!existsSync(join(paths.host, BACKUP_STATUS_FILE))) await reportBackup(paths, 0);
   // The job reads its directory from the record, so the record is written before the timer starts.
@@ -127,23 +129,23 @@ export async function installBackupJob(machine: Machine, backup: BackupPlace): P
  */
 export async function runBackupJob(
   machine: Machine,
-  folder: string,
+  directory: string,
   failure: string,
   evidence: () => Promise<unknown>,
 ): Promise<void> {
-  mkdirSync(folder, { recursive: true, mode: 0o700 });
+  mkdirSync(directory, { recursive: true, mode: 0o700 });
   const before = await evidence();
   // Use `restart`, because `start` would wait for the next scheduled retry of a failed job.
-  const has_failed = await machine.run("systemctl", "restart", BACKUP_UNIT).then(
+  const hasFailed = await machine.run("systemctl", "restart", BACKUP_UNIT).then(
     () => false,
     () => true,
   );
   // Check the exit status too, because another machine's job may be writing to the same directory.
-  if (has_failed || [before, undefined].includes(await evidence()))
+  if (hasFailed || [before, undefined].includes(await evidence()))
     throw await failureOf(machine, BACKUP_UNIT, failure);
 }
 
-export function backUpNow(machine: Machine, { folder }: BackupPlace): Promise<void> {
+export function backUpNow(machine: Machine, { folder }: BackupDestination): Promise<void> {
   const { host } = pathsIn(machine.root);
   return runBackupJob(machine, folder, "The server is running, but its backup has failed.", () =>
     asOwnerOf(host, () => readJson(join(host, BACKUP_STATUS_FILE)).completed_ms),

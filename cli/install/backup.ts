@@ -11,21 +11,27 @@ import { asOwnerOf, requireProtected } from "../system/ownership.ts";
 import { pathsIn } from "../system/paths.ts";
 import { print, warn } from "../terminal/output.ts";
 import { credentialFiles, readCredentials } from "../tokens/credentials.ts";
-import { BACKUP_UNIT, backupPlace, requireNoOtherJob, runBackupJob, writeBackupUnits } from "./backup-job.ts";
+import {
+  BACKUP_UNIT,
+  resolveBackupDestination,
+  requireNoOtherJob,
+  runBackupJob,
+  writeBackupUnits,
+} from "./backup-job.ts";
 import { type Machine, perform, preparePrograms } from "./machine.ts";
 import { mountOf } from "./mounts.ts";
 import { acceptedSession } from "./session.ts";
 
 /**
  * Installs the backup job and runs it once.
- * @param keep_days Stored in the backup directory instead of the unit, so that a later `--keep` can change
+ * @param keepDays Stored in the backup directory instead of the unit, so that a later `--keep` can change
  *   it.
  */
 export async function installBackup(
   machine: Machine,
   given: string,
-  token_folder: string,
-  keep_days: number | undefined,
+  tokenDirectory: string,
+  keepDays: number | undefined,
 ): Promise<void> {
   const paths = pathsIn(machine.root);
   requireProtected(paths.job);
@@ -33,10 +39,10 @@ export async function installBackup(
     throw new Problem(
       "This host already has a backup job, which also saves its settings. To change the job's directory, run `sudo troika hosts install --backup-to FOLDER`.",
     );
-  const place = backupPlace(machine.root, given);
-  const { folder } = place;
+  const destination = resolveBackupDestination(machine.root, given);
+  const { folder } = destination;
   await requireOwnEntries(folder);
-  const credentials = await asOwnerOf(token_folder, () => readCredentials(token_folder));
+  const credentials = await asOwnerOf(tokenDirectory, () => readCredentials(tokenDirectory));
   requireNoOtherJob(machine.root, credentials.url.split(","));
   const { token, role = "backup" } = await acceptedSession(credentials);
   if (role !== "backup" && role !== "operator")
@@ -45,7 +51,7 @@ export async function installBackup(
     );
 
   async function writeSettings(): Promise<void> {
-    if (keep_days !== undefined) await setKeepDays(folder, keep_days);
+    if (keepDays !== undefined) await setKeepDays(folder, keepDays);
     mkdirSync(paths.etc, { recursive: true });
     await writePrivate(paths.job, credentialFiles(credentials));
     if (credentials.authority === undefined) rmSync(join(paths.job, "ca.pem"), { force: true });
@@ -55,7 +61,7 @@ export async function installBackup(
   await perform(machine, [
     ...preparePrograms(machine),
     [`Write ${paths.job}`, writeSettings],
-    [`Install the nightly backup to ${folder}`, () => writeBackupUnits(machine, place, false)],
+    [`Install the nightly backup to ${folder}`, () => writeBackupUnits(machine, destination, false)],
     [
       "Make a backup",
       () => runBackupJob(machine, folder, "The job is installed, but its backup has failed.", newest),
@@ -66,8 +72,8 @@ export async function installBackup(
     `Backed up ${credentials.url} to ${folder}. The job will run every night. To read its log, run: journalctl -u ${BACKUP_UNIT}`,
   );
   warnIfOnlyNewestIsKept(folder);
-  if (resolve(token_folder) !== paths.job)
-    print(`Delete ${token_folder} and any copies of it. The job keeps its own copy of the token.`);
-  if (existsSync(paths.host) && place.mount === mountOf(machine.root, paths.host))
+  if (resolve(tokenDirectory) !== paths.job)
+    print(`Delete ${tokenDirectory} and any copies of it. The job keeps its own copy of the token.`);
+  if (existsSync(paths.host) && destination.mount === mountOf(machine.root, paths.host))
     warn(`${folder} is on the same disk as this machine's host, so copy it to another machine`);
 }

@@ -1,7 +1,7 @@
 /** Configures a bucket for an installed server, and migrates its files from disk. */
 import { writePrivate } from "../../process/files/private-folder.ts";
 import { Problem } from "../../process/problem.ts";
-import { keysIn, storeFolder } from "../disk-store/folder.ts";
+import { keysIn, storeDirectory } from "../disk-store/folder.ts";
 import { readVariables } from "../host-settings/settings.ts";
 import { bucketIn } from "../hosts/move-files.ts";
 import { jsonText } from "../hosts/record.ts";
@@ -12,10 +12,10 @@ import type { HostFiles, Texts } from "./host-files.ts";
 import { HOST_UNIT } from "./host-service.ts";
 import { type Machine, runTroika } from "./machine.ts";
 
-const isOfBucket = ([name]: readonly [string, string]): boolean => name.startsWith("S3_");
+const isBucketSetting = ([name]: readonly [string, string]): boolean => name.startsWith("S3_");
 
 export function hasFilesOnDisk(directory: string): Promise<boolean> {
-  return asOwnerOf(directory, async () => !(await keysIn(storeFolder(directory), "files/").next()).done);
+  return asOwnerOf(directory, async () => !(await keysIn(storeDirectory(directory), "files/").next()).done);
 }
 
 /**
@@ -31,7 +31,7 @@ export async function planBucket(
 ): Promise<Texts | undefined> {
   if (variables.S3_URL) return (await hasFilesOnDisk(paths.host)) ? {} : undefined;
   if (!given.S3_URL) return undefined;
-  const added = Object.fromEntries(Object.entries(given).filter(isOfBucket));
+  const added = Object.fromEntries(Object.entries(given).filter(isBucketSetting));
   await bucketIn(file, added)
     .list("files/")
     .catch(({ message, cause }: Error) => {

@@ -66,13 +66,13 @@ export async function requireKeyPairs(
   { tls }: HostFiles,
   { isRenewed = false } = {},
 ): Promise<void> {
-  const folder = join(directory, "tls");
+  const dir = join(directory, "tls");
   for (const name of Object.values(PUBLIC_CERTIFICATE))
-    if (tls[name] === undefined) await asOwnerOf(directory, () => requireAbsent(join(folder, name)));
+    if (tls[name] === undefined) await asOwnerOf(directory, () => requireAbsent(join(dir, name)));
   const error = keyPairError(tls) ?? (isRenewed ? undefined : keyPairError(tls, HOST_CERTIFICATE));
   if (error !== undefined)
     throw new Problem(
-      `In ${folder}, ${error}, so nothing was changed. Copy both the certificate and its key there, and rerun the installer. Don't restart the host until then.`,
+      `In ${dir}, ${error}, so nothing was changed. Copy both the certificate and its key there, and rerun the installer. Don't restart the host until then.`,
     );
 }
 

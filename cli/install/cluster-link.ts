@@ -11,13 +11,13 @@ import type { HostFiles } from "./host-files.ts";
 export type Member = ClusterView["members"][number];
 
 /** The response timeout. It allows for the several round trips of a new intercontinental connection. */
-const ANSWER_MS = 5_000;
+const RESPONSE_MS = 5_000;
 const CHANGE_MS = 45_000;
 /** How long to search for a leader, which is enough for several elections. */
 const LEADER_MS = 20_000;
-export const PAUSE_MS = 250;
+export const POLL_INTERVAL_MS = 250;
 
-export const votes = ({ role }: Member): boolean => role !== "learner";
+export const isVoter = ({ role }: Member): boolean => role !== "learner";
 
 export function addressees(peers: Readonly<Record<string, string>>): readonly Addressee[] {
   return Object.entries(peers).map(([name, address]) => ({ name, address }));
@@ -32,7 +32,7 @@ export function peersIn({ members }: ClusterView): Readonly<Record<string, strin
     ({ node_id, address }) => NODE_ID.test(node_id) && URL.canParse(address ?? ""),
   );
   // Put voters last, so that their address wins while a replica is being replaced.
-  const ordered = [...valid.filter((member) => !votes(member)), ...valid.filter(votes)];
+  const ordered = [...valid.filter((member) => !isVoter(member)), ...valid.filter(isVoter)];
   return Object.fromEntries(ordered.map(({ node_id, address }) => [node_id, new URL(address ?? "").origin]));
 }
 
@@ -43,18 +43,18 @@ export class HostLink {
     this.#caller = caller;
   }
 
-  ask<Answer>(to: Addressee, path: string, body: object, timeout_ms = ANSWER_MS): Promise<Answer | Declined> {
-    return callHost(this.#caller, to, `${ASK_PREFIX}${path}`, body, timeout_ms);
+  ask<Reply>(to: Addressee, path: string, body: object, timeoutMs = RESPONSE_MS): Promise<Reply | Declined> {
+    return callHost(this.#caller, to, `${ASK_PREFIX}${path}`, body, timeoutMs);
   }
 
   introduction(to: Addressee): Promise<Introduction> {
-    return callHost(this.#caller, to, "/peer/hello", {}, ANSWER_MS);
+    return callHost(this.#caller, to, "/peer/hello", {}, RESPONSE_MS);
   }
 
   async observe<What extends keyof Observations>(to: Addressee, what: What): Promise<Observations[What]> {
-    const answer = await this.ask<{ type: "answer"; result: Observations[What] }>(to, "/observe", { what });
-    if (answer.type !== "answer") throw new Error(`it returned ${JSON.stringify(answer)}`);
-    return answer.result;
+    const response = await this.ask<{ type: "answer"; result: Observations[What] }>(to, "/observe", { what });
+    if (response.type !== "answer") throw new Error(`it returned ${JSON.stringify(response)}`);
+    return response.result;
   }
 
   /**
@@ -63,8 +63,9 @@ export class HostLink {
    */
   async read(to: Addressee): Promise<void> {
     const query = { type: "circuit-keys", names: [] };
-    const answer = await this.ask<{ type: "answer" }>(to, "/read", { query, consistency: "linearizable" });
-    if (answer.type !== "answer") throw new Error("detail" in answer ? answer.detail : "it has no leader");
+    const response = await this.ask<{ type: "answer" }>(to, "/read", { query, consistency: "linearizable" });
+    if (response.type !== "answer")
+      throw new Error("detail" in response ? response.detail : "it has no leader");
   }
 }
 
@@ -94,12 +95,12 @@ interface Seen {
  * other addresses from them.
  */
 export class ClusterLink extends HostLink {
-  readonly #founding_id: string;
+  readonly #foundingId: string;
   readonly #known = new Map<string, Addressee>();
 
-  constructor(caller: Caller, founding_id: string, peers: Readonly<Record<string, string>>) {
+  constructor(caller: Caller, foundingId: string, peers: Readonly<Record<string, string>>) {
     super(caller);
-    this.#founding_id = founding_id;
+    this.#foundingId = foundingId;
     this.#learn(peers);
   }
 
@@ -107,31 +108,31 @@ export class ClusterLink extends HostLink {
     for (const one of addressees(peers)) this.#known.set(`${one.name} ${one.address}`, one);
   }
 
-  async #seenAt(at: Addressee, must_lead: boolean): Promise<Seen> {
+  async #seenAt(at: Addressee, mustLead: boolean): Promise<Seen> {
     const { founding } = await this.introduction(at);
-    if (founding?.founding_id !== this.#founding_id)
+    if (founding?.founding_id !== this.#foundingId)
       throw new Error(
         founding === undefined ? "it is not part of a cluster" : "it belongs to another cluster",
       );
-    if (must_lead) await this.read(at);
+    if (mustLead) await this.read(at);
     const view = await this.observe(at, "cluster");
     this.#learn(peersIn(view));
-    if (must_lead && view.leader !== at.name) throw new Error("it is not the leader");
+    if (mustLead && view.leader !== at.name) throw new Error("it is not the leader");
     return { at, view };
   }
 
-  async #find(must_lead: boolean): Promise<Seen> {
-    for (const until = performance.now() + LEADER_MS; ; await sleep(PAUSE_MS)) {
-      const asked = [...this.#known.values()];
+  async #find(mustLead: boolean): Promise<Seen> {
+    for (const until = performance.now() + LEADER_MS; ; await sleep(POLL_INTERVAL_MS)) {
+      const candidates = [...this.#known.values()];
       try {
-        return await Promise.any(asked.map((at) => this.#seenAt(at, must_lead)));
+        return await Promise.any(candidates.map((at) => this.#seenAt(at, mustLead)));
       } catch (error) {
         if (performance.now() < until) continue;
         const reasons = (error as AggregateError).errors.map(
-          (one: Error, nth) => `${asked[nth]?.name} at ${asked[nth]?.address}: ${reasonOf(one)}`,
+          (one: Error, nth) => `${candidates[nth]?.name} at ${candidates[nth]?.address}: ${reasonOf(one)}`,
         );
         throw new Problem(
-          `No ${must_lead ? "leader" : "host"} of the cluster is responding (${reasons.join("; ")}). Check that the hosts are running and that no firewall blocks these ports, and rerun the command. If most hosts are permanently lost, restore the cluster: see docs/hosts.md#restore.`,
+          `No ${mustLead ? "leader" : "host"} of the cluster is responding (${reasons.join("; ")}). Check that the hosts are running and that no firewall blocks these ports, and rerun the command. If most hosts are permanently lost, restore the cluster: see docs/hosts.md#restore.`,
         );
       }
     }
@@ -149,16 +150,16 @@ export class ClusterLink extends HostLink {
 
   /** Retries a membership change until a leader accepts or rejects it. Changes are idempotent. */
   async change(change: Change): Promise<Changed | ChangeRefused> {
-    for (const until = performance.now() + CHANGE_MS; ; await sleep(PAUSE_MS)) {
+    for (const until = performance.now() + CHANGE_MS; ; await sleep(POLL_INTERVAL_MS)) {
       const { at } = await this.#find(true);
-      const answer = await this.ask<Changed | ChangeRefused>(at, "/membership", change, CHANGE_MS).catch(
+      const response = await this.ask<Changed | ChangeRefused>(at, "/membership", change, CHANGE_MS).catch(
         (error: Error) => ({ type: "failed", detail: error.message }) as const,
       );
-      if (answer.type === "changed") return answer;
-      if (answer.type === "change-refused" && answer.code !== "change-in-progress") return answer;
+      if (response.type === "changed") return response;
+      if (response.type === "change-refused" && response.code !== "change-in-progress") return response;
       if (performance.now() > until)
         throw new Problem(
-          `The leader has not confirmed the change: ${"detail" in answer ? answer.detail : answer.type}. Rerun the command.`,
+          `The leader has not confirmed the change: ${"detail" in response ? response.detail : response.type}. Rerun the command.`,
         );
     }
   }

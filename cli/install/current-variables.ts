@@ -9,7 +9,7 @@ import { digestOfTokens } from "../../src/config/token-folder.ts";
 import { isFirstAdmin, isInstallerToken } from "../../src/config/tokens.ts";
 import type { Addressee } from "../server/ask-host.ts";
 import { configurationIn } from "../tokens/secrets-file.ts";
-import { type HostLink, PAUSE_MS, votes } from "./cluster-link.ts";
+import { type HostLink, POLL_INTERVAL_MS, isVoter } from "./cluster-link.ts";
 import type { Texts } from "./host-files.ts";
 import { NEW_TOKEN_MS } from "./session.ts";
 
@@ -17,7 +17,7 @@ import { NEW_TOKEN_MS } from "./session.ts";
  * The settings that must match. A difference in any other can't lose or expose data, and `troika cluster`
  * reports it.
  */
-const VITAL = [
+const CRITICAL_SETTINGS = [
   "RETENTION_MS",
   "INPUT_RETENTION",
   "OPERATION_TTL_MS",
@@ -26,16 +26,16 @@ const VITAL = [
   "TENANTS",
 ];
 
-const OF_0_7_0 =
+const UPGRADE_ADVICE =
   "A host that runs version 0.7.0 can't do that: install this version there, and run `sudo troika hosts install --force`. If a host is missing, the cluster pauses during that restart. Then rerun the command.";
 
 /**
  * Returns the voters that can vouch for a joining host's settings. Excludes learners, which may be just as
  * outdated, and the replica that it is about to replace.
  */
-export function votersBeside({ members }: ClusterView, replica: string): readonly string[] {
+export function otherVoters({ members }: ClusterView, replica: string): readonly string[] {
   return members
-    .filter((member) => votes(member) && member.node_id !== replica)
+    .filter((member) => isVoter(member) && member.node_id !== replica)
     .map(({ node_id }) => node_id);
 }
 
@@ -45,7 +45,7 @@ export function votersBeside({ members }: ClusterView, replica: string): readonl
  * @param witnesses The names of the members that may confirm the settings.
  * @param remedy Advice on how to obtain the current settings.
  */
-export async function differenceFrom(
+export async function findSettingsMismatch(
   link: HostLink,
   members: readonly Addressee[],
   witnesses: readonly string[],
@@ -74,20 +74,20 @@ export async function differenceFrom(
       return `${at.name} does not have the same token admin. ${remedy} A copied file must come from ${at.name}.`;
     // We can't compare invalid or pending settings, because the member doesn't report their future values.
     if (pending?.is_wrong) return `the settings of ${at.name} are invalid. Correct them first.`;
-    const changed = VITAL.find((one) => pending?.changed.includes(one));
+    const changed = CRITICAL_SETTINGS.find((one) => pending?.changed.includes(one));
     if (changed !== undefined)
       return `a change to ${changed} has not taken effect yet. Restart ${at.name} first. If the quorum depends on that host, undo the change until this one has joined.`;
-    const name = VITAL.find((one) => settings[one] !== own[one]);
+    const name = CRITICAL_SETTINGS.find((one) => settings[one] !== own[one]);
     return name === undefined || `${at.name} has a different ${name}. ${remedy}`;
   }
   let verdicts: readonly (true | string | undefined)[] = [];
-  for (const until = performance.now() + NEW_TOKEN_MS; ; await sleep(PAUSE_MS)) {
+  for (const until = performance.now() + NEW_TOKEN_MS; ; await sleep(POLL_INTERVAL_MS)) {
     const isLast = performance.now() > until;
     // Keep a member's previous verdict if it stops responding, so that an outage can't hide a mismatch.
     verdicts = await Promise.all(members.map(async (at, nth) => (await verdictOf(at)) ?? verdicts[nth]));
     const difference = verdicts.find((verdict) => typeof verdict === "string");
     const isConfirmed = members.some(({ name }, nth) => verdicts[nth] === true && witnesses.includes(name));
     if (difference === undefined && isConfirmed) return undefined;
-    if (isLast) return difference ?? `${witnesses.join(" or ")} must confirm its settings. ${OF_0_7_0}`;
+    if (isLast) return difference ?? `${witnesses.join(" or ")} must confirm its settings. ${UPGRADE_ADVICE}`;
   }
 }

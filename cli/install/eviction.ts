@@ -4,10 +4,10 @@
  */
 import { setTimeout as sleep } from "node:timers/promises";
 import { Problem } from "../../process/problem.ts";
-import { type ClusterLink, type Member, PAUSE_MS } from "./cluster-link.ts";
+import { type ClusterLink, type Member, POLL_INTERVAL_MS } from "./cluster-link.ts";
 
 /** A replica is considered dead once an active leader hasn't heard from it for this long. */
-const SILENT_MS = 5_000;
+const UNRESPONSIVE_MS = 5_000;
 
 export class Eviction {
   readonly #link: ClusterLink;
@@ -43,14 +43,14 @@ export class Eviction {
   }
 
   async #watch(earlier: () => Promise<readonly Member[]>, since: number): Promise<void> {
-    for (; ; await sleep(PAUSE_MS)) {
-      const watched_ms = performance.now() - since;
+    for (; ; await sleep(POLL_INTERVAL_MS)) {
+      const watchedMs = performance.now() - since;
       const heard = (await earlier()).find(
         ({ role, last_contact_ms_ago }) =>
-          role === "leader" || (last_contact_ms_ago ?? watched_ms) < watched_ms,
+          role === "leader" || (last_contact_ms_ago ?? watchedMs) < watchedMs,
       );
-      if (heard !== undefined) throw this.#stillAnswers(heard);
-      if (watched_ms >= SILENT_MS) return;
+      if (heard !== undefined) throw this.#stillRespondingError(heard);
+      if (watchedMs >= UNRESPONSIVE_MS) return;
     }
   }
 
@@ -58,10 +58,10 @@ export class Eviction {
   async #call(member: Member): Promise<void> {
     const at = { name: member.node_id, address: member.address ?? "" };
     const introduction = await this.#link.introduction(at).catch(() => undefined);
-    if (introduction?.incarnation === member.incarnation) throw this.#stillAnswers(member);
+    if (introduction?.incarnation === member.incarnation) throw this.#stillRespondingError(member);
   }
 
-  #stillAnswers({ address }: Member): Problem {
+  #stillRespondingError({ address }: Member): Problem {
     return new Problem(
       `${this.#replica} still responds at ${address}, so it was not replaced. To replace it, run \`sudo systemctl disable --now troika\` there, and rerun the command. To add a host, invite it under another name.`,
     );

@@ -4,7 +4,7 @@ import { join } from "node:path";
 import { writePrivate } from "../../process/files/private-folder.ts";
 import { readText } from "../../process/files/read-json.ts";
 import { INVITED_MARKER } from "../../src/replica/membership/joined-marker.ts";
-import { storeFolder } from "../disk-store/folder.ts";
+import { storeDirectory } from "../disk-store/folder.ts";
 import {
   type HostSettings,
   PUBLIC_CERTIFICATE,
@@ -29,19 +29,19 @@ export interface HostFiles {
 const TLS_FILES = ["ca.pem", "host.key", "host.pem"];
 
 /** Returns the contents of those files that exist. */
-export function textsIn(folder: string, names: readonly string[]): Texts {
-  const found = names.filter((name) => existsSync(join(folder, name)));
-  return Object.fromEntries(found.map((name) => [name, readText(join(folder, name))]));
+export function textsIn(directory: string, names: readonly string[]): Texts {
+  const found = names.filter((name) => existsSync(join(directory, name)));
+  return Object.fromEntries(found.map((name) => [name, readText(join(directory, name))]));
 }
 
 /**
  * Reads the public certificate and key. Skips a file that a renewal has left unreadable, because only a
  * restart needs it. `requireKeyPairs` reports that problem.
  */
-export function readPublicPair(folder: string, names: KeyPairNames): Texts {
+export function readPublicPair(directory: string, names: KeyPairNames): Texts {
   const entries = (["key", "certificate"] as const).flatMap((part) => {
     try {
-      return [[PUBLIC_CERTIFICATE[part], readText(join(folder, names[part]))]];
+      return [[PUBLIC_CERTIFICATE[part], readText(join(directory, names[part]))]];
     } catch {
       return [];
     }
@@ -57,7 +57,7 @@ export function readHost(directory: string): Promise<HostFiles> {
       ...textsIn(join(directory, "tls"), TLS_FILES),
       ...readPublicPair(join(directory, "tls"), PUBLIC_CERTIFICATE),
     },
-    hasStore: existsSync(storeFolder(directory)),
+    hasStore: existsSync(storeDirectory(directory)),
   }));
 }
 
@@ -86,7 +86,7 @@ export function writeHost(
   return asOwnerOf(directory, async () => {
     if (!existsSync(join(directory, "host.json"))) {
       await writePrivate(directory, { "variables.json": jsonText(variables) });
-      if (hasStore) mkdirSync(storeFolder(directory), { recursive: true, mode: 0o700 });
+      if (hasStore) mkdirSync(storeDirectory(directory), { recursive: true, mode: 0o700 });
     }
     await writePrivate(join(directory, "tls"), tls);
     await writePrivate(directory, { "host.json": jsonText(settings) });

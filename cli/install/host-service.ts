@@ -6,27 +6,27 @@ import { Problem } from "../../process/problem.ts";
 import { sentence } from "../../process/sentence.ts";
 import { VERSION } from "../../src/config/version.ts";
 import { localUrl } from "../host-settings/public-names.ts";
-import { askOwn } from "../server/ask-host.ts";
+import { callOwnReplica } from "../server/ask-host.ts";
 import { listeningAt } from "../server/host-process.ts";
 import { asOwnerOf } from "../system/ownership.ts";
 import { pathsIn } from "../system/paths.ts";
 import { hostUnit } from "../system/units.ts";
 import { ownHost, ownView } from "./cluster-link.ts";
 import { type HostFiles, publicCertificate, readHost } from "./host-files.ts";
-import { closedOnWayTo, type Machine } from "./machine.ts";
+import { firstInaccessiblePath, type Machine } from "./machine.ts";
 import { probe } from "./probe.ts";
 import { restart, troikaCommand, unitWord, writeUnit } from "./systemd.ts";
 
 export const HOST_USER = "troika";
 export const HOST_UNIT = "troika.service";
 const START_MS = 180_000;
-const ANSWER_MS = 5_000;
+const RESPONSE_MS = 5_000;
 const FIRST_UNPRIVILEGED_PORT = 1_024;
 
 export const isAlone = ({ settings }: HostFiles): boolean =>
   Object.keys(settings.peers).length === 1 && settings.from === undefined;
 
-async function requireAnswer(directory: string, host: HostFiles): Promise<void> {
+async function requireResponse(directory: string, host: HostFiles): Promise<void> {
   const { settings, tls } = host;
   const url = localUrl(settings);
   const { body, shows } = await probe(url);
@@ -39,7 +39,7 @@ async function requireAnswer(directory: string, host: HostFiles): Promise<void> 
       `The host runs version ${version}, not ${VERSION}. Check \`systemctl cat troika\` for a drop-in that overrides ExecStart.`,
     );
   await asOwnerOf(directory, () =>
-    askOwn({ directory, settings }, "/observe", { what: "leadership" }, ANSWER_MS),
+    callOwnReplica({ directory, settings }, "/observe", { what: "leadership" }, RESPONSE_MS),
   );
   // Don't wait for readiness in a multi-host cluster. This host may be the first to start, or may not have
   // joined yet.
@@ -67,7 +67,7 @@ export function requireUsableLink(root: string): void {
     );
   const target = realpathSync(host);
   unitWord(target);
-  const closed = closedOnWayTo(dirname(target), constants.S_IXOTH);
+  const closed = firstInaccessiblePath(dirname(target), constants.S_IXOTH);
   if (closed !== undefined)
     throw new Problem(
       `${host} is a link to ${target}, but the service has no access to ${closed}. Replace the link with a bind mount.`,
@@ -89,5 +89,5 @@ export async function startService(machine: Machine): Promise<void> {
     isLink(directory) ? unitWord(realpathSync(directory)) : undefined,
   );
   await writeUnit(machine, HOST_UNIT, unit);
-  await restart(machine, HOST_UNIT, START_MS, () => requireAnswer(directory, host));
+  await restart(machine, HOST_UNIT, START_MS, () => requireResponse(directory, host));
 }

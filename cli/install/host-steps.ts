@@ -14,7 +14,7 @@ import { HOST_USER, isAlone, startService } from "./host-service.ts";
 import { ensureUser, type Machine, preparePrograms, type Step } from "./machine.ts";
 import { realPath } from "./mounts.ts";
 import type { InstallOptions } from "./options.ts";
-import { confirmToken, dropTokensOfOthers, ensureToken, tokenName, writeAddress } from "./own-tokens.ts";
+import { confirmToken, dropOtherHostsTokens, ensureToken, tokenName, writeAddress } from "./own-tokens.ts";
 import type { Plan } from "./plan.ts";
 import type { Restore } from "./plan-restore.ts";
 import type { Source } from "./plan-source.ts";
@@ -31,10 +31,10 @@ export interface Installation {
 
 async function createDirectories(machine: Machine, paths: Paths): Promise<void> {
   await ensureUser(machine, HOST_USER);
-  for (const folder of [paths.etc, dirname(paths.host)]) mkdirSync(folder, { recursive: true });
-  for (const folder of [paths.hosts, paths.host]) {
-    mkdirSync(folder, { recursive: true, mode: 0o700 });
-    chmodSync(folder, 0o700);
+  for (const directory of [paths.etc, dirname(paths.host)]) mkdirSync(directory, { recursive: true });
+  for (const directory of [paths.hosts, paths.host]) {
+    mkdirSync(directory, { recursive: true, mode: 0o700 });
+    chmodSync(directory, 0o700);
   }
   // chown changes the top directory last, so the service can't enter it until the rest is done.
   if (statSync(paths.host).uid !== Number(await machine.run("id", "-u", HOST_USER)))
@@ -101,9 +101,9 @@ interface OwnToken {
 function ownTokens({ paths, plan }: Installation, host: HostFiles): readonly OwnToken[] {
   // If the host runs without tokens, don't create one, which would lock out its clients.
   if (plan.source.type === "given" && readTokens(paths.variables, host.variables).length === 0) return [];
-  function token(folder: string, stem: string, role: "operator" | "backup"): OwnToken {
+  function token(directory: string, stem: string, role: "operator" | "backup"): OwnToken {
     const name = isAlone(host) ? stem : tokenName(stem, host.settings.replica);
-    return { folder, ensure: () => ensureToken(paths.variables, folder, name, role) };
+    return { folder: directory, ensure: () => ensureToken(paths.variables, directory, name, role) };
   }
   const admin = token(paths.admin, "admin", "operator");
   return plan.backup === undefined ? [admin] : [admin, token(paths.job, "nightly-backup", "backup")];
@@ -118,12 +118,12 @@ export async function confirmTokens(installation: Installation): Promise<void> {
 }
 
 /** Writes the host's directory, and the credentials of root and the backup job. */
-async function placeHost(installation: Installation, host: HostFiles, is_joining: boolean): Promise<void> {
+async function placeHost(installation: Installation, host: HostFiles, isJoining: boolean): Promise<void> {
   const { paths, plan } = installation;
   // Sync first, so that a power loss can't leave a host without its CA and installation record.
   await syncDisks(installation);
   // Write the marker before host.json, so that an invited host can never start without it.
-  if (is_joining) await forbidFounding(paths.host);
+  if (isJoining) await forbidFounding(paths.host);
   await writeHost(paths.host, host);
   // Root's copy of the tokens is deleted only once the host has its own.
   if (plan.source.type !== "given") await adopt(paths, replicaOf(plan.source));
@@ -131,7 +131,7 @@ async function placeHost(installation: Installation, host: HostFiles, is_joining
     await ensure();
     await writeAddress(folder, host);
   }
-  await dropTokensOfOthers(paths.variables, host.settings.replica);
+  await dropOtherHostsTokens(paths.variables, host.settings.replica);
   // Make everything durable before the service starts accepting data.
   await syncDisks(installation);
 }

@@ -96,14 +96,14 @@ function restoreSteps(installation: Installation, restore: Restore): readonly St
 function joinSteps(installation: Installation, pending: PendingJoin, onJoined: OnJoined): readonly Step[] {
   const { machine, paths } = installation;
   const { source } = installation.plan;
-  const old_cluster = source.type === "invited" ? source.invitation.old_cluster : undefined;
+  const oldCluster = source.type === "invited" ? source.invitation.old_cluster : undefined;
   async function join(): Promise<void> {
     onJoined(await joinCluster(machine, pending));
     await updateRecord(paths.hosts, { join: undefined });
     await confirmTokens(installation);
   }
   return [
-    ...prepareSteps(installation, { join: pending, ...(old_cluster && { old_cluster }) }),
+    ...prepareSteps(installation, { join: pending, ...(oldCluster && { old_cluster: oldCluster }) }),
     ...moveFilesSteps(installation),
     startStep(installation, { is_joining: true }),
     ["Join the cluster and catch up", join],
@@ -114,11 +114,11 @@ function joinSteps(installation: Installation, pending: PendingJoin, onJoined: O
  * Returns the step that reimports the same backup. That only adds files that were missing the first time, so
  * clients can stay connected.
  */
-function refillStep({ paths, options }: Installation, folder: string): Step {
+function refillStep({ paths, options }: Installation, directory: string): Step {
   const failure = "The server is running, but some files may still be missing.";
   return [
-    `Import the missing files from ${folder}`,
-    () => importBackup(folder, paths.admin, options.acceptLoss === true, failure),
+    `Import the missing files from ${directory}`,
+    () => importBackup(directory, paths.admin, options.acceptLoss === true, failure),
   ];
 }
 

@@ -55,22 +55,22 @@ const ownKey = ({ settings }: HostFiles) => settings.keys[settings.replica];
 export const isSameHost = (one: HostFiles, other: HostFiles): boolean =>
   identity(one) === identity(other) && ownKey(one) === ownKey(other);
 
-export function anotherHost({ paths, record, host }: Installed, folder: string): Problem {
+export function differentHostError({ paths, record, host }: Installed, directory: string): Problem {
   return new Problem(
-    `This machine is ${identity(host)}, and ${folder} belongs to another host or cluster. If you no longer need this machine's host, stop troika.service, and move ${paths.host}${record?.host ? ` and ${paths.hosts}` : ""} out of the way.`,
+    `This machine is ${identity(host)}, and ${directory} belongs to another host or cluster. If you no longer need this machine's host, stop troika.service, and move ${paths.host}${record?.host ? ` and ${paths.hosts}` : ""} out of the way.`,
   );
 }
 
 /** Returns the name of this host in root's directory, or undefined if the operator keeps the CA elsewhere. */
-export async function replicaWithAuthority({ paths, record, host }: Installed): Promise<string | undefined> {
+export async function replicaWithCa({ paths, record, host }: Installed): Promise<string | undefined> {
   // Accept only a name that exists in root's directory, because the service could put a path into its
   // host.json.
   const replica = record && readdirSync(paths.hosts).find((name) => name === host.settings.replica);
   if (replica === undefined || !existsSync(join(paths.hosts, replica, "host.json"))) return undefined;
-  const kept = await readHost(join(paths.hosts, replica));
+  const rootCopy = await readHost(join(paths.hosts, replica));
   // Once the record ties root's directory to this host, its keys may differ from the host's, and will replace them.
   const isOwn =
-    record?.host?.replica === replica ? identity(kept) === identity(host) : isSameHost(kept, host);
+    record?.host?.replica === replica ? identity(rootCopy) === identity(host) : isSameHost(rootCopy, host);
   if (!isOwn) return undefined;
   // Fail if any are missing. `hosts init` would generate new ones, locking out all clients, pools or other
   // hosts.

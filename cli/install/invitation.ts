@@ -13,7 +13,7 @@ import { NODE_ID } from "../../src/api/members.ts";
 import { jsonText, oldCluster, pendingJoin } from "../hosts/record.ts";
 import { asOwnerOf } from "../system/ownership.ts";
 import { warn } from "../terminal/output.ts";
-import { createFolder } from "../tokens/token-out.ts";
+import { createDirectory } from "../tokens/token-out.ts";
 
 const FILE = "invitation.json";
 const name = z.string().regex(NODE_ID);
@@ -39,11 +39,11 @@ const invitation = z.object({
 
 export type Invitation = z.output<typeof invitation>;
 
-export function writeInvitation(folder: string, content: Invitation): Promise<void> {
-  return createFolder(folder, { [FILE]: jsonText(content) });
+export function writeInvitation(directory: string, content: Invitation): Promise<void> {
+  return createDirectory(directory, { [FILE]: jsonText(content) });
 }
 
-function parsed(text: string): unknown {
+function tryParseJson(text: string): unknown {
   try {
     return JSON.parse(text);
   } catch {
@@ -53,11 +53,11 @@ function parsed(text: string): unknown {
 }
 
 /** Reads the invitation in a directory, or returns undefined if there is none. */
-export function readInvitation(folder: string): Promise<Invitation | undefined> {
-  const path = join(folder, FILE);
+export function readInvitation(directory: string): Promise<Invitation | undefined> {
+  const path = join(directory, FILE);
   return asOwnerOf(path, () => {
     if (!existsSync(path)) return undefined;
-    const { data } = invitation.safeParse(parsed(readText(path)));
+    const { data } = invitation.safeParse(tryParseJson(readText(path)));
     if (data?.peers[data.replica] !== undefined) return data;
     throw new Problem(
       `${path} is truncated, damaged or from a newer release. Copy it again, or create a new invitation.`,
@@ -66,16 +66,16 @@ export function readInvitation(folder: string): Promise<Invitation | undefined> 
 }
 
 /** Deletes an invitation, leaving any files that `hosts invite` didn't write. */
-export function removeInvitation(folder: string): Promise<void> {
-  return asOwnerOf(folder, () => {
+export function removeInvitation(directory: string): Promise<void> {
+  return asOwnerOf(directory, () => {
     try {
-      for (const file of [FILE, GITIGNORE]) rmSync(join(folder, file), { force: true });
-      rmdirSync(folder);
+      for (const file of [FILE, GITIGNORE]) rmSync(join(directory, file), { force: true });
+      rmdirSync(directory);
     } catch (error) {
       // Warn only if the invitation itself remains. The directory may contain other files, or be the working
       // directory.
-      if (existsSync(join(folder, FILE)))
-        warn(`${describeError(error)}. Delete ${folder} yourself, because it contains the cluster's keys`);
+      if (existsSync(join(directory, FILE)))
+        warn(`${describeError(error)}. Delete ${directory} yourself, because it contains the cluster's keys`);
     }
   });
 }

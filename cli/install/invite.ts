@@ -20,12 +20,12 @@ import { serviceEntryTo } from "../system/ownership.ts";
 import { type Paths, pathsIn } from "../system/paths.ts";
 import { print, shellWord, warn } from "../terminal/output.ts";
 import { readTokens, withTokens } from "../tokens/secrets-file.ts";
-import { folderExists } from "../tokens/token-out.ts";
+import { directoryExists } from "../tokens/token-out.ts";
 import { hasFilesOnDisk } from "./bucket.ts";
 import { addressees, ownHost, ownView, peersIn } from "./cluster-link.ts";
 import { installHost } from "./host.ts";
 import { type HostFiles, publicCertificate, readHost, textsIn } from "./host-files.ts";
-import { inspect, replicaWithAuthority } from "./inspect.ts";
+import { inspect, replicaWithCa } from "./inspect.ts";
 import { writeInvitation } from "./invitation.ts";
 import type { Machine } from "./machine.ts";
 import { oldClusterIn } from "./old-cluster.ts";
@@ -68,7 +68,7 @@ async function requireInviter(paths: Paths): Promise<readonly [HostFiles, string
   const found = await inspect(paths);
   if (found.type === "empty" || found.type === "restoring")
     throw new Problem("This machine has no fully installed host. Run the command on a host of the cluster.");
-  const replica = await replicaWithAuthority(found);
+  const replica = await replicaWithCa(found);
   if (replica === undefined)
     throw new Problem(
       "This host does not hold the cluster's CA, so run the command on one that does: see docs/reference/hosts.md#make-hosts-equal.",
@@ -121,7 +121,7 @@ export async function inviteHost(machine: Machine, { invited, out, address }: In
   const paths = pathsIn(machine.root);
   const [host, replica] = await requireInviter(paths);
   const settings = readSettings(join(paths.hosts, replica));
-  if (existsSync(out)) throw folderExists(out);
+  if (existsSync(out)) throw directoryExists(out);
   if (invited.name === replica)
     throw new UsageProblem(`This machine is ${replica}. Choose another name, or invite from another host.`);
   if (host.settings.keys[invited.name] === undefined)
@@ -129,20 +129,20 @@ export async function inviteHost(machine: Machine, { invited, out, address }: In
       `A host can't be named ${invited.name}. Choose a name from coordinator-1 to coordinator-9.`,
     );
   const { members, peers: known, founding_id } = await clusterOf(host);
-  const is_single = members.length === 1;
-  if (address !== undefined && !is_single)
+  const isSingle = members.length === 1;
+  if (address !== undefined && !isSingle)
     throw new UsageProblem(
       "--address is only for a single server. To change the address of a host in a cluster, see docs/reference/hosts.md#change-addresses.",
     );
-  if (!host.variables.S3_URL && is_single && (await hasFilesOnDisk(paths.host)))
+  if (!host.variables.S3_URL && isSingle && (await hasFilesOnDisk(paths.host)))
     throw new Problem(`This server has files on its disk, and several hosts need a bucket. ${BUCKET_STEP}.`);
 
   const current = host.settings.peers[replica] ?? "";
-  const is_hidden = is_single && isLocal(current) && !isLocal(invited.address);
-  const own = address ?? (is_hidden ? await addressTowards(invited.address, current) : current);
+  const isHidden = isSingle && isLocal(current) && !isLocal(invited.address);
+  const own = address ?? (isHidden ? await addressTowards(invited.address, current) : current);
   const peers = { ...known, [replica]: own, [invited.name]: invited.address };
-  const public_port = listeningAt(settings.public).port;
-  requireAddresses(Object.values(peers), public_port);
+  const publicPort = listeningAt(settings.public).port;
+  requireAddresses(Object.values(peers), publicPort);
   if (!own.startsWith("https:") || isLocal(own) !== isLocal(invited.address))
     throw new UsageProblem(
       `The hosts cannot reach each other at ${own} and ${invited.address} with TLS. Both addresses must start with https://, and a loopback address works only if both hosts are on one machine.`,
@@ -171,7 +171,7 @@ export async function inviteHost(machine: Machine, { invited, out, address }: In
     public_names: (settings.public_names ?? []).filter(
       (name) => isIP(name) === 0 || !hostnames.includes(name),
     ),
-    public_port,
+    public_port: publicPort,
     variables: withTokens(variables, tokens),
     old_cluster: oldClusterIn(paths.hosts),
     authority: { "ca.pem": "", "ca.key": "", "cluster.key": "", ...authority },

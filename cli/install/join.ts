@@ -8,8 +8,8 @@ import type { Addressee } from "../server/ask-host.ts";
 import { pathsIn } from "../system/paths.ts";
 import { warn } from "../terminal/output.ts";
 import { withProgress } from "../terminal/progress.ts";
-import { addressees, ClusterLink, type Member, PAUSE_MS, peersIn, votes } from "./cluster-link.ts";
-import { differenceFrom, votersBeside } from "./current-variables.ts";
+import { addressees, ClusterLink, type Member, POLL_INTERVAL_MS, peersIn, isVoter } from "./cluster-link.ts";
+import { findSettingsMismatch, otherVoters } from "./current-variables.ts";
 import { Eviction } from "./eviction.ts";
 import { readHost } from "./host-files.ts";
 import { HOST_UNIT } from "./host-service.ts";
@@ -36,7 +36,7 @@ export interface Joined {
 /** Retries `attempt` until it returns undefined. A string result is shown as the reason for waiting. */
 function untilDone(name: string, attempt: () => Promise<string | undefined>): Promise<void> {
   return withProgress(`Waiting for ${name}`, async (report) => {
-    for (const until = performance.now() + CATCH_UP_MS; ; await sleep(PAUSE_MS)) {
+    for (const until = performance.now() + CATCH_UP_MS; ; await sleep(POLL_INTERVAL_MS)) {
       const reason = await attempt();
       if (reason === undefined) return;
       if (performance.now() > until)
@@ -50,11 +50,11 @@ function untilDone(name: string, attempt: () => Promise<string | undefined>): Pr
  * Applies a membership change. Returns a message if the learner is still catching up, and throws for other
  * rejections.
  */
-async function make(link: ClusterLink, change: Change, own: Addressee): Promise<string | undefined> {
-  const answer = await link.change(change);
-  if (answer.type !== "change-refused") return undefined;
-  if (answer.code === "learner-behind") return answer.detail;
-  throw new Problem(`${own.name} has not joined: ${answer.detail}. Fix the problem and rerun the command.`);
+async function applyChange(link: ClusterLink, change: Change, own: Addressee): Promise<string | undefined> {
+  const response = await link.change(change);
+  if (response.type !== "change-refused") return undefined;
+  if (response.code === "learner-behind") return response.detail;
+  throw new Problem(`${own.name} has not joined: ${response.detail}. Fix the problem and rerun the command.`);
 }
 
 /** Returns the learner that becomes a voter together with this host, or undefined if there is no other. */
@@ -63,38 +63,38 @@ async function partnerAmong(link: ClusterLink, learners: readonly Member[]): Pro
     const introduction = await link.introduction({ name: node_id, address: address ?? "" }).catch(() => {});
     if (introduction?.incarnation === incarnation) return node_id;
   }
-  const [silent] = learners;
-  if (silent === undefined) return undefined;
+  const [unresponsive] = learners;
+  if (unresponsive === undefined) return undefined;
   throw new Problem(
-    `This host remains a learner, because ${silent.node_id} is not responding at ${silent.address}, and a cluster of two voters would stop if either failed. Start that host or invite it again, and rerun the command.`,
+    `This host remains a learner, because ${unresponsive.node_id} is not responding at ${unresponsive.address}, and a cluster of two voters would stop if either failed. Start that host or invite it again, and rerun the command.`,
   );
 }
 
-class OtherVariables extends Problem {}
+class SettingsMismatch extends Problem {}
 
 export async function joinCluster(machine: Machine, { founding_id, replaces }: PendingJoin): Promise<Joined> {
   const directory = pathsIn(machine.root).host;
   const { settings, tls } = await readHost(directory);
-  const { replica: node_id, peers } = settings;
-  const own = { name: node_id, address: peers[node_id] ?? "" };
+  const { replica: nodeId, peers } = settings;
+  const own = { name: nodeId, address: peers[nodeId] ?? "" };
   const link = new ClusterLink({ ...settings, tls }, founding_id, peers);
-  const eviction = new Eviction(link, node_id, replaces);
+  const eviction = new Eviction(link, nodeId, replaces);
   const { incarnation } = await link.introduction(own);
   const ownIn = ({ members }: ClusterView) =>
-    members.find((member) => member.node_id === node_id && member.incarnation === incarnation);
+    members.find((member) => member.node_id === nodeId && member.incarnation === incarnation);
 
   /**
    * Compares this host's settings file with every running host. That includes this one, whose running values
    * may differ from its file.
    */
   async function difference(view: ClusterView, witnesses: readonly string[]): Promise<string | undefined> {
-    const hosts = addressees({ ...peersIn(view), [node_id]: own.address });
-    return differenceFrom(link, hosts, witnesses, (await readHost(directory)).variables, REMEDY);
+    const hosts = addressees({ ...peersIn(view), [nodeId]: own.address });
+    return findSettingsMismatch(link, hosts, witnesses, (await readHost(directory)).variables, REMEDY);
   }
 
   async function requireCurrentVariables(view: ClusterView): Promise<void> {
-    const reason = await difference(view, votersBeside(view, node_id));
-    if (reason !== undefined) throw new OtherVariables(`${node_id} has not joined, because ${reason}`);
+    const reason = await difference(view, otherVoters(view, nodeId));
+    if (reason !== undefined) throw new SettingsMismatch(`${nodeId} has not joined, because ${reason}`);
   }
 
   /**
@@ -104,9 +104,9 @@ export async function joinCluster(machine: Machine, { founding_id, replaces }: P
   async function promote(view: ClusterView): Promise<string | undefined> {
     const member = ownIn(view);
     if (member === undefined)
-      throw new Problem(`${node_id} was removed or replaced while it was joining. Write a new invitation.`);
-    if (votes(member)) return undefined;
-    const learners = view.members.filter((other) => other !== member && !votes(other));
+      throw new Problem(`${nodeId} was removed or replaced while it was joining. Write a new invitation.`);
+    if (isVoter(member)) return undefined;
+    const learners = view.members.filter((other) => other !== member && !isVoter(other));
     const partner = view.voters === 1 ? await partnerAmong(link, learners) : undefined;
     if (view.voters === 1 && partner === undefined) return undefined;
     await eviction.check(incarnation);
@@ -114,10 +114,10 @@ export async function joinCluster(machine: Machine, { founding_id, replaces }: P
     // A leader running 0.7.0 promotes only the partner. The next attempt then promotes this host.
     const change: Change = {
       change: "promote",
-      ...(partner ? { node_id: partner, with: node_id } : { node_id }),
+      ...(partner ? { node_id: partner, with: nodeId } : { node_id: nodeId }),
     };
     const reason = partner && (await difference(view, [partner]));
-    return reason ?? (await make(link, change, own)) ?? "the leader has not confirmed it";
+    return reason ?? (await applyChange(link, change, own)) ?? "the leader has not confirmed it";
   }
 
   let view = await link.leaderView();
@@ -125,11 +125,11 @@ export async function joinCluster(machine: Machine, { founding_id, replaces }: P
     // Both checks precede the first change of membership. `promote` repeats them, because catching up can take minutes.
     await eviction.check(incarnation);
     const listed = ownIn(view);
-    if (listed === undefined || !votes(listed)) await requireCurrentVariables(view);
+    if (listed === undefined || !isVoter(listed)) await requireCurrentVariables(view);
     if (listed?.address !== own.address)
-      await make(link, { change: "add", node_id, address: own.address }, own);
+      await applyChange(link, { change: "add", node_id: nodeId, address: own.address }, own);
     // A linearizable read succeeds only once this replica has caught up.
-    await untilDone(node_id, () =>
+    await untilDone(nodeId, () =>
       link.read(own).then(
         () => undefined,
         (error: Error) => error.message,
@@ -143,7 +143,7 @@ export async function joinCluster(machine: Machine, { founding_id, replaces }: P
     // Stop a host that isn't a member, or is a learner with outdated settings. It would keep accepting tokens
     // that the other hosts revoke.
     const member = ownIn(await link.leaderView());
-    if (member === undefined || (error instanceof OtherVariables && !votes(member))) {
+    if (member === undefined || (error instanceof SettingsMismatch && !isVoter(member))) {
       await machine.run("systemctl", "disable", "--now", HOST_UNIT);
       warn(`${HOST_UNIT} is stopped until you rerun the command`);
     }

@@ -4,10 +4,10 @@ import { once } from "node:events";
 import { existsSync, mkdirSync, readFileSync, realpathSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { text } from "node:stream/consumers";
-import { writeWhole } from "../../process/files/write-whole.ts";
+import { writeAtomically } from "../../process/files/write-whole.ts";
 import { ARCHIVED, INSTALLATION, LAUNCHER } from "../../process/installation.ts";
 import { Problem } from "../../process/problem.ts";
-import { withFolderLock } from "../system/folder-lock.ts";
+import { withDirectoryLock } from "../system/folder-lock.ts";
 import { entriesTo, requireProtected } from "../system/ownership.ts";
 import { PATHS, pathsIn } from "../system/paths.ts";
 import { print, warn } from "../terminal/output.ts";
@@ -66,19 +66,19 @@ export async function runTroika(
 }
 
 /** Returns the first component of `path` that a service can't access, if any. */
-export function closedOnWayTo(path: string, needed = 0o005): string | undefined {
+export function firstInaccessiblePath(path: string, needed = 0o005): string | undefined {
   return [...entriesTo(path)].find(
     (entry) => HIDDEN.test(entry.path) || (entry.stats.mode & needed) !== needed,
   )?.path;
 }
 
 /** Returns a path to Node that survives upgrades, unlike one that contains a version or snap revision. */
-export function lastingNode(execPath: string): string {
-  const ofSnap = /^(.*\/snap\/[^/]+)\/x?\d+\/(.+)/.exec(execPath);
+export function stableNodePath(execPath: string): string {
+  const snapMatch = /^(.*\/snap\/[^/]+)\/x?\d+\/(.+)/.exec(execPath);
   const links = [
     "/usr/local/bin/node",
     "/usr/bin/node",
-    ...(ofSnap ? [join(ofSnap[1] ?? "", "current", ofSnap[2] ?? "")] : []),
+    ...(snapMatch ? [join(snapMatch[1] ?? "", "current", snapMatch[2] ?? "")] : []),
   ];
   const link = links.find((path) => existsSync(path) && realpathSync(path) === execPath);
   // Don't copy a distribution's binary, such as node-24. It may depend on libraries that are upgraded along
@@ -103,7 +103,7 @@ export function requireInstallable({ uid, hasSystemd, execPath, installation }: 
       "This machine does not run systemd. Let your own service manager start `troika serve` or the pool: see docs/reference/hosts.md and docs/containers.md.",
     );
   if (uid !== 0) throw new Problem("Only root can install a service. Rerun the command with sudo.");
-  const [closedNode, closedPackage] = [execPath, installation].map((path) => closedOnWayTo(path));
+  const [closedNode, closedPackage] = [execPath, installation].map((path) => firstInaccessiblePath(path));
   const isArchive = execPath === join(installation, "bin/node");
   if (isArchive && closedNode !== undefined)
     throw new Problem(
@@ -119,7 +119,7 @@ export function requireInstallable({ uid, hasSystemd, execPath, installation }: 
     );
   for (const path of [execPath, join(installation, "cli")]) requireProtected(path);
   if (isArchive) return execPath;
-  return closedNode === undefined ? lastingNode(execPath) : PATHS.node;
+  return closedNode === undefined ? stableNodePath(execPath) : PATHS.node;
 }
 
 export function thisMachine(): Machine {
@@ -142,7 +142,7 @@ function provideNode({ node }: Machine): readonly Step[] {
   if (node !== PATHS.node) return [];
   async function copy(): Promise<void> {
     mkdirSync(dirname(node), { recursive: true });
-    await writeWhole(new Map([[node, readFileSync(process.execPath)]]), 0o755);
+    await writeAtomically(new Map([[node, readFileSync(process.execPath)]]), 0o755);
   }
   return [[`Copy Node ${process.versions.node} to ${node}`, copy]];
 }
@@ -153,9 +153,9 @@ function provideNode({ node }: Machine): readonly Step[] {
  */
 function labelPrograms({ root, node, run }: Machine): readonly Step[] {
   if (!existsSync(join(root, "sys/fs/selinux/enforce"))) return [];
-  const folders = [INSTALLATION, ...(node === PATHS.node ? [dirname(node)] : [])];
+  const directories = [INSTALLATION, ...(node === PATHS.node ? [dirname(node)] : [])];
   const label = () =>
-    run("restorecon", "-R", ...folders).catch((error: NodeJS.ErrnoException) => {
+    run("restorecon", "-R", ...directories).catch((error: NodeJS.ErrnoException) => {
       if (error.code !== "ENOENT") throw error;
       throw new Problem(
         "SELinux is enabled, but restorecon is missing. Install policycoreutils, and rerun the command.",
@@ -202,11 +202,11 @@ export function withCleanup({ root, run }: Machine, steps: readonly Step[]): rea
 }
 
 export async function perform(machine: Machine, steps: readonly Step[]): Promise<void> {
-  const folder = join(machine.root, "run");
-  mkdirSync(folder, { recursive: true });
+  const directory = join(machine.root, "run");
+  mkdirSync(directory, { recursive: true });
   const busy =
     "Another installation is running on this machine. Wait for it to finish, and rerun the command.";
-  await withFolderLock({ folder, name: "install", busy }, async () => {
+  await withDirectoryLock({ folder: directory, name: "install", busy }, async () => {
     for (const [description, action] of withCleanup(machine, steps)) {
       print(`- ${description}`);
       await action();

@@ -6,7 +6,7 @@ import { existsSync, readFileSync, realpathSync } from "node:fs";
 import { basename, dirname, join } from "node:path";
 import { Problem } from "../../process/problem.ts";
 
-const covers = (folder: string, path: string): boolean => `${path}/`.startsWith(join(folder, "/"));
+const covers = (directory: string, path: string): boolean => `${path}/`.startsWith(join(directory, "/"));
 
 export function realPath(path: string): string {
   // The trailing "/." triggers the automounter, if there is one.
@@ -28,16 +28,18 @@ export function mountOf(root: string, path: string): string {
 }
 
 /**
- * Returns the mount point of `folder`.
+ * Returns the mount point of `directory`.
  * @throws {Problem} If the directory belongs on a disk that isn't mounted.
  */
-export function requireMounted(root: string, folder: string): string {
-  const mount = mountOf(root, folder);
-  const usual = ["mnt", "media"].map((name) => join(root, name)).filter((place) => covers(place, folder));
-  const expected = [mountPointIn(join(root, "etc/fstab"), folder), ...usual];
-  if (expected.some((place) => place.length > mount.length))
+export function requireMounted(root: string, directory: string): string {
+  const mount = mountOf(root, directory);
+  const usual = ["mnt", "media"]
+    .map((name) => join(root, name))
+    .filter((mountPoint) => covers(mountPoint, directory));
+  const expected = [mountPointIn(join(root, "etc/fstab"), directory), ...usual];
+  if (expected.some((mountPoint) => mountPoint.length > mount.length))
     throw new Problem(
-      `The disk for ${folder} is not mounted. Mount it, list it in /etc/fstab, and rerun the command.`,
+      `The disk for ${directory} is not mounted. Mount it, list it in /etc/fstab, and rerun the command.`,
     );
   return mount;
 }

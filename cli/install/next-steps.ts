@@ -4,7 +4,7 @@ import { join } from "node:path";
 import { isDeepStrictEqual } from "node:util";
 import { isFirstAdmin } from "../../src/config/tokens.ts";
 import { VERSION } from "../../src/config/version.ts";
-import { remindOfFinalizing } from "../cluster/finalize-reminder.ts";
+import { remindToFinalize } from "../cluster/finalize-reminder.ts";
 import { advertisedUrls, coversUrl, localUrl, urlAt, urlHost } from "../host-settings/public-names.ts";
 import type { Paths } from "../system/paths.ts";
 import { print, warn } from "../terminal/output.ts";
@@ -50,7 +50,7 @@ function printJoined({ settings, variables }: HostFiles, { view, is_voter, has_r
  * Tells the operator to update addresses after a restore. Clients that kept an old one could switch to the
  * old cluster as soon as two of its hosts booted.
  */
-function printRestored({ settings }: HostFiles, old_urls: readonly string[]): void {
+function printRestored({ settings }: HostFiles, oldUrls: readonly string[]): void {
   const urls = advertisedUrls(settings);
   print("Give all pools and clients this setting, and remove every other address:");
   print(`  TROIKA_URL=${urls.join(",")}`);
@@ -63,7 +63,7 @@ function printRestored({ settings }: HostFiles, old_urls: readonly string[]): vo
   const own = Object.values(networkInterfaces()).flatMap((all = []) =>
     all.map(({ address }) => urlHost(address)),
   );
-  const others = old_urls
+  const others = oldUrls
     .filter((url) => !urls.includes(url))
     .map((url) => new URL(url).hostname)
     .filter((name) => !own.includes(name));
@@ -136,5 +136,5 @@ export async function printNextSteps(
     urls.filter((one) => advertised.includes(one)),
   );
   const health = probe(`${localUrl(settings)}/replicas/${settings.replica}/health`);
-  await remindOfFinalizing(health.then(({ body }) => JSON.parse(body)));
+  await remindToFinalize(health.then(({ body }) => JSON.parse(body)));
 }

@@ -23,11 +23,11 @@ export function oldClusterIn(hosts: string): OldCluster | undefined {
 
 /**
  * Returns the addresses at which the old cluster is still serving.
- * @param token_file The command's token file. We check only if it is root's token on an installed host, since
+ * @param tokenFile The command's token file. We check only if it is root's token on an installed host, since
  *   otherwise the command may target a different cluster.
  */
-export async function servingOldHosts(token_file: string | undefined): Promise<readonly string[]> {
-  const paths = installationOf(token_file);
+export async function servingOldHosts(tokenFile: string | undefined): Promise<readonly string[]> {
+  const paths = installationOf(tokenFile);
   const old = paths && oldClusterIn(paths.hosts);
   if (paths === undefined || old === undefined) return [];
   // The command's own addresses may be public names that still lead to the old cluster.

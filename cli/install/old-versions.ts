@@ -39,12 +39,12 @@ function unlessAbsent<Value>(read: () => Value): Value | undefined {
 }
 
 /** Yields the link targets and the text of all files at or below `path`. Links to directories are followed only at the top. */
-function* textsAt(path: string, is_top = true): Generator<string | undefined> {
+function* textsAt(path: string, isTop = true): Generator<string | undefined> {
   const target = unlessAbsent(() => readlinkSync(path));
   yield target;
   const stats = unlessAbsent(() => statSync(path));
   if (stats?.isFile() && stats.size <= TEXT_BYTES_MAX) yield unlessAbsent(() => readFileSync(path, "latin1"));
-  if (stats?.isDirectory() && (is_top || target === undefined))
+  if (stats?.isDirectory() && (isTop || target === undefined))
     for (const name of unlessAbsent(() => readdirSync(path)) ?? []) yield* textsAt(join(path, name), false);
 }
 
@@ -81,13 +81,16 @@ function unusedVersions(root: string, installation: string): readonly string[] {
     .filter((name) => VERSION_DIRECTORY.test(name) && name !== basename(installation))
     .filter((name) => !isBeingUnpacked(join(lib, name)));
   if (others.length === 0) return [];
-  const places = [
+  const searchPaths = [
     join(lib, "../bin"),
     join(root, "usr/local/bin"),
     pathsIn(root).poolSettings,
     ...UNIT_DIRECTORIES.map((path) => join(root, path)),
   ];
-  const texts = [...[...new Set(places)].flatMap((path) => [...textsAt(path)]), ...textsOfProcesses(root)];
+  const texts = [
+    ...[...new Set(searchPaths)].flatMap((path) => [...textsAt(path)]),
+    ...textsOfProcesses(root),
+  ];
   return others.filter((name) => !texts.some((text) => text?.includes(name))).map((name) => join(lib, name));
 }
 

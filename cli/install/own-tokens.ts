@@ -11,7 +11,7 @@ import { endsWithHost, type Role } from "../../src/config/tokens.ts";
 import { localUrl } from "../host-settings/public-names.ts";
 import { asOwnerOf } from "../system/ownership.ts";
 import { warn } from "../terminal/output.ts";
-import { readCredentials, trustAuthority } from "../tokens/credentials.ts";
+import { readCredentials, trustCa } from "../tokens/credentials.ts";
 import {
   randomToken,
   readTokens,
@@ -31,37 +31,37 @@ const TOKEN_CHECK_MS = 30_000;
 const RETRY_MS = 250;
 
 /**
- * Waits until the running host accepts the token in `folder`.
+ * Waits until the running host accepts the token in `directory`.
  * @param create Called to replace a rejected token. The cluster may have revoked it even though the host's
  *   settings still list it.
  */
-export async function confirmToken(folder: string, create: () => Promise<void>): Promise<void> {
-  trustAuthority(readCredentials(folder));
+export async function confirmToken(directory: string, create: () => Promise<void>): Promise<void> {
+  trustCa(readCredentials(directory));
   let isReplaced = false;
   for (const deadline = performance.now() + TOKEN_CHECK_MS; ; await sleep(RETRY_MS)) {
-    const { url, token } = readCredentials(folder);
+    const { url, token } = readCredentials(directory);
     try {
       await createClient({ url, token, retry_for_ms: 0 }).session();
       return;
     } catch (error) {
       // A host from `hosts init` is installed before the operator adds it to the cluster.
       if (hasCode(error, "not-founded", "storage-lost", "removed"))
-        return warn(`the token in ${folder} can't be tested until this host is part of a cluster`);
+        return warn(`the token in ${directory} can't be tested until this host is part of a cluster`);
       if (hasCode(error, "unauthorized") && !isReplaced) {
-        rmSync(join(folder, "token"));
+        rmSync(join(directory, "token"));
         await create();
         isReplaced = true;
       } else if (performance.now() > deadline)
         throw new Problem(
-          `The host is running, but the token in ${folder} doesn't work: ${(error as Error).message}. Check \`journalctl -u troika\`, and rerun the installer.`,
+          `The host is running, but the token in ${directory} doesn't work: ${(error as Error).message}. Check \`journalctl -u troika\`, and rerun the installer.`,
         );
     }
   }
 }
 
-/** Adds a new token to `file`, unless the one in `folder` is valid there. No other token changes. */
-export async function ensureToken(file: string, folder: string, stem: string, role: Role): Promise<void> {
-  const { sha256 } = tokenEntry(stem, role, textsIn(folder, ["token"]).token?.trim() ?? "");
+/** Adds a new token to `file`, unless the one in `directory` is valid there. No other token changes. */
+export async function ensureToken(file: string, directory: string, stem: string, role: Role): Promise<void> {
+  const { sha256 } = tokenEntry(stem, role, textsIn(directory, ["token"]).token?.trim() ?? "");
   async function add(): Promise<string | undefined> {
     const entries = readTokens(file);
     if (entries.some((entry) => entry.sha256 === sha256 && entry.expires === undefined)) return undefined;
@@ -73,14 +73,14 @@ export async function ensureToken(file: string, folder: string, stem: string, ro
   }
   const token = await withTokensLocked(file, () => asOwnerOf(file, add));
   // The hash is saved before the secret. A crash in between leaves an unused entry, and the next run creates another token.
-  if (token !== undefined) await writePrivate(folder, { token });
+  if (token !== undefined) await writePrivate(directory, { token });
 }
 
 /**
  * Removes other hosts' tokens from a settings file that was copied from one of them. They would otherwise
  * keep working after that host is replaced.
  */
-export function dropTokensOfOthers(file: string, replica: string): Promise<void> {
+export function dropOtherHostsTokens(file: string, replica: string): Promise<void> {
   async function drop(): Promise<void> {
     const entries = readTokens(file);
     const kept = entries.filter(({ name }) => !endsWithHost(name) || `${name}-`.includes(`-${replica}-`));
@@ -90,11 +90,11 @@ export function dropTokensOfOthers(file: string, replica: string): Promise<void>
 }
 
 /**
- * Adds the host's local URL and CA to the credentials in `folder`. We avoid public names, because a host's
+ * Adds the host's local URL and CA to the credentials in `directory`. We avoid public names, because a host's
  * own token works only on that host.
  */
-export function writeAddress(folder: string, host: HostFiles): Promise<void> {
+export function writeAddress(directory: string, host: HostFiles): Promise<void> {
   const url = localUrl(host.settings);
   const authority = host.tls["ca.pem"];
-  return writePrivate(folder, { url, ...(authority !== undefined && { "ca.pem": authority }) });
+  return writePrivate(directory, { url, ...(authority !== undefined && { "ca.pem": authority }) });
 }

@@ -5,23 +5,23 @@ import { backupWith } from "../backup/generations.ts";
 import { requireOwnEntries } from "../backup/ownership.ts";
 import { clientUrls } from "../host-settings/public-names.ts";
 import { configurationIn } from "../tokens/secrets-file.ts";
-import { type BackupPlace, backupPlace, requireNoOtherJob } from "./backup-job.ts";
+import { type BackupDestination, resolveBackupDestination, requireNoOtherJob } from "./backup-job.ts";
 import type { Found } from "./inspect.ts";
 import type { Restore } from "./plan-restore.ts";
 import type { Source } from "./plan-source.ts";
 import { requireOldServerGone } from "./restore.ts";
 import { exportIn } from "./server-backup.ts";
 
-async function planNewPlace(
+async function planNewDestination(
   root: string,
   found: Found,
   source: Source,
   given: string,
   restore: Restore | undefined,
-): Promise<BackupPlace> {
+): Promise<BackupDestination> {
   const { record } = found;
   const own = found.type === "empty" ? undefined : found.host;
-  const { folder, mount } = backupPlace(root, given);
+  const { folder, mount } = resolveBackupDestination(root, given);
   const restored = restore?.record ?? record?.restore;
   const cluster =
     source.type === "invited"
@@ -63,9 +63,11 @@ export async function planBackup(
   source: Source,
   given: string | undefined,
   restore: Restore | undefined,
-): Promise<BackupPlace | undefined> {
+): Promise<BackupDestination | undefined> {
   const backup =
-    given === undefined ? found.record?.backup : await planNewPlace(root, found, source, given, restore);
+    given === undefined
+      ? found.record?.backup
+      : await planNewDestination(root, found, source, given, restore);
   if (backup !== undefined) requireTokens(found, source);
   return backup;
 }

@@ -6,9 +6,9 @@ import { keysOf } from "../hosts/init.ts";
 import { listeningAt } from "../server/host-process.ts";
 import { portState } from "../system/ports.ts";
 import { addressees, ClusterLink, ownHost, peersIn } from "./cluster-link.ts";
-import { differenceFrom, votersBeside } from "./current-variables.ts";
+import { findSettingsMismatch, otherVoters } from "./current-variables.ts";
 import { Eviction } from "./eviction.ts";
-import { anotherHost, type Found, type Installed } from "./inspect.ts";
+import { differentHostError, type Found, type Installed } from "./inspect.ts";
 import type { Invitation } from "./invitation.ts";
 import type { InstallOptions } from "./options.ts";
 
@@ -21,11 +21,11 @@ export interface Invited {
 
 /**
  * Checks that this machine has the invitation's address, and that the ports are free.
- * @param is_installed Whether a host is already installed here, and may be using the ports itself.
+ * @param isInstalled Whether a host is already installed here, and may be using the ports itself.
  */
 async function requireListenable(
   { peers, replica, public_port }: Invitation,
-  is_installed: boolean,
+  isInstalled: boolean,
 ): Promise<void> {
   const { host, port: peerPort } = listeningAt(peers[replica] ?? "");
   for (const port of [peerPort, public_port]) {
@@ -34,7 +34,7 @@ async function requireListenable(
       throw new Problem(
         `This invitation is for ${host}, which is not an address of this machine. Invite the machine with its own address, or with its DNS name if it is behind NAT.`,
       );
-    if (state !== "free" && !is_installed)
+    if (state !== "free" && !isInstalled)
       throw new Problem(`Port ${port} is in use by another program. Stop it, and rerun the command.`);
   }
 }
@@ -46,23 +46,24 @@ async function requireListenable(
 async function requireSameHost(
   found: Installed,
   { cluster_id, replica, authority, founding_id }: Invitation,
-  folder: string,
+  directory: string,
 ): Promise<void> {
   const { settings } = found.host;
-  if (settings.cluster_id !== cluster_id || settings.replica !== replica) throw anotherHost(found, folder);
+  if (settings.cluster_id !== cluster_id || settings.replica !== replica)
+    throw differentHostError(found, directory);
   if (settings.keys[replica] === keysOf(authority["cluster.key"], replica)[replica]) return;
   const { link, own } = ownHost(found.host);
   const { founding } = await link.introduction(own).catch(() => {
     throw new Problem(
-      `This host's keys differ from those in ${folder}, and the host is not responding. Start it, and rerun the command.`,
+      `This host's keys differ from those in ${directory}, and the host is not responding. Start it, and rerun the command.`,
     );
   });
-  if ((founding?.founding_id ?? founding_id) !== founding_id) throw anotherHost(found, folder);
+  if ((founding?.founding_id ?? founding_id) !== founding_id) throw differentHostError(found, directory);
 }
 
 export async function planInvited(
   found: Found,
-  folder: string,
+  directory: string,
   written: Invitation,
   options: InstallOptions,
 ): Promise<Invited> {
@@ -72,7 +73,7 @@ export async function planInvited(
     );
   const { replica, authority, founding_id, replaces } = written;
   const address = written.peers[replica] ?? "";
-  if (found.type !== "empty") await requireSameHost(found, written, folder);
+  if (found.type !== "empty") await requireSameHost(found, written, directory);
   await requireListenable(written, found.type !== "empty");
 
   const { key, certificate } = await hostCertificate(
@@ -93,11 +94,17 @@ export async function planInvited(
   if (found.type === "empty") {
     const remedy = "Write a new invitation, unless `troika cluster` reports that the hosts' settings differ.";
     const [difference] = await Promise.all([
-      differenceFrom(link, addressees(peersIn(view)), votersBeside(view, replica), written.variables, remedy),
+      findSettingsMismatch(
+        link,
+        addressees(peersIn(view)),
+        otherVoters(view, replica),
+        written.variables,
+        remedy,
+      ),
       new Eviction(link, replica, replaces).check(),
     ]);
     if (difference !== undefined)
-      throw new Problem(`The invitation in ${folder} can't be used, because ${difference}`);
+      throw new Problem(`The invitation in ${directory} can't be used, because ${difference}`);
   }
-  return { type: "invited", folder, invitation };
+  return { type: "invited", folder: directory, invitation };
 }

@@ -3,8 +3,8 @@ import { join, resolve } from "node:path";
 import { Problem } from "../../process/problem.ts";
 import { EXPORT } from "../backup/export-file.ts";
 import { backupWith } from "../backup/generations.ts";
-import { notedFounding } from "../backup/last-backup.ts";
-import { checkFiles, requireWhole, withExport } from "../backup/opened-backup.ts";
+import { readFoundingFile } from "../backup/last-backup.ts";
+import { checkFiles, requireIntact, withExport } from "../backup/opened-backup.ts";
 import type { InstallRecord, OldCluster } from "../hosts/record.ts";
 import type { Paths } from "../system/paths.ts";
 import { textsIn } from "./host-files.ts";
@@ -28,15 +28,19 @@ export interface Restore {
  */
 async function readRestore(given: string, begun?: string): Promise<Restore> {
   const named = realPath(resolve(given));
-  const folder = (begun && (await backupWith(named, begun))) || named;
-  const server = readServerBackup(folder);
-  const { export_id = "" } = (await exportIn(folder)) ?? {};
-  const noted = await notedFounding(folder);
-  const old_cluster = {
+  const directory = (begun && (await backupWith(named, begun))) || named;
+  const server = readServerBackup(directory);
+  const { export_id = "" } = (await exportIn(directory)) ?? {};
+  const recorded = await readFoundingFile(directory);
+  const oldCluster = {
     urls: server.urls,
-    founding_id: noted?.export_id === export_id ? noted.founding_id : undefined,
+    founding_id: recorded?.export_id === export_id ? recorded.founding_id : undefined,
   };
-  return { record: { folder, export_id, old_urls: server.urls, is_imported: false }, server, old_cluster };
+  return {
+    record: { folder: directory, export_id, old_urls: server.urls, is_imported: false },
+    server,
+    old_cluster: oldCluster,
+  };
 }
 
 /** Rejects a restore over an existing host, unless the host was restored from this same backup. */
@@ -49,8 +53,8 @@ function requireOwnBackup(found: Installed, { record }: Restore): void {
 
 async function requireImportable(paths: Paths, { server }: Restore, usesOldBucket: boolean): Promise<void> {
   const [key, saved] = [textsIn(paths.authority, ["ca.key"])["ca.key"], server.authority["ca.key"]];
-  const isAnotherAuthority = key !== undefined && saved !== undefined && key !== saved;
-  if (isAnotherAuthority)
+  const isDifferentCa = key !== undefined && saved !== undefined && key !== saved;
+  if (isDifferentCa)
     throw new Problem(
       `${paths.authority} contains a different CA from the backup's. Move ${paths.hosts} out of the way, and rerun the command.`,
     );
@@ -63,9 +67,9 @@ export async function planRestore(found: Found, options: InstallOptions): Promis
   switch (found.type) {
     case "empty": {
       const begun = found.record?.restore;
-      const folder = given ?? (begun?.is_imported === false ? begun.folder : undefined);
-      if (folder === undefined) return undefined;
-      const restore = await readRestore(folder);
+      const directory = given ?? (begun?.is_imported === false ? begun.folder : undefined);
+      if (directory === undefined) return undefined;
+      const restore = await readRestore(directory);
       await requireImportable(found.paths, restore, reuseBucket);
       return restore;
     }
@@ -101,8 +105,8 @@ export async function planRefill(
 }
 
 /** Verifies the backup up front. The import does so too, but only after the server has been created. */
-export function requireWholeBackup(folder: string, { acceptLoss }: InstallOptions): Promise<void> {
-  return withExport(join(folder, EXPORT), async (backup) => {
-    if (!acceptLoss) requireWhole(folder, backup, await checkFiles(folder, backup));
+export function requireIntactBackup(directory: string, { acceptLoss }: InstallOptions): Promise<void> {
+  return withExport(join(directory, EXPORT), async (backup) => {
+    if (!acceptLoss) requireIntact(directory, backup, await checkFiles(directory, backup));
   });
 }

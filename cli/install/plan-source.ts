@@ -9,7 +9,7 @@ import { asOwnerOf } from "../system/ownership.ts";
 import { portState } from "../system/ports.ts";
 import { configurationIn } from "../tokens/secrets-file.ts";
 import { type HostFiles, readHost, type Texts } from "./host-files.ts";
-import { anotherHost, type Found, type Installed, isSameHost, replicaWithAuthority } from "./inspect.ts";
+import { differentHostError, type Found, type Installed, isSameHost, replicaWithCa } from "./inspect.ts";
 import { readInvitation } from "./invitation.ts";
 import type { InstallOptions } from "./options.ts";
 import { type Invited, planInvited } from "./plan-invited.ts";
@@ -50,8 +50,8 @@ async function requireFreePort(port: number): Promise<void> {
 }
 
 async function planNewCluster(options: InstallOptions, old: ServerBackup | undefined): Promise<NewCluster> {
-  const public_names = options.publicName ?? (old && (await restoredNames(old)));
-  if (public_names === undefined)
+  const publicNames = options.publicName ?? (old && (await restoredNames(old)));
+  if (publicNames === undefined)
     throw new UsageProblem(
       "Specify the name or address at which other machines reach this server, such as --public-name queue.example.com.",
     );
@@ -63,7 +63,7 @@ async function planNewCluster(options: InstallOptions, old: ServerBackup | undef
   const peerPort =
     publicPort + (publicPort + PEER_PORT_OFFSET < 2 ** 16 ? PEER_PORT_OFFSET : -PEER_PORT_OFFSET);
   for (const port of [publicPort, peerPort]) await requireFreePort(port);
-  return { type: "new", public_names, publicPort, peerPort, variables };
+  return { type: "new", public_names: publicNames, publicPort, peerPort, variables };
 }
 
 function requireVariables(directory: string, { variables }: HostFiles): void {
@@ -108,10 +108,10 @@ async function planFirstSource(
 async function planUpgradeSource(found: Installed, options: InstallOptions): Promise<Source> {
   const { directory, publicName, publicPort, restore } = options;
   const host = directory === undefined ? found.host : await readHost(resolve(directory));
-  if (!isSameHost(found.host, host)) throw anotherHost(found, directory ?? "");
+  if (!isSameHost(found.host, host)) throw differentHostError(found, directory ?? "");
   if (publicPort !== undefined && publicPort !== listeningAt(found.host.settings.public).port)
     await requireFreePort(publicPort);
-  const replica = await replicaWithAuthority(found);
+  const replica = await replicaWithCa(found);
   return replica === undefined
     ? planGiven(host, publicName, publicPort, restore)
     : { type: "renewed", replica };

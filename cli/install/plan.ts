@@ -4,7 +4,7 @@ import { resolve } from "node:path";
 import { UsageProblem } from "../../process/problem.ts";
 import { type PendingJoin, pendingJoin } from "../hosts/record.ts";
 import { pathsIn } from "../system/paths.ts";
-import type { BackupPlace } from "./backup-job.ts";
+import type { BackupDestination } from "./backup-job.ts";
 import { planBucket } from "./bucket.ts";
 import { keyPairError, requireAcceptedCertificate, requireKeyPairs } from "./certificates.ts";
 import type { Texts } from "./host-files.ts";
@@ -13,7 +13,7 @@ import { type Found, inspect } from "./inspect.ts";
 import { mountOf } from "./mounts.ts";
 import type { InstallOptions } from "./options.ts";
 import { planBackup } from "./plan-backup.ts";
-import { planRefill, planRestore, type Restore, requireWholeBackup } from "./plan-restore.ts";
+import { planRefill, planRestore, type Restore, requireIntactBackup } from "./plan-restore.ts";
 import { givenVariables, planSource, type Source } from "./plan-source.ts";
 import { requireQuorumWithout } from "./quorum.ts";
 import { isRehearsal, requireOtherBucket, requireOtherNames, requireRehearsalFlags } from "./rehearsal.ts";
@@ -32,7 +32,7 @@ export type Plan = Case & {
   readonly source: Source;
   /** The S3 settings to add, if an installed host's files are moving to a bucket. */
   readonly bucket: Texts | undefined;
-  readonly backup: BackupPlace | undefined;
+  readonly backup: BackupDestination | undefined;
   readonly isRehearsal: boolean;
   readonly warnings: readonly string[];
 };
@@ -137,7 +137,7 @@ export async function planInstallation(root: string, options: InstallOptions): P
   const variables = await planVariables(found, options);
   const backup = await planBackup(root, found, source, options.backupTo, restore);
   const imported = restore?.record.folder ?? refill;
-  if (imported !== undefined) await requireWholeBackup(imported, options);
+  if (imported !== undefined) await requireIntactBackup(imported, options);
   // The other hosts' health is checked last, as close to the restart as possible.
   if (found.type !== "empty" && !options.force) await requireQuorumWithout(found.host);
 

@@ -89,10 +89,10 @@ async function requireAccess({ run }: Machine, variables: NodeJS.Dict<string>): 
  * Returns the pool's systemd unit. The pool gets a private /tmp, because a later `sudo npm` would run
  * compiled code from the shared one.
  */
-function unitFor(machine: Machine, drain_ms: number): string {
+function unitFor(machine: Machine, drainMs: number): string {
   const settings = [`EnvironmentFile=${pathsIn(machine.root).poolSettings}`, "PrivateTmp=yes"];
   const service = { user: USER, command: troikaCommand(machine, "pool"), settings };
-  return poolUnit(service, drain_ms > 0 ? drain_ms : undefined);
+  return poolUnit(service, drainMs > 0 ? drainMs : undefined);
 }
 
 /**
@@ -104,13 +104,13 @@ function unitFor(machine: Machine, drain_ms: number): string {
  * @param probes Whether to also wait for the pool's address checks.
  */
 async function startPool(machine: Machine, probes: boolean): Promise<void> {
-  let connected_at: number | undefined;
-  const hasWaited = (ms: number): boolean => performance.now() > (connected_at ?? Infinity) + ms;
+  let connectedAt: number | undefined;
+  const hasWaited = (ms: number): boolean => performance.now() > (connectedAt ?? Infinity) + ms;
   const has = (log: string, event: string) =>
     new RegExp(`^time=\\S+ level=info worker=\\S+ ${event} `, "m").test(log);
   const log = await restart(machine, UNIT, START_MS, async (invocation) => {
     const log = await machine.run("journalctl", "--output=cat", `_SYSTEMD_INVOCATION_ID=${invocation}`);
-    if (has(log, "(connected|registered)")) connected_at ??= performance.now();
+    if (has(log, "(connected|registered)")) connectedAt ??= performance.now();
     const isAccepted = has(log, "registered") || hasWaited(REGISTRATION_MS);
     if (isAccepted && (!probes || has(log, "checked addresses") || hasWaited(PROBES_MS))) return log;
     throw new Error("the cluster has not accepted the pool");
@@ -130,7 +130,7 @@ async function startPool(machine: Machine, probes: boolean): Promise<void> {
  * @param given The pool's settings, keyed by environment variable. Omitted settings keep their installed
  *   values.
  */
-export async function installPool(machine: Machine, folder: string, given: Variables): Promise<void> {
+export async function installPool(machine: Machine, directory: string, given: Variables): Promise<void> {
   const paths = pathsIn(machine.root);
   for (const path of [paths.pool, paths.poolSettings]) requireProtected(path);
   const before = existsSync(paths.poolSettings) ? readText(paths.poolSettings) : "";
@@ -152,9 +152,9 @@ export async function installPool(machine: Machine, folder: string, given: Varia
   const { learn_addresses } = await asOwnerOf(wanted.PROVERS_FILE ?? "/", () =>
     readPoolConfiguration(wanted),
   );
-  const found = await asOwnerOf(folder, () => readCredentials(folder));
+  const found = await asOwnerOf(directory, () => readCredentials(directory));
   // Passing the installed token directory means an upgrade, which must preserve addresses edited in pool.env.
-  const isUpgrade = resolve(folder) === paths.pool;
+  const isUpgrade = resolve(directory) === paths.pool;
   const credentials = { ...found, url: (isUpgrade ? wanted : settings).TROIKA_URL ?? found.url };
   const identity = settings.TROIKA_IDENTITY_FILE;
   const files = {
@@ -206,5 +206,5 @@ export async function installPool(machine: Machine, folder: string, given: Varia
     ["Flush the changes to disk", () => machine.run("sync", "-f", paths.etc)],
   ]);
   print(`The cluster has accepted the pool ${WORKER_ID}. To read its log, run: journalctl -u troika-pool`);
-  if (!isUpgrade) print(`Delete ${folder} and any copies of it, because it contains the token.`);
+  if (!isUpgrade) print(`Delete ${directory} and any copies of it, because it contains the token.`);
 }

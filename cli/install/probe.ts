@@ -5,7 +5,7 @@ import { get as getHttp, type IncomingMessage } from "node:http";
 import { get as getHttps } from "node:https";
 import { TLSSocket } from "node:tls";
 
-const ANSWER_MS = 10_000;
+const RESPONSE_MS = 10_000;
 const BODY_LENGTH_MAX = 65_536;
 
 /**
@@ -27,8 +27,8 @@ export interface Probed {
  * Sends an unauthenticated GET request, and rejects if there is no response. Accepts any certificate, so that
  * the caller can inspect it.
  */
-export async function probe(url: string, timeout_ms = ANSWER_MS): Promise<Probed> {
-  const options = { agent: false, rejectUnauthorized: false, signal: AbortSignal.timeout(timeout_ms) };
+export async function probe(url: string, timeoutMs = RESPONSE_MS): Promise<Probed> {
+  const options = { agent: false, rejectUnauthorized: false, signal: AbortSignal.timeout(timeoutMs) };
   const request = (url.startsWith("https:") ? getHttps : getHttp)(url, options).on("error", () => {});
   const [response] = (await once(request, "response")) as [IncomingMessage];
   const shown = response.socket instanceof TLSSocket ? response.socket.getPeerX509Certificate() : undefined;

@@ -2,7 +2,7 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { Problem } from "../../process/problem.ts";
 import type { Health } from "../../src/api/cluster.ts";
-import { type OwnHost, ownHost, ownView, PAUSE_MS, votes } from "./cluster-link.ts";
+import { type OwnHost, ownHost, ownView, POLL_INTERVAL_MS, isVoter } from "./cluster-link.ts";
 import type { HostFiles } from "./host-files.ts";
 
 /** How long to let a cluster become healthy after it wakes up or another host restarts. */
@@ -14,7 +14,7 @@ const SETTLE_MS = 5_000;
  */
 async function missingVoters(host: OwnHost): Promise<readonly string[]> {
   const { link, own } = host;
-  const voters = (await ownView(host))?.members.filter(votes) ?? [];
+  const voters = (await ownView(host))?.members.filter(isVoter) ?? [];
   if (voters.length < 2 || !voters.some(({ node_id }) => node_id === own.name)) return [];
   await link.read(own).catch(() => {});
   const healths = await Promise.all(
@@ -35,7 +35,7 @@ async function missingVoters(host: OwnHost): Promise<readonly string[]> {
 
 /** Throws a {@link Problem} if restarting this host would take down a working cluster. */
 export async function requireQuorumWithout(host: HostFiles): Promise<void> {
-  for (const until = performance.now() + SETTLE_MS; ; await sleep(PAUSE_MS)) {
+  for (const until = performance.now() + SETTLE_MS; ; await sleep(POLL_INTERVAL_MS)) {
     const missing = await missingVoters(ownHost(host));
     if (missing.length === 0) return;
     if (performance.now() > until)

@@ -15,9 +15,9 @@ import type { ServerBackup } from "./server-backup.ts";
 
 const BAD_GATEWAY = 502;
 
-async function isAnotherAt(url: string, own: HostFiles | undefined): Promise<boolean> {
-  const answer = await probe(`${url}/livez`).catch(() => undefined);
-  if (answer === undefined || answer.status >= BAD_GATEWAY || answer.shows(own?.tls["host.pem"]))
+async function isOtherServerAt(url: string, own: HostFiles | undefined): Promise<boolean> {
+  const response = await probe(`${url}/livez`).catch(() => undefined);
+  if (response === undefined || response.status >= BAD_GATEWAY || response.shows(own?.tls["host.pem"]))
     return false;
   if (own === undefined) return true;
   // Compare cluster identities too, since the certificate may belong to a proxy or be a public one that both
@@ -36,7 +36,7 @@ export async function requireOldServerGone(
   shared: string,
   own?: HostFiles,
 ): Promise<void> {
-  const at = (await Promise.all(urls.map((url) => isAnotherAt(url, own)))).indexOf(true);
+  const at = (await Promise.all(urls.map((url) => isOtherServerAt(url, own)))).indexOf(true);
   if (at >= 0)
     throw new Problem(
       `The old server still responds at ${urls[at]}, so this one cannot take over its ${shared}. To test a backup, use --restore with --rehearsal instead. If only one of three hosts is lost, replace that host: see docs/hosts.md#replace-a-host. To replace the whole cluster, first shut down its hosts permanently.`,
@@ -82,12 +82,12 @@ export async function restoredNames({ urls, public_names }: ServerBackup): Promi
 }
 
 export async function importBackup(
-  folder: string,
+  directory: string,
   credentials: string,
-  accepts_loss: boolean,
+  acceptsLoss: boolean,
   failure: string,
 ): Promise<void> {
-  const args = ["import", folder, ...(accepts_loss ? ["--accept-loss"] : [])];
+  const args = ["import", directory, ...(acceptsLoss ? ["--accept-loss"] : [])];
   if (!(await runTroika(args, credentialVariables(credentials))))
     throw new Problem(`${failure} Fix the problem and rerun the command.`);
 }

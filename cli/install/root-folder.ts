@@ -77,12 +77,12 @@ export function acceptInvitation(paths: Paths, invitation: Invitation): Promise<
 }
 
 export async function renewHosts(paths: Paths, replica: string, options: InstallOptions): Promise<void> {
-  const { publicName: public_names, publicPort, peerAddress } = options;
+  const { publicName: publicNames, publicPort, peerAddress } = options;
   await initHosts({
     directory: paths.hosts,
     cluster_id: undefined,
     peers: peerAddress === undefined ? {} : { [replica]: peerAddress },
-    public_names,
+    public_names: publicNames,
     publicPort,
     variables: undefined,
   });

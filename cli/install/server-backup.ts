@@ -11,7 +11,7 @@ import { EXPORT, type Head, headOf } from "../backup/export-file.ts";
 import { adviceForMissingBackup, rejectFileAsBackup } from "../backup/opened-backup.ts";
 import { foreignEntry } from "../backup/ownership.ts";
 import { replaceFile } from "../backup/replace-file.ts";
-import { flawOfServerFile, hasForeignServerFile, SERVER_FILE, withHash } from "../backup/server-file.ts";
+import { findServerFileDefect, hasForeignServerFile, SERVER_FILE, withHash } from "../backup/server-file.ts";
 import { clientUrls } from "../host-settings/public-names.ts";
 import { PUBLIC_CERTIFICATE } from "../host-settings/settings.ts";
 import { jsonText, readRecord } from "../hosts/record.ts";
@@ -42,8 +42,8 @@ const serverBackup = z.object({
 export type ServerBackup = z.output<typeof serverBackup>;
 
 /** Returns the header of the directory's export, or undefined if there is no backup. */
-export async function exportIn(folder: string): Promise<Head | undefined> {
-  const file = [EXPORT, RESTORED_FILE].map((name) => join(folder, name)).find(existsSync);
+export async function exportIn(directory: string): Promise<Head | undefined> {
+  const file = [EXPORT, RESTORED_FILE].map((name) => join(directory, name)).find(existsSync);
   if (file === undefined) return undefined;
   return headOf(file).catch(() => {
     // Discard the parse error, which could quote a secret.
@@ -53,43 +53,45 @@ export async function exportIn(folder: string): Promise<Head | undefined> {
   });
 }
 
-function requireIntact(folder: string): void {
-  if (flawOfServerFile(folder) !== undefined)
+function requireIntact(directory: string): void {
+  if (findServerFileDefect(directory) !== undefined)
     throw new Problem(
-      `${join(folder, SERVER_FILE)} is damaged. Replace it with the copy from another generation. If you have changed it on purpose, remove its field "sha256".`,
+      `${join(directory, SERVER_FILE)} is damaged. Replace it with the copy from another generation. If you have changed it on purpose, remove its field "sha256".`,
     );
 }
 
-export function readServerBackup(folder: string): ServerBackup {
-  rejectFileAsBackup(folder);
-  const path = join(folder, SERVER_FILE);
-  if (!existsSync(join(folder, EXPORT))) {
-    const remedy = existsSync(join(folder, RESTORED_FILE))
+export function readServerBackup(directory: string): ServerBackup {
+  rejectFileAsBackup(directory);
+  const path = join(directory, SERVER_FILE);
+  if (!existsSync(join(directory, EXPORT))) {
+    const remedy = existsSync(join(directory, RESTORED_FILE))
       ? `Rename ${RESTORED_FILE} to ${EXPORT}.`
-      : adviceForMissingBackup(folder);
-    throw new Problem(`${folder} has no ${EXPORT}. ${remedy}`);
+      : adviceForMissingBackup(directory);
+    throw new Problem(`${directory} has no ${EXPORT}. ${remedy}`);
   }
   if (!existsSync(path))
     throw new Problem(
-      `${folder} has no ${SERVER_FILE}, which only the job installed by --backup-to writes. Install a new server without --restore, and then run \`sudo troika import\` with that directory.`,
+      `${directory} has no ${SERVER_FILE}, which only the job installed by --backup-to writes. Install a new server without --restore, and then run \`sudo troika import\` with that directory.`,
     );
-  for (const name of [SERVER_FILE, EXPORT, "files"]) requireProtected(join(folder, name));
+  for (const name of [SERVER_FILE, EXPORT, "files"]) requireProtected(join(directory, name));
   const result = serverBackup.safeParse(readJson(path));
   if (!result.success) throw new Problem(`${path} is invalid: ${z.prettifyError(result.error)}`);
-  requireIntact(folder);
+  requireIntact(directory);
   return result.data;
 }
 
 /** Tells the host when its last backup was completed. Zero means that a job is installed, and has not succeeded yet. */
-export function reportBackup({ host }: Paths, completed_ms: number): Promise<void> {
-  return asOwnerOf(host, () => writePrivate(host, { [BACKUP_STATUS_FILE]: jsonText({ completed_ms }) }));
+export function reportBackup({ host }: Paths, completedMs: number): Promise<void> {
+  return asOwnerOf(host, () =>
+    writePrivate(host, { [BACKUP_STATUS_FILE]: jsonText({ completed_ms: completedMs }) }),
+  );
 }
 
 /**
  * Returns the CA to back up. If the server has lost its CA files, we keep the ones in the previous `file`,
  * which may be the only copy.
  */
-function authorityFor(paths: Paths, file: string, inUse: string | undefined): ServerBackup["authority"] {
+function caToBackUp(paths: Paths, file: string, inUse: string | undefined): ServerBackup["authority"] {
   const own = textsIn(paths.authority, ["ca.pem", "ca.key"]);
   if ((own["ca.pem"] && own["ca.key"]) || !existsSync(file)) return own;
   requireIntact(dirname(file));
@@ -110,36 +112,36 @@ function usablePublicPair(directory: string): ServerBackup["tls"] {
 
 /** Writes `server.json` and reports success. The job runs this after `troika backup` has succeeded. */
 export async function completeBackup(paths: Paths): Promise<void> {
-  const folder = readRecord(paths.hosts)?.backup?.folder;
-  if (folder === undefined)
+  const directory = readRecord(paths.hosts)?.backup?.folder;
+  if (directory === undefined)
     throw new Problem(
       `The data is saved, but not the server's settings, because ${paths.hosts} has no record of a backup job. Run \`sudo troika hosts install --backup-to FOLDER\`.`,
     );
-  const path = join(folder, SERVER_FILE);
+  const path = join(directory, SERVER_FILE);
   requireProtected(path);
-  if (hasForeignServerFile(folder)) throw foreignEntry(path);
+  if (hasForeignServerFile(directory)) throw foreignEntry(path);
   const host = await readHost(paths.host);
   const { settings, variables, tls } = host;
   // Fetch the current members, because host.json doesn't list hosts that joined later.
   const view = await ownView(ownHost(host));
-  if ((await exportIn(folder))?.cluster_id !== settings.cluster_id)
-    throw new Problem(`${folder} contains no backup of this cluster.`);
+  if ((await exportIn(directory))?.cluster_id !== settings.cluster_id)
+    throw new Problem(`${directory} contains no backup of this cluster.`);
   const backup: ServerBackup = {
     v: 1,
     urls: [...clientUrls({ ...settings, peers: view ? peersIn(view) : settings.peers })],
     public_names: settings.public_names ?? [],
     public_port: listeningAt(settings.public).port,
     variables,
-    authority: authorityFor(paths, path, tls["ca.pem"]),
+    authority: caToBackUp(paths, path, tls["ca.pem"]),
     tls: await asOwnerOf(paths.host, () => usablePublicPair(paths.host)),
   };
   // Some file systems ignore file modes. Check the export's permissions before we write the CA's key there.
-  if (statSync(join(folder, EXPORT)).mode & 0o004 && statSync(folder).mode & 0o001)
+  if (statSync(join(directory, EXPORT)).mode & 0o004 && statSync(directory).mode & 0o001)
     throw new Problem(
-      `Every user can read the secrets in ${folder}. Mount its disk so that only root has access.`,
+      `Every user can read the secrets in ${directory}. Mount its disk so that only root has access.`,
     );
-  await replaceFile(folder, SERVER_FILE, jsonText(withHash(backup)), encodeURIComponent(settings.replica));
+  await replaceFile(directory, SERVER_FILE, jsonText(withHash(backup)), encodeURIComponent(settings.replica));
   // Success is reported only once the file is on disk.
-  await flush(folder);
+  await flush(directory);
   await reportBackup(paths, Date.now());
 }

@@ -2,7 +2,7 @@
 import { copyFileSync, existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
-import { writeWhole } from "../../process/files/write-whole.ts";
+import { writeAtomically } from "../../process/files/write-whole.ts";
 import { INSTALLATION, LAUNCHER } from "../../process/installation.ts";
 import { Problem } from "../../process/problem.ts";
 import { pathsIn } from "../system/paths.ts";
@@ -43,14 +43,14 @@ export async function writeUnit(machine: Machine, name: string, unit: string): P
       `the previous unit was saved as ${path}.old. If you had customized it, reapply your changes with \`systemctl edit ${name}\``,
     );
   }
-  await writeWhole(new Map([[path, HEADER + unit]]), 0o644);
+  await writeAtomically(new Map([[path, HEADER + unit]]), 0o644);
   await machine.run("systemctl", "daemon-reload");
 }
 
-export async function failureOf({ run }: Machine, unit: string, sentence: string): Promise<Problem> {
+export async function failureOf({ run }: Machine, unit: string, message: string): Promise<Problem> {
   const log = await run("journalctl", "--unit", unit, "--lines=15", "--output=cat").catch(() => "");
   return new Problem(
-    `${sentence} Fix the problem and rerun the command. \`journalctl -u ${unit}\` ends with:\n${log}`,
+    `${message} Fix the problem and rerun the command. \`journalctl -u ${unit}\` ends with:\n${log}`,
   );
 }
 
@@ -61,7 +61,7 @@ export async function failureOf({ run }: Machine, unit: string, sentence: string
 export async function restart<Result>(
   machine: Machine,
   unit: string,
-  timeout_ms: number,
+  timeoutMs: number,
   check: (invocation: string) => Promise<Result>,
 ): Promise<Result> {
   const { run } = machine;
@@ -71,7 +71,7 @@ export async function restart<Result>(
   await run("systemctl", "reset-failed", unit).catch(() => {});
   await run("systemctl", "restart", unit);
   const invocation = await property("InvocationID");
-  const deadline = performance.now() + timeout_ms;
+  const deadline = performance.now() + timeoutMs;
   for (;;) {
     const outcome = await check(invocation).then(
       (result) => ({ result }),

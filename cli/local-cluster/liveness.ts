@@ -3,20 +3,20 @@
  * owned the port, all later requests hang.
  */
 import { setTimeout as sleep } from "node:timers/promises";
-import { type KeptRunning, type KeptRunningOptions, keepRunning } from "../system/kept-running.ts";
+import { type Supervisor, type SupervisorOptions, supervise } from "../system/kept-running.ts";
 
 const PROBE_MS = 2_000;
 const PROBES_MISSED_MAX = 3;
 
-/** Like `keepRunning`, but also restarts the program when several probes in a row fail. */
+/** Like `supervise`, but also restarts the program when several probes in a row fail. */
 export function keepResponsive(
-  options: KeptRunningOptions,
+  options: SupervisorOptions,
   probe: () => Promise<boolean>,
   intervalMs = PROBE_MS,
-): KeptRunning {
+): Supervisor {
   /** Undefined until the current process first responds, because it may take a long time to start. */
   let missed: number | undefined;
-  const kept = keepRunning({
+  const supervisor = supervise({
     ...options,
     attach(started) {
       missed = undefined;
@@ -25,13 +25,14 @@ export function keepResponsive(
   });
   const watch = async (): Promise<never> => {
     for (;;) {
-      await sleep(intervalMs, undefined, { signal: kept.ending });
+      await sleep(intervalMs, undefined, { signal: supervisor.ending });
       if (await probe()) missed = 0;
-      else if (missed !== undefined && ++missed === PROBES_MISSED_MAX) kept.restart("stopped responding");
+      else if (missed !== undefined && ++missed === PROBES_MISSED_MAX)
+        supervisor.restart("stopped responding");
     }
   };
   watch().catch((error: unknown) => {
-    if (!kept.ending.aborted) throw error;
+    if (!supervisor.ending.aborted) throw error;
   });
-  return kept;
+  return supervisor;
 }

@@ -2,7 +2,7 @@
 
 import { resolve } from "node:path";
 import { LAUNCHER } from "../../process/installation.ts";
-import { type KeptRunning, keepRunning } from "../system/kept-running.ts";
+import { type Supervisor, supervise } from "../system/kept-running.ts";
 import { HOST, type Layout, routerUrl } from "./layout.ts";
 import type { Logs } from "./logs.ts";
 
@@ -33,8 +33,8 @@ export function startPool({
   certificateFile,
   scratch,
   say,
-}: LocalPoolOptions): KeptRunning {
-  return keepRunning({
+}: LocalPoolOptions): Supervisor {
+  return supervise({
     title: "The worker pool",
     program: {
       command: process.execPath,

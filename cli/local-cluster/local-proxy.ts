@@ -26,7 +26,7 @@ import type { HeldParts } from "../disk-store/held-parts.ts";
 import { pipeAndFree } from "../system/chunks.ts";
 import { HOST } from "./layout.ts";
 import { serveLocalFile } from "./local-files.ts";
-import { reserveRoom } from "./store-room.ts";
+import { reserveSpace } from "./store-room.ts";
 
 export interface LocalProxy {
   readonly port: number;
@@ -78,7 +78,7 @@ function messageHeaders(headers: IncomingHttpHeaders): IncomingHttpHeaders {
  * Sends an error response when the runtime is unreachable. `sent` means that it may have received the
  * request.
  */
-function answerFailure(
+function sendUpstreamError(
   incoming: IncomingMessage,
   outgoing: ServerResponse,
   { name, sent }: { readonly name: string; readonly sent: boolean },
@@ -92,14 +92,17 @@ function answerFailure(
         "replica-unreachable",
         `${name} is unreachable because the local runtime is starting or has stopped. Try again in a few seconds.`,
       );
-  answerProblem(incoming, outgoing, failure);
+  sendProblem(incoming, outgoing, failure);
 }
 
-function answerProblem(incoming: IncomingMessage, outgoing: ServerResponse, failure: Problem): void {
+function sendProblem(incoming: IncomingMessage, outgoing: ServerResponse, failure: Problem): void {
   const given = incoming.headers["x-request-id"];
-  const request_id = typeof given === "string" ? given : randomUUID();
-  const { status, headers, body } = problemReply(failure, { instance: incoming.url ?? "/", request_id });
-  outgoing.writeHead(status, { ...headers, "x-request-id": request_id });
+  const requestId = typeof given === "string" ? given : randomUUID();
+  const { status, headers, body } = problemReply(failure, {
+    instance: incoming.url ?? "/",
+    request_id: requestId,
+  });
+  outgoing.writeHead(status, { ...headers, "x-request-id": requestId });
   outgoing.end(body);
 }
 
@@ -115,7 +118,7 @@ export async function openLocalProxy(options: LocalProxyOptions): Promise<LocalP
     if (port === runtimePort()) current++;
   };
 
-  const passedOn = ({ method, url, headers }: IncomingMessage) => ({
+  const upstreamOptions = ({ method, url, headers }: IncomingMessage) => ({
     host: HOST,
     port: runtimePort(),
     method: method ?? "GET",
@@ -123,8 +126,8 @@ export async function openLocalProxy(options: LocalProxyOptions): Promise<LocalP
     headers: { ...messageHeaders(headers), [LAUNCHER_HEADER]: secret },
   });
 
-  const passOn = (incoming: IncomingMessage, outgoing: ServerResponse, attempt = 1): void => {
-    const target = passedOn(incoming);
+  const forward = (incoming: IncomingMessage, outgoing: ServerResponse, attempt = 1): void => {
+    const target = upstreamOptions(incoming);
     const isRead = target.method === "GET" || target.method === "HEAD";
     const ticket = held?.hold(incoming, outgoing);
     const withoutBody = ticket && { "content-length": "0", [HELD_PART_HEADER]: ticket };
@@ -152,8 +155,8 @@ export async function openLocalProxy(options: LocalProxyOptions): Promise<LocalP
     upstream.on("error", () => {
       avoid(target.port);
       if (outgoing.headersSent || outgoing.destroyed) outgoing.destroy();
-      else if ((!sent || isRead) && attempt < runtimePorts.length) passOn(incoming, outgoing, attempt + 1);
-      else answerFailure(incoming, outgoing, { name: replica ?? "the router", sent: sent && !isRead });
+      else if ((!sent || isRead) && attempt < runtimePorts.length) forward(incoming, outgoing, attempt + 1);
+      else sendUpstreamError(incoming, outgoing, { name: replica ?? "the router", sent: sent && !isRead });
     });
     outgoing.on("close", () => {
       if (outgoing.writableFinished) return;
@@ -166,15 +169,16 @@ export async function openLocalProxy(options: LocalProxyOptions): Promise<LocalP
 
   const handle = (incoming: IncomingMessage, outgoing: ServerResponse): void => {
     if (options.files !== undefined && serveLocalFile(options.files, incoming, outgoing)) return;
-    const noRoom = options.state === undefined ? undefined : reserveRoom(options.state, incoming, outgoing);
-    if (noRoom === undefined) passOn(incoming, outgoing);
+    const spaceError =
+      options.state === undefined ? undefined : reserveSpace(options.state, incoming, outgoing);
+    if (spaceError === undefined) forward(incoming, outgoing);
     // Drain the request first, because some clients don't read the response until they have sent the body.
-    else incoming.resume().once("end", () => answerProblem(incoming, outgoing, noRoom));
+    else incoming.resume().once("end", () => sendProblem(incoming, outgoing, spaceError));
   };
 
   /** Upgrades to a WebSocket. After the headers, bytes are forwarded unchanged in both directions. */
   const upgrade = (incoming: IncomingMessage, client: Duplex, first: Buffer): void => {
-    const { method, path, headers } = passedOn(incoming);
+    const { method, path, headers } = upstreamOptions(incoming);
     const upstream = connect(runtimePort(), HOST);
     const lines = Object.entries({ ...headers, connection: "Upgrade", upgrade: incoming.headers.upgrade });
     const head = lines.map(([name, value]) => `${name}: ${value}\r\n`).join("");

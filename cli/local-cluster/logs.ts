@@ -15,7 +15,7 @@ const RECENT_LINES = 200;
 
 const REPLICA_FIELD = /(?:^|\s)replica=(coordinator-\d+|router)(?:\s|$)/;
 // biome-ignore lint/suspicious/noControlCharactersInRegex: terminal colours begin with ESC
-const COLOUR = /\u001b\[[0-9;]*m/g;
+const COLOR = /\u001b\[[0-9;]*m/g;
 
 /** Name of the log, without `.log`, that a line of the Worker's output belongs to. */
 export function logOf(line: string): string {
@@ -84,7 +84,7 @@ export function openLogs(directory: string, maxFileBytes = MAX_FILE_BYTES): Logs
     attach(source, name) {
       let rest = "";
       const line = (text: string) => {
-        const plain = text.replace(COLOUR, "").trimEnd();
+        const plain = text.replace(COLOR, "").trimEnd();
         if (plain !== "") write(name(plain), plain);
       };
       source.setEncoding("utf8").on("data", (chunk: string) => {

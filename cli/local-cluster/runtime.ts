@@ -8,8 +8,8 @@ import { devNull } from "node:os";
 import { join } from "node:path";
 import { clusterFetch } from "../../src/client/node-fetch.ts";
 import { wranglerPath, wranglerProgram } from "../project/wrangler.ts";
-import { restartedByClock } from "../system/clock-watch.ts";
-import type { KeptRunning } from "../system/kept-running.ts";
+import { restartOnClockJump } from "../system/clock-watch.ts";
+import type { Supervisor } from "../system/kept-running.ts";
 import { HOST, type Layout } from "./layout.ts";
 import { keepResponsive } from "./liveness.ts";
 import { type Logs, logOf } from "./logs.ts";
@@ -120,11 +120,11 @@ export function wranglerEnvironment(layout: Layout): NodeJS.ProcessEnv {
   };
 }
 
-export function startRuntime(options: RuntimeOptions): KeptRunning {
+export function startRuntime(options: RuntimeOptions): Supervisor {
   const { root, layout, logs, port, secrets, say } = options;
   const args = ["--import", ADD_SECRETS, ...wranglerArguments(options)];
   const warned = new Set<string>();
-  const sort = (line: string): string => {
+  const routeLine = (line: string): string => {
     // Warnings about the settings are the only ones that come from neither a replica nor the router.
     const [, warning] = /^time=\S+ level=warn replica=- (.*)/.exec(line) ?? [];
     if (warning !== undefined && !warned.has(warning)) {
@@ -133,7 +133,7 @@ export function startRuntime(options: RuntimeOptions): KeptRunning {
     }
     return logOf(line);
   };
-  const kept = keepResponsive(
+  const supervisor = keepResponsive(
     {
       title: "The local runtime (wrangler dev)",
       program: {
@@ -144,17 +144,17 @@ export function startRuntime(options: RuntimeOptions): KeptRunning {
         grace_ms: GRACE_MS,
       },
       attach({ stdout, stderr }) {
-        logs.attach(stdout, sort);
-        logs.attach(stderr, sort);
+        logs.attach(stdout, routeLine);
+        logs.attach(stderr, routeLine);
       },
       say,
     },
-    () => answers(`http://${HOST}:${port}`),
+    () => isResponding(`http://${HOST}:${port}`),
   );
-  return restartedByClock(kept, { isLocal: true });
+  return restartOnClockJump(supervisor, { isLocal: true });
 }
 
-async function answers(url: string): Promise<boolean> {
+async function isResponding(url: string): Promise<boolean> {
   try {
     const response = await clusterFetch()(`${url}/livez`, { signal: AbortSignal.timeout(PROBE_TIMEOUT_MS) });
     await response.body?.cancel();

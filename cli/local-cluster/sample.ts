@@ -6,7 +6,7 @@
 import { randomBytes } from "node:crypto";
 import { setTimeout as sleep } from "node:timers/promises";
 import { Problem } from "../../process/problem.ts";
-import type { TaskAnswer } from "../../src/api/tasks.ts";
+import type { TaskResponse } from "../../src/api/tasks.ts";
 import { type Client, ClientError, createClient } from "../../src/client/index.ts";
 import { hasEnded } from "../../src/state-machine/task-status.ts";
 import { short } from "../terminal/output.ts";
@@ -50,8 +50,8 @@ async function runTask(
   client: Client,
   leaves: readonly string[],
   { layout, terminal, stopped }: SampleOptions,
-): Promise<{ readonly task: TaskAnswer; readonly cached: boolean }> {
-  const asked = Date.now();
+): Promise<{ readonly task: TaskResponse; readonly cached: boolean }> {
+  const startedAt = Date.now();
   try {
     const { task_id, status } = await client.tasks.submitMerkle(
       { leaves, leaf_index: 0 },
@@ -59,11 +59,11 @@ async function runTask(
     );
     if (status === "cached") {
       const task = await client.tasks.wait(task_id, { signal: stopped, timeout_ms: PROOF_MS });
-      return { task: completed(task), cached: true };
+      return { task: requireCompleted(task), cached: true };
     }
     terminal.step(
       "accepted",
-      `task ${task_id}, a Merkle proof over ${leaves.length} leaves (${Date.now() - asked} ms)`,
+      `task ${task_id}, a Merkle proof over ${leaves.length} leaves (${Date.now() - startedAt} ms)`,
     );
     let assigned = false;
     for (;;) {
@@ -83,10 +83,10 @@ async function runTask(
           "committed",
           `at log index ${commit_index}, on ${holders} of ${layout.replicas} replicas`,
         );
-        return { task: completed(task), cached: false };
+        return { task: requireCompleted(task), cached: false };
       }
-      if (hasEnded(task.status)) completed(task);
-      if (Date.now() - asked > PROOF_MS) {
+      if (hasEnded(task.status)) requireCompleted(task);
+      if (Date.now() - startedAt > PROOF_MS) {
         throw new Problem(
           `The sample task ${task_id} is still ${task.status} after ${PROOF_MS / 1000} s. Check the pool's log, ${layout.logDirectory}/pool.log.`,
         );
@@ -99,7 +99,7 @@ async function runTask(
   }
 }
 
-function completed(task: TaskAnswer): TaskAnswer {
+function requireCompleted(task: TaskResponse): TaskResponse {
   if (task.status === "completed") return task;
   throw new Problem(
     `The sample task ${task.task_id} didn't complete (${task.status}): ${task.error ?? "no reason was given"}`,
@@ -113,7 +113,7 @@ async function replicasAt(
   layout: Layout,
   signal: AbortSignal,
 ): Promise<number> {
-  const asked = Date.now();
+  const startedAt = Date.now();
   for (;;) {
     const applied = await Promise.all(
       layout.members.map(async ({ name }) => {
@@ -126,7 +126,7 @@ async function replicasAt(
       }),
     );
     const holders = applied.filter((at) => at >= index).length;
-    if (holders === layout.replicas || Date.now() - asked > REPLICAS_MS) return holders;
+    if (holders === layout.replicas || Date.now() - startedAt > REPLICAS_MS) return holders;
     await sleep(POLL_MS, undefined, { signal });
   }
 }
@@ -136,7 +136,7 @@ function firstOf(point: unknown): string {
   return Array.isArray(point) ? firstOf(point[0]) : short(String(point));
 }
 
-function summary(task: TaskAnswer): string {
+function summary(task: TaskResponse): string {
   const proof = (task.proof ?? {}) as Readonly<Record<string, unknown>>;
   const rows: readonly (readonly [string, string])[] = [
     ["task", task.task_id],

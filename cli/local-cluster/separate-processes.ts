@@ -6,7 +6,7 @@ import { randomBytes } from "node:crypto";
 import { join } from "node:path";
 import { sharedKey } from "../../src/config/shared-key.ts";
 import { startHost } from "../server/host-process.ts";
-import type { KeptRunning } from "../system/kept-running.ts";
+import type { Supervisor } from "../system/kept-running.ts";
 import { freePort } from "../system/ports.ts";
 import { writeWorker } from "../worker/worker.ts";
 import { HOST } from "./layout.ts";
@@ -15,7 +15,7 @@ import { localVariables, type RuntimeOptions } from "./runtime.ts";
 
 const GRACE_MS = 3_000;
 
-export interface SeparateProcesses extends Omit<KeptRunning, "ending" | "restart"> {
+export interface SeparateProcesses extends Omit<Supervisor, "ending" | "restart"> {
   /** Ports of the routers, in the order of the replicas. */
   readonly ports: readonly number[];
 }

@@ -7,14 +7,14 @@ import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { getCACertificates, setDefaultCACertificates } from "node:tls";
 import { commandLine } from "../../process/installation.ts";
-import { type Lock, takeLock } from "../../process/lock.ts";
+import { type Lock, acquireLock } from "../../process/lock.ts";
 import { Problem } from "../../process/problem.ts";
 import { listenForStop } from "../../process/stop-signal.ts";
 import { clusterFetch } from "../../src/client/node-fetch.ts";
-import { storeFolder } from "../disk-store/folder.ts";
+import { storeDirectory } from "../disk-store/folder.ts";
 import { type DiskStore, serveDiskStore } from "../disk-store/server.ts";
 import { localConfiguration } from "../project/local-configuration.ts";
-import type { KeptRunning } from "../system/kept-running.ts";
+import type { Supervisor } from "../system/kept-running.ts";
 import { freePort } from "../system/ports.ts";
 import { shellWord } from "../terminal/output.ts";
 import type { Terminal } from "../terminal/terminal.ts";
@@ -74,19 +74,19 @@ const RESERVE_BYTES = 100e6;
  * @throws {Problem} If it is misconfigured, since waiting wouldn't help.
  */
 async function isReady(url: string): Promise<boolean> {
-  const answer = (await clusterFetch()(`${url}/readyz`, { signal: AbortSignal.timeout(2_000) })
+  const response = (await clusterFetch()(`${url}/readyz`, { signal: AbortSignal.timeout(2_000) })
     .then((response) => response.json())
     .catch(() => ({}))) as { readonly ready?: boolean; readonly code?: string; readonly detail?: string };
-  if (answer.code === "misconfigured")
-    throw new Problem(`${answer.detail} Correct it in wrangler.toml or .dev.vars.`);
-  return answer.ready === true;
+  if (response.code === "misconfigured")
+    throw new Problem(`${response.detail} Correct it in wrangler.toml or .dev.vars.`);
+  return response.ready === true;
 }
 
 async function untilReady(url: string, layout: Layout, logs: Logs, stopped: AbortSignal): Promise<void> {
-  const asked = Date.now();
+  const startedAt = Date.now();
   while (!(await isReady(url))) {
     stopped.throwIfAborted();
-    if (Date.now() - asked > READY_MS) {
+    if (Date.now() - startedAt > READY_MS) {
       const lines = [
         ...logs.recent("wrangler", SHOWN_LOG_LINES),
         ...logs.recent("coordinator-1", SHOWN_LOG_LINES),
@@ -102,15 +102,15 @@ async function untilReady(url: string, layout: Layout, logs: Logs, stopped: Abor
 }
 
 /** The components started so far. They are stopped in reverse order. */
-interface Parts {
+interface Components {
   lock?: Lock;
   logs?: Logs;
   /** Set if the state is deleted on exit. */
   temporary?: Layout;
   store?: DiskStore | undefined;
-  runtime?: Pick<KeptRunning, "end" | "kill">;
+  runtime?: Pick<Supervisor, "end" | "kill">;
   readonly ports: LocalProxy[];
-  pool?: KeptRunning;
+  pool?: Supervisor;
 }
 
 /**
@@ -122,18 +122,18 @@ function discardState(layout: Layout): void {
   rmSync(localFilesDirectory(layout.directory), { recursive: true, force: true });
 }
 
-async function endParts(parts: Parts, terminal: Terminal): Promise<void> {
-  if (parts.pool !== undefined) {
-    if (parts.temporary) parts.pool.kill();
+async function stopComponents(components: Components, terminal: Terminal): Promise<void> {
+  if (components.pool !== undefined) {
+    if (components.temporary) components.pool.kill();
     else terminal.step("stopping", "waiting for the pool to finish its proofs");
-    await parts.pool.end();
+    await components.pool.end();
   }
-  await Promise.all(parts.ports.map((port) => port.close()));
-  await parts.runtime?.end();
-  await parts.store?.close();
-  parts.logs?.flush();
-  if (parts.temporary) discardState(parts.temporary);
-  parts.lock?.release();
+  await Promise.all(components.ports.map((port) => port.close()));
+  await components.runtime?.end();
+  await components.store?.close();
+  components.logs?.flush();
+  if (components.temporary) discardState(components.temporary);
+  components.lock?.release();
 }
 
 function trust(certificate: string): void {
@@ -143,27 +143,27 @@ function trust(certificate: string): void {
 async function run(
   options: StartOptions,
   terminal: Terminal,
-  parts: Parts,
+  components: Components,
   stopped: AbortSignal,
 ): Promise<void> {
   const { reloader } = options;
   const layout = layoutOf({ ...options, temporary: reloader !== undefined });
   requireDirectory(layout);
   let tls: CertificateFiles | undefined;
-  parts.lock = takeLock(layout.directory, {
+  components.lock = acquireLock(layout.directory, {
     router_url: routerUrl(layout),
     members: layout.members.map(({ name, port }) => ({ name, url: memberUrl(layout, port) })),
     log_directory: layout.logDirectory,
     ...(options.https ? { certificate: `${layout.tlsDirectory}/certificate.pem` } : {}),
   });
-  await requireFreePorts(layout, parts.lock.takenOver ? TAKEOVER_TIMEOUT_MS : 0);
+  await requireFreePorts(layout, components.lock.takenOver ? TAKEOVER_TIMEOUT_MS : 0);
   const { path: config, bucketUrl } = await localConfiguration(
     options.root,
     join(layout.directory, "project"),
   );
   if (options.fresh) emptyState(layout);
   if (reloader) {
-    parts.temporary = layout;
+    components.temporary = layout;
     discardState(layout);
   }
   const { created, createdAt } = openState(layout);
@@ -172,7 +172,7 @@ async function run(
     trust(tls.authority);
   }
   const logs = openLogs(layout.logDirectory);
-  parts.logs = logs;
+  components.logs = logs;
   stopped.throwIfAborted();
 
   const count = layout.replicas === 1 ? "one replica (single-node mode)" : `${layout.replicas} replicas`;
@@ -191,23 +191,23 @@ async function run(
    * router's if called without an index.
    */
   async function launchRuntime(): Promise<(replicaIndex?: number) => Upstream> {
-    const folder = storeFolder(layout.persistDirectory);
-    if (existsSync(folder)) parts.store = await serveDiskStore(folder, RESERVE_BYTES);
-    const secrets = { LAUNCHER_SECRET: secret, ...parts.store?.variables };
+    const directory = storeDirectory(layout.persistDirectory);
+    if (existsSync(directory)) components.store = await serveDiskStore(directory, RESERVE_BYTES);
+    const secrets = { LAUNCHER_SECRET: secret, ...components.store?.variables };
     const how = { root, layout, logs, secrets, say: (line: string) => terminal.step("runtime", line) };
     const port = await freePort();
     const separate = options.apart ? await startSeparateProcesses(how) : undefined;
     const runtime = separate ?? startRuntime({ ...how, config, port });
-    parts.runtime = runtime;
+    components.runtime = runtime;
     runtime.failed.catch(fail);
     return (at) =>
       at === undefined
-        ? { runtimePorts: separate?.ports ?? [port], held: parts.store?.held }
+        ? { runtimePorts: separate?.ports ?? [port], held: components.store?.held }
         : { runtimePorts: [separate?.ports[at] ?? port] };
   }
 
   function launchPool(): void {
-    parts.pool = startPool({
+    components.pool = startPool({
       root,
       layout,
       logs,
@@ -216,17 +216,17 @@ async function run(
       ...(tls && { certificateFile: tls.certificateFile }),
       ...(reloader && { scratch: join(layout.persistDirectory, "pool") }),
     });
-    parts.pool.failed.catch(fail);
+    components.pool.failed.catch(fail);
   }
 
   const upstream = await launchRuntime();
   const proxied = { secret, state: layout.persistDirectory, gate: reloader?.upToDate, ...(tls && { tls }) };
   for (const [at, { name, port }] of layout.members.entries())
-    parts.ports.push(await openLocalProxy({ replica: name, port, ...upstream(at), ...proxied }));
+    components.ports.push(await openLocalProxy({ replica: name, port, ...upstream(at), ...proxied }));
   const files = localFilesDirectory(layout.directory);
-  parts.ports.push(await openLocalProxy({ port: layout.routerPort, files, ...upstream(), ...proxied }));
+  components.ports.push(await openLocalProxy({ port: layout.routerPort, files, ...upstream(), ...proxied }));
   const ungated = reloader && (await openLocalProxy({ port: 0, secret, ...upstream() }));
-  if (ungated) parts.ports.push(ungated);
+  if (ungated) components.ports.push(ungated);
   const url = ungated ? `http://${HOST}:${ungated.port}` : routerUrl(layout);
   // The pool starts before the cluster is ready, because it needs time to load its keys.
   if (options.pool) launchPool();
@@ -245,15 +245,16 @@ async function run(
   if (reloader) {
     const signal = AbortSignal.any([stopped, failure.signal]);
     const restart = async (): Promise<void> => {
-      parts.pool?.kill();
-      await Promise.all([parts.pool?.end(), parts.runtime?.end()]);
-      await parts.store?.close();
-      parts.store = undefined;
+      components.pool?.kill();
+      await Promise.all([components.pool?.end(), components.runtime?.end()]);
+      await components.store?.close();
+      components.store = undefined;
       signal.throwIfAborted();
       emptyData(layout);
       openState(layout);
       const next = await launchRuntime();
-      for (const [at, port] of parts.ports.entries()) port.retarget(at < layout.replicas ? next(at) : next());
+      for (const [at, port] of components.ports.entries())
+        port.retarget(at < layout.replicas ? next(at) : next());
       launchPool();
       await untilReady(url, layout, logs, signal);
     };
@@ -266,7 +267,7 @@ async function run(
 
   const stateFlag =
     options.stateRoot === join(options.root, ".troika") ? "" : ` --state ${shellWord(options.stateRoot)}`;
-  if (parts.pool === undefined) {
+  if (components.pool === undefined) {
     terminal.step("no pool", `tasks wait until you start a pool: ${commandLine("pool")}${stateFlag}`);
   } else {
     await Promise.race([showSample({ layout, terminal, stopped }), failed]);
@@ -287,17 +288,17 @@ export async function start(options: StartOptions, terminal: Terminal): Promise<
       "Troika doesn't run on native Windows. Install WSL with `wsl --install`, and run this command there.",
     );
   if (options.demo && !options.pool) throw new Problem("The demo needs a pool. Run it without --no-pool.");
-  const parts: Parts = { ports: [] };
+  const components: Components = { ports: [] };
   const stop = listenForStop(options.demo ? "demo" : "start", () => {
-    parts.pool?.kill();
-    parts.runtime?.kill();
+    components.pool?.kill();
+    components.runtime?.kill();
   });
   try {
-    await run(options, terminal, parts, stop.signal);
+    await run(options, terminal, components, stop.signal);
   } catch (error) {
     if (!stop.signal.aborted) throw error;
   } finally {
-    await endParts(parts, terminal);
+    await stopComponents(components, terminal);
     stop.dispose();
   }
   terminal.step("stopped", "all processes have exited");

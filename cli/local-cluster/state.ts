@@ -19,7 +19,7 @@ import * as z from "zod";
 import { ignoreInGit } from "../../process/files/git-ignore.ts";
 import { Problem } from "../../process/problem.ts";
 import { VERSIONS } from "../../src/protocol/versions.ts";
-import { storeFolder } from "../disk-store/folder.ts";
+import { storeDirectory } from "../disk-store/folder.ts";
 import type { Layout } from "./layout.ts";
 import { localFilesDirectory } from "./local-files.ts";
 import { storedVersion } from "./stored-version.ts";
@@ -35,7 +35,7 @@ const clusterSchema = z.object({
   founded_at: z.iso.datetime(),
 });
 
-function wayOut(layout: Layout): string {
+function resetAdvice(layout: Layout): string {
   return `To start over, move ${layout.directory} elsewhere, or add --fresh if you no longer need its tasks and circuits`;
 }
 
@@ -85,20 +85,20 @@ export function openState(layout: Layout): { readonly created: boolean; readonly
   if (!existsSync(file)) {
     if (existsSync(layout.persistDirectory)) {
       throw new Problem(
-        `${file} is missing, so the data in that directory can't be identified. ${wayOut(layout)}.`,
+        `${file} is missing, so the data in that directory can't be identified. ${resetAdvice(layout)}.`,
       );
     }
     const createdAt = new Date().toISOString();
     write(file, { cluster_id: layout.clusterId, replicas: layout.replicas, founded_at: createdAt });
     // Creating this directory enables the disk store. Without it, files are stored in the emulated R2.
-    mkdirSync(storeFolder(layout.persistDirectory), { recursive: true });
+    mkdirSync(storeDirectory(layout.persistDirectory), { recursive: true });
     return { created: true, createdAt };
   }
   let parsed: z.output<typeof clusterSchema>;
   try {
     parsed = clusterSchema.parse(JSON.parse(readFileSync(file, "utf8")));
   } catch {
-    throw new Problem(`${file} is damaged or unreadable. ${wayOut(layout)}.`);
+    throw new Problem(`${file} is damaged or unreadable. ${resetAdvice(layout)}.`);
   }
   const version = parsed.v === 1 ? (storedVersion(layout.persistDirectory) ?? CLUSTER_VERSION) : parsed.v;
   if (version < OLDEST_VERSION || version > CLUSTER_VERSION) {
@@ -107,17 +107,17 @@ export function openState(layout: Layout): { readonly created: boolean; readonly
         ? "Use the newer release that wrote it"
         : "Export the data with the older release, and import it here (docs/operations.md, Backup and restore)";
     throw new Problem(
-      `The state in ${layout.directory} has version ${version}, but this release supports versions ${OLDEST_VERSION} to ${CLUSTER_VERSION}. ${use}. ${wayOut(layout)}.`,
+      `The state in ${layout.directory} has version ${version}, but this release supports versions ${OLDEST_VERSION} to ${CLUSTER_VERSION}. ${use}. ${resetAdvice(layout)}.`,
     );
   }
   if (parsed.replicas !== layout.replicas || parsed.cluster_id !== layout.clusterId) {
     throw new Problem(
       `${layout.directory} holds the state of cluster ${parsed.cluster_id} with ${parsed.replicas} replicas, ` +
-        `not of ${layout.clusterId} with ${layout.replicas}. ${wayOut(layout)}.`,
+        `not of ${layout.clusterId} with ${layout.replicas}. ${resetAdvice(layout)}.`,
     );
   }
   if (existsSync(layout.persistDirectory) && !statSync(layout.persistDirectory).isDirectory()) {
-    throw new Problem(`${layout.persistDirectory} is not a directory. ${wayOut(layout)}.`);
+    throw new Problem(`${layout.persistDirectory} is not a directory. ${resetAdvice(layout)}.`);
   }
   // Record the new version. The replicas are about to upgrade their tables, so older releases must now reject
   // this state.

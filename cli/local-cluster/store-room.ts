@@ -28,7 +28,7 @@ function reserve(directory: string, bytes: number): void {
  * Reserves disk space for a part upload until its response closes. Returns an error if the part doesn't fit,
  * or if the request starts a new upload on a full disk.
  */
-export function reserveRoom(
+export function reserveSpace(
   directory: string,
   { method, url = "", headers }: IncomingMessage,
   response: ServerResponse,

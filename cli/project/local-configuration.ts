@@ -9,7 +9,7 @@ import { parse, stringify } from "smol-toml";
 import type { Unstable_RawConfig as RawConfig } from "wrangler";
 import { PACKAGED } from "../../process/installation.ts";
 import { S3_VARIABLES } from "../../src/config/file-store.ts";
-import { SWITCH_MODULES, writeWorker } from "../worker/worker.ts";
+import { VERIFIER_MODULES, writeWorker } from "../worker/worker.ts";
 import { CONFIGURATION, isConfigured, prepareProject, projectConfiguration } from "./wrangler.ts";
 
 const LOCAL_ENTRY = ".local.wrangler.js";
@@ -26,7 +26,7 @@ export interface LocalConfiguration {
 export async function localConfiguration(root: string, scratch: string): Promise<LocalConfiguration> {
   if (!PACKAGED || isConfigured(root)) {
     const path = await prepareProject(root);
-    return writeLocalCopy(path, withSwitches(root, parse(readText(path))));
+    return writeLocalCopy(path, withOptionalVerifiers(root, parse(readText(path))));
   }
   await writeWorker(scratch);
   return writeLocalCopy(join(scratch, CONFIGURATION), {
@@ -59,11 +59,11 @@ function replaceFile(path: string, text: string): void {
  * Enables every optional verifier by pointing `main` at a generated module that imports them along with the
  * project's entry point.
  */
-function withSwitches(root: string, config: RawConfig): RawConfig {
+function withOptionalVerifiers(root: string, config: RawConfig): RawConfig {
   if (typeof config.main !== "string" || config.no_bundle === true) return config;
   const entry = JSON.stringify(resolve(root, config.main));
   const lines = [
-    ...SWITCH_MODULES.map((path) => `import ${JSON.stringify(path)};`),
+    ...VERIFIER_MODULES.map((path) => `import ${JSON.stringify(path)};`),
     `export * from ${entry};`,
     `export { default } from ${entry};`,
   ];

@@ -9,14 +9,16 @@ import { shellWord, warn } from "../terminal/output.ts";
  */
 const SEARCHED = [".wrangler/deploy/config.json", "wrangler.json", "wrangler.jsonc", "wrangler.toml"];
 
-function foldersFrom(folder: string): readonly string[] {
-  return dirname(folder) === folder ? [folder] : [folder, ...foldersFrom(dirname(folder))];
+function directoriesFrom(directory: string): readonly string[] {
+  return dirname(directory) === directory ? [directory] : [directory, ...directoriesFrom(dirname(directory))];
 }
 
 /** Prints a warning if another configuration takes precedence over `path`, which must be absolute. */
 export function warnOfOtherConfiguration(path: string): void {
-  const folders = foldersFrom(dirname(path));
-  const found = SEARCHED.flatMap((name) => folders.map((folder) => join(folder, name))).find(existsSync);
+  const directories = directoriesFrom(dirname(path));
+  const found = SEARCHED.flatMap((name) => directories.map((directory) => join(directory, name))).find(
+    existsSync,
+  );
   if (found === undefined || found === path) return;
   warn(
     `a plain wrangler command in ${dirname(path)} would use ${found}, which belongs to another Worker. Add --config ${shellWord(path)} whenever you run wrangler.`,

@@ -31,7 +31,7 @@ export function wranglerPath(): string | undefined {
 }
 
 /** Runs a wrangler command and returns its stdout. On failure, the error includes `stderr`. */
-export async function askWrangler(root: string, args: readonly string[]): Promise<string> {
+export async function execWrangler(root: string, args: readonly string[]): Promise<string> {
   const env = { ...process.env, PATH: wranglerPath(), WRANGLER_LOG: "log", NO_COLOR: "1" };
   const command = ["--no-warnings", wranglerProgram(), ...args];
   try {
@@ -99,12 +99,12 @@ export function projectConfiguration(): string {
 export function requireUsable(root: string): void {
   const path = join(root, CONFIGURATION);
   const settings = settingsIn(root);
-  const lacks = (file: string): boolean => settings.includes(file) && !existsSync(join(root, file));
-  if (lacks(BUILD_SCRIPT))
+  const isMissing = (file: string): boolean => settings.includes(file) && !existsSync(join(root, file));
+  if (isMissing(BUILD_SCRIPT))
     throw new Problem(
       `${path} has a build step that only works in a clone of Troika. Remove its [build] section, including the line \`command = "node ${BUILD_SCRIPT}"\`.`,
     );
-  if (settings.includes(`"${ENTRY}"`) && lacks(ENTRY))
+  if (settings.includes(`"${ENTRY}"`) && isMissing(ENTRY))
     throw new Problem(
       `${path} refers to ${ENTRY}, which is missing. Create it with \`${commandLine("init")}\`.`,
     );

@@ -33,30 +33,30 @@ export class HostResponseError extends Error {
 }
 
 /** Sends a JSON request to a host's peer port. Rejects on a timeout or any status other than 200. */
-export function callHost<Answer>(
+export function callHost<Reply>(
   { replica, keys, tls }: Caller,
   { name, address }: Addressee,
   path: string,
   body: object,
-  timeout_ms: number,
-): Promise<Answer> {
+  timeoutMs: number,
+): Promise<Reply> {
   return new Promise<string>((resolve, reject) => {
     const url = new URL(path, address);
     const headers = { [SENDER_HEADER]: replica, [KEY_HEADER]: keys[name] };
-    const options = { method: "POST", headers, agent: false, signal: AbortSignal.timeout(timeout_ms) };
+    const options = { method: "POST", headers, agent: false, signal: AbortSignal.timeout(timeoutMs) };
     const request =
       url.protocol === "http:"
         ? requestHttp(url, options)
         : requestHttps(url, { ...options, ca: tls["ca.pem"], cert: tls["host.pem"], key: tls["host.key"] });
     request.on("error", reject);
     request.on("response", (response) => {
-      text(response).then((answer) => {
-        if (response.statusCode === 200) resolve(answer);
-        else reject(new HostResponseError(path, response.statusCode, answer));
+      text(response).then((responseBody) => {
+        if (response.statusCode === 200) resolve(responseBody);
+        else reject(new HostResponseError(path, response.statusCode, responseBody));
       }, reject);
     });
     request.end(JSON.stringify(body));
-  }).then((answer) => JSON.parse(answer));
+  }).then((responseBody) => JSON.parse(responseBody));
 }
 
 export interface OwnReplica {
@@ -65,16 +65,16 @@ export interface OwnReplica {
 }
 
 /** Calls this host's own replica through its peer port. Rejects if it doesn't respond in time. */
-export async function askOwn<Path extends keyof ReplicaCalls>(
+export async function callOwnReplica<Path extends keyof ReplicaCalls>(
   { directory, settings }: OwnReplica,
   path: Path,
   body: ReplicaCalls[Path]["request"],
-  timeout_ms: number,
+  timeoutMs: number,
 ): Promise<ReplicaCalls[Path]["response"]> {
   const own = { name: settings.replica, address: settings.peers[settings.replica] ?? "" };
   const names = own.address.startsWith("https:") ? ["ca.pem", "host.pem", "host.key"] : [];
   const tls = Object.fromEntries(
     names.map((name) => [name, readFileSync(join(directory, "tls", name), "utf8")]),
   );
-  return callHost({ ...settings, tls }, own, `${ASK_PREFIX}${path}`, body, timeout_ms);
+  return callHost({ ...settings, tls }, own, `${ASK_PREFIX}${path}`, body, timeoutMs);
 }

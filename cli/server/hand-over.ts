@@ -1,18 +1,18 @@
 /** Transfers leadership before a host stops, by calling its replica through the peer port. */
 import type { Leadership } from "../../src/protocol/rpc.ts";
-import { askOwn, type OwnReplica } from "./ask-host.ts";
+import { callOwnReplica, type OwnReplica } from "./ask-host.ts";
 
-const HAND_OVER_MS = 3_000;
+const TRANSFER_TIMEOUT_MS = 3_000;
 
 /**
  * Transfers leadership if this replica has it, and logs the outcome. If that fails, the others hold an
  * election after it stops.
  */
-export async function handOver(own: OwnReplica, say: (line: string) => void): Promise<void> {
+export async function transferLeadership(own: OwnReplica, say: (line: string) => void): Promise<void> {
   try {
-    const observed = await askOwn(own, "/observe", { what: "leadership" }, HAND_OVER_MS);
+    const observed = await callOwnReplica(own, "/observe", { what: "leadership" }, TRANSFER_TIMEOUT_MS);
     if (observed.type !== "answer" || !(observed.result as Leadership).leads) return;
-    const changed = await askOwn(own, "/membership", { change: "transfer" }, HAND_OVER_MS);
+    const changed = await callOwnReplica(own, "/membership", { change: "transfer" }, TRANSFER_TIMEOUT_MS);
     say(
       changed.type === "transferred"
         ? `${changed.leader} is now the leader`

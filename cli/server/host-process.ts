@@ -10,8 +10,8 @@ import { Problem } from "../../process/problem.ts";
 import { isLoopback } from "../../src/api/loopback.ts";
 import { ownClientUrls } from "../host-settings/public-names.ts";
 import { HOST_CERTIFICATE, type HostSettings, PUBLIC_CERTIFICATE } from "../host-settings/settings.ts";
-import { restartedByClock } from "../system/clock-watch.ts";
-import { type KeptRunning, keepRunning } from "../system/kept-running.ts";
+import { restartOnClockJump } from "../system/clock-watch.ts";
+import { type Supervisor, supervise } from "../system/kept-running.ts";
 import { SERVED_CERTIFICATE } from "../system/paths.ts";
 import { peersOf } from "../worker/scripts.ts";
 import { expiryOf } from "./expiry.ts";
@@ -150,9 +150,9 @@ function initialVoters(members: number): number {
 export function writeConfiguration(options: HostOptions): string {
   const { directory, settings, worker, wasm, variables } = options;
   const { replica, cluster_id, peers, keys, from } = settings;
-  const places = Object.entries(peers).map(([name, url]) => [name, from ?? url] as const);
+  const peerAddresses = Object.entries(peers).map(([name, url]) => [name, from ?? url] as const);
   const [storage, joined] = [join(directory, "storage"), join(directory, "joined")];
-  for (const folder of [storage, joined]) mkdirSync(folder, { recursive: true });
+  for (const directory of [storage, joined]) mkdirSync(directory, { recursive: true });
   const path = join(worker, `${replica}.capnp`);
   const served = copyServedCertificate(options);
   const configuration = workerdConfiguration({
@@ -169,7 +169,7 @@ export function writeConfiguration(options: HostOptions): string {
       HOST_REPLICA: replica,
       HOST_URL: settings.public,
       HOST_CLIENT_URLS: ownClientUrls(settings, served.publicPem).join(","),
-      PEERS: peersOf(new Map(places)),
+      PEERS: peersOf(new Map(peerAddresses)),
       PEER_KEYS: peersOf(new Map(Object.entries(keys))),
       ...expiryVariables(options),
     },
@@ -179,11 +179,11 @@ export function writeConfiguration(options: HostOptions): string {
   return path;
 }
 
-export function startHost(options: HostProcessOptions): KeptRunning {
+export function startHost(options: HostProcessOptions): Supervisor {
   const { default: workerd } = createRequire(import.meta.url)("workerd") as { readonly default: string };
   for (const { tls } of socketsOf(options))
     if (tls) requireKeyPair(join(options.worker, tls.key), join(options.worker, tls.certificate));
-  const kept = keepRunning({
+  const supervisor = supervise({
     title: `workerd of ${options.settings.replica}`,
     program: {
       command: workerd,
@@ -195,5 +195,5 @@ export function startHost(options: HostProcessOptions): KeptRunning {
     attach: options.attach,
     say: options.say,
   });
-  return restartedByClock(kept, { isLocal: "LOCAL_PORT_BASE" in options.variables });
+  return restartOnClockJump(supervisor, { isLocal: "LOCAL_PORT_BASE" in options.variables });
 }

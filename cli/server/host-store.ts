@@ -4,7 +4,7 @@ import { lstatSync } from "node:fs";
 import { rm } from "node:fs/promises";
 import { commandLine } from "../../process/installation.ts";
 import { Problem } from "../../process/problem.ts";
-import { keysIn, scratchFolder, storeFolder } from "../disk-store/folder.ts";
+import { keysIn, scratchDirectory, storeDirectory } from "../disk-store/folder.ts";
 import { type DiskStore, serveDiskStore } from "../disk-store/server.ts";
 import { removeStamp, renewStamp, requireSameStore } from "../disk-store/stamp.ts";
 
@@ -17,19 +17,19 @@ export async function openHostStore(
   directory: string,
   { S3_URL }: Readonly<Record<string, string>>,
 ): Promise<DiskStore | undefined> {
-  const folder = storeFolder(directory);
-  await requireSameStore(folder);
-  if (lstatSync(folder, { throwIfNoEntry: false }) === undefined) return undefined;
+  const dir = storeDirectory(directory);
+  await requireSameStore(dir);
+  if (lstatSync(dir, { throwIfNoEntry: false }) === undefined) return undefined;
   if (!S3_URL) {
-    const store = await serveDiskStore(folder);
-    await renewStamp(folder);
+    const store = await serveDiskStore(dir);
+    await renewStamp(dir);
     return store;
   }
-  if (!(await keysIn(folder, "files/").next()).done)
+  if (!(await keysIn(dir, "files/").next()).done)
     throw new Problem(
-      `S3_URL is set, but this host still has files in ${folder}. Move them to the bucket with \`${commandLine(`hosts move-files ${directory}`)}\`, or remove S3_URL.`,
+      `S3_URL is set, but this host still has files in ${dir}. Move them to the bucket with \`${commandLine(`hosts move-files ${directory}`)}\`, or remove S3_URL.`,
     );
-  await removeStamp(folder);
-  await rm(scratchFolder(folder), { recursive: true, force: true });
+  await removeStamp(dir);
+  await rm(scratchDirectory(dir), { recursive: true, force: true });
   return undefined;
 }

@@ -17,9 +17,9 @@ import { refuseRootIn } from "../system/ownership.ts";
 import { portState, portStateBy } from "../system/ports.ts";
 import { configurationIn } from "../tokens/secrets-file.ts";
 import { writeWorker } from "../worker/worker.ts";
-import { askOwn, type OwnReplica } from "./ask-host.ts";
+import { callOwnReplica, type OwnReplica } from "./ask-host.ts";
 import { expiryWarnings } from "./expiry.ts";
-import { handOver } from "./hand-over.ts";
+import { transferLeadership } from "./hand-over.ts";
 import { logTo } from "./host-log.ts";
 import { certificatesOf, listeningAt, startHost } from "./host-process.ts";
 import { openHostStore } from "./host-store.ts";
@@ -32,8 +32,8 @@ import { watchTokens } from "./token-watch.ts";
  */
 export const GRACE_MS = 200;
 const MARGIN_MS = 5_000;
-const ANSWER_MS = 2_000;
-const PAUSE_MS = 100;
+const RESPONSE_MS = 2_000;
+const POLL_MS = 100;
 
 /**
  * Checks that the host's ports are free. Waits briefly, because after a restart the previous process may
@@ -66,13 +66,13 @@ async function requireFreeAddresses(
  * Waits until the replica responds. The request also prompts a new replica to look for its peers and
  * bootstrap the cluster.
  */
-async function untilAnswered(own: OwnReplica, signal: AbortSignal): Promise<void> {
+async function waitForReplica(own: OwnReplica, signal: AbortSignal): Promise<void> {
   while (!signal.aborted) {
     try {
-      await askOwn(own, "/observe", { what: "leadership" }, ANSWER_MS);
+      await callOwnReplica(own, "/observe", { what: "leadership" }, RESPONSE_MS);
       return;
     } catch {
-      await sleep(PAUSE_MS);
+      await sleep(POLL_MS);
     }
   }
 }
@@ -81,10 +81,10 @@ async function untilAnswered(own: OwnReplica, signal: AbortSignal): Promise<void
  * Wakes an idle cluster with a read. Otherwise, until the next request, this replica wouldn't learn of a
  * leader elected while it was down, and the leader wouldn't know that it is back.
  */
-async function takePart(own: OwnReplica): Promise<void> {
+async function wakeCluster(own: OwnReplica): Promise<void> {
   const query = { type: "circuit-keys", names: [] } as const;
   // Ignore errors, since there may not be a quorum yet.
-  await askOwn(own, "/read", { query, consistency: "linearizable" }, ANSWER_MS).catch(() => {});
+  await callOwnReplica(own, "/read", { query, consistency: "linearizable" }, RESPONSE_MS).catch(() => {});
 }
 
 export async function serve(directory: string): Promise<void> {
@@ -122,15 +122,15 @@ export async function serve(directory: string): Promise<void> {
   const { signal } = stop;
   try {
     const stopped = signal.aborted ? undefined : once(signal, "abort");
-    const answers = untilAnswered({ directory, settings }, host.ending);
-    await Promise.race([host.failed, stopped, answers]);
+    const replicaReady = waitForReplica({ directory, settings }, host.ending);
+    await Promise.race([host.failed, stopped, replicaReady]);
     if (!signal.aborted) {
       say(`${settings.replica} of cluster ${settings.cluster_id} serves clients at ${settings.public}`);
-      void takePart({ directory, settings });
+      void wakeCluster({ directory, settings });
     }
     await Promise.race([host.failed, stopped]);
   } finally {
-    await handOver({ directory, settings }, say);
+    await transferLeadership({ directory, settings }, say);
     await host.end();
     await store?.close();
     endWatch();

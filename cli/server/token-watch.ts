@@ -14,33 +14,33 @@ const POLL_MS = 500;
 /**
  * Starts polling the file, and returns a function that stops it. We poll because tools often replace a file
  * in ways that break a file watcher.
- * @param folder The directory where we write the tokens for the router to read.
+ * @param directory The directory where we write the tokens for the router to read.
  */
-export function watchTokens(file: string, folder: string, say: (line: string) => void): () => void {
-  const path = join(folder, TOKENS_FILE);
-  let passed: string | undefined;
-  let trouble: string | undefined;
-  function pass(): void {
+export function watchTokens(file: string, directory: string, say: (line: string) => void): () => void {
+  const path = join(directory, TOKENS_FILE);
+  let published: string | undefined;
+  let lastError: string | undefined;
+  function publish(): void {
     const tokens = readTokens(file, readVariables(file));
     const text = JSON.stringify(tokens);
-    if (text === passed) return;
+    if (text === published) return;
     // Never reload an empty list, which would give every program on this machine access.
-    if (passed !== undefined && tokens.length === 0) throw new Problem(`${file} has no tokens.`);
+    if (published !== undefined && tokens.length === 0) throw new Problem(`${file} has no tokens.`);
     writeFileSync(`${path}.new`, text, { mode: 0o600 });
     renameSync(`${path}.new`, path);
-    if (passed !== undefined) say(`the tokens in ${file} have changed (${tokens.length} loaded)`);
-    passed = text;
+    if (published !== undefined) say(`the tokens in ${file} have changed (${tokens.length} loaded)`);
+    published = text;
   }
-  mkdirSync(folder, { recursive: true });
-  pass();
+  mkdirSync(directory, { recursive: true });
+  publish();
   const timer = setInterval(() => {
     try {
-      pass();
-      trouble = undefined;
+      publish();
+      lastError = undefined;
     } catch (error) {
       const { message } = error as Error;
-      if (message !== trouble) say(`keeping the previous tokens: ${message}`);
-      trouble = message;
+      if (message !== lastError) say(`keeping the previous tokens: ${message}`);
+      lastError = message;
     }
   }, POLL_MS).unref();
   return () => clearInterval(timer);

@@ -57,13 +57,13 @@ function whyUnproved(
  * Waits until the task finishes or the timeout expires, and returns the task. Returns an error message if the
  * wait itself fails.
  */
-async function awaited(client: Client, task_id: string, timeout_ms: number): Promise<TaskView | string> {
+async function waitForTask(client: Client, taskId: string, timeoutMs: number): Promise<TaskView | string> {
   const { signal, dispose } = listenForStop("smoke", () => process.exit(INTERRUPTED));
   try {
-    return await client.tasks.wait(task_id, { timeout_ms, signal });
+    return await client.tasks.wait(taskId, { timeout_ms: timeoutMs, signal });
   } catch (error) {
     if (!(error instanceof ClientError) && !signal.aborted) throw error;
-    return `Stopped waiting for task ${task_id}: ${(error as Error).message}.`;
+    return `Stopped waiting for task ${taskId}: ${(error as Error).message}.`;
   } finally {
     dispose();
   }
@@ -76,16 +76,16 @@ export async function prove(client: Client, options: ProofOptions): Promise<stri
   const { task_id, status } = await (circuit === undefined
     ? submitSample(client)
     : submitInput(client, readInput(input), { ...options, ...target, circuit, input }));
-  const is_own = status !== "cached";
-  if (!is_own && (await client.tasks.get(task_id)).status === "completed")
+  const isOwn = status !== "cached";
+  if (!isOwn && (await client.tasks.get(task_id)).status === "completed")
     throw new Problem(
       `This input was proved before, so it can't show that proving works now. Use a different input. If you no longer need the old proof, you can delete it instead: ${commandLine("delete")} ${task_id} --url ${target.url}`,
     );
-  const task = await awaited(client, task_id, options.timeout_ms);
+  const task = await waitForTask(client, task_id, options.timeout_ms);
   if (typeof task !== "string" && task.status === "completed") return task_id;
   const reason = printable(typeof task === "string" ? task : whyUnproved(task, options));
   if (typeof task !== "string" && hasEnded(task.status)) throw new Problem(reason);
-  if (!is_own)
+  if (!isOwn)
     throw new Problem(`${reason} The task wasn't canceled, because it was submitted before this test.`);
   const fate = await client.tasks.cancel(task_id).then(
     () => "The task was canceled.",
@@ -98,13 +98,13 @@ export async function prove(client: Client, options: ProofOptions): Promise<stri
  * Fetches and checks the task's result. Run it for every address, because each host verifies proofs and
  * accesses the file store independently.
  */
-export async function readProof(client: Client, task_id: string): Promise<string> {
-  const { circuit, proof, public_inputs = [], verified, worker_id } = await client.tasks.get(task_id);
-  const proved = `task ${task_id} was proved by ${printable(worker_id ?? "a worker")}`;
+export async function readProof(client: Client, taskId: string): Promise<string> {
+  const { circuit, proof, public_inputs = [], verified, worker_id } = await client.tasks.get(taskId);
+  const proved = `task ${taskId} was proved by ${printable(worker_id ?? "a worker")}`;
   if (verified !== undefined) {
     const { file_id } = proof as Partial<StoredFile>;
     if (file_id === undefined)
-      throw new Problem(`This token isn't allowed to read the result of task ${task_id}.`);
+      throw new Problem(`This token isn't allowed to read the result of task ${taskId}.`);
     // Read only the first chunk, since a result can be several gigabytes.
     for await (const _ of client.files.read(file_id)) break;
     return `${proved}, and ${verified ? "the proof is valid" : "its result was stored without verification"}`;
@@ -117,7 +117,7 @@ export async function readProof(client: Client, task_id: string): Promise<string
     (await client.circuits.verify({ circuit, proof, public_inputs: inputs }));
   if (!valid)
     throw new Problem(
-      `The proof of task ${task_id} failed verification against the verifying key of ${builtIn ? "this checkout" : circuit}.`,
+      `The proof of task ${taskId} failed verification against the verifying key of ${builtIn ? "this checkout" : circuit}.`,
     );
   return `${proved}, and the proof is valid`;
 }

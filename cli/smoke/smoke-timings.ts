@@ -28,7 +28,7 @@ export interface Timings {
   profile?: string;
 }
 
-interface Measuring {
+interface TimingContext {
   readonly client: Client;
   readonly options: { readonly timeout_ms: number; readonly idle: number };
   readonly timings: Timings;
@@ -47,20 +47,20 @@ export async function commit(client: Client): Promise<{ readonly id: string; rea
   return { id, log_index };
 }
 
-async function timed(work: () => Promise<unknown>, less_ms: number): Promise<number> {
+async function timed(work: () => Promise<unknown>, lessMs: number): Promise<number> {
   const began = performance.now();
   await work();
-  return Math.max(0, Math.round(performance.now() - began - less_ms));
+  return Math.max(0, Math.round(performance.now() - began - lessMs));
 }
 
 /** Returns the measured times in ascending order. */
-async function series(work: () => Promise<unknown>, less_ms: number): Promise<readonly number[]> {
+async function series(work: () => Promise<unknown>, lessMs: number): Promise<readonly number[]> {
   const times: number[] = [];
-  while (times.length < WRITES) times.push(await timed(work, less_ms));
+  while (times.length < WRITES) times.push(await timed(work, lessMs));
   return times.sort((a, b) => a - b);
 }
 
-async function latency({ client, timings }: Measuring): Promise<string> {
+async function latency({ client, timings }: TimingContext): Promise<string> {
   timings.round_trip_ms = Math.min(...(await series(() => client.service(), 0)));
   const times = await series(() => commit(client), timings.round_trip_ms);
   timings.commit_ms = times[WRITES / 2] ?? 0;
@@ -68,11 +68,11 @@ async function latency({ client, timings }: Measuring): Promise<string> {
   return `${WRITES} commits: median ${timings.commit_ms} ms, slowest ${timings.commit_ms_max} ms, plus ${timings.round_trip_ms} ms to the router and back`;
 }
 
-async function transfer({ client, timings }: Measuring): Promise<string> {
+async function transfer({ client, timings }: TimingContext): Promise<string> {
   const { leader, voters } = await client.cluster.get();
   if (voters === 1) return "not measured: there is only one replica";
-  const handOver = () => client.cluster.transferLeadership().then(() => commit(client));
-  timings.transfer_ms = await timed(handOver, 2 * timings.round_trip_ms);
+  const transferAndCommit = () => client.cluster.transferLeadership().then(() => commit(client));
+  timings.transfer_ms = await timed(transferAndCommit, 2 * timings.round_trip_ms);
   const slowest = Math.max(...(await series(() => commit(client), timings.round_trip_ms)));
   timings.commit_ms_max = Math.max(timings.commit_ms_max, slowest);
   // Transfer leadership back, in case the operator chose that leader deliberately.
@@ -80,7 +80,7 @@ async function transfer({ client, timings }: Measuring): Promise<string> {
   return `${timings.transfer_ms} ms until the new leader's first commit; its slowest commit took ${slowest} ms`;
 }
 
-async function waking({ client, options, timings }: Measuring): Promise<string> {
+async function waking({ client, options, timings }: TimingContext): Promise<string> {
   const deadline = Date.now() + Math.min(options.timeout_ms, IDLE_MS_MAX);
   while (!(await client.overview()).asleep) {
     if (Date.now() > deadline)
@@ -97,7 +97,7 @@ async function waking({ client, options, timings }: Measuring): Promise<string> 
   return `${timings.waking_ms} ms for the first commit after ${options.idle} idle seconds`;
 }
 
-async function profile({ timings }: Pick<Measuring, "timings">): Promise<string> {
+async function profile({ timings }: Pick<TimingContext, "timings">): Promise<string> {
   const slowest = timings.commit_ms_max;
   timings.profile = slowest < CLOUDFLARE_MS ? "cloudflare" : "geo";
   const faster =

@@ -5,13 +5,13 @@
  */
 import * as z from "zod";
 import { UsageProblem } from "../../process/problem.ts";
-import type { CircuitAnswer } from "../../src/api/circuits.ts";
+import type { CircuitResponse } from "../../src/api/circuits.ts";
 import { OPTION_NAMES } from "../../src/api/task-options.ts";
-import { lettersOf, nearMiss } from "../../src/config/near-miss.ts";
+import { lettersOf, closestMatch } from "../../src/config/near-miss.ts";
 import { ExactNumber } from "../../src/proofs/exact-numbers.ts";
 import { blankWarnings, rootOf } from "../../src/proofs/signal-input.ts";
 import { factsOf } from "../../src/proofs/systems/catalog.ts";
-import { isSealed, namesFiles, namesParents, registeredSubmission } from "../circuits/submission.ts";
+import { isSealed, hasFileReferences, hasParentIds, registeredSubmission } from "../circuits/submission.ts";
 import { warnOnce } from "../connection/target.ts";
 
 const OUTPUT_CONDITIONS = ["sha256", "prefix", "equals"];
@@ -44,7 +44,7 @@ function isCondition(value: unknown, system: string, signals: readonly string[])
 }
 
 /** Finds the task option that matches `name` regardless of case, since Go capitalizes field names. */
-const spelt = (name: string): string | undefined =>
+const matchingOption = (name: string): string | undefined =>
   OPTION_NAMES.find((option) => lettersOf(option) === lettersOf(name));
 
 const wrapped = (field: string): string => `{"input":{…},"${field}":…}`;
@@ -58,7 +58,7 @@ function checkRequest(given: object, circuit: string): void {
     ) ?? [];
   if (other === undefined) return;
   const field = ["input", "sealed", "files", "after"].find((name) => name in given) ?? "input";
-  const meant = nearMiss(other, OPTION_NAMES);
+  const meant = closestMatch(other, OPTION_NAMES);
   const inputs = field === "input" ? `{"input":{"${other}":…,"input":…}}` : wrapped(field);
   const otherwise =
     meant === undefined ? "Otherwise, remove it" : `If you meant the option, rename it to ${meant}`;
@@ -74,21 +74,25 @@ function checkRequest(given: object, circuit: string): void {
 function checkBare(given: object, system: string, known: readonly string[]): readonly string[] {
   const names = Object.keys(given);
   return Object.entries(given).flatMap(([name, value]) => {
-    const meant = nearMiss(name, OPTION_NAMES);
+    const meant = closestMatch(name, OPTION_NAMES);
     if (meant === undefined || meant === "name" || known.includes(name)) return [];
     const field = { [meant]: value };
     const isOption =
       (meant === "expect" && isCondition(value, system, known)) ||
-      (meant === "input" && name !== meant && isObject(value) && names.length > 1 && names.every(spelt)) ||
-      namesFiles(field) ||
-      namesParents(field) ||
+      (meant === "input" &&
+        name !== meant &&
+        isObject(value) &&
+        names.length > 1 &&
+        names.every(matchingOption)) ||
+      hasFileReferences(field) ||
+      hasParentIds(field) ||
       isSealed(field);
     const form = meant === "input" ? '{"input":{…}}' : wrapped(meant);
     if (isOption)
       throw new SyntaxError(
         `has "${name}" among the circuit's inputs, where it would have no effect. Write ${form}`,
       );
-    if (meant === "input" ? !isObject(value) : spelt(name) === undefined) return [];
+    if (meant === "input" ? !isObject(value) : matchingOption(name) === undefined) return [];
     return [
       `${name} is being sent as one of the circuit's inputs. If you meant the task option, write ${form}.`,
     ];
@@ -100,18 +104,18 @@ function checkBare(given: object, system: string, known: readonly string[]): rea
  * doesn't know line numbers and can't read sealed inputs.
  * @throws {SyntaxError} With a message that completes "The input …".
  */
-export function checkInput(given: object, circuit: CircuitAnswer): readonly string[] {
+export function checkInput(given: object, circuit: CircuitResponse): readonly string[] {
   if (circuit.source === "built-in") return [];
   const { system = "" } = circuit;
   const { input } = registeredSubmission(given);
   const blanks = factsOf(system)?.input === "signals" ? blankWarnings(input, circuit.signals) : [];
   if (input !== given) checkRequest(given, circuit.name);
-  const mayBeMixed = input === given && Object.keys(given).some((name) => nearMiss(name, OPTION_NAMES));
+  const mayBeMixed = input === given && Object.keys(given).some((name) => closestMatch(name, OPTION_NAMES));
   return mayBeMixed ? [...checkBare(given, system, knownInputs(circuit)), ...blanks] : blanks;
 }
 
 /** Checks the input that is an argument of `submit`, and prints its warnings. */
-export function checkArgument(given: object, circuit: CircuitAnswer): void {
+export function checkArgument(given: object, circuit: CircuitResponse): void {
   try {
     for (const text of checkInput(given, circuit)) warnOnce(text);
   } catch (error) {

@@ -9,7 +9,7 @@ import { commandLine } from "../../process/installation.ts";
 import { Problem } from "../../process/problem.ts";
 import { sentence } from "../../process/sentence.ts";
 import { describeError } from "../../process/system-error.ts";
-import type { CircuitAnswer } from "../../src/api/circuits.ts";
+import type { CircuitResponse } from "../../src/api/circuits.ts";
 import { headline } from "../../src/api/headline.ts";
 import { NAME_CHARACTERS_MAX } from "../../src/api/tasks.ts";
 import { backoff } from "../../src/client/backoff.ts";
@@ -19,7 +19,7 @@ import type { Sealing } from "../../src/client/sealed.ts";
 import type { EndedTask } from "../../src/client/task-waits.ts";
 import { hasEnded } from "../../src/state-machine/task-status.ts";
 import { readInput } from "../circuits/input.ts";
-import { asProblem, explained, orProblem } from "../connection/errors.ts";
+import { asProblem, explainError, orProblem } from "../connection/errors.ts";
 import { clientFor, type Target } from "../connection/target.ts";
 import { missingWorker, WORKER_MISSING_MS } from "../tasks/missing-worker.ts";
 import { errorWithCause } from "../tasks/task-error.ts";
@@ -30,9 +30,9 @@ import { checkArgument } from "./bare-input.ts";
 import { examineInputFile } from "./input-file.ts";
 import { INPUT_REFUSALS, Journal, type Sent } from "./journal.ts";
 import { type Input, type Plan, planRun } from "./plan.ts";
-import { requestBody, requireFits, type TaskFlags } from "./request.ts";
-import { ResultUnopened, saveResult } from "./result.ts";
-import { ResultFolder } from "./result-folder.ts";
+import { requestBody, requireSupportedFlags, type TaskFlags } from "./request.ts";
+import { DecryptionFailed, saveResult } from "./result.ts";
+import { ResultDirectory } from "./result-folder.ts";
 import { FileChanged, RunFiles } from "./run-files.ts";
 import { type SealFlags, sealingOf } from "./sealing.ts";
 
@@ -57,11 +57,11 @@ interface Failure {
   readonly error: string;
 }
 
-type Awaited = Omit<Input, "given">;
+type PendingInput = Omit<Input, "given">;
 
 interface RunParts {
   readonly client: Client;
-  readonly circuit: CircuitAnswer;
+  readonly circuit: CircuitResponse;
   readonly plan: Plan;
   readonly flags: TaskFlags & SealFlags;
   readonly sealing: Sealing | undefined;
@@ -71,16 +71,16 @@ interface RunParts {
 }
 
 /** Enough concurrent submissions for the leader to batch its writes. */
-const SUBMISSIONS_AT_ONCE = 8;
+const CONCURRENT_SUBMISSIONS = 8;
 const SIGNALS = ["SIGINT", "SIGTERM"] as const;
-const GOES_ON = "Any tasks that were already submitted keep running. Rerun the same command to resume.";
+const RESUME_ADVICE = "Any tasks that were already submitted keep running. Rerun the same command to resume.";
 const FAULT_CHECK_MS = { first_ms: 2_000, max_ms: 10_000 };
 /** How long it can take for an erased input's files to be deleted from the store. */
 const ERASURE_MS = 20_000;
-const PAUSE_MS = { first_ms: 250, max_ms: 10_000 };
+const BACKOFF_MS = { first_ms: 250, max_ms: 10_000 };
 
 /** Maps over `items` with at most `limit` calls in flight, and yields the results in completion order. */
-async function* mapAhead<Item, Result>(
+async function* mapConcurrently<Item, Result>(
   items: AsyncIterable<Item>,
   limit: number,
   call: (item: Item) => Promise<Result>,
@@ -111,7 +111,7 @@ async function* mapAhead<Item, Result>(
 }
 
 /** Truncates a label to fit a task name. We keep the end, which is where the names in a run differ. */
-function fitting(label: string): string {
+function truncateName(label: string): string {
   const characters = [...label];
   return characters.length > NAME_CHARACTERS_MAX
     ? `…${characters.slice(1 - NAME_CHARACTERS_MAX).join("")}`
@@ -133,7 +133,7 @@ class Run {
   note: (line: string) => void = () => undefined;
   readonly #parts: RunParts;
   /** The inputs that are waiting for a result, keyed by task ID. Identical inputs share a task. */
-  readonly #awaited = new Map<string, Awaited[]>();
+  readonly #awaited = new Map<string, PendingInput[]>();
   readonly #noted = new Set<string>();
   readonly #began = Date.now();
   #pace = { tasks: 0, ms: 0 };
@@ -143,27 +143,27 @@ class Run {
    */
   readonly #failed = new Map<
     string,
-    { readonly inputs: readonly Awaited[]; readonly at: string | undefined }
+    { readonly inputs: readonly PendingInput[]; readonly at: string | undefined }
   >();
   readonly #files: RunFiles;
-  #sent_bytes = 0;
+  #sentBytes = 0;
   #repair: string | undefined;
-  #last_progress_at = 0;
+  #lastProgressAt = 0;
   /** The number of uploads and submissions in flight. */
   #calls = 0;
-  #names_tasks: boolean;
+  #namesTasks: boolean;
 
   constructor(parts: RunParts) {
     const { client, flags, plan, sealing, signal } = parts;
     this.#parts = parts;
-    this.#names_tasks = sealing === undefined;
+    this.#namesTasks = sealing === undefined;
     this.#files = new RunFiles({
       client,
       signal,
       paths: flags.file ?? {},
       hashes: plan.hashes,
       seals: sealing !== undefined,
-      persist: (call) => this.#persist(call),
+      persist: (call) => this.#withRetries(call),
       report: (state) => this.report(state),
     });
   }
@@ -184,7 +184,7 @@ class Run {
     }
   }
 
-  async proveAll(results: ResultFolder): Promise<void> {
+  async proveAll(results: ResultDirectory): Promise<void> {
     const over = new AbortController();
     this.#watchFaults(over.signal).catch(() => undefined);
     try {
@@ -203,10 +203,10 @@ class Run {
     const { client, circuit } = this.#parts;
     for (let checks = 0; ; checks++) {
       await pause(backoff(checks, FAULT_CHECK_MS), signal);
-      const [task_id] = this.#awaited.keys();
-      if (task_id === undefined) continue;
+      const [taskId] = this.#awaited.keys();
+      if (taskId === undefined) continue;
       const [task, overview] = await Promise.all([
-        client.tasks.get(task_id, { signal }).catch(() => undefined),
+        client.tasks.get(taskId, { signal }).catch(() => undefined),
         client.overview({ signal }).catch(() => undefined),
       ]);
       const fault = task?.waiting?.fault && { error: task.error };
@@ -223,17 +223,20 @@ class Run {
    * Waits for the tasks to finish, and saves their results. Returns the number of outcomes that this run
    * hadn't seen before.
    */
-  async #saveAll(task_ids: Iterable<string> | AsyncIterable<string>, results: ResultFolder): Promise<number> {
+  async #saveAll(
+    taskIds: Iterable<string> | AsyncIterable<string>,
+    results: ResultDirectory,
+  ): Promise<number> {
     const { client, signal } = this.#parts;
     const options = { signal, retry_for_ms: Number.POSITIVE_INFINITY };
-    let news = 0;
-    for await (const task of client.tasks.waitMany(task_ids, options)) {
+    let newOutcomes = 0;
+    for await (const task of client.tasks.waitMany(taskIds, options)) {
       const { task_id } = task;
       const at = task.status === "not-found" ? undefined : task.completed_at;
       const earlier = this.#failed.get(task_id);
       const inputs = this.#awaited.get(task_id) ?? [];
       if (inputs.length === 0 && (at === undefined || at === earlier?.at)) continue;
-      news++;
+      newOutcomes++;
       this.#awaited.delete(task_id);
       if (this.#failed.delete(task_id)) {
         inputs.push(...(earlier?.inputs ?? []));
@@ -246,31 +249,31 @@ class Run {
         if (error === undefined) this.succeeded++;
         else this.failures.push({ input: input.place, task_id, error });
       }
-      this.#last_progress_at = Date.now();
+      this.#lastProgressAt = Date.now();
       if (Date.parse(at ?? "") >= this.#began)
         this.#pace = { tasks: this.#pace.tasks + inputs.length, ms: Date.now() - this.#began };
       this.#show();
     }
-    return news;
+    return newOutcomes;
   }
 
   /** Saves a task's result, or returns the reason why there is none. */
-  async #save(task: EndedTask, input: Awaited, results: ResultFolder): Promise<string | undefined> {
+  async #save(task: EndedTask, input: PendingInput, results: ResultDirectory): Promise<string | undefined> {
     const { client, flags } = this.#parts;
     if (task.status === "not-found") return "the cluster no longer has the task";
     if (task.status !== "completed") return (await errorWithCause(client, task)) ?? task.status;
-    const write = (directory: string) => this.#persist(() => saveResult(client, task, directory, flags));
+    const write = (directory: string) => this.#withRetries(() => saveResult(client, task, directory, flags));
     try {
       await results.save({ ...input, task_id: task.task_id }, write);
       return undefined;
     } catch (error) {
-      if (error instanceof ResultUnopened) return error.message;
+      if (error instanceof DecryptionFailed) return error.message;
       if (error instanceof ClientError && error.code === "file-lost")
         return "the file store has lost the result. Restore it from a backup, or delete the task to prove it again";
       if (error instanceof Error && "syscall" in error)
         throw new Problem(sentence(describeError(error, results.pathOf(input.name))));
       // The task may have been deleted just now.
-      if (error instanceof ClientError && error.status === 404) return explained(error);
+      if (error instanceof ClientError && error.status === 404) return explainError(error);
       throw error;
     }
   }
@@ -278,25 +281,27 @@ class Run {
   async *#submitted(): AsyncGenerator<string> {
     this.#show();
     const inputs = this.#parts.plan.remaining((input, error) => this.failures.push({ input, error }));
-    for await (const task_id of mapAhead(inputs, SUBMISSIONS_AT_ONCE, (input) => this.#submit(input)))
-      if (task_id !== undefined) yield task_id;
-    this.#sent_bytes = this.#parts.plan.bytes;
+    for await (const taskId of mapConcurrently(inputs, CONCURRENT_SUBMISSIONS, (input) =>
+      this.#submit(input),
+    ))
+      if (taskId !== undefined) yield taskId;
+    this.#sentBytes = this.#parts.plan.bytes;
   }
 
   /** Submits one input. Returns the task's ID, or undefined if the input was rejected. */
   async #submit({ given, ...input }: Input): Promise<string | undefined> {
     let counted = 0;
     const onBytes = (bytes: number): void => {
-      this.#sent_bytes += Math.round(bytes) - counted;
+      this.#sentBytes += Math.round(bytes) - counted;
       counted = Math.round(bytes);
       this.#show();
     };
     try {
-      const task_id = await this.#taskOf({ given, ...input }, onBytes);
-      const sharing = this.#awaited.get(task_id) ?? [];
+      const taskId = await this.#taskOf({ given, ...input }, onBytes);
+      const sharing = this.#awaited.get(taskId) ?? [];
       sharing.push(input);
-      this.#awaited.set(task_id, sharing);
-      return task_id;
+      this.#awaited.set(taskId, sharing);
+      return taskId;
     } catch (error) {
       const isRefusal = error instanceof ClientError && INPUT_REFUSALS.includes(error.code);
       if (!isRefusal && !(error instanceof FileChanged)) throw error;
@@ -312,7 +317,7 @@ class Run {
     const { given, digest, place, own } = input;
     const { client, circuit, flags, sealing, returned, journal, signal } = this.#parts;
     const { asFile = "" } = flags;
-    const name = this.#names_tasks ? fitting(input.label) : undefined;
+    const name = this.#namesTasks ? truncateName(input.label) : undefined;
     const options = { signal, retry_for_ms: 0 };
     const prepare = async (): Promise<Sent> => ({
       body: await requestBody(given, {
@@ -331,10 +336,13 @@ class Run {
       idempotency_key: crypto.randomUUID(),
     });
     const send = async ({ body, idempotency_key }: Sent): Promise<string> =>
-      (await this.#persist(() => client.tasks.submit(circuit.name, body, { ...options, idempotency_key })))
-        .task_id;
-    const isAlive = (task_id: string): Promise<boolean> =>
-      this.#persist(() => client.tasks.get(task_id, options)).then(
+      (
+        await this.#withRetries(() =>
+          client.tasks.submit(circuit.name, body, { ...options, idempotency_key }),
+        )
+      ).task_id;
+    const isAlive = (taskId: string): Promise<boolean> =>
+      this.#withRetries(() => client.tasks.get(taskId, options)).then(
         ({ status }) => status === "completed" || !hasEnded(status),
         (error: unknown) =>
           error instanceof ClientError && error.status === 404 ? false : Promise.reject(error),
@@ -343,7 +351,7 @@ class Run {
     return send(await prepare()).catch((error: unknown) => {
       // With --after, older clusters reject unknown fields, so retry without the task's name.
       if (!(name && error instanceof ClientError && error.message.startsWith("name is unknown"))) throw error;
-      this.#names_tasks = false;
+      this.#namesTasks = false;
       return this.#taskOf(input, onBytes);
     });
   }
@@ -352,21 +360,21 @@ class Run {
    * Retries `call` through outages and a full backlog. Also retries on a full file store, as long as this
    * run's tasks, including those still uploading, might free up space.
    */
-  async #persist<Result>(call: () => Promise<Result>): Promise<Result> {
+  async #withRetries<Result>(call: () => Promise<Result>): Promise<Result> {
     for (let failures = 0; ; failures++) {
       try {
         this.#calls++;
         const result = await call().finally(() => this.#calls--);
-        this.#last_progress_at = Date.now();
+        this.#lastProgressAt = Date.now();
         return result;
       } catch (error) {
         if (!(error instanceof ClientError)) throw error;
-        const may_free =
-          this.#awaited.size + this.#calls > 0 || Date.now() - this.#last_progress_at < ERASURE_MS;
-        if (!error.retryable && !(error.code === "file-limit" && may_free)) throw error;
+        const mayFree =
+          this.#awaited.size + this.#calls > 0 || Date.now() - this.#lastProgressAt < ERASURE_MS;
+        if (!error.retryable && !(error.code === "file-limit" && mayFree)) throw error;
         this.#noteOnce(error.code, `Waiting to retry: ${error.message}.`);
         const { retry_after_ms } = error;
-        await pause(backoff(failures, { ...PAUSE_MS, retry_after_ms }), this.#parts.signal);
+        await pause(backoff(failures, { ...BACKOFF_MS, retry_after_ms }), this.#parts.signal);
       }
     }
   }
@@ -379,7 +387,7 @@ class Run {
   #show(): void {
     const { total, bytes } = this.#parts.plan;
     const counts = { total, done: this.done, failed: this.failures.length };
-    const uploads = { done: this.#sent_bytes, total: bytes };
+    const uploads = { done: this.#sentBytes, total: bytes };
     this.report(progressBar({ ...counts, pace: this.#pace, uploads, repair: this.#repair }));
   }
 }
@@ -388,7 +396,7 @@ class Run {
  * Prints advice if the circuit is paused or, after a delay, has no worker. Returns a function that cancels
  * the delayed check.
  */
-function adviseOnWaiting(client: Client, circuit: CircuitAnswer, note: (line: string) => void): () => void {
+function adviseOnWaiting(client: Client, circuit: CircuitResponse, note: (line: string) => void): () => void {
   if (circuit.paused)
     note(
       `The circuit ${circuit.name} is paused, so its tasks will wait until you run \`${commandLine(`circuits resume ${circuit.name}`)}\`.`,
@@ -426,24 +434,24 @@ export async function submitEach(options: EachOptions): Promise<void> {
   const { each, file, asFile, out, wait, timeout_ms } = options;
   const client = clientFor(options);
   const circuit = await client.circuits.get(options.circuit);
-  requireFits(options, circuit);
-  const results = out === undefined ? undefined : new ResultFolder(out);
+  requireSupportedFlags(options, circuit);
+  const results = out === undefined ? undefined : new ResultDirectory(out);
   const sealing = await sealingOf(options, circuit);
   const journal = sealing && results && new Journal(results.records, sealing);
-  const as_file =
+  const sendAsFile =
     asFile === undefined ? undefined : { name: asFile, input: readInput(options.input ?? "{}") };
-  if (as_file !== undefined) checkArgument(as_file.input, circuit);
+  if (sendAsFile !== undefined) checkArgument(sendAsFile.input, circuit);
   const plan = await orProblem(
     "Nothing was submitted",
-    planRun({ parents: options.after, each, circuit, file, as_file, results }),
+    planRun({ parents: options.after, each, circuit, file, as_file: sendAsFile, results }),
   );
   await orProblem("Nothing was submitted", Promise.resolve(results?.create()));
   const returned = await examineInputFile(file?.input, circuit);
 
   const stop = new AbortController();
-  const late = () =>
+  const onTimeout = () =>
     stop.abort(new Problem(`The run didn't finish within ${Number(timeout_ms) / 1_000} s (--timeout).`));
-  const timer = timeout_ms === undefined ? undefined : setTimeout(late, timeout_ms);
+  const timer = timeout_ms === undefined ? undefined : setTimeout(onTimeout, timeout_ms);
   const run = new Run({
     client,
     circuit,
@@ -462,7 +470,7 @@ export async function submitEach(options: EachOptions): Promise<void> {
   });
   // The results and the journal are crash-safe, so just print a summary and re-raise the signal.
   const interrupted = (signal: NodeJS.Signals): void => {
-    run.note(`The run was interrupted. ${GOES_ON}`);
+    run.note(`The run was interrupted. ${RESUME_ADVICE}`);
     run.note(cancelAdvice(options));
     summarize(plan, run, options);
     for (const name of SIGNALS) process.off(name, interrupted);
@@ -474,7 +482,7 @@ export async function submitEach(options: EachOptions): Promise<void> {
   } catch (cause) {
     const error = asProblem(cause);
     if (!(error instanceof Problem)) throw error;
-    throw new Problem(`${error.message}\n${GOES_ON}`);
+    throw new Problem(`${error.message}\n${RESUME_ADVICE}`);
   } finally {
     for (const name of SIGNALS) process.off(name, interrupted);
     clearTimeout(timer);

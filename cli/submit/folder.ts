@@ -2,7 +2,7 @@
 import { readdir, stat } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { Problem } from "../../process/problem.ts";
-import { openSource, reading } from "../circuits/source.ts";
+import { openSource, withFileErrors } from "../circuits/source.ts";
 import { warn } from "../terminal/output.ts";
 
 /** Matches dotfiles and Windows system files, which are hidden by an attribute instead of a leading dot. */
@@ -10,8 +10,8 @@ const HIDDEN = /^(\.|thumbs\.db$|desktop\.ini$)/i;
 const SKIPPED_SHOWN_MAX = 3;
 
 /** Lists the non-hidden entries in natural order, so that `block-9` comes before `block-10`. */
-export async function visibleIn(folder: string): Promise<readonly string[]> {
-  const names = await readdir(folder);
+export async function visibleIn(directory: string): Promise<readonly string[]> {
+  const names = await readdir(directory);
   return names.filter((name) => !HIDDEN.test(name)).sort(new Intl.Collator("en", { numeric: true }).compare);
 }
 
@@ -31,7 +31,7 @@ export interface OwnFile {
 }
 
 export async function versionOf(path: string): Promise<string> {
-  const { ino, size, mtimeMs } = await reading(path, () => stat(path));
+  const { ino, size, mtimeMs } = await withFileErrors(path, () => stat(path));
   return [ino, size, mtimeMs].join();
 }
 
@@ -39,7 +39,7 @@ export async function versionOf(path: string): Promise<string> {
  * Hashes a file, or returns `before` if the file hasn't changed since then.
  * @throws {Problem} If it can't be read.
  */
-export async function hashed(path: string, before: OwnFile | undefined): Promise<OwnFile> {
+export async function hashFile(path: string, before: OwnFile | undefined): Promise<OwnFile> {
   if (path.includes("\uFFFD") && (await stat(path).catch(() => undefined)) === undefined)
     throw new Problem(`The name of ${path} isn't valid UTF-8. Rename the file.`);
   const version = await versionOf(path);

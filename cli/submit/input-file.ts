@@ -7,7 +7,7 @@ import { readFile, stat } from "node:fs/promises";
 import { isDeepStrictEqual } from "node:util";
 import { Problem } from "../../process/problem.ts";
 import { parseToml } from "../../process/toml.ts";
-import type { CircuitAnswer } from "../../src/api/circuits.ts";
+import type { CircuitResponse } from "../../src/api/circuits.ts";
 import { decodeText, parseExactJson } from "../../src/api/json-file.ts";
 import { blankWarnings } from "../../src/proofs/signal-input.ts";
 import { factsOf } from "../../src/proofs/systems/catalog.ts";
@@ -23,10 +23,10 @@ const SIGNALS_BYTES_MAX = 16 * 2 ** 20;
  * Parses a JSON or TOML file, or returns undefined if it is too large or in another format. The prover may
  * use its own format, and if not, the pool will report the error.
  */
-async function contentOf(path: string, bytes_max: number): Promise<unknown> {
+async function contentOf(path: string, bytesMax: number): Promise<unknown> {
   let text = "";
   try {
-    if ((await stat(path)).size > bytes_max) return undefined;
+    if ((await stat(path)).size > bytesMax) return undefined;
     text = decodeText(await readFile(path));
     return text.trimStart().startsWith("{") ? parseExactJson(text) : parseToml(text);
   } catch (error) {
@@ -38,7 +38,7 @@ async function contentOf(path: string, bytes_max: number): Promise<unknown> {
 }
 
 /** Warns about blank signals in the file. For a Noir program, returns the file's `return` value instead. */
-export async function examineInputFile(path: string | undefined, circuit: CircuitAnswer): Promise<unknown> {
+export async function examineInputFile(path: string | undefined, circuit: CircuitResponse): Promise<unknown> {
   if (path === undefined || circuit.source === "built-in") return undefined;
   if (circuit.system === "noir") return fieldOf(await contentOf(path, constants.MAX_STRING_LENGTH), RETURN);
   if (factsOf(circuit.system)?.input === "signals")

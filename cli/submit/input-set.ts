@@ -145,22 +145,22 @@ async function inputsIn(path: string): Promise<InputSet> {
   return () => linesOf(path);
 }
 
-async function filesIn(folder: string): Promise<InputSet> {
+async function filesIn(directory: string): Promise<InputSet> {
   const files = new Map<string, string>();
   const skipped: string[] = [];
-  for (const file of await visibleIn(folder)) {
+  for (const file of await visibleIn(directory)) {
     const name = file.replace(INPUT_FILE, "");
     if (name === file) skipped.push(file);
     else if (files.has(name))
       throw new Problem(
-        `${files.get(name)} and ${file} in ${folder} would save their results under the same name. Rename one of them.`,
+        `${files.get(name)} and ${file} in ${directory} would save their results under the same name. Rename one of them.`,
       );
     else files.set(name, file);
   }
-  warnOfSkipped(`Without --as-file, only the .json and .toml files in ${folder} are inputs`, skipped);
+  warnOfSkipped(`Without --as-file, only the .json and .toml files in ${directory} are inputs`, skipped);
   return async function* () {
     for (const [name, file] of files) {
-      const place = join(folder, file);
+      const place = join(directory, file);
       const found = await stat(place);
       if (!found.isFile()) throw new Problem(`${place} is not a regular file.`);
       if (found.size > INPUT_BYTES_MAX) throw tooLarge(place);
@@ -169,23 +169,23 @@ async function filesIn(folder: string): Promise<InputSet> {
   };
 }
 
-async function anyFilesIn(folder: string): Promise<InputSet> {
+async function anyFilesIn(directory: string): Promise<InputSet> {
   const [files, skipped]: [string[], string[]] = [[], []];
-  for (const name of await visibleIn(folder)) {
+  for (const name of await visibleIn(directory)) {
     // Keep dangling symlinks as inputs, so that they are reported as errors.
-    const found = await stat(join(folder, name)).catch(() => undefined);
+    const found = await stat(join(directory, name)).catch(() => undefined);
     (found?.isFile() === false ? skipped : files).push(name);
   }
-  warnOfSkipped(`Only the files directly in ${folder} are inputs`, skipped);
+  warnOfSkipped(`Only the files directly in ${directory} are inputs`, skipped);
   return async function* () {
-    for (const name of files) yield { name, label: name, place: join(folder, name) };
+    for (const name of files) yield { name, label: name, place: join(directory, name) };
   };
 }
 
-export async function openInputs(path: string, as_files = false): Promise<InputSet> {
+export async function openInputs(path: string, asFiles = false): Promise<InputSet> {
   const found = path === "-" ? undefined : await stat(path);
-  if (found?.isDirectory()) return (as_files ? anyFilesIn : filesIn)(path);
-  if (as_files)
+  if (found?.isDirectory()) return (asFiles ? anyFilesIn : filesIn)(path);
+  if (asFiles)
     throw new UsageProblem(`${path} isn't a directory. With --as-file, --each must be a directory of files.`);
   if (found?.isFile()) return inputsIn(path);
   throw new Problem(

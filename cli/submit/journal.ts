@@ -14,7 +14,7 @@ import { encodeBody } from "../../src/client/encode.ts";
 import { ClientError } from "../../src/client/index.ts";
 import type { Sealing } from "../../src/client/sealed.ts";
 import { canonicalJson, sha256Hex } from "../../src/router/compute/digest.ts";
-import { unlessMissing } from "../../worker-sim/artifacts/eviction.ts";
+import { ignoreMissing } from "../../worker-sim/artifacts/eviction.ts";
 
 /** Error codes that are specific to one input. Any other rejection would affect the remaining inputs too. */
 export const INPUT_REFUSALS: readonly string[] = ["invalid-request", "too-large", "file-not-found"];
@@ -32,47 +32,47 @@ export interface Submitting {
   /** Submits the request, and returns the task's ID. */
   send(request: Sent): Promise<string>;
   /** Whether the task has a result or can still get one. */
-  isAlive(task_id: string): Promise<boolean>;
+  isAlive(taskId: string): Promise<boolean>;
 }
 
 export class Journal {
-  readonly #folder: string;
+  readonly #directory: string;
   readonly #sealing: Sealing;
   /**
    * In-flight submissions by digest, so that identical inputs share a task even when submitted concurrently.
    */
-  readonly #under_way = new Map<string, Promise<string>>();
+  readonly #inFlight = new Map<string, Promise<string>>();
 
-  constructor(folder: string, sealing: Sealing) {
-    this.#folder = folder;
+  constructor(directory: string, sealing: Sealing) {
+    this.#directory = directory;
     this.#sealing = sealing;
   }
 
   /** Returns the task ID for the input with this digest, reusing an earlier run's task if possible. */
   taskOf(digest: string, submitting: Submitting): Promise<string> {
-    const task_id =
-      this.#under_way.get(digest) ??
-      this.#continue(digest, submitting).finally(() => this.#under_way.delete(digest));
-    this.#under_way.set(digest, task_id);
-    return task_id;
+    const taskId =
+      this.#inFlight.get(digest) ??
+      this.#continue(digest, submitting).finally(() => this.#inFlight.delete(digest));
+    this.#inFlight.set(digest, taskId);
+    return taskId;
   }
 
   async #continue(digest: string, { prepare, send, isAlive }: Submitting): Promise<string> {
     // Include the recipients in the name. A task sealed to other keys might never be proved, or we might be
     // unable to decrypt its result.
-    const path = join(this.#folder, `${await sha256Hex(canonicalJson([digest, this.#sealing]))}.sealed`);
-    const sendAndNote = async (request: Sent): Promise<string> => {
-      const task_id = await send(request);
-      await write(path, { task_id });
-      return task_id;
+    const path = join(this.#directory, `${await sha256Hex(canonicalJson([digest, this.#sealing]))}.sealed`);
+    const sendAndRecord = async (request: Sent): Promise<string> => {
+      const taskId = await send(request);
+      await write(path, { task_id: taskId });
+      return taskId;
     };
-    const entry: Entry | undefined = await readFile(path).then(parseExactJson, unlessMissing);
+    const entry: Entry | undefined = await readFile(path).then(parseExactJson, ignoreMissing);
     const earlier =
-      entry && ("task_id" in entry ? entry.task_id : await sendAndNote(entry).catch(unlessRefused));
+      entry && ("task_id" in entry ? entry.task_id : await sendAndRecord(entry).catch(unlessRefused));
     if (earlier !== undefined && (await isAlive(earlier))) return earlier;
     const request = await prepare();
     await write(path, request);
-    return sendAndNote(request);
+    return sendAndRecord(request);
   }
 }
 

@@ -2,7 +2,7 @@
 
 import { tmpdir } from "node:os";
 import { Problem } from "../../process/problem.ts";
-import type { CircuitAnswer } from "../../src/api/circuits.ts";
+import type { CircuitResponse } from "../../src/api/circuits.ts";
 import { canonicalJson, sha256Hex } from "../../src/router/compute/digest.ts";
 import { parseInputFile } from "../circuits/input.ts";
 import { openSource } from "../circuits/source.ts";
@@ -10,10 +10,10 @@ import { warnOnce } from "../connection/target.ts";
 import type { NamedPaths } from "../connection/transfers.ts";
 import { withProgress } from "../terminal/progress.ts";
 import { checkInput } from "./bare-input.ts";
-import { hashed, type OwnFile } from "./folder.ts";
+import { hashFile, type OwnFile } from "./folder.ts";
 import { openInputs, type Unparsed } from "./input-set.ts";
 import { contentOf } from "./request.ts";
-import type { ResultFolder } from "./result-folder.ts";
+import type { ResultDirectory } from "./result-folder.ts";
 
 export interface Input extends Omit<Unparsed, "content"> {
   readonly given: object;
@@ -39,27 +39,27 @@ export interface Plan {
 
 interface PlanOptions {
   readonly each: string;
-  readonly circuit: CircuitAnswer;
+  readonly circuit: CircuitResponse;
   readonly file: NamedPaths | undefined;
   /** With `--as-file`, the name under which each file is attached, and the input that all tasks share. */
   readonly as_file?: { readonly name: string; readonly input: object } | undefined;
   /** The parent tasks from `--after`. */
   readonly parents?: object | undefined;
-  readonly results: ResultFolder | undefined;
+  readonly results: ResultDirectory | undefined;
 }
 
 type Finding = Input | "saved" | { readonly mistake: string };
 
 const MISTAKES_SHOWN_MAX = 10;
-const PLACES_SHOWN_MAX = 5;
+const LOCATIONS_SHOWN_MAX = 5;
 
 /** Collects warnings, and prints each once with the first few locations that triggered it. */
-class PlacedWarnings {
+class GroupedWarnings {
   readonly #found = new Map<string, { readonly places: string[]; count: number }>();
 
   add(text: string, place: string): void {
     const found = this.#found.get(text) ?? { places: [], count: 0 };
-    if (found.count++ < PLACES_SHOWN_MAX) found.places.push(place);
+    if (found.count++ < LOCATIONS_SHOWN_MAX) found.places.push(place);
     if (this.#found.size < MISTAKES_SHOWN_MAX) this.#found.set(text, found);
   }
 
@@ -74,11 +74,11 @@ class PlacedWarnings {
 export async function planRun(options: PlanOptions): Promise<Plan> {
   const { each, circuit, file = {}, as_file, parents, results } = options;
   const inputs = await openInputs(each, as_file !== undefined);
-  const own_files = new Map<string, OwnFile>();
+  const ownFiles = new Map<string, OwnFile>();
   const hashes: Record<string, string> = {};
   for (const [name, path] of Object.entries(file)) hashes[name] = (await openSource(path, tmpdir())).sha256;
 
-  async function examine(unparsed: Unparsed, warnings?: PlacedWarnings): Promise<Finding> {
+  async function examine(unparsed: Unparsed, warnings?: GroupedWarnings): Promise<Finding> {
     const { name, label, place, content } = unparsed;
     let given: object;
     let text: string;
@@ -88,8 +88,8 @@ export async function planRun(options: PlanOptions): Promise<Plan> {
       if (as_file === undefined)
         for (const warning of checkInput(given, circuit)) warnings?.add(warning, place);
       else {
-        own = await hashed(place, own_files.get(name));
-        own_files.set(name, own);
+        own = await hashFile(place, ownFiles.get(name));
+        ownFiles.set(name, own);
       }
       text = canonicalJson([
         circuit.name,
@@ -114,7 +114,7 @@ export async function planRun(options: PlanOptions): Promise<Plan> {
 
   const counts = { total: 0, saved: 0, wrong: 0, bytes: 0 };
   const mistakes: string[] = [];
-  const warnings = new PlacedWarnings();
+  const warnings = new GroupedWarnings();
   await withProgress(`Checking ${each}`, async (report) => {
     for await (const unparsed of inputs()) {
       const finding = await examine(unparsed, warnings);

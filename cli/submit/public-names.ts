@@ -11,7 +11,7 @@ import type { RegisteredCircuit } from "../../src/api/circuits.ts";
 import { decodeText, parseJson } from "../../src/api/json-file.ts";
 import { rootOf } from "../../src/proofs/signal-input.ts";
 import { RETURN } from "../../src/proofs/systems/noir/abi.ts";
-import { reading } from "../circuits/source.ts";
+import { withFileErrors } from "../circuits/source.ts";
 
 const signals = z.array(z.object({ name: z.string(), from: z.string().optional() }));
 const parameters = z.array(z.object({ name: z.string(), visibility: z.string() }));
@@ -20,7 +20,7 @@ const inputsAmong = (all: z.output<typeof signals>): readonly string[] =>
   all.filter(({ from }) => from === "input").map(({ name }) => name);
 
 /** Extracts the public input names from a compiled Noir program or a circuit definition. */
-const described = z.union([
+const publicInputsSchema = z.union([
   z
     .object({ abi: z.object({ parameters }) })
     .transform(({ abi }) =>
@@ -29,19 +29,22 @@ const described = z.union([
   z.object({ signals }).transform((definition) => inputsAmong(definition.signals)),
 ]);
 
-const listed = (text: string): readonly string[] => text.match(/[^,\s]+/g) ?? [];
+const splitNames = (text: string): readonly string[] => text.match(/[^,\s]+/g) ?? [];
 
 async function namesIn(path: string): Promise<readonly string[]> {
-  const names = await reading(path, async () => {
+  const names = await withFileErrors(path, async () => {
     const text = decodeText(await readFile(path));
     if (!/\.circom$/i.test(path)) {
       const content = parseJson(text);
       // noir_wasm nests its output under `program`.
-      return described.safeParse(content).data ?? described.safeParse(Object(content).program).data;
+      return (
+        publicInputsSchema.safeParse(content).data ??
+        publicInputsSchema.safeParse(Object(content).program).data
+      );
     }
     const code = text.replaceAll(/\/\/.*|\/\*[\s\S]*?\*\//g, " ");
     const main = /\bcomponent\s+main\s*(?:\{\s*public\s*\[([^\]]*)\]\s*\}\s*)?=/.exec(code);
-    return main === null ? undefined : listed(main[1] ?? "");
+    return main === null ? undefined : splitNames(main[1] ?? "");
   });
   if (names !== undefined) return names;
   throw new Problem(
@@ -55,7 +58,10 @@ const withoutIndexes = (name: string): string => `${name}.`.replaceAll(/\[\d+\]/
  * Replaces each struct's name with those of its public fields. Trusting the cluster here is safe, because it
  * can only cause more to be encrypted.
  */
-export function narrowed(names: readonly string[], circuit: RegisteredCircuit): readonly string[] {
+export function narrowToPublicFields(
+  names: readonly string[],
+  circuit: RegisteredCircuit,
+): readonly string[] {
   const inputs = inputsAmong(circuit.signals ?? []);
   return names.flatMap((name) => {
     const below = inputs.filter((input) => withoutIndexes(input).startsWith(withoutIndexes(name)));
@@ -76,7 +82,7 @@ export async function publicNames(
   if (flag === undefined && needed.size === 0) return [];
   const usual = [`${name}.circom`, `circuits/${name}.circom`, `target/${name}.json`];
   const file = flag === undefined ? usual.find(existsSync) : /^@(.+)/s.exec(flag)?.[1];
-  const names = file === undefined ? listed(flag ?? "") : await namesIn(file);
+  const names = file === undefined ? splitNames(flag ?? "") : await namesIn(file);
   const roots = new Set(names.map(rootOf));
   const source = file ?? "--public";
   const secret = [...roots].find((one) => !needed.has(one) && !(one === RETURN && circuit.system === "noir"));

@@ -2,7 +2,7 @@
 
 import type { Command } from "commander";
 import { Problem, UsageProblem } from "../../process/problem.ts";
-import type { CircuitAnswer, RegisteredCircuit } from "../../src/api/circuits.ts";
+import type { CircuitResponse, RegisteredCircuit } from "../../src/api/circuits.ts";
 import { type OptionName, optionsWith } from "../../src/api/task-options.ts";
 import { submissionOptions, taskName } from "../../src/api/tasks.ts";
 import { notSent } from "../../src/client/encode.ts";
@@ -16,11 +16,11 @@ import { InvalidField } from "../../src/proofs/systems/system.ts";
 import { withExtensions } from "../circuits/extensions.ts";
 import { isProverToml } from "../circuits/input.ts";
 import { isSealed, registeredSubmission } from "../circuits/submission.ts";
-import { repeated, wholeNumber } from "../connection/flags.ts";
+import { repeated, integerFlag } from "../connection/flags.ts";
 import { type NamedPaths, namedPath } from "../connection/transfers.ts";
-import { wholeId } from "../tasks/task-id.ts";
+import { resolveTaskId } from "../tasks/task-id.ts";
 import { withReturn } from "./input-file.ts";
-import { narrowed } from "./public-names.ts";
+import { narrowToPublicFields } from "./public-names.ts";
 import { warn } from "../terminal/output.ts";
 
 type Labels = Readonly<Record<string, string>>;
@@ -45,7 +45,7 @@ export interface TaskFlags {
 
 export interface RequestParts {
   readonly client: Client;
-  readonly circuit: CircuitAnswer;
+  readonly circuit: CircuitResponse;
   readonly flags: TaskFlags;
   /** The input's source: the argument to `submit`, or its location within `--each`. */
   readonly place: string;
@@ -99,17 +99,17 @@ function checkedName(name: string): string {
   throw new UsageProblem(`--name must have 1 to ${taskName.maxLength} characters.`);
 }
 
-async function withWholeIds(client: Client, parents: Labels): Promise<Labels> {
-  const whole: Record<string, string> = {};
-  for (const [name, id] of Object.entries(parents)) whole[name] = await wholeId(client, id);
-  return whole;
+async function resolveParentIds(client: Client, parents: Labels): Promise<Labels> {
+  const resolved: Record<string, string> = {};
+  for (const [name, id] of Object.entries(parents)) resolved[name] = await resolveTaskId(client, id);
+  return resolved;
 }
 
 /**
  * Validates a flag up front, so that the cluster doesn't reject it after a long upload, or once for each of
  * many inputs.
  */
-function checked<Value>(flag: string, field: "tags" | "deadline", value: Value): Value {
+function validateFlag<Value>(flag: string, field: "tags" | "deadline", value: Value): Value {
   const { error } = submissionOptions.shape[field].safeParse(value);
   if (error === undefined) return value;
   const rule = field === "tags" ? "takes up to 16 tags of 1 to 64 characters" : error.issues[0]?.message;
@@ -118,7 +118,7 @@ function checked<Value>(flag: string, field: "tags" | "deadline", value: Value):
 
 function addTag(tag: string, before?: readonly string[]): readonly string[] {
   if (tag.includes(",")) warn(`"${tag}" is treated as a single tag. To add several, repeat --tag for each.`);
-  return checked("tag", "tags", repeated(tag, before));
+  return validateFlag("tag", "tags", repeated(tag, before));
 }
 
 export function withTaskFlags(command: Command): Command {
@@ -139,7 +139,7 @@ export function withTaskFlags(command: Command): Command {
     .option(
       "--priority <n>",
       "from -100 to 100; each point is worth one minute of waiting",
-      wholeNumber("priority", -100, 100),
+      integerFlag("priority", -100, 100),
     )
     .option(
       "--requires <labels>",
@@ -149,22 +149,22 @@ export function withTaskFlags(command: Command): Command {
     .option(
       "--max-attempts <n>",
       "fail the task after this many failed attempts",
-      wholeNumber("max-attempts", 1, 100),
+      integerFlag("max-attempts", 1, 100),
     )
     .option(
       "--max-runtime <seconds>",
       "time limit per attempt",
-      wholeNumber("max-runtime", 1, DAY_S, "seconds"),
+      integerFlag("max-runtime", 1, DAY_S, "seconds"),
     )
     .option(
       "--delay <seconds>",
       "wait at least this long before starting",
-      wholeNumber("delay", 0, 30 * DAY_S, "seconds"),
+      integerFlag("delay", 0, 30 * DAY_S, "seconds"),
     )
     .option(
       "--deadline <time>",
       "expire the task if it has no proof by this time, such as 2027-01-31T12:00:00Z",
-      (time) => checked("deadline", "deadline", time),
+      (time) => validateFlag("deadline", "deadline", time),
     );
 }
 
@@ -172,12 +172,12 @@ export function withTaskFlags(command: Command): Command {
  * Converts an input to a request, before flags are applied. Registered circuits also accept bare inputs, as
  * circom's tools do.
  */
-function submissionOf(given: object, circuit: CircuitAnswer): Readonly<Record<string, unknown>> {
+function submissionOf(given: object, circuit: CircuitResponse): Readonly<Record<string, unknown>> {
   return circuit.source === "built-in" ? { ...given } : registeredSubmission(given);
 }
 
 /** Returns the parts of an input that determine its result, leaving out scheduling options. */
-export function contentOf(given: object, circuit: CircuitAnswer): object {
+export function contentOf(given: object, circuit: CircuitResponse): object {
   const fields = Object.entries(submissionOf(given, circuit));
   // Earlier releases included `name` in the hash for built-in circuits. Keep it, so that we still find their
   // saved results.
@@ -185,7 +185,7 @@ export function contentOf(given: object, circuit: CircuitAnswer): object {
   return Object.fromEntries(fields.filter(([name]) => !SCHEDULING.includes(name) || isKept(name)));
 }
 
-export function requireFits({ file, after, asFile }: TaskFlags, circuit: CircuitAnswer): void {
+export function requireSupportedFlags({ file, after, asFile }: TaskFlags, circuit: CircuitResponse): void {
   if ((file ?? after ?? asFile) !== undefined && circuit.source === "built-in")
     throw new UsageProblem(
       `--${asFile ? "as-file" : file ? "file" : "after"} is only for registered circuits, and ${circuit.name} is built in.`,
@@ -200,7 +200,7 @@ async function withFlags(
   { client, circuit, flags, sealing, name, upload }: RequestParts,
 ): Promise<Readonly<Record<string, unknown>>> {
   const { file, tag, maxRuntime, delay } = flags;
-  requireFits(flags, circuit);
+  requireSupportedFlags(flags, circuit);
   const submission = submissionOf(given, circuit);
   if (
     circuit.source === "registered" &&
@@ -233,7 +233,7 @@ async function withFlags(
     tags: tag && [...new Set([submission.tags ?? [], tag].flat())],
     after: flags.after && {
       ...(submission.after as object | undefined),
-      ...(await withWholeIds(client, flags.after)),
+      ...(await resolveParentIds(client, flags.after)),
     },
     files: file && {
       ...(submission.files as object | undefined),
@@ -255,7 +255,7 @@ function clearNames(
   circuit: RegisteredCircuit,
   { sealing, place, flags }: RequestParts,
 ): readonly string[] {
-  const names = narrowed(sealing?.public ?? [], circuit);
+  const names = narrowToPublicFields(sealing?.public ?? [], circuit);
   if (names.length > 0 || circuit.system !== "noir" || fieldOf(input, RETURN) === undefined) return names;
   if ([place, flags.file?.input ?? ""].some(isProverToml)) return [RETURN];
   throw new InvalidField(`input.${RETURN}`, `is a public signal, so add --public ${RETURN}`);

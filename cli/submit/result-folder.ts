@@ -7,7 +7,7 @@ import { hash } from "node:crypto";
 import { mkdir, open, readdir, readFile, rename, stat, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { ignoreInGit } from "../../process/files/git-ignore.ts";
-import { unlessMissing } from "../../worker-sim/artifacts/eviction.ts";
+import { ignoreMissing } from "../../worker-sim/artifacts/eviction.ts";
 
 /**
  * The subdirectory for input hashes. Only its owner can read it, because a hash would let others confirm a
@@ -16,7 +16,7 @@ import { unlessMissing } from "../../worker-sim/artifacts/eviction.ts";
 const RECORDS = ".troika-each";
 const FILE_NAME_BYTES_MAX = 255;
 
-export class ResultFolder {
+export class ResultDirectory {
   readonly #path: string;
 
   constructor(path: string) {
@@ -44,11 +44,11 @@ export class ResultFolder {
    * else.
    */
   async contentOf(name: string, digest: string): Promise<"nothing" | "result" | "other"> {
-    const found = await stat(this.pathOf(name)).catch(unlessMissing);
+    const found = await stat(this.pathOf(name)).catch(ignoreMissing);
     if (found?.isDirectory() === false) return "other";
     const files = found && (await readdir(this.pathOf(name)));
     if (files === undefined || files.length === 0) return "nothing";
-    const saved = await readFile(this.#record(name), "utf8").catch(unlessMissing);
+    const saved = await readFile(this.#record(name), "utf8").catch(ignoreMissing);
     return saved === digest ? "result" : "other";
   }
 

@@ -2,7 +2,7 @@
 
 import { mkdir, rm, stat } from "node:fs/promises";
 import { dirname, join } from "node:path";
-import { writeWhole } from "../../process/files/write-whole.ts";
+import { writeAtomically } from "../../process/files/write-whole.ts";
 import { commandLine } from "../../process/installation.ts";
 import { Problem } from "../../process/problem.ts";
 import { sentence } from "../../process/sentence.ts";
@@ -22,7 +22,7 @@ const asJson = (value: unknown): string | undefined =>
   value === undefined ? undefined : `${JSON.stringify(value, undefined, 2)}\n`;
 
 /** Thrown if a sealed result can't be decrypted, because the key is wrong or the file was modified. */
-export class ResultUnopened extends Problem {}
+export class DecryptionFailed extends Problem {}
 
 async function saveFile(
   { files }: Client,
@@ -49,7 +49,7 @@ async function saveFile(
   }
   await openFile(saved, path, identities).catch((error: Error) => {
     if ("syscall" in error) throw new DiskProblem(sentence(describeError(error, path)));
-    throw new ResultUnopened(
+    throw new DecryptionFailed(
       `${saved} was encrypted to a different key, or has been modified. Check that --identity is the right key.`,
     );
   });
@@ -82,7 +82,7 @@ export async function saveResult(
   const files = new Map<string, string | Uint8Array>();
   for (const [name, content] of Object.entries(contents))
     if (content !== undefined) files.set(join(directory, name), content);
-  await writeWhole(files);
+  await writeAtomically(files);
   return [...files.keys()];
 }
 
@@ -102,12 +102,12 @@ export interface ResultFlags extends IdentityFlag, Partial<Pick<TargetFlags, "ur
 }
 
 /** Returns a command for this task that reaches the same cluster, and saves the result in the same way. */
-export function commandFor(verb: "proof" | "watch", task_id: string, flags: ResultFlags): string {
+export function commandFor(verb: "proof" | "watch", taskId: string, flags: ResultFlags): string {
   const repeated = (["out", "identity", "url", "state"] as const).flatMap((name) => {
     const value = flags[name];
     return value === undefined ? [] : [`--${name}`, shellWord(value)];
   });
-  return [commandLine(verb), task_id, ...repeated].join(" ");
+  return [commandLine(verb), taskId, ...repeated].join(" ");
 }
 
 /**

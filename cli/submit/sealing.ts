@@ -4,7 +4,7 @@ import { type Command, Option } from "commander";
 import { commandLine } from "../../process/installation.ts";
 import { Problem, UsageProblem } from "../../process/problem.ts";
 import { describeError } from "../../process/system-error.ts";
-import type { CircuitAnswer } from "../../src/api/circuits.ts";
+import type { CircuitResponse } from "../../src/api/circuits.ts";
 import { type Identities, isRecipient } from "../../src/client/age.ts";
 import type { Client, StoredFile } from "../../src/client/index.ts";
 import { type SealedFile, type Sealing, sealFile } from "../../src/client/sealed.ts";
@@ -62,7 +62,7 @@ export async function identitiesOf({ identity }: IdentityFlag): Promise<Identiti
  */
 export async function sealingOf(
   flags: SealFlags & { readonly circuit: string },
-  circuit: CircuitAnswer,
+  circuit: CircuitResponse,
 ): Promise<Sealing | undefined> {
   const { seal: recipient, resultTo, circuit: name } = flags;
   // Check for undefined only. An empty value from an unset shell variable must not send the input

@@ -32,11 +32,11 @@ export async function* chunksIn(
 /** Works like `body.pipe(target)`, but frees each chunk once it is written. So `body` must have no other reader. */
 export function pipeAndFree(body: IncomingMessage, target: Writable): void {
   const write = (chunk: Buffer<ArrayBuffer>): void => {
-    const hasRoom = target.write(chunk, (error) => {
+    const canWriteMore = target.write(chunk, (error) => {
       // Free the buffer only if this chunk covers all of it. Smaller chunks share theirs.
       if (!error && chunk.length === chunk.buffer.byteLength) chunk.buffer.transfer(0);
     });
-    if (!hasRoom) body.pause();
+    if (!canWriteMore) body.pause();
   };
   const end = (): void => void target.end();
   if (body.readableEnded) end();

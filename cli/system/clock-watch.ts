@@ -4,7 +4,7 @@
  * workerd has no monotonic clock.
  */
 import { LOCAL_STEP_BACK_MS_MAX, STEP_BACK_MS_MAX } from "../../src/replica/consensus/steady-clock.ts";
-import type { KeptRunning } from "./kept-running.ts";
+import type { Supervisor } from "./kept-running.ts";
 
 const POLL_MS = 250;
 const READING_MS_MAX = 50;
@@ -22,15 +22,15 @@ function offsetNow(): number {
 }
 
 /** Restarts a supervised workerd whenever the wall clock jumps backward. */
-export function restartedByClock(kept: KeptRunning, { isLocal = false } = {}): KeptRunning {
+export function restartOnClockJump(supervisor: Supervisor, { isLocal = false } = {}): Supervisor {
   let offset = offsetNow();
   const timer = setInterval(() => {
     const before = offset;
     offset = offsetNow();
-    const back_ms = before - offset;
-    if (back_ms > (isLocal ? LOCAL_STEP_BACK_MS_MAX : STEP_BACK_MS_MAX))
-      kept.restart(`had its clock set back by ${Math.round(back_ms / 1_000)} s`);
+    const backMs = before - offset;
+    if (backMs > (isLocal ? LOCAL_STEP_BACK_MS_MAX : STEP_BACK_MS_MAX))
+      supervisor.restart(`had its clock set back by ${Math.round(backMs / 1_000)} s`);
   }, POLL_MS).unref();
-  kept.ending.addEventListener("abort", () => clearInterval(timer));
-  return kept;
+  supervisor.ending.addEventListener("abort", () => clearInterval(timer));
+  return supervisor;
 }

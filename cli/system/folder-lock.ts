@@ -17,11 +17,11 @@ import { lockOneOf } from "../../worker-sim/machine/locks.ts";
 import { asOwnerOf } from "./ownership.ts";
 
 /** The maximum random retry delay. Simultaneous contenders both back off, so the jitter breaks the tie. */
-const PAUSE_MS_MAX = 100;
+const RETRY_DELAY_MS_MAX = 100;
 const WAIT_MS = 500;
 const READ_ONLY: readonly unknown[] = ["EACCES", "EPERM", "EROFS"];
 
-interface FolderLock {
+interface DirectoryLock {
   readonly folder: string;
   readonly name: string;
   /** The error message to use if another process holds the lock. */
@@ -37,24 +37,24 @@ function remove(path: string): void {
   }
 }
 
-function take(folder: string, prefix: string, own: string): "taken" | "busy" | "read-only" {
+function take(directory: string, prefix: string, own: string): "taken" | "busy" | "read-only" {
   try {
-    writeFileSync(join(folder, own), "", { flag: "wx", mode: 0o600 });
+    writeFileSync(join(directory, own), "", { flag: "wx", mode: 0o600 });
   } catch (error) {
     const { code } = error as NodeJS.ErrnoException;
     if (READ_ONLY.includes(code)) return "read-only";
-    throw new Problem(sentence(describeError(error, folder)));
+    throw new Problem(sentence(describeError(error, directory)));
   }
-  for (const other of readdirSync(folder).filter((name) => name.startsWith(prefix) && name !== own)) {
+  for (const other of readdirSync(directory).filter((name) => name.startsWith(prefix) && name !== own)) {
     const isAlive = hasExited(other.split("_")[1] ?? "") === false;
-    remove(join(folder, isAlive ? own : other));
+    remove(join(directory, isAlive ? own : other));
     if (isAlive) return "busy";
   }
   return "taken";
 }
 
 /** Acquires the lock, and returns a function that releases it. */
-async function acquire({ folder, name, busy, wait_ms = WAIT_MS }: FolderLock): Promise<() => unknown> {
+async function acquire({ folder, name, busy, wait_ms = WAIT_MS }: DirectoryLock): Promise<() => unknown> {
   const prefix = `.troika-${name}-lock_`;
   const own = `${prefix}${THIS_PROCESS}_${randomUUID()}`;
   const deadline = performance.now() + wait_ms;
@@ -71,11 +71,14 @@ async function acquire({ folder, name, busy, wait_ms = WAIT_MS }: FolderLock): P
       return lockOneOf([`${name}-${id}`], new AbortController().signal, { onWait });
     }
     onWait();
-    await sleep(randomInt(PAUSE_MS_MAX));
+    await sleep(randomInt(RETRY_DELAY_MS_MAX));
   }
 }
 
-export async function withFolderLock<Result>(lock: FolderLock, work: () => Promise<Result>): Promise<Result> {
+export async function withDirectoryLock<Result>(
+  lock: DirectoryLock,
+  work: () => Promise<Result>,
+): Promise<Result> {
   const release = await acquire(lock);
   return work().finally(release);
 }

@@ -8,9 +8,9 @@ import { Problem } from "../../process/problem.ts";
 /** The supervisor gives up after this many restarts within the window. */
 const RESTARTS_MAX = 5;
 const RESTART_WINDOW_MS = 60_000;
-const RESTART_PAUSE_MS = 500;
+const RESTART_DELAY_MS = 500;
 
-export interface KeptRunning {
+export interface Supervisor {
   /** Rejects with a {@link Problem} if the program exits too often. Never resolves. */
   readonly failed: Promise<never>;
   /** Aborted by `end` and `kill`. */
@@ -23,7 +23,7 @@ export interface KeptRunning {
   kill(): void;
 }
 
-export interface KeptRunningOptions {
+export interface SupervisorOptions {
   /** Name for messages, like `The worker pool`. */
   readonly title: string;
   readonly program: Program;
@@ -33,9 +33,9 @@ export interface KeptRunningOptions {
   readonly say: (line: string) => void;
 }
 
-export function keepRunning({ title, program, attach, say }: KeptRunningOptions): KeptRunning {
+export function supervise({ title, program, attach, say }: SupervisorOptions): Supervisor {
   const over = new AbortController();
-  /** The reason for a restart by {@link KeptRunning.restart}. */
+  /** The reason for a restart by {@link Supervisor.restart}. */
   let restartReason: string | undefined;
   const launch = () => {
     const started = startGuarded(program);
@@ -45,22 +45,22 @@ export function keepRunning({ title, program, attach, say }: KeptRunningOptions)
   let current = launch();
 
   const watch = async (): Promise<never> => {
-    const ends: number[] = [];
+    const exitTimes: number[] = [];
     for (;;) {
       const { reason, signal, code } = await current.ended;
       const cause = restartReason ?? `exited unexpectedly (${reason ?? signal ?? `exit code ${code}`})`;
       restartReason = undefined;
       const now = performance.now();
-      ends.push(now);
-      while ((ends[0] ?? now) < now - RESTART_WINDOW_MS) ends.shift();
-      if (!over.signal.aborted && ends.length > RESTARTS_MAX) {
+      exitTimes.push(now);
+      while ((exitTimes[0] ?? now) < now - RESTART_WINDOW_MS) exitTimes.shift();
+      if (!over.signal.aborted && exitTimes.length > RESTARTS_MAX) {
         throw new Problem(
-          `${title} stopped ${ends.length} times within a minute, so it won't be restarted again. The last time, it ${cause}. Check its log for the cause.`,
+          `${title} stopped ${exitTimes.length} times within a minute, so it won't be restarted again. The last time, it ${cause}. Check its log for the cause.`,
         );
       }
       if (!over.signal.aborted) {
         say(`${title} ${cause} and is being restarted`);
-        await sleep(RESTART_PAUSE_MS);
+        await sleep(RESTART_DELAY_MS);
       }
       // Check again, because shutdown may have begun during the delay.
       if (over.signal.aborted) return new Promise<never>(() => {});

@@ -68,7 +68,7 @@ export function isForeignToRoot(path: string): boolean {
   return !existsSync(path) || [...entriesTo(path)].some(({ stats }) => !own.includes(stats.uid));
 }
 
-function unreliable(path: string, open: Entry): Problem {
+function unsafePathError(path: string, open: Entry): Problem {
   return new Problem(
     `${path} isn't safe to use as root, because a service could change ${open.path}. Use another location, or restrict this one to root with chown -R and chmod -R go-w.`,
   );
@@ -89,20 +89,20 @@ export function serviceEntryTo(path: string): Stats | undefined {
     ({ stats }, at) =>
       stats.isDirectory() && isWritableByService(stats) && (at === unfinished || !(stats.mode & STICKY)),
   );
-  if (open !== undefined) throw unreliable(path, open);
+  if (open !== undefined) throw unsafePathError(path, open);
   return undefined;
 }
 
 /**
- * Throws if we are root and a service controls `folder`. Use this for commands that spawn other programs,
+ * Throws if we are root and a service controls `directory`. Use this for commands that spawn other programs,
  * which could regain root privileges under {@link asOwnerOf}.
  */
-export function refuseRootIn(folder: string): void {
+export function refuseRootIn(directory: string): void {
   if (!isRootAmongOthers()) return;
-  const owner = serviceEntryTo(folder);
+  const owner = serviceEntryTo(directory);
   if (owner !== undefined)
     throw new Problem(
-      `Root can't safely work in ${folder}, because a service can change it. Start that service, or run the command as its user, with \`sudo -u '#${owner.uid}'\`.`,
+      `Root can't safely work in ${directory}, because a service can change it. Start that service, or run the command as its user, with \`sudo -u '#${owner.uid}'\`.`,
     );
 }
 
@@ -139,5 +139,5 @@ export function requireProtected(path: string): void {
     if (stats.isSymbolicLink() || (stats.mode & STICKY && at < entries.length - 1)) return false;
     return isWritableByService(stats);
   });
-  if (open !== undefined) throw unreliable(path, open);
+  if (open !== undefined) throw unsafePathError(path, open);
 }

@@ -41,10 +41,10 @@ export const PATHS: Paths = pathsIn("/");
 export const SERVED_CERTIFICATE = { key: "run/served.key", certificate: "run/served.pem" } as const;
 
 /**
- * Returns an installation's paths if `token_file` is its token for `holder` (root or the backup job), and
+ * Returns an installation's paths if `tokenFile` is its token for `holder` (root or the backup job), and
  * otherwise undefined.
  */
-export function installationOf(token_file = "", holder: "admin" | "job" = "admin"): Paths | undefined {
-  const paths = pathsIn(join(token_file, "../../../.."));
-  return token_file === join(paths[holder], "token") ? paths : undefined;
+export function installationOf(tokenFile = "", holder: "admin" | "job" = "admin"): Paths | undefined {
+  const paths = pathsIn(join(tokenFile, "../../../.."));
+  return tokenFile === join(paths[holder], "token") ? paths : undefined;
 }

@@ -64,9 +64,9 @@ const DELIVERY_S = 300;
 
 /**
  * Returns the systemd unit for a pool.
- * @param drain_ms The pool's `DRAIN_MS`, if its environment file sets one.
+ * @param drainMs The pool's `DRAIN_MS`, if its environment file sets one.
  */
-export function poolUnit(service: Service, drain_ms = DRAIN_MS): string {
+export function poolUnit(service: Service, drainMs = DRAIN_MS): string {
   return unit(
     "Troika pool",
     service,
@@ -80,7 +80,7 @@ Environment=HOME=/var/lib/troika-pool
 KillMode=mixed
 # For proofs that take more than an hour, raise both. The difference leaves time to deliver the results.
 Environment=DRAIN_MS=${DRAIN_MS}
-TimeoutStopSec=${Math.ceil(drain_ms / 1_000) + DELIVERY_S}
+TimeoutStopSec=${Math.ceil(drainMs / 1_000) + DELIVERY_S}
 # A prover that runs out of memory must not stop the pool and its other proofs.
 OOMPolicy=continue
 # Don't restart a pool that exited because it was drained or idle.

@@ -51,18 +51,15 @@ export async function createIdentity({
 }: Request): Promise<Identity> {
   const key = given ?? (await newKey());
   const publicKey = createPublicKey(key).toCryptoKey(ECDSA, true, ["verify"]);
-  const authority = issuer && new x509.X509Certificate(issuer.certificate);
-  const authorityId = authority?.getExtension(x509.SubjectKeyIdentifierExtension)?.keyId;
+  const ca = issuer && new x509.X509Certificate(issuer.certificate);
+  const caKeyId = ca?.getExtension(x509.SubjectKeyIdentifierExtension)?.keyId;
   const { digitalSignature, keyCertSign, cRLSign } = x509.KeyUsageFlags;
   const extensions: x509.Extension[] = [
-    new x509.BasicConstraintsExtension(authority === undefined, undefined, true),
-    new x509.KeyUsagesExtension(
-      digitalSignature | (authority === undefined ? keyCertSign | cRLSign : 0),
-      true,
-    ),
+    new x509.BasicConstraintsExtension(ca === undefined, undefined, true),
+    new x509.KeyUsagesExtension(digitalSignature | (ca === undefined ? keyCertSign | cRLSign : 0), true),
     await x509.SubjectKeyIdentifierExtension.create(publicKey),
   ];
-  if (authorityId !== undefined) extensions.push(new x509.AuthorityKeyIdentifierExtension(authorityId));
+  if (caKeyId !== undefined) extensions.push(new x509.AuthorityKeyIdentifierExtension(caKeyId));
   if (hostnames !== undefined) {
     extensions.push(
       new x509.SubjectAlternativeNameExtension(
@@ -78,7 +75,7 @@ export async function createIdentity({
   const subject = new x509.Name([{ CN: [{ utf8String: name }] }]);
   const certificate = await x509.X509CertificateGenerator.create({
     subject,
-    issuer: authority?.subjectName ?? subject,
+    issuer: ca?.subjectName ?? subject,
     // The certificate is valid from yesterday, because the clock of another machine may be behind.
     notBefore: new Date(now - DAY_MS),
     notAfter: new Date(now + (days - 1) * DAY_MS - SECOND_MS),

@@ -33,13 +33,13 @@ async function countInParts(client: Client, request: BulkRequest, report: Report
  */
 export async function changeAll(client: Client, request: BulkRequest, report: Report): Promise<BulkDone> {
   // There may be too many tasks to count in a single request.
-  const atOnce = await client.tasks.bulk(request).catch(ignoring("too-large"));
-  const first = atOnce ?? (await countInParts(client, request, report));
+  const unpaged = await client.tasks.bulk(request).catch(ignoring("too-large"));
+  const first = unpaged ?? (await countInParts(client, request, report));
   let { next_cursor: cursor, ...total } = first;
   while (!total.dry_run && total.remaining > 0) {
     report(`${total.changed} of ${total.matched}`);
-    const expected_count = request.expected_count === undefined ? undefined : total.remaining;
-    const part = await client.tasks.bulk({ ...request, expected_count, cursor });
+    const expectedCount = request.expected_count === undefined ? undefined : total.remaining;
+    const part = await client.tasks.bulk({ ...request, expected_count: expectedCount, cursor });
     cursor = part.next_cursor;
     // Older routers don't support cursors, and recount on every request.
     const isLast = cursor === undefined && (part.remaining === 0 || part.changed === 0);

@@ -18,9 +18,9 @@ export async function missingWorker(client: Client, name: string): Promise<strin
     client.circuits.get(name),
   ]).catch(() => []);
   if (circuit === undefined || workers?.items.length !== 0) return undefined;
-  const needs_command = circuit.source === "registered" && Object.keys(circuit.artifacts ?? {}).length === 0;
-  const start = commandLine(needs_command ? "pool --provers-file FILE" : "pool");
+  const needsCommand = circuit.source === "registered" && Object.keys(circuit.artifacts ?? {}).length === 0;
+  const start = commandLine(needsCommand ? "pool --provers-file FILE" : "pool");
   if (anyWorkers?.items.length === 0) return `No pool is active. Start one with \`${start}\`.`;
-  const entry = needs_command ? " and that its provers file has a command for it" : "";
+  const entry = needsCommand ? " and that its provers file has a command for it" : "";
   return `No active worker proves ${name}. Check that your pool's token allows this circuit${entry}. \`${commandLine("workers")}\` and the pool's log show other causes.`;
 }

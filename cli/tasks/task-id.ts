@@ -8,7 +8,7 @@ import type { Client } from "../../src/client/index.ts";
 import { printable } from "../../src/telemetry/printable.ts";
 
 export const TASK_ARGUMENT = "the task's ID, its short ID, or any unique part of the ID";
-const WHOLE_LENGTH = 36;
+const FULL_ID_LENGTH = 36;
 const SHOWN_MAX = 5;
 
 /** Formats a task's name and ID for a message. The name is untrusted, so we sanitize it. */
@@ -33,19 +33,19 @@ function notAnId(text: string): Problem {
  * Resolves a partial ID, or a short one such as `019b5f3a…c41d`, to the full task ID.
  * @throws {Problem} If no task matches, or several do.
  */
-export async function wholeId(client: Client, id: string): Promise<string> {
-  if (id.length === WHOLE_LENGTH && /^[\w-]+$/.test(id)) return id;
+export async function resolveTaskId(client: Client, id: string): Promise<string> {
+  if (id.length === FULL_ID_LENGTH && /^[\w-]+$/.test(id)) return id;
   const [first = "", last] = id.toLowerCase().split(/…|\.\.\./);
   // Filter locally too, because the first release ignores the `id` filter and returns every task.
-  const fits = (whole: string): boolean =>
-    last === undefined ? whole.includes(first) : whole.startsWith(first) && whole.endsWith(last);
+  const matches = (fullId: string): boolean =>
+    last === undefined ? fullId.includes(first) : fullId.startsWith(first) && fullId.endsWith(last);
   const found: string[] = [];
   let cursor: string | undefined;
   do {
     const query = { id, limit: SHOWN_MAX, ...(cursor === undefined ? {} : { cursor }) };
     const page = await client.tasks.list(query).catch(ignoring("invalid-request"));
     if (page === undefined) throw notAnId(id);
-    found.push(...page.items.map(({ task_id }) => task_id).filter(fits));
+    found.push(...page.items.map(({ task_id }) => task_id).filter(matches));
     cursor = page.next_cursor;
   } while (cursor !== undefined && found.length < 2);
   const [only] = found;

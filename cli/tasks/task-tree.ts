@@ -9,7 +9,7 @@ const WITHOUT_RESULT: readonly (string | undefined)[] = ["failed", "cancelled", 
 
 type Family = Pick<Relatives, "parents" | "children" | "next_cursor">;
 type Names = ReadonlyMap<string, string | undefined>;
-type Reader = (task_id: string) => Promise<Family | undefined>;
+type Reader = (taskId: string) => Promise<Family | undefined>;
 
 /**
  * Ignores a 404, which means that the task has been deleted or the cluster is too old to support the request.
@@ -19,8 +19,8 @@ function unlessMissing(error: unknown): undefined {
   throw error;
 }
 
-export function relativesOf(client: Client, task_id: string): Promise<Relatives | undefined> {
-  return client.tasks.relatives(task_id, { limit: LINES_MAX }).catch(unlessMissing);
+export function relativesOf(client: Client, taskId: string): Promise<Relatives | undefined> {
+  return client.tasks.relatives(taskId, { limit: LINES_MAX }).catch(unlessMissing);
 }
 
 /**
@@ -34,12 +34,12 @@ export async function relativesReader(
   const pipeline = await client.tasks.pipeline(start).catch(unlessMissing);
   const names = new Map(pipeline?.steps.map(({ task_id, name }) => [task_id, name]));
   if (pipeline === undefined || pipeline.truncated)
-    return { names, read: (task_id) => relativesOf(client, task_id) };
+    return { names, read: (taskId) => relativesOf(client, taskId) };
   const steps = new Map(pipeline.steps.map((step) => [step.task_id, step]));
   const read: Reader = async (id) => ({
-    parents: Object.entries(steps.get(id)?.after ?? {}).map(([name, task_id]) => ({
-      ...steps.get(task_id),
-      task_id,
+    parents: Object.entries(steps.get(id)?.after ?? {}).map(([name, taskId]) => ({
+      ...steps.get(taskId),
+      task_id: taskId,
       name,
     })),
     children: pipeline.steps.filter(({ after = {} }) => Object.values(after).includes(id)),
@@ -64,20 +64,20 @@ export async function treeRows(
     const causes =
       direction === "parents" ? of.parents.filter(({ status }) => WITHOUT_RESULT.includes(status)) : [];
     const tasks = [...new Set([...causes, ...of[direction]])];
-    const has_more = direction === "children" && of.next_cursor !== undefined;
+    const hasMore = direction === "children" && of.next_cursor !== undefined;
     for (const [nth, task] of tasks.entries()) {
       if (rows.length >= LINES_MAX) return void rows.push([`${indent}└ …`]);
       const { task_id, status, circuit = "" } = task;
-      const is_last = nth === tasks.length - 1 && !has_more;
+      const isLast = nth === tasks.length - 1 && !hasMore;
       const file = direction === "parents" && "name" in task ? String(task.name) : "";
       const title = titleOf({ task_id, name: names.get(task_id) });
-      rows.push([`${indent}${is_last ? "└" : "├"} ${title}`, status ?? "deleted", circuit, file]);
+      rows.push([`${indent}${isLast ? "└" : "├"} ${title}`, status ?? "deleted", circuit, file]);
       if (status === undefined || seen.has(task_id) || (causes.length > 0 && nth >= causes.length)) continue;
       seen.add(task_id);
       const next = await read(task_id);
-      if (next !== undefined) await add(next, `${indent}${is_last ? " " : "│"} `);
+      if (next !== undefined) await add(next, `${indent}${isLast ? " " : "│"} `);
     }
-    if (has_more) rows.push([`${indent}└ …`]);
+    if (hasMore) rows.push([`${indent}└ …`]);
   }
   if (root !== undefined) await add(root, "");
   if (rows.length === 0) return rows;

@@ -20,7 +20,7 @@ export interface RunProgress {
 
 const WIDTH = 16;
 
-export function roughly(ms: number): string {
+export function approximateDuration(ms: number): string {
   const seconds = Math.ceil(ms / 1_000);
   if (seconds < 100) return `${seconds} s`;
   const minutes = Math.round(seconds / 60);
@@ -30,7 +30,9 @@ export function roughly(ms: number): string {
 export function progressBar({ total, done, failed, pace, uploads, repair }: RunProgress): string {
   const bar = "#".repeat(Math.floor((WIDTH * done) / total)).padEnd(WIDTH, "-");
   const left =
-    pace.tasks > 0 && done < total && `about ${roughly(((total - done) * pace.ms) / pace.tasks)} left`;
+    pace.tasks > 0 &&
+    done < total &&
+    `about ${approximateDuration(((total - done) * pace.ms) / pace.tasks)} left`;
   return [
     `[${bar}] ${done} of ${total}`,
     failed > 0 && `${failed} failed`,

@@ -28,15 +28,19 @@ export function readCertificates(path: string): string {
   }
 }
 
-export function readCredentials(folder: string): Credentials {
-  const [url, token, authority] = [join(folder, "url"), join(folder, "token"), join(folder, "ca.pem")];
-  if (!existsSync(folder))
+export function readCredentials(directory: string): Credentials {
+  const [url, token, authority] = [
+    join(directory, "url"),
+    join(directory, "token"),
+    join(directory, "ca.pem"),
+  ];
+  if (!existsSync(directory))
     throw new Problem(
-      `${folder} doesn't exist, or this user cannot read it. Specify a directory that \`troika token --out\` created.`,
+      `${directory} doesn't exist, or this user cannot read it. Specify a directory that \`troika token --out\` created.`,
     );
   if (![url, token].every(existsSync))
     throw new Problem(
-      `${folder} must be a directory with the files url and token, which \`troika token --out\` writes.`,
+      `${directory} must be a directory with the files url and token, which \`troika token --out\` writes.`,
     );
   const secret = readText(token).trim();
   if (!/^[!-~]+$/.test(secret)) throw new Problem(`${token} must contain one token and nothing else.`);
@@ -58,16 +62,16 @@ export function credentialFiles({ url, token, authority }: Credentials): Readonl
   return { url, token, ...(authority !== undefined && { "ca.pem": authority }) };
 }
 
-/** Returns the environment variables that make a command use the credentials in `folder`. */
-export function credentialVariables(folder: string): Readonly<Record<string, string>> {
-  const { url, authority } = readCredentials(folder);
+/** Returns the environment variables that make a command use the credentials in `directory`. */
+export function credentialVariables(directory: string): Readonly<Record<string, string>> {
+  const { url, authority } = readCredentials(directory);
   return {
     TROIKA_URL: url,
-    TROIKA_TOKEN_FILE: join(folder, "token"),
-    ...(authority !== undefined && { NODE_EXTRA_CA_CERTS: join(folder, "ca.pem") }),
+    TROIKA_TOKEN_FILE: join(directory, "token"),
+    ...(authority !== undefined && { NODE_EXTRA_CA_CERTS: join(directory, "ca.pem") }),
   };
 }
 
-export function trustAuthority({ authority }: Credentials): void {
+export function trustCa({ authority }: Credentials): void {
   if (authority !== undefined) setDefaultCACertificates([...getCACertificates("default"), authority]);
 }

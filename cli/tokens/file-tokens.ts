@@ -13,8 +13,8 @@ import { ROOT } from "../system/directories.ts";
 import { asOwnerOf } from "../system/ownership.ts";
 import { print, printJson, protectOutput, shellWord, table, warn } from "../terminal/output.ts";
 import { randomToken, readTokens, tokenEntry, withTokensLocked, writeTokens } from "./secrets-file.ts";
-import { described, printFolder, requireName, rightsOf, type TokenOptions } from "./token-options.ts";
-import { writeTokenFolder } from "./token-out.ts";
+import { describeToken, printDirectory, requireName, rightsOf, type TokenOptions } from "./token-options.ts";
+import { writeTokenDirectory } from "./token-out.ts";
 
 export interface FileOptions extends TokenOptions {
   readonly file: string;
@@ -24,7 +24,7 @@ export const outlasts = ({ expires }: TokenEntry, time: number): boolean =>
   expires === undefined || Date.parse(expires) > time;
 
 /** Whether this is the `variables.json` of a host, and not a file that has yet to be distributed. */
-export const isOfHost = (file: string): boolean => existsSync(join(dirname(file), "host.json"));
+export const isHostFile = (file: string): boolean => existsSync(join(dirname(file), "host.json"));
 
 const THIS_HOST = "This host reloads its file within two seconds, but every other host has its own file.";
 const STORED_TOO =
@@ -35,10 +35,10 @@ const STORED_TOO =
  * secrets.
  */
 export function stepsFor(file: string): string {
-  if (isOfHost(file))
+  if (isHostFile(file))
     return `${THIS_HOST} To change a token on all of them, leave out --file. If you copy this file to an installed host instead, root is locked out there until you run \`sudo troika hosts install\` on it.`;
   // Without --config, wrangler may choose the configuration of another Worker.
-  const project = [dirname(file), ROOT].map((folder) => resolve(folder)).find(isConfigured);
+  const project = [dirname(file), ROOT].map((directory) => resolve(directory)).find(isConfigured);
   const quoted = shellWord(file);
   const upload = `  npx wrangler secret bulk ${project ? quoted : shellWord(resolve(file))} --config ${shellWord(join(project ?? "", CONFIGURATION))}`;
   const others = project === undefined ? [] : rollingScripts(project).slice(1);
@@ -83,7 +83,7 @@ async function addToken(options: FileOptions): Promise<void> {
   if (out === undefined) {
     await activate();
     protectOutput();
-  } else await writeTokenFolder({ file, out, url }, token, activate);
+  } else await writeTokenDirectory({ file, out, url }, token, activate);
   if (json)
     printJson({
       name,
@@ -94,12 +94,12 @@ async function addToken(options: FileOptions): Promise<void> {
       ...(rotate && { old_expires: expires }),
     });
   else if (out !== undefined) {
-    printFolder(out, name, role);
+    printDirectory(out, name, role);
     if (!rotate) console.error(stepsFor(file));
   } else {
     print(token);
     console.error(
-      `This is the token for ${described(name, { role, circuits })}. Save it now: it is not shown again, and ${file} contains only its hash.`,
+      `This is the token for ${describeToken(name, { role, circuits })}. Save it now: it is not shown again, and ${file} contains only its hash.`,
     );
   }
   if (entries.length === 0)
@@ -108,7 +108,7 @@ async function addToken(options: FileOptions): Promise<void> {
     );
   if (rotate)
     console.error(
-      isOfHost(file)
+      isHostFile(file)
         ? `On this host, the old token ${overlap === 0 ? "expires now" : `works until ${expires}`}. It keeps working on every other host that has it.\n${stepsFor(file)}\n${STORED_TOO}`
         : `The old token works until the cluster receives this file${overlap === 0 ? "" : `, and then until ${expires}`}. Deploy the file first, and then give the new token to its users.\n${stepsFor(file)}\n${STORED_TOO}`,
     );
@@ -126,10 +126,10 @@ async function removeToken({ name, file, json }: FileOptions): Promise<void> {
   if (kept.length === 0) throw new Problem(`${name} is the last token in ${file}. Create another one first.`);
   await asOwnerOf(file, () => writeTokens(file, kept));
   if (json) printJson({ name, revoked: true, file });
-  else if (isOfHost(file))
+  else if (isHostFile(file))
     print(`Removed ${name} from ${file}. It keeps working on every other host that has it.`);
   else print(`Removed ${name} from ${file}. It works until the cluster receives this file.`);
-  console.error(isOfHost(file) ? `${THIS_HOST} Run the same command on each of them.` : stepsFor(file));
+  console.error(isHostFile(file) ? `${THIS_HOST} Run the same command on each of them.` : stepsFor(file));
   console.error(STORED_TOO);
 }
 

@@ -6,7 +6,7 @@ import { dirname } from "node:path";
 import { parseEnv } from "node:util";
 import { flush } from "../../process/files/flush.ts";
 import { readJson, readText } from "../../process/files/read-json.ts";
-import { writeWhole } from "../../process/files/write-whole.ts";
+import { writeAtomically } from "../../process/files/write-whole.ts";
 import { Problem } from "../../process/problem.ts";
 import { describeWriteError } from "../../process/system-error.ts";
 import {
@@ -22,7 +22,7 @@ import {
   storedRole,
   type TokenEntry,
 } from "../../src/config/tokens.ts";
-import { withFolderLock } from "../system/folder-lock.ts";
+import { withDirectoryLock } from "../system/folder-lock.ts";
 
 type Secrets = Readonly<Record<string, unknown>>;
 
@@ -49,7 +49,7 @@ export function tokenEntry(
  * Parses the cluster's settings.
  * @param problem Creates the error to throw from a validation message.
  */
-export function configurationOr(variables: Secrets, problem: (sentence: string) => Problem): Configuration {
+export function configurationOr(variables: Secrets, problem: (message: string) => Problem): Configuration {
   try {
     return parseConfiguration(variables);
   } catch (error) {
@@ -62,7 +62,7 @@ export function configurationOr(variables: Secrets, problem: (sentence: string) 
  * @throws {Problem} With the names of the file and the invalid setting.
  */
 export function configurationIn(file: string, variables: Secrets): Configuration {
-  return configurationOr(variables, (sentence) => new Problem(`In ${file}: ${sentence}`));
+  return configurationOr(variables, (message) => new Problem(`In ${file}: ${message}`));
 }
 
 function secretsIn(file: string): Secrets {
@@ -77,7 +77,7 @@ function secretsIn(file: string): Secrets {
 }
 
 export function readTokens(file: string, secrets: Secrets = secretsIn(file)): readonly TokenEntry[] {
-  const own = Object.entries(secrets).filter(([name]) => isOfTokens(name));
+  const own = Object.entries(secrets).filter(([name]) => isTokenSetting(name));
   return configurationIn(file, Object.fromEntries(own)).tokens ?? [];
 }
 
@@ -87,10 +87,10 @@ export function readTokens(file: string, secrets: Secrets = secretsIn(file)): re
  */
 export async function withTokensLocked<Result>(file: string, change: () => Promise<Result>): Promise<Result> {
   const busy = `Another command is still changing ${file}.`;
-  return withFolderLock({ folder: dirname(file), name: "tokens", busy, wait_ms: LOCK_MS }, change);
+  return withDirectoryLock({ folder: dirname(file), name: "tokens", busy, wait_ms: LOCK_MS }, change);
 }
 
-const isOfTokens = (name: string): boolean => name === FIRST || MORE_TOKENS.test(name);
+const isTokenSetting = (name: string): boolean => name === FIRST || MORE_TOKENS.test(name);
 
 /** Spreads the tokens over as many secrets as they need. */
 function secretsOf(tokens: readonly TokenEntry[]): Readonly<Record<string, string>> {
@@ -115,7 +115,7 @@ export function withTokens(
   tokens: readonly TokenEntry[],
 ): Readonly<Record<string, string>> {
   return {
-    ...Object.fromEntries(Object.entries(variables).filter(([name]) => !isOfTokens(name))),
+    ...Object.fromEntries(Object.entries(variables).filter(([name]) => !isTokenSetting(name))),
     ...secretsOf(tokens),
   };
 }
@@ -128,7 +128,7 @@ export async function writeTokens(file: string, tokens: readonly TokenEntry[]): 
   for (const name of Object.keys(secrets)) if (MORE_TOKENS.test(name)) secrets[name] = "[]";
   Object.assign(secrets, secretsOf(tokens));
   try {
-    await writeWhole(new Map([[file, `${JSON.stringify(secrets, undefined, 2)}\n`]]), 0o600);
+    await writeAtomically(new Map([[file, `${JSON.stringify(secrets, undefined, 2)}\n`]]), 0o600);
   } catch (error) {
     throw new Problem(`The tokens were not saved: ${describeWriteError(error, file)}.`);
   }

@@ -58,10 +58,10 @@ export function rightsOf(options: TokenOptions, old: Rights | undefined, holder:
   return { role, circuits };
 }
 
-export const described = (name: string, { role, circuits }: Rights): string =>
+export const describeToken = (name: string, { role, circuits }: Rights): string =>
   `${name} (${role}${circuits ? `, limited to ${circuits.join(", ")}` : ""})`;
 
-export function printFolder(out: string, name: string, role: Role): void {
+export function printDirectory(out: string, name: string, role: Role): void {
   print(`${out} contains the cluster's address and the token for ${name} (${role}).`);
   if (role === "prover")
     print(

@@ -40,7 +40,7 @@ function clusterOf(file: string, flag: string | undefined): Cluster {
  * Creates the directory `out` with these files, and syncs it. If writing fails, the directory is removed
  * again.
  */
-export async function createFolder(out: string, files: Readonly<Record<string, string>>): Promise<void> {
+export async function createDirectory(out: string, files: Readonly<Record<string, string>>): Promise<void> {
   let isCreated = false;
   try {
     await asOwnerOf(dirname(out), async () => {
@@ -56,20 +56,20 @@ export async function createFolder(out: string, files: Readonly<Record<string, s
         for (const name of [...Object.keys(files), GITIGNORE, ""])
           lchownSync(join(out, name), Number(SUDO_UID), Number(SUDO_GID));
       // This is best effort, since not every directory can be opened or synced.
-      for (const folder of [out, dirname(out)]) await flush(folder).catch(() => {});
+      for (const directory of [out, dirname(out)]) await flush(directory).catch(() => {});
     });
   } catch (error) {
-    if (isCreated) await removeFolder(out);
+    if (isCreated) await removeDirectory(out);
     if (error instanceof Problem) throw error;
     const { code } = error as NodeJS.ErrnoException;
-    throw code === "EEXIST" ? folderExists(out) : new Problem(sentence(describeWriteError(error, out)));
+    throw code === "EEXIST" ? directoryExists(out) : new Problem(sentence(describeWriteError(error, out)));
   }
 }
 
-export const folderExists = (out: string): Problem =>
+export const directoryExists = (out: string): Problem =>
   new Problem(`${out} already exists. Specify a new directory with --out.`);
 
-export function removeFolder(out: string): Promise<void> {
+export function removeDirectory(out: string): Promise<void> {
   return asOwnerOf(dirname(out), () => rmSync(out, { recursive: true }));
 }
 
@@ -77,16 +77,19 @@ export function removeFolder(out: string): Promise<void> {
  * Writes the credentials directory before activating the token, so that a failure can't lose a valid token.
  * @param activate Adds the token's hash to `file`.
  */
-export async function writeTokenFolder(
+export async function writeTokenDirectory(
   { file, out, url }: { readonly file: string; readonly out: string; readonly url: string | undefined },
   token: string,
   activate: () => Promise<void>,
 ): Promise<void> {
-  await createFolder(out, credentialFiles({ ...(await asOwnerOf(file, () => clusterOf(file, url))), token }));
+  await createDirectory(
+    out,
+    credentialFiles({ ...(await asOwnerOf(file, () => clusterOf(file, url))), token }),
+  );
   try {
     await activate();
   } catch (error) {
-    await removeFolder(out);
+    await removeDirectory(out);
     throw error;
   }
 }

@@ -25,13 +25,13 @@ const CACHE = "node_modules/.troika-worker";
  * The inputs to the cache key. npm rewrites .package-lock.json whenever it changes a package, but we don't
  * detect manual edits to packages.
  */
-const SOURCE_FOLDERS = ["src", "cli/worker"];
+const SOURCE_DIRECTORIES = ["src", "cli/worker"];
 const SOURCE_FILES = ["package.json", "tsconfig.json", "node_modules/.package-lock.json"];
 
-type Builder = (folder: string) => Promise<unknown>;
+type Builder = (directory: string) => Promise<unknown>;
 type Files = ReadonlyMap<string, Uint8Array>;
 
-interface Kept {
+interface CachedBuild {
   readonly digest: string;
   readonly files: Files;
 }
@@ -46,13 +46,13 @@ function attempt<Result>(action: () => Result): Result | undefined {
 }
 
 function digestOfSources(root: string): string {
-  const inFolders = SOURCE_FOLDERS.flatMap((folder) =>
-    readdirSync(join(root, folder), { recursive: true, withFileTypes: true })
+  const inDirectories = SOURCE_DIRECTORIES.flatMap((directory) =>
+    readdirSync(join(root, directory), { recursive: true, withFileTypes: true })
       .filter((entry) => !entry.isDirectory())
       .map(({ parentPath, name }) => relative(root, join(parentPath, name))),
   );
   const hash = createHash("sha256");
-  for (const path of [...inFolders.sort(), ...SOURCE_FILES]) {
+  for (const path of [...inDirectories.sort(), ...SOURCE_FILES]) {
     const content = readFileSync(join(root, path));
     hash.update(`${path}\0${content.length}\0`).update(content);
   }
@@ -66,9 +66,9 @@ function digestOfSources(root: string): string {
 async function filesOf(build: Builder): Promise<Files> {
   const scratch = mkdtempSync(join(tmpdir(), "troika-build-"));
   try {
-    const folder = join(scratch, "worker");
-    await build(folder);
-    return new Map(readdirSync(folder).map((name) => [name, readFileSync(join(folder, name))]));
+    const directory = join(scratch, "worker");
+    await build(directory);
+    return new Map(readdirSync(directory).map((name) => [name, readFileSync(join(directory, name))]));
   } finally {
     rmSync(scratch, { recursive: true, force: true });
   }
@@ -78,10 +78,10 @@ async function filesOf(build: Builder): Promise<Files> {
  * Replaces the cache atomically, because other hosts may be starting from the same clone. They execute its
  * contents, so only the owner may write to it.
  */
-function keep(cache: string, kept: Kept): void {
+function writeCache(cache: string, cached: CachedBuild): void {
   const scratch = `${cache}.${process.pid}`;
   try {
-    writeFileSync(scratch, serialize(kept), { flag: "wx", mode: 0o644, flush: true });
+    writeFileSync(scratch, serialize(cached), { flag: "wx", mode: 0o644, flush: true });
     renameSync(scratch, cache);
   } finally {
     rmSync(scratch, { force: true });
@@ -90,11 +90,11 @@ function keep(cache: string, kept: Kept): void {
 
 async function currentFiles(root: string, build: Builder): Promise<Files> {
   const [cache, digest] = [join(root, CACHE), digestOfSources(root)];
-  const last = attempt((): Kept => deserialize(readFileSync(cache)));
+  const last = attempt((): CachedBuild => deserialize(readFileSync(cache)));
   if (last?.digest === digest) return last.files;
   const files = await filesOf(build);
   // Skip caching if a source changed during the build, since the result may match neither version.
-  attempt(() => digestOfSources(root) === digest && keep(cache, { digest, files }));
+  attempt(() => digestOfSources(root) === digest && writeCache(cache, { digest, files }));
   return files;
 }
 

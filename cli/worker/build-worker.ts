@@ -3,7 +3,7 @@ import { readdirSync, rmSync } from "node:fs";
 import { basename, join } from "node:path";
 import { build, type Format, type Plugin, stop } from "esbuild";
 import { dashboardFiles, WASM_FILES } from "../../src/dashboard/build.ts";
-import { SWITCHES } from "./switches.ts";
+import { OPTIONAL_VERIFIERS } from "./switches.ts";
 
 /** The entry point for a process that runs a single replica, relative to the project root. */
 export const HOST_WORKER = "src/host-worker.ts";
@@ -43,12 +43,12 @@ const dashboard: Plugin = {
 
 /**
  * Builds the Worker, replacing the contents of `outdir`, and returns the names of its WebAssembly modules.
- * @param switches Optional verifier modules, each of which is built as a separate script.
+ * @param verifiers Optional verifier modules, each of which is built as a separate script.
  */
 export async function buildWorker(
   entry: string,
   outdir: string,
-  switches: readonly string[] = [],
+  verifiers: readonly string[] = [],
   plugins: readonly Plugin[] = [],
 ): Promise<readonly string[]> {
   rmSync(outdir, { recursive: true, force: true });
@@ -56,7 +56,7 @@ export async function buildWorker(
     ...bundling("esm"),
     entryPoints: [
       { in: entry, out: "worker" },
-      ...switches.map((path) => ({ in: path, out: basename(path, ".ts") })),
+      ...verifiers.map((path) => ({ in: path, out: basename(path, ".ts") })),
     ],
     loader: { ".wasm": "copy" },
     plugins: [dashboard, ...plugins],
@@ -72,7 +72,7 @@ export async function buildHostWorker(root: string, outdir: string): Promise<rea
     return await buildWorker(
       join(root, HOST_WORKER),
       outdir,
-      SWITCHES.map((name) => join(root, "src", `${name}.ts`)),
+      OPTIONAL_VERIFIERS.map((name) => join(root, "src", `${name}.ts`)),
     );
   } finally {
     // Stop esbuild's helper process, which would otherwise use 100 MB of memory for as long as we run.

@@ -1,2 +1,2 @@
 /** The modules in `src` that add a verifier to a Worker. Hosts and local clusters have all of them. */
-export const SWITCHES = ["noir", "sp1"];
+export const OPTIONAL_VERIFIERS = ["noir", "sp1"];

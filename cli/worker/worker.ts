@@ -6,24 +6,24 @@ import { appendFileSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFile
 import { join } from "node:path";
 import { INSTALLATION, PACKAGED } from "../../process/installation.ts";
 import { buildOrReuse } from "./build-cache.ts";
-import { SWITCHES } from "./switches.ts";
+import { OPTIONAL_VERIFIERS } from "./switches.ts";
 
 const PACKAGED_WORKER = join(INSTALLATION, "dist", "worker");
 
 /** The modules that a Worker imports to have every verifier. */
-export const SWITCH_MODULES = SWITCHES.map((name) =>
+export const VERIFIER_MODULES = OPTIONAL_VERIFIERS.map((name) =>
   PACKAGED ? join(PACKAGED_WORKER, `${name}.js`) : join(INSTALLATION, "src", `${name}.ts`),
 );
-const SWITCH_SCRIPTS = SWITCHES.map((name) => `${name}.js`);
+const VERIFIER_SCRIPTS = OPTIONAL_VERIFIERS.map((name) => `${name}.js`);
 
-const wasmIn = (folder: string): readonly string[] =>
-  readdirSync(folder).filter((name) => name.endsWith(".wasm"));
+const wasmIn = (directory: string): readonly string[] =>
+  readdirSync(directory).filter((name) => name.endsWith(".wasm"));
 
 function copyPackaged(outdir: string): void {
   rmSync(outdir, { recursive: true, force: true });
   mkdirSync(outdir, { recursive: true });
   // Copy the files, so that updating the package doesn't affect a running host.
-  for (const name of ["worker.js", ...SWITCH_SCRIPTS, ...wasmIn(PACKAGED_WORKER)])
+  for (const name of ["worker.js", ...VERIFIER_SCRIPTS, ...wasmIn(PACKAGED_WORKER)])
     writeFileSync(join(outdir, name), readFileSync(join(PACKAGED_WORKER, name)));
 }
 
@@ -32,13 +32,13 @@ function copyPackaged(outdir: string): void {
  * WebAssembly modules.
  */
 export async function writeWorker(outdir: string): Promise<readonly string[]> {
-  const build = async (folder: string) =>
-    (await import("./build-worker.ts")).buildHostWorker(INSTALLATION, folder);
+  const build = async (directory: string) =>
+    (await import("./build-worker.ts")).buildHostWorker(INSTALLATION, directory);
   if (PACKAGED) copyPackaged(outdir);
   else await buildOrReuse(INSTALLATION, outdir, build);
   // Each verifier script is just one import and one statement. Append them, so that workerd still loads a
   // single script.
-  for (const script of SWITCH_SCRIPTS) {
+  for (const script of VERIFIER_SCRIPTS) {
     appendFileSync(join(outdir, "worker.js"), readFileSync(join(outdir, script)));
     rmSync(join(outdir, script));
   }

@@ -28,7 +28,7 @@ for (let nth = 0; nth < RANGES; nth++) {
 while (level.length > 1) {
   const above = [];
   for (let at = 0; at < level.length; at += FAN_IN) {
-    const parts = level.slice(at, at + FAN_IN).map((task_id, nth) => [`part-${nth}`, task_id]);
+    const parts = level.slice(at, at + FAN_IN).map((taskId, nth) => [`part-${nth}`, taskId]);
     above.push(await submit("sum-aggregate", { after: Object.fromEntries(parts) }));
   }
   level = above;

@@ -16,8 +16,8 @@ const programs = {
     return { from, to, sum };
   },
 
-  aggregate(folder) {
-    const parts = readdirSync(folder).map((name) => read(join(folder, name)));
+  aggregate(directory) {
+    const parts = readdirSync(directory).map((name) => read(join(directory, name)));
     return parts
       .sort((a, b) => a.from - b.from)
       .reduce((left, right) => {

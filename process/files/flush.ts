@@ -5,7 +5,7 @@ import { open } from "node:fs/promises";
  * Rethrows `error` unless it means that the file system can't fsync a directory, as on network shares. In
  * that case, there is nothing more we can do.
  */
-function requireUnsupportedFolder(error: unknown, descriptor: number): void {
+function ignoreUnsupportedDirectorySync(error: unknown, descriptor: number): void {
   const { code = "" } = error as NodeJS.ErrnoException;
   if (!["EINVAL", "ENOTSUP", "ENOSYS", "EBADF"].includes(code) || !fstatSync(descriptor).isDirectory())
     throw error;
@@ -16,6 +16,6 @@ export async function flush(path: string): Promise<void> {
   const file = await open(path);
   await file
     .sync()
-    .catch((error: unknown) => requireUnsupportedFolder(error, file.fd))
+    .catch((error: unknown) => ignoreUnsupportedDirectorySync(error, file.fd))
     .finally(() => file.close());
 }

@@ -19,12 +19,12 @@ export function addIgnored(path: string, patterns: readonly string[]): boolean {
 }
 
 /**
- * Makes Git ignore the secrets that we are about to write to `folder`. Call it before writing them. If the
+ * Makes Git ignore the secrets that we are about to write to `directory`. Call it before writing them. If the
  * directory is empty, we treat it as ours and ignore everything in it.
  *
  * @param patterns The files to ignore if the directory isn't empty, since it may be the user's project.
  */
-export function ignoreInGit(folder: string, patterns: readonly string[] = ["*"]): void {
-  const path = join(folder, GITIGNORE);
-  if (textOf(path).trim() !== "*") addIgnored(path, readdirSync(folder).length === 0 ? ["*"] : patterns);
+export function ignoreInGit(directory: string, patterns: readonly string[] = ["*"]): void {
+  const path = join(directory, GITIGNORE);
+  if (textOf(path).trim() !== "*") addIgnored(path, readdirSync(directory).length === 0 ? ["*"] : patterns);
 }

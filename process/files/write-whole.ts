@@ -13,7 +13,7 @@ type Content = string | Uint8Array;
  */
 const NOT_REPLACEABLE: readonly unknown[] = ["EACCES", "EBUSY", "EPERM", "EROFS"];
 
-function unlessNotReplaceable(error: NodeJS.ErrnoException): false {
+function ignoreNotReplaceable(error: NodeJS.ErrnoException): false {
   if (NOT_REPLACEABLE.includes(error.code)) return false;
   throw error;
 }
@@ -37,7 +37,7 @@ async function stage(path: string, partial: string, content: Content, mode: numb
  * @param files Maps paths to contents. If a path is a symbolic link, its target is replaced.
  * @param mode The permissions for files that don't exist yet.
  */
-export async function writeWhole(files: ReadonlyMap<string, Content>, mode = 0o666): Promise<void> {
+export async function writeAtomically(files: ReadonlyMap<string, Content>, mode = 0o666): Promise<void> {
   const writes = await Promise.all(
     Array.from(files, async ([given, content]) => {
       const path = await realpath(given).catch(() => given);
@@ -46,9 +46,9 @@ export async function writeWhole(files: ReadonlyMap<string, Content>, mode = 0o6
   );
   try {
     for (const write of writes)
-      write.staged = await stage(write.path, write.partial, write.content, mode).catch(unlessNotReplaceable);
+      write.staged = await stage(write.path, write.partial, write.content, mode).catch(ignoreNotReplaceable);
     for (const { path, partial, content, staged } of writes) {
-      const replaced = staged && (await rename(partial, path).then(() => true, unlessNotReplaceable));
+      const replaced = staged && (await rename(partial, path).then(() => true, ignoreNotReplaceable));
       if (!replaced) await writeFile(path, content, { mode });
     }
   } finally {

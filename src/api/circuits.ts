@@ -5,7 +5,7 @@ import type { DEFINITION_RULES } from "../state-machine/versions.ts";
 import { consistencyParameter, identifier, limitParameter, listOf } from "./fields.ts";
 
 const name = z.string();
-const vk_hash = z.string().describe("SHA-256 of the verifying key. Workers send it when they register.");
+const vkHash = z.string().describe("SHA-256 of the verifying key. Workers send it when they register.");
 const setup = z.string().describe("How the proving and verifying keys were generated.");
 const paused = z.literal(true).optional().describe("Tasks are accepted, but not assigned.");
 
@@ -15,7 +15,7 @@ const builtInCircuit = z.object({
   paused,
   circuit_type: z.string(),
   description: z.string(),
-  vk_hash,
+  vk_hash: vkHash,
   setup,
   statement: z
     .array(z.object({ name: z.string(), meaning: z.string() }))
@@ -32,7 +32,7 @@ export type BuiltInCircuit = z.output<typeof builtInCircuit>;
 const registeredCircuit = z.looseObject({
   source: z.literal("registered"),
   name,
-  vk_hash,
+  vk_hash: vkHash,
   paused,
   retired: z.literal(true).optional().describe("The circuit accepts no new tasks, but open tasks still run."),
   system: z.string().optional().describe("Absent for a retired circuit of which only the name remains."),
@@ -94,10 +94,10 @@ const more = {
   verifying_key: z.unknown().optional().describe("In snarkjs format. Absent for programs."),
   request_id: z.string(),
 };
-export const circuitAnswer = z
+export const circuitResponse = z
   .discriminatedUnion("source", [builtInCircuit.extend(more), registeredCircuit.extend(more)])
   .meta({ id: "CircuitAnswer" });
-export type CircuitAnswer = z.output<typeof circuitAnswer>;
+export type CircuitResponse = z.output<typeof circuitResponse>;
 
 export const circuitPaused = z.object({ name, paused: z.boolean(), request_id: z.string() });
 export type CircuitPaused = z.output<typeof circuitPaused>;

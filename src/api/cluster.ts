@@ -153,7 +153,7 @@ export const fault = z.object({
 });
 export type Fault = z.input<typeof fault>;
 
-export const faultAnswer = z.object({
+export const faultResponse = z.object({
   success: z.literal(true),
   replica: z.string(),
   action: z.enum(faultActions),

@@ -84,15 +84,15 @@ export const appended = z
   .meta({ id: "EventAppended" });
 export type Appended = z.output<typeof appended>;
 
-const afterSentence = "must be a sequence number, an event ID from a stream, or latest";
+const afterMessage = "must be a sequence number, an event ID from a stream, or latest";
 
 /**
  * A position in the event stream. This is normally an event's `seq`. If system events are included, it is the
  * log index, followed by the event's number within that log entry.
  */
 export const eventPosition = z
-  .string({ error: afterSentence })
-  .regex(/^(\d{1,15}(\.\d{1,9})?|latest)$/, { error: afterSentence });
+  .string({ error: afterMessage })
+  .regex(/^(\d{1,15}(\.\d{1,9})?|latest)$/, { error: afterMessage });
 
 export const eventListParameters = z.object({
   consistency: consistencyParameter,

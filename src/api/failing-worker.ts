@@ -1,5 +1,5 @@
 /** Messages that the CLI and the dashboard show for a worker that appears to be broken. */
-import { FAILING_FROM } from "../state-machine/records.ts";
+import { FAILING_THRESHOLD } from "../state-machine/records.ts";
 import { headline } from "./headline.ts";
 import type { WorkerView } from "./workers.ts";
 
@@ -14,7 +14,7 @@ const isMismatch = (error = ""): boolean => error.startsWith("wasm-mismatch:");
  * note below the state.
  */
 export function isFlagged({ failing, state }: Pick<WorkerView, "failing" | "state">): boolean {
-  return state !== "dead" && (failing?.failures ?? 0) >= FAILING_FROM && !isMismatch(failing?.error);
+  return state !== "dead" && (failing?.failures ?? 0) >= FAILING_THRESHOLD && !isMismatch(failing?.error);
 }
 
 export function failingText({ failures, final_errors, error }: NonNullable<WorkerView["failing"]>): string {

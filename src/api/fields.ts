@@ -18,18 +18,18 @@ export const taskId = z
  */
 export const LEASE_ID = /^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}\.[1-9]\d{0,15}(\.[0-9a-f]{16})?$/;
 
-const waitSentence = `must be a number of seconds from 0 to ${WAIT_S_MAX}`;
+const waitMessage = `must be a number of seconds from 0 to ${WAIT_S_MAX}`;
 
 export const waitSeconds = z
-  .number({ error: waitSentence })
-  .min(0, { error: waitSentence })
-  .max(WAIT_S_MAX, { error: waitSentence })
+  .number({ error: waitMessage })
+  .min(0, { error: waitMessage })
+  .max(WAIT_S_MAX, { error: waitMessage })
   .describe("Maximum time to wait, in seconds.");
 
 /** The time to wait, as a query parameter. */
 export const waitParameter = z
-  .string({ error: waitSentence })
-  .regex(/^\d{1,3}(\.\d{1,3})?$/, { error: waitSentence })
+  .string({ error: waitMessage })
+  .regex(/^\d{1,3}(\.\d{1,3})?$/, { error: waitMessage })
   .transform(Number)
   .pipe(waitSeconds)
   .meta({ type: "number", minimum: 0, maximum: WAIT_S_MAX });
@@ -37,7 +37,7 @@ export const waitParameter = z
 export const LIST_LIMIT_MAX = 500;
 export const LIST_LIMIT_DEFAULT = 50;
 
-function wholeParameter(min: number, max: number) {
+function integerParameter(min: number, max: number) {
   const text = `must be an integer from ${min} to ${max}`;
   return z
     .string({ error: text })
@@ -47,9 +47,9 @@ function wholeParameter(min: number, max: number) {
     .meta({ type: "integer", minimum: min, maximum: max });
 }
 
-export const limitParameter = wholeParameter(1, LIST_LIMIT_MAX);
-export const eventLimitParameter = wholeParameter(1, 1_000_000);
-export const afterParameter = wholeParameter(0, Number.MAX_SAFE_INTEGER);
+export const limitParameter = integerParameter(1, LIST_LIMIT_MAX);
+export const eventLimitParameter = integerParameter(1, 1_000_000);
+export const afterParameter = integerParameter(0, Number.MAX_SAFE_INTEGER);
 
 export const consistencyParameter = z
   .enum(["linearizable", "stale"], { error: "must be linearizable or stale" })
@@ -70,12 +70,12 @@ export function wordsParameter<Word extends string>(
     .transform((text) => text.split(",").map((given) => synonyms[given] ?? (given as Word)));
 }
 
-const cursorSentence = "must be the next_cursor of an earlier page";
+const cursorMessage = "must be the next_cursor of an earlier page";
 
 /** The sequence number of the last task on the page. */
 export const taskCursorParameter = z
-  .string({ error: cursorSentence })
-  .regex(/^[1-9]\d{0,14}$/, { error: cursorSentence });
+  .string({ error: cursorMessage })
+  .regex(/^[1-9]\d{0,14}$/, { error: cursorMessage });
 
 /** The name of the last worker on the page. */
 export const workerCursorParameter = identifier;

@@ -2,7 +2,7 @@
 
 import * as z from "zod";
 import { fileExtension, namedFiles } from "../proofs/systems/fields.ts";
-import { NAMED_TASKS_MAX, type NamedFiles } from "../state-machine/file-records.ts";
+import { LISTED_TASKS_MAX, type NamedFiles } from "../state-machine/file-records.ts";
 import { FILE_BYTES_MAX } from "./constants.ts";
 import { consistencyParameter, limitParameter, listOf } from "./fields.ts";
 
@@ -12,7 +12,7 @@ import { consistencyParameter, limitParameter, listOf } from "./fields.ts";
  */
 const URL_CHARACTERS_MAX = 8_192;
 
-export const fileId = z.uuid();
+export const fileIdSchema = z.uuid();
 
 export const fileAnnouncement = z.object({
   sha256: z
@@ -23,7 +23,7 @@ export const fileAnnouncement = z.object({
 });
 
 export const fileUpload = z.object({
-  file_id: fileId,
+  file_id: fileIdSchema,
   part_bytes: z.int().describe("Size of every part except the last."),
   missing: z.array(z.int()).describe("Numbers of the parts that still need to be sent, counting from 0."),
   complete: z.boolean().describe("The file's hash has already been verified."),
@@ -31,10 +31,10 @@ export const fileUpload = z.object({
 });
 export type FileUpload = z.output<typeof fileUpload>;
 
-export const partStored = z.object({ file_id: fileId, part: z.int(), request_id: z.string() });
+export const partStored = z.object({ file_id: fileIdSchema, part: z.int(), request_id: z.string() });
 
 const content = { sha256: z.string(), bytes: z.int().min(0) };
-export const storedFile = z.object({ file_id: fileId, ...content });
+export const storedFile = z.object({ file_id: fileIdSchema, ...content });
 export type StoredFile = z.output<typeof storedFile>;
 
 export const fileCheck = storedFile.extend({
@@ -45,7 +45,7 @@ export const fileCheck = storedFile.extend({
 export type FileCheck = z.output<typeof fileCheck>;
 
 export const listedFile = z.object({
-  file_id: fileId,
+  file_id: fileIdSchema,
   ...content,
   complete: z.boolean().describe("False for an unfinished upload."),
   uploaded_bytes: z.int(),
@@ -60,7 +60,7 @@ export const listedFile = z.object({
     .optional()
     .describe("When the file will be deleted. Absent while it is in use."),
   task_count: z.int().describe("Tasks that use the file. Only operators see other tokens' tasks."),
-  tasks: z.array(z.string()).describe(`The IDs of up to ${NAMED_TASKS_MAX} of those tasks, newest last.`),
+  tasks: z.array(z.string()).describe(`The IDs of up to ${LISTED_TASKS_MAX} of those tasks, newest last.`),
   circuits: z.array(z.string()).describe("Circuits that use the file."),
 });
 export type ListedFile = z.output<typeof listedFile>;

@@ -2,7 +2,7 @@
 
 const LENGTH_MAX = 160;
 
-function cut(line: string, length: number): string {
+function truncate(line: string, length: number): string {
   const characters = [...line];
   return characters.length <= length ? line : `${characters.slice(0, length - 1).join("")}…`;
 }
@@ -14,9 +14,9 @@ function cut(line: string, length: number): string {
 export function headline(error: string, length = LENGTH_MAX): string {
   const [first = "", ...rest] = error.trim().split(/\s*[\r\n]\s*/);
   const last = rest.at(-1);
-  if (last === undefined) return cut(first, length);
+  if (last === undefined) return truncate(first, length);
   const between = rest.length > 1 ? " … " : " ";
-  const room = length - between.length;
-  const start = cut(first, Math.max(Math.floor(room / 3), room - last.length));
-  return `${start}${between}${cut(last, room - start.length)}`;
+  const available = length - between.length;
+  const start = truncate(first, Math.max(Math.floor(available / 3), available - last.length));
+  return `${start}${between}${truncate(last, available - start.length)}`;
 }

@@ -28,7 +28,7 @@ export const operationId = identifier.refine((id) => id !== RESERVED, {
 });
 
 const TIMESTAMP_CHARACTERS_MAX = 40;
-const timestampSentence = `must be a Unix time in milliseconds, or an RFC 3339 time of at most ${TIMESTAMP_CHARACTERS_MAX} characters`;
+const timestampMessage = `must be a Unix time in milliseconds, or an RFC 3339 time of at most ${TIMESTAMP_CHARACTERS_MAX} characters`;
 
 export const operationSubmission = z.object({
   type: identifier.describe("The kind of operation. Handlers use it to decide what to do."),
@@ -42,9 +42,9 @@ export const operationSubmission = z.object({
       [
         z.number().int().min(0),
         // Limit the length, because we store this text and RFC 3339 allows any number of fractional digits.
-        z.iso.datetime({ offset: true, error: timestampSentence }).max(TIMESTAMP_CHARACTERS_MAX),
+        z.iso.datetime({ offset: true, error: timestampMessage }).max(TIMESTAMP_CHARACTERS_MAX),
       ],
-      { error: timestampSentence },
+      { error: timestampMessage },
     )
     .optional()
     .describe(
@@ -71,7 +71,7 @@ export type OperationSubmission = z.input<typeof operationSubmission>;
 
 export const operationParameters = z.object({ wait: waitParameter.optional() });
 
-const operationStanding = z.object({
+const operationStatus = z.object({
   operation_id: z.string(),
   state: operationState,
   replicated: z.boolean(),
@@ -79,13 +79,13 @@ const operationStanding = z.object({
   log_index: z.number().int().describe("Log index of this attempt."),
   term: z.number().int(),
 });
-export type OperationStanding = z.output<typeof operationStanding>;
+export type OperationStanding = z.output<typeof operationStatus>;
 
 /** The response to `PUT /api/v1/operations/{id}`. */
-export const operationAnswer = operationStanding.extend({ request_id: z.string() });
-export type OperationAnswer = z.output<typeof operationAnswer>;
+export const operationResponse = operationStatus.extend({ request_id: z.string() });
+export type OperationResponse = z.output<typeof operationResponse>;
 
-export const operationView = operationStanding.extend({
+export const operationView = operationStatus.extend({
   type: z.string(),
   schema_version: z.number().int(),
   daemon_id: z.string().optional(),

@@ -15,7 +15,7 @@ const problemFields = {
   detail: z.string().describe("The problem in one sentence."),
 };
 
-const answeringReplica = z.object({
+const responsiveReplica = z.object({
   node_id: z.string(),
   version: z
     .string()
@@ -64,16 +64,16 @@ const answeringReplica = z.object({
   problem: problemFields.problem.optional(),
   detail: z.string().optional().describe("Why the replica currently cannot commit writes."),
 });
-export type AnsweringReplica = z.output<typeof answeringReplica>;
+export type AnsweringReplica = z.output<typeof responsiveReplica>;
 
-const silentReplica = z.object({
+const unresponsiveReplica = z.object({
   node_id: z.string(),
-  address: answeringReplica.shape.address,
+  address: responsiveReplica.shape.address,
   ...problemFields,
 });
 
 const replicaOverview = z
-  .union([answeringReplica, silentReplica])
+  .union([responsiveReplica, unresponsiveReplica])
   .describe(
     "For a replica that doesn't respond or isn't participating in the cluster, only `node_id`, `address`, `problem` and `detail` are present.",
   );

@@ -195,7 +195,7 @@ export function problemReply(
   request: { readonly instance: string; readonly request_id: string },
 ): Reply {
   const { status } = kinds[failure.code];
-  const wait_ms = failure.retry_after_ms ?? 1_000;
+  const waitMs = failure.retry_after_ms ?? 1_000;
   const retries = (status === 429 || status === 503) && failure.retryable !== false;
   return {
     status,
@@ -203,7 +203,7 @@ export function problemReply(
     headers: {
       ...failure.headers,
       "content-type": "application/problem+json",
-      ...(retries ? { "retry-after": String(Math.max(1, Math.ceil(wait_ms / 1_000))) } : {}),
+      ...(retries ? { "retry-after": String(Math.max(1, Math.ceil(waitMs / 1_000))) } : {}),
     },
   };
 }

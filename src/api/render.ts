@@ -33,7 +33,10 @@ function timeOf(instant: number | undefined): string | undefined {
 }
 
 /** Selects the fields that a schema declares, in its order and without undefined ones. */
-function declared<Schema extends z.ZodObject>(schema: Schema, given: z.output<Schema>): z.output<Schema> {
+function pickDeclaredFields<Schema extends z.ZodObject>(
+  schema: Schema,
+  given: z.output<Schema>,
+): z.output<Schema> {
   const view: Record<string, unknown> = {};
   const values: Readonly<Record<string, unknown>> = given;
   for (const name of Object.keys(schema.shape)) if (values[name] !== undefined) view[name] = values[name];
@@ -41,7 +44,7 @@ function declared<Schema extends z.ZodObject>(schema: Schema, given: z.output<Sc
 }
 
 export function renderTask(task: shown.TaskView | shown.TaskSummary): TaskView {
-  return declared(taskView, {
+  return pickDeclaredFields(taskView, {
     ...task,
     proof: (task as Pick<TaskView, "proof">).proof,
     name: task.name && validText(task.name),
@@ -67,7 +70,7 @@ export function renderCondition({
 }
 
 export function renderAttempt(attempt: shown.AttemptView): AttemptView {
-  return declared(attemptView, {
+  return pickDeclaredFields(attemptView, {
     ...attempt,
     error: attempt.error && validText(attempt.error),
     granted_at: renderTime(attempt.granted_at),
@@ -90,7 +93,7 @@ export function renderPipeline({ steps, truncated, first_cause }: shown.Pipeline
 }
 
 export function renderWorker(worker: shown.WorkerView): WorkerView {
-  return declared(workerView, {
+  return pickDeclaredFields(workerView, {
     ...worker,
     circuits: [...worker.circuits],
     capabilities: worker.capabilities && [...worker.capabilities],
@@ -110,7 +113,7 @@ function renderPause({ until, failures }: NonNullable<shown.WorkerView["paused"]
   return { until: renderTime(until), reason };
 }
 
-export function renderStanding(operation: {
+export function renderOperationStatus(operation: {
   readonly operation_id: string;
   readonly state: shown.OperationState;
   readonly log_index: number;
@@ -129,9 +132,9 @@ export function renderOperation(operation: shown.OperationView): string {
   const { time, payload } = operation;
   const failed = operation.state === "FAILED";
   const text = JSON.stringify(
-    declared(operationView, {
+    pickDeclaredFields(operationView, {
       ...operation,
-      ...renderStanding(operation),
+      ...renderOperationStatus(operation),
       committed_at: failed ? undefined : timeOf(time),
       failed_at: failed ? timeOf(time) : undefined,
       expires_at: timeOf(operation.expires_at),

@@ -399,10 +399,10 @@ export const taskView = z.object({
 export type TaskView = z.output<typeof taskView>;
 
 /** The response to `GET /api/v1/tasks/{id}`. */
-export const taskAnswer = taskView
+export const taskResponse = taskView
   .extend({ success: z.literal(true), request_id: z.string() })
   .meta({ id: "TaskAnswer" });
-export type TaskAnswer = z.output<typeof taskAnswer>;
+export type TaskResponse = z.output<typeof taskResponse>;
 
 export const taskChanged = z.object({
   success: z.literal(true),

@@ -11,50 +11,50 @@ type Fields = Readonly<Record<string, unknown>>;
 const defOf = (schema: Schema) => (schema as z.core.$ZodTypes)._zod.def;
 
 /** Strips wrappers such as `optional` and `pipe`, and returns the schema that validates the raw value. */
-export function unwrapped(schema: Schema): Schema {
+export function unwrapSchema(schema: Schema): Schema {
   const def = defOf(schema);
-  if (def.type === "pipe") return unwrapped(defOf(def.in).type === "transform" ? def.out : def.in);
-  return "innerType" in def ? unwrapped(def.innerType) : schema;
+  if (def.type === "pipe") return unwrapSchema(defOf(def.in).type === "transform" ? def.out : def.in);
+  return "innerType" in def ? unwrapSchema(def.innerType) : schema;
 }
 
 const accepts = (schema: Schema, value: unknown): boolean => (schema as z.ZodType).safeParse(value).success;
 
 /** Returns `value` with its nulls normalized, without modifying the original. */
-export function tidied(value: unknown, schema: Schema): unknown {
+export function normalizeNulls(value: unknown, schema: Schema): unknown {
   if (typeof value !== "object" || value === null) return value;
-  const def = defOf(unwrapped(schema));
+  const def = defOf(unwrapSchema(schema));
   if (Array.isArray(value)) {
     if (def.type !== "array" || defOf(def.element).type === "unknown") return value;
-    return value.map((item) => tidied(item, def.element));
+    return value.map((item) => normalizeNulls(item, def.element));
   }
   const fields = value as Fields;
   switch (def.type) {
     case "object":
-      return tidiedFields(fields, def.shape);
+      return normalizeFields(fields, def.shape);
     case "record":
-      return defOf(unwrapped(def.valueType)).type === "object"
+      return defOf(unwrapSchema(def.valueType)).type === "object"
         ? Object.fromEntries(
-            Object.entries(fields).map(([name, part]) => [name, tidied(part, def.valueType)]),
+            Object.entries(fields).map(([name, part]) => [name, normalizeNulls(part, def.valueType)]),
           )
         : value;
     case "union": {
       const chosen = chosenOption(fields, def);
-      return chosen === undefined ? value : tidied(value, chosen);
+      return chosen === undefined ? value : normalizeNulls(value, chosen);
     }
     default:
       return value;
   }
 }
 
-function tidiedFields(given: Fields, shape: z.core.$ZodShape): Fields {
+function normalizeFields(given: Fields, shape: z.core.$ZodShape): Fields {
   let fields = given;
   for (const [name, schema] of Object.entries(shape)) {
     const part = given[name];
     if (typeof part !== "object") continue;
     const { [name]: _, ...others } = fields;
-    if (part !== null) fields = { ...fields, [name]: tidied(part, schema) };
+    if (part !== null) fields = { ...fields, [name]: normalizeNulls(part, schema) };
     else if (schema._zod.optin !== undefined) fields = others;
-    else if (defOf(unwrapped(schema)).type === "array" && accepts(schema, []))
+    else if (defOf(unwrapSchema(schema)).type === "array" && accepts(schema, []))
       fields = { ...fields, [name]: [] };
   }
   return fields;

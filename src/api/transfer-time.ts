@@ -10,6 +10,6 @@ const STEP_MS = 640;
  * Returns how much to add to a request's timeout so that a JSON body of this length can cross a slow link.
  * Returns zero for small bodies.
  */
-export function transferMs(characters: number): number {
+export function transferTimeMs(characters: number): number {
   return Math.floor(characters / STEP_CHARACTERS) * STEP_MS;
 }

@@ -1,7 +1,7 @@
 /** Validates requests, and turns zod's errors into readable messages that identify the invalid field. */
 import type { z } from "zod";
 import { type FieldError, type Problem, problem, type Result } from "./problem.ts";
-import { tidied, unwrapped } from "./tidy.ts";
+import { normalizeNulls, unwrapSchema } from "./tidy.ts";
 
 const ERRORS_SHOWN_MAX = 20;
 
@@ -113,15 +113,16 @@ export const DEFAULT_MESSAGES: z.core.ParseContext<Issue> = { error: defaultMess
  * Prefixes an issue's message with the field's name. All messages are worded to fit, as in "must be a
  * string".
  */
-function sentence(issue: Issue, of: Subject): string {
+function formatIssue(issue: Issue, of: Subject): string {
   const isMissing = issue.code !== "custom" && issue.input === undefined;
   return `${fieldName(issue.path) || of.name} ${isMissing ? "is missing: it " : ""}${issue.message}`;
 }
 
 function fieldErrors(issues: readonly Issue[], of: Subject): readonly FieldError[] {
-  return issues
-    .slice(0, ERRORS_SHOWN_MAX)
-    .map((issue) => ({ pointer: `${of.pointer ?? ""}${pointer(issue.path)}`, detail: sentence(issue, of) }));
+  return issues.slice(0, ERRORS_SHOWN_MAX).map((issue) => ({
+    pointer: `${of.pointer ?? ""}${pointer(issue.path)}`,
+    detail: formatIssue(issue, of),
+  }));
 }
 
 export function invalid(errors: readonly FieldError[]): Problem {
@@ -131,7 +132,7 @@ export function invalid(errors: readonly FieldError[]): Problem {
   return problem("invalid-request", `${detail}${more}`, { errors });
 }
 
-const TOO_MUCH: FieldError = {
+const TOO_COMPLEX: FieldError = {
   pointer: "",
   detail: "the body is nested too deeply or has too many invalid fields; send a smaller or simpler one",
 };
@@ -141,7 +142,7 @@ const TOO_MUCH: FieldError = {
  * if none is required.
  */
 function outline(schema: z.core.$ZodType): string {
-  const { def } = (unwrapped(schema) as z.core.$ZodTypes)._zod;
+  const { def } = (unwrapSchema(schema) as z.core.$ZodTypes)._zod;
   if (def.type === "record") return `{"NAME": ${outline(def.valueType)}}`;
   if (def.type !== "object") return { string: '"…"', array: "[…]" }[def.type as string] ?? "…";
   const fields = Object.entries(def.shape);
@@ -167,7 +168,7 @@ export function validate<Schema extends z.ZodType>(
   of: Subject = BODY,
 ): Result<z.output<Schema>> {
   const result = tryParse(schema, value);
-  if (result === undefined) return { ok: false, problem: invalid([TOO_MUCH]) };
+  if (result === undefined) return { ok: false, problem: invalid([TOO_COMPLEX]) };
   if (result.success) return { ok: true, value: result.data };
   const { errors, ...wrong } = invalid(fieldErrors(result.error.issues, of));
   return { ok: false, problem: of.pointer === undefined ? wrong : { ...wrong, ...(errors && { errors }) } };
@@ -178,7 +179,7 @@ export function validateBody<Schema extends z.ZodType>(
   schema: Schema,
   value: unknown,
 ): Result<z.output<Schema>> {
-  return validate(schema, tidied(value, schema));
+  return validate(schema, normalizeNulls(value, schema));
 }
 
 /** Maps the names of fields to functions that replace an invalid value. A function that returns undefined drops the field. */
@@ -186,7 +187,7 @@ export type Repairs = Readonly<Record<string, (invalid: unknown) => unknown>>;
 
 /** Applies `repairs` to the invalid fields of `body` in place, and returns a warning for each repair. */
 export function repairFields(schema: z.ZodType, body: unknown, repairs: Repairs): readonly string[] {
-  const issues = tryParse(schema, tidied(body, schema))?.error?.issues ?? [];
+  const issues = tryParse(schema, normalizeNulls(body, schema))?.error?.issues ?? [];
   return issues.flatMap((issue) => {
     const depth = issue.path.findIndex((step) => Object.hasOwn(repairs, step));
     if (depth < 0) return [];
@@ -195,6 +196,6 @@ export function repairFields(schema: z.ZodType, body: unknown, repairs: Repairs)
     for (const step of issue.path.slice(0, depth)) fields = fields[step] as typeof fields;
     fields[name] = repairs[name]?.(fields[name]);
     const field = fieldName(issue.path.slice(0, depth + 1));
-    return `${sentence(issue, BODY)}, so ${field} was ${fields[name] === undefined ? "ignored" : "corrected"}`;
+    return `${formatIssue(issue, BODY)}, so ${field} was ${fields[name] === undefined ? "ignored" : "corrected"}`;
   });
 }

@@ -77,7 +77,7 @@ const REASONS: { readonly [For in Wait["for"]]: (task: Task, wait: Wait) => stri
 
 const FAULTS = { machine: "a problem with that machine", transient: "a temporary error" } as const;
 
-function faultSentence({ worker_id, cause, excused }: NonNullable<Wait["fault"]>): string {
+function faultMessage({ worker_id, cause, excused }: NonNullable<Wait["fault"]>): string {
   return excused
     ? `The last attempt failed on ${worker_id}. Other tasks are failing too, so it doesn't count toward max_attempts.`
     : `The last attempt failed on ${worker_id} because of ${FAULTS[cause]}, so it doesn't count toward max_attempts.`;
@@ -86,7 +86,7 @@ function faultSentence({ worker_id, cause, excused }: NonNullable<Wait["fault"]>
 /** The reasons for waiting that can result from a failed attempt. */
 const AFTER_FAILURE: readonly Wait["for"][] = ["retry", "other-worker", "paused-worker", "turn"];
 
-function failureSentences(
+function failureMessages(
   { circuit, circuit_type, error = "" }: Task,
   { fault, for: cause }: Wait,
 ): readonly string[] {
@@ -96,7 +96,7 @@ function failureSentences(
     return [
       `${fault.worker_id} found a problem with the input or the circuit's files, which another attempt has to confirm.`,
     ];
-  const sentences = fault ? [faultSentence(fault)] : [];
+  const sentences = fault ? [faultMessage(fault)] : [];
   const gotNoProof = (code === "no-proof" || code === "proof-invalid") && AFTER_FAILURE.includes(cause);
   const isUnexplained = fault ? fault.excused : gotNoProof;
   if (isUnexplained && factsOf(circuit_type)?.input === "signals")
@@ -107,16 +107,16 @@ function failureSentences(
   return sentences;
 }
 
-function interruptionSentence(count: number): string {
+function interruptionMessage(count: number): string {
   return `The task was moved to the back of the queue, because pool shutdowns interrupted it ${count} times. Check whether the proof causes machines to be evicted, or takes longer than they stay up.`;
 }
 
 export function renderWaiting(task: Task, wait: Wait): Waiting {
   const { until, fault, interruptions, note } = wait;
   const sentences = [
-    ...failureSentences(task, wait),
+    ...failureMessages(task, wait),
     REASONS[wait.for](task, wait),
-    interruptions && interruptionSentence(interruptions),
+    interruptions && interruptionMessage(interruptions),
     note && `The worker reports: ${validText(note)}`,
   ];
   return {

@@ -1,14 +1,14 @@
 /** Schemas for workers and leases. */
 
 import * as z from "zod";
-import { countedFirst } from "../proofs/systems/fields.ts";
+import { boundedRecord } from "../proofs/systems/fields.ts";
 import {
   FAILURE_CAUSES,
   LEASE_PERIODS_UNTIL_DEAD,
   LEASE_PHASES,
   LEASES_MAX,
 } from "../state-machine/records.ts";
-import { shortened } from "../state-machine/shortened.ts";
+import { truncateMiddle } from "../state-machine/shortened.ts";
 import type * as shown from "../state-machine/views.ts";
 import { CALCULATOR_DIGITS } from "./constants.ts";
 import {
@@ -32,7 +32,7 @@ const workerStates = ["active", "suspect", "dead"] as const;
 
 const LABELS_MAX = 32;
 
-const labels = countedFirst(LABELS_MAX, "fields", z.record(z.string().min(1).max(64), z.string().max(256)));
+const labels = boundedRecord(LABELS_MAX, "fields", z.record(z.string().min(1).max(64), z.string().max(256)));
 
 const PROBLEMS_MAX = 16;
 const NOTE_CHARACTERS_MAX = 300;
@@ -41,13 +41,13 @@ const NOTE_CHARACTERS_MAX = 300;
  * A human-readable message. We truncate long ones, because rejecting the request would lose the message
  * entirely.
  */
-const note = z.string().overwrite((text) => shortened(text, NOTE_CHARACTERS_MAX));
+const note = z.string().overwrite((text) => truncateMiddle(text, NOTE_CHARACTERS_MAX));
 
 const problem = z.object({ circuit: identifier.optional(), reason: note }).meta({ id: "WorkerProblem" });
 
 const CIRCUITS_MAX = 100;
 
-const changeCosts = countedFirst(CIRCUITS_MAX, "fields", z.record(identifier, z.number().min(0)))
+const changeCosts = boundedRecord(CIRCUITS_MAX, "fields", z.record(identifier, z.number().min(0)))
   .optional()
   .describe(
     "For each circuit, how many milliseconds this worker would need to load its key and files. The scheduler uses this to switch the worker between circuits less often.",
@@ -247,7 +247,7 @@ export const heartbeat = z.object({
 });
 export type HeartbeatRequest = z.input<typeof heartbeat>;
 
-export const heartbeatAnswer = z.object({
+export const heartbeatResponse = z.object({
   leases: z.array(
     z.object({
       lease_id: z.string(),
@@ -278,7 +278,7 @@ export const heartbeatAnswer = z.object({
   warnings,
   request_id: z.string(),
 });
-export type HeartbeatAnswer = z.output<typeof heartbeatAnswer>;
+export type HeartbeatResponse = z.output<typeof heartbeatResponse>;
 
 export const completion = z.object({
   worker_id: identifier,
@@ -339,7 +339,7 @@ export const failure = z.object({
   error_code: identifier,
   message: z
     .string()
-    .overwrite((text) => shortened(text, MESSAGE_CHARACTERS_MAX))
+    .overwrite((text) => truncateMiddle(text, MESSAGE_CHARACTERS_MAX))
     .default("")
     .describe("Long messages are truncated in the middle. Don't include private inputs."),
   retryable: z.boolean().default(true),
@@ -468,7 +468,7 @@ export const workerView = z
   .meta({ id: "Worker" });
 export type WorkerView = z.output<typeof workerView>;
 
-export const workerAnswer = workerView.extend({ request_id: z.string() }).meta({ id: "WorkerAnswer" });
+export const workerResponse = workerView.extend({ request_id: z.string() }).meta({ id: "WorkerAnswer" });
 export const workerList = listOf(workerView).meta({ id: "WorkerList" });
 
 export const workerParameters = z.object({ consistency: consistencyParameter });

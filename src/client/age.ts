@@ -45,13 +45,13 @@ export async function parseIdentities(
   const text = typeof content === "string" ? content : decodeText(content);
   const identities = new Map<string, string>();
   const skipped: string[] = [];
-  let in_ssh_key = false;
+  let inSshKey = false;
   for (const [index, spaced] of text.split(/\r\n?|\n/).entries()) {
     const line = spaced.trim();
     const [, kind] = OTHER_KINDS.find(([pattern]) => pattern.test(line)) ?? [];
     if (kind !== undefined) skipped.push(`has ${kind} on line ${index + 1}, but ${X25519_ONLY}`);
-    const isIgnored = in_ssh_key || kind !== undefined || line === "" || line.startsWith("#");
-    if (line.startsWith("-----")) in_ssh_key = kind !== undefined;
+    const isIgnored = inSshKey || kind !== undefined || line === "" || line.startsWith("#");
+    if (line.startsWith("-----")) inSshKey = kind !== undefined;
     if (isIgnored) continue;
     const isKey = line.startsWith("AGE-SECRET-KEY-1");
     const recipient = isKey ? await identityToRecipient(line).catch(() => undefined) : undefined;
@@ -68,7 +68,7 @@ export async function parseIdentities(
  * The last recipient that passed validation. Validating costs as much as sealing a task, and most programs
  * use only one recipient.
  */
-let last_recipient: string | undefined;
+let lastRecipient: string | undefined;
 
 /**
  * Whether `text` is an age recipient with a valid checksum. We discard the library's errors, because they
@@ -76,13 +76,13 @@ let last_recipient: string | undefined;
  */
 export async function isRecipient(text: string): Promise<boolean> {
   if (!/^age1[a-z0-9]{58}$/.test(text)) return false;
-  if (text === last_recipient) return true;
-  const is_valid = await encryptText("", text).then(
+  if (text === lastRecipient) return true;
+  const isValid = await encryptText("", text).then(
     () => true,
     () => false,
   );
-  if (is_valid) last_recipient = text;
-  return is_valid;
+  if (isValid) lastRecipient = text;
+  return isValid;
 }
 
 async function encrypterFor(recipient: string) {

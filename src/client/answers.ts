@@ -5,7 +5,7 @@
  */
 import type { FieldError } from "../api/problem.ts";
 import { isProblemCode } from "../api/problem-codes.ts";
-import { isTransientStatus, retryAfterMs } from "./backoff.ts";
+import { isTransientStatus, parseRetryAfterMs } from "./backoff.ts";
 import { ClientError } from "./errors.ts";
 
 export interface Content {
@@ -23,7 +23,7 @@ type Test = (response: Response, content?: Content) => boolean;
 
 const contents = new WeakMap<Response, Content>();
 
-function parsed(text: string): Content {
+function parseContent(text: string): Content {
   try {
     return { text, value: JSON.parse(text) };
   } catch {
@@ -32,8 +32,8 @@ function parsed(text: string): Content {
 }
 
 /** Reads and parses a response body. The result is cached, so this can be called more than once. */
-export async function contentOf(response: Response): Promise<Content> {
-  const content = contents.get(response) ?? parsed(await response.text());
+export async function readContent(response: Response): Promise<Content> {
+  const content = contents.get(response) ?? parseContent(await response.text());
   contents.set(response, content);
   return content;
 }
@@ -44,30 +44,31 @@ const ERROR_CHARACTERS_MAX = 2 ** 20;
  * Reads the start of an error response. We limit the size, because another server's response could be
  * arbitrarily long.
  */
-export async function startOf(response: Response): Promise<Content> {
+export async function readErrorBody(response: Response): Promise<Content> {
   const reader = response.body?.pipeThrough(new TextDecoderStream()).getReader();
   let text = "";
   for (let next = await reader?.read(); next?.value !== undefined; next = await reader?.read()) {
     text += next.value;
     if (text.length > ERROR_CHARACTERS_MAX) await reader?.cancel();
   }
-  return parsed(text);
+  return parseContent(text);
 }
 
 /**
  * Whether a custom `fetch` constructed the response without a server, as a test mock would. Its body may omit
  * fields.
  */
-const isMadeUp = ({ url, headers }: Response): boolean => !url && !headers.has("date");
-const isStamped = (response: Response): boolean => response.headers.has("x-request-id") || isMadeUp(response);
+const isMocked = ({ url, headers }: Response): boolean => !url && !headers.has("date");
+const hasRequestId = (response: Response): boolean =>
+  response.headers.has("x-request-id") || isMocked(response);
 
 export function isExpected(expected: Expected, response: Response, content?: Content): boolean {
   if (typeof expected !== "string") return expected(response, content);
-  return content?.value !== undefined && (expected in Object(content.value) || isMadeUp(response));
+  return content?.value !== undefined && (expected in Object(content.value) || isMocked(response));
 }
 
 export const NO_CONTENT: Expected = (response, content) =>
-  response.status === 204 ? isStamped(response) : isMadeUp(response) && content?.value !== undefined;
+  response.status === 204 ? hasRequestId(response) : isMocked(response) && content?.value !== undefined;
 
 /**
  * Recognizes a response by its content type. Use this for streams, and for bodies without a distinctive
@@ -78,9 +79,9 @@ export const NO_CONTENT: Expected = (response, content) =>
 export function ofType(type: string): Test {
   return (response, content) => {
     const given = response.headers.get("content-type") ?? "";
-    if (!given.includes(type) && (!isMadeUp(response) || given.includes("html"))) return false;
+    if (!given.includes(type) && (!isMocked(response) || given.includes("html"))) return false;
     if (content === undefined) return true;
-    return isStamped(response) && (type === "json" ? content.value !== undefined : content.text !== "");
+    return hasRequestId(response) && (type === "json" ? content.value !== undefined : content.text !== "");
   };
 }
 
@@ -90,7 +91,7 @@ export function hashOf({ headers }: Response): string | undefined {
 }
 
 export const FILE: Expected = (response) =>
-  hashOf(response) !== undefined || (isMadeUp(response) && ofType("octet-stream")(response));
+  hashOf(response) !== undefined || (isMocked(response) && ofType("octet-stream")(response));
 
 const PROXY_LIMIT =
   "a proxy in front of the cluster limits the size of requests; raise that limit to 100 MB (client_max_body_size in nginx)";
@@ -104,7 +105,11 @@ const USE_A_BINDING =
  * Summarizes an unexpected response in one line. We redact the token and drop a redirect's query string,
  * because a page may echo the request's headers, and a login URL may contain a token too.
  */
-function described({ status, headers, type }: Response, text: string, token: string | undefined): string {
+function describeResponse(
+  { status, headers, type }: Response,
+  text: string,
+  token: string | undefined,
+): string {
   if (status === 413) return PROXY_LIMIT;
   if (WORKER_TO_WORKER.test(text)) return USE_A_BINDING;
   const location = status >= 300 && status < 400 ? headers.get("location") : null;
@@ -135,20 +140,20 @@ export function errorFrom(
   const body: Readonly<Record<string, unknown>> = Object(value);
   // Ignore Retry-After for other statuses. Cloudflare's 502 and 504 pages ask for a minute or two, even
   // though the next request usually succeeds.
-  const retry_after_ms =
-    status === 429 || status === 503 ? retryAfterMs(response.headers.get("retry-after")) : undefined;
-  const is_problem =
+  const retryAfterMs =
+    status === 429 || status === 503 ? parseRetryAfterMs(response.headers.get("retry-after")) : undefined;
+  const isProblem =
     body.type === undefined
-      ? typeof body.retryable === "boolean" || isMadeUp(response)
+      ? typeof body.retryable === "boolean" || isMocked(response)
       : body.type === `urn:troika:problem:${body.code}`;
-  if (response.ok || !is_problem || !isProblemCode(body.code)) {
+  if (response.ok || !isProblem || !isProblemCode(body.code)) {
     return new ClientError({
       code: "unexpected-answer",
       status,
-      message: `${url} returned HTTP ${status}, but not from Troika (check the address and any proxy): ${described(response, text, token)}`,
+      message: `${url} returned HTTP ${status}, but not from Troika (check the address and any proxy): ${describeResponse(response, text, token)}`,
       // Some proxies return 404 while they have no backend available.
       retryable: (status === 404 || isTransientStatus(status)) && !WORKER_TO_WORKER.test(text),
-      retry_after_ms,
+      retry_after_ms: retryAfterMs,
     });
   }
   return new ClientError({
@@ -160,6 +165,6 @@ export function errorFrom(
     founding_id: typeof body.founding_id === "string" ? body.founding_id : undefined,
     import_age_ms: typeof body.import_age_ms === "number" ? body.import_age_ms : undefined,
     errors: Array.isArray(body.errors) ? (body.errors as readonly FieldError[]) : undefined,
-    retry_after_ms,
+    retry_after_ms: retryAfterMs,
   });
 }

@@ -14,15 +14,15 @@ export function backoff(
   failures: number,
   { first_ms = 100, max_ms = 2_000, retry_after_ms = 0 }: Backoff = {},
 ): number {
-  const own_ms = Math.min(first_ms * 2 ** failures, max_ms) * (0.75 + Math.random() / 2);
-  return Math.max(own_ms, retry_after_ms * (1 + Math.random() / 4));
+  const ownMs = Math.min(first_ms * 2 ** failures, max_ms) * (0.75 + Math.random() / 2);
+  return Math.max(ownMs, retry_after_ms * (1 + Math.random() / 4));
 }
 
 /** Caps `Retry-After`, because a proxy could ask us to wait for days. */
 const RETRY_AFTER_MS_MAX = 3_600_000;
 
 /** Parses a `Retry-After` header, which contains either a number of seconds or a date. */
-export function retryAfterMs(header: string | null | undefined): number | undefined {
+export function parseRetryAfterMs(header: string | null | undefined): number | undefined {
   if (!header) return undefined;
   const ms = Number.isNaN(Number(header)) ? Date.parse(header) - Date.now() : Number(header) * 1_000;
   return Number.isNaN(ms) ? undefined : Math.min(Math.max(ms, 0), RETRY_AFTER_MS_MAX);

@@ -9,7 +9,7 @@ const ITEMS_MAX = 500;
  */
 const BYTES_MAX = 5 * 2 ** 20 - 11;
 
-function partsOf<Item>(items: readonly Item[]): readonly (readonly Item[])[] {
+function splitBatch<Item>(items: readonly Item[]): readonly (readonly Item[])[] {
   let part: Item[] = [];
   const parts = [part];
   let bytes = 0;
@@ -29,19 +29,19 @@ function partsOf<Item>(items: readonly Item[]): readonly (readonly Item[])[] {
  * Submits a batch in as many requests as necessary, and merges the responses. If a request fails, the tasks
  * from earlier requests still exist, and resubmitting the batch returns their IDs.
  */
-export async function inParts<Item>(
+export async function submitInParts<Item>(
   items: readonly Item[],
   key: string = crypto.randomUUID(),
   send: (part: readonly Item[], key: string) => Promise<BatchSubmitted>,
 ): Promise<BatchSubmitted> {
-  const [first = items, ...others] = Array.isArray(items) ? partsOf<Item>(items) : [];
-  let whole = await send(first, key);
+  const [first = items, ...others] = Array.isArray(items) ? splitBatch<Item>(items) : [];
+  let merged = await send(first, key);
   for (const part of others) {
-    const offset = whole.items.length;
-    const answer = await send(part, `${key}/${offset}`);
-    const moved = answer.items.map((item) => ({ ...item, index: offset + item.index }));
-    const warnings = [...new Set([...(whole.warnings ?? []), ...(answer.warnings ?? [])])];
-    whole = { ...answer, items: [...whole.items, ...moved], ...(warnings.length > 0 && { warnings }) };
+    const offset = merged.items.length;
+    const response = await send(part, `${key}/${offset}`);
+    const moved = response.items.map((item) => ({ ...item, index: offset + item.index }));
+    const warnings = [...new Set([...(merged.warnings ?? []), ...(response.warnings ?? [])])];
+    merged = { ...response, items: [...merged.items, ...moved], ...(warnings.length > 0 && { warnings }) };
   }
-  return whole;
+  return merged;
 }

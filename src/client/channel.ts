@@ -4,11 +4,11 @@
  * therefore be idempotent, either through its own ID or through an idempotency key.
  */
 import { isLoopback } from "../api/loopback.ts";
-import { transferMs } from "../api/transfer-time.ts";
-import { contentOf, type Expected, errorFrom, isExpected, NO_CONTENT, startOf } from "./answers.ts";
+import { transferTimeMs } from "../api/transfer-time.ts";
+import { readContent, type Expected, errorFrom, isExpected, NO_CONTENT, readErrorBody } from "./answers.ts";
 import { backoff } from "./backoff.ts";
 import { checkHeaders, encodeBody, notSent } from "./encode.ts";
-import { askedPause, ClientError, hasCode, isUncertain, isUntrusted, unreachable } from "./errors.ts";
+import { requestedDelayMs, ClientError, hasCode, isUncertain, isUntrusted, unreachable } from "./errors.ts";
 import type { Fallback } from "./fallback.ts";
 import {
   clusterFetch,
@@ -18,8 +18,8 @@ import {
   streamPart,
   warnOfWrongScheme,
 } from "./node-fetch.ts";
-import { following } from "./redirects.ts";
-import { SilentHosts } from "./silent-hosts.ts";
+import { fetchWithRedirects } from "./redirects.ts";
+import { HostProber } from "./silent-hosts.ts";
 import type { PartBody } from "./stalls.ts";
 
 export interface ClientOptions {
@@ -51,7 +51,7 @@ export const RETRY_FOR_MS = 15_000;
  * The timeout for one attempt. It is longer than the router's own timeout, so that we receive the router's
  * error.
  */
-const ANSWER_MS = 10_000;
+const RESPONSE_TIMEOUT_MS = 10_000;
 /**
  * A placeholder, since service bindings ignore the host. It must not be `localhost`, for which the cluster
  * skips rate limits and serves requests even if no tokens are configured.
@@ -116,9 +116,10 @@ export function fetchOf({ binding, fetch: own }: ClientOptions): typeof fetch {
 }
 
 /** Returns the timeout for an attempt that starts now. */
-function patienceOf({ wait_ms = 0, timeout }: Call, { body }: Prepared): number {
-  const usual_ms = wait_ms + ANSWER_MS + (typeof body === "string" ? transferMs(body.length) : 0);
-  return timeout ? Math.min(usual_ms, Math.max(0, timeout.at - Date.now()) + timeout.grace_ms) : usual_ms;
+function attemptTimeoutMs({ wait_ms = 0, timeout }: Call, { body }: Prepared): number {
+  const usualMs =
+    wait_ms + RESPONSE_TIMEOUT_MS + (typeof body === "string" ? transferTimeMs(body.length) : 0);
+  return timeout ? Math.min(usualMs, Math.max(0, timeout.at - Date.now()) + timeout.grace_ms) : usualMs;
 }
 
 export function authorization({ token }: ClientOptions): Readonly<Record<string, string>> {
@@ -163,17 +164,17 @@ function warnOfPlainHttp(urls: readonly string[]): void {
  * Sends a DELETE request. If an attempt's response is lost and the retry fails with `missing`, we assume that
  * the earlier attempt succeeded.
  */
-export async function deleting(
+export async function sendDelete(
   channel: Channel,
   call: Pick<Call, "path" | "signal" | "retry_for_ms">,
   missing: ClientError["code"],
 ): Promise<void> {
-  let may_be_deleted = false;
+  let mayBeDeleted = false;
   const onFailure = (error: ClientError): void => {
-    may_be_deleted ||= isUncertain(error);
+    mayBeDeleted ||= isUncertain(error);
   };
   await channel({ ...call, method: "DELETE", expects: NO_CONTENT, onFailure }).catch((error: unknown) => {
-    if (!may_be_deleted || !hasCode(error, missing)) throw error;
+    if (!mayBeDeleted || !hasCode(error, missing)) throw error;
   });
 }
 
@@ -181,17 +182,17 @@ export function createChannel(options: ClientOptions, fallback?: Fallback): Chan
   const urls = addresses(options);
   if (options.token !== undefined) warnOfPlainHttp(urls);
   const send = fetchOf(options);
-  const silentHosts = new SilentHosts(() => fallback?.known ?? urls, send);
+  const prober = new HostProber(() => fallback?.known ?? urls, send);
   /**
    * Calls that have already abandoned an unresponsive host. Each call does that only once, because the call
    * itself may be what keeps the host too busy to respond.
    */
-  const moved = new WeakSet<Call>();
+  const failedOver = new WeakSet<Call>();
   /** Calls with an attempt that timed out after their deadline. They aren't retried. */
   const overdue = new WeakSet<Call>();
   let preferred = 0;
 
-  function requestOf({ method, path, body, bytes, headers: more }: Call): Prepared {
+  function prepareRequest({ method, path, body, bytes, headers: more }: Call): Prepared {
     if (options.fetch === undefined && !urls.some((url) => /^(?:https?:|\/)/i.test(url))) {
       throw notSent(`the address ${urls[0]} must start with http:// or https://`);
     }
@@ -220,32 +221,37 @@ export function createChannel(options: ClientOptions, fallback?: Fallback): Chan
 
   async function attempt(url: string, call: Call, request: Prepared): Promise<Response | ClientError> {
     // A streamed upload times out when it stops making progress, instead of after a fixed time.
-    const is_watched = call.part !== undefined && isNodeFetch(send);
+    const isWatched = call.part !== undefined && isNodeFetch(send);
     const own = new AbortController();
-    const timeout_ms = patienceOf(call, request);
+    const timeoutMs = attemptTimeoutMs(call, request);
     const giveUp = (): void => {
       if (call.timeout !== undefined && Date.now() >= call.timeout.at) overdue.add(call);
-      own.abort(new Error(`no response within ${timeout_ms} ms`));
+      own.abort(new Error(`no response within ${timeoutMs} ms`));
     };
-    const timer = is_watched ? undefined : setTimeout(giveUp, timeout_ms);
-    const unwatch = moved.has(call)
+    const timer = isWatched ? undefined : setTimeout(giveUp, timeoutMs);
+    const unwatch = failedOver.has(call)
       ? undefined
-      : silentHosts.watch(url, (reason) => {
-          moved.add(call);
+      : prober.watch(url, (reason) => {
+          failedOver.add(call);
           fallback?.silent(url);
           own.abort(reason);
         });
     const signal = call.signal === undefined ? own.signal : AbortSignal.any([own.signal, call.signal]);
     try {
-      const response = await following(send, `${url}${pathOf(call.path)}`, () =>
+      const response = await fetchWithRedirects(send, `${url}${pathOf(call.path)}`, () =>
         withBody(call, { ...request, signal }, own),
       );
-      const is_wanted = response.ok || call.accept?.(response) === true;
+      const isWanted = response.ok || call.accept?.(response) === true;
       // Read the entire body here, so that a connection error partway through counts as a failed attempt.
-      const content = is_wanted && !call.streamed ? await contentOf(response) : undefined;
-      if (is_wanted && isExpected(call.expects ?? "request_id", response, content)) return response;
+      const content = isWanted && !call.streamed ? await readContent(response) : undefined;
+      if (isWanted && isExpected(call.expects ?? "request_id", response, content)) return response;
       const token = request.headers.authorization?.slice("Bearer ".length).trim();
-      return errorFrom(describeAddress(url, send), response, content ?? (await startOf(response)), token);
+      return errorFrom(
+        describeAddress(url, send),
+        response,
+        content ?? (await readErrorBody(response)),
+        token,
+      );
     } catch (cause) {
       call.signal?.throwIfAborted();
       if (call.part?.failure !== undefined) throw call.part.failure.error;
@@ -255,7 +261,7 @@ export function createChannel(options: ClientOptions, fallback?: Fallback): Chan
     } finally {
       if (timer !== undefined) clearTimeout(timer);
       unwatch?.();
-      if (is_watched) own.abort();
+      if (isWatched) own.abort();
     }
   }
 
@@ -263,7 +269,7 @@ export function createChannel(options: ClientOptions, fallback?: Fallback): Chan
    * Tries each address once, and returns the first successful response. If all fail, it prefers a server's
    * error to a connection error.
    */
-  async function round(
+  async function tryEachAddress(
     call: Call,
     request: Prepared,
     urls: readonly string[],
@@ -302,25 +308,25 @@ export function createChannel(options: ClientOptions, fallback?: Fallback): Chan
   }
 
   return async (call) => {
-    const request = requestOf(call);
+    const request = prepareRequest(call);
     const { retry_for_ms = options.retry_for_ms ?? RETRY_FOR_MS } = call;
     // The retry period starts at the first failure, because a long poll or an upload may run for a long time
     // before failing.
     let deadline: number | undefined;
     for (let failures = 0; ; failures++) {
-      const result = await (fallback?.send((urls) => round(call, request, urls), call.signal) ??
-        round(call, request, urls));
+      const result = await (fallback?.send((urls) => tryEachAddress(call, request, urls), call.signal) ??
+        tryEachAddress(call, request, urls));
       if (!(result instanceof ClientError)) return result;
       deadline ??= Date.now() + retry_for_ms;
-      const pause_ms = backoff(failures, { retry_after_ms: askedPause(result) });
+      const delayMs = backoff(failures, { retry_after_ms: requestedDelayMs(result) });
       if (!result.retryable || isUntrusted(result.cause) || overdue.has(call)) throw result;
       if (isWrongLocalScheme(result.cause, urls)) throw result;
-      const waits_ms = (call.repeat_until ?? 0) - Date.now();
-      const is_in_time = Date.now() + pause_ms <= deadline;
-      if (!is_in_time && waits_ms <= 0) throw result;
+      const waitsMs = (call.repeat_until ?? 0) - Date.now();
+      const isInTime = Date.now() + delayMs <= deadline;
+      if (!isInTime && waitsMs <= 0) throw result;
       warnOfWrongScheme(result);
       call.onTrouble?.(result.message);
-      await pause(is_in_time ? pause_ms : Math.min(pause_ms, waits_ms), call.signal);
+      await pause(isInTime ? delayMs : Math.min(delayMs, waitsMs), call.signal);
     }
   };
 }

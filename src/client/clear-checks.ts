@@ -7,7 +7,7 @@
 import type { PublicSignals } from "../proofs/systems/clear-signals.ts";
 import { ClientError } from "./errors.ts";
 
-interface Known {
+interface CircuitSignals {
   readonly signals: PublicSignals;
   readonly is_noir: boolean;
 }
@@ -16,15 +16,15 @@ interface Known {
  * The check to run for each sealed task. `seal` registers it here, which keeps its code out of the main
  * client bundle. The key is the body's `sealed` object, so shallow copies of the body are checked too.
  */
-export const clearChecks = new WeakMap<object, (circuit: Known) => void>();
+export const cleartextChecks = new WeakMap<object, (circuit: CircuitSignals) => void>();
 
-interface Described {
+interface CircuitDescription {
   readonly signals?: PublicSignals;
   readonly abi?: unknown;
   readonly retired?: unknown;
 }
 
-type ClearCheck<Options> = (circuit: string, task: unknown, options?: Options) => Promise<void>;
+type CleartextCheck<Options> = (circuit: string, task: unknown, options?: Options) => Promise<void>;
 
 /**
  * How long to cache a circuit's signals. `troika start --watch` can change them, but rebuilding and reloading
@@ -32,12 +32,12 @@ type ClearCheck<Options> = (circuit: string, task: unknown, options?: Options) =
  */
 const CACHE_MS = 500;
 
-export function clearCheck<Options>(
-  read: (circuit: string, options?: Options) => Promise<Described>,
-): ClearCheck<Options> {
-  const known = new Map<string, Known & { readonly expiresAt: number }>();
+export function createCleartextCheck<Options>(
+  read: (circuit: string, options?: Options) => Promise<CircuitDescription>,
+): CleartextCheck<Options> {
+  const known = new Map<string, CircuitSignals & { readonly expiresAt: number }>();
   return async (circuit, task, options) => {
-    const check = clearChecks.get(Object(task).sealed);
+    const check = cleartextChecks.get(Object(task).sealed);
     if (check === undefined) return;
     try {
       if (performance.now() >= (known.get(circuit)?.expiresAt ?? 0)) {

@@ -3,7 +3,7 @@
  * signal. Invalid arguments and problems with local files can also throw other errors.
  */
 
-import type { CircuitAnswer, CircuitDefinition, CircuitList, CircuitPaused } from "../api/circuits.ts";
+import type { CircuitResponse, CircuitDefinition, CircuitList, CircuitPaused } from "../api/circuits.ts";
 import type {
   Fault,
   FaultAction,
@@ -27,7 +27,7 @@ import type {
   UpgradeFinalized,
 } from "../api/members.ts";
 import type {
-  OperationAnswer,
+  OperationResponse,
   OperationFound,
   OperationState,
   OperationSubmission,
@@ -43,7 +43,7 @@ import type {
   MerkleSubmission,
   proofFiles,
   Submission,
-  TaskAnswer,
+  TaskResponse,
   TaskChanged,
   TaskView,
 } from "../api/tasks.ts";
@@ -52,7 +52,7 @@ import type {
   Completed,
   CompletionRequest,
   FailureRequest,
-  HeartbeatAnswer,
+  HeartbeatResponse,
   HeartbeatRequest,
   LeaseEnded,
   PullRequest,
@@ -118,33 +118,33 @@ export interface TaskCalls {
     options?: WriteOptions,
   ): Promise<Submission>;
   /** Returns a task. Set `wait` to wait up to that many seconds for it to finish. */
-  get(task_id: string, options?: ReadOptions & { readonly wait?: number }): Promise<TaskAnswer>;
+  get(taskId: string, options?: ReadOptions & { readonly wait?: number }): Promise<TaskResponse>;
   /**
    * Returns a task, with its proof typed as `Proof` (for example, `Groth16Proof`). Set `wait` to wait up to
    * that many seconds for it to finish.
    */
   get<Proof>(
-    task_id: string,
+    taskId: string,
     options?: ReadOptions & { readonly wait?: number },
-  ): Promise<WithProof<TaskAnswer, Proof>>;
+  ): Promise<WithProof<TaskResponse, Proof>>;
   /** Returns one page of matching tasks. A page may be empty and still have a `next_cursor`. */
   list(filter?: TaskFilter): Promise<List<TaskView>>;
   /** Iterates over all matching tasks, newest first. `limit` sets the page size. */
   listAll(filter?: TaskFilter): AsyncGenerator<TaskView, void>;
-  attempts(task_id: string, options?: ReadOptions): Promise<List<AttemptView>>;
+  attempts(taskId: string, options?: ReadOptions): Promise<List<AttemptView>>;
   /** Returns all of a task's parents and one page of its children, with their statuses. */
   relatives(
-    task_id: string,
+    taskId: string,
     options?: ReadOptions & { readonly limit?: number; readonly cursor?: string },
   ): Promise<Relatives>;
   /** Returns the tasks connected to this one through `after`, and the root cause of any failure. */
-  pipeline(task_id: string, options?: ReadOptions): Promise<Pipeline>;
+  pipeline(taskId: string, options?: ReadOptions): Promise<Pipeline>;
   /** Cancels a task. If a worker is running it, the worker is notified on its next heartbeat. */
-  cancel(task_id: string, options?: CallOptions): Promise<TaskChanged>;
+  cancel(taskId: string, options?: CallOptions): Promise<TaskChanged>;
   /** Requeues a failed, canceled or expired task. For a scheduled task, skips the remaining delay. */
-  retry(task_id: string, options?: CallOptions): Promise<TaskChanged>;
+  retry(taskId: string, options?: CallOptions): Promise<TaskChanged>;
   /** Deletes a finished task, including its input and proof. */
-  delete(task_id: string, options?: CallOptions): Promise<void>;
+  delete(taskId: string, options?: CallOptions): Promise<void>;
   /**
    * Submits multiple tasks, which may use different circuits. Large batches are split into several requests.
    * Each item is accepted or rejected individually.
@@ -163,14 +163,14 @@ export interface TaskCalls {
    * inputs or the verifying key.
    */
   proof(
-    task_id: string,
+    taskId: string,
     options?: ReadOptions & { readonly file?: (typeof proofFiles)[number] },
   ): Promise<unknown>;
   /**
    * Returns a task's proof, or the file selected by `file`, typed as `Content` (for example, `Groth16Proof`).
    */
   proof<Content>(
-    task_id: string,
+    taskId: string,
     options?: ReadOptions & { readonly file?: (typeof proofFiles)[number] },
   ): Promise<Content>;
   /**
@@ -180,29 +180,29 @@ export interface TaskCalls {
    * Use `Arguments` to match the types of your contract's ABI. It isn't checked at runtime.
    */
   calldata<Arguments extends readonly unknown[] = readonly ContractArgument[]>(
-    task_id: string,
+    taskId: string,
     options?: ReadOptions,
   ): Promise<Arguments>;
   /**
    * Waits for a task to finish, and returns it. After `timeout_ms` (60 seconds by default), returns the
    * unfinished task, so check its `status`.
    */
-  wait(task_id: string, options?: ReadOptions & { readonly timeout_ms?: number }): Promise<TaskAnswer>;
+  wait(taskId: string, options?: ReadOptions & { readonly timeout_ms?: number }): Promise<TaskResponse>;
   /**
    * Waits for a task to finish, and returns it with its proof typed as `Proof` (for example, `Groth16Proof`).
    * After `timeout_ms` (60 seconds by default), returns the unfinished task, so check its `status`.
    */
   wait<Proof>(
-    task_id: string,
+    taskId: string,
     options?: ReadOptions & { readonly timeout_ms?: number },
-  ): Promise<WithProof<TaskAnswer, Proof>>;
+  ): Promise<WithProof<TaskResponse, Proof>>;
   /**
    * Waits for multiple tasks, yields each task once as it finishes, and returns after the last one. Uses at
    * most four connections, regardless of the number of tasks. The IDs can come from a generator that is still
    * submitting tasks.
    */
   waitMany(
-    task_ids: Iterable<string> | AsyncIterable<string>,
+    taskIds: Iterable<string> | AsyncIterable<string>,
     options?: ReadOptions,
   ): AsyncGenerator<EndedTask, void>;
   /**
@@ -210,7 +210,7 @@ export interface TaskCalls {
    * example, `Groth16Proof`).
    */
   waitMany<Proof>(
-    task_ids: Iterable<string> | AsyncIterable<string>,
+    taskIds: Iterable<string> | AsyncIterable<string>,
     options?: ReadOptions,
   ): AsyncGenerator<WithProof<EndedTask, Proof>, void>;
 }
@@ -227,28 +227,28 @@ export interface WorkerFilter extends ReadOptions {
 export interface WorkerCalls {
   register(worker: Registration, options?: CallOptions): Promise<WithLeases<Registered>>;
   /** Leases tasks for a worker. Returns an empty list if none becomes available within `wait` seconds. */
-  pull(worker_id: string, pull: PullRequest, options?: CallOptions): Promise<readonly Lease[]>;
+  pull(workerId: string, pull: PullRequest, options?: CallOptions): Promise<readonly Lease[]>;
   /** Opens a socket on which the leader announces new tasks, until `signal` is aborted. */
-  hints(worker_id: string, boot_id: string, signal: AbortSignal): WorkHints;
-  heartbeat(worker_id: string, beat: HeartbeatRequest, options?: CallOptions): Promise<HeartbeatAnswer>;
+  hints(workerId: string, bootId: string, signal: AbortSignal): WorkHints;
+  heartbeat(workerId: string, beat: HeartbeatRequest, options?: CallOptions): Promise<HeartbeatResponse>;
   /**
    * Delivers the proof for a lease. Don't retry if it fails with `lease-unknown`, `lease-superseded`,
    * `proof-mismatch` or `proof-invalid`.
    */
   complete(
-    lease_id: string,
+    leaseId: string,
     completion: CompletionRequest,
     options?: CallOptions,
   ): Promise<WithLeases<Completed>>;
-  fail(lease_id: string, failure: FailureRequest, options?: CallOptions): Promise<LeaseEnded>;
+  fail(leaseId: string, failure: FailureRequest, options?: CallOptions): Promise<LeaseEnded>;
   release(
-    lease_id: string,
+    leaseId: string,
     release: { readonly worker_id: string },
     options?: CallOptions,
   ): Promise<LeaseEnded>;
-  drain(worker_id: string, options?: CallOptions): Promise<void>;
-  remove(worker_id: string, options?: CallOptions): Promise<void>;
-  get(worker_id: string, options?: ReadOptions): Promise<WorkerView>;
+  drain(workerId: string, options?: CallOptions): Promise<void>;
+  remove(workerId: string, options?: CallOptions): Promise<void>;
+  get(workerId: string, options?: ReadOptions): Promise<WorkerView>;
   list(filter?: WorkerFilter): Promise<List<WorkerView>>;
 }
 
@@ -314,11 +314,11 @@ export interface OperationCalls {
    * `operation-failed` if this attempt was rejected.
    */
   put(
-    operation_id: string,
+    operationId: string,
     operation: OperationSubmission,
     options?: CallOptions & { readonly wait?: number },
-  ): Promise<OperationAnswer>;
-  get(operation_id: string, options?: ReadOptions): Promise<OperationFound>;
+  ): Promise<OperationResponse>;
+  get(operationId: string, options?: ReadOptions): Promise<OperationFound>;
   list(filter?: OperationFilter): Promise<List<OperationView>>;
   /** Iterates over all stored operations in log order. */
   export(options?: ReadOptions): AsyncGenerator<OperationView, void>;
@@ -348,9 +348,9 @@ export interface CircuitCalls {
     options?: CircuitReadOptions & { readonly limit?: number; readonly cursor?: string },
   ): Promise<CircuitList>;
   /** Returns a circuit with its verifying key. */
-  get(circuit: string, options?: CircuitReadOptions): Promise<CircuitAnswer>;
+  get(circuit: string, options?: CircuitReadOptions): Promise<CircuitResponse>;
   /** Registers a circuit. Requires the operator role. */
-  put(circuit: string, definition: CircuitDefinition, options?: CallOptions): Promise<CircuitAnswer>;
+  put(circuit: string, definition: CircuitDefinition, options?: CallOptions): Promise<CircuitResponse>;
   /** Stops accepting new tasks for a circuit. To undo this, register the same definition again with `put`. */
   retire(circuit: string, options?: CallOptions): Promise<void>;
   /**
@@ -367,9 +367,9 @@ export interface ClusterCalls {
   get(options?: CallOptions): Promise<ClusterView>;
   /** Adds a learner. It receives the log but does not vote until it is promoted. */
   add(member: MemberAddition, options?: CallOptions): Promise<MemberChanged>;
-  promote(node_id: string, options?: CallOptions): Promise<MemberChanged>;
+  promote(nodeId: string, options?: CallOptions): Promise<MemberChanged>;
   /** Removes a replica. Throws `removal-unsafe` if the cluster couldn't keep working without it. */
-  remove(node_id: string, options?: CallOptions): Promise<MemberChanged>;
+  remove(nodeId: string, options?: CallOptions): Promise<MemberChanged>;
   transferLeadership(to?: string, options?: CallOptions): Promise<LeaderTransferred>;
   /**
    * Finalizes an upgrade by enabling the newest state machine version. After this, you can't roll back to an

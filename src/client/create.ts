@@ -1,13 +1,13 @@
 /** Implements the methods of the client: paths, queries and idempotency keys. */
 
 import { KEY_CHECK_MS_MAX, MS_PER_SIGNAL } from "../api/constants.ts";
-import type { List, TaskAnswer, TaskView } from "../api/tasks.ts";
-import { type Content, contentOf, type Expected, isExpected, NO_CONTENT, ofType } from "./answers.ts";
+import type { List, TaskResponse, TaskView } from "../api/tasks.ts";
+import { type Content, readContent, type Expected, isExpected, NO_CONTENT, ofType } from "./answers.ts";
 import { backupCalls } from "./backup.ts";
-import { inParts } from "./batch-parts.ts";
+import { submitInParts } from "./batch-parts.ts";
 import { parseCalldata } from "./calldata.ts";
-import { type Call, createChannel, deleting } from "./channel.ts";
-import { clearCheck } from "./clear-checks.ts";
+import { type Call, createChannel, sendDelete } from "./channel.ts";
+import { createCleartextCheck } from "./clear-checks.ts";
 import type {
   CallOptions,
   Client,
@@ -23,12 +23,12 @@ import { followEvents } from "./event-stream.ts";
 import type { Fallback } from "./fallback.ts";
 import { fileCalls } from "./files.ts";
 import { WorkHints } from "./hints.ts";
-import { idsOf, naming, namingEach } from "./holds.ts";
+import { idsOf, settleHoldsAfter, settleBatchHoldsAfter } from "./holds.ts";
 import { withLeases } from "./leases.ts";
 import { operationCalls } from "./operations.ts";
 import { pagesOf } from "./pages.ts";
 import { at, json, query } from "./paths.ts";
-import { submitting } from "./submitting.ts";
+import { submitStrictIfNeeded } from "./submitting.ts";
 import { waitForTask, waitForTasks } from "./task-waits.ts";
 import { logWarning } from "./warnings.ts";
 
@@ -51,7 +51,7 @@ const CALLDATA: Expected = (_, content) => parseCalldata(content?.text ?? "") !=
 const PULLED: Expected = (response, content) =>
   isExpected(response.status === 204 ? NO_CONTENT : "leases", response, content);
 
-function timeFor({ public_inputs }: { readonly public_inputs?: unknown }): Partial<Call> {
+function verificationTimeout({ public_inputs }: { readonly public_inputs?: unknown }): Partial<Call> {
   return { wait_ms: Array.isArray(public_inputs) ? MS_PER_SIGNAL * public_inputs.length : 0 };
 }
 
@@ -133,25 +133,25 @@ export function createClientWith(options: ClientOptions, fallback: Fallback | un
   }
 
   function getTask(
-    task_id: string,
+    taskId: string,
     options: ReadOptions & { readonly wait?: number } = {},
-  ): Promise<TaskAnswer> {
+  ): Promise<TaskResponse> {
     const { wait, consistency } = options;
-    const path = at`/api/v1/tasks/${task_id}` + query({ wait, consistency });
+    const path = at`/api/v1/tasks/${taskId}` + query({ wait, consistency });
     return get(path, "task_id", options, { wait_ms: (wait ?? 0) * 1_000 });
   }
 
   async function proofFile(
-    task_id: string,
+    taskId: string,
     file: string | undefined,
     expects: Expected,
     { consistency, signal, retry_for_ms }: ReadOptions = {},
   ): Promise<Content> {
-    const path = at`/api/v1/tasks/${task_id}/proof` + query({ consistency, file });
-    return contentOf(await channel({ method: "GET", path, expects, signal, retry_for_ms }));
+    const path = at`/api/v1/tasks/${taskId}/proof` + query({ consistency, file });
+    return readContent(await channel({ method: "GET", path, expects, signal, retry_for_ms }));
   }
 
-  const checkClear = clearCheck<CallOptions>((circuit, options) =>
+  const checkCleartext = createCleartextCheck<CallOptions>((circuit, options) =>
     get(at`/api/v1/circuits/${circuit}`, "name", options),
   );
 
@@ -163,10 +163,10 @@ export function createClientWith(options: ClientOptions, fallback: Fallback | un
     tasks: {
       submitMerkle: (task, options) => create("/api/v1/tasks/merkle", task, "task_id", options),
       submit: (circuit, body, options) =>
-        naming(
+        settleHoldsAfter(
           idsOf(Object(body).files),
-          submitting(at`/api/v1/tasks/${circuit}`, [body], async (path) => {
-            await checkClear(circuit, body, options);
+          submitStrictIfNeeded(at`/api/v1/tasks/${circuit}`, [body], async (path) => {
+            await checkCleartext(circuit, body, options);
             return create(path, body, "task_id", options);
           }),
         ),
@@ -178,84 +178,85 @@ export function createClientWith(options: ClientOptions, fallback: Fallback | un
           throw notSent("the name filter is undefined; omit it to list tasks with any name");
         for await (const { items } of pagesOf((from) => listTasks({ ...filter, ...from }))) yield* items;
       },
-      attempts: (task_id, options) => read(at`/api/v1/tasks/${task_id}/attempts`, "items", options),
-      pipeline: (task_id, options) => read(at`/api/v1/tasks/${task_id}/pipeline`, "request_id", options),
-      relatives: (task_id, { limit, cursor, ...options } = {}) =>
-        read(at`/api/v1/tasks/${task_id}/relatives`, "parents", options, { limit, cursor }),
-      async proof<Result>(task_id: string, { file, ...options }: Parameters<TaskCalls["proof"]>[1] = {}) {
-        const is_text = file === "calldata";
+      attempts: (taskId, options) => read(at`/api/v1/tasks/${taskId}/attempts`, "items", options),
+      pipeline: (taskId, options) => read(at`/api/v1/tasks/${taskId}/pipeline`, "request_id", options),
+      relatives: (taskId, { limit, cursor, ...options } = {}) =>
+        read(at`/api/v1/tasks/${taskId}/relatives`, "parents", options, { limit, cursor }),
+      async proof<Result>(taskId: string, { file, ...options }: Parameters<TaskCalls["proof"]>[1] = {}) {
+        const isText = file === "calldata";
         const { text, value } = await proofFile(
-          task_id,
+          taskId,
           file,
-          ofType(is_text ? "text/plain" : "json"),
+          ofType(isText ? "text/plain" : "json"),
           options,
         );
-        return (is_text ? text : value) as Result;
+        return (isText ? text : value) as Result;
       },
-      calldata: async <Arguments>(task_id: string, options?: ReadOptions) =>
-        parseCalldata((await proofFile(task_id, "calldata", CALLDATA, options)).text) as Arguments,
+      calldata: async <Arguments>(taskId: string, options?: ReadOptions) =>
+        parseCalldata((await proofFile(taskId, "calldata", CALLDATA, options)).text) as Arguments,
       batch: (items, options) =>
-        namingEach(
+        settleBatchHoldsAfter(
           items,
-          submitting("/api/v1/tasks/batch", items, async (path) => {
+          submitStrictIfNeeded("/api/v1/tasks/batch", items, async (path) => {
             for (const item of Array.isArray(items) ? items : [])
-              await checkClear(item?.circuit, item, options);
-            return inParts(items, options?.idempotency_key, (items, key) =>
+              await checkCleartext(item?.circuit, item, options);
+            return submitInParts(items, options?.idempotency_key, (items, key) =>
               create(path, { items }, "items", { ...options, idempotency_key: key }),
             );
           }),
         ),
       bulk: async (request, options) =>
         postJson("/api/v1/tasks/bulk", request, "matched", options, { wait_ms: BULK_MS }),
-      cancel: async (task_id, options) =>
-        postJson(at`/api/v1/tasks/${task_id}/cancel`, undefined, "task_id", options),
-      retry: async (task_id, options) =>
-        postJson(at`/api/v1/tasks/${task_id}/retry`, undefined, "task_id", options),
-      delete: (task_id, { signal, retry_for_ms } = {}) =>
-        deleting(channel, { path: at`/api/v1/tasks/${task_id}`, signal, retry_for_ms }, "task-not-found"),
-      wait: ((task_id: string, options: Parameters<typeof waitForTask>[2]) => {
+      cancel: async (taskId, options) =>
+        postJson(at`/api/v1/tasks/${taskId}/cancel`, undefined, "task_id", options),
+      retry: async (taskId, options) =>
+        postJson(at`/api/v1/tasks/${taskId}/retry`, undefined, "task_id", options),
+      delete: (taskId, { signal, retry_for_ms } = {}) =>
+        sendDelete(channel, { path: at`/api/v1/tasks/${taskId}`, signal, retry_for_ms }, "task-not-found"),
+      wait: ((taskId: string, options: Parameters<typeof waitForTask>[2]) => {
         for (const name in options)
           if (/^timeout(Ms)?$/.test(name)) onWarning(`${name} was ignored; use timeout_ms`);
-        return waitForTask(channel, task_id, options);
+        return waitForTask(channel, taskId, options);
       }) as TaskCalls["wait"],
       waitMany: waitForTasks.bind(undefined, channel) as TaskCalls["waitMany"],
     },
     workers: {
       register: async (worker, options) =>
         withLeases(await post("/api/v1/workers", worker, "leases", options)),
-      async pull(worker_id, pull, options) {
-        const wait_ms = (pull.wait ?? 0) * 1_000;
-        const response = await post(at`/api/v1/workers/${worker_id}/pull`, pull, PULLED, options, {
-          wait_ms,
+      async pull(workerId, pull, options) {
+        const waitMs = (pull.wait ?? 0) * 1_000;
+        const response = await post(at`/api/v1/workers/${workerId}/pull`, pull, PULLED, options, {
+          wait_ms: waitMs,
         });
         if (response.status === 204) return [];
         return (await withLeases(response)).leases;
       },
-      hints: (worker_id, boot_id, signal) => new WorkHints(options, { worker_id, boot_id }, signal, fallback),
-      heartbeat: async (worker_id, beat, options) =>
-        postJson(at`/api/v1/workers/${worker_id}/heartbeat`, beat, "leases", options),
-      complete: async (lease_id, completion, options) =>
+      hints: (workerId, bootId, signal) =>
+        new WorkHints(options, { worker_id: workerId, boot_id: bootId }, signal, fallback),
+      heartbeat: async (workerId, beat, options) =>
+        postJson(at`/api/v1/workers/${workerId}/heartbeat`, beat, "leases", options),
+      complete: async (leaseId, completion, options) =>
         withLeases(
-          await naming(
+          await settleHoldsAfter(
             idsOf([completion.proof]),
             post(
-              at`/api/v1/leases/${lease_id}/complete`,
+              at`/api/v1/leases/${leaseId}/complete`,
               completion,
               "task_id",
               options,
-              timeFor(completion),
+              verificationTimeout(completion),
             ),
           ),
         ),
-      fail: async (lease_id, failure, options) =>
-        postJson(at`/api/v1/leases/${lease_id}/fail`, failure, "task_id", options),
-      release: async (lease_id, release, options) =>
-        postJson(at`/api/v1/leases/${lease_id}/release`, release, "task_id", options),
-      async drain(worker_id, options) {
-        await postJson(at`/api/v1/workers/${worker_id}/drain`, {}, "draining", options);
+      fail: async (leaseId, failure, options) =>
+        postJson(at`/api/v1/leases/${leaseId}/fail`, failure, "task_id", options),
+      release: async (leaseId, release, options) =>
+        postJson(at`/api/v1/leases/${leaseId}/release`, release, "task_id", options),
+      async drain(workerId, options) {
+        await postJson(at`/api/v1/workers/${workerId}/drain`, {}, "draining", options);
       },
-      remove: async (worker_id, options) => remove(at`/api/v1/workers/${worker_id}`, options),
-      get: (worker_id, options) => read(at`/api/v1/workers/${worker_id}`, "worker_id", options),
+      remove: async (workerId, options) => remove(at`/api/v1/workers/${workerId}`, options),
+      get: (workerId, options) => read(at`/api/v1/workers/${workerId}`, "worker_id", options),
       list: ({ state, circuit, limit, cursor, ...options } = {}) =>
         read("/api/v1/workers", "items", options, { state, circuit, limit, cursor }),
     },
@@ -291,7 +292,7 @@ export function createClientWith(options: ClientOptions, fallback: Fallback | un
           retry_for_ms,
           wait_ms: KEY_CHECK_MS_MAX,
         });
-        return json(await naming(idsOf(Object(body).artifacts), sent));
+        return json(await settleHoldsAfter(idsOf(Object(body).artifacts), sent));
       },
       retire: async (circuit, options) => remove(at`/api/v1/circuits/${circuit}`, options),
       pause: async (circuit, options) =>
@@ -299,18 +300,18 @@ export function createClientWith(options: ClientOptions, fallback: Fallback | un
       resume: async (circuit, options) =>
         postJson(at`/api/v1/circuits/${circuit}/resume`, undefined, "paused", options),
       verify: async (check, options) =>
-        postJson("/api/v1/proofs/verify", check, "valid", options, timeFor(check)),
+        postJson("/api/v1/proofs/verify", check, "valid", options, verificationTimeout(check)),
     },
     cluster: {
       ...backupCalls(channel),
       get: (options) => get("/api/v1/cluster", "members", options),
       add: async (member, options) => postJson("/api/v1/cluster/members", member, "request_id", options),
-      promote: async (node_id, options) =>
-        postJson(at`/api/v1/cluster/members/${node_id}/promote`, undefined, "request_id", options),
-      async remove(node_id, { signal, retry_for_ms } = {}) {
-        const path = at`/api/v1/cluster/members/${node_id}`;
-        const wait_ms = REMOVAL_MS;
-        return json(await channel({ method: "DELETE", path, wait_ms, signal, retry_for_ms }));
+      promote: async (nodeId, options) =>
+        postJson(at`/api/v1/cluster/members/${nodeId}/promote`, undefined, "request_id", options),
+      async remove(nodeId, { signal, retry_for_ms } = {}) {
+        const path = at`/api/v1/cluster/members/${nodeId}`;
+        const waitMs = REMOVAL_MS;
+        return json(await channel({ method: "DELETE", path, wait_ms: waitMs, signal, retry_for_ms }));
       },
       transferLeadership: async (to, options) =>
         postJson("/api/v1/cluster/leader/transfer", to === undefined ? {} : { to }, "leader", options),
@@ -348,7 +349,7 @@ export function createClientWith(options: ClientOptions, fallback: Fallback | un
     async metrics(replica, { signal, retry_for_ms = 0 } = {}) {
       const path = replicaPath(replica, "/metrics");
       const expects = ofType("text/plain");
-      return (await contentOf(await channel({ method: "GET", path, expects, signal, retry_for_ms }))).text;
+      return (await readContent(await channel({ method: "GET", path, expects, signal, retry_for_ms }))).text;
     },
     async fault(replica, action, { delay_ms, drop_rate, ...options } = {}) {
       await postJson(at`/api/v1/faults/${replica}`, { action, delay_ms, drop_rate }, "request_id", options);

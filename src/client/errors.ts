@@ -74,7 +74,7 @@ export function isRefusal({ code, retryable, status }: ClientError): boolean {
  * Returns the server's requested retry delay, if we should honor it. We ignore it for errors such as
  * `no-leader`, because an election takes less than the one-second minimum of `Retry-After`.
  */
-export function askedPause({ code, retry_after_ms }: ClientError): number | undefined {
+export function requestedDelayMs({ code, retry_after_ms }: ClientError): number | undefined {
   return ["overloaded", "rate-limited", "unexpected-answer"].includes(code) ? retry_after_ms : undefined;
 }
 

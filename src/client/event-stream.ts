@@ -21,7 +21,7 @@ export async function* followEvents(
 ): AsyncGenerator<StreamedEvent, never> {
   const { consistency, include, signal, retry_for_ms } = options;
   let { after } = options;
-  let repeat_until: number | undefined;
+  let repeatUntil: number | undefined;
   for (let failures = 0; ; failures++) {
     const path = `/events${query({ after, include, consistency })}`;
     const headers = { accept: "text/event-stream" };
@@ -33,15 +33,15 @@ export async function* followEvents(
       expects: ofType("text/event-stream"),
       signal,
       retry_for_ms,
-      repeat_until,
+      repeat_until: repeatUntil,
     } as const;
     const response = await channel(call);
-    repeat_until = undefined;
-    for await (const { id, event, data } of untilCut(response, signal)) {
+    repeatUntil = undefined;
+    for await (const { id, event, data } of eventsUntilDisconnect(response, signal)) {
       after = id ?? after;
       // The cluster is up but has no leader. Wait for one indefinitely, unless the caller set `retry_for_ms`.
       if (event === "end" && data?.includes('"no-leader"') && retry_for_ms === undefined)
-        repeat_until = Number.POSITIVE_INFINITY;
+        repeatUntil = Number.POSITIVE_INFINITY;
       if (data === undefined || event === "end") continue;
       failures = 0;
       yield { ...(id === undefined ? {} : { id }), event: JSON.parse(data), text: data };
@@ -51,14 +51,14 @@ export async function* followEvents(
 }
 
 /** Yields the response's events, and returns normally if the connection drops. */
-async function* untilCut(
+async function* eventsUntilDisconnect(
   response: Response,
   signal: AbortSignal | undefined,
 ): AsyncGenerator<ServerSentEvent> {
   const body = bodyOf(response);
-  const heartbeat_ms = Number(response.headers.get(HEARTBEAT_HEADER)) || OLDER_HEARTBEAT_MS;
+  const heartbeatMs = Number(response.headers.get(HEARTBEAT_HEADER)) || OLDER_HEARTBEAT_MS;
   try {
-    yield* serverSentEvents(body, IDLE_HEARTBEATS * heartbeat_ms);
+    yield* serverSentEvents(body, IDLE_HEARTBEATS * heartbeatMs);
   } catch {
     signal?.throwIfAborted();
   }

@@ -7,16 +7,16 @@ import type { List } from "../api/tasks.ts";
 import { byteCount } from "../proofs/byte-count.ts";
 import { FILE, hashOf, NO_CONTENT } from "./answers.ts";
 import { backoff } from "./backoff.ts";
-import { type Channel, deleting, pause } from "./channel.ts";
+import { type Channel, sendDelete, pause } from "./channel.ts";
 import { notSent } from "./encode.ts";
-import { askedPause, ClientError, reasonOf } from "./errors.ts";
-import { holdsTaken, noteHold } from "./holds.ts";
+import { requestedDelayMs, ClientError, reasonOf } from "./errors.ts";
+import { forgetHolds, trackHold } from "./holds.ts";
 import {
   type FileSource,
   type Hash,
-  needsNode,
+  throwNodeRequired,
   type OpenFile,
-  ofNode,
+  nodeModule,
   sourceOf,
   writeAt,
 } from "./node-files.ts";
@@ -61,7 +61,7 @@ export interface UploadOptions extends TransferOptions {
   readonly resumable?: boolean;
 }
 
-type Repeated = Pick<TransferOptions, "signal" | "retry_for_ms">;
+type RetryOptions = Pick<TransferOptions, "signal" | "retry_for_ms">;
 
 export interface FileCalls {
   /**
@@ -80,44 +80,44 @@ export interface FileCalls {
    * Downloads a file to `path` (Node only). Nothing is written there until the hash has been verified. If the
    * download fails, call this again to resume it. `path` can also be a symbolic link, a pipe or a device.
    */
-  download(file_id: string, path: string, options?: TransferOptions): Promise<StoredFile>;
+  download(fileId: string, path: string, options?: TransferOptions): Promise<StoredFile>;
   /** Downloads an entire file into memory, and verifies its hash. */
-  bytes(file_id: string, options?: TransferOptions): Promise<Uint8Array>;
+  bytes(fileId: string, options?: TransferOptions): Promise<Uint8Array>;
   /** Streams a file starting at `offset`, and resumes if the connection drops. Doesn't verify the hash. */
   read(
-    file_id: string,
+    fileId: string,
     options?: TransferOptions & { readonly offset?: number },
   ): AsyncGenerator<Uint8Array, StoredFile>;
   /**
    * Returns the result of a parent task listed in a lease's `after`. It is either a stored file, or a proof
    * with its public values.
    */
-  result(task_id: string, options?: Repeated): Promise<TaskResult>;
+  result(taskId: string, options?: RetryOptions): Promise<TaskResult>;
   /**
    * Returns one page of this token's files, or of all files for an operator. A page may be empty and still
    * have a `next_cursor`.
    */
   list(
-    options?: Repeated & {
+    options?: RetryOptions & {
       readonly limit?: number;
       readonly cursor?: string;
       readonly consistency?: "linearizable" | "stale";
     },
   ): Promise<List<ListedFile>>;
   /** Deletes a file, releasing all its holds. Throws `file-in-use` if a task or circuit still uses it. */
-  delete(file_id: string, options?: Repeated): Promise<void>;
+  delete(fileId: string, options?: RetryOptions): Promise<void>;
   /**
    * Releases the hold from one `upload` call whose file you won't use after all. If nothing else needs the
    * file, it is deleted after `keep_ms`, or immediately by default.
    */
-  release(file_id: string, options?: Repeated & { readonly keep_ms?: number }): Promise<void>;
+  release(fileId: string, options?: RetryOptions & { readonly keep_ms?: number }): Promise<void>;
 }
 
 const RETRY_FOR_MS = 120_000;
 const KEEP_MS = 10 * 60_000;
 /** How long an interrupted upload can be resumed. This matches the lifetime of a hold. */
 const RESUMABLE_MS = 86_400_000;
-const PARTS_AT_ONCE = 4;
+const UPLOAD_CONCURRENCY = 4;
 /**
  * The timeout for uploading a part, which matches the router's. It also covers each step of hash
  * verification, which is faster.
@@ -147,7 +147,11 @@ export function requireStorable(bytes: number): void {
   throw new ClientError({ code: "too-large", status: 413, message, retryable: false });
 }
 
-async function feed(hash: Hash, source: FileSource, { signal, onProgress }: TransferOptions): Promise<Hash> {
+async function updateHash(
+  hash: Hash,
+  source: FileSource,
+  { signal, onProgress }: TransferOptions,
+): Promise<Hash> {
   let block: ArrayBuffer | undefined;
   for (let done = 0; done < source.size; done += HASHED_BYTES) {
     signal?.throwIfAborted();
@@ -164,8 +168,8 @@ async function feed(hash: Hash, source: FileSource, { signal, onProgress }: Tran
  */
 export async function sha256Of(source: FileSource, options: TransferOptions): Promise<string> {
   requireStorable(source.size);
-  const hash = ofNode("crypto")?.createHash("sha256");
-  if (hash !== undefined) return (await feed(hash, source, options)).digest("hex");
+  const hash = nodeModule("crypto")?.createHash("sha256");
+  if (hash !== undefined) return (await updateHash(hash, source, options)).digest("hex");
   const digest = await crypto.subtle.digest("SHA-256", await source.slice(0, source.size).arrayBuffer());
   return Array.from(new Uint8Array(digest), (byte) => byte.toString(16).padStart(2, "0")).join("");
 }
@@ -179,7 +183,7 @@ function sizeOf({ headers }: Response, start: number): number {
   return Number(headers.get("content-range")?.split("/")[1] ?? start + Number(length ?? Number.NaN));
 }
 
-function checked(file: StoredFile, sha256: string): StoredFile {
+function verifyHash(file: StoredFile, sha256: string): StoredFile {
   if (sha256 === file.sha256) return file;
   const message = `the download of file ${file.file_id} has the wrong SHA-256, so it was deleted. Try downloading it again`;
   throw new ClientError({ code: "hash-mismatch", status: 0, message, retryable: false });
@@ -193,13 +197,13 @@ function isResumable(error: unknown): boolean {
   return !(error instanceof ClientError) || error.retryable || error.code === "unexpected-answer";
 }
 
-export function fileCalls(channel: Channel, default_retry_ms = RETRY_FOR_MS): FileCalls {
+export function fileCalls(channel: Channel, defaultRetryMs = RETRY_FOR_MS): FileCalls {
   async function sendParts(
     source: FileSource,
     { file_id, part_bytes, missing }: FileUpload,
     options: TransferOptions,
   ): Promise<void> {
-    const { retry_for_ms = default_retry_ms, onProgress, onTrouble } = options;
+    const { retry_for_ms = defaultRetryMs, onProgress, onTrouble } = options;
     const total = source.size;
     let done = missing.reduce((rest, part) => rest - Math.min(part_bytes, total - part * part_bytes), total);
     onProgress?.({ phase: "uploading", done, total });
@@ -212,7 +216,7 @@ export function fileCalls(channel: Channel, default_retry_ms = RETRY_FOR_MS): Fi
         source.slice(start + from, start + to).arrayBuffer(spares.pop()),
       );
     const left = new Map(missing.map((index) => [index, bodyOf(index * part_bytes)]));
-    const send = async ([index, part]: readonly [number, PartBody], retry_for_ms: number): Promise<void> => {
+    const send = async ([index, part]: readonly [number, PartBody], retryForMs: number): Promise<void> => {
       const path = at`/api/v1/files/${file_id}/parts/${String(index)}`;
       await channel({
         method: "PUT",
@@ -221,7 +225,7 @@ export function fileCalls(channel: Channel, default_retry_ms = RETRY_FOR_MS): Fi
         expects: "file_id",
         wait_ms: REQUEST_MS,
         signal,
-        retry_for_ms,
+        retry_for_ms: retryForMs,
         onTrouble,
       });
       spares.push(...part.buffers.splice(0));
@@ -230,30 +234,30 @@ export function fileCalls(channel: Channel, default_retry_ms = RETRY_FOR_MS): Fi
       onProgress?.({ phase: "uploading", done, total });
     };
     const untried = [...left].values();
-    let trouble: ClientError | undefined;
-    const sendUntilTrouble = async (): Promise<void> => {
-      for (const part of untried) if (trouble === undefined) await send(part, 0);
+    let retryableError: ClientError | undefined;
+    const sendUntilError = async (): Promise<void> => {
+      for (const part of untried) if (retryableError === undefined) await send(part, 0);
     };
-    const note = (error: unknown): void => {
-      if (error instanceof ClientError && error.retryable && retry_for_ms > 0) trouble = error;
+    const recordError = (error: unknown): void => {
+      if (error instanceof ClientError && error.retryable && retry_for_ms > 0) retryableError = error;
       else failed.abort(error);
     };
     // On a slow link, concurrent parts can all exceed a proxy's timeout. So after a failure, send them one at
     // a time.
-    const sendSingly = async (cause: ClientError): Promise<void> => {
+    const sendSequentially = async (cause: ClientError): Promise<void> => {
       onTrouble?.(cause.message);
-      await pause(Math.min(backoff(0, { retry_after_ms: askedPause(cause) }), retry_for_ms), signal);
+      await pause(Math.min(backoff(0, { retry_after_ms: requestedDelayMs(cause) }), retry_for_ms), signal);
       for (const part of left) await send(part, retry_for_ms);
     };
-    await Promise.all(Array.from({ length: PARTS_AT_ONCE }, () => sendUntilTrouble().catch(note)));
-    if (trouble !== undefined && !signal.aborted)
-      await sendSingly(trouble).catch((error) => failed.abort(error));
+    await Promise.all(Array.from({ length: UPLOAD_CONCURRENCY }, () => sendUntilError().catch(recordError)));
+    if (retryableError !== undefined && !signal.aborted)
+      await sendSequentially(retryableError).catch((error) => failed.abort(error));
     // `file-complete` isn't a failure. It means that another process finished uploading the same contents.
     if ((signal.reason as ClientError | undefined)?.code !== "file-complete") signal.throwIfAborted();
   }
 
   async function finish(source: FileSource, opened: FileUpload, options: TransferOptions): Promise<void> {
-    const { signal, retry_for_ms = default_retry_ms, onProgress, onTrouble } = options;
+    const { signal, retry_for_ms = defaultRetryMs, onProgress, onTrouble } = options;
     await sendParts(source, opened, options);
     const path = at`/api/v1/files/${opened.file_id}/complete`;
     for (let check = { complete: opened.complete, checked_bytes: 0 }; !check.complete; ) {
@@ -272,11 +276,11 @@ export function fileCalls(channel: Channel, default_retry_ms = RETRY_FOR_MS): Fi
     }
   }
 
-  async function endHold(
-    file_id: string,
+  async function releaseHold(
+    fileId: string,
     { keep_ms, signal, retry_for_ms }: Parameters<FileCalls["release"]>[1] = {},
   ): Promise<void> {
-    const path = at`/api/v1/files/${file_id}/release`;
+    const path = at`/api/v1/files/${fileId}/release`;
     const headers = { "idempotency-key": crypto.randomUUID() };
     await channel({
       method: "POST",
@@ -289,17 +293,17 @@ export function fileCalls(channel: Channel, default_retry_ms = RETRY_FOR_MS): Fi
     });
   }
 
-  const upload: FileCalls["upload"] = async (content_or_path, options = {}) => {
-    const source = pathOrSource(content_or_path);
+  const upload: FileCalls["upload"] = async (contentOrPath, options = {}) => {
+    const source = pathOrSource(contentOrPath);
     if (typeof source === "string") {
-      const file = await (ofNode("fs/promises") ?? needsNode()).open(source, "r");
+      const file = await (nodeModule("fs/promises") ?? throwNodeRequired()).open(source, "r");
       try {
         return await upload(await sourceOf(file, source), options);
       } finally {
         await file.close();
       }
     }
-    const { signal, retry_for_ms = default_retry_ms, keep_ms = KEEP_MS, onTrouble } = options;
+    const { signal, retry_for_ms = defaultRetryMs, keep_ms = KEEP_MS, onTrouble } = options;
     const content = { sha256: options.sha256 ?? (await sha256Of(source, options)), bytes: source.size };
     const post = { method: "POST", signal, retry_for_ms, onTrouble } as const;
     const headers = { "idempotency-key": options.idempotency_key ?? crypto.randomUUID() };
@@ -312,21 +316,21 @@ export function fileCalls(channel: Channel, default_retry_ms = RETRY_FOR_MS): Fi
     } catch (error) {
       // Release our hold. Without an idempotency key, a call that resumes the upload will add its own.
       if (options.idempotency_key === undefined && (error as ClientError | undefined)?.code !== "unreachable")
-        await endHold(file_id, {
+        await releaseHold(file_id, {
           keep_ms: options.resumable === false ? 0 : RESUMABLE_MS,
           retry_for_ms: 0,
         }).catch(() => undefined);
       throw error;
     }
-    noteHold(file_id, (given = keep_ms) => endHold(file_id, { keep_ms: given }));
+    trackHold(file_id, (given = keep_ms) => releaseHold(file_id, { keep_ms: given }));
     return { file_id, ...content };
   };
 
-  const read: FileCalls["read"] = async function* (file_id, options = {}) {
-    const { signal, retry_for_ms = default_retry_ms, onProgress, onTrouble } = options;
+  const read: FileCalls["read"] = async function* (fileId, options = {}) {
+    const { signal, retry_for_ms = defaultRetryMs, onProgress, onTrouble } = options;
     const get = {
       method: "GET",
-      path: at`/api/v1/files/${file_id}`,
+      path: at`/api/v1/files/${fileId}`,
       streamed: true,
       expects: FILE,
       signal,
@@ -334,35 +338,35 @@ export function fileCalls(channel: Channel, default_retry_ms = RETRY_FOR_MS): Fi
       onTrouble,
     } as const;
     let done = options.offset ?? 0;
-    let failing_since: number | undefined;
+    let failingSince: number | undefined;
     // Start one byte early, because `offset` may be the end of the file and HTTP can't request an empty
     // range.
-    for (let asked = Math.max(done - 1, 0); ; asked = done) {
+    for (let rangeStart = Math.max(done - 1, 0); ; rangeStart = done) {
       const response = await channel({
         ...get,
-        headers: asked > 0 ? { range: `bytes=${asked}-` } : {},
+        headers: rangeStart > 0 ? { range: `bytes=${rangeStart}-` } : {},
       });
-      let position = response.status === 206 ? asked : 0;
+      let position = response.status === 206 ? rangeStart : 0;
       const total = sizeOf(response, position);
       const reader = (response.body as ReadableStream<Uint8Array> | null)?.getReader();
       const cancel = () => reader?.cancel().catch(() => undefined);
       let cause: unknown;
       try {
         while (reader !== undefined) {
-          const silent = setTimeout(() => {
+          const stallTimer = setTimeout(() => {
             cause = new Error(`no data arrived for ${stall.ms} ms`);
             void cancel();
           }, stall.ms);
           const next = await reader.read().catch((error: unknown) => {
             cause = error;
           });
-          clearTimeout(silent);
+          clearTimeout(stallTimer);
           if (next?.value === undefined) break;
           const fresh = next.value.subarray(done - position);
           position += next.value.length;
           if (fresh.length === 0) continue;
           done = position;
-          failing_since = undefined;
+          failingSince = undefined;
           yield fresh;
           onProgress?.({ phase: "downloading", done, total });
         }
@@ -371,40 +375,44 @@ export function fileCalls(channel: Channel, default_retry_ms = RETRY_FOR_MS): Fi
       }
       signal?.throwIfAborted();
       if (Number.isNaN(total) ? cause === undefined : position === total)
-        return { file_id, sha256: hashOf(response) ?? "", bytes: position };
-      failing_since ??= Date.now();
-      const failing_ms = Date.now() - failing_since;
-      if (failing_ms >= retry_for_ms) {
-        const message = `the download of file ${file_id} was interrupted after ${byteCount(done)}: ${reasonOf(cause ?? "the response ended early")}`;
+        return { file_id: fileId, sha256: hashOf(response) ?? "", bytes: position };
+      failingSince ??= Date.now();
+      const failingMs = Date.now() - failingSince;
+      if (failingMs >= retry_for_ms) {
+        const message = `the download of file ${fileId} was interrupted after ${byteCount(done)}: ${reasonOf(cause ?? "the response ended early")}`;
         throw new ClientError({ code: "unreachable", status: 0, message, retryable: true, cause });
       }
-      await pause(Math.min(50 + failing_ms, 2_000), signal);
+      await pause(Math.min(50 + failingMs, 2_000), signal);
     }
   };
 
-  const download: FileCalls["download"] = (file_id, path, options = {}) => {
+  const download: FileCalls["download"] = (fileId, path, options = {}) => {
     const fill = async (file: OpenFile): Promise<StoredFile> => {
       const begun = await sourceOf(file, path);
-      const hash = await feed((ofNode("crypto") ?? needsNode()).createHash("sha256"), begun, options);
-      const chunks = read(file_id, { ...options, offset: begun.size });
+      const hash = await updateHash(
+        (nodeModule("crypto") ?? throwNodeRequired()).createHash("sha256"),
+        begun,
+        options,
+      );
+      const chunks = read(fileId, { ...options, offset: begun.size });
       let next = await chunks.next();
       for (let position = begun.size; !next.done; next = await chunks.next()) {
         hash.update(next.value);
         await writeAt(file, next.value, position).catch((error: unknown) => chunks.throw(error));
         position += next.value.length;
       }
-      return checked(next.value, hash.digest("hex"));
+      return verifyHash(next.value, hash.digest("hex"));
     };
-    return save(path, encodeURIComponent(file_id), fill, isResumable);
+    return save(path, encodeURIComponent(fileId), fill, isResumable);
   };
 
-  const bytes: FileCalls["bytes"] = async (file_id, options = {}) => {
-    const chunks = read(file_id, options);
+  const bytes: FileCalls["bytes"] = async (fileId, options = {}) => {
+    const chunks = read(fileId, options);
     const parts: Uint8Array<ArrayBuffer>[] = [];
     let next = await chunks.next();
     for (; !next.done; next = await chunks.next()) parts.push(next.value as Uint8Array<ArrayBuffer>);
     const blob = new Blob(parts);
-    checked(next.value, await sha256Of(blob, { signal: options.signal }));
+    verifyHash(next.value, await sha256Of(blob, { signal: options.signal }));
     return new Uint8Array(await blob.arrayBuffer());
   };
 
@@ -413,11 +421,11 @@ export function fileCalls(channel: Channel, default_retry_ms = RETRY_FOR_MS): Fi
     download,
     bytes,
     read,
-    result: async (task_id, { signal, retry_for_ms = default_retry_ms } = {}) =>
+    result: async (taskId, { signal, retry_for_ms = defaultRetryMs } = {}) =>
       json(
         await channel({
           method: "GET",
-          path: at`/api/v1/tasks/${task_id}/result`,
+          path: at`/api/v1/tasks/${taskId}/result`,
           expects: "task_id",
           signal,
           retry_for_ms,
@@ -433,12 +441,16 @@ export function fileCalls(channel: Channel, default_retry_ms = RETRY_FOR_MS): Fi
           retry_for_ms,
         }),
       ),
-    async delete(file_id, { signal, retry_for_ms } = {}) {
-      await deleting(channel, { path: at`/api/v1/files/${file_id}`, signal, retry_for_ms }, "file-not-found");
+    async delete(fileId, { signal, retry_for_ms } = {}) {
+      await sendDelete(
+        channel,
+        { path: at`/api/v1/files/${fileId}`, signal, retry_for_ms },
+        "file-not-found",
+      );
     },
-    release(file_id, options) {
-      holdsTaken([file_id]);
-      return endHold(file_id, options);
+    release(fileId, options) {
+      forgetHolds([fileId]);
+      return releaseHold(fileId, options);
     },
   };
 }

@@ -16,7 +16,7 @@ const OVER = JSON.stringify({ type: "over" });
 const PING_MS = 3_000;
 /** The timeout for opening the socket. The router may need five seconds to find the leader. */
 const OPEN_MS = 6_000;
-const PAUSES = { first_ms: 500, max_ms: 30_000 };
+const RECONNECT_BACKOFF = { first_ms: 500, max_ms: 30_000 };
 
 /**
  * The subset of the WebSocket API that we use. Only Node supports custom headers; other runtimes ignore them.
@@ -41,7 +41,7 @@ export class WorkHints {
   readonly #signal: AbortSignal;
   readonly #fallback: Fallback | undefined;
   #open = false;
-  #news = false;
+  #hasNotification = false;
   #nextMessage = deferred<void>();
   #close = (): void => {};
   /** The number of notifications so far, including each time the socket opened or closed. */
@@ -59,9 +59,9 @@ export class WorkHints {
     this.#options = options;
     this.#path = at`/api/v1/workers/${worker_id}/hints` + query({ boot_id });
     this.#signal = signal;
-    signal.addEventListener("abort", () => this.#tell(), { once: true });
+    signal.addEventListener("abort", () => this.#notify(), { once: true });
     // Node 20 has no global `WebSocket`.
-    if (typeof Socket === "function") void this.#keep();
+    if (typeof Socket === "function") void this.#stayConnected();
   }
 
   /**
@@ -82,7 +82,7 @@ export class WorkHints {
 
   /** Marks all notifications so far as seen. Call this before pulling tasks. */
   heard(): void {
-    this.#news = false;
+    this.#hasNotification = false;
   }
 
   /** Resolves when the next message arrives, or when the socket opens or closes. */
@@ -95,25 +95,25 @@ export class WorkHints {
    * {@link heard}.
    */
   async news(): Promise<void> {
-    if (this.#news || this.#signal.aborted) return;
+    if (this.#hasNotification || this.#signal.aborted) return;
     await this.#nextMessage.promise;
   }
 
-  #tell(): void {
-    this.#news = true;
+  #notify(): void {
+    this.#hasNotification = true;
     this.messages++;
     this.#nextMessage.resolve();
     this.#nextMessage = deferred();
   }
 
-  async #keep(): Promise<void> {
+  async #stayConnected(): Promise<void> {
     let failures = 0;
-    for (let turn = 0; !this.#signal.aborted; turn++) {
+    for (let attempt = 0; !this.#signal.aborted; attempt++) {
       const urls = this.#fallback?.urls ?? addresses(this.#options);
-      const url = urls[turn % urls.length] ?? "";
+      const url = urls[attempt % urls.length] ?? "";
       failures = (await this.#listen(url)) ? 0 : failures + 1;
       this.#fallback?.lost(url);
-      if (failures > 0) await pause(backoff(failures, PAUSES), this.#signal).catch(() => {});
+      if (failures > 0) await pause(backoff(failures, RECONNECT_BACKOFF), this.#signal).catch(() => {});
       await this.#fallback?.review(this.#signal);
     }
   }
@@ -125,14 +125,14 @@ export class WorkHints {
       const socket = new Socket(url.replace(/^http/, "ws") + this.#path, { headers, ...nodeOptions(url) });
       let opened = false;
       let ended = false;
-      let answered = true;
+      let gotPong = true;
       const ping = (): void => {
         // Use `stop`, because `close` alone would wait for a closing handshake that may never come.
-        if (!opened || !answered || this.#fallback?.urls.includes(url) === false) {
+        if (!opened || !gotPong || this.#fallback?.urls.includes(url) === false) {
           stop();
           return;
         }
-        answered = false;
+        gotPong = false;
         socket.send("ping");
         clearTimeout(timer);
         timer = setTimeout(ping, PING_MS);
@@ -144,7 +144,7 @@ export class WorkHints {
         clearTimeout(timer);
         this.#signal.removeEventListener("abort", stop);
         this.#open = false;
-        this.#tell();
+        this.#notify();
         resolve(opened);
       };
       const stop = (): void => {
@@ -160,12 +160,12 @@ export class WorkHints {
         if (ended) return;
         this.connections++;
         this.#open = true;
-        this.#tell();
+        this.#notify();
       });
       socket.addEventListener("message", ({ data }) => {
-        if (data === "pong") answered = true;
+        if (data === "pong") gotPong = true;
         else if (data === OVER) stop();
-        else this.#tell();
+        else this.#notify();
       });
       socket.addEventListener("close", end);
       socket.addEventListener("error", end);

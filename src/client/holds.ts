@@ -5,7 +5,7 @@
  */
 import { ClientError } from "./errors.ts";
 
-type Release = (keep_ms: number | undefined) => Promise<void>;
+type Release = (keepMs: number | undefined) => Promise<void>;
 
 /**
  * Bounds the table, which would grow forever if this process uploads files that another one submits. Any
@@ -15,15 +15,15 @@ const FILES_MAX = 10_000;
 const HOLDS_MAX = 1_000;
 const holds = new Map<string, Release[]>();
 
-export function noteHold(file_id: string, release: Release): void {
-  holds.set(file_id, [...(holds.get(file_id) ?? []).slice(1 - HOLDS_MAX), release]);
+export function trackHold(fileId: string, release: Release): void {
+  holds.set(fileId, [...(holds.get(fileId) ?? []).slice(1 - HOLDS_MAX), release]);
   const [oldest] = holds.keys();
   if (holds.size > FILES_MAX && oldest !== undefined) holds.delete(oldest);
 }
 
-function take(file_id: string): Release | undefined {
-  const release = holds.get(file_id)?.pop();
-  if (holds.get(file_id)?.length === 0) holds.delete(file_id);
+function take(fileId: string): Release | undefined {
+  const release = holds.get(fileId)?.pop();
+  if (holds.get(fileId)?.length === 0) holds.delete(fileId);
   return release;
 }
 
@@ -31,12 +31,12 @@ function take(file_id: string): Release | undefined {
  * Releases one hold on each file. This never rejects, because the caller already has an error to report and
  * holds eventually expire anyway.
  *
- * @param keep_ms Overrides the `keep_ms` that was passed to the upload.
+ * @param keepMs Overrides the `keepMs` that was passed to the upload.
  */
-export async function releaseHolds(file_ids: Iterable<string>, keep_ms?: number): Promise<void> {
-  const releases = Array.from(file_ids, take);
+export async function releaseHolds(fileIds: Iterable<string>, keepMs?: number): Promise<void> {
+  const releases = Array.from(fileIds, take);
   for (const release of releases) {
-    const failure = await release?.(keep_ms).catch((error: unknown) => error);
+    const failure = await release?.(keepMs).catch((error: unknown) => error);
     if (failure instanceof ClientError && failure.retryable) return;
   }
 }
@@ -48,60 +48,63 @@ export async function releaseHolds(file_ids: Iterable<string>, keep_ms?: number)
 export function idsOf(files: unknown): readonly string[] {
   if (holds.size === 0) return [];
   const ids = Object.values(Object(files)).map((file) => Object(file).file_id);
-  return [...new Set(ids.filter((file_id) => typeof file_id === "string"))];
+  return [...new Set(ids.filter((fileId) => typeof fileId === "string"))];
 }
 
 /**
  * Stops tracking one hold on each file, either because the cluster accepted a request that uses the file, or
  * because the caller is releasing the hold explicitly.
  */
-export function holdsTaken(file_ids: readonly string[]): void {
-  for (const file_id of file_ids) take(file_id);
+export function forgetHolds(fileIds: readonly string[]): void {
+  for (const fileId of fileIds) take(fileId);
 }
 
 /**
  * Awaits a request that refers to these files. Their holds are consumed if it succeeds, released if it is
  * rejected, and kept if it can be retried.
  */
-export async function naming<Answer>(file_ids: readonly string[], request: Promise<Answer>): Promise<Answer> {
+export async function settleHoldsAfter<Result>(
+  fileIds: readonly string[],
+  request: Promise<Result>,
+): Promise<Result> {
   try {
-    const answer = await request;
-    holdsTaken(file_ids);
-    return answer;
+    const response = await request;
+    forgetHolds(fileIds);
+    return response;
   } catch (error) {
-    await releaseIfRefused(file_ids, error);
+    await releaseIfRefused(fileIds, error);
     throw error;
   }
 }
 
-async function releaseIfRefused(file_ids: readonly string[], error: unknown): Promise<void> {
+async function releaseIfRefused(fileIds: readonly string[], error: unknown): Promise<void> {
   // A response such as a login page doesn't mean that the request is invalid, so keep the holds for a retry.
   if (
     error instanceof ClientError &&
     !error.retryable &&
     (error.code !== "unexpected-answer" || error.status === 413)
   )
-    await releaseHolds(file_ids);
+    await releaseHolds(fileIds);
 }
 
 /** Like {@link naming}, but for a batch, whose items are accepted or rejected individually. */
-export async function namingEach<
-  Answer extends {
+export async function settleBatchHoldsAfter<
+  Result extends {
     readonly items: readonly {
       readonly index: number;
       readonly problem?: { readonly retryable?: boolean } | undefined;
     }[];
   },
->(items: readonly unknown[], request: Promise<Answer>): Promise<Answer> {
+>(items: readonly unknown[], request: Promise<Result>): Promise<Result> {
   if (holds.size === 0 || !Array.isArray(items)) return request;
   const named = items.map((item) => idsOf(Object(item).files));
-  const answer = await request.catch(async (error: unknown) => {
+  const response = await request.catch(async (error: unknown) => {
     await releaseIfRefused(named.flat(), error);
     throw error;
   });
-  const of = (wanted: (item: Answer["items"][number]) => boolean) =>
-    answer.items.filter(wanted).flatMap(({ index }) => named[index] ?? []);
-  holdsTaken(of(({ problem }) => problem === undefined));
+  const of = (wanted: (item: Result["items"][number]) => boolean) =>
+    response.items.filter(wanted).flatMap(({ index }) => named[index] ?? []);
+  forgetHolds(of(({ problem }) => problem === undefined));
   await releaseHolds(of(({ problem }) => problem !== undefined && !problem.retryable));
-  return answer;
+  return response;
 }

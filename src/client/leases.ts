@@ -4,18 +4,18 @@
  */
 import type { LeaseOffer } from "../api/workers.ts";
 import { hasExactNumbers, losesDigits, withExactNumbers, writeExactJson } from "../proofs/exact-numbers.ts";
-import { contentOf } from "./answers.ts";
+import { readContent } from "./answers.ts";
 
 export interface Lease extends LeaseOffer {
   /** The input as JSON text, with full precision. Present only if a number in `input` had to be rounded. */
   readonly input_json?: string;
 }
 
-export type WithLeases<Answer> = Omit<Answer, "leases"> & { leases: Lease[] };
+export type WithLeases<Body> = Omit<Body, "leases"> & { leases: Lease[] };
 
-export async function withLeases<Answer>(response: Response): Promise<WithLeases<Answer>> {
-  const body = (await contentOf(response)) as { readonly text: string; readonly value: WithLeases<Answer> };
-  const exact = withExactNumbers(body, losesDigits) as WithLeases<Answer>;
+export async function withLeases<Body>(response: Response): Promise<WithLeases<Body>> {
+  const body = (await readContent(response)) as { readonly text: string; readonly value: WithLeases<Body> };
+  const exact = withExactNumbers(body, losesDigits) as WithLeases<Body>;
   if (exact === body.value) return exact;
   const leases = body.value.leases.map((lease, at) => {
     const input = exact.leases[at]?.input;

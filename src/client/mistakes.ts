@@ -1,6 +1,6 @@
 /** Explains common mistakes in calls to the client. Browser bundles omit these checks to stay small. */
 import { connectionFailure } from "./connection-errors.ts";
-import { ofNode } from "./node-files.ts";
+import { nodeModule } from "./node-files.ts";
 
 /**
  * Throws if a task or its input is a promise that the caller forgot to await. It would be serialized as `{}`,
@@ -28,13 +28,13 @@ export function checkTaskId(id: unknown): void {
 
 /** Fails before the download starts, with the same `code` that opening the file would produce. */
 export function checkDestination(path: string): void {
-  const fs = ofNode("fs");
+  const fs = nodeModule("fs");
   if (fs === undefined || typeof path !== "string") return;
   const stat = (target: string) => fs.statSync(target, { throwIfNoEntry: false });
   const failure = (code: string, reason: string): Error =>
     Object.assign(new Error(`can't save to ${path}, because ${reason}`), { code, path, syscall: "open" });
   if (stat(path)?.isDirectory()) throw failure("EISDIR", "it is a directory; add a file name");
-  if (stat(ofNode("path")?.dirname(path) ?? ".") === undefined)
+  if (stat(nodeModule("path")?.dirname(path) ?? ".") === undefined)
     throw failure("ENOENT", "its directory doesn't exist");
 }
 

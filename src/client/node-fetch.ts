@@ -39,7 +39,7 @@ const GLOBAL = Symbol.for(`undici.globalDispatcher.${undici >= 8 ? 2 : 1}`);
  */
 export const DISTANT_CONNECTION = { autoSelectFamilyAttemptTimeout: 2_000 } as const;
 
-const usual = (): Dispatcher => Reflect.get(globalThis, GLOBAL);
+const globalDispatcher = (): Dispatcher => Reflect.get(globalThis, GLOBAL);
 
 /** Reads one of undici's private, symbol-keyed fields. */
 function fieldOf(dispatcher: Dispatcher | undefined, name: string): unknown {
@@ -52,8 +52,8 @@ function fieldOf(dispatcher: Dispatcher | undefined, name: string): unknown {
  * Returns a dispatcher that bypasses the proxy, if a proxy is configured. Node doesn't export one, so we
  * borrow the agent that its proxy dispatcher uses for `NO_PROXY` hosts.
  */
-function direct(): Dispatcher | undefined {
-  return fieldOf(usual(), "no proxy agent") as Dispatcher | undefined;
+function directDispatcher(): Dispatcher | undefined {
+  return fieldOf(globalDispatcher(), "no proxy agent") as Dispatcher | undefined;
 }
 
 /** Whether this is Node's default agent, with no custom options, factory or interceptors. */
@@ -99,7 +99,7 @@ export function setConnector(origin: string, open: () => Promise<unknown>): void
   }
   let agent: Dispatcher | undefined;
   // Create the agent lazily, because Node's global dispatcher doesn't exist until the first request.
-  connectors.set(origin, () => (agent ??= agentLike(direct() ?? usual())));
+  connectors.set(origin, () => (agent ??= agentLike(directDispatcher() ?? globalDispatcher())));
 }
 
 /** Returns the Node-specific options for `fetch` or `WebSocket`, or an empty object in other runtimes. */
@@ -109,16 +109,16 @@ export function nodeOptions(url: string): object {
     const { hostname, origin } = new URL(url);
     const dispatcher =
       connectors.get(origin.replace(/^wss:/, "https:"))?.() ??
-      forDistantServers((isLoopback(hostname) && direct()) || usual());
+      forDistantServers((isLoopback(hostname) && directDispatcher()) || globalDispatcher());
     return dispatcher.dispatch({ ...options, headersTimeout: 0, allowH2: false }, handler);
   };
   // Forward `isMockActive`, which tells `fetch` to pass the body in the form that undici's mocks expect.
-  return { dispatcher: { dispatch, isMockActive: Object(usual()).isMockActive } };
+  return { dispatcher: { dispatch, isMockActive: Object(globalDispatcher()).isMockActive } };
 }
 
 /** The host and port of the proxy through which Node sends requests for `url`, if there is one. */
 function proxyOf(url: string): string | undefined {
-  if (direct() === undefined) return undefined;
+  if (directDispatcher() === undefined) return undefined;
   const variable = (name: string) => process?.env[name] || process?.env[name.toUpperCase()];
   const { protocol, hostname, host } = new URL(url);
   const isExempt = (variable("no_proxy") ?? "")

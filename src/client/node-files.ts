@@ -64,12 +64,12 @@ interface NodeModules {
   };
 }
 
-export function ofNode<Name extends keyof NodeModules>(name: Name): NodeModules[Name] | undefined {
+export function nodeModule<Name extends keyof NodeModules>(name: Name): NodeModules[Name] | undefined {
   const { process } = globalThis as { readonly process?: { getBuiltinModule?(name: string): unknown } };
   return process?.getBuiltinModule?.(name) as NodeModules[Name] | undefined;
 }
 
-export function needsNode(): never {
+export function throwNodeRequired(): never {
   throw new Error(
     "file paths require Node 20.16 or later. In other runtimes, upload a Blob and download with files.read",
   );

@@ -1,5 +1,5 @@
 /** Submits operations, reads them, and runs handlers for committed operations in log order. */
-import type { OperationAnswer, OperationView } from "../api/operations.ts";
+import type { OperationResponse, OperationView } from "../api/operations.ts";
 import type { List } from "../api/tasks.ts";
 import { backoff } from "./backoff.ts";
 import { exportedLines } from "./backup.ts";
@@ -29,24 +29,24 @@ export function operationCalls(channel: Channel, client: ClientOptions): Operati
     return read(`${OPERATIONS}${query({ state, after, limit, consistency })}`, "items", options);
   }
 
-  async function put(...[operation_id, operation, options = {}]: Parameters<OperationCalls["put"]>) {
+  async function put(...[operationId, operation, options = {}]: Parameters<OperationCalls["put"]>) {
     const { wait, signal } = options;
-    const retry_for_ms = options.retry_for_ms ?? client.retry_for_ms ?? RETRY_FOR_MS;
+    const retryForMs = options.retry_for_ms ?? client.retry_for_ms ?? RETRY_FOR_MS;
     let deadline: number | undefined;
     for (;;) {
       const response = await channel({
         method: "PUT",
-        path: at`/api/v1/operations/${operation_id}` + query({ wait }),
+        path: at`/api/v1/operations/${operationId}` + query({ wait }),
         body: operation,
         expects: "committed",
         wait_ms: (wait ?? 0) * 1_000,
         signal,
-        retry_for_ms: deadline === undefined ? retry_for_ms : Math.max(0, deadline - Date.now()),
+        retry_for_ms: deadline === undefined ? retryForMs : Math.max(0, deadline - Date.now()),
       });
-      const answer = await json<OperationAnswer>(response);
-      deadline ??= Date.now() + retry_for_ms;
+      const reply = await json<OperationResponse>(response);
+      deadline ??= Date.now() + retryForMs;
       // A leader change can discard an uncommitted operation, in which case retrying the PUT resubmits it.
-      if (answer.committed || wait !== undefined || Date.now() >= deadline) return answer;
+      if (reply.committed || wait !== undefined || Date.now() >= deadline) return reply;
       await pause(backoff(0), signal);
     }
   }
@@ -55,7 +55,10 @@ export function operationCalls(channel: Channel, client: ClientOptions): Operati
    * Pages through the operations committed after the log index `after`. Returns the log index up to which we
    * have now seen them all.
    */
-  async function* listed(after: number, options: CallOptions): AsyncGenerator<CommittedOperation, number> {
+  async function* listCommitted(
+    after: number,
+    options: CallOptions,
+  ): AsyncGenerator<CommittedOperation, number> {
     for (let from = after; ; ) {
       const response = await page({ ...options, state: "COMMITTED", after: from, limit: PAGE });
       const seen = Number(response.headers.get("x-raft-applied-index") ?? 0);
@@ -84,7 +87,7 @@ export function operationCalls(channel: Channel, client: ClientOptions): Operati
         if (!(error instanceof ClientError) || error.code !== "events-compacted") throw error;
         // Catch up from the list of operations, which are retained longer than their events.
         const before = after;
-        after = yield* listed(after, options);
+        after = yield* listCommitted(after, options);
         // If we made no progress, an import is still running, so wait before polling again.
         if (after === before) await pause(IMPORT_POLL_MS, options.signal);
       }
@@ -93,12 +96,12 @@ export function operationCalls(channel: Channel, client: ClientOptions): Operati
 
   return {
     put,
-    get: async (operation_id, { consistency, ...options } = {}) =>
+    get: async (operationId, { consistency, ...options } = {}) =>
       json(
-        await read(at`/api/v1/operations/${operation_id}` + query({ consistency }), "operation_id", options),
+        await read(at`/api/v1/operations/${operationId}` + query({ consistency }), "operation_id", options),
       ),
     list: async (filter = {}) => json(await page(filter)),
-    export: (options) => exported(channel, options),
+    export: (options) => exportOperations(channel, options),
     committed,
     async handle(handler, options) {
       for await (const operation of committed(options)) await handler(operation);
@@ -112,7 +115,10 @@ function operationOf(event: object): CommittedOperation | undefined {
   return System?.["operation.committed"];
 }
 
-async function* exported(channel: Channel, options?: ReadOptions): AsyncGenerator<OperationView, void> {
+async function* exportOperations(
+  channel: Channel,
+  options?: ReadOptions,
+): AsyncGenerator<OperationView, void> {
   for await (const line of await exportedLines(channel, OPERATIONS, options))
     yield JSON.parse(line) as OperationView;
 }

@@ -5,7 +5,7 @@ import type { PartBody } from "./stalls.ts";
 const STEP_BYTES = 64 * 1_024;
 /** We read several chunks at a time, because that costs about the same as reading one. */
 const READ_BYTES = 16 * STEP_BYTES;
-const KEPT_BUFFERS_MAX = 8;
+const REUSED_BUFFERS_MAX = 8;
 
 /**
  * Returns the part as a stream. Aborts `attempt` if the connection accepts no bytes for too long, or if no
@@ -32,7 +32,7 @@ export function streamPart(part: PartBody, attempt: AbortController): ReadableSt
       const offset = position % READ_BYTES;
       if (offset === 0) {
         block = new Uint8Array(await part.read(position, Math.min(position + READ_BYTES, part.size)));
-        if (part.buffers.length < KEPT_BUFFERS_MAX) part.buffers.push(block.buffer);
+        if (part.buffers.length < REUSED_BUFFERS_MAX) part.buffers.push(block.buffer);
       }
       position = Math.min(position + STEP_BYTES, part.size);
       controller.enqueue(block.subarray(offset, offset + STEP_BYTES));

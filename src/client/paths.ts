@@ -1,5 +1,5 @@
 /** Builds paths and queries, and reads response bodies. */
-import { contentOf } from "./answers.ts";
+import { readContent } from "./answers.ts";
 import { ClientError } from "./errors.ts";
 
 export function query(parameters: Readonly<Record<string, string | number | boolean | undefined>>): string {
@@ -15,7 +15,7 @@ export function at(path: TemplateStringsArray, ...parts: readonly string[]): str
 }
 
 export async function json<Body>(response: Response): Promise<Body> {
-  return (await contentOf(response)).value as Body;
+  return (await readContent(response)).value as Body;
 }
 
 export function bodyOf(response: Response): NonNullable<Response["body"]> {

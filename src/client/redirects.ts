@@ -10,7 +10,7 @@ const REDIRECTS_MAX = 10;
  *
  * @param request Called again for each redirect, because a streamed body can only be sent once.
  */
-export async function following(
+export async function fetchWithRedirects(
   send: typeof fetch,
   url: string,
   request: () => Promise<RequestInit>,

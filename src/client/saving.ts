@@ -1,5 +1,5 @@
 /** Saves a file in Node so that it only appears once it is complete and verified. */
-import { needsNode, type OpenFile, ofNode, sourceOf } from "./node-files.ts";
+import { throwNodeRequired, type OpenFile, nodeModule, sourceOf } from "./node-files.ts";
 import { checkDestination } from "./node-fetch.ts";
 
 /**
@@ -17,8 +17,8 @@ const COPIED_BYTES = 2 ** 20;
 
 /** Resolves symbolic links, even if the target doesn't exist yet. */
 async function targetOf(path: string): Promise<string> {
-  const { readlink, realpath } = ofNode("fs/promises") ?? needsNode();
-  const { dirname, resolve } = ofNode("path") ?? needsNode();
+  const { readlink, realpath } = nodeModule("fs/promises") ?? throwNodeRequired();
+  const { dirname, resolve } = nodeModule("path") ?? throwNodeRequired();
   let target = path;
   for (let links = 0; links < LINKS_MAX; links++) {
     const next = await readlink(target).catch(() => undefined);
@@ -30,7 +30,10 @@ async function targetOf(path: string): Promise<string> {
 
 async function copyInto(path: string, from: OpenFile): Promise<void> {
   const source = await sourceOf(from, path);
-  const to = await (ofNode("fs/promises") ?? needsNode()).open(path, DESCRIPTOR.test(path) ? "a" : "w");
+  const to = await (nodeModule("fs/promises") ?? throwNodeRequired()).open(
+    path,
+    DESCRIPTOR.test(path) ? "a" : "w",
+  );
   try {
     for (let at = 0; at < source.size; at += COPIED_BYTES)
       await to.writeFile(new Uint8Array(await source.slice(at, at + COPIED_BYTES).arrayBuffer()));
@@ -53,23 +56,23 @@ export async function save<Result>(
   fill: (file: OpenFile) => Promise<Result>,
   isResumable: (error: unknown) => boolean = () => false,
 ): Promise<Result> {
-  const { constants, open, rename, rm, stat } = ofNode("fs/promises") ?? needsNode();
+  const { constants, open, rename, rm, stat } = nodeModule("fs/promises") ?? throwNodeRequired();
   checkDestination(path);
   const old = await stat(path).catch(() => undefined);
-  const unlessNotReplaceable = (error: { readonly code?: unknown }): undefined => {
+  const ignoreNotReplaceable = (error: { readonly code?: unknown }): undefined => {
     if (old === undefined || !NOT_REPLACEABLE.includes(error.code)) throw error;
   };
   const target = old?.isFile() === false || DESCRIPTOR.test(path) ? undefined : await targetOf(path);
-  const beside =
+  const sibling =
     target &&
     (await open(`${target}.${name}.part`, constants.O_RDWR | constants.O_CREAT, 0o600).catch(
-      unlessNotReplaceable,
+      ignoreNotReplaceable,
     ));
-  const partial = beside
+  const partial = sibling
     ? `${target}.${name}.part`
-    : `${ofNode("os")?.tmpdir()}/troika-${crypto.randomUUID()}.part`;
-  const file = beside || (await open(partial, "wx+", 0o600));
-  let stays = false;
+    : `${nodeModule("os")?.tmpdir()}/troika-${crypto.randomUUID()}.part`;
+  const file = sibling || (await open(partial, "wx+", 0o600));
+  let skipCleanup = false;
   try {
     const result = await fill(file);
     const replace = async (target: string): Promise<true> => {
@@ -78,14 +81,14 @@ export async function save<Result>(
       await rename(partial, target);
       return true;
     };
-    stays = Boolean(beside && (await replace(target).catch(unlessNotReplaceable)));
-    if (!stays) await copyInto(path, file);
+    skipCleanup = Boolean(sibling && (await replace(target).catch(ignoreNotReplaceable)));
+    if (!skipCleanup) await copyInto(path, file);
     return result;
   } catch (error) {
-    stays = Boolean(beside) && isResumable(error) && (await file.stat()).size > 0;
+    skipCleanup = Boolean(sibling) && isResumable(error) && (await file.stat()).size > 0;
     throw error;
   } finally {
     await file.close();
-    if (!stays) await rm(partial).catch(() => undefined);
+    if (!skipCleanup) await rm(partial).catch(() => undefined);
   }
 }

@@ -12,7 +12,14 @@ import {
   type TransferOptions,
   type UploadOptions,
 } from "./files.ts";
-import { type FileSource, needsNode, type OpenFile, ofNode, sourceOf, writeAt } from "./node-files.ts";
+import {
+  type FileSource,
+  throwNodeRequired,
+  type OpenFile,
+  nodeModule,
+  sourceOf,
+  writeAt,
+} from "./node-files.ts";
 import { save } from "./saving.ts";
 
 /** A file encrypted with its own key. You can use it in any number of tasks. */
@@ -51,7 +58,7 @@ export async function writeStream(stream: Bytes, file: OpenFile): Promise<number
  * produce different bytes.
  */
 async function copyOf(stream: Bytes): Promise<Copy> {
-  const [fs, os] = [ofNode("fs/promises"), ofNode("os")];
+  const [fs, os] = [nodeModule("fs/promises"), nodeModule("os")];
   if (fs === undefined || os === undefined)
     return { source: await new Response(stream).blob(), close: async () => undefined };
   const path = `${os.tmpdir()}/troika-${crypto.randomUUID()}.age`;
@@ -72,12 +79,12 @@ async function copyOf(stream: Bytes): Promise<Copy> {
  * directory needs enough space for an encrypted copy.
  */
 export async function sealFile(
-  content_or_path: string | Uint8Array | ArrayBuffer | FileSource,
+  contentOrPath: string | Uint8Array | ArrayBuffer | FileSource,
   options: Pick<TransferOptions, "signal" | "onProgress"> & { readonly extension?: string } = {},
 ): Promise<SealedFile> {
-  const source = pathOrSource(content_or_path);
+  const source = pathOrSource(contentOrPath);
   if (typeof source === "string") {
-    const file = await (ofNode("fs/promises") ?? needsNode()).open(source, "r");
+    const file = await (nodeModule("fs/promises") ?? throwNodeRequired()).open(source, "r");
     try {
       const [extension] = /(?<=[^\\/])\.[\w-]{1,16}$/.exec(source) ?? [];
       return await sealFile(await sourceOf(file, source), { ...(extension && { extension }), ...options });
@@ -108,7 +115,7 @@ export async function sealFile(
  * Decrypts a downloaded result (Node only). `to` isn't written until the entire file has been authenticated.
  */
 export async function openFile(from: string, to: string, identities: Identities): Promise<void> {
-  const sealed = await (ofNode("fs/promises") ?? needsNode()).open(from, "r");
+  const sealed = await (nodeModule("fs/promises") ?? throwNodeRequired()).open(from, "r");
   try {
     const plain = await decryptStream(streamOf(await sourceOf(sealed, from)), identities.values());
     await save(to, crypto.randomUUID(), (file) => writeStream(plain, file));
@@ -123,14 +130,14 @@ export async function openFile(from: string, to: string, identities: Identities)
  */
 export async function downloadResult(
   { files }: Pick<Client, "files">,
-  file_id: string,
+  fileId: string,
   path: string,
   options: TransferOptions & { readonly identities: Identities },
 ): Promise<void> {
   const sealed = `${path}.age`;
-  await files.download(file_id, sealed, options);
+  await files.download(fileId, sealed, options);
   await openFile(sealed, path, options.identities);
-  await (ofNode("fs/promises") ?? needsNode()).rm(sealed);
+  await (nodeModule("fs/promises") ?? throwNodeRequired()).rm(sealed);
 }
 
 /**
@@ -139,10 +146,10 @@ export async function downloadResult(
  */
 export function readResult(
   { files }: Pick<Client, "files">,
-  file_id: string,
+  fileId: string,
   options: TransferOptions & { readonly identities: Identities },
 ): Promise<Bytes> {
-  const chunks = files.read(file_id, options);
+  const chunks = files.read(fileId, options);
   const sealed = new ReadableStream<Uint8Array>({
     async pull(controller) {
       const next = await chunks.next();

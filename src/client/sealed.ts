@@ -9,7 +9,7 @@ import { ExactNumber } from "../proofs/exact-numbers.ts";
 import { checkClearSignals, type PublicSignals } from "../proofs/systems/clear-signals.ts";
 import { InvalidField } from "../proofs/systems/system.ts";
 import { encryptText, type Identities, isRecipient, parseIdentities as parseKeyFile } from "./age.ts";
-import { clearChecks } from "./clear-checks.ts";
+import { cleartextChecks } from "./clear-checks.ts";
 import { encodeBody, notSent } from "./encode.ts";
 import type { SealedUpload } from "./sealed-files.ts";
 
@@ -118,12 +118,12 @@ export async function seal(circuit: string, request: SealedRequest, sealing: Sea
   });
   const named = mapFiles(files, ({ file_id }) => ({ file_id }));
   const sealed = { recipient, envelope: await encryptText(text, recipient) };
-  const hides_return = "return" in input && !("return" in clear);
-  if (hides_return || Object.keys(clear).length > 0)
-    clearChecks.set(sealed, ({ signals, is_noir }) => {
+  const hidesReturn = "return" in input && !("return" in clear);
+  if (hidesReturn || Object.keys(clear).length > 0)
+    cleartextChecks.set(sealed, ({ signals, is_noir }) => {
       // A Noir parameter is either entirely public or entirely private, so there are no fields to check.
       if (!is_noir) refuseSecrets(signals, clear);
-      else if (hides_return)
+      else if (hidesReturn)
         throw notSent(
           'pass public: ["return"], so that the cluster can check the return value of this Noir program',
         );

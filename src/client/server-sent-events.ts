@@ -12,11 +12,11 @@ export interface ServerSentEvent {
 /**
  * Yields events until the body ends. Cancels the body if the caller stops early.
  *
- * @param idle_ms Throw if nothing arrives for this long, not even a comment.
+ * @param idleMs Throw if nothing arrives for this long, not even a comment.
  */
 export async function* serverSentEvents(
   body: ReadableStream<Uint8Array>,
-  idle_ms = Number.POSITIVE_INFINITY,
+  idleMs = Number.POSITIVE_INFINITY,
 ): AsyncGenerator<ServerSentEvent> {
   const reader = body.getReader();
   const decoder = new TextDecoder();
@@ -24,7 +24,7 @@ export async function* serverSentEvents(
   let event: { id?: string; event: string; data?: string } = { event: "message" };
   try {
     for (;;) {
-      const part = await within(idle_ms, reader.read());
+      const part = await withIdleTimeout(idleMs, reader.read());
       if (part.done) return;
       rest += decoder.decode(part.value, { stream: true });
       const lines = rest.split(/\r\n|\n|\r(?!$)/);
@@ -47,10 +47,10 @@ export async function* serverSentEvents(
   }
 }
 
-function within<Value>(idle_ms: number, reading: Promise<Value>): Promise<Value> {
-  if (idle_ms === Number.POSITIVE_INFINITY) return reading;
+function withIdleTimeout<Value>(idleMs: number, reading: Promise<Value>): Promise<Value> {
+  if (idleMs === Number.POSITIVE_INFINITY) return reading;
   return new Promise((resolve, reject) => {
-    const timer = setTimeout(() => reject(new Error(`no data for ${idle_ms} ms`)), idle_ms);
+    const timer = setTimeout(() => reject(new Error(`no data for ${idleMs} ms`)), idleMs);
     void reading.then(resolve, reject).finally(() => clearTimeout(timer));
   });
 }

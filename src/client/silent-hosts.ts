@@ -5,14 +5,14 @@
  */
 
 /** How long a request waits before we probe its host, and the interval between probes. */
-const ASK_AFTER_MS = 2_000;
-const ANSWER_MS = 3_000;
+const PROBE_INTERVAL_MS = 2_000;
+const PROBE_TIMEOUT_MS = 3_000;
 
-export class SilentHosts {
+export class HostProber {
   readonly #urls: () => readonly string[];
   readonly #send: typeof fetch;
   /** The latest probe of each address, shared by all requests that are waiting on it. */
-  readonly #questions = new Map<string, { readonly at: number; readonly answered: Promise<boolean> }>();
+  readonly #probes = new Map<string, { readonly at: number; readonly answered: Promise<boolean> }>();
 
   constructor(urls: () => readonly string[], send: typeof fetch) {
     this.#urls = urls;
@@ -20,45 +20,51 @@ export class SilentHosts {
   }
 
   /**
-   * Calls `leave` if this host stops responding while another one still does. If none responds, the problem
+   * Calls `onUnresponsive` if this host stops responding while another one still does. If none responds, the problem
    * is probably on our side and failing over wouldn't help. Returns a function that stops watching.
    */
-  watch(url: string, leave: (reason: Error) => void): () => void {
+  watch(url: string, onUnresponsive: (reason: Error) => void): () => void {
     const others = this.#urls().filter((other) => other !== url);
     if (others.length === 0) return () => {};
     let isOver = false;
-    const ask = async (): Promise<void> => {
-      const isSilent = !(await this.#answers(url)) && !isOver && (await this.#anyAnswers(others));
+    const probe = async (): Promise<void> => {
+      const isUnresponsive = !(await this.#responds(url)) && !isOver && (await this.#anyResponds(others));
       if (isOver) return;
-      if (isSilent) leave(new Error(`the host didn't respond for ${(ASK_AFTER_MS + ANSWER_MS) / 1_000} s`));
-      else timer = setTimeout(ask, ASK_AFTER_MS);
+      if (isUnresponsive)
+        onUnresponsive(
+          new Error(`the host didn't respond for ${(PROBE_INTERVAL_MS + PROBE_TIMEOUT_MS) / 1_000} s`),
+        );
+      else timer = setTimeout(probe, PROBE_INTERVAL_MS);
     };
-    let timer = setTimeout(ask, ASK_AFTER_MS);
+    let timer = setTimeout(probe, PROBE_INTERVAL_MS);
     return () => {
       isOver = true;
       clearTimeout(timer);
     };
   }
 
-  #anyAnswers(urls: readonly string[]): Promise<boolean> {
+  #anyResponds(urls: readonly string[]): Promise<boolean> {
     return new Promise((resolve) => {
-      const questions = urls.map(async (url) => (await this.#answers(url)) && resolve(true));
-      void Promise.all(questions).then(() => resolve(false));
+      const probes = urls.map(async (url) => (await this.#responds(url)) && resolve(true));
+      void Promise.all(probes).then(() => resolve(false));
     });
   }
 
   /** Probes an address. Any HTTP status counts as alive, because a proxy may block `/livez`. */
-  #answers(url: string): Promise<boolean> {
-    const known = this.#questions.get(url);
-    if (known !== undefined && Math.abs(Date.now() - known.at) < ASK_AFTER_MS) return known.answered;
+  #responds(url: string): Promise<boolean> {
+    const known = this.#probes.get(url);
+    if (known !== undefined && Math.abs(Date.now() - known.at) < PROBE_INTERVAL_MS) return known.answered;
     const send = this.#send;
-    const answered = send(`${url}/livez`, { redirect: "manual", signal: AbortSignal.timeout(ANSWER_MS) })
+    const answered = send(`${url}/livez`, {
+      redirect: "manual",
+      signal: AbortSignal.timeout(PROBE_TIMEOUT_MS),
+    })
       .then((response) => response.arrayBuffer())
       .then(
         () => true,
         () => false,
       );
-    this.#questions.set(url, { at: Date.now(), answered });
+    this.#probes.set(url, { at: Date.now(), answered });
     return answered;
   }
 }

@@ -17,11 +17,11 @@ const ESSENTIAL_FIELDS = Object.keys({ after: true, sealed: true } satisfies Rec
  * Submits tasks to `path`, or to its `/strict` variant if any of them has an essential field. A cluster that
  * doesn't support the field then rejects the request instead of ignoring the field.
  */
-export async function submitting<Answer>(
+export async function submitStrictIfNeeded<Result>(
   path: string,
   tasks: readonly unknown[],
-  send: (path: string) => Promise<Answer>,
-): Promise<Answer> {
+  send: (path: string) => Promise<Result>,
+): Promise<Result> {
   checkAwaited(tasks, notSent);
   const field = ESSENTIAL_FIELDS.find(
     (name) => Array.isArray(tasks) && tasks.some((task) => (Object(task)[name] ?? null) !== null),

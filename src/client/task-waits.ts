@@ -3,7 +3,7 @@
  * or a leader change can't make us miss one.
  */
 import { endedStatuses, WAIT_S_MAX, WAITED_TASKS_MAX } from "../api/constants.ts";
-import type { EndedTasks, TaskAnswer, TaskView } from "../api/tasks.ts";
+import type { EndedTasks, TaskResponse, TaskView } from "../api/tasks.ts";
 import { type Call, type Channel, pause } from "./channel.ts";
 import { deferred } from "./deferred.ts";
 import { hasCode } from "./errors.ts";
@@ -22,7 +22,7 @@ interface WaitOptions extends Pick<Call, "signal" | "retry_for_ms"> {
 
 const WAIT_TIMEOUT_MS = 60_000;
 /** Extra time after a wait's timeout for the final long poll's response to arrive. */
-const LAST_ANSWER_MS = 2_000;
+const LAST_RESPONSE_MS = 2_000;
 const TASK_ID = /^[0-9a-f]{8}-[0-9a-f]{4}-[1-8][0-9a-f]{3}-[89ab][0-9a-f]{3}-[0-9a-f]{12}$/;
 const LONG_POLLS_MAX = 3;
 /**
@@ -48,15 +48,15 @@ async function poll<Body>(channel: Channel, call: Call, deadline: number): Promi
 /** Returns the task once it finishes, or its current state after `timeout_ms`. */
 export async function waitForTask(
   channel: Channel,
-  task_id: string,
+  taskId: string,
   options: WaitOptions & { readonly timeout_ms?: number } = {},
-): Promise<TaskAnswer> {
+): Promise<TaskResponse> {
   const { timeout_ms = WAIT_TIMEOUT_MS, consistency, signal, retry_for_ms } = options;
   const deadline = Date.now() + timeout_ms;
   // A timeout of 0 means "check once", so that request gets the normal amount of time to respond.
-  const timeout = { at: deadline, grace_ms: timeout_ms > 0 ? LAST_ANSWER_MS : Number.POSITIVE_INFINITY };
+  const timeout = { at: deadline, grace_ms: timeout_ms > 0 ? LAST_RESPONSE_MS : Number.POSITIVE_INFINITY };
   const wait = (): number => Math.min(WAIT_S_MAX, Math.ceil(Math.max(0, deadline - Date.now()) / 100) / 10);
-  const path = (): string => at`/api/v1/tasks/${task_id}` + query({ wait: wait(), consistency });
+  const path = (): string => at`/api/v1/tasks/${taskId}` + query({ wait: wait(), consistency });
   for (;;) {
     const call = {
       method: "GET",
@@ -67,14 +67,14 @@ export async function waitForTask(
       signal,
       retry_for_ms,
     } as const;
-    const task = await poll<TaskAnswer>(channel, call, deadline);
+    const task = await poll<TaskResponse>(channel, call, deadline);
     if (endedStatuses.has(task.status) || Date.now() >= deadline) return task;
   }
 }
 
-const notFound = (task_id: string): EndedTask => ({ task_id, status: "not-found" });
+const notFound = (taskId: string): EndedTask => ({ task_id: taskId, status: "not-found" });
 
-class ManyWaits {
+class TaskWaiter {
   readonly #channel: Channel;
   readonly #options: WaitOptions & { readonly signal: AbortSignal };
   /**
@@ -103,10 +103,10 @@ class ManyWaits {
    * Yields tasks as they finish. No new request starts while the caller is processing a task, so results
    * don't pile up in memory.
    */
-  async *run(task_ids: Iterable<string> | AsyncIterable<string>): AsyncGenerator<EndedTask, void> {
+  async *run(taskIds: Iterable<string> | AsyncIterable<string>): AsyncGenerator<EndedTask, void> {
     const { signal } = this.#options;
     signal.addEventListener("abort", () => this.#changed.resolve());
-    this.#start(this.#read(task_ids));
+    this.#start(this.#read(taskIds));
     for (;;) {
       signal.throwIfAborted();
       if (this.#ended.length > 0) yield* this.#ended.splice(0);
@@ -131,42 +131,44 @@ class ManyWaits {
       .then(() => this.#changed.resolve());
   }
 
-  async #read(task_ids: Iterable<string> | AsyncIterable<string>): Promise<void> {
-    checkTaskIds(task_ids);
-    for await (const given of task_ids) {
+  async #read(taskIds: Iterable<string> | AsyncIterable<string>): Promise<void> {
+    checkTaskIds(taskIds);
+    for await (const given of taskIds) {
       if (this.#options.signal.aborted) return;
       checkTaskId(given);
-      const task_id = given.toLowerCase();
-      if (this.#awaited.has(task_id)) continue;
-      this.#awaited.set(task_id, this.#pollsStarted);
-      this.#uncovered.add(task_id);
+      const taskId = given.toLowerCase();
+      if (this.#awaited.has(taskId)) continue;
+      this.#awaited.set(taskId, this.#pollsStarted);
+      this.#uncovered.add(taskId);
       this.#changed.resolve();
     }
     this.#hasAllIds = true;
   }
 
   async #pollNext(): Promise<void> {
-    const task_ids: string[] = [];
-    for (const task_id of this.#uncovered) if (task_ids.push(task_id) === this.#idsPerRequest) break;
-    for (const task_id of task_ids) this.#uncovered.delete(task_id);
+    const taskIds: string[] = [];
+    for (const taskId of this.#uncovered) if (taskIds.push(taskId) === this.#idsPerRequest) break;
+    for (const taskId of taskIds) this.#uncovered.delete(taskId);
     if (this.#longPolls < LONG_POLLS_MAX) {
       this.#longPolls++;
-      await this.#ask(task_ids, WAIT_S_MAX);
+      await this.#pollTasks(taskIds, WAIT_S_MAX);
       this.#longPolls--;
-      for (const task_id of task_ids) if (this.#awaited.has(task_id)) this.#uncovered.add(task_id);
+      for (const taskId of taskIds) if (this.#awaited.has(taskId)) this.#uncovered.add(taskId);
     } else {
       // The ids stay uncovered, so that the next long poll takes them over and the short polls can stop.
-      for (const task_id of task_ids) this.#uncovered.add(task_id);
+      for (const taskId of taskIds) this.#uncovered.add(taskId);
       this.#shortPolls++;
-      await this.#ask(task_ids, SHORT_WAIT_S);
+      await this.#pollTasks(taskIds, SHORT_WAIT_S);
       this.#shortPolls--;
     }
   }
 
-  async #ask(task_ids: readonly string[], wait: number): Promise<void> {
-    const [first = ""] = task_ids;
+  async #pollTasks(taskIds: readonly string[], wait: number): Promise<void> {
+    const [first = ""] = taskIds;
     const number = this.#pollsStarted++;
-    const tasks = await (this.#idsPerRequest > 1 ? this.#askMany(task_ids, wait) : this.#askOne(first, wait));
+    const tasks = await (this.#idsPerRequest > 1
+      ? this.#pollBatch(taskIds, wait)
+      : this.#pollSingle(first, wait));
     for (const task of tasks) {
       // Ignore a poll that started before the ID was added. The task may have been retried since, making this
       // result stale.
@@ -186,16 +188,16 @@ class ManyWaits {
     );
   }
 
-  async #askMany(task_ids: readonly string[], wait: number): Promise<readonly EndedTask[]> {
+  async #pollBatch(taskIds: readonly string[], wait: number): Promise<readonly EndedTask[]> {
     const path = `/api/v1/tasks/batch/wait${query({ consistency: this.#options.consistency })}`;
-    const call = { method: "POST", path, body: { task_ids, wait }, expects: "not_found" } as const;
+    const call = { method: "POST", path, body: { task_ids: taskIds, wait }, expects: "not_found" } as const;
     try {
       const { ended, not_found } = await this.#poll<EndedTasks>(call, wait);
       return [...ended, ...not_found.map(notFound)];
     } catch (error) {
       // One malformed ID makes the cluster reject the entire request. We only check the format afterward,
       // because a user's mock may accept any ID.
-      const malformed = hasCode(error, "invalid-request") ? task_ids.filter((id) => !TASK_ID.test(id)) : [];
+      const malformed = hasCode(error, "invalid-request") ? taskIds.filter((id) => !TASK_ID.test(id)) : [];
       if (malformed.length > 0) return malformed.map(notFound);
       if (!hasCode(error, "not-found", "version-unknown")) throw error;
       this.#idsPerRequest = 1;
@@ -203,15 +205,15 @@ class ManyWaits {
     }
   }
 
-  async #askOne(task_id: string, wait: number): Promise<readonly EndedTask[]> {
+  async #pollSingle(taskId: string, wait: number): Promise<readonly EndedTask[]> {
     try {
-      const path = at`/api/v1/tasks/${task_id}` + query({ wait, consistency: this.#options.consistency });
-      const task = await this.#poll<TaskAnswer>({ method: "GET", path, expects: "task_id" }, wait);
+      const path = at`/api/v1/tasks/${taskId}` + query({ wait, consistency: this.#options.consistency });
+      const task = await this.#poll<TaskResponse>({ method: "GET", path, expects: "task_id" }, wait);
       return endedStatuses.has(task.status) ? [task] : [];
     } catch (error) {
-      const is_malformed = hasCode(error, "invalid-request") && !TASK_ID.test(task_id);
-      if (!is_malformed && !hasCode(error, "task-not-found")) throw error;
-      return [notFound(task_id)];
+      const isMalformed = hasCode(error, "invalid-request") && !TASK_ID.test(taskId);
+      if (!isMalformed && !hasCode(error, "task-not-found")) throw error;
+      return [notFound(taskId)];
     }
   }
 }
@@ -219,15 +221,15 @@ class ManyWaits {
 /** Yields each task once, as it finishes. Breaking out of the loop closes the connections. */
 export async function* waitForTasks(
   channel: Channel,
-  task_ids: Iterable<string> | AsyncIterable<string>,
+  taskIds: Iterable<string> | AsyncIterable<string>,
   options: WaitOptions = {},
 ): AsyncGenerator<EndedTask, void> {
   const left = new AbortController();
   const signal = AbortSignal.any([left.signal, ...(options.signal === undefined ? [] : [options.signal])]);
   try {
     // Treat a string as a single ID instead of iterating over its characters.
-    yield* new ManyWaits(channel, { ...options, signal }).run(
-      typeof task_ids === "string" ? [task_ids] : task_ids,
+    yield* new TaskWaiter(channel, { ...options, signal }).run(
+      typeof taskIds === "string" ? [taskIds] : taskIds,
     );
   } finally {
     left.abort();

@@ -2,7 +2,7 @@
  * Reads the time of the last successful backup. An installed server's backup job records it in a file, which
  * `troika serve` exposes to the Worker in the same directory as the tokens.
  */
-import type { Folder } from "./token-folder.ts";
+import type { Directory } from "./token-folder.ts";
 
 export const BACKUP_STATUS_FILE = "last-backup.json";
 
@@ -12,10 +12,10 @@ export const BACKUP_STATUS_FILE = "last-backup.json";
  */
 export type LastBackup = () => Promise<number | undefined>;
 
-export function lastBackupIn(folder: object): LastBackup {
+export function lastBackupIn(directory: object): LastBackup {
   return async () => {
     try {
-      const response = await (folder as Folder).fetch(`http://folder/${BACKUP_STATUS_FILE}`);
+      const response = await (directory as Directory).fetch(`http://folder/${BACKUP_STATUS_FILE}`);
       const text = await response.text();
       return response.status === 404 ? undefined : new Date(JSON.parse(text).completed_ms).getTime() || 0;
     } catch {

@@ -7,7 +7,7 @@
 import { type LogFormat, log } from "../telemetry/log.ts";
 import { type LastBackup, lastBackupIn } from "./backup-status.ts";
 import { S3_VARIABLES, type StoreSettings, storeSettings } from "./file-store.ts";
-import { misspeltVariables } from "./near-miss.ts";
+import { misspelledVariables } from "./near-miss.ts";
 import { PendingSettings } from "./pending-settings.ts";
 import { HINTS_WITHIN, type Jurisdiction } from "./regions.ts";
 import { sharedKey } from "./shared-key.ts";
@@ -220,7 +220,7 @@ export function olderHeartbeatMs({ profile, heartbeat_ms }: Configuration): numb
   return profile === "cloudflare" ? balanced.heartbeat_ms : heartbeat_ms;
 }
 
-const KEYS_KEPT_MAX = 100;
+const CACHED_KEYS_MAX = 100;
 
 function keysFrom({ PEER_KEYS, PEER_SECRET }: Variables): Hosts["keyOf"] {
   if (PEER_SECRET === undefined) return (_, other) => PEER_KEYS?.get(other);
@@ -229,7 +229,7 @@ function keysFrom({ PEER_KEYS, PEER_SECRET }: Variables): Hosts["keyOf"] {
     const pair = `${own} ${other}`;
     const key = known.get(pair) ?? sharedKey(PEER_SECRET, own, other);
     // Bound the cache, because an unauthenticated caller can claim to be any replica.
-    if (known.size < KEYS_KEPT_MAX) known.set(pair, key);
+    if (known.size < CACHED_KEYS_MAX) known.set(pair, key);
     return key;
   };
 }
@@ -246,7 +246,7 @@ function withDefaults(given: Variables): Configuration {
   const isLocal = given.LOCAL_PORT_BASE !== undefined;
   const profile = isLocal && given.PROFILE === "cloudflare" ? "balanced" : given.PROFILE;
   const knobs = knobsOf[profile];
-  const storage_mb = given.STORAGE_MB ?? 10_000;
+  const storageMb = given.STORAGE_MB ?? 10_000;
   const checkpoint = given.CHECKPOINT_ENTRIES ?? knobs.checkpoint_entries;
   return {
     version: VERSION,
@@ -270,9 +270,9 @@ function withDefaults(given: Variables): Configuration {
     lease_ms: given.LEASE_MS ?? 30_000,
     max_attempts: given.MAX_ATTEMPTS ?? 4,
     max_backlog: given.MAX_BACKLOG ?? 100_000,
-    max_backlog_bytes: given.MAX_BACKLOG_BYTES ?? storage_mb * BACKLOG_BYTES_PER_MB,
+    max_backlog_bytes: given.MAX_BACKLOG_BYTES ?? storageMb * BACKLOG_BYTES_PER_MB,
     memory_mb: given.MEMORY_MB ?? 128,
-    storage_mb,
+    storage_mb: storageMb,
     max_files: given.MAX_FILES ?? 200_000,
     file_storage_mb: given.FILE_STORAGE_MB ?? 1_000_000,
     file_part_kib: given.FILE_PART_KIB ?? 8_192,
@@ -315,14 +315,14 @@ function withDefaults(given: Variables): Configuration {
   };
 }
 
-interface Contradiction {
+interface Conflict {
   readonly variable: VariableName;
   /** The value in effect if the variable is not set. */
   readonly effective: string;
   readonly allowed: string;
 }
 
-function contradiction(c: Configuration): Contradiction | undefined {
+function findConflict(c: Configuration): Conflict | undefined {
   if (c.location_hints.length !== 0 && c.location_hints.length !== c.replicas) {
     return {
       variable: "LOCATION_HINTS",
@@ -384,7 +384,7 @@ const secret: ReadonlySet<string> = new Set([
   ...S3_VARIABLES,
 ]);
 
-function sentence(variable: string, value: unknown, allowed: string): ConfigurationError {
+function invalidSetting(variable: string, value: unknown, allowed: string): ConfigurationError {
   if (secret.has(variable) || MORE_TOKENS.test(variable))
     return new ConfigurationError(`${variable} is invalid: it must be ${allowed}.`);
   const shown = JSON.stringify(value) ?? String(value);
@@ -402,7 +402,7 @@ function moreTokens(env: Record<string, unknown>): readonly TokenEntry[] {
     .filter((name) => MORE_TOKENS.test(name) && env[name] !== "")
     .flatMap((name) => {
       const { data } = tokenList.safeParse(env[name]);
-      if (data === undefined) throw sentence(name, undefined, tokensAllowed);
+      if (data === undefined) throw invalidSetting(name, undefined, tokensAllowed);
       return data;
     });
 }
@@ -411,7 +411,7 @@ function warnOfTypos(env: Record<string, unknown>): void {
   const names = Object.keys(env).filter(
     (name) => ["string", "number", "boolean"].includes(typeof env[name]) && !MORE_TOKENS.test(name),
   );
-  for (const message of misspeltVariables(names, Object.keys(variables.shape)))
+  for (const message of misspelledVariables(names, Object.keys(variables.shape)))
     log({ level: "warn", replica: "-", message });
 }
 
@@ -443,26 +443,26 @@ export function parseConfiguration(env: Record<string, unknown>): Configuration 
     const [issue] = result.error.issues;
     const variable = String(issue?.path[0]);
     const allowed = variable === "TROIKA_TOKENS" ? tokensAllowed : String(issue?.message);
-    throw sentence(variable, given[variable], allowed);
+    throw invalidSetting(variable, given[variable], allowed);
   }
-  const lacking = S3_VARIABLES.find((name) => given[name] === undefined);
-  if (given.S3_URL !== undefined && lacking !== undefined)
-    throw new ConfigurationError(`${lacking} is required when S3_URL is set.`);
-  const file_store = storeSettings(result.data, env);
+  const missing = S3_VARIABLES.find((name) => given[name] === undefined);
+  if (given.S3_URL !== undefined && missing !== undefined)
+    throw new ConfigurationError(`${missing} is required when S3_URL is set.`);
+  const fileStore = storeSettings(result.data, env);
   const more = moreTokens(env);
   if (more.length > 0) result.data.TROIKA_TOKENS = [...(result.data.TROIKA_TOKENS ?? []), ...more];
   const configuration = {
     ...withDefaults(result.data),
-    ...(file_store && { file_store }),
+    ...(fileStore && { file_store: fileStore }),
     ...(env.TOKEN_FOLDER instanceof Object && {
       currentTokens: tokensIn<TokenEntry>(env.TOKEN_FOLDER),
       lastBackup: lastBackupIn(env.TOKEN_FOLDER),
       pending: new PendingSettings(env.TOKEN_FOLDER),
     }),
   };
-  const wrong = contradiction(configuration);
+  const wrong = findConflict(configuration);
   if (wrong !== undefined) {
-    throw sentence(wrong.variable, given[wrong.variable] ?? wrong.effective, wrong.allowed);
+    throw invalidSetting(wrong.variable, given[wrong.variable] ?? wrong.effective, wrong.allowed);
   }
   parsed.set(env, configuration);
   return configuration;

@@ -58,8 +58,8 @@ export function storeSettings(given: Variables, env: Record<string, unknown>): S
   // `troika serve` and `troika start` set this binding.
   if (typeof env.DISK_STORE === "string") {
     const [url = "", secret = ""] = env.DISK_STORE.split("#");
-    const is_shared = given.HOST_REPLICA === undefined || given.LOCAL_PORT_BASE !== undefined;
-    return { disk: { url, secret, network, is_shared } };
+    const isShared = given.HOST_REPLICA === undefined || given.LOCAL_PORT_BASE !== undefined;
+    return { disk: { url, secret, network, is_shared: isShared } };
   }
   return typeof env.FILES === "object" && env.FILES !== null ? { r2: env.FILES } : undefined;
 }

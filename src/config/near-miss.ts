@@ -26,7 +26,7 @@ function isTypo(given: string, right: string): boolean {
 }
 
 /** Returns a known name that differs from `name` only in case, separators, its ending or a single typo. */
-export function nearMiss(name: string, known: readonly string[]): string | undefined {
+export function closestMatch(name: string, known: readonly string[]): string | undefined {
   const given = lettersOf(name);
   return (
     known.find((right) => lettersOf(right) === given) ??
@@ -38,9 +38,9 @@ export function nearMiss(name: string, known: readonly string[]): string | undef
  * Returns a warning for each name that looks like a misspelling of an unset setting. We ignore other unknown
  * names, which may belong to other programs.
  */
-export function misspeltVariables(names: readonly string[], known: readonly string[]): readonly string[] {
+export function misspelledVariables(names: readonly string[], known: readonly string[]): readonly string[] {
   return names.flatMap((name) => {
-    const meant = nearMiss(name, known);
+    const meant = closestMatch(name, known);
     return meant === undefined || names.includes(meant)
       ? []
       : [`the variable ${name} is unknown and ignored; did you mean ${meant}?`];

@@ -2,7 +2,7 @@
  * Reads the changes in a host's `variables.json` that won't take effect until it restarts. `troika serve`
  * writes them to a file next to the tokens.
  */
-import type { Folder } from "./token-folder.ts";
+import type { Directory } from "./token-folder.ts";
 
 export const PENDING_FILE = "pending.json";
 const FRESH_MS = 500;
@@ -29,11 +29,11 @@ export const NOTHING_PENDING: Pending = { changed: [] };
 export class PendingSettings {
   /** The result of the last {@link read}. */
   last = NOTHING_PENDING;
-  readonly #folder: Folder;
+  readonly #directory: Directory;
   #readAt = Number.NEGATIVE_INFINITY;
 
-  constructor(folder: object) {
-    this.#folder = folder as Folder;
+  constructor(directory: object) {
+    this.#directory = directory as Directory;
   }
 
   /**
@@ -45,7 +45,7 @@ export class PendingSettings {
     // Use the absolute difference, in case the clock was set back.
     if (Math.abs(at - this.#readAt) <= FRESH_MS) return this.last;
     try {
-      const response = await this.#folder.fetch(`http://folder/${PENDING_FILE}`);
+      const response = await this.#directory.fetch(`http://folder/${PENDING_FILE}`);
       const text = await response.text();
       if (response.ok) this.last = JSON.parse(text);
       this.#readAt = at;

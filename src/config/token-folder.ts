@@ -9,20 +9,20 @@ export const TOKENS_FILE = "tokens.json";
 const FRESH_MS = 500;
 
 /** A binding to a workerd `disk` service, which serves the files in a directory. */
-export interface Folder {
+export interface Directory {
   fetch(url: string): Promise<Response>;
 }
 
 /** Returns the current tokens, or undefined if there are none. Rejects if the file can't be read. */
 export type CurrentTokens<Token> = () => Promise<readonly Token[] | undefined>;
 
-export function tokensIn<Token>(folder: object): CurrentTokens<Token> {
+export function tokensIn<Token>(directory: object): CurrentTokens<Token> {
   let known: { readonly at: number; readonly tokens: readonly Token[] } | undefined;
   return async () => {
     const at = Date.now();
     // Use the absolute difference, in case the clock was set back.
     if (known === undefined || Math.abs(at - known.at) > FRESH_MS) {
-      const response = await (folder as Folder).fetch(`http://folder/${TOKENS_FILE}`);
+      const response = await (directory as Directory).fetch(`http://folder/${TOKENS_FILE}`);
       if (!response.ok)
         throw new Error(`could not read this host's ${TOKENS_FILE} (status ${response.status})`);
       known = { at, tokens: (await response.json()) as readonly Token[] };

@@ -88,8 +88,8 @@ export function hasNewerRights({ backup, circuits }: Rights): boolean {
  * recognize them. The holder can't just send the prefixed text, because no release accepts a token containing
  * a space.
  */
-export function hashedText(token: string, newer_rights: boolean): string {
-  return newer_rights ? `restricted ${token}` : token;
+export function hashedText(token: string, newerRights: boolean): string {
+  return newerRights ? `restricted ${token}` : token;
 }
 
 const tokenEntry = z

@@ -1,6 +1,6 @@
 /**
  * The schema for the settings, which are all strings. Each error message completes the sentence
- * `VARIABLE is "value", but it must be …`.
+ * `CONFIGURED_TOKENS is "value", but it must be …`.
  */
 import * as z from "zod";
 import { JURISDICTIONS } from "./regions.ts";
@@ -28,7 +28,7 @@ function matching(pattern: RegExp, allowed: string) {
   return z.string({ error: allowed }).regex(pattern, allowed);
 }
 
-function wholeNumber(min: number, max: number, unit: string) {
+function integer(min: number, max: number, unit: string) {
   const allowed = `a whole number of ${unit} from ${min} to ${max}`;
   return matching(/^\d{1,15}$/, allowed)
     .transform(Number)
@@ -37,7 +37,7 @@ function wholeNumber(min: number, max: number, unit: string) {
 }
 
 function milliseconds(min: number, max: number) {
-  return wholeNumber(min, max, "milliseconds");
+  return integer(min, max, "milliseconds");
 }
 
 function oneOf<const Choices extends readonly string[]>(choices: Choices) {
@@ -150,34 +150,34 @@ export const variables = z.object({
   PARTITION_DETECTION_MS: milliseconds(10, 3_600_000),
   SLEEP_AFTER_MS: milliseconds(0, 86_400_000),
   RECOVERY_RETRY_MS: milliseconds(10, 600_000),
-  CHECKPOINT_ENTRIES: wholeNumber(10, 1_000_000, "entries"),
-  MAX_LOG_ENTRIES: wholeNumber(20, 2_000_000, "entries"),
-  LOG_TAIL_ENTRIES: wholeNumber(0, 1_000, "entries"),
+  CHECKPOINT_ENTRIES: integer(10, 1_000_000, "entries"),
+  MAX_LOG_ENTRIES: integer(20, 2_000_000, "entries"),
+  LOG_TAIL_ENTRIES: integer(0, 1_000, "entries"),
   LOG_TAIL_MS: milliseconds(1_000, DAY_MS),
-  MAX_BATCH_ENTRIES: wholeNumber(1, 10_000, "entries"),
+  MAX_BATCH_ENTRIES: integer(1, 10_000, "entries"),
   SNAPSHOT_TIMEOUT_MS: milliseconds(100, 600_000),
   LEASE_MS: milliseconds(300, DAY_MS),
-  MAX_ATTEMPTS: wholeNumber(1, 100, "attempts"),
-  MAX_BACKLOG: wholeNumber(1, 10_000_000, "tasks"),
+  MAX_ATTEMPTS: integer(1, 100, "attempts"),
+  MAX_BACKLOG: integer(1, 10_000_000, "tasks"),
   MAX_BACKLOG_BYTES: bytes,
-  MEMORY_MB: wholeNumber(64, 16_384, "MB"),
-  STORAGE_MB: wholeNumber(10, 10_000, "MB"),
+  MEMORY_MB: integer(64, 16_384, "MB"),
+  STORAGE_MB: integer(10, 10_000, "MB"),
   S3_URL: bucketUrl,
   S3_REGION: word.optional(),
   S3_ACCESS_KEY_ID: word.optional(),
   S3_SECRET_ACCESS_KEY: word.optional(),
-  MAX_FILES: wholeNumber(1, 1_000_000, "files"),
-  FILE_STORAGE_MB: wholeNumber(1, 1_000_000_000, "MB"),
-  FILE_PART_KIB: wholeNumber(1, 65_536, "KiB"),
+  MAX_FILES: integer(1, 1_000_000, "files"),
+  FILE_STORAGE_MB: integer(1, 1_000_000_000, "MB"),
+  FILE_PART_KIB: integer(1, 65_536, "KiB"),
   FILE_HOLD_MS: milliseconds(1_000, DAY_MS),
   MACHINE_FAULT_WAIT_MS: milliseconds(0, YEAR_MS),
   SCALING_TARGET_MS: milliseconds(1_000, YEAR_MS),
   RETENTION_MS: milliseconds(1_000, 10 * YEAR_MS),
   INPUT_RETENTION: oneOf(["until-deleted", "until-proved"]).default("until-deleted"),
   OPERATION_TTL_MS: milliseconds(1_000, 10 * YEAR_MS),
-  EVENT_RETENTION: wholeNumber(1, 1_000_000_000, "events"),
-  RATE_LIMIT_PER_S: wholeNumber(1, 1_000_000, "requests per second"),
-  RATE_LIMIT_BURST: wholeNumber(1, 1_000_000, "requests"),
+  EVENT_RETENTION: integer(1, 1_000_000_000, "events"),
+  RATE_LIMIT_PER_S: integer(1, 1_000_000, "requests per second"),
+  RATE_LIMIT_BURST: integer(1, 1_000_000, "requests"),
   REQUEST_LOG: oneOf(["all", "failed"]).default("all"),
   LOG_FORMAT: oneOf(["text", "json"]).default("text"),
   FAULTS: onOff,
@@ -191,12 +191,12 @@ export const variables = z.object({
   PEERS: peers,
   PEER_KEYS: peerKeys,
   PEER_SECRET: peerSecret,
-  CERTIFICATE_EXPIRES: wholeNumber(0, 100_000_000_000, "seconds since 1970"),
+  CERTIFICATE_EXPIRES: integer(0, 100_000_000_000, "seconds since 1970"),
   CERTIFICATE_FILE: z.string().optional(),
   LOCAL_PORT_BASE: port,
   LAUNCHER_SECRET: launcherSecret,
   INVOCATION_MS: milliseconds(100, 600_000),
-  INVOCATION_SUBREQUESTS: wholeNumber(10, 1_000_000, "subrequests"),
+  INVOCATION_SUBREQUESTS: integer(10, 1_000_000, "subrequests"),
 });
 
 export type Variables = z.output<typeof variables>;

@@ -11,8 +11,8 @@ import { Icon, type IconName } from "./parts/icon.tsx";
 import { Notices } from "./parts/notices.tsx";
 import { Shortcuts } from "./parts/shortcuts.tsx";
 import { SignIn } from "./parts/sign-in.tsx";
-import { go, href, place, type ViewName } from "./routes.ts";
-import { findPlace } from "./search.ts";
+import { navigate, href, route, type ViewName } from "./routes.ts";
+import { resolveSearch } from "./search.ts";
 import { switchTheme, theme } from "./theme.ts";
 import { View } from "./view.tsx";
 
@@ -41,7 +41,7 @@ function togglePause(): void {
 }
 
 function Navigation() {
-  const { view } = place.value;
+  const { view } = route.value;
   return (
     <nav aria-label="Views">
       {entries.map(({ view: to, title, icon }) => (
@@ -63,10 +63,10 @@ function Search() {
     // A search through a long history takes a while. Its result is dropped if the user has moved on.
     const search = { from: location.hash };
     running.value = search;
-    void findPlace(text.value).then((found) => {
+    void resolveSearch(text.value).then((found) => {
       if (running.peek() !== search) return;
       running.value = undefined;
-      if (location.hash === search.from) go(found);
+      if (location.hash === search.from) navigate(found);
     });
     text.value = "";
   };
@@ -115,9 +115,9 @@ function Liveness() {
  * Shows a banner when the cluster needs attention. The overview doesn't get one, because it has its own, more
  * detailed status.
  */
-function State() {
+function StatusBanner() {
   const { mood, headline, detail } = verdict.value;
-  if (place.value.view === "overview" || mood === "good") return null;
+  if (route.value.view === "overview" || mood === "good") return null;
   return (
     <a class={`banner ${mood}`} href={href("overview")}>
       <strong>{headline}</strong> <span>{detail}</span>
@@ -125,7 +125,7 @@ function State() {
   );
 }
 
-function OtherVersion() {
+function VersionBanner() {
   const version = overview.value?.version;
   if (version === undefined || version === VERSION) return null;
   return (
@@ -142,8 +142,8 @@ export function Frame() {
   const help = useSignal(false);
   useEffect(() => {
     const removeShortcuts = addShortcuts(
-      ...entries.map(({ view, title, key }) => ({ keys: key, what: title, run: () => go(href(view)) })),
-      { keys: "n", what: "New task", run: () => go(href("submit")) },
+      ...entries.map(({ view, title, key }) => ({ keys: key, what: title, run: () => navigate(href(view)) })),
+      { keys: "n", what: "New task", run: () => navigate(href("submit")) },
       { keys: "/", what: "Find", run: () => document.getElementById("search")?.focus() },
       { keys: "p", what: "Pause or resume updates", run: togglePause },
       { keys: "t", what: "Switch between the dark and light themes", run: switchTheme },
@@ -155,14 +155,14 @@ export function Frame() {
         },
       },
     );
-    const titled = effect(() => {
-      const { view, id } = place.value;
+    const stopTitleEffect = effect(() => {
+      const { view, id } = route.value;
       const title = entries.find((entry) => entry.view === view)?.title ?? "New task";
       document.title = `${verdict.value.headline} · ${id ?? title} · Troika`;
     });
     return () => {
       removeShortcuts();
-      titled();
+      stopTitleEffect();
     };
   }, []);
   return (
@@ -191,8 +191,8 @@ export function Frame() {
         </a>
       </header>
       <aside aria-label="Cluster status">
-        <OtherVersion />
-        {!tokenRefused.value && <State />}
+        <VersionBanner />
+        {!tokenRefused.value && <StatusBanner />}
       </aside>
       <main id="main" tabIndex={-1}>
         {tokenRefused.value ? <SignIn /> : <View />}

@@ -4,7 +4,7 @@ import { Frame } from "./frame.tsx";
 import { listenToKeys } from "./keys.ts";
 import { startFollowing } from "./live/events.ts";
 import { startPolling } from "./live/overview.ts";
-import { startAskingForPermission } from "./live/permission.ts";
+import { startLoadingSession } from "./live/permission.ts";
 import { dropControls } from "./plain-text.ts";
 import { applyTheme } from "./theme.ts";
 
@@ -12,6 +12,6 @@ dropControls();
 applyTheme();
 startPolling();
 startFollowing();
-startAskingForPermission();
+startLoadingSession();
 listenToKeys();
 render(<Frame />, document.body);

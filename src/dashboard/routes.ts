@@ -3,7 +3,7 @@
  * filters out of the request for the page itself.
  */
 import { signal } from "@preact/signals";
-import { notePosition } from "./scrolling.ts";
+import { saveScrollPosition } from "./scrolling.ts";
 
 export const views = [
   "overview",
@@ -17,7 +17,7 @@ export const views = [
 ] as const;
 export type ViewName = (typeof views)[number];
 
-export interface Place {
+export interface Route {
   readonly view: ViewName;
   /** The thing that the view shows, such as the id of a task or the name of a circuit. */
   readonly id: string | undefined;
@@ -29,12 +29,12 @@ export interface DetailProps {
   readonly id: string;
 }
 
-export function placeOf(fragment: string): Place {
+export function parseRoute(fragment: string): Route {
   const [path = "", search = ""] = fragment.replace(/^#?\/?/, "").split("?");
   const [name = "", id] = path.split("/");
   return {
     view: views.find((view) => view === name) ?? "overview",
-    id: id === undefined || id === "" ? undefined : decoded(id),
+    id: id === undefined || id === "" ? undefined : safeDecode(id),
     query: Object.fromEntries(new URLSearchParams(search)),
   };
 }
@@ -43,7 +43,7 @@ export function placeOf(fragment: string): Place {
  * Decodes a URL component. Malformed input is returned unchanged, so the view simply reports that the ID
  * wasn't found.
  */
-function decoded(text: string): string {
+function safeDecode(text: string): string {
   try {
     return decodeURIComponent(text);
   } catch {
@@ -64,13 +64,13 @@ export function href(
   return `#/${path}${id === undefined ? "" : `/${encodeURIComponent(id)}`}${search.size > 0 ? `?${search}` : ""}`;
 }
 
-export const place = signal(placeOf(location.hash));
+export const route = signal(parseRoute(location.hash));
 addEventListener("hashchange", () => {
-  const next = placeOf(location.hash);
-  notePosition(place.peek(), next);
-  place.value = next;
+  const next = parseRoute(location.hash);
+  saveScrollPosition(route.peek(), next);
+  route.value = next;
 });
 
-export function go(address: string): void {
+export function navigate(address: string): void {
   location.hash = address;
 }

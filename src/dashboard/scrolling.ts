@@ -3,7 +3,7 @@
  */
 import { useLayoutEffect } from "preact/hooks";
 
-interface Place {
+interface Route {
   readonly view: string;
   readonly id: string | undefined;
 }
@@ -31,7 +31,7 @@ function newEntry(): string {
  * Saves the current scroll position and chooses the next one. Call it after the URL changes, but before the
  * new view renders.
  */
-export function notePosition(from: Place, to: Place): void {
+export function saveScrollPosition(from: Route, to: Route): void {
   positions.set(entry, scrollY);
   const known = entryOf(history.state);
   entry = known ?? newEntry();
@@ -41,9 +41,9 @@ export function notePosition(from: Place, to: Place): void {
 }
 
 /** Applies the pending scroll position once the route has rendered. */
-export function useScrolling(place: Place): void {
+export function useScrolling(route: Route): void {
   useLayoutEffect(() => {
     if (wanted !== undefined) scrollTo(0, wanted);
     wanted = undefined;
-  }, [place]);
+  }, [route]);
 }

@@ -11,7 +11,7 @@ const FILTERS = new Set(["id", "status", "circuit", "tag", "worker_id"]);
 /** Maps search prefixes to the API's field names. */
 const ALIASES: Readonly<Record<string, string>> = { worker: "worker_id", prover: "worker_id" };
 
-const AT_ONCE = { consistency: "stale", retry_for_ms: 0 } as const;
+const FAST_READ = { consistency: "stale", retry_for_ms: 0 } as const;
 
 const exists = (read: Promise<unknown>): Promise<boolean> => read.then(Boolean, () => false);
 
@@ -26,7 +26,7 @@ async function firstMatching(filters: readonly Filter[]): Promise<Filter | undef
   while (searches.length > 0) {
     const pages = await Promise.all(
       searches.map(async ({ filter, from }) => {
-        const read = tasks.list({ ...listFilter(filter), ...from, limit: 1, ...AT_ONCE });
+        const read = tasks.list({ ...listFilter(filter), ...from, limit: 1, ...FAST_READ });
         return { filter, page: await read.catch(() => undefined) };
       }),
     );
@@ -43,12 +43,12 @@ async function firstMatching(filters: readonly Filter[]): Promise<Filter | undef
  * Resolves free text to a route. We prefer workers, circuits, tags and names over partial IDs, because a
  * number or container name can look like part of an ID.
  */
-async function placeOfName(name: string): Promise<string> {
+async function hrefForName(name: string): Promise<string> {
   const { workers, circuits, tasks } = client.peek();
   const [isProver, isCircuit, wasProver] = await Promise.all([
-    exists(workers.get(name, AT_ONCE)),
-    exists(circuits.get(name, AT_ONCE)),
-    tasks.list({ worker_id: name, limit: 1, ...AT_ONCE }).then(
+    exists(workers.get(name, FAST_READ)),
+    exists(circuits.get(name, FAST_READ)),
+    tasks.list({ worker_id: name, limit: 1, ...FAST_READ }).then(
       ({ items }) => items.length > 0,
       () => false,
     ),
@@ -64,23 +64,23 @@ async function placeOfName(name: string): Promise<string> {
  * Resolves a UUID to a route. If it isn't a task ID, we try tags and names, because clients may label tasks
  * with their own UUIDs, such as order IDs.
  */
-async function placeOfUuid(text: string): Promise<string> {
-  const task_id = text.toLowerCase();
-  const isTask = await exists(client.peek().tasks.get(task_id, AT_ONCE));
+async function hrefForUuid(text: string): Promise<string> {
+  const taskId = text.toLowerCase();
+  const isTask = await exists(client.peek().tasks.get(taskId, FAST_READ));
   const filter = isTask ? undefined : await firstMatching([{ tag: text }, { name: text }]);
-  return filter === undefined ? href("tasks", task_id) : href("tasks", undefined, filter);
+  return filter === undefined ? href("tasks", taskId) : href("tasks", undefined, filter);
 }
 
 /**
  * Returns the link for a search query. Accepts a full or partial task ID, a task name, a tag, a worker or
  * circuit name, or filters such as `status:failed tag:night`.
  */
-export async function findPlace(text: string): Promise<string> {
+export async function resolveSearch(text: string): Promise<string> {
   // A name can have spaces, so `name:` takes the rest of the text.
   const [, others = text, name] = /^(.*?)(?:^|\s)name:\s*(.+)$/.exec(text.trim()) ?? [];
   const words = others.trim().split(/\s+/);
   const [first = ""] = words;
-  if (UUID.test(first)) return placeOfUuid(first);
+  if (UUID.test(first)) return hrefForUuid(first);
   const filters = words.flatMap((word): readonly (readonly [string, string])[] => {
     const [given = "", ...rest] = word.split(":");
     const field = ALIASES[given] ?? given;
@@ -89,5 +89,5 @@ export async function findPlace(text: string): Promise<string> {
   if (name !== undefined) filters.push(["name", name]);
   return filters.length > 0
     ? href("tasks", undefined, Object.fromEntries(filters))
-    : placeOfName(text.trim());
+    : hrefForName(text.trim());
 }

@@ -1,6 +1,6 @@
 /** A Web Worker that verifies proofs with the same code as the server. */
 import { taskContext } from "../proofs/context.ts";
-import { atOnce } from "../proofs/steps.ts";
+import { runToCompletion } from "../proofs/steps.ts";
 import {
   type Fields,
   type KeyVerifier,
@@ -47,12 +47,12 @@ function check({
   const key = verifying_key as Fields;
   const protocol = protocolNamed(key.protocol);
   if (protocol === undefined) throw new Error(`it doesn't support the protocol ${key.protocol}`);
-  const key_hash = verifyingKeyHash(registered ? verifyingPart(protocol, key) : key);
+  const keyHash = verifyingKeyHash(registered ? verifyingPart(protocol, key) : key);
   const began = performance.now();
-  if (last?.key_hash !== key_hash) last = { key_hash, verifier: keyVerifier(protocol, key) };
-  const verdict = atOnce(last.verifier(proof, public_inputs));
-  const took_ms = performance.now() - began;
-  return { ...verdict, took_ms, key_hash, context: taskContext(circuit, key_hash, task_id) };
+  if (last?.key_hash !== keyHash) last = { key_hash: keyHash, verifier: keyVerifier(protocol, key) };
+  const verdict = runToCompletion(last.verifier(proof, public_inputs));
+  const tookMs = performance.now() - began;
+  return { ...verdict, took_ms: tookMs, key_hash: keyHash, context: taskContext(circuit, keyHash, task_id) };
 }
 
 addEventListener("message", ({ data, ports }: MessageEvent<ProofCheck>) => {

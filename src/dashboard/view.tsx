@@ -5,32 +5,32 @@
 import { signal } from "@preact/signals";
 import { useLayoutEffect } from "preact/hooks";
 import { Button, Empty, Loading } from "./parts/basics.tsx";
-import { place } from "./routes.ts";
+import { route } from "./routes.ts";
 import { useScrolling } from "./scrolling.ts";
 import { OverviewView } from "./views/overview.tsx";
 
-const later = signal<typeof import("./views/later.tsx") | "failed" | undefined>(undefined);
+const lazyViews = signal<typeof import("./views/later.tsx") | "failed" | undefined>(undefined);
 
 async function load(): Promise<void> {
-  later.value = await import("./views/later.tsx").catch(() => "failed" as const);
+  lazyViews.value = await import("./views/later.tsx").catch(() => "failed" as const);
 }
 
 export function View() {
-  const { view, id } = place.value;
-  useScrolling(place.value);
+  const { view, id } = route.value;
+  useScrolling(route.value);
   useLayoutEffect(() => {
     if (view !== "overview") void load();
   }, [view]);
   if (view === "overview") return <OverviewView />;
-  if (later.value === undefined) return <Loading />;
+  if (lazyViews.value === undefined) return <Loading />;
   // Only a reload can recover, because browsers cache failed imports and a new deployment renames the bundle.
-  if (later.value === "failed")
+  if (lazyViews.value === "failed")
     return (
       <Empty title="This view could not be loaded">
         <p>The server did not respond, or it now runs a different version.</p>
         <Button onClick={() => location.reload()}>Reload this page</Button>
       </Empty>
     );
-  const { LaterView } = later.value;
+  const { LaterView } = lazyViews.value;
   return <LaterView view={view} id={id} />;
 }

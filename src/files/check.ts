@@ -54,7 +54,7 @@ type Upload = StoredFile & Pick<FileRecord, "sha256" | "checked">;
 /**
  * Hashes the entire file in one step. Returns undefined if the file is too large or the store is too slow.
  */
-async function wholeHash(store: FileStore, file: Upload, now: Clock): Promise<Uint8Array | undefined> {
+async function hashInOneStep(store: FileStore, file: Upload, now: Clock): Promise<Uint8Array | undefined> {
   const { file_id, bytes, parts } = file;
   if (store.hash !== undefined) {
     const keys = parts.map((tag, part) => partKey(file_id, part, tag));
@@ -71,8 +71,8 @@ async function wholeHash(store: FileStore, file: Upload, now: Clock): Promise<Ui
   for await (const chunk of chunksOf(store, file, { offset: 0, length: file.bytes })) {
     await writer.write(chunk);
     done += chunk.length;
-    const spent_ms = now() - began;
-    const isSlow = spent_ms > TRIAL_MS && spent_ms * (file.bytes / done) > STEP_MS;
+    const spentMs = now() - began;
+    const isSlow = spentMs > TRIAL_MS && spentMs * (file.bytes / done) > STEP_MS;
     if (isSlow && done < file.bytes) return undefined;
   }
   await writer.close();
@@ -114,7 +114,7 @@ async function partialHash(
 
 async function hashStep(store: FileStore, file: Upload, now: Clock): Promise<Uint8Array | CheckProgress> {
   const deadline = now() + STEP_MS;
-  const whole = file.checked === undefined ? await wholeHash(store, file, now) : undefined;
+  const whole = file.checked === undefined ? await hashInOneStep(store, file, now) : undefined;
   return whole ?? partialHash(store, file, () => now() >= deadline);
 }
 

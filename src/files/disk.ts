@@ -18,13 +18,13 @@ export type DiskCall = "put" | "get" | "hash" | "list" | "delete" | "room";
 /**
  * Creates a client for the disk store.
  *
- * @param for_results Whether writes may use the disk space that is reserved for task results.
+ * @param forResults Whether writes may use the disk space that is reserved for task results.
  */
-export function diskStore({ url, secret, network }: DiskSettings, for_results = false): FileStore {
+export function diskStore({ url, secret, network }: DiskSettings, forResults = false): FileStore {
   /** Sends a request to the disk store. Returns undefined if `get` doesn't find the object. */
   async function send(call: DiskCall, given: object, body?: Bytes | string): Promise<Response | undefined> {
     const query = new URLSearchParams(
-      Object.entries({ ...given, for_results }).map(([name, value]): [string, string] => [
+      Object.entries({ ...given, for_results: forResults }).map(([name, value]): [string, string] => [
         name,
         String(value),
       ]),

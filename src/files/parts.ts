@@ -34,8 +34,8 @@ export class WrongLength extends Error {}
 /** Thrown when a part's upload fails because the client paused or sent it too slowly. */
 export class SlowClient extends Error {}
 
-export function partKey(file_id: string, part: number, tag: string): string {
-  return `files/${file_id}/${part}.${tag}`;
+export function partKey(fileId: string, part: number, tag: string): string {
+  return `files/${fileId}/${part}.${tag}`;
 }
 
 /**
@@ -84,16 +84,16 @@ async function copy(
  * Tracks how long an upload spends waiting for the client and for the store, so that we can tell which one
  * caused a failure.
  */
-class Waits {
+class WaitTracker {
   #party: "client" | "store" = "client";
   #since = Date.now();
-  #store_ms = 0;
+  #storeMs = 0;
   #pause = { ms: 0, ended: 0 };
 
   begin(party: "client" | "store"): void {
     const now = Date.now();
     const ms = now - this.#since;
-    if (this.#party === "store") this.#store_ms += ms;
+    if (this.#party === "store") this.#storeMs += ms;
     else if (ms >= PAUSE_MS) this.#pause = { ms, ended: now };
     this.#party = party;
     this.#since = now;
@@ -105,7 +105,7 @@ class Waits {
   }
 
   get store_ms(): number {
-    return this.#store_ms + this.stalled_ms;
+    return this.#storeMs + this.stalled_ms;
   }
 
   /**
@@ -135,7 +135,7 @@ export async function putPart(
   const writer = writable.getWriter();
   const failure = new AbortController();
   const fail = (error: unknown): void => failure.abort(error);
-  const waits = new Waits();
+  const waits = new WaitTracker();
   const deadline = Date.now() + ms;
   const watch = (): void => {
     const now = Date.now();
@@ -241,7 +241,7 @@ export async function readRange(store: FileStore, file: StoredFile, range: ByteR
  * Checks cheaply whether a file is missing a part. We list one page of keys, which stores return in sorted
  * order, and then try to read the first part that wasn't listed.
  */
-export async function lacksPart(store: FileStore, { file_id, parts }: StoredFile): Promise<boolean> {
+export async function isMissingPart(store: FileStore, { file_id, parts }: StoredFile): Promise<boolean> {
   const keys = parts.map((tag, part) => partKey(file_id, part, tag)).sort();
   const listed = new Set(keys.length > 1 ? await store.list(`files/${file_id}/`) : []);
   const unlisted = keys.find((key) => !listed.has(key));
@@ -255,8 +255,8 @@ export async function lacksPart(store: FileStore, { file_id, parts }: StoredFile
  * Deletes up to {@link KEYS_MAX} of a file's objects, including any that its record doesn't list. Returns
  * true if none remain.
  */
-export async function deleteParts(store: FileStore, file_id: string): Promise<boolean> {
-  const prefix = `files/${file_id}/`;
+export async function deleteParts(store: FileStore, fileId: string): Promise<boolean> {
+  const prefix = `files/${fileId}/`;
   const keys = await store.list(prefix);
   await store.delete(keys);
   return keys.length === 0 || (keys.length < KEYS_MAX && (await store.list(prefix)).length === 0);

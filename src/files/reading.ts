@@ -5,10 +5,10 @@ import type { ByteRange, FileStore, Filled, FillingReader } from "./store.ts";
 /** Limits how long hashing one chunk blocks the thread, which the replica shares on a self-hosted machine. */
 const CHUNK_BYTES = 2 ** 18;
 /** The delays between retries. The sequence restarts whenever data arrives. */
-const PAUSES_MS = [100, 500, 2_000];
+const RETRY_DELAYS_MS = [100, 500, 2_000];
 const CHUNK_MS_MAX = 60_000;
 
-function inTime<Value>(work: Promise<Value>): Promise<Value> {
+function withTimeout<Value>(work: Promise<Value>): Promise<Value> {
   return new Promise((resolve, reject) => {
     const timer = setTimeout(
       () => reject(new Error(`no data was received for ${CHUNK_MS_MAX} ms`)),
@@ -31,7 +31,9 @@ async function* readOnce(store: FileStore, file: StoredFile, range: ByteRange): 
     const reader = piece.getReader({ mode: "byob" }) as unknown as FillingReader;
     try {
       for (;;) {
-        const filled: Filled = await inTime<Filled>(reader.readAtLeast(CHUNK_BYTES, new Uint8Array(buffer)));
+        const filled: Filled = await withTimeout<Filled>(
+          reader.readAtLeast(CHUNK_BYTES, new Uint8Array(buffer)),
+        );
         const { value } = filled;
         buffer = value?.buffer.byteLength ? value.buffer : new ArrayBuffer(CHUNK_BYTES);
         if (!value?.length) break;
@@ -71,10 +73,10 @@ export async function* chunksOf(
         yield chunk;
       }
     } catch (error) {
-      const pause_ms = PAUSES_MS[failures++];
-      if (error instanceof EndedEarly && pause_ms === undefined) throw new PartLost(error.message);
-      if (error instanceof PartLost || pause_ms === undefined) throw error;
-      await new Promise((resolve) => setTimeout(resolve, pause_ms));
+      const delayMs = RETRY_DELAYS_MS[failures++];
+      if (error instanceof EndedEarly && delayMs === undefined) throw new PartLost(error.message);
+      if (error instanceof PartLost || delayMs === undefined) throw error;
+      await new Promise((resolve) => setTimeout(resolve, delayMs));
     }
   }
 }

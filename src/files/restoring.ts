@@ -13,9 +13,9 @@ import { putPart } from "./parts.ts";
 import type { Bytes, FileStore } from "./store.ts";
 
 /** The number of objects per cleanup request, small enough to finish before the client times out. */
-const NAMES_AT_ONCE = 200;
+const CLEANUP_BATCH_SIZE = 200;
 /** A Worker is limited to six concurrent connections. */
-const CALLS_AT_ONCE = 6;
+const CONCURRENCY = 6;
 /**
  * A marker with this suffix lists several objects in its body. Any other marker identifies a single object by
  * its key, as in release 0.7.0.
@@ -43,8 +43,8 @@ export type ObjectOutcome = "present" | "written" | "lacking" | "occupied" | "da
 /**
  * Returns the key prefix for a cluster's markers. We hash the ID because keys have a limited character set.
  */
-function markerPrefix(cluster_id: string): string {
-  return `restoring/${bytesToHex(sha256(utf8ToBytes(cluster_id))).slice(0, 32)}/`;
+function markerPrefix(clusterId: string): string {
+  return `restoring/${bytesToHex(sha256(utf8ToBytes(clusterId))).slice(0, 32)}/`;
 }
 
 /**
@@ -55,20 +55,20 @@ async function forEach<Item>(items: readonly Item[], call: (item: Item) => Promi
   const takeItems = async (): Promise<void> => {
     for (const item of left) await call(item);
   };
-  for (const result of await Promise.allSettled(Array.from({ length: CALLS_AT_ONCE }, takeItems)))
+  for (const result of await Promise.allSettled(Array.from({ length: CONCURRENCY }, takeItems)))
     if (result.status === "rejected") throw result.reason;
 }
 
-async function mark(store: FileStore, cluster_id: string, names: readonly string[]): Promise<void> {
+async function mark(store: FileStore, clusterId: string, names: readonly string[]): Promise<void> {
   const key = names.length === 1 ? names[0] : crypto.randomUUID() + LIST;
   const text = names.join("\n");
-  await putPart(store, markerPrefix(cluster_id) + key, new Response(text).body as Bytes, text.length);
+  await putPart(store, markerPrefix(clusterId) + key, new Response(text).body as Bytes, text.length);
 }
 
 /** Writes the objects that are missing or corrupt, and returns each object's outcome by name. */
 export async function restoreObjects(
   store: FileStore,
-  cluster_id: string,
+  clusterId: string,
   objects: readonly BackupObject[],
 ): Promise<ReadonlyMap<string, ObjectOutcome>> {
   const outcomes = new Map<string, ObjectOutcome>();
@@ -87,7 +87,7 @@ export async function restoreObjects(
   if (sent.length > 0)
     await mark(
       store,
-      cluster_id,
+      clusterId,
       sent.map(({ name }) => name),
     );
   await forEach(sent, async ({ name, sha256, body, bytes }) => {
@@ -109,11 +109,11 @@ export interface Marked {
  * Returns the next batch of objects that this cluster has restored. `markers` is empty only if no markers
  * remain.
  */
-export async function markedObjects(store: FileStore, cluster_id: string): Promise<Marked> {
-  const prefix = markerPrefix(cluster_id);
+export async function markedObjects(store: FileStore, clusterId: string): Promise<Marked> {
+  const prefix = markerPrefix(clusterId);
   const [markers, names]: [string[], string[]] = [[], []];
   for (const key of await store.list(prefix)) {
-    if (names.length >= NAMES_AT_ONCE) break;
+    if (names.length >= CLEANUP_BATCH_SIZE) break;
     markers.push(key);
     if (!key.endsWith(LIST)) names.push(key.slice(prefix.length));
     else names.push(...((await new Response(await store.get(key)).text()).match(/.+/g) ?? []));

@@ -7,9 +7,9 @@ import { log } from "../telemetry/log.ts";
 import type { Bytes, FileStore } from "./store.ts";
 
 /** How long to wait for the response headers of a request that has no body. */
-const ANSWER_MS = 30_000;
+const RESPONSE_TIMEOUT_MS = 30_000;
 /** We delete objects individually, because providers disagree about which checksum a bulk delete requires. */
-const DELETES_AT_ONCE = 2;
+const DELETE_CONCURRENCY = 2;
 const KEEPS_VERSIONS =
   "the bucket has versioning enabled, so deleted files are only hidden. Make sure that a lifecycle rule expires noncurrent versions";
 
@@ -40,14 +40,16 @@ export function s3Store({ url, region, accessKeyId, secretAccessKey, network }: 
     cache: new Map<string, ArrayBuffer>(),
   };
 
-  let has_warned = false;
+  let hasWarned = false;
 
   /** Signs and sends a request. Returns undefined if the object doesn't exist. */
   async function send(path: string, { body, ...request }: S3Request): Promise<Response | undefined> {
     const { method, headers } = await new AwsV4Signer({ ...signing, ...request, url: url + path }).sign();
     const late = new AbortController();
-    const timer = new LazyTimer(() => body ?? late.abort(new Error(`no response within ${ANSWER_MS} ms`)));
-    timer.set(ANSWER_MS);
+    const timer = new LazyTimer(
+      () => body ?? late.abort(new Error(`no response within ${RESPONSE_TIMEOUT_MS} ms`)),
+    );
+    timer.set(RESPONSE_TIMEOUT_MS);
     const init = { method, headers, body: body ?? null, redirect: "manual", signal: late.signal } as const;
     const response = await (network ?? globalThis).fetch(url + path, init).finally(() => timer.stop());
     if (response.ok) return response;
@@ -59,7 +61,7 @@ export function s3Store({ url, region, accessKeyId, secretAccessKey, network }: 
 
   return {
     // Allow extra time, because the link may be slow and socket buffers hide its progress.
-    stall_ms: 4 * ANSWER_MS,
+    stall_ms: 4 * RESPONSE_TIMEOUT_MS,
     async put(key, body) {
       const headers = { "content-type": "application/octet-stream" };
       await (await send(`/${key}`, { method: "PUT", headers, body }))?.arrayBuffer();
@@ -82,12 +84,12 @@ export function s3Store({ url, region, accessKeyId, secretAccessKey, network }: 
     },
     async delete(keys) {
       const left = keys.values();
-      const deleting = Array.from({ length: DELETES_AT_ONCE }, async () => {
+      const deleting = Array.from({ length: DELETE_CONCURRENCY }, async () => {
         for (const key of left) {
           const response = await send(`/${key}`, { method: "DELETE" });
           await response?.arrayBuffer();
-          if (has_warned || response === undefined || !isOnlyHidden(response)) continue;
-          has_warned = true;
+          if (hasWarned || response === undefined || !isOnlyHidden(response)) continue;
+          hasWarned = true;
           log({ level: "warn", replica: "store", message: KEEPS_VERSIONS });
         }
       });

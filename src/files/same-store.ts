@@ -41,7 +41,7 @@ function write(bucket: FileStore, key: string): Promise<void> {
   return bucket.put(key, new Response("probe").body as Bytes);
 }
 
-async function inTime(work: Promise<StoreFinding>): Promise<StoreFinding> {
+async function withTimeout(work: Promise<StoreFinding>): Promise<StoreFinding> {
   const late = Promise.withResolvers<never>();
   const timer = new LazyTimer(() => late.reject(new Error(`no response within ${STORE_MS / 1_000} s`)));
   timer.set(STORE_MS);
@@ -77,7 +77,7 @@ async function lookFor(bucket: FileStore, probe: string): Promise<StoreFinding> 
 export async function findProbe(settings: Settings, probe: Probe): Promise<StoreFinding> {
   const bucket = bucketOf(settings);
   if (bucket === undefined) return { type: "none" };
-  return probe !== null && PROBE.test(probe) ? inTime(lookFor(bucket, probe)) : { type: "other" };
+  return probe !== null && PROBE.test(probe) ? withTimeout(lookFor(bucket, probe)) : { type: "other" };
 }
 
 function differenceOf(own: string, probe: Probe, name: string, finding?: StoreFinding): string | undefined {
@@ -108,7 +108,7 @@ export interface StoreComparison {
  *
  * @param ask Asks a host to look for the probe. Returns undefined if the host reports nothing, as in releases
  *   up to 0.7.0.
- * @param excuses_outage If true and our own bucket is failing, report only the hosts that have no bucket at
+ * @param excusesOutage If true and our own bucket is failing, report only the hosts that have no bucket at
  *   all.
  */
 export async function compareStores(
@@ -116,28 +116,28 @@ export async function compareStores(
   own: string,
   others: readonly string[],
   ask: (name: string, probe: Probe) => Promise<StoreFinding | undefined>,
-  excuses_outage = false,
+  excusesOutage = false,
 ): Promise<StoreComparison> {
   const bucket = bucketOf(settings);
   const id = crypto.randomUUID();
   const probe = bucket === undefined ? null : id;
   const writing = bucket && write(bucket, keyOf(id));
-  const written = writing && (await inTime(writing.then(() => SAME)));
-  const is_out = written?.type === "fails";
+  const written = writing && (await withTimeout(writing.then(() => SAME)));
+  const isStoreDown = written?.type === "fails";
   const [outages, differences]: [string[], string[]] = [[], []];
   function note(name: string, finding: StoreFinding | undefined): void {
     const clause = differenceOf(own, probe, name, finding);
     if (clause !== undefined) (finding?.type === "fails" ? outages : differences).push(clause);
   }
-  if (is_out && !excuses_outage) {
+  if (isStoreDown && !excusesOutage) {
     note(own, written);
     // A write that was slow, or that seemed to fail, may still store the probe.
     void writing?.finally(() => bucket?.delete([keyOf(id)])).catch(() => {});
     return { outages, differences };
   }
   const found = await Promise.all(others.map(async (name) => [name, await ask(name, probe)] as const));
-  for (const [name, finding] of found) if (!is_out || finding?.type === "none") note(name, finding);
-  if (bucket !== undefined) await inTime(bucket.delete([keyOf(id)]).then(() => SAME));
+  for (const [name, finding] of found) if (!isStoreDown || finding?.type === "none") note(name, finding);
+  if (bucket !== undefined) await withTimeout(bucket.delete([keyOf(id)]).then(() => SAME));
   return { outages, differences };
 }
 

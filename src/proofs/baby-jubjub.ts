@@ -46,7 +46,7 @@ export interface Signature {
  * Verifies an EdDSA-Poseidon signature. `key` must be in the subgroup, and `s` must be below the subgroup
  * order.
  */
-export function verifies({ r8, s }: Signature, key: CurvePoint, message: bigint): boolean {
+export function verifySignature({ r8, s }: Signature, key: CurvePoint, message: bigint): boolean {
   const [x, y] = coordinatesOf(key);
   const challenge = (8n * poseidon([...r8, x, y, message])) % SUBGROUP_ORDER;
   const expected = Point.BASE.multiplyUnsafe(s).subtract(key.multiplyUnsafe(challenge)).toAffine();

@@ -6,7 +6,7 @@
 
 const NUMBER = /^-?(?:0|[1-9]\d*)(?:\.\d+)?(?:[eE][+-]?\d+)?$/;
 /** Matches anything that might lose precision. JSON that doesn't match contains only small integers. */
-const DOUBTFUL = /\d[.eE]|\d{16}|-0/;
+const MAY_LOSE_PRECISION = /\d[.eE]|\d{16}|-0/;
 
 const PARTS_MAX = 4_096;
 /** Numbers up to this many characters are interned, because a document can contain a million of them. */
@@ -121,7 +121,7 @@ function endOfString(text: string, start: number): number {
 
 /** Puts quotes around the numbers that `isChosen` selects. Returns undefined if it selects none. */
 function withQuoted(text: string, isChosen: (number: string) => boolean): string | undefined {
-  if (!DOUBTFUL.test(text)) return undefined;
+  if (!MAY_LOSE_PRECISION.test(text)) return undefined;
   const next = /"|-?\d+[.eE][\d.eE+-]*|-?\d{16,}|-0/g;
   // Join the parts periodically, because a million small strings use far more memory than one long string.
   const joined: string[] = [];

@@ -12,7 +12,7 @@ import type {
 import { taskContext } from "./context.ts";
 import { difference } from "./expected.ts";
 import { rejectionOf } from "./malformed.ts";
-import { atOnce, type Steps } from "./steps.ts";
+import { runToCompletion, type Steps } from "./steps.ts";
 import { keyVerifier } from "./systems/circom/protocol.ts";
 import type { VerifyingKey } from "./systems/groth16/key.ts";
 import { groth16 } from "./systems/groth16/protocol.ts";
@@ -36,7 +36,7 @@ interface Groth16Circuit<Input extends CanonicalInput>
 
 export function groth16Circuit<Input extends CanonicalInput>(own: Groth16Circuit<Input>): Circuit<Input> {
   const { name, verifying_key, signals, input } = own;
-  const vk_hash = verifyingKeyHash(verifying_key);
+  const vkHash = verifyingKeyHash(verifying_key);
   const verifyProof = keyVerifier(groth16, verifying_key);
   function* verifyInSteps(
     proof: unknown,
@@ -51,17 +51,17 @@ export function groth16Circuit<Input extends CanonicalInput>(own: Groth16Circuit
   }
   return {
     ...own,
-    vk_hash,
+    vk_hash: vkHash,
     *contradiction(given) {
       return own.contradiction === undefined ? undefined : yield* own.contradiction(given);
     },
     *statement({ task_id, input: given, blinding }) {
-      const context = BigInt(taskContext(name, vk_hash, task_id));
+      const context = BigInt(taskContext(name, vkHash, task_id));
       return yield* own.statement({ input: given, blinding: BigInt(blinding), context });
     },
     witness: ({ input: given, ...secrets }) => own.witness({ input: input.parse(given), ...secrets }),
     verifyInSteps,
-    verify: (...given) => atOnce(verifyInSteps(...given)),
+    verify: (...given) => runToCompletion(verifyInSteps(...given)),
   };
 }
 

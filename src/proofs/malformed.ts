@@ -18,7 +18,7 @@ export interface Rejection {
   readonly mismatch?: true;
 }
 
-export type Judged<Output> = ({ readonly valid: true } & Output) | Rejection;
+export type Checked<Output> = ({ readonly valid: true } & Output) | Rejection;
 
 export function rejectionOf(error: Malformed): Rejection {
   return {
@@ -28,7 +28,7 @@ export function rejectionOf(error: Malformed): Rejection {
   };
 }
 
-export function* judged<Output extends object>(steps: Steps<Output>): Steps<Judged<Output>> {
+export function* catchMalformed<Output extends object>(steps: Steps<Output>): Steps<Checked<Output>> {
   try {
     return { valid: true, ...(yield* steps) };
   } catch (error) {

@@ -81,7 +81,7 @@ export function readSignals(
       if (!values.every(accepts)) {
         const index = values.findIndex((item) => !accepts(item));
         const which = Array.isArray(value) ? `has a value at index ${index} that ` : "";
-        throw invalid(name, which + flawOf(values[index]));
+        throw invalid(name, which + literalError(values[index]));
       }
       if (signals.has(name)) throw invalid(name, "is given twice");
       signals.set(name, values);
@@ -230,7 +230,7 @@ function isLiteral(value: unknown): value is Literal {
   return Number.isSafeInteger(value) || typeof value === "boolean" || typeof value === "bigint";
 }
 
-function flawOf(value: unknown): string {
+function literalError(value: unknown): string {
   if (Number.isInteger(value)) return "is 2^53 or larger, so pass it as a decimal string";
   if (typeof value === "string" && value.length > LITERAL_LENGTH_MAX) {
     return `is longer than ${LITERAL_LENGTH_MAX} characters`;

@@ -10,13 +10,13 @@ export type IsDecided = () => boolean;
 export type Steps<Result> = Generator<IsDecided | undefined, Result, undefined>;
 
 /** Yields, and then runs `compute` as one long step. */
-export function* inItsOwnTurn<Result>(compute: () => Result): Steps<Result> {
+export function* afterYield<Result>(compute: () => Result): Steps<Result> {
   yield;
   return compute();
 }
 
 /** Runs a computation to completion synchronously. */
-export function atOnce<Result>(steps: Steps<Result>): Result {
+export function runToCompletion<Result>(steps: Steps<Result>): Result {
   for (;;) {
     const step = steps.next();
     if (step.done) return step.value;
@@ -30,7 +30,7 @@ export function* inOneStep<Result>(compute: () => Result): Steps<Result> {
 }
 
 /** Processes a list in chunks of `size` items, yielding between chunks. */
-export function* inParts<Item, Result>(
+export function* inChunks<Item, Result>(
   items: readonly Item[],
   size: number,
   work: (part: readonly Item[], offset: number) => Result,
@@ -47,7 +47,7 @@ export function* inParts<Item, Result>(
  * Memoizes a computation. Concurrent callers all advance the same generator, so it still finishes if one of
  * them gives up.
  */
-export function shared<Result>(start: () => Steps<Result>): () => Steps<Result> {
+export function memoizeSteps<Result>(start: () => Steps<Result>): () => Steps<Result> {
   let steps: Steps<Result> | undefined;
   let last: IteratorResult<unknown, Result> | undefined;
   return function* () {

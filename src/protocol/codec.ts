@@ -31,12 +31,12 @@ interface Encoded {
  */
 const TEXT = Symbol("text");
 
-interface Keeper {
+interface WithCachedEncoding {
   readonly [TEXT]?: Encoded;
 }
 
-function keep(keeper: object, value: Encoded): Encoded {
-  Object.defineProperty(keeper, TEXT, { value });
+function cacheEncoding(target: object, value: Encoded): Encoded {
+  Object.defineProperty(target, TEXT, { value });
   return value;
 }
 
@@ -44,8 +44,8 @@ function encoded(text: string): Encoded {
   return { text, bytes: utf8Length(text) };
 }
 
-function encodeCommand(command: Command & Keeper): Encoded {
-  return command[TEXT] ?? keep(command, encoded(JSON.stringify(command)));
+function encodeCommand(command: Command & WithCachedEncoding): Encoded {
+  return command[TEXT] ?? cacheEncoding(command, encoded(JSON.stringify(command)));
 }
 
 /** Returns the size of a command's JSON in UTF-8 bytes, which is what the command size limits measure. */
@@ -53,11 +53,11 @@ export function bytesOf(command: Command): number {
   return encodeCommand(command).bytes;
 }
 
-function encodeEntry(entry: LogEntry & Keeper): Encoded {
-  return entry[TEXT] ?? keep(entry, encodedEntry(entry));
+function encodeEntry(entry: LogEntry & WithCachedEncoding): Encoded {
+  return entry[TEXT] ?? cacheEncoding(entry, serializeEntry(entry));
 }
 
-function encodedEntry(entry: LogEntry): Encoded {
+function serializeEntry(entry: LogEntry): Encoded {
   if (entry.type !== "command") return encoded(JSON.stringify(entry));
   const { command, ...header } = entry;
   const { text, bytes } = encodeCommand(command);
@@ -156,7 +156,7 @@ export function encodePeerBody(header: PeerHeader, messages: readonly PeerMessag
   return `{"v":${VERSIONS.messages.newest},${JSON.stringify(header).slice(1, -1)},"messages":[${messages.map(encodeMessage).join(",")}]}` as JsonText<PeerBody>;
 }
 
-export type PeerAnswer = PeerMessages | PeerRefusal;
+export type PeerResponse = PeerMessages | PeerRefusal;
 
 interface PeerMessages {
   readonly v: number;
@@ -191,16 +191,16 @@ export type PeerRefusal =
   | { readonly v: number; readonly type: "mismatch"; readonly detail: string; readonly alone?: true };
 
 /** The status information that a replica attaches to every response. */
-export type AnswerNotes = Pick<PeerMessages, "time" | "outcomes" | "heartbeat_ms"> & {
+export type ResponseMetadata = Pick<PeerMessages, "time" | "outcomes" | "heartbeat_ms"> & {
   readonly listening: boolean;
   readonly cannot_call?: boolean;
   readonly lost_entries?: boolean;
 };
 
-export function encodeAnswer(
+export function encodeResponse(
   messages: readonly PeerMessage[],
-  { time, listening, cannot_call, lost_entries, outcomes, heartbeat_ms }: AnswerNotes,
-): JsonText<PeerAnswer> {
+  { time, listening, cannot_call, lost_entries, outcomes, heartbeat_ms }: ResponseMetadata,
+): JsonText<PeerResponse> {
   const notes = JSON.stringify({
     rules: RULES_VERSION,
     time,
@@ -210,5 +210,5 @@ export function encodeAnswer(
     ...(cannot_call ? { cannot_call } : {}),
     ...(lost_entries ? { lost_entries } : {}),
   }).slice(1, -1);
-  return `{"v":${VERSIONS.messages.newest},"type":"messages",${notes},"messages":[${messages.map(encodeMessage).join(",")}]}` as JsonText<PeerAnswer>;
+  return `{"v":${VERSIONS.messages.newest},"type":"messages",${notes},"messages":[${messages.map(encodeMessage).join(",")}]}` as JsonText<PeerResponse>;
 }

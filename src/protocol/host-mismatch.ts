@@ -11,7 +11,7 @@ const REMEDY =
  * Matches the TLS error for a certificate from a different CA. If both CAs have the same name, workerd
  * reports a bad signature.
  */
-const OTHER_AUTHORITY = /invalid peer certificate: (?:UnknownIssuer|BadSignature)/;
+const UNTRUSTED_CA = /invalid peer certificate: (?:UnknownIssuer|BadSignature)/;
 const PEER_EXPIRED = /invalid peer certificate: (?:Expired|certificate expired)/;
 const OWN_EXPIRED = /received fatal alert: CertificateExpired/;
 const RENEWAL = "Renew it with `sudo troika hosts install` on that host: see docs/security.md#certificates";
@@ -26,14 +26,15 @@ export class HostMismatch extends Error {}
 export class ExpiredCertificate extends HostMismatch {}
 
 /** Whether an error message reports an expired host certificate. */
-export const namesExpiry = (text: string): boolean => text.includes(RENEWAL);
+export const mentionsExpiredCertificate = (text: string): boolean => text.includes(RENEWAL);
 
 /** Whether `text` contains the message of a {@link HostMismatch}. */
-export const namesMismatch = (text: string): boolean => text.includes(REMEDY) || namesExpiry(text);
+export const mentionsHostMismatch = (text: string): boolean =>
+  text.includes(REMEDY) || mentionsExpiredCertificate(text);
 
 const loggedAt = new Map<string, number>();
 
-function logged(own: ReplicaName, cause: string, remedy = REMEDY): HostMismatch {
+function reportMismatch(own: ReplicaName, cause: string, remedy = REMEDY): HostMismatch {
   const message = `${cause}. ${remedy}`;
   if (Math.abs(Date.now() - (loggedAt.get(cause) ?? 0)) >= LOG_EVERY_MS) {
     loggedAt.set(cause, Date.now());
@@ -46,8 +47,8 @@ function logged(own: ReplicaName, cause: string, remedy = REMEDY): HostMismatch 
  * Logs and returns the error for a rejected peer key. Each key is specific to a pair of replica names, so
  * this also happens when a call reaches the wrong replica.
  */
-export function refusedKey(own: ReplicaName, caller: ReplicaName, called: ReplicaName): HostMismatch {
-  return logged(
+export function reportRejectedKey(own: ReplicaName, caller: ReplicaName, called: ReplicaName): HostMismatch {
+  return reportMismatch(
     own,
     `${called} rejected the key of ${caller}: either they were set up with different cluster.key files, or the address points to the wrong host`,
   );
@@ -59,9 +60,9 @@ export function refusedKey(own: ReplicaName, caller: ReplicaName, called: Replic
  */
 export function explainCertificate(own: ReplicaName, called: ReplicaName, error: unknown): unknown {
   const expired = (host: ReplicaName): HostMismatch =>
-    logged(own, `the certificate tls/host.pem on ${host} has expired`, RENEWAL);
+    reportMismatch(own, `the certificate tls/host.pem on ${host} has expired`, RENEWAL);
   if (PEER_EXPIRED.test(String(error))) return expired(called);
   if (OWN_EXPIRED.test(String(error))) return expired(own);
-  if (!OTHER_AUTHORITY.test(String(error))) return error;
-  return logged(own, `the certificate of ${called} was not issued by the CA in the ca.pem of ${own}`);
+  if (!UNTRUSTED_CA.test(String(error))) return error;
+  return reportMismatch(own, `the certificate of ${called} was not issued by the CA in the ca.pem of ${own}`);
 }

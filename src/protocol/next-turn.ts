@@ -3,6 +3,6 @@
  * because in-process calls bypass the network, and workerd doesn't poll its sockets while any of them are
  * ready to run.
  */
-export function nextTurn(pause_ms = 0): Promise<void> {
-  return new Promise((resolve) => setTimeout(resolve, pause_ms));
+export function yieldToEventLoop(pauseMs = 0): Promise<void> {
+  return new Promise((resolve) => setTimeout(resolve, pauseMs));
 }

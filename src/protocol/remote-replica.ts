@@ -8,11 +8,11 @@
 
 import type { Hosts } from "../config/configuration.ts";
 import { FOUNDING_HEADER, hostFounding } from "./host-founding.ts";
-import { explainCertificate, refusedKey } from "./host-mismatch.ts";
+import { explainCertificate, reportRejectedKey } from "./host-mismatch.ts";
 import type { ReplicaName, ReplicaStub } from "./rpc.ts";
 
 /** The header with the name of the replica being called. */
-export const ADDRESSEE_HEADER = "x-troika-addressee";
+export const RECIPIENT_HEADER = "x-troika-addressee";
 /** The header with the name of the replica on whose behalf the call is made. */
 export const SENDER_HEADER = "x-troika-sender";
 export const KEY_HEADER = "x-troika-key";
@@ -23,7 +23,7 @@ export const ASK_PREFIX = "/ask";
  * The upper bound on any call from the router. A call is canceled sooner if the request that made it
  * finishes.
  */
-const ASK_MS_MAX = 60_000;
+const CALL_TIMEOUT_MS = 60_000;
 
 /** Sends requests to other hosts, using this host's client certificate. */
 export interface HostNetwork {
@@ -57,28 +57,28 @@ export class RemoteReplica implements ReplicaStub {
     this.#address = address;
     this.#name = name;
     this.#own = own;
-    this.#headers = { [SENDER_HEADER]: own, [KEY_HEADER]: key, [ADDRESSEE_HEADER]: name };
+    this.#headers = { [SENDER_HEADER]: own, [KEY_HEADER]: key, [RECIPIENT_HEADER]: name };
   }
 
   /**
    * Makes a call and returns the response body.
    *
-   * @param arriving Called with the response's content length as soon as its headers arrive.
+   * @param onHeaders Called with the response's content length as soon as its headers arrive.
    */
   async ask(
     path: string,
     text: string,
-    request_id?: string,
-    arriving?: (bytes: number) => void,
+    requestId?: string,
+    onHeaders?: (bytes: number) => void,
   ): Promise<string> {
     const response = await this.fetch(`${this.#address}${ASK_PREFIX}${path}`, {
       method: "POST",
       body: text,
-      headers: request_id === undefined ? {} : { "x-request-id": request_id },
-      signal: AbortSignal.timeout(ASK_MS_MAX),
+      headers: requestId === undefined ? {} : { "x-request-id": requestId },
+      signal: AbortSignal.timeout(CALL_TIMEOUT_MS),
     });
     if (response.ok) {
-      arriving?.(Number(response.headers.get("content-length")));
+      onHeaders?.(Number(response.headers.get("content-length")));
       return response.text();
     }
     await response.body?.cancel();
@@ -100,6 +100,6 @@ export class RemoteReplica implements ReplicaStub {
     }
     if (response.status !== 403) return response;
     await response.body?.cancel();
-    throw refusedKey(this.#own, this.#own, this.#name);
+    throw reportRejectedKey(this.#own, this.#own, this.#name);
   }
 }

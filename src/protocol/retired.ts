@@ -5,7 +5,7 @@
 import type { Configuration } from "../config/configuration.ts";
 import { JURISDICTIONS } from "../config/regions.ts";
 import type { ReplicaName, ReplicaStub } from "./rpc.ts";
-import { type ReplicaBindings, stubsOf, within } from "./stubs.ts";
+import { type ReplicaBindings, stubsOf, inJurisdiction } from "./stubs.ts";
 
 export const RETIRED_PATH = "/retired";
 
@@ -20,10 +20,10 @@ export interface RetiredReplica {
   readonly bytes: number;
 }
 
-export type AskRetired = (request: RetiredRequest) => Promise<RetiredReplica>;
+export type CallRetired = (request: RetiredRequest) => Promise<RetiredReplica>;
 
 /** Returns a client for every Durable Object that could be the given replica of the given cluster. */
-export type RetiredObjects = (cluster_id: string, replica: ReplicaName) => readonly AskRetired[];
+export type RetiredObjects = (clusterId: string, replica: ReplicaName) => readonly CallRetired[];
 
 /**
  * Creates the lookup for a retired cluster's objects. We have no record of where that cluster ran, so the
@@ -33,13 +33,13 @@ export function retiredObjects(env: ReplicaBindings, configuration: Configuratio
   const namespaces = Object.entries(env).flatMap(([binding, namespace]) =>
     /^REPLICA(?:_\d+)?$/.test(binding) ? [namespace as ReplicaBindings["REPLICA"]] : [],
   );
-  return (cluster_id, replica) =>
+  return (clusterId, replica) =>
     namespaces.flatMap((namespace) =>
-      [undefined, ...JURISDICTIONS.filter((one) => within(namespace, one) !== undefined)].map(
+      [undefined, ...JURISDICTIONS.filter((one) => inJurisdiction(namespace, one) !== undefined)].map(
         (jurisdiction) => {
           const getStub = stubsOf<unknown, ReplicaStub>(namespace, {
             ...configuration,
-            cluster_id,
+            cluster_id: clusterId,
             jurisdiction,
             location_hints: [],
           });

@@ -20,7 +20,7 @@ export interface ReplicaNamespace<Id, Stub> {
  * workerd, which doesn't support jurisdictions. That isn't an error, because a local cluster may run with a
  * deployed cluster's settings.
  */
-export function within<Id, Stub>(
+export function inJurisdiction<Id, Stub>(
   namespace: ReplicaNamespace<Id, Stub>,
   jurisdiction: Jurisdiction | undefined,
 ): ReplicaNamespace<Id, Stub> | undefined {
@@ -41,25 +41,22 @@ const NO_RETRIES = { retry: { maxRetries: 0 } } as const;
 /**
  * Creates a new stub. Once a call on a stub has failed, that stub is permanently broken.
  *
- * @param location_hint The location for a replica that isn't in the configuration. Cloudflare only honors the
+ * @param locationHint The location for a replica that isn't in the configuration. Cloudflare only honors the
  *   hint on an object's very first call.
  * @param address Overrides the address that the cluster has for the replica.
  */
-export type GetStub<Stub> = (replica: ReplicaName, location_hint?: string, address?: Address) => Stub;
+export type GetStub<Stub> = (replica: ReplicaName, locationHint?: string, address?: Address) => Stub;
 
 export function stubsOf<Id, Stub>(
   objects: ReplicaNamespace<Id, Stub>,
   configuration: Configuration,
 ): GetStub<Stub> {
   const { cluster_id, location_hints, jurisdiction } = configuration;
-  const namespace = within(objects, jurisdiction) ?? objects;
+  const namespace = inJurisdiction(objects, jurisdiction) ?? objects;
   const names = replicaNames(configuration);
-  return (replica, location_hint = location_hints[names.indexOf(replica)]) => {
+  return (replica, locationHint = location_hints[names.indexOf(replica)]) => {
     const id = namespace.idFromName(`${cluster_id}/${replica}`);
-    return namespace.get(
-      id,
-      location_hint === undefined ? NO_RETRIES : { ...NO_RETRIES, locationHint: location_hint },
-    );
+    return namespace.get(id, locationHint === undefined ? NO_RETRIES : { ...NO_RETRIES, locationHint });
   };
 }
 
@@ -81,7 +78,7 @@ export interface ReplicaBindings {
 }
 
 /** Where to call a replica: a Durable Object namespace or a host's URL. */
-export type Place = Objects | string;
+export type Endpoint = Objects | string;
 
 /**
  * Resolves a member's endpoint. It prefers the address recorded in the log, and falls back to the configured
@@ -90,12 +87,16 @@ export type Place = Objects | string;
  *
  * @param given Overrides both the recorded and the configured address.
  */
-export type FindPlace = (member: string, given?: Address) => Place;
+export type ResolveEndpoint = (member: string, given?: Address) => Endpoint;
 
-export function placesOf(env: ReplicaBindings, configuration: Configuration, recorded: AddressOf): FindPlace {
+export function createEndpointResolver(
+  env: ReplicaBindings,
+  configuration: Configuration,
+  recorded: AddressOf,
+): ResolveEndpoint {
   const { addresses, hosts } = configuration;
   const bindings = env as unknown as Readonly<Record<string, Objects>>;
-  const placeAt = (name: ReplicaName, address: Address | undefined): Place | undefined => {
+  const endpointAt = (name: ReplicaName, address: Address | undefined): Endpoint | undefined => {
     if (address === undefined) return undefined;
     if (!address.includes(":")) return bindings[address];
     if (name === hosts?.own && address === addresses.get(name)) return env.REPLICA;
@@ -113,9 +114,9 @@ export function placesOf(env: ReplicaBindings, configuration: Configuration, rec
         throw new Error(`the address of ${name} is not known`);
       return env.REPLICA;
     }
-    const place = placeAt(name, first) ?? placeAt(name, second);
-    if (place === undefined) throw new Error(`${name} cannot be reached at ${first ?? second} from here`);
-    return place;
+    const endpoint = endpointAt(name, first) ?? endpointAt(name, second);
+    if (endpoint === undefined) throw new Error(`${name} cannot be reached at ${first ?? second} from here`);
+    return endpoint;
   };
 }
 
@@ -125,15 +126,15 @@ export function replicasOf(
   configuration: Configuration,
   recorded: AddressOf,
 ): GetStub<ReplicaStub> {
-  const findPlace = placesOf(env, configuration, recorded);
+  const resolveEndpoint = createEndpointResolver(env, configuration, recorded);
   const getStub = stubsOf(env.REPLICA, configuration);
   const access = { network: env.HOST_NETWORK, hosts: configuration.hosts };
-  return (replica, location_hint, address) => {
-    const place = findPlace(replica, address);
-    if (place === env.REPLICA) return getStub(replica, location_hint);
-    return typeof place === "string"
-      ? new RemoteReplica(access, replica, place)
-      : stubsOf(place, configuration)(replica, location_hint);
+  return (replica, locationHint, address) => {
+    const endpoint = resolveEndpoint(replica, address);
+    if (endpoint === env.REPLICA) return getStub(replica, locationHint);
+    return typeof endpoint === "string"
+      ? new RemoteReplica(access, replica, endpoint)
+      : stubsOf(endpoint, configuration)(replica, locationHint);
   };
 }
 

@@ -71,8 +71,8 @@ export function onPreVoteRequest<Command>(state: ReplicaState<Command>, request:
   const hasVote = term > state.term || (term === state.term && canVoteFor(state, to));
   const mayWin = isUpToDate(state, lastLog);
   const granted = hasVote && mayWin && !state.hasActiveLeaderBeside(to);
-  const answer = { type: "pre-vote-response", from: state.id, to, granted } as const;
-  state.outbox.sendNow({ ...answer, term: granted ? term : state.term });
+  const response = { type: "pre-vote-response", from: state.id, to, granted } as const;
+  state.outbox.sendNow({ ...response, term: granted ? term : state.term });
   if (granted) state.yieldTo(to);
   // The sender can't win, but it has evidently lost the leader too. Ask again, since it may now grant a
   // pre-vote that it rejected earlier.

@@ -267,7 +267,7 @@ export class Leadership<Command> {
     let due: Millis | undefined;
     for (const peer of this.#tracker.peers.values()) {
       const { entriesDueAt = NEVER, commitNoticeDueAt = NEVER } = peer;
-      const noticeDueAt = this.#hasCommitNews(peer) ? commitNoticeDueAt : NEVER;
+      const noticeDueAt = this.#hasUnsentCommit(peer) ? commitNoticeDueAt : NEVER;
       due = Math.min(due ?? NEVER, this.#heartbeatDueAt(peer), noticeDueAt, entriesDueAt);
     }
     return due;
@@ -371,7 +371,7 @@ export class Leadership<Command> {
   }
 
   #needsCommitNotice(peer: PeerProgress, now: Millis): boolean {
-    if (!this.#hasCommitNews(peer)) {
+    if (!this.#hasUnsentCommit(peer)) {
       peer.commitNoticeDueAt = undefined;
       return false;
     }
@@ -383,7 +383,7 @@ export class Leadership<Command> {
    * Whether the peer has entries that it doesn't know are committed, and needs a heartbeat to tell it. That
    * is the case if no append is coming to carry the commit index, or if a read is waiting for it.
    */
-  #hasCommitNews({ matched, commitSent, hasWaitingReads }: PeerProgress): boolean {
+  #hasUnsentCommit({ matched, commitSent, hasWaitingReads }: PeerProgress): boolean {
     const { log } = this.#context;
     return (hasWaitingReads || log.commit === log.last.index) && Math.min(log.commit, matched) > commitSent;
   }

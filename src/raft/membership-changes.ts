@@ -21,13 +21,13 @@ export function proposeMembership<Command>(
   const { configuration } = state;
   if (configuration?.type !== "stable") return refused({ type: "change-in-progress" });
 
-  const reason = objectionTo(configuration, changes);
+  const reason = validateChanges(configuration, changes);
   if (reason !== undefined) return refused({ type: "invalid-change", reason });
   for (const { type, replica } of changes) {
     const lagging = type === "promote" ? leadership.catchUpRefusal(replica, state.now) : undefined;
     if (lagging !== undefined) return refused(lagging);
   }
-  state.appendConfiguration(configurationTowards(configuration, changed(configuration, changes)));
+  state.appendConfiguration(configurationTowards(configuration, applyChanges(configuration, changes)));
   return { type: "appended", position: state.log.last };
 }
 
@@ -45,7 +45,7 @@ export function completeMembershipChange<Command>(state: ReplicaState<Command>):
 }
 
 /** Validates a set of changes. Returns an error message, or undefined if they are valid. */
-function objectionTo(current: Membership, changes: readonly MembershipChange[]): string | undefined {
+function validateChanges(current: Membership, changes: readonly MembershipChange[]): string | undefined {
   if (changes.length === 0) return "no change is named";
   const seen = new Set<ReplicaId>();
   for (const { type, replica } of changes) {
@@ -58,10 +58,10 @@ function objectionTo(current: Membership, changes: readonly MembershipChange[]):
     if (type === "remove" && !isMember) return `${replica} is not a member`;
     seen.add(replica);
   }
-  return changed(current, changes).voters.length === 0 ? "no voter would be left" : undefined;
+  return applyChanges(current, changes).voters.length === 0 ? "no voter would be left" : undefined;
 }
 
-function changed({ voters, learners }: Membership, changes: readonly MembershipChange[]): Membership {
+function applyChanges({ voters, learners }: Membership, changes: readonly MembershipChange[]): Membership {
   const named = (type: MembershipChange["type"]): readonly ReplicaId[] =>
     changes.filter((change) => change.type === type).map(({ replica }) => replica);
   const isUnchanged = (id: ReplicaId): boolean => changes.every(({ replica }) => replica !== id);

@@ -4,32 +4,35 @@ import { RaftLog } from "./log.ts";
 import type { Millis } from "./messages.ts";
 import type { RaftOptions } from "./raft.ts";
 
-function demand(holds: boolean, message: string): void {
-  if (!holds) throw new Error(message);
+function invariant(condition: boolean, message: string): void {
+  if (!condition) throw new Error(message);
 }
 
 /** Throws for options that are out of range. */
 export function checkOptions<Command>({ id, now, timing, limits }: RaftOptions<Command>): void {
   const { heartbeatInterval, leaderStickiness, electionTimeout } = timing;
   const [min, max] = electionTimeout;
-  demand(id !== "", "id must not be empty");
-  demand(Number.isFinite(now), `now must be an instant, not ${now}`);
-  demand(heartbeatInterval > 0, `timing.heartbeatInterval must be positive, not ${heartbeatInterval}`);
-  demand(
+  invariant(id !== "", "id must not be empty");
+  invariant(Number.isFinite(now), `now must be an instant, not ${now}`);
+  invariant(heartbeatInterval > 0, `timing.heartbeatInterval must be positive, not ${heartbeatInterval}`);
+  invariant(
     min > heartbeatInterval,
     `timing.electionTimeout must exceed heartbeatInterval (${heartbeatInterval}), but starts at ${min}`,
   );
-  demand(
+  invariant(
     leaderStickiness >= 0 && min >= leaderStickiness,
     `timing.electionTimeout must not be less than leaderStickiness (${leaderStickiness}), but starts at ${min}`,
   );
-  demand(max > min && Number.isFinite(max), `timing.electionTimeout must be a range, not [${min}, ${max})`);
+  invariant(
+    max > min && Number.isFinite(max),
+    `timing.electionTimeout must be a range, not [${min}, ${max})`,
+  );
   for (const name of ["snapshotTimeout", "quiesceAfter", "commitNoticeAfter"] as const) {
     const duration = timing[name];
-    demand(duration === undefined || duration > 0, `timing.${name} must be positive, not ${duration}`);
+    invariant(duration === undefined || duration > 0, `timing.${name} must be positive, not ${duration}`);
   }
   for (const [name, limit] of Object.entries(limits)) {
-    demand(limit > 0, `limits.${name} must be positive, not ${limit}`);
+    invariant(limit > 0, `limits.${name} must be positive, not ${limit}`);
   }
 }
 
@@ -48,20 +51,20 @@ export function restore<Command>({ restored, log, limits, sizeOf }: RaftOptions<
   const commit = Math.max(hardState.commit, applied, base);
   const lastTerm = lastIndex === 0 ? 0 : log.termAt(lastIndex);
 
-  demand(firstIndex <= lastIndex + 1, `log begins at ${firstIndex} but ends at ${lastIndex}`);
-  demand(lastTerm !== undefined, `log ends at ${lastIndex} but knows no term there`);
-  demand(
+  invariant(firstIndex <= lastIndex + 1, `log begins at ${firstIndex} but ends at ${lastIndex}`);
+  invariant(lastTerm !== undefined, `log ends at ${lastIndex} but knows no term there`);
+  invariant(
     lastTerm === undefined || lastTerm <= hardState.term,
     `log ends in term ${lastTerm}, after the stored term ${hardState.term}`,
   );
-  demand(commit <= lastIndex, `index ${commit} is committed or applied but the log ends at ${lastIndex}`);
-  demand(applied >= base, `applied index ${applied} is before the snapshot's, ${base}`);
-  demand(
+  invariant(commit <= lastIndex, `index ${commit} is committed or applied but the log ends at ${lastIndex}`);
+  invariant(applied >= base, `applied index ${applied} is before the snapshot's, ${base}`);
+  invariant(
     firstIndex <= applied + 1,
     `log begins at ${firstIndex} but entries are applied up to ${applied} only`,
   );
-  demand(firstIndex <= base + 1, `log begins at ${firstIndex} but the newest snapshot ends at ${base}`);
-  demand(
+  invariant(firstIndex <= base + 1, `log begins at ${firstIndex} but the newest snapshot ends at ${base}`);
+  invariant(
     firstIndex === 1 || log.termAt(firstIndex - 1) !== undefined,
     `log begins at ${firstIndex} but does not know the term of the entry before`,
   );
@@ -70,9 +73,9 @@ export function restore<Command>({ restored, log, limits, sizeOf }: RaftOptions<
   let lastTime: Millis = snapshot?.last.time ?? 0;
   for (let next = Math.max(firstIndex, base + 1); next <= lastIndex; ) {
     const entries = log.read(next, lastIndex + 1, limits.committedBytes);
-    demand(entries.length > 0, `log holds no entry at ${next} but ends at ${lastIndex}`);
+    invariant(entries.length > 0, `log holds no entry at ${next} but ends at ${lastIndex}`);
     for (const entry of entries) {
-      demand(entry.index === next, `log holds entry ${entry.index} in the place of ${next}`);
+      invariant(entry.index === next, `log holds entry ${entry.index} in the place of ${next}`);
       if (entry.type === "configuration") configurations.append(next, entry.configuration);
       lastTime = Math.max(lastTime, entry.time);
       next += 1;

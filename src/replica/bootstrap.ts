@@ -43,16 +43,16 @@ export type BootstrapStep =
  * Returns the next step for a replica that has no configuration.
  *
  * @param names All configured replicas, in order. The first one bootstraps the cluster.
- * @param answers The introductions of the replicas that responded.
+ * @param responses The introductions of the replicas that responded.
  * @param awaited The replicas that must respond before the cluster can be bootstrapped.
  */
 export function bootstrapStep(
   self: { readonly name: string; readonly incarnation: string; readonly cluster_id: string },
   names: readonly string[],
-  answers: readonly Introduction[],
+  responses: readonly Introduction[],
   awaited: readonly string[] = names,
 ): BootstrapStep {
-  const foundings = answers.flatMap((answer) => answer.founding ?? []);
+  const foundings = responses.flatMap((response) => response.founding ?? []);
   const ours = foundings.filter((founding) => founding.cluster_id === self.cluster_id);
   const founding = ours[0];
   if (ours.some((other) => other.founding_id !== founding?.founding_id)) {
@@ -66,7 +66,7 @@ export function bootstrapStep(
     return { type: "lost", founding_id: founding.founding_id, known_as: member.incarnation };
   }
   const missing = awaited.filter(
-    (name) => name !== self.name && !answers.some((answer) => answer.name === name),
+    (name) => name !== self.name && !responses.some((response) => response.name === name),
   );
   const founder = names[0];
   if (self.name !== founder) {
@@ -84,7 +84,7 @@ export function bootstrapStep(
     incarnation:
       name === self.name
         ? self.incarnation
-        : (answers.find((answer) => answer.name === name)?.incarnation ?? ""),
+        : (responses.find((response) => response.name === name)?.incarnation ?? ""),
   }));
   return { type: "found", members };
 }

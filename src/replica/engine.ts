@@ -6,7 +6,7 @@
 
 import type { LogEntry, PeerMessage } from "../protocol/codec.ts";
 import { idOf, nameOf } from "../protocol/replica-id.ts";
-import type { Declined, Propose, Query, QueryAnswers } from "../protocol/rpc.ts";
+import type { Declined, Propose, Query, QueryResults } from "../protocol/rpc.ts";
 import type { Raft, StableConfiguration, Status } from "../raft/index.ts";
 import type { Command } from "../state-machine/commands.ts";
 import { changesTokens, commandOf, type StateMachine } from "../state-machine/index.ts";
@@ -17,7 +17,7 @@ import { WakeAlarm } from "./consensus/alarm.ts";
 import { Applier } from "./consensus/apply.ts";
 import { LeadershipState } from "./consensus/leadership.ts";
 import { CLOCK_TOLERANCE_MS, LogClock } from "./consensus/log-clock.ts";
-import { ProposalQueue, type ProposeAnswer } from "./consensus/proposal-queue.ts";
+import { ProposalQueue, type ProposeResponse } from "./consensus/proposal-queue.ts";
 import { Quiescence } from "./consensus/quiescence.ts";
 import { RaftClock } from "./consensus/raft-clock.ts";
 import { startCore } from "./consensus/raft-node.ts";
@@ -25,16 +25,16 @@ import { ReadIndex } from "./consensus/read-index.ts";
 import { InvocationTimer } from "./consensus/timer.ts";
 import { ClientSlots } from "./events/client-slots.ts";
 import { EventStreams } from "./events/event-streams.ts";
-import { answerWithPending, PendingOperations } from "./events/pending-operations.ts";
+import { queryWithPending, PendingOperations } from "./events/pending-operations.ts";
 import { PendingTokens } from "./events/pending-tokens.ts";
 import { TaskWaits } from "./events/task-waits.ts";
-import { unknownVersion, versioned } from "./leader/admission.ts";
+import { unknownVersion, withVersion } from "./leader/admission.ts";
 import { describeSkipped, FailingCommands } from "./leader/failing-commands.ts";
 import { Leader } from "./leader/leader.ts";
 import { nextJobAt } from "./leader/timed-jobs.ts";
 import type { WorkNotifier } from "./leader/work-notifications.ts";
 import { recordLimits } from "./limits.ts";
-import { ANSWER_MS, LinkCheck } from "./membership/link-check.ts";
+import { LINK_CHECK_TIMEOUT_MS, LinkCheck } from "./membership/link-check.ts";
 import { Members } from "./membership/members.ts";
 import { Membership } from "./membership/membership-changes.ts";
 import { MovedMembers } from "./membership/moved-members.ts";
@@ -207,8 +207,8 @@ export class Engine {
   /** Whether a write could be committed now. */
   get ready(): boolean {
     const { members, agreement } = this;
-    const takesPart = members.reachesMajority && !members.stuck && agreement.refusal === undefined;
-    return this.#leader !== undefined && takesPart;
+    const isParticipating = members.reachesMajority && !members.stuck && agreement.refusal === undefined;
+    return this.#leader !== undefined && isParticipating;
   }
 
   /** The newest state machine version that the cluster may use without an operator finalizing the upgrade. */
@@ -288,11 +288,11 @@ export class Engine {
   #armTimer(): void {
     const now = this.#clock.read();
     const { wakeAt, entryTime } = this.raft;
-    const ofLeader = this.#leader?.nextDue;
+    const leaderDueAt = this.#leader?.nextDue;
     const latest = now + this.#options.configuration.heartbeat_ms;
     const due = [
       wakeAt,
-      ofLeader === undefined ? undefined : now + ofLeader - entryTime,
+      leaderDueAt === undefined ? undefined : now + leaderDueAt - entryTime,
       this.#isLogAhead ? latest : undefined,
     ].filter((instant) => instant !== undefined);
     // A single-replica cluster stops its timer without going idle, so it has to set its alarm here.
@@ -319,7 +319,7 @@ export class Engine {
    * Whether commands should wait for the peers' clock readings, which only makes sense on an active leader. A
    * non-leader rejects the command, and an idle leader needs the command to wake it.
    */
-  get #waitsForAnswers(): boolean {
+  get #waitsForResponses(): boolean {
     const { role, quiesced } = this.raft.status;
     return role === "leader" && !quiesced;
   }
@@ -355,7 +355,7 @@ export class Engine {
     this.membership.abandon(detail);
   }
 
-  propose(proposal: Propose): Promise<ProposeAnswer> {
+  propose(proposal: Propose): Promise<ProposeResponse> {
     const { growthLock } = this.membership;
     if (!growthLock.guards(proposal)) return this.#propose(proposal);
     const { disk_host = nameOf(this.id) } = proposal;
@@ -365,17 +365,17 @@ export class Engine {
     });
   }
 
-  async #propose({ command, ...timeouts }: Propose): Promise<ProposeAnswer> {
+  async #propose({ command, ...timeouts }: Propose): Promise<ProposeResponse> {
     if (this.#closed) return { type: "stopped" };
     // Bring the clock up to date, because a single-replica cluster may not have had an event for a long time.
     if (this.#leader && this.invocationTimer.due === undefined) this.#tick();
     const refusal = unknownVersion(command) ?? this.#leader?.refusal(command);
     if (refusal !== undefined) return refusal;
-    const answer = await (this.#leader ?? this.proposals).propose(command, timeouts);
-    return this.#leader?.answered(command, answer) ?? answer;
+    const response = await (this.#leader ?? this.proposals).propose(command, timeouts);
+    return this.#leader?.answered(command, response) ?? response;
   }
 
-  proposeAll(proposals: readonly Propose[]): Promise<readonly ProposeAnswer[]> {
+  proposeAll(proposals: readonly Propose[]): Promise<readonly ProposeResponse[]> {
     return Promise.all(this.proposals.together(() => proposals.map((proposal) => this.propose(proposal))));
   }
 
@@ -390,18 +390,18 @@ export class Engine {
   }
 
   /** Runs a query. Results for operations include those that are in the log but not yet applied. */
-  query(query: Query): QueryAnswers[Query["type"]] {
-    const answer = answerWithPending(this.stateMachine, this.pendingOperations, query);
-    return this.#leader?.withLiveness(query, answer) ?? answer;
+  query(query: Query): QueryResults[Query["type"]] {
+    const response = queryWithPending(this.stateMachine, this.pendingOperations, query);
+    return this.#leader?.withLiveness(query, response) ?? response;
   }
 
   /**
    * Returns the overflow storage for an export. It can use the space reserved for downloading a snapshot,
    * because a snapshot would abort the export anyway.
    */
-  overflowOf(export_id: string): ExportOverflow {
+  overflowOf(exportId: string): ExportOverflow {
     const { store, configuration } = this.#options;
-    return store.overflowOf(export_id, 2 * recordLimits(configuration).database_bytes);
+    return store.overflowOf(exportId, 2 * recordLimits(configuration).database_bytes);
   }
 
   /**
@@ -437,14 +437,14 @@ export class Engine {
   /**
    * Stops the engine.
    *
-   * @param answer The response for pending requests that have had no effect.
+   * @param response The response for pending requests that have had no effect.
    */
-  close(answer: Declined): void {
+  close(response: Declined): void {
     this.#closed = true;
     this.invocationTimer.stop();
     this.peers.close();
-    this.#stopLeading(answer, "the leader was stopped before the write was committed");
-    this.readIndex.close(answer);
+    this.#stopLeading(response, "the leader was stopped before the write was committed");
+    this.readIndex.close(response);
     this.quiescence.close();
     this.linkCheck.close();
     this.eventStreams.close();
@@ -489,11 +489,15 @@ export class Engine {
       log,
       configured: configuration.addresses,
       recorded: addressOf,
-      introductionAt: (member, address) => this.peers.ask(member, "/peer/hello", {}, ANSWER_MS, address),
-      record: async (replica_id, address) => {
+      introductionAt: (member, address) =>
+        this.peers.ask(member, "/peer/hello", {}, LINK_CHECK_TIMEOUT_MS, address),
+      record: async (replicaId, address) => {
         if (this.#leader === undefined) return;
         await this.quiescence.wake();
-        const command = commandOf({ type: "put-address", replica_id, address }, crypto.randomUUID());
+        const command = commandOf(
+          { type: "put-address", replica_id: replicaId, address },
+          crypto.randomUUID(),
+        );
         if (!this.#closed) await this.proposals.propose(command);
       },
     });
@@ -544,9 +548,9 @@ export class Engine {
       notLeader: () => this.leadership.notLeader(),
       fail: (error) => this.#fail(error),
       sync: () => this.#readyLoop.sync(),
-      awaitsTime: () => !this.logClock.settled && this.#waitsForAnswers,
+      awaitsTime: () => !this.logClock.settled && this.#waitsForResponses,
       versioned: (command) =>
-        versioned(command, this.members.rules, this.stateMachine.rules, this.#options.founding.rules),
+        withVersion(command, this.members.rules, this.stateMachine.rules, this.#options.founding.rules),
     });
   }
 
@@ -580,9 +584,9 @@ export class Engine {
         if (this.#leader) this.#alarm.setForTasks(this.stateMachine, time);
         else if (configuration.hosts?.own !== undefined) this.#alarm.setAsReserve(this.stateMachine, time);
       },
-      onWoken: (quiesced_ms) => {
-        log(`raft: woken after_ms=${quiesced_ms}`);
-        this.peers.skipIdleTime(quiesced_ms);
+      onWoken: (quiescedMs) => {
+        log(`raft: woken after_ms=${quiescedMs}`);
+        this.peers.skipIdleTime(quiescedMs);
         // A single-replica cluster has no other clocks to wait for.
         if (this.members.ids.length > 1) this.logClock.woken();
         this.leadership.leaderlessSince = now();

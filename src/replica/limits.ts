@@ -69,9 +69,9 @@ export function recordLimits({
 }: Configuration): RecordLimits {
   // Replicas in different regions can't share an isolate, so each gets the full memory budget.
   const apart = location_hints.length === replicas && overlappingHints(location_hints) === undefined;
-  const memory_mb_each = (memory_mb - OTHER_MEMORY_MB) / (apart ? 1 : replicas);
+  const memoryMbEach = (memory_mb - OTHER_MEMORY_MB) / (apart ? 1 : replicas);
   return {
-    memory_bytes: Math.floor(memory_mb_each * MEMORY_SHARE * MB),
+    memory_bytes: Math.floor(memoryMbEach * MEMORY_SHARE * MB),
     database_bytes: Math.floor(storage_mb * STORAGE_SHARE * MB),
   };
 }

@@ -3,8 +3,8 @@
 import type { Configuration } from "../config/configuration.ts";
 import { findProbe } from "../files/same-store.ts";
 import {
-  type AnswerNotes,
-  encodeAnswer,
+  type ResponseMetadata,
+  encodeResponse,
   ephemeralEvents,
   type PeerBody,
   type PeerMessage,
@@ -19,7 +19,7 @@ import type { Identity } from "./membership/identity.ts";
 import type { MemberCommands } from "./membership/member-commands.ts";
 import type { PeerCalls } from "./peers/calls.ts";
 import { isFromLeader } from "./second-cluster.ts";
-import type { TransferAnswer } from "./snapshot/snapshot-sender.ts";
+import type { TransferResponse } from "./snapshot/snapshot-sender.ts";
 import type { Store } from "./storage/store.ts";
 
 export interface PeerCallContext {
@@ -62,7 +62,10 @@ const ANY_REPLICA: {
   "/peer/hello"({ probe }, { store, identity, configuration }) {
     store.assertCurrentInstance();
     if (probe === undefined) return identity.introduction;
-    return findProbe(configuration, probe).then((file_store) => ({ ...identity.introduction, file_store }));
+    return findProbe(configuration, probe).then((fileStore) => ({
+      ...identity.introduction,
+      file_store: fileStore,
+    }));
   },
   "/peer/found"(founding, { identity }) {
     identity.receiveFounding(founding);
@@ -93,11 +96,11 @@ const MEMBER: {
     // Only the leader knows which state the majority has.
     if (differs !== undefined && from === engine.raft.status.leader)
       engine.event(() => engine.agreement.compareWithMajority(differs));
-    return encodeAnswer(messages, notesOf(context));
+    return encodeResponse(messages, metadataOf(context));
   },
   "/peer/ephemeral"(body, context) {
     context.engine.eventStreams.ephemeral(ephemeralEvents(body));
-    return encodeAnswer([], notesOf(context));
+    return encodeResponse([], metadataOf(context));
   },
   "/peer/read-index": ({ from, term, commit }, { engine }) =>
     engine.readIndex.grantAsLeader(
@@ -110,12 +113,12 @@ const MEMBER: {
   },
   "/peer/transfer"({ from, request }, { engine, store, now }) {
     store.assertCurrentInstance();
-    let answer: TransferAnswer = { type: "unknown" };
-    if (engine.agreement.refusal !== undefined) return { v, answer };
+    let response: TransferResponse = { type: "unknown" };
+    if (engine.agreement.refusal !== undefined) return { v, answer: response };
     engine.event(() => {
-      answer = engine.checkpoints.sender.answer(from, request, now);
+      response = engine.checkpoints.sender.answer(from, request, now);
     });
-    return { v, answer };
+    return { v, answer: response };
   },
   "/peer/checkpoint"(_, { engine }) {
     engine.event(() => void engine.checkpoints.take());
@@ -137,14 +140,14 @@ function receiveMessages(
   // that already, unless the core drops them.
   if (!hasEntries) store.assertCurrentInstance();
   const { writes } = store;
-  const answers = engine.peers.answering(from, () => engine.receive(messages));
+  const responses = engine.peers.answering(from, () => engine.receive(messages));
   if (hasEntries && store.writes === writes) store.assertCurrentInstance();
   if (from === engine.leadership.current.leader) engine.adaptiveTimeout.askedBy(from, patience_ms);
-  return answers;
+  return responses;
 }
 
 /** Collects the status information that accompanies the Raft replies in a response. */
-function notesOf({ engine }: MemberCallContext): AnswerNotes {
+function metadataOf({ engine }: MemberCallContext): ResponseMetadata {
   const { newest: outcomes } = engine.applier.digests;
   const { listening } = engine.eventStreams;
   return {
@@ -165,17 +168,17 @@ function isForMembers(path: string): path is MemberPath {
   return Object.hasOwn(MEMBER, path);
 }
 
-export function answerPeer(
+export function handlePeerCall(
   path: string,
   text: string,
   context: PeerCallContext,
 ): string | object | Promise<string | object> {
-  if (isForAnyReplica(path)) return answerAnyReplica(path, JSON.parse(text), context);
-  if (isForMembers(path)) return answerMember(path, JSON.parse(text), context);
+  if (isForAnyReplica(path)) return handleAnyReplicaCall(path, JSON.parse(text), context);
+  if (isForMembers(path)) return handleMemberCall(path, JSON.parse(text), context);
   throw new Error(`unknown peer call ${path}`);
 }
 
-function answerAnyReplica<Path extends AnyReplicaPath>(
+function handleAnyReplicaCall<Path extends AnyReplicaPath>(
   path: Path,
   request: PeerCalls[Path]["request"],
   context: PeerCallContext,
@@ -197,7 +200,7 @@ function isSecondCluster(request: PeerBody, { sender, identity, engine }: PeerCa
   return request.cluster_id === founding?.cluster_id && request.founding_id !== founding.founding_id;
 }
 
-function answerMember<Path extends MemberPath>(
+function handleMemberCall<Path extends MemberPath>(
   path: Path,
   request: PeerCalls[Path]["request"],
   context: PeerCallContext,

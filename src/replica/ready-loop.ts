@@ -46,7 +46,7 @@ export class ReadyLoop {
   readonly #options: ReadyLoopOptions;
   readonly #events: ApplyEvents;
   #unwritten: Unwritten | undefined;
-  #write_ms = 0;
+  #writeMs = 0;
 
   constructor(options: ReadyLoopOptions) {
     const { proposals, checkpoints, onApplied, onSkipped } = options;
@@ -64,7 +64,7 @@ export class ReadyLoop {
   /** Processes batches until the core has no more. Returns whether anything was written. */
   processReady(): boolean {
     const { raft, checkpoints } = this.#options;
-    let wrote = this.#writeSent();
+    let wrote = this.#writeDeferred();
     for (let ready = raft.takeReady(); ready; ready = raft.takeReady()) {
       wrote = this.#process(ready) || wrote;
       // One event may apply more entries than memory can hold without a checkpoint.
@@ -79,17 +79,17 @@ export class ReadyLoop {
     await this.#unwritten?.written.promise;
     const began = now();
     await sync();
-    this.#write_ms = now() - began;
+    this.#writeMs = now() - began;
   }
 
   #process(ready: Ready<Command>): boolean {
     const { raft, store, peers, applier, checkpoints, readIndex, now, onStateChanged } = this.#options;
-    this.#writeSent();
+    this.#writeDeferred();
     peers.send(ready.sendNow);
     for (const { type, to } of ready.sendNow) {
       if (type === "snapshot-offer") checkpoints.sender.offered(to, now());
     }
-    if (this.#writesLater(ready)) {
+    if (this.#shouldDeferWrite(ready)) {
       this.#unwritten = { ready, written: Promise.withResolvers() };
       setTimeout(() => this.#options.event(() => {}), 0);
       return true;
@@ -130,9 +130,9 @@ export class ReadyLoop {
    * blocks the whole process, including outgoing messages. Deferring it lets the appends go out first, so
    * that a slow disk works in parallel with the followers' disks.
    */
-  #writesLater({ sendNow, persist, sendAfterPersist, committed, reads }: Ready<Command>): boolean {
+  #shouldDeferWrite({ sendNow, persist, sendAfterPersist, committed, reads }: Ready<Command>): boolean {
     return (
-      this.#write_ms > SLOW_WRITE_MS &&
+      this.#writeMs > SLOW_WRITE_MS &&
       this.#options.configuration.hosts?.own !== undefined &&
       persist?.mustSync === true &&
       persist.snapshot === undefined &&
@@ -145,7 +145,7 @@ export class ReadyLoop {
    * Persists the deferred batch, if any. Call it before any other write, because batches must be written in
    * order.
    */
-  #writeSent(): boolean {
+  #writeDeferred(): boolean {
     const unwritten = this.#unwritten;
     if (unwritten === undefined) return false;
     this.#unwritten = undefined;

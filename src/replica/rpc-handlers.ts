@@ -2,7 +2,7 @@
 
 import { nameOf } from "../protocol/replica-id.ts";
 import type {
-  Answer,
+  ReplicaResponse,
   Consistency,
   Declined,
   HeartbeatResult,
@@ -16,9 +16,9 @@ import { commandOf } from "../state-machine/index.ts";
 import type { Refused } from "../state-machine/outcomes.ts";
 import { ownedBy, type WithCaller } from "../state-machine/owners.ts";
 import { workerRefusal } from "../state-machine/worker-access.ts";
-import type { ProposeAnswer } from "./consensus/proposal-queue.ts";
+import type { ProposeResponse } from "./consensus/proposal-queue.ts";
 import type { Engine } from "./engine.ts";
-import { untilTaskEnded } from "./events/task-waits.ts";
+import { waitForTaskToFinish } from "./events/task-waits.ts";
 import { type Listener, listenerRefusal } from "./leader/work-notifications.ts";
 import { soleMember } from "./membership/unshared-files.ts";
 import { clusterOf, leadershipOf } from "./status/cluster-view.ts";
@@ -59,10 +59,10 @@ type Handlers = {
 };
 
 const HANDLERS: Handlers = {
-  "/propose": async (proposal, context) => completed(context, await context.engine.propose(proposal)),
+  "/propose": async (proposal, context) => withMetadata(context, await context.engine.propose(proposal)),
   async "/proposals"({ proposals }, context) {
-    const answers = await context.engine.proposeAll(proposals);
-    return { type: "answers", answers: answers.map((answer) => completed(context, answer)) };
+    const responses = await context.engine.proposeAll(proposals);
+    return { type: "answers", answers: responses.map((response) => withMetadata(context, response)) };
   },
   "/pull": (pull, { engine }) =>
     engine.asLeader(
@@ -77,17 +77,20 @@ const HANDLERS: Handlers = {
     );
     const started = starting instanceof Promise ? await starting : starting;
     if (started !== undefined && started.type !== "applied" && started.type !== "appended") return started;
-    const hear = () => engine.asLeader((leader) => tokenRefusal(engine, beat) ?? leader.heartbeat(beat));
-    const first = hear();
-    const result = stopsWork(first) ? ((await refusalOf("linearizable", context)) ?? hear()) : first;
-    return "type" in result ? result : { ...answerOf(engine, result), founding_id: context.founding_id };
+    const processHeartbeat = () =>
+      engine.asLeader((leader) => tokenRefusal(engine, beat) ?? leader.heartbeat(beat));
+    const first = processHeartbeat();
+    const result = stopsWork(first)
+      ? ((await prepareRead("linearizable", context)) ?? processHeartbeat())
+      : first;
+    return "type" in result ? result : { ...responseOf(engine, result), founding_id: context.founding_id };
   },
   async "/read"(read, context) {
     const { engine } = context;
     const { query, consistency, wait_ms = 0 } = read;
-    let refusal = await refusalOf(consistency, context);
+    let refusal = await prepareRead(consistency, context);
     if (refusal === undefined && wait_ms > 0)
-      refusal = (await untilTaskEnded(engine, read)) ?? (await refusalOf(consistency, context));
+      refusal = (await waitForTaskToFinish(engine, read)) ?? (await prepareRead(consistency, context));
     const founding = query.type === "lease" && {
       founding_id: context.founding_id,
       imported_at: engine.stateMachine.importedAt,
@@ -100,13 +103,13 @@ const HANDLERS: Handlers = {
       ),
     };
     const tokens = consistency === "linearizable" && tokenVersionOf(context);
-    return { ...answerOf(engine, engine.query(query)), ...founding, ...limited, ...members, ...tokens };
+    return { ...responseOf(engine, engine.query(query)), ...founding, ...limited, ...members, ...tokens };
   },
   async "/events"(request, context) {
-    const answer =
-      (await refusalOf(request.consistency, context)) ?? (await eventsOf(context.engine, request));
-    if (answer instanceof Response && request.by?.circuits) answer.headers.set(LIMITED_HEADER, "true");
-    return answer;
+    const response =
+      (await prepareRead(request.consistency, context)) ?? (await eventsOf(context.engine, request));
+    if (response instanceof Response && request.by?.circuits) response.headers.set(LIMITED_HEADER, "true");
+    return response;
   },
   "/ephemeral"({ event: text, by }, { engine, store }) {
     store.assertCurrentInstance();
@@ -114,19 +117,19 @@ const HANDLERS: Handlers = {
     const event = { text, ...ownedBy(by) };
     engine.eventStreams.ephemeral([event]);
     engine.peers.tell(event);
-    return answerOf(engine, null);
+    return responseOf(engine, null);
   },
   "/checkpoint"(_, { engine }) {
     engine.event(() => void engine.checkpoints.take());
-    return answerOf(engine, { checkpoint_index: engine.checkpoints.index });
+    return responseOf(engine, { checkpoint_index: engine.checkpoints.index });
   },
   async "/operations"({ consistency, by }, context) {
     const { engine } = context;
-    const refusal = await refusalOf(consistency, context);
+    const refusal = await prepareRead(consistency, context);
     return refusal ?? streamOperations(() => engine.stateMachine, engine.appliedIndex, by);
   },
   async "/export"({ consistency, export_id }, context) {
-    const refusal = await refusalOf(consistency, context);
+    const refusal = await prepareRead(consistency, context);
     if (refusal !== undefined) return refusal;
     // Don't export during an import, or a scheduled backup would overwrite a complete backup with partial
     // data.
@@ -172,52 +175,52 @@ export async function refusalOfListener(
   if (refusal() === undefined) return undefined;
   // Waking the group costs nothing extra here, because the worker's registration would wake it too.
   await quiescence.wake();
-  const declined = await refusalOf("linearizable", context);
+  const declined = await prepareRead("linearizable", context);
   if (declined !== undefined) return declined;
   if (leadership.leader !== id) return leadership.notLeader();
   return refusal();
 }
 
-function withOffset(answer: ProposeAnswer, offset: number): ProposeAnswer {
-  if (offset === 0) return answer;
-  if (answer.type === "applied" || answer.type === "appended") return { ...answer, offset };
-  return answer.type === "outcome-unknown" && answer.place
-    ? { ...answer, place: { ...answer.place, offset } }
-    : answer;
+function withOffset(response: ProposeResponse, offset: number): ProposeResponse {
+  if (offset === 0) return response;
+  if (response.type === "applied" || response.type === "appended") return { ...response, offset };
+  return response.type === "outcome-unknown" && response.place
+    ? { ...response, place: { ...response.place, offset } }
+    : response;
 }
 
 /**
  * Returns the token table's version, to include in quorum-confirmed responses. It lets a busy router keep its
  * token cache valid without extra calls.
  */
-function tokenVersionOf({ engine, founding_id }: CallContext): Pick<Answer, "tokens"> {
+function tokenVersionOf({ engine, founding_id }: CallContext): Pick<ReplicaResponse, "tokens"> {
   const { index } = engine.stateMachine.tokens;
   return index === 0 ? {} : { tokens: { founding_id, index } };
 }
 
 /** Adds the metadata that the router needs to a proposal's result. */
-function completed(context: CallContext, proposed: ProposeAnswer): ProposeAnswer {
+function withMetadata(context: CallContext, proposed: ProposeResponse): ProposeResponse {
   const { engine } = context;
-  const answer = withOffset(proposed, engine.stateMachine.feed.offset);
-  if (answer.type === "applied") {
+  const response = withOffset(proposed, engine.stateMachine.feed.offset);
+  if (response.type === "applied") {
     const { unheard } = engine.members;
     return {
-      ...answer,
+      ...response,
       ...tokenVersionOf(context),
       ...(unheard.length > 0 && { unheard: unheard.map(nameOf) }),
     };
   }
-  if (answer.type !== "appended") return answer;
-  return { ...answer, replicated: engine.pendingOperations.replicated(answer.index) };
+  if (response.type !== "appended") return response;
+  return { ...response, replicated: engine.pendingOperations.replicated(response.index) };
 }
 
 /** Proposes one command per line. Returns the first result that is a failure, or otherwise the last one. */
 async function importLines(
   engine: Engine,
   { export_id, first, items, credential }: ImportLines,
-): Promise<ProposeAnswer> {
+): Promise<ProposeResponse> {
   const type = "import-line";
-  const answers = await Promise.all(
+  const responses = await Promise.all(
     items.map((item, nth) => {
       const id = crypto.randomUUID();
       const checked = item.type === "token" && credential && { credential };
@@ -226,17 +229,17 @@ async function importLines(
       });
     }),
   );
-  const decisive = answers.find((one) => one.type !== "applied" || one.outcome.type === "refused");
-  const answer = decisive ?? answers.at(-1);
-  if (answer === undefined) throw new Error(`no line of export ${export_id} was given`);
-  return answer;
+  const decisive = responses.find((one) => one.type !== "applied" || one.outcome.type === "refused");
+  const response = decisive ?? responses.at(-1);
+  if (response === undefined) throw new Error(`no line of export ${export_id} was given`);
+  return response;
 }
 
 function isHandled(path: string): path is HandledPath {
   return Object.hasOwn(HANDLERS, path);
 }
 
-export function answerCall(path: string, text: string, context: CallContext): Promise<object> {
+export function handleCall(path: string, text: string, context: CallContext): Promise<object> {
   if (!isHandled(path)) throw new Error(`unknown replica call ${path}`);
   return handle(path, JSON.parse(text), context);
 }
@@ -260,7 +263,7 @@ async function handle<Path extends HandledPath>(
 const CATCH_UP_MS_MAX = 2000;
 
 /** Waits until this replica can serve a read with the given consistency. Returns an error if it can't. */
-async function refusalOf(
+async function prepareRead(
   consistency: Consistency,
   { engine, store, isCurrent }: CallContext,
 ): Promise<Declined | undefined> {
@@ -283,7 +286,7 @@ async function refusalOf(
   return engine.agreement.refusal;
 }
 
-function answerOf<Result>(engine: Engine, result: Result): Answer<Result> {
+function responseOf<Result>(engine: Engine, result: Result): ReplicaResponse<Result> {
   return { type: "answer", applied_index: engine.appliedIndex, result };
 }
 
@@ -304,10 +307,10 @@ const OBSERVERS: {
 export async function observe(
   what: Observed | "overview",
   view: ReplicaView,
-): Promise<Answer<Observations[keyof Observations]> | Declined> {
+): Promise<ReplicaResponse<Observations[keyof Observations]> | Declined> {
   const { engine, declined } = view;
   if (what === "overview") {
-    return engine ? answerOf(engine, await reportOf(view, engine)) : (declined ?? { type: "stopped" });
+    return engine ? responseOf(engine, await reportOf(view, engine)) : (declined ?? { type: "stopped" });
   }
   if (!Object.hasOwn(OBSERVERS, what)) {
     const detail = `this replica runs an older release, which cannot report its ${what}`;

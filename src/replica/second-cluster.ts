@@ -67,7 +67,7 @@ export class SecondCluster {
       learners: [],
     });
     const { database_bytes } = recordLimits(this.#configuration);
-    const overflowOf = (export_id: string) => store.overflowOf(export_id, database_bytes);
+    const overflowOf = (exportId: string) => store.overflowOf(exportId, database_bytes);
     return { stateMachine, appliedIndex: index, closed: false, overflowOf };
   }
 }

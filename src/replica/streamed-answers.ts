@@ -2,8 +2,8 @@
 
 import { HEARTBEAT_HEADER } from "../api/constants.ts";
 import { renderOperation, renderTime } from "../api/render.ts";
-import { nextTurn } from "../protocol/next-turn.ts";
-import type { Compacted, Declined, QueryAnswers, ReadEvents } from "../protocol/rpc.ts";
+import { yieldToEventLoop } from "../protocol/next-turn.ts";
+import type { Compacted, Declined, QueryResults, ReadEvents } from "../protocol/rpc.ts";
 import { LazyTimer } from "../runtime/lazy-timer.ts";
 import type { Caller, FeedCursor, FeedReader, StateMachine } from "../state-machine/index.ts";
 import type { Engine } from "./engine.ts";
@@ -12,10 +12,10 @@ import { HEARTBEAT_MS } from "./events/event-streams.ts";
 
 export type ExportSource = Pick<Engine, "appliedIndex" | "stateMachine" | "closed" | "overflowOf">;
 
-const PIECE_EVENTS = 500;
+const CHUNK_EVENTS = 500;
 /** The target size of a chunk. It can be exceeded by one event, which is at most 1 MiB. */
-const PIECE_CHARACTERS = 128 * 1024;
-const PIECE_OPERATIONS = 100;
+const CHUNK_CHARACTERS = 128 * 1024;
+const CHUNK_OPERATIONS = 100;
 /**
  * If the event limit is higher than this, the response omits `ids` and `times`, because they must be buffered
  * until the end.
@@ -25,15 +25,15 @@ const IDS_MAX = 1_000;
  * An export is aborted if its client stops reading for this long. An open export retains erased inputs, so it
  * must not stay open indefinitely.
  */
-const EXPORT_PAUSE_MS_MAX = 600_000;
+const EXPORT_IDLE_TIMEOUT_MS = 600_000;
 
 /**
  * Builds a streaming response.
  *
  * @param next Returns the next chunk, and whether it is the last.
  */
-function streamed(
-  content_type: string,
+function streamingResponse(
+  contentType: string,
   appliedIndex: number,
   next: () => { readonly text: string; readonly done: boolean },
   cancel: () => void = () => {},
@@ -42,18 +42,18 @@ function streamed(
   const body = new ReadableStream<Uint8Array>({
     async pull(controller) {
       // Skip empty chunks, because the stream won't call `pull` again unless we enqueue something.
-      let piece = next();
-      while (piece.text === "" && !piece.done) {
-        await nextTurn();
-        piece = next();
+      let chunk = next();
+      while (chunk.text === "" && !chunk.done) {
+        await yieldToEventLoop();
+        chunk = next();
       }
-      if (piece.text !== "") controller.enqueue(encoder.encode(piece.text));
-      if (piece.done) controller.close();
+      if (chunk.text !== "") controller.enqueue(encoder.encode(chunk.text));
+      if (chunk.done) controller.close();
     },
     cancel,
   });
   return new Response(body, {
-    headers: { "content-type": content_type, "x-raft-applied-index": String(appliedIndex) },
+    headers: { "content-type": contentType, "x-raft-applied-index": String(appliedIndex) },
   });
 }
 
@@ -61,10 +61,13 @@ function streamed(
  * Serves a request for events, as either a JSON body or server-sent events. The caller must have checked that
  * this replica can serve the read.
  */
-export async function eventsOf(engine: Engine, asked: ReadEvents): Promise<Response | Compacted | Declined> {
-  const { limit, system = false, wait_ms = 0, follow = false, movable = false, by } = asked;
+export async function eventsOf(
+  engine: Engine,
+  request: ReadEvents,
+): Promise<Response | Compacted | Declined> {
+  const { limit, system = false, wait_ms = 0, follow = false, movable = false, by } = request;
   const feed = (): FeedReader => engine.stateMachine.feed;
-  const after = asked.after === "latest" ? feed().latest(system) : asked.after;
+  const after = request.after === "latest" ? feed().latest(system) : request.after;
   let cursor = feed().open(after, system, by);
   if (cursor === undefined) return { type: "compacted", detail: feed().oldest };
   if (follow) {
@@ -80,15 +83,15 @@ export async function eventsOf(engine: Engine, asked: ReadEvents): Promise<Respo
     });
   }
   const until = Date.now() + wait_ms;
-  for (let left_ms = wait_ms; left_ms > 0; ) {
-    const piece = feed().read(cursor, 1, PIECE_CHARACTERS);
-    if (piece === undefined || piece.items.length > 0) break;
-    cursor = piece.cursor;
-    const end = piece.more ? await nextTurn() : await engine.eventStreams.more(left_ms, by?.owner);
+  for (let leftMs = wait_ms; leftMs > 0; ) {
+    const chunk = feed().read(cursor, 1, CHUNK_CHARACTERS);
+    if (chunk === undefined || chunk.items.length > 0) break;
+    cursor = chunk.cursor;
+    const end = chunk.more ? await yieldToEventLoop() : await engine.eventStreams.more(leftMs, by?.owner);
     if (end === "no-slot") return engine.closed ? { type: "stopped" } : noFreeSlot;
-    left_ms = end === "timeout" ? 0 : until - Date.now();
+    leftMs = end === "timeout" ? 0 : until - Date.now();
   }
-  const last = system || asked.after === "latest" ? (after ?? "0") : undefined;
+  const last = system || request.after === "latest" ? (after ?? "0") : undefined;
   return streamEvents(feed, engine.appliedIndex, cursor, limit, last);
 }
 
@@ -112,17 +115,17 @@ export function streamEvents(
   const ids: string[] = [];
   const times: (string | null)[] = [];
   let opening = '{"events":[';
-  return streamed("application/json", appliedIndex, () => {
+  return streamingResponse("application/json", appliedIndex, () => {
     // If the next event has been deleted in the meantime, continue from the oldest remaining one.
     const from = (): FeedCursor | undefined =>
       feed().open(undefined, cursor.ordinal !== undefined, cursor.by);
     const read = (where = from()) =>
-      where && feed().read(where, Math.min(PIECE_EVENTS, limit - count), PIECE_CHARACTERS);
-    const piece = read(at) ?? read();
-    if (piece === undefined)
+      where && feed().read(where, Math.min(CHUNK_EVENTS, limit - count), CHUNK_CHARACTERS);
+    const chunk = read(at) ?? read();
+    if (chunk === undefined)
       throw new Error(`the feed cannot be read from its oldest item on: ${feed().oldest}`);
-    const items = piece.items.filter(({ index }) => index <= appliedIndex);
-    at = piece.cursor;
+    const items = chunk.items.filter(({ index }) => index <= appliedIndex);
+    at = chunk.cursor;
     let text = opening;
     opening = "";
     for (const item of items) {
@@ -133,7 +136,7 @@ export function streamEvents(
       ids.push(item.id);
       times.push(item.time === undefined ? null : renderTime(item.time));
     }
-    const done = items.length < piece.items.length || !piece.more || count >= limit;
+    const done = items.length < chunk.items.length || !chunk.more || count >= limit;
     const where = last === undefined ? "" : `,"last":"${newest}"`;
     const positions =
       limit <= IDS_MAX ? `,"ids":${JSON.stringify(ids)},"times":${JSON.stringify(times)}` : "";
@@ -150,9 +153,9 @@ export function streamOperations(
 ): Response {
   let after = 0;
   const last = stateMachine().feed.completeTo(appliedIndex);
-  return streamed("application/x-ndjson", last, () => {
-    const query = { type: "operations", after, limit: PIECE_OPERATIONS, ...(by && { by }) } as const;
-    const { items, next_cursor } = stateMachine().query(query) as QueryAnswers["operations"];
+  return streamingResponse("application/x-ndjson", last, () => {
+    const query = { type: "operations", after, limit: CHUNK_OPERATIONS, ...(by && { by }) } as const;
+    const { items, next_cursor } = stateMachine().query(query) as QueryResults["operations"];
     after = Number(next_cursor ?? after);
     const due = items.filter(({ log_index }) => log_index <= last);
     const text = due.map((operation) => `${renderOperation(operation)}\n`).join("");
@@ -161,10 +164,15 @@ export function streamOperations(
 }
 
 /** Streams a point-in-time export of all client data as newline-delimited JSON. */
-export function streamExport(engine: ExportSource, cluster_id: string, export_id: string): Response {
+export function streamExport(engine: ExportSource, clusterId: string, exportId: string): Response {
   const { appliedIndex, stateMachine } = engine;
-  const overflow = engine.overflowOf(export_id);
-  const exported = stateMachine.export({ export_id, cluster_id, applied_index: appliedIndex, overflow });
+  const overflow = engine.overflowOf(exportId);
+  const exported = stateMachine.export({
+    export_id: exportId,
+    cluster_id: clusterId,
+    applied_index: appliedIndex,
+    overflow,
+  });
   const timer = new LazyTimer(() => close());
   let isClosed = false;
   const close = (): void => {
@@ -174,26 +182,26 @@ export function streamExport(engine: ExportSource, cluster_id: string, export_id
     overflow.clear();
   };
   const read = () => {
-    if (isClosed) throw new Error(`export ${export_id} timed out, because the client stopped reading it`);
+    if (isClosed) throw new Error(`export ${exportId} timed out, because the client stopped reading it`);
     if (engine.closed || engine.stateMachine !== stateMachine)
-      throw new Error(`export ${export_id} was interrupted, because the replica reloaded its state`);
-    const piece = exported.next(PIECE_CHARACTERS);
-    if (piece === undefined)
+      throw new Error(`export ${exportId} was interrupted, because the replica reloaded its state`);
+    const chunk = exported.next(CHUNK_CHARACTERS);
+    if (chunk === undefined)
       throw new Error(
-        `export ${export_id} was read too slowly: the state has changed too much since it began`,
+        `export ${exportId} was read too slowly: the state has changed too much since it began`,
       );
-    return piece;
+    return chunk;
   };
   const next = () => {
-    timer.set(EXPORT_PAUSE_MS_MAX);
-    let goesOn = false;
+    timer.set(EXPORT_IDLE_TIMEOUT_MS);
+    let hasMore = false;
     try {
-      const piece = read();
-      goesOn = !piece.done;
-      return piece;
+      const chunk = read();
+      hasMore = !chunk.done;
+      return chunk;
     } finally {
-      if (!goesOn) close();
+      if (!hasMore) close();
     }
   };
-  return streamed("application/x-ndjson", appliedIndex, next, close);
+  return streamingResponse("application/x-ndjson", appliedIndex, next, close);
 }

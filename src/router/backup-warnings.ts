@@ -41,8 +41,8 @@ export function backupWarnings(reported: readonly Reported[]): readonly string[]
     return ["no backup has been recorded for this cluster: see docs/backup.md"];
   if (last === undefined) return warnings;
   if (warnings.length === 0 && isOverdue(last.time)) warnings.push(overdue(last.time, HELP));
-  const lacking = last.lacking_files;
-  if (lacking > 0)
-    warnings.push(`the last backup is missing ${lacking} ${lacking === 1 ? "file" : "files"}: ${HELP}`);
+  const missing = last.lacking_files;
+  if (missing > 0)
+    warnings.push(`the last backup is missing ${missing} ${missing === 1 ? "file" : "files"}: ${HELP}`);
   return warnings;
 }

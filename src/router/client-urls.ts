@@ -9,7 +9,7 @@ import type { RequestContext } from "./route.ts";
 
 type Members = ClusterView["members"];
 
-const INFORMED: readonly Role[] = ["operator", "backup", "prover"];
+const ALLOWED_ROLES: readonly Role[] = ["operator", "backup", "prover"];
 
 export function withClientUrls(
   members: Members,
@@ -17,22 +17,22 @@ export function withClientUrls(
   { configuration, role }: Pick<RequestContext, "configuration" | "role">,
 ): Members {
   const [own] = configuration.hosts?.client_urls ?? [];
-  if (own === undefined || (role !== undefined && !INFORMED.includes(role))) return members;
+  if (own === undefined || (role !== undefined && !ALLOWED_ROLES.includes(role))) return members;
   const reports = reported.flatMap(({ seen }) => (seen.ok ? [seen.value] : []));
   return members.map((member) => {
     const { node_id, address } = member;
     if (address === null || !URL.canParse(address)) return member;
     // Match the address too, because two replicas share a name while one is replacing the other.
     const report = reports.find(({ replica }) => replica.node_id === node_id && replica.address === address);
-    const client_urls = report?.client_urls;
-    if (client_urls === undefined) {
+    const clientUrls = report?.client_urls;
+    if (clientUrls === undefined) {
       // The host didn't report a URL, so guess one. A cluster's hosts usually serve clients on the same port.
       const { hostname } = new URL(address);
       return { ...member, client_url: Object.assign(new URL(own), { hostname }).origin };
     }
     const isShared = (url: string): boolean =>
       reports.some((other) => other !== report && other.client_urls?.includes(url));
-    const client_url = client_urls.find((url) => !isShared(url)) ?? client_urls[0];
-    return { ...member, client_url, client_urls: [...client_urls] };
+    const clientUrl = clientUrls.find((url) => !isShared(url)) ?? clientUrls[0];
+    return { ...member, client_url: clientUrl, client_urls: [...clientUrls] };
   });
 }

@@ -22,7 +22,7 @@ const MONITOR_MS = 45_000;
  * How long monitoring waits for a test before using the previous result, so that a hung bucket doesn't delay
  * the response.
  */
-const PATIENCE_MS = 500;
+const MONITOR_WAIT_MS = 500;
 /** If a test hasn't finished after this long, we assume that the runtime canceled it. */
 const TEST_MS = 12_000;
 /**
@@ -58,15 +58,16 @@ const comparisons: Cache = new WeakMap();
 const ownTests: Cache = new WeakMap();
 
 async function compare({ configuration, cluster }: Context, own: string, others: Others): Promise<Stores> {
-  const silent: string[] = [];
+  const unresponsive: string[] = [];
   const names = others.map(({ node_id }) => node_id);
   const { outages, differences } = await compareStores(configuration, own, names, async (name, probe) => {
     const finding = await cluster.findProbe(name, probe, FINDING_MS);
-    if (finding === undefined) silent.push(name);
+    if (finding === undefined) unresponsive.push(name);
     return finding;
   });
   const error = outages.join(", and ") || undefined;
-  const unknown = silent.length === 0 ? undefined : `${silent.join(" and ")} did not confirm that in time`;
+  const unknown =
+    unresponsive.length === 0 ? undefined : `${unresponsive.join(" and ")} did not confirm that in time`;
   const difference = withRemedy(differences) ?? (error === undefined ? unknown : undefined);
   const refusals = [
     ...(difference === undefined ? [] : [`all hosts must share one file store, but ${difference}`]),
@@ -103,7 +104,7 @@ async function cached(
   });
   if (!may_lag) return testing;
   cluster.keepAlive(testing);
-  return Promise.race([testing, sleep(PATIENCE_MS).then(() => stores)]);
+  return Promise.race([testing, sleep(MONITOR_WAIT_MS).then(() => stores)]);
 }
 
 export async function differingStores(
@@ -118,9 +119,9 @@ export async function differingStores(
   );
   const isPool = context.role === "prover";
   if (isPool && others.length === 0) return FINE;
-  const may_lag = purpose === "monitor";
-  const valid_ms = isPool ? POOL_MS : may_lag ? MONITOR_MS : CHECK_MS;
-  return (await cached(comparisons, context, others, { valid_ms, may_lag })) ?? FINE;
+  const mayLag = purpose === "monitor";
+  const validMs = isPool ? POOL_MS : mayLag ? MONITOR_MS : CHECK_MS;
+  return (await cached(comparisons, context, others, { valid_ms: validMs, may_lag: mayLag })) ?? FINE;
 }
 
 /**

@@ -18,11 +18,14 @@ export interface GroupView
 export type FaultTolerance = Pick<Overview, "failures_tolerated_now" | "degraded">;
 
 export function faultToleranceOf(view: GroupView): FaultTolerance {
-  const failures_tolerated_now = toleratedNow(view);
+  const failuresToleratedNow = toleratedNow(view);
   // A single server isn't degraded. Check the voters too, because the original hosts of a cluster that has
   // grown are still configured for one replica.
-  const suffices = failures_tolerated_now !== 0 || (view.configured === 1 && (view.voters ?? 1) < 3);
-  return { failures_tolerated_now, degraded: suffices ? undefined : weaknessOf(view) };
+  const suffices = failuresToleratedNow !== 0 || (view.configured === 1 && (view.voters ?? 1) < 3);
+  return {
+    failures_tolerated_now: failuresToleratedNow,
+    degraded: suffices ? undefined : degradedReason(view),
+  };
 }
 
 function toleratedNow({ asleep, quorum, failures_tolerated_now, replicas }: GroupView): number | undefined {
@@ -41,7 +44,7 @@ const ABSENT: Readonly<Record<string, readonly [one: string, several: string]>> 
 };
 
 /** Explains why the cluster can't tolerate another failure, and how to fix that. */
-function weaknessOf({ replicas, voters = replicas.length, configured, warnings }: GroupView): string {
+function degradedReason({ replicas, voters = replicas.length, configured, warnings }: GroupView): string {
   const absent = replicas.filter((replica) => !("role" in replica));
   if (absent.length > 0) {
     const [first, ...others] = new Set(absent.map(({ problem = "" }) => problem));
@@ -57,9 +60,9 @@ function weaknessOf({ replicas, voters = replicas.length, configured, warnings }
   for (const replica of replicas) {
     if (!("role" in replica)) continue;
     if (replica.role === "candidate") return `${replica.node_id} cannot find a leader`;
-    const silent_ms = replica.heard_ms_ago ?? 0;
-    if (!replica.asleep && silent_ms >= SILENT_MS)
-      return `${replica.node_id} has not heard from the leader for ${Math.round(silent_ms / 1_000)} s`;
+    const silentMs = replica.heard_ms_ago ?? 0;
+    if (!replica.asleep && silentMs >= SILENT_MS)
+      return `${replica.node_id} has not heard from the leader for ${Math.round(silentMs / 1_000)} s`;
   }
   return warnings[0] ?? "a replica has not caught up yet";
 }

@@ -8,7 +8,7 @@ import { sleep } from "../protocol/sleep.ts";
 import type { RequestContext } from "./route.ts";
 
 /** The timeout for checking free space, so that a hung disk doesn't delay the overview. */
-const ROOM_MS = 1_000;
+const SPACE_CHECK_MS = 1_000;
 const NOT_ALONE =
   "a cluster with several hosts can't store files on one host's disk: set S3_URL, S3_ACCESS_KEY_ID and S3_SECRET_ACCESS_KEY on every host (docs/one-server.md#grow-to-three-hosts)";
 
@@ -23,7 +23,7 @@ export async function storeRefusals({
   if (isOnOneHost(configuration.file_store) && cluster.names.length > 1) return [];
   const room = fileStoreOf(configuration)?.requireRoom?.(configuration.file_part_kib * 1_024);
   const error: unknown =
-    room && (await Promise.race([room.catch((error: unknown) => error), sleep(ROOM_MS)]));
+    room && (await Promise.race([room.catch((error: unknown) => error), sleep(SPACE_CHECK_MS)]));
   return error instanceof StoreFull ? [`their files cannot be uploaded: ${error.message}`] : [];
 }
 

@@ -15,7 +15,7 @@ import type { ClusterView } from "../api/members.ts";
 import { type Problem, problem } from "../api/problem.ts";
 import { hostFounding } from "../protocol/host-founding.ts";
 import { RemoteReplica } from "../protocol/remote-replica.ts";
-import type { Answer, Declined, ReplicaName, ReplicaStub, Unavailable } from "../protocol/rpc.ts";
+import type { ReplicaResponse, Declined, ReplicaName, ReplicaStub, Unavailable } from "../protocol/rpc.ts";
 import { isRecent } from "./recent.ts";
 
 /**
@@ -37,7 +37,7 @@ interface Confirmation {
  */
 const confirmations = new Map<ReplicaName, Confirmation>();
 
-async function observe<Result>(stub: ReplicaStub, what: string): Promise<Answer<Result> | Declined> {
+async function observe<Result>(stub: ReplicaStub, what: string): Promise<ReplicaResponse<Result> | Declined> {
   const text = await stub.ask("/observe", JSON.stringify({ what }));
   if (text === undefined) throw new Error("/observe returned no response");
   return JSON.parse(text);
@@ -64,11 +64,11 @@ export class HostMembership {
     if (hostFounding.id !== undefined) return undefined;
     // If the replica hasn't started yet, this call also makes it load its cluster identity, so check again
     // afterward.
-    const answer = await observe(this.#ownStub(), "overview").catch(() => undefined);
+    const response = await observe(this.#ownStub(), "overview").catch(() => undefined);
     if (hostFounding.id !== undefined) return undefined;
     const { code, detail } =
-      answer?.type === "unavailable"
-        ? answer
+      response?.type === "unavailable"
+        ? response
         : ({ code: "replica-unreachable", detail: "its replica is not responding" } as const);
     return problem(code, `this host can't serve requests: ${detail}`, {
       retry_after_ms: 1_000,
@@ -87,11 +87,11 @@ export class HostMembership {
       known.isBeingRenewed = true;
     }
     const askedAt = Date.now();
-    const answer = await observe<ClusterView>(stub, "cluster");
+    const response = await observe<ClusterView>(stub, "cluster");
     // Allow calls to a replica that is stopped or belongs to no cluster. It won't serve any data, and
     // operators need to see its error.
-    if (answer.type !== "answer" || answer.result.members.length === 0) return undefined;
-    if (answer.result.members.some((one) => one.node_id === this.#own && one.incarnation === incarnation)) {
+    if (response.type !== "answer" || response.result.members.length === 0) return undefined;
+    if (response.result.members.some((one) => one.node_id === this.#own && one.incarnation === incarnation)) {
       confirmations.set(peer, { incarnation, askedAt });
       return undefined;
     }

@@ -23,26 +23,26 @@ const fresh = new Map<
   string,
   { readonly name: string; readonly labels: Labels; readonly times: Histogram }
 >();
-const ofIsolate = new Totals();
+const isolateTotals = new Totals();
 let unreported = new Totals();
 let scheduledAt = 0;
 
-function count(name: string, labels: Labels, duration_ms: number): void {
+function count(name: string, labels: Labels, durationMs: number): void {
   const key = JSON.stringify(labels);
   const known = fresh.get(key) ?? { name, labels, times: new Histogram() };
   fresh.set(key, known);
-  known.times.observe(duration_ms);
+  known.times.observe(durationMs);
 }
 
 /** Records one request. `route` is the path pattern, or `-` if no route matched. */
-export function countRequest(given: string, route: string, status: number, duration_ms: number): void {
+export function countRequest(given: string, route: string, status: number, durationMs: number): void {
   // Clients can send any string as the method, so drop it for unmatched requests to bound label cardinality.
   const method = route === "-" ? "-" : given;
-  count("durations", { method, route, status: String(status) }, duration_ms);
+  count("durations", { method, route, status: String(status) }, durationMs);
 }
 
-export function countVerification(circuit: string, valid: boolean, duration_ms: number): void {
-  count("verifications", { circuit, valid: String(valid) }, duration_ms);
+export function countVerification(circuit: string, valid: boolean, durationMs: number): void {
+  count("verifications", { circuit, valid: String(valid) }, durationMs);
 }
 
 /**
@@ -58,7 +58,7 @@ function collect(): void {
     const { status, ...others } = labels;
     const series: Series[] = [[name, others, times.values]];
     if (status !== undefined) series.push(["requests", labels, [times.count]]);
-    ofIsolate.addAll(series);
+    isolateTotals.addAll(series);
     if (!isScrape(labels.route)) unreported.addAll(series);
   }
   fresh.clear();
@@ -92,7 +92,7 @@ export async function reportedMetrics(deliver: Deliver): Promise<string> {
 
 export function isolateMetrics(): string {
   collect();
-  return textOf(ofIsolate);
+  return textOf(isolateTotals);
 }
 
 function textOf(totals: Totals): string {

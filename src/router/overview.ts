@@ -3,7 +3,7 @@
  * fails the request.
  */
 import type { Overview, ReplicaOverview } from "../api/overview.ts";
-import { namesMismatch } from "../protocol/host-mismatch.ts";
+import { mentionsHostMismatch } from "../protocol/host-mismatch.ts";
 import type { ReplicaReport } from "../protocol/rpc.ts";
 import { type Caller, mayUseCircuit } from "../state-machine/owners.ts";
 import { backupWarnings, lastBackupAt } from "./backup-warnings.ts";
@@ -18,7 +18,7 @@ import type { RequestContext } from "./route.ts";
  * How long to wait for each replica. This allows for a cold start of a Durable Object that is far from the
  * viewer.
  */
-export const ANSWER_MS = 2_000;
+export const REPORT_TIMEOUT_MS = 2_000;
 /** Warn this long before a certificate expires. Certbot renews earlier, so a routine renewal causes no warning. */
 const CERTIFICATE_WARNING_MS = 14 * 86_400_000;
 
@@ -32,7 +32,7 @@ export async function readOverview({
 > {
   const { version, cluster_id } = configuration;
   const [reports, refusals] = await Promise.all([
-    cluster.reports(ANSWER_MS),
+    cluster.reports(REPORT_TIMEOUT_MS),
     storeRefusals({ cluster, configuration }),
   ]);
   const reported = withOneLeader(reports);
@@ -69,9 +69,9 @@ function circuitsFor(
     .map(([name, one]) => [name, { ...one, repair: one.repair && { worker_id: "hidden" } }] as const);
   // The list contains the busiest circuits, so if it includes an idle one, none of the omitted circuits has
   // tasks.
-  const hides_tasks =
+  const hidesTasks =
     circuits_omitted !== undefined && Object.values(circuits).every((one) => one.waiting + one.leased > 0);
-  return { circuits: Object.fromEntries(allowed), circuits_omitted: hides_tasks ? 1 : undefined };
+  return { circuits: Object.fromEntries(allowed), circuits_omitted: hidesTasks ? 1 : undefined };
 }
 
 /**
@@ -166,7 +166,7 @@ function groupOf(reported: readonly Reported[], configured: number, separate: bo
 export function hostWarnings(reported: readonly Reported[]): readonly string[] {
   return [
     ...reported.flatMap(({ seen }) =>
-      !seen.ok && namesMismatch(seen.problem.detail) ? seen.problem.detail : [],
+      !seen.ok && mentionsHostMismatch(seen.problem.detail) ? seen.problem.detail : [],
     ),
     ...tokenWarnings(reported),
     ...settingWarnings(reported),
@@ -205,6 +205,6 @@ function certificateWarnings(reported: readonly Reported[]): readonly string[] {
  * Sorts reports so that the leader with the highest term comes first, and then by most log entries applied.
  */
 function bestFirst(a: ReplicaReport, b: ReplicaReport): number {
-  const [leads_a, leads_b] = [a, b].map(({ leadership }) => (leadership.leads ? leadership.term : 0));
-  return (leads_b ?? 0) - (leads_a ?? 0) || b.replica.applied - a.replica.applied;
+  const [leadsA, leadsB] = [a, b].map(({ leadership }) => (leadership.leads ? leadership.term : 0));
+  return (leadsB ?? 0) - (leadsA ?? 0) || b.replica.applied - a.replica.applied;
 }

@@ -252,10 +252,10 @@ async function validateRequest<Path extends string, Query extends z.ZodObject, B
   if (query?.ok === false) return query;
   const received = bodySchema && (await readJson(context.request, bodyBytesMax, bodyDefault));
   if (received?.ok === false) return received;
-  const misspelt =
+  const misspelled =
     context.warnings.checkQuery(context.query, querySchema, bodySchema) ??
     (bodySchema && context.warnings.checkFields(received?.value.value, [bodySchema]));
-  if (misspelt !== undefined) return { ok: false, problem: misspelt };
+  if (misspelled !== undefined) return { ok: false, problem: misspelled };
   let body = bodySchema && (refusesNull ? validate : validateBody)(bodySchema, received?.value.value);
   if (body?.ok === false && bodySchema !== undefined && repairs !== undefined) {
     for (const warning of repairFields(bodySchema, received?.value.value, repairs))

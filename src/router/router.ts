@@ -50,7 +50,7 @@ const table = patterns.routes.map(([method, pattern], at) => ({
   route: ordered[at] as Route,
 }));
 
-function matching(method: string, path: string): Match | undefined {
+function matchRoute(method: string, path: string): Match | undefined {
   for (const { method: of, pattern, route } of table) {
     const found = of === method ? pattern.exec(path) : null;
     if (found !== null) return { route, params: found.groups ?? {} };
@@ -96,7 +96,7 @@ function splitReplica(pathname: string): { readonly replica?: ReplicaName; reado
   return replica === undefined ? { path: pathname } : { replica, path: path ?? "/" };
 }
 
-function requestId(request: Request): string {
+function requestIdOf(request: Request): string {
   const given = request.headers.get("x-request-id");
   return given !== null && /^[\x20-\x7e]{1,128}$/.test(given) ? given : crypto.randomUUID();
 }
@@ -159,7 +159,7 @@ function isAudited({ audited, method, access }: Route): boolean {
 async function dispatch(
   request: Request,
   url: URL,
-  request_id: string,
+  requestId: string,
   options: RouterOptions,
   logged: Promise<void>,
 ): Promise<Dispatched> {
@@ -178,7 +178,7 @@ async function dispatch(
   const early = tooFast ?? originProblem(request, configuration);
   if (early !== undefined) return fail(early);
   const method = request.method === "HEAD" ? "GET" : request.method;
-  const match = matching(method, path);
+  const match = matchRoute(method, path);
   if (match === undefined) return fail(noRoute(request.method, url.pathname, path));
   const { route } = match;
   const name = replica === undefined ? route.path : `/replicas/:id${route.path}`;
@@ -192,7 +192,7 @@ async function dispatch(
   const cluster = new Cluster({
     configuration,
     transport: options.transport(configuration),
-    request_id,
+    request_id: requestId,
     own: replica,
     reads,
     anonymous: isOpen && !(await seemsAuthenticated(request, configuration)),
@@ -224,7 +224,7 @@ async function dispatch(
   if (!isOpen) cluster.create();
   const context: RequestContext = {
     request,
-    request_id,
+    request_id: requestId,
     configuration,
     cluster,
     replica,
@@ -235,7 +235,7 @@ async function dispatch(
     caller,
     guard,
     pages: options.pages,
-    retired: (cluster_id, name) => options.retired?.(configuration)(cluster_id, name) ?? [],
+    retired: (clusterId, name) => options.retired?.(configuration)(clusterId, name) ?? [],
     warnings: new Warnings(),
     logged: { audit: route.operationId },
   };
@@ -247,7 +247,7 @@ async function dispatch(
     result = await route.handle(context);
     if ("code" in result) result = await withSimilarCircuit(result, context);
   } catch (error) {
-    result = unexpected(error, request_id);
+    result = unexpected(error, requestId);
   }
   // Requests under a stopped replica's path must fail even if the router could serve them without that
   // replica, unless the route opts out with `worksWhileStopped`.
@@ -258,10 +258,10 @@ async function dispatch(
   return { result, route: name, token, audit };
 }
 
-function unexpected(error: unknown, request_id: string): Problem {
+function unexpected(error: unknown, requestId: string): Problem {
   if (error instanceof ConfigurationError) return problem("misconfigured", error.message);
   const text = describeError(error);
-  log({ level: "error", replica: "router", request_id, message: "unexpected error", error: text });
+  log({ level: "error", replica: "router", request_id: requestId, message: "unexpected error", error: text });
   return problem(
     "internal",
     "an unexpected error occurred; search the cluster's logs for the request ID to find the cause",
@@ -282,7 +282,7 @@ function validConfiguration({ env }: RouterOptions): Configuration | undefined {
 
 function reportCounts(
   name: string,
-  request_id: string,
+  requestId: string,
   configuration: Configuration,
   options: RouterOptions,
 ): void {
@@ -292,7 +292,7 @@ function reportCounts(
     const cluster = new Cluster({
       configuration,
       transport,
-      request_id,
+      request_id: requestId,
       own: undefined,
       reads: true,
     });
@@ -304,7 +304,7 @@ function reportCounts(
 /** Handles one HTTP request. The returned promise never rejects. */
 export async function route(request: Request, options: RouterOptions): Promise<Response> {
   const started = Date.now();
-  const request_id = requestId(request);
+  const requestId = requestIdOf(request);
   const url = new URL(request.url);
   const instance = url.pathname;
   const configuration = validConfiguration(options);
@@ -313,7 +313,7 @@ export async function route(request: Request, options: RouterOptions): Promise<R
   if (request.method === "OPTIONS") {
     return new Response(null, {
       status: 204,
-      headers: { ...cors, "x-request-id": request_id },
+      headers: { ...cors, "x-request-id": requestId },
     });
   }
   const logged = Promise.withResolvers<void>();
@@ -322,26 +322,28 @@ export async function route(request: Request, options: RouterOptions): Promise<R
     route: name,
     token,
     audit,
-  } = await dispatch(request, url, request_id, options, logged.promise).catch(
-    (error: unknown): Dispatched => ({ result: unexpected(error, request_id), route: "-", token: "-" }),
+  } = await dispatch(request, url, requestId, options, logged.promise).catch(
+    (error: unknown): Dispatched => ({ result: unexpected(error, requestId), route: "-", token: "-" }),
   );
   const hasAccess = async () =>
     configuration !== undefined && (await seemsAuthenticated(request, configuration));
   await discardBody(request, hasAccess).catch(() => undefined);
   const sent =
-    result instanceof Response || "body" in result ? result : problemReply(result, { instance, request_id });
+    result instanceof Response || "body" in result
+      ? result
+      : problemReply(result, { instance, request_id: requestId });
   const { status } = sent;
   const ms = Date.now() - started;
   countRequest(request.method, name, status, ms);
-  if (configuration !== undefined) reportCounts(name, request_id, configuration, options);
+  if (configuration !== undefined) reportCounts(name, requestId, configuration, options);
   if (status >= 400 || audit !== undefined || configuration?.request_log !== "failed") {
-    const origin = { replica: "router", request_id, token: token === "-" ? undefined : token };
+    const origin = { replica: "router", request_id: requestId, token: token === "-" ? undefined : token };
     log({ ...origin, method: request.method, path: loggedPath(instance), status, ms, ...audit });
   }
   logged.resolve();
   // The headers of a WebSocket response cannot be changed.
   if (sent instanceof Response && status === 101) return sent;
-  const headers = { ...cors, "x-request-id": request_id };
+  const headers = { ...cors, "x-request-id": requestId };
   const isHead = request.method === "HEAD";
   if (!(sent instanceof Response)) {
     return new Response(isHead ? null : sent.body, { status, headers: { ...sent.headers, ...headers } });

@@ -1,7 +1,7 @@
 /** Suggests the route or circuit that a failed request probably meant. */
 import { LIST_LIMIT_MAX } from "../api/fields.ts";
 import type { Problem } from "../api/problem.ts";
-import { nearMiss } from "../config/near-miss.ts";
+import { closestMatch } from "../config/near-miss.ts";
 import { circuitsOf } from "../proofs/index.ts";
 import { mayUseCircuit } from "../state-machine/owners.ts";
 import type { RequestContext, Route } from "./route.ts";
@@ -19,7 +19,7 @@ export function similarPath(path: string, routes: readonly Route[]): string | un
     const expected = segmentsOf(route.path);
     if (expected.length !== given.length) return [];
     const corrected = expected.map((segment, i) =>
-      segment.startsWith(":") ? given[i] : nearMiss(given[i] ?? "", [segment]),
+      segment.startsWith(":") ? given[i] : closestMatch(given[i] ?? "", [segment]),
     );
     if (corrected.includes(undefined)) return [];
     const typos = corrected.filter((segment, i) => segment !== given[i]).length;
@@ -54,7 +54,7 @@ export async function withSimilarCircuit(
   const page = await cluster.read({ type: "circuits", limit: LIST_LIMIT_MAX }, "stale");
   const registered = page.ok ? page.value.result.items.filter(({ retired }) => !retired) : [];
   const names = [...registered.map(({ name }) => name), ...circuitsOf(configuration).keys()];
-  const meant = nearMiss(
+  const meant = closestMatch(
     circuit,
     names.filter((name) => name !== circuit && mayUseCircuit(name, caller)),
   );

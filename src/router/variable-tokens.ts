@@ -3,22 +3,22 @@ import type { ClusterView } from "../api/members.ts";
 import { problem, type Result } from "../api/problem.ts";
 import type { UncheckedHost } from "../api/tokens.ts";
 import { secretOf } from "../config/tokens.ts";
-import { namesMismatch } from "../protocol/host-mismatch.ts";
+import { mentionsHostMismatch } from "../protocol/host-mismatch.ts";
 import type { ReplicaName } from "../protocol/rpc.ts";
 import type { TokenSecret } from "../state-machine/token-records.ts";
-import { variableTokens } from "./middleware/authentication.ts";
+import { configuredTokens } from "./middleware/authentication.ts";
 import type { RequestContext } from "./route.ts";
 
-export interface VariableSecret {
+export interface ConfiguredSecret {
   readonly secret: TokenSecret;
   /** The hosts that have this secret. Empty on Cloudflare, where all routers share one `TROIKA_TOKENS`. */
   readonly hosts: readonly ReplicaName[];
 }
 
-export interface VariableTokens {
+export interface ConfiguredTokens {
   /** The secrets in this router's own `TROIKA_TOKENS`. */
   readonly own: readonly TokenSecret[];
-  readonly all: readonly VariableSecret[];
+  readonly all: readonly ConfiguredSecret[];
   /** The hosts whose secrets are in `all`. Empty on Cloudflare. */
   readonly checked: readonly ReplicaName[];
   /** The members whose secrets are missing from `all`. */
@@ -28,10 +28,10 @@ export interface VariableTokens {
 /** The reason that we give for a host that is up, but too old to report its tokens. */
 export const OLDER_RELEASE = "it runs a release before 0.9.0";
 
-type Asked = readonly [host: ReplicaName, Result<readonly TokenSecret[]>];
+type HostResponse = readonly [host: ReplicaName, Result<readonly TokenSecret[]>];
 
-function merged(answers: readonly Asked[]): readonly VariableSecret[] {
-  const entries = answers.flatMap(([host, seen]) =>
+function merged(responses: readonly HostResponse[]): readonly ConfiguredSecret[] {
+  const entries = responses.flatMap(([host, seen]) =>
     seen.ok ? seen.value.map((secret) => ({ host, secret })) : [],
   );
   // A secret can have different permissions or expiry times on different hosts. Each variant gets its own
@@ -46,7 +46,7 @@ function merged(answers: readonly Asked[]): readonly VariableSecret[] {
  * Lists the members that we may have missed. We query one machine per known name, but our list of names may
  * be outdated, and two machines share a name during a replacement.
  */
-function unasked(view: Result<ClusterView> | undefined): readonly UncheckedHost[] {
+function missedMembers(view: Result<ClusterView> | undefined): readonly UncheckedHost[] {
   if (!view?.ok) return [{ host: "the other hosts", reason: "no quorum has confirmed the list of members" }];
   return view.value.members
     .map(({ node_id }) => node_id)
@@ -54,11 +54,11 @@ function unasked(view: Result<ClusterView> | undefined): readonly UncheckedHost[
     .map((host) => ({ host, reason: "two machines have this name until its replacement is complete" }));
 }
 
-export async function collectVariableTokens({
+export async function collectConfiguredTokens({
   configuration,
   cluster,
-}: RequestContext): Promise<Result<VariableTokens>> {
-  const own = (await variableTokens(configuration))?.map(secretOf);
+}: RequestContext): Promise<Result<ConfiguredTokens>> {
+  const own = (await configuredTokens(configuration))?.map(secretOf);
   // Without `TROIKA_TOKENS`, the cluster ignores its token table, so storing a token wouldn't protect
   // anything.
   if (own === undefined) {
@@ -73,8 +73,8 @@ export async function collectVariableTokens({
   // A router on Cloudflare has no host name. It reaches this point while the replicas are being migrated to
   // hosts.
   const here = configuration.hosts.own ?? "Cloudflare";
-  const asked = new Map<ReplicaName, Promise<Asked>>();
-  function askMembers(): void {
+  const asked = new Map<ReplicaName, Promise<HostResponse>>();
+  function queryMembers(): void {
     for (const host of cluster.names.filter((name) => name !== here && !asked.has(name)))
       asked.set(
         host,
@@ -83,25 +83,25 @@ export async function collectVariableTokens({
   }
   // Query the known members in parallel with the probe, so that an unresponsive one costs only one timeout.
   // Then query any others that the probe found.
-  askMembers();
+  queryMembers();
   const found = await cluster.leadership();
-  askMembers();
-  const [answers, view] = await Promise.all([
+  queryMembers();
+  const [responses, view] = await Promise.all([
     Promise.all(cluster.names.flatMap((host) => asked.get(host) ?? [])),
     found === undefined || found.minority ? undefined : cluster.observe(found.name, "cluster"),
   ]);
-  const silent = answers.flatMap(([host, seen]) => {
+  const unresponsive = responses.flatMap(([host, seen]) => {
     if (seen.ok) return [];
     const { code, detail } = seen.problem;
-    if (code === "replica-unreachable" && !namesMismatch(detail))
+    if (code === "replica-unreachable" && !mentionsHostMismatch(detail))
       return { host, reason: "it is not responding" };
     return { host, reason: code === "version-unknown" ? OLDER_RELEASE : detail };
   });
   const unchecked = [
-    ...silent,
-    ...unasked(view).filter(({ host }) => silent.every((one) => one.host !== host)),
+    ...unresponsive,
+    ...missedMembers(view).filter(({ host }) => unresponsive.every((one) => one.host !== host)),
   ];
-  const all = merged([[here, { ok: true, value: own }], ...answers]);
-  const checked = [here, ...answers.filter(([, seen]) => seen.ok).map(([host]) => host)];
+  const all = merged([[here, { ok: true, value: own }], ...responses]);
+  const checked = [here, ...responses.filter(([, seen]) => seen.ok).map(([host]) => host)];
   return { ok: true, value: { own, all, checked, unchecked } };
 }

@@ -5,9 +5,9 @@
 import * as z from "zod";
 import type { FieldError, Problem } from "../api/problem.ts";
 import { optionsWith } from "../api/task-options.ts";
-import { unwrapped } from "../api/tidy.ts";
+import { unwrapSchema } from "../api/tidy.ts";
 import { fieldName, invalid, pointer } from "../api/validation.ts";
-import { lettersOf, nearMiss } from "../config/near-miss.ts";
+import { lettersOf, closestMatch } from "../config/near-miss.ts";
 
 export const WARNINGS_MAX = 20;
 const NAME_LENGTH_MAX = 64;
@@ -39,7 +39,7 @@ const objectSchemas = new WeakMap<Schema, z.ZodObject | null>();
 function objectOf(schema: Schema): z.ZodObject | null {
   let object = objectSchemas.get(schema);
   if (object === undefined) {
-    const inner = unwrapped(schema);
+    const inner = unwrapSchema(schema);
     object = inner instanceof z.ZodObject ? inner : null;
     objectSchemas.set(schema, object);
   }
@@ -49,7 +49,7 @@ function objectOf(schema: Schema): z.ZodObject | null {
 function safeguardLike(name: string, objects: readonly z.ZodObject[]): string | undefined {
   const safeguards = SAFEGUARDS.filter((field) => objects.some(({ shape }) => field in shape));
   if (safeguards.length === 0) return undefined;
-  return nearMiss(WORDS_FOR_EXPECT.test(lettersOf(name)) ? "expect" : name, safeguards);
+  return closestMatch(WORDS_FOR_EXPECT.test(lettersOf(name)) ? "expect" : name, safeguards);
 }
 
 /** Whether a value is missing or empty. Go serializes an empty map as null or `{}`. */
@@ -70,12 +70,14 @@ function contentLike(name: string, fields: object, objects: readonly z.ZodObject
   // `after`.
   const taken = CONTENTS.filter((field) => has({ files: "expect", sealed: "after" }[field] ?? field));
   const letters = lettersOf(name);
-  const means_after = has("expect") && WORDS_FOR_AFTER.test(letters);
-  const resembled = means_after ? "after" : nearMiss(WORDS_FOR_FILES.test(letters) ? "files" : name, taken);
+  const meansAfter = has("expect") && WORDS_FOR_AFTER.test(letters);
+  const resembled = meansAfter
+    ? "after"
+    : closestMatch(WORDS_FOR_FILES.test(letters) ? "files" : name, taken);
   // A task with files or parents is valid without `input`, so a field that resembles no option is probably a
   // misplaced input. Resembling `name` doesn't count, because too many words do, such as `names` and `game`.
-  const is_stray = has("expect") && (nearMiss(name, namesOf(objects)) ?? "name") === "name";
-  const meant = resembled ?? (is_stray ? "input" : undefined);
+  const isStray = has("expect") && (closestMatch(name, namesOf(objects)) ?? "name") === "name";
+  const meant = resembled ?? (isStray ? "input" : undefined);
   if (meant === undefined || isUnset(given[name]) || (meant === "leaf_index" && given[name] === 0))
     return undefined;
   const isAbsent = meant === "input" ? (given.input ?? null) === null : isUnset(given[meant]);
@@ -83,7 +85,7 @@ function contentLike(name: string, fields: object, objects: readonly z.ZodObject
 }
 
 /** Detects a content field at the top level of a batch, where it wouldn't apply to any of the items. */
-function contentBesideItems(
+function misplacedBatchField(
   name: string,
   fields: object,
   objects: readonly z.ZodObject[],
@@ -146,7 +148,7 @@ export class Warnings {
         return invalid([
           { pointer: `/${safeguard}`, detail: `${safeguard} belongs in the body, not in the query` },
         ]);
-      const meant = schema && nearMiss(name, namesOf([schema]));
+      const meant = schema && closestMatch(name, namesOf([schema]));
       this.add(
         `the query parameter ${name.slice(0, NAME_LENGTH_MAX)} is unknown and was ignored${suggestion(meant)}`,
       );
@@ -162,7 +164,7 @@ export class Warnings {
   checkFields(value: unknown, schemas: readonly Schema[], path: Path = []): Problem | undefined {
     if (typeof value !== "object" || value === null) return undefined;
     if (Array.isArray(value)) {
-      const [list] = schemas.map(unwrapped);
+      const [list] = schemas.map(unwrapSchema);
       if (!(list instanceof z.ZodArray && list.element instanceof z.ZodObject)) return undefined;
       for (const [index, item] of value.entries()) {
         const refused = this.checkFields(item, [list.element], [...path, index]);
@@ -192,7 +194,7 @@ export class Warnings {
       return invalid([
         { pointer: "", detail: `the body has more than ${UNKNOWN_FIELDS_MAX} unknown fields` },
       ]);
-    const misplaced = contentBesideItems(name, fields, objects);
+    const misplaced = misplacedBatchField(name, fields, objects);
     if (misplaced !== undefined)
       return invalid([{ pointer: pointer([name]), detail: `${misplaced} belongs in each of the items` }]);
     const safeguard = safeguardLike(name, objects) ?? contentLike(name, fields, objects);
@@ -200,12 +202,12 @@ export class Warnings {
     if (harmless && this.#full) return undefined;
     const path = [...parent, name];
     const known = namesOf(objects);
-    if (safeguard === "input" && nearMiss(name, ["input"]) === undefined) {
+    if (safeguard === "input" && closestMatch(name, ["input"]) === undefined) {
       const shape = `{"input":{${JSON.stringify(name)}:…}}`;
       const detail = `${fieldName(path)} is not a task option; put the circuit's inputs inside "input", as in ${shape}`;
       return invalid([{ pointer: pointer(path), detail }]);
     }
-    const advice = suggestion(safeguard ?? nearMiss(name, known));
+    const advice = suggestion(safeguard ?? closestMatch(name, known));
     if (harmless) {
       this.add(`the field ${fieldName(path)} is unknown and was ignored${advice}`);
       return undefined;

@@ -30,11 +30,11 @@ export class LazyTimer {
   set(ms: number): void {
     const now = Date.now();
     this.#wanted = { since: now, due: now + ms };
-    const slice_ms = Math.min(ms, SLICE_MS);
-    const at = now + slice_ms;
+    const sliceMs = Math.min(ms, SLICE_MS);
+    const at = now + sliceMs;
     for (const running of this.#running) if (running <= at) return;
     this.#running.add(at);
-    setTimeout(() => this.#fired(at), slice_ms);
+    setTimeout(() => this.#fired(at), sliceMs);
   }
 
   stop(): void {
@@ -50,9 +50,9 @@ export class LazyTimer {
     // A forward jump of the clock must not cut a long wait short, so assume that this timer fired at most one
     // slice late.
     const earliest = Math.max(at, since);
-    const left_ms = due - Math.min(Math.max(earliest, Date.now()), earliest + SLICE_MS);
+    const leftMs = due - Math.min(Math.max(earliest, Date.now()), earliest + SLICE_MS);
     this.#wanted = undefined;
-    if (left_ms > 0) this.set(left_ms);
+    if (leftMs > 0) this.set(leftMs);
     else this.#run();
   }
 }

@@ -160,14 +160,14 @@ export interface RegisterWorker extends CommandBase {
  * How many milliseconds a worker needs to load each circuit's key and files. Circuits that aren't listed cost
  * nothing.
  */
-export type ChangeCosts = Readonly<Record<string, number>>;
+export type KeyLoadCosts = Readonly<Record<string, number>>;
 export interface GrantLeases extends CommandBase {
   readonly type: "grant-leases";
   readonly worker_id: string;
   readonly boot_id: string;
   readonly max: number;
   readonly nonce: Nonce;
-  readonly change_ms?: ChangeCosts;
+  readonly change_ms?: KeyLoadCosts;
 }
 export interface LeaseReport {
   readonly lease_id: string;
@@ -181,7 +181,7 @@ export interface LeaseReport {
  */
 export interface Consent {
   /** The key load times from the worker's last pull. */
-  readonly change_ms?: ChangeCosts;
+  readonly change_ms?: KeyLoadCosts;
   /** The leases that have been granted to the worker but haven't reached it yet. */
   readonly unlisted: readonly string[];
 }
@@ -437,7 +437,7 @@ type Body<C> = C extends Command ? Omit<C, "v" | "id"> : never;
 export type CommandBody = Body<Command>;
 
 /** Index, term and time of a command's log entry. */
-export interface EntryPlace {
+export interface EntryPosition {
   readonly index: number;
   readonly term: number;
   readonly time: Instant;

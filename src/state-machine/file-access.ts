@@ -10,22 +10,22 @@ import {
   type StoredReference,
   storedIds,
 } from "./file-records.ts";
-import { parentIds } from "./graph-records.ts";
+import { parentIdsOf } from "./graph-records.ts";
 import { type Refused, refused } from "./outcomes.ts";
 import { type Caller, mayUseCircuit } from "./owners.ts";
 import type { TaskRecord } from "./records.ts";
 import { RULE } from "./rules.ts";
 import { CIRCUITS, resultOf } from "./state/file-register.ts";
 import type { State } from "./state/state.ts";
-import type { ShownFile, TaskView } from "./views.ts";
+import type { VisibleFile, TaskView } from "./views.ts";
 
 /**
  * Returns the error for a missing or inaccessible file.
  *
  * @param name The file's name in the request.
  */
-export function fileNotFound(file_id: string, name?: string): Refused {
-  const detail = `${name === undefined ? "" : `file ${name}: `}there is no file ${file_id} that this token may use. Its upload may be incomplete, or it may have been deleted because nothing used it`;
+export function fileNotFound(fileId: string, name?: string): Refused {
+  const detail = `${name === undefined ? "" : `file ${name}: `}there is no file ${fileId} that this token may use. Its upload may be incomplete, or it may have been deleted because nothing used it`;
   return refused("file-not-found", detail);
 }
 
@@ -46,7 +46,7 @@ export function isWithinLimit(state: State, file: FileRecord, by: Caller | undef
   const circuits = [...circuitsWith(state, file), ...task_circuits.map(([circuit]) => circuit)];
   if (tasks.length + circuits.length === 0) return state.files.holds(file) > 0;
   if (circuits.some((circuit) => mayUseCircuit(circuit, by))) return true;
-  for (const [, task] of state.findTasks(tasks.map(([task_id]) => ({ task_id }))))
+  for (const [, task] of state.findTasks(tasks.map(([taskId]) => ({ task_id: taskId }))))
     if (task !== undefined && mayUseCircuit(task.circuit, by)) return true;
   return false;
 }
@@ -69,33 +69,33 @@ function* leasedTasks(state: State, by: Caller): Iterable<TaskRecord> {
   }
 }
 
-function hasLeaseFor(state: State, file_id: string, by: Caller): boolean {
-  for (const task of leasedTasks(state, by)) if (storedIds(task.files).includes(file_id)) return true;
+function hasLeaseFor(state: State, fileId: string, by: Caller): boolean {
+  for (const task of leasedTasks(state, by)) if (storedIds(task.files).includes(fileId)) return true;
   return false;
 }
 
 /** Returns the parents of the tasks that are leased to the caller's workers. */
 export function leasedParents(state: State, by: Caller): ReadonlySet<string> {
-  return new Set([...leasedTasks(state, by)].flatMap(parentIds));
+  return new Set([...leasedTasks(state, by)].flatMap(parentIdsOf));
 }
 
 /** Whether the file is the result of a parent of a task leased to the caller's workers. */
 function isLeasedResult(state: State, file: FileRecord, by: Caller): boolean {
   const parents = leasedParents(state, by);
-  const named = (file.tasks ?? []).map(([task_id]) => task_id).filter((task_id) => parents.has(task_id));
+  const named = (file.tasks ?? []).map(([taskId]) => taskId).filter((taskId) => parents.has(taskId));
   // Check the tasks that the file lists first, which usually avoids reading the other parents. We still need
   // the fallback, because a file lists only its newest tasks.
-  return [...named, ...parents].some((task_id) => resultOf(state.task(task_id))?.file_id === file.file_id);
+  return [...named, ...parents].some((taskId) => resultOf(state.task(taskId))?.file_id === file.file_id);
 }
 
-export function uploadedBy(state: State, file_id: string, by: Caller | undefined): FileRecord | undefined {
-  const file = state.files.get(file_id);
+export function uploadedBy(state: State, fileId: string, by: Caller | undefined): FileRecord | undefined {
+  const file = state.files.get(fileId);
   return by === undefined || (file?.owner === by.owner && isWithinLimit(state, file, by)) ? file : undefined;
 }
 
 /** Returns the file if the caller may list and delete it, even if its upload is incomplete. */
-export function managedBy(state: State, file_id: string, by: Caller | undefined): FileRecord | undefined {
-  const file = state.files.get(file_id);
+export function managedBy(state: State, fileId: string, by: Caller | undefined): FileRecord | undefined {
+  const file = state.files.get(fileId);
   return file !== undefined && (by?.operator === true || owns(file, by)) && isWithinLimit(state, file, by)
     ? file
     : undefined;
@@ -108,35 +108,37 @@ export function managedBy(state: State, file_id: string, by: Caller | undefined)
  */
 export function readableBy(
   state: State,
-  file_id: string,
+  fileId: string,
   by: Caller | undefined,
   prover: boolean,
 ): FileRecord | undefined {
-  const file = state.files.get(file_id);
+  const file = state.files.get(fileId);
   if (file?.state !== "complete") return undefined;
   if (by === undefined || by.operator || (owns(file, by) && isWithinLimit(state, file, by))) return file;
   const ofCircuit =
     by.circuits === undefined
       ? file.references.some(([referrer]) => referrer === CIRCUITS)
       : circuitsWith(state, file).some((circuit) => mayUseCircuit(circuit, by));
-  return prover && (ofCircuit || hasLeaseFor(state, file_id, by) || isLeasedResult(state, file, by))
+  return prover && (ofCircuit || hasLeaseFor(state, fileId, by) || isLeasedResult(state, file, by))
     ? file
     : undefined;
 }
 
 /** Returns a reference to the file if the caller may use it in tasks and circuits. */
-export function nameableBy(
+export function referenceableBy(
   state: State,
-  file_id: string,
+  fileId: string,
   by: Caller | undefined,
 ): StoredReference | undefined {
-  const file = state.files.get(file_id);
+  const file = state.files.get(fileId);
   if (file?.state !== "complete" || (file.owner !== by?.owner && !owns(file, by))) return undefined;
-  return isWithinLimit(state, file, by) ? { file_id, sha256: file.sha256, bytes: file.bytes } : undefined;
+  return isWithinLimit(state, file, by)
+    ? { file_id: fileId, sha256: file.sha256, bytes: file.bytes }
+    : undefined;
 }
 
 /** Returns an error if the caller's task or circuit can't reference one of these files. */
-export function namingRefusal(
+export function fileReferenceRefusal(
   state: State,
   files: NamedFiles | undefined,
   by: Caller | undefined,
@@ -144,7 +146,7 @@ export function namingRefusal(
   if (files === undefined) return undefined;
   for (const [name, named] of Object.entries(files)) {
     if (!("file_id" in named)) continue;
-    const file = nameableBy(state, named.file_id, by);
+    const file = referenceableBy(state, named.file_id, by);
     if (file?.sha256 !== named.sha256 || file.bytes !== named.bytes)
       return fileNotFound(named.file_id, state.rules >= RULE.namesFileUsers ? name : undefined);
   }
@@ -152,21 +154,25 @@ export function namingRefusal(
 }
 
 /** Resolves the result file that a completion refers to, adding its hash and size. */
-export function resultNamed(state: State, proof: unknown, by: Caller | undefined): StoredReference | Refused {
-  const file_id = String((proof as Partial<StoredReference> | null)?.file_id);
-  const file = uploadedBy(state, file_id, by);
+export function resolveResultFile(
+  state: State,
+  proof: unknown,
+  by: Caller | undefined,
+): StoredReference | Refused {
+  const fileId = String((proof as Partial<StoredReference> | null)?.file_id);
+  const file = uploadedBy(state, fileId, by);
   return file?.state === "complete"
-    ? { file_id, sha256: file.sha256, bytes: file.bytes }
-    : fileNotFound(file_id);
+    ? { file_id: fileId, sha256: file.sha256, bytes: file.bytes }
+    : fileNotFound(fileId);
 }
 
 /**
  * Returns a task's files as the caller may see them. URLs are hidden because they can contain credentials.
  * Hashes are hidden from other tokens, which could use them to check guesses at a private input.
  */
-export function shownFiles(task: TaskRecord, by: Caller | undefined): Pick<TaskView, "files" | "proof"> {
+export function visibleFiles(task: TaskRecord, by: Caller | undefined): Pick<TaskView, "files" | "proof"> {
   const isOwn = by === undefined || by.operator || task.owner === by.owner;
-  const shown = (file: FileReference): ShownFile => {
+  const shown = (file: FileReference): VisibleFile => {
     if (!isOwn) return { bytes: file.bytes };
     return "file_id" in file ? file : { sha256: file.sha256, bytes: file.bytes };
   };

@@ -85,7 +85,7 @@ export interface FileRecord extends StoredReference, Owned {
   readonly undeleted?: true;
 }
 
-export const NAMED_TASKS_MAX = 10;
+export const LISTED_TASKS_MAX = 10;
 
 /** A file as shown in a listing. Other tokens' tasks are included only for operators. */
 export interface FileView extends StoredReference, Owned {

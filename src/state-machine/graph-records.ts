@@ -66,6 +66,6 @@ export interface GraphProgress {
 }
 
 /** Returns the unique IDs of a task's parents. */
-export function parentIds({ after }: { readonly after?: Parents }): readonly string[] {
+export function parentIdsOf({ after }: { readonly after?: Parents }): readonly string[] {
   return after === undefined ? [] : [...new Set(Object.values(after))];
 }

@@ -171,12 +171,12 @@ export type Outcome =
 const DETAIL_CHARACTERS_MAX = 500;
 
 export function refused(code: RefusalCode, detail: string): Refused {
-  const cut = detail.length > DETAIL_CHARACTERS_MAX;
-  return { type: "refused", code, detail: cut ? `${detail.slice(0, DETAIL_CHARACTERS_MAX)}…` : detail };
+  const isTooLong = detail.length > DETAIL_CHARACTERS_MAX;
+  return { type: "refused", code, detail: isTooLong ? `${detail.slice(0, DETAIL_CHARACTERS_MAX)}…` : detail };
 }
 
-export function workerUnknown(worker_id: string): Refused {
-  return refused("worker-unknown", `worker ${worker_id} is not registered`);
+export function workerUnknown(workerId: string): Refused {
+  return refused("worker-unknown", `worker ${workerId} is not registered`);
 }
 
 export function tokenEnded(): Refused {
@@ -195,9 +195,9 @@ export function notOwner(what: string, instead = ""): Refused {
   );
 }
 
-export function bootSuperseded(worker_id: string): Refused {
+export function bootSuperseded(workerId: string): Refused {
   return refused(
     "boot-superseded",
-    `a newer process has registered as worker ${worker_id}; give each process its own worker ID`,
+    `a newer process has registered as worker ${workerId}; give each process its own worker ID`,
   );
 }

@@ -67,7 +67,7 @@ const NAMES_MAX = 10_000;
 const names = new Map<string, string>();
 
 /** Interns an owner name to save memory. */
-export function sharedName(owner: string): string {
+export function internName(owner: string): string {
   const known = names.get(owner);
   if (known !== undefined) return known;
   if (names.size < NAMES_MAX) names.set(owner, owner);
@@ -80,5 +80,5 @@ export function sharedName(owner: string): string {
  */
 export function ownedBy(by: Caller | undefined, before?: Owned): Owned {
   const owner = before?.owner ?? by?.owner;
-  return owner === undefined ? {} : { owner: sharedName(owner) };
+  return owner === undefined ? {} : { owner: internName(owner) };
 }

@@ -31,10 +31,10 @@ export function slotUse(
  * but IDs can contain dots too, so the prefix isn't enough. We also check the `pool_id` label, or the circuit
  * name for older pools that don't set it.
  */
-export function isCommandOf(pool_id: string, worker: Named & Pick<WorkerRecord, "circuits">): boolean {
+export function isCommandOf(poolId: string, worker: Named & Pick<WorkerRecord, "circuits">): boolean {
   const { worker_id, labels, circuits } = worker;
-  if (!worker_id.startsWith(`${pool_id}.`)) return false;
-  return labels.pool_id === pool_id || circuits.includes(worker_id.slice(pool_id.length + 1));
+  if (!worker_id.startsWith(`${poolId}.`)) return false;
+  return labels.pool_id === poolId || circuits.includes(worker_id.slice(poolId.length + 1));
 }
 
 /**
@@ -50,8 +50,8 @@ export function byPool<Worker extends Named>(
     const { worker_id, labels } = worker;
     const prefix = worker_id.slice(0, Math.max(0, worker_id.lastIndexOf(".")));
     const named = labels.pool_id ?? (ids.has(prefix) ? prefix : worker_id);
-    const pool_id = worker_id.startsWith(`${named}.`) ? named : worker_id;
-    if (pools.get(pool_id)?.push(worker) === undefined) pools.set(pool_id, [worker]);
+    const poolId = worker_id.startsWith(`${named}.`) ? named : worker_id;
+    if (pools.get(poolId)?.push(worker) === undefined) pools.set(poolId, [worker]);
   }
   return pools;
 }

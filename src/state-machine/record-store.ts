@@ -7,12 +7,12 @@ import type { FilePointer, FileRecord } from "./file-records.ts";
 import type { ChildrenRecord, GraphStep } from "./graph-records.ts";
 import type {
   AddressRecord,
-  AnswerRecord,
+  IdempotencyRecord,
   AttemptRecord,
   BucketRecord,
   CircuitDefinitionRecord,
   CircuitRecord,
-  CommandAnswer,
+  CachedOutcome,
   ContentRecord,
   EndedEntry,
   EventRecord,
@@ -42,7 +42,7 @@ export interface RecordTypes {
    * Outcomes by idempotency key, in the form `scope + "\n" + key`. Up to a million are retained, for 24
    * hours.
    */
-  keys: AnswerRecord;
+  keys: IdempotencyRecord;
   /** Idempotency keys in arrival order, in numbered buckets. */
   key_order: BucketRecord<KeyEntry>;
   /** Finished tasks in the order in which they finished, in numbered buckets. */
@@ -55,7 +55,7 @@ export interface RecordTypes {
   /** Pages of the work history, keyed by their position in its ring buffer. */
   history: HistoryRecord;
   /** Command IDs and their outcomes from the last 60 seconds, in numbered buckets. */
-  commands: BucketRecord<CommandAnswer>;
+  commands: BucketRecord<CachedOutcome>;
   /** Registered circuits, by name. */
   circuits: CircuitRecord;
   /**
@@ -94,7 +94,7 @@ export interface RecordKey {
   readonly key: string;
 }
 
-export interface ArrivalPlace {
+export interface ArrivalPosition {
   readonly sequence: number;
   readonly task_id: string;
 }
@@ -150,7 +150,7 @@ export interface TaskIndexEntry
 /** An open task, as either its full record or, while it is waiting, its index entry. */
 export type OpenTask = TaskRecord | TaskIndexEntry;
 
-export function isWhole(task: OpenTask): task is TaskRecord {
+export function isFullRecord(task: OpenTask): task is TaskRecord {
   return "blinding" in task;
 }
 
@@ -158,13 +158,13 @@ export function isWhole(task: OpenTask): task is TaskRecord {
  * Prefilters for a search. The store may report tasks that they rule out as deleted, to avoid reading or
  * parsing them.
  */
-export interface TaskSearch<Place = ArrivalPlace> {
-  readonly wanted?: (place: Place) => boolean;
+export interface TaskSearch<Ref = ArrivalPosition> {
+  readonly wanted?: (ref: Ref) => boolean;
   /** Whether a record could match, judging by its JSON text. */
   readonly mayMatch?: (json: string) => boolean;
 }
 
-export type FoundTask<Place> = readonly [place: Place, task: OpenTask | undefined];
+export type FoundTask<Ref> = readonly [place: Ref, task: OpenTask | undefined];
 
 /** Synchronous access to every record, in memory or on disk. */
 export interface Records {
@@ -195,10 +195,10 @@ export interface Records {
    * Looks up the task for each item, lazily, in order and in batches. A waiting task may be returned as its
    * index entry.
    */
-  findTasks<Place extends { readonly task_id: string }>(
-    places: Iterable<Place>,
-    search?: TaskSearch<Place>,
-  ): Iterable<FoundTask<Place>>;
+  findTasks<Ref extends { readonly task_id: string }>(
+    refs: Iterable<Ref>,
+    search?: TaskSearch<Ref>,
+  ): Iterable<FoundTask<Ref>>;
   /** Up to `limit` arrivals with a larger `sequence` than `after`, oldest first. Deleted tasks may be included. */
-  arrivals(after: number, limit: number): readonly ArrivalPlace[];
+  arrivals(after: number, limit: number): readonly ArrivalPosition[];
 }

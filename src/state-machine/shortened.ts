@@ -4,7 +4,7 @@ const GAP = " … ";
  * Truncates text to `length` characters by removing the middle. The start of an error usually says what
  * failed, and a program's last lines say why.
  */
-export function shortened(text: string, length: number): string {
+export function truncateMiddle(text: string, length: number): string {
   if (text.length <= length) return text;
   const head = Math.floor(length / 5);
   const tail = length - head - GAP.length;

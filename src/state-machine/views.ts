@@ -52,9 +52,9 @@ export interface WorkerFilter {
   readonly circuit?: string;
 }
 
-export type Query = WithCaller & Question;
+export type Query = WithCaller & QueryBody;
 
-type Question =
+type QueryBody =
   | { readonly type: "task"; readonly task_id: string }
   | { readonly type: "relatives"; readonly task_id: string; readonly limit: number; readonly cursor?: string }
   | { readonly type: "pipeline"; readonly task_id: string }
@@ -149,7 +149,7 @@ export interface RestoreView {
 }
 
 /** The result type of each query. Null means that the record doesn't exist. */
-export interface QueryAnswers {
+export interface QueryResults {
   readonly task: TaskView | null;
   readonly relatives: Relatives | null;
   readonly pipeline: Pipeline | null;
@@ -159,7 +159,7 @@ export interface QueryAnswers {
   readonly tasks: Page<TaskSummary>;
   readonly changeable: ChangeablePage;
   readonly batch: BatchOutcome | Extract<Outcome, { readonly type: "submitted" }> | Refused | null;
-  readonly lease: LeaseStanding | null;
+  readonly lease: LeaseStatus | null;
   readonly workers: Page<WorkerView>;
   readonly worker: WorkerView | null;
   readonly file: FileRecord | null;
@@ -254,7 +254,7 @@ export interface ChangeablePage extends Page<string> {
   readonly others?: number;
 }
 
-type HiddenOfTask =
+type HiddenTaskFields =
   | "registered"
   | "takes_turns"
   | "avoids"
@@ -271,7 +271,7 @@ type HiddenOfTask =
   | "attempts";
 
 /** A task in a list, without its large fields. */
-export type TaskSummary = Without<TaskRecord, HiddenOfTask | "files" | "proof" | "public_values"> &
+export type TaskSummary = Without<TaskRecord, HiddenTaskFields | "files" | "proof" | "public_values"> &
   WaitDetails &
   Progress & {
     /**
@@ -343,14 +343,14 @@ interface Progress {
 }
 
 /** A task without its secret fields. */
-export type TaskView = Without<Omit<TaskRecord, "files">, Exclude<HiddenOfTask, "expected_values">> &
+export type TaskView = Without<Omit<TaskRecord, "files">, Exclude<HiddenTaskFields, "expected_values">> &
   WaitDetails &
   Progress & {
     readonly history: readonly AttemptView[];
-    readonly files?: Readonly<Record<string, ShownFile>>;
+    readonly files?: Readonly<Record<string, VisibleFile>>;
   };
 
-export type ShownFile = Partial<StoredReference> & { readonly bytes: number; readonly url?: never };
+export type VisibleFile = Partial<StoredReference> & { readonly bytes: number; readonly url?: never };
 
 export type AttemptView = Without<AttemptRecord, "lease_id" | "boot_id"> & {
   /** The lease's 1-based number within its task. */
@@ -393,7 +393,7 @@ export interface HistoryView {
 }
 
 /** The data of a lease that is needed to verify a proof. */
-export interface LeaseStanding {
+export interface LeaseStatus {
   readonly task_id: string;
   readonly circuit: string;
   readonly public_inputs: readonly (string | null)[];

@@ -4,19 +4,19 @@
 const REQUEST_BOUNDS_MS = [1, 2, 5, 10, 20, 50, 100, 200, 500, 1_000, 2_000, 5_000] as const;
 
 export class Histogram {
-  readonly #bounds_ms: readonly number[];
+  readonly #boundsMs: readonly number[];
   readonly #counts: number[];
   #count = 0;
-  #sum_ms = 0;
+  #sumMs = 0;
 
   constructor(
-    bounds_ms: readonly number[] = REQUEST_BOUNDS_MS,
-    [count = 0, sum_ms = 0, ...counts]: readonly number[] = [],
+    boundsMs: readonly number[] = REQUEST_BOUNDS_MS,
+    [count = 0, sumMs = 0, ...counts]: readonly number[] = [],
   ) {
-    this.#bounds_ms = bounds_ms;
-    this.#counts = bounds_ms.map((_, at) => counts[at] ?? 0);
+    this.#boundsMs = boundsMs;
+    this.#counts = boundsMs.map((_, at) => counts[at] ?? 0);
     this.#count = count;
-    this.#sum_ms = sum_ms;
+    this.#sumMs = sumMs;
   }
 
   /**
@@ -24,19 +24,19 @@ export class Histogram {
    * merge them.
    */
   get values(): readonly number[] {
-    return [this.#count, this.#sum_ms, ...this.#counts];
+    return [this.#count, this.#sumMs, ...this.#counts];
   }
 
   observe(ms: number): void {
     this.#count++;
-    this.#sum_ms += ms;
-    for (const [at, bound] of this.#bounds_ms.entries())
+    this.#sumMs += ms;
+    for (const [at, bound] of this.#boundsMs.entries())
       if (ms <= bound) this.#counts[at] = (this.#counts[at] ?? 0) + 1;
   }
 
   /** Cumulative counts by upper bound in seconds, the last one `+Inf`. */
   get buckets(): readonly (readonly [le: string, count: number])[] {
-    const bounded = this.#bounds_ms.map(
+    const bounded = this.#boundsMs.map(
       (bound, at) => [String(bound / 1_000), this.#counts[at] ?? 0] as const,
     );
     return [...bounded, ["+Inf", this.#count]];
@@ -47,6 +47,6 @@ export class Histogram {
   }
 
   get sum_s(): number {
-    return this.#sum_ms / 1_000;
+    return this.#sumMs / 1_000;
   }
 }

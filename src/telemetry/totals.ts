@@ -43,16 +43,16 @@ export class Totals {
     return this.#series.get(`${name}{}`)?.[2][0] ?? 0;
   }
 
-  histogram(name: string, bounds_ms?: readonly number[]): Histogram {
-    return new Histogram(bounds_ms, this.#series.get(`${name}{}`)?.[2]);
+  histogram(name: string, boundsMs?: readonly number[]): Histogram {
+    return new Histogram(boundsMs, this.#series.get(`${name}{}`)?.[2]);
   }
 
   counts(name: string): readonly (readonly [number, Labels])[] {
     return this.#named(name).map(([, labels, [count = 0]]) => [count, labels]);
   }
 
-  histograms(name: string, bounds_ms?: readonly number[]): readonly (readonly [Labels, Histogram])[] {
-    return this.#named(name).map(([, labels, values]) => [labels, new Histogram(bounds_ms, values)]);
+  histograms(name: string, boundsMs?: readonly number[]): readonly (readonly [Labels, Histogram])[] {
+    return this.#named(name).map(([, labels, values]) => [labels, new Histogram(boundsMs, values)]);
   }
 
   #named(name: string): readonly Series[] {

@@ -20,41 +20,41 @@ async function serve(listener: RequestListener): Promise<string> {
 
 test("a backup succeeds when the first address hangs and the third responds late", async () => {
   const cluster = await startCluster();
-  const folder = mkdtempSync(join(tmpdir(), "troika-backup-"));
+  const directory = mkdtempSync(join(tmpdir(), "troika-backup-"));
   onTestFinished(async () => {
     await cluster.stop();
-    rmSync(folder, { recursive: true });
+    rmSync(directory, { recursive: true });
   });
   await ready(cluster);
-  const founding = () => JSON.parse(readFileSync(join(folder, "founding.json"), "utf8"));
-  await troika("backup", folder, "--url", cluster.url);
+  const founding = () => JSON.parse(readFileSync(join(directory, "founding.json"), "utf8"));
+  await troika("backup", directory, "--url", cluster.url);
   const before = founding();
 
   // The third address answers the client's probe after the export's headers have arrived, and before its body does.
   const [exportBegun, probeAnswered] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
   const silent = await serve(() => {});
   const working = await serve(async ({ url = "" }, response) => {
-    const answer = await realFetch(cluster.url + url, { headers: { "accept-encoding": "identity" } });
-    response.writeHead(answer.status, Object.fromEntries(answer.headers)).flushHeaders();
+    const reply = await realFetch(cluster.url + url, { headers: { "accept-encoding": "identity" } });
+    response.writeHead(reply.status, Object.fromEntries(reply.headers)).flushHeaders();
     if (url.includes("/export")) await probeAnswered.promise;
-    response.end(await answer.text());
+    response.end(await reply.text());
   });
   const late = await serve((_, response) => void exportBegun.promise.then(() => response.end("{}")));
   const realFetch = fetch;
   const spy = vi.spyOn(globalThis, "fetch").mockImplementation((url, init) => {
-    const answer = realFetch(url, init);
+    const response = realFetch(url, init);
     if (String(url).startsWith(late))
-      answer.then(() => probeAnswered.resolve(), probeAnswered.resolve as () => void);
+      response.then(() => probeAnswered.resolve(), probeAnswered.resolve as () => void);
     else if (String(url).includes("/export"))
-      answer.then(
+      response.then(
         () => exportBegun.resolve(),
         () => {},
       );
-    return answer;
+    return response;
   });
   onTestFinished(() => spy.mockRestore());
 
-  await troika("backup", folder, "--url", [silent, working, late].join());
+  await troika("backup", directory, "--url", [silent, working, late].join());
   expect(founding().founding_id).toBe(before.founding_id);
   expect(founding().export_id).not.toBe(before.export_id);
 });

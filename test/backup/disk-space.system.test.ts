@@ -14,36 +14,36 @@ import {
   exportIn,
   interceptRequests,
   newCluster,
-  refuseHardLinks,
+  disableHardLinks,
   type Work,
 } from "./support.ts";
 
 const MB = 1_000_000;
 
 test("a backup succeeds after a failed run has filled the disk", async (context) => {
-  const [folder, { cli, client }] = [smallDisk(context, 8 * MB), await newCluster()];
+  const [directory, { cli, client }] = [smallDisk(context, 8 * MB), await newCluster()];
   const first = await addWork(client, "first");
-  await cli("backup", folder);
-  const leftover = join(folder, "files", randomUUID());
+  await cli("backup", directory);
+  const leftover = join(directory, "files", randomUUID());
   mkdirSync(leftover);
   fillUp(join(leftover, "0.0123456789abcdef"));
   const second = await addWork(client, "second", MB);
-  await cli("backup", folder);
-  expect([backupsWith(folder, first).length, backupsWith(folder, second)]).toEqual([2, [folder]]);
+  await cli("backup", directory);
+  expect([backupsWith(directory, first).length, backupsWith(directory, second)]).toEqual([2, [directory]]);
 });
 
 test("old generations are evicted only if the new backup would then fit, and a set-aside backup is never evicted", async (context) => {
-  const [folder, { cli, client }] = [smallDisk(context, 8 * MB), await newCluster()];
-  const backUp = (day: number) => at(`2030-01-0${day}T03:00Z`, () => cli("backup", folder));
+  const [directory, { cli, client }] = [smallDisk(context, 8 * MB), await newCluster()];
+  const backUp = (day: number) => at(`2030-01-0${day}T03:00Z`, () => cli("backup", directory));
   const works = [];
   for (const day of [1, 2, 3, 4]) {
     const work = await addWork(client, `${day}`, 1.5 * MB);
-    if (day === 2) renameSync(join(folder, "backup.jsonl"), join(folder, "renamed"));
+    if (day === 2) renameSync(join(directory, "backup.jsonl"), join(directory, "renamed"));
     await backUp(day);
     await deleteWork(client, work);
     works.push(work);
   }
-  const state = () => [backupsIn(folder).map(exportIn), statfsSync(folder).bavail];
+  const state = () => [backupsIn(directory).map(exportIn), statfsSync(directory).bavail];
   const before = state();
   const tooLarge = [await addWork(client, "a", 1.5 * MB), await addWork(client, "b", 4 * MB)];
   await expect(backUp(5)).rejects.toThrow("not enough disk space");
@@ -52,7 +52,7 @@ test("old generations are evicted only if the new backup would then fit, and a s
   for (const work of tooLarge) await deleteWork(client, work);
   works.push(await addWork(client, "fits", 2.5 * MB));
   expect((await backUp(6)).errors).toMatch(/^[^\n]*2030-01-02\S* was deleted to free space[^\n]*\n$/);
-  expect(works.map((work) => backupsWith(folder, work).length)).toEqual([1, 0, 1, 1, 1]);
+  expect(works.map((work) => backupsWith(directory, work).length)).toEqual([1, 0, 1, 1, 1]);
 });
 
 /**
@@ -60,8 +60,8 @@ test("old generations are evicted only if the new backup would then fit, and a s
  * called.
  */
 async function withKeptBlocks(context: Parameters<typeof smallDisk>[0]) {
-  const [folder, { cli, client }] = [smallDisk(context, 8 * MB), await newCluster()];
-  const backUp = (day: number) => at(`2030-01-0${day}T03:00Z`, () => cli("backup", folder));
+  const [directory, { cli, client }] = [smallDisk(context, 8 * MB), await newCluster()];
+  const backUp = (day: number) => at(`2030-01-0${day}T03:00Z`, () => cli("backup", directory));
   const works: Work[] = [];
   for (const day of [1, 2, 3, 4, 5]) {
     const work = await addWork(client, `${day}`, 1.4 * MB);
@@ -71,15 +71,15 @@ async function withKeptBlocks(context: Parameters<typeof smallDisk>[0]) {
   }
   // Open file descriptors simulate a file system snapshot: they pin the blocks without raising the link
   // count.
-  const snapshot = readdirSync(folder, { recursive: true, withFileTypes: true })
+  const snapshot = readdirSync(directory, { recursive: true, withFileTypes: true })
     .filter((entry) => entry.isFile())
     .map((entry) => openSync(join(entry.parentPath, entry.name), "r"));
-  const copies = () => works.map((work) => backupsWith(folder, work).length);
+  const copies = () => works.map((work) => backupsWith(directory, work).length);
   await addWork(client, "new", 3 * MB);
   const release = () => {
     for (const descriptor of snapshot) closeSync(descriptor);
   };
-  return { folder, backUp, copies, release };
+  return { folder: directory, backUp, copies, release };
 }
 
 test("a backup waits for a disk that is slow to reclaim space", async (context) => {
@@ -107,30 +107,30 @@ test("if deleting frees no space, only one generation is evicted until the space
 });
 
 test("no generation is evicted for a copy of the previous backup that wouldn't fit anyway", async (context) => {
-  const [folder, { cli, client }] = [smallDisk(context, 8 * MB), await newCluster()];
-  const backUp = (day: number) => at(`2030-01-0${day}T03:00Z`, () => cli("backup", folder));
-  refuseHardLinks();
+  const [directory, { cli, client }] = [smallDisk(context, 8 * MB), await newCluster()];
+  const backUp = (day: number) => at(`2030-01-0${day}T03:00Z`, () => cli("backup", directory));
+  disableHardLinks();
   const deleted = await addWork(client, "deleted");
   await backUp(1);
   await deleteWork(client, deleted);
   await addWork(client, "large", 5 * MB);
   await backUp(2);
   expect((await backUp(3)).errors).toContain("the previous backup won't be kept");
-  expect(backupsWith(folder, deleted)).toHaveLength(1);
+  expect(backupsWith(directory, deleted)).toHaveLength(1);
 });
 
 test("the only intact backup isn't evicted while the newest one is damaged", async (context) => {
-  const [folder, { cli, client }] = [smallDisk(context, 8 * MB), await newCluster()];
+  const [directory, { cli, client }] = [smallDisk(context, 8 * MB), await newCluster()];
   const work = await addWork(client, "old", 4 * MB);
-  await cli("backup", folder);
+  await cli("backup", directory);
   await deleteWork(client, work);
-  await cli("backup", folder);
-  writeFileSync(join(folder, "backup.jsonl"), "damaged");
+  await cli("backup", directory);
+  writeFileSync(join(directory, "backup.jsonl"), "damaged");
   await addWork(client, "new", 5 * MB);
   let exports = 0;
   interceptRequests((url) =>
     url.endsWith("/cluster/export") && ++exports > 2 ? new Response(null, { status: 403 }) : undefined,
   );
-  await expect(cli("backup", folder)).rejects.toThrow();
-  expect(backupsWith(folder, work)).toHaveLength(1);
+  await expect(cli("backup", directory)).rejects.toThrow();
+  expect(backupsWith(directory, work)).toHaveLength(1);
 });

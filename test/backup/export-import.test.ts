@@ -107,14 +107,14 @@ test("all routes report the same index for an operation, and an old cursor into 
   const { log_index } = await operations.put("f", OPERATION, { wait: 0 });
   const send = (id: string) =>
     target.json(`/api/v1/operations/${id}`, { method: "PUT", body: JSON.stringify(OPERATION) });
-  const answers = [await send("f"), await send("g")];
-  expect(answers.map(({ headers }) => headers.get("idempotency-replayed"))).toEqual(["true", null]);
+  const responses = [await send("f"), await send("g")];
+  expect(responses.map(({ headers }) => headers.get("idempotency-replayed"))).toEqual(["true", null]);
   const indexes: number[] = [];
   for await (const operation of operations.export()) indexes.push(operation.log_index);
   expect(indexes).toEqual([
     ...Array.from("abcde", (id) => cursors[id]),
     log_index,
-    answers[1]?.body.log_index,
+    responses[1]?.body.log_index,
   ]);
   const { status, body } = await target.json(`/events?include=system&after=${cursors.b}.0`);
   expect([status, body.detail]).toEqual([410, expect.stringContaining("continue with after=")]);

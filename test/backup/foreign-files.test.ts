@@ -22,23 +22,23 @@ import {
   intactFilesIn,
   interceptRequests,
   newCluster,
-  newFolder,
+  newDirectory,
 } from "./support.ts";
 
 const THEIRS = '{"theirs":true}';
 
-function put(folder: string, name: string): string {
-  const path = join(folder, name);
+function put(directory: string, name: string): string {
+  const path = join(directory, name);
   mkdirSync(dirname(path), { recursive: true });
   writeFileSync(path, THEIRS);
   return path;
 }
 
-const entriesIn = (folder: string) => readdirSync(folder, { recursive: true, encoding: "utf8" }).sort();
+const entriesIn = (directory: string) => readdirSync(directory, { recursive: true, encoding: "utf8" }).sort();
 
-const foreignFilesIn = (folder: string) =>
-  entriesIn(folder)
-    .map((name) => join(folder, name))
+const foreignFilesIn = (directory: string) =>
+  entriesIn(directory)
+    .map((name) => join(directory, name))
     .filter((path) => statSync(path).isFile() && readFileSync(path, "utf8") === THEIRS);
 
 test("a first backup rejects a directory in which another program uses one of its names, and changes nothing", async () => {
@@ -56,44 +56,44 @@ test("a first backup rejects a directory in which another program uses one of it
     "founding.json",
     "server.json",
   ]) {
-    const folder = newFolder();
-    put(folder, name);
-    const before = entriesIn(folder);
-    const outcome = await cli("backup", folder).then(() => "it succeeded", String);
-    expect.soft(outcome, name).toContain(`${join(folder, name.split("/")[0] ?? "")} doesn't belong`);
-    expect.soft(entriesIn(folder), name).toEqual(before);
+    const directory = newDirectory();
+    put(directory, name);
+    const before = entriesIn(directory);
+    const outcome = await cli("backup", directory).then(() => "it succeeded", String);
+    expect.soft(outcome, name).toContain(`${join(directory, name.split("/")[0] ?? "")} doesn't belong`);
+    expect.soft(entriesIn(directory), name).toEqual(before);
   }
 });
 
 test("later backups keep what another program has added, and still remove erased inputs", async () => {
-  const [{ cli, client }, folder] = [await newCluster(), newFolder()];
+  const [{ cli, client }, directory] = [await newCluster(), newDirectory()];
   const erased = await addWork(client, "erased");
-  const theirs = [put(folder, "notes.txt")];
-  await cli("backup", folder, "--keep", "0");
-  const [part, empty] = [firstPartIn(folder, erased), join(folder, "files", randomUUID())];
+  const theirs = [put(directory, "notes.txt")];
+  await cli("backup", directory, "--keep", "0");
+  const [part, empty] = [firstPartIn(directory, erased), join(directory, "files", randomUUID())];
   for (const name of [randomUUID(), `${randomUUID()}/1.db`, `${erased.file_id}/notes.txt`])
-    theirs.push(put(folder, `files/${name}`));
+    theirs.push(put(directory, `files/${name}`));
   mkdirSync(empty);
   await deleteWork(client, erased);
-  await cli("backup", folder);
+  await cli("backup", directory);
   expect([...theirs, empty].filter((path) => !existsSync(path))).toEqual([]);
   expect(existsSync(part)).toBe(false);
 });
 
 test("a later backup stops if another program has started to use its scratch directory", async () => {
-  const [{ cli }, folder] = [await newCluster(), newFolder()];
-  await cli("backup", folder);
-  const theirs = put(folder, ".incomplete/download.iso");
-  await expect(cli("backup", folder)).rejects.toThrow(`${theirs} doesn't belong`);
+  const [{ cli }, directory] = [await newCluster(), newDirectory()];
+  await cli("backup", directory);
+  const theirs = put(directory, ".incomplete/download.iso");
+  await expect(cli("backup", directory)).rejects.toThrow(`${theirs} doesn't belong`);
   expect(existsSync(theirs)).toBe(true);
 });
 
 test("a NAS's metadata in the scratch directory doesn't stop later backups", async () => {
-  const [{ cli }, folder] = [await newCluster(), newFolder()];
-  await cli("backup", folder);
-  put(folder, ".incomplete/@eaDir/index");
-  await cli("backup", folder);
-  expect(backupsIn(folder)).toHaveLength(2);
+  const [{ cli }, directory] = [await newCluster(), newDirectory()];
+  await cli("backup", directory);
+  put(directory, ".incomplete/@eaDir/index");
+  await cli("backup", directory);
+  expect(backupsIn(directory)).toHaveLength(2);
 });
 
 test.each([
@@ -103,10 +103,10 @@ test.each([
   ['{\n  "v": 1,\n  "urls": [\n    "https://queue', false],
   ['{\n  "v"', false],
   ["", false],
-])("hasForeignServerFile for a server.json containing %j returns %s", (text, is_foreign) => {
-  const folder = newFolder();
-  writeFileSync(put(folder, "server.json"), text);
-  expect(hasForeignServerFile(folder)).toBe(is_foreign);
+])("hasForeignServerFile for a server.json containing %j returns %s", (text, isForeign) => {
+  const directory = newDirectory();
+  writeFileSync(put(directory, "server.json"), text);
+  expect(hasForeignServerFile(directory)).toBe(isForeign);
 });
 
 test.each([
@@ -115,12 +115,12 @@ test.each([
   ["a spare that would be reused", "generations/.spare", "7"],
   ["a spare that is deleted", "generations/.spare", "0"],
 ])("a user's files are preserved at any depth inside %s", async (_, spare, keep) => {
-  const [{ cli, client }, folder] = [await newCluster(), newFolder()];
-  const backUp = (days: string) => at("2030-01-01T03:00Z", () => cli("backup", folder, "--keep", days));
+  const [{ cli, client }, directory] = [await newCluster(), newDirectory()];
+  const backUp = (days: string) => at("2030-01-01T03:00Z", () => cli("backup", directory, "--keep", days));
   const work = await addWork(client, "erased");
   for (const _ of [1, 2, 3]) await backUp("7");
-  const [, generation = ""] = backupsIn(folder);
-  const files = spare ? join(folder, spare) : join(generation, "files");
+  const [, generation = ""] = backupsIn(directory);
+  const files = spare ? join(directory, spare) : join(generation, "files");
   const names = ["notes.txt", "server.json", "n".repeat(255), "photos/1.jpg", "._notes/1", randomUUID()];
   const theirs = [
     put(generation, "notes.txt"),
@@ -131,49 +131,49 @@ test.each([
   expect(errors).toContain(`${generation}.notes.txt`);
   await deleteWork(client, work);
   await backUp("0");
-  expect(backupsIn(folder)).toEqual([folder]);
-  expect(foreignFilesIn(folder)).toHaveLength(theirs.length);
-  expect(entriesIn(folder).filter((path) => path.includes(work.file_id))).toEqual([]);
+  expect(backupsIn(directory)).toEqual([directory]);
+  expect(foreignFilesIn(directory)).toHaveLength(theirs.length);
+  expect(entriesIn(directory).filter((path) => path.includes(work.file_id))).toEqual([]);
 });
 
 test("a generation gets no copies of foreign files, and a NAS's metadata is deleted with it", async () => {
-  const [{ cli, client }, folder] = [await newCluster(), newFolder()];
+  const [{ cli, client }, directory] = [await newCluster(), newDirectory()];
   const { file_id } = await addWork(client, "saved");
-  await cli("backup", folder);
-  put(folder, `files/${file_id}/notes.txt`);
-  await cli("backup", folder);
-  expect(foreignFilesIn(folder)).toHaveLength(1);
-  put(backupsIn(folder)[1] ?? "", `files/${file_id}/@eaDir/index`);
-  expect((await cli("backup", folder, "--keep", "0")).errors).toBe("");
-  expect(foreignFilesIn(folder)).toHaveLength(1);
+  await cli("backup", directory);
+  put(directory, `files/${file_id}/notes.txt`);
+  await cli("backup", directory);
+  expect(foreignFilesIn(directory)).toHaveLength(1);
+  put(backupsIn(directory)[1] ?? "", `files/${file_id}/@eaDir/index`);
+  expect((await cli("backup", directory, "--keep", "0")).errors).toBe("");
+  expect(foreignFilesIn(directory)).toHaveLength(1);
 });
 
 test("a download doesn't replace a foreign entry that has the name of a file or a part", async () => {
-  const [{ cli, client }, folder] = [await newCluster(), newFolder()];
+  const [{ cli, client }, directory] = [await newCluster(), newDirectory()];
   const saved = await addWork(client, "saved");
-  await cli("backup", folder, "--keep", "0");
-  const part = firstPartIn(folder, saved);
+  await cli("backup", directory, "--keep", "0");
+  const part = firstPartIn(directory, saved);
   rmSync(part);
   put(part, "notes.txt");
-  put(folder, `files/${(await addWork(client, "added")).file_id}`);
-  await cli("backup", folder);
-  expect(intactFilesIn(folder)).toHaveLength(2);
-  expect(foreignFilesIn(folder)).toHaveLength(2);
+  put(directory, `files/${(await addWork(client, "added")).file_id}`);
+  await cli("backup", directory);
+  expect(intactFilesIn(directory)).toHaveLength(2);
+  expect(foreignFilesIn(directory)).toHaveLength(2);
 });
 
 test("the leftovers of a killed first backup aren't mistaken for foreign files", async () => {
-  const [{ cli, client }, folder] = [await newCluster(), newFolder()];
-  const [early, late, work] = [newFolder(), newFolder(), await addWork(client, "saved")];
+  const [{ cli, client }, directory] = [await newCluster(), newDirectory()];
+  const [early, late, work] = [newDirectory(), newDirectory(), await addWork(client, "saved")];
   for (const name of ["files", `.incomplete/${randomUUID()}`])
     mkdirSync(join(early, name), { recursive: true });
   const blocked = await addWork(client, "blocked");
   const resume = interceptRequests(async (url) => {
     if (!url.includes(blocked.file_id)) return;
-    await expect.poll(() => existsSync(join(folder, "files", work.file_id))).toBe(true);
+    await expect.poll(() => existsSync(join(directory, "files", work.file_id))).toBe(true);
     const filter = (path: string) => !path.includes("/.troika-backup");
-    cpSync(folder, late, { recursive: true, filter });
+    cpSync(directory, late, { recursive: true, filter });
   });
-  await cli("backup", folder);
+  await cli("backup", directory);
   resume();
   for (const killed of [early, late]) {
     expect((await cli("backup", killed)).errors).toBe("");

@@ -22,7 +22,7 @@ import { initHost, runHost } from "../files/one-host.ts";
 import { hashOfStored, TROIKA_TOKENS } from "../files/support.ts";
 import {
   addWork,
-  asOfOlderRelease,
+  convertToLegacyBackup,
   at,
   backupsIn,
   backupsWith,
@@ -33,14 +33,14 @@ import {
   intactFilesIn,
   interceptRequests,
   newCluster,
-  newFolder,
-  onMachineAt,
-  refuseHardLinks,
+  newDirectory,
+  withLocalTime,
+  disableHardLinks,
   type Work,
 } from "./support.ts";
 
-const datesIn = (folder: string) =>
-  backupsIn(folder)
+const datesIn = (directory: string) =>
+  backupsIn(directory)
     .slice(1)
     .map((path) => /\d\dT\d{4}/.exec(basename(path))?.[0]);
 const refuseReports = () =>
@@ -49,16 +49,17 @@ const refuseReports = () =>
   );
 
 test("an accidentally deleted task can be restored for a week, however often the job runs", async () => {
-  const [{ cli, client }, folder] = [await newCluster(), newFolder()];
+  const [{ cli, client }, directory] = [await newCluster(), newDirectory()];
   const [deleted, other] = [await addWork(client, "deleted"), await addWork(client, "other")];
-  const backUp = (day: number, time = "03:00") => at(`2030-01-0${day}T${time}Z`, () => cli("backup", folder));
+  const backUp = (day: number, time = "03:00") =>
+    at(`2030-01-0${day}T${time}Z`, () => cli("backup", directory));
   await backUp(1);
   await deleteWork(client, deleted);
   for (let day = 2; day <= 7; day++) await backUp(day);
   for (const time of ["03:15", "03:30", "03:45"]) await backUp(7, time);
-  const [generation = ""] = backupsWith(folder, deleted);
+  const [generation = ""] = backupsWith(directory, deleted);
   expect(generation).toContain("2030-01-01");
-  expect(datesIn(folder)).toEqual([
+  expect(datesIn(directory)).toEqual([
     "07T0330",
     "06T0300",
     "05T0300",
@@ -67,80 +68,80 @@ test("an accidentally deleted task can be restored for a week, however often the
     "02T0300",
     "01T0300",
   ]);
-  expect(new Set(backupsIn(folder).map((path) => statSync(firstPartIn(path, other)).ino)).size).toBe(1);
+  expect(new Set(backupsIn(directory).map((path) => statSync(firstPartIn(path, other)).ino)).size).toBe(1);
 
   const restored = await newCluster();
   expect((await restored.cli("import", generation)).errors).toBe("");
   expect(await hashOfStored(restored.client, deleted.file_id)).toBe(deleted.sha256);
   await backUp(8);
-  expect([backupsWith(folder, deleted), datesIn(folder).length]).toEqual([[], 6]);
+  expect([backupsWith(directory, deleted), datesIn(directory).length]).toEqual([[], 6]);
 });
 
 test("the directory remembers --keep, and a directory from an older release keeps one backup until --keep is passed", async () => {
-  const [{ cli }, folder] = [await newCluster(), newFolder()];
+  const [{ cli }, directory] = [await newCluster(), newDirectory()];
   const backUp = (day: number, ...flags: string[]) =>
-    at(`2030-01-0${day}T03:00Z`, () => cli("backup", folder, ...flags));
+    at(`2030-01-0${day}T03:00Z`, () => cli("backup", directory, ...flags));
   await backUp(1);
-  asOfOlderRelease(folder);
+  convertToLegacyBackup(directory);
   for (const day of [2, 3]) expect((await backUp(day)).errors).toContain("keeps only its newest backup");
-  expect(datesIn(folder)).toEqual([]);
+  expect(datesIn(directory)).toEqual([]);
   await backUp(4, "--keep", "3");
-  const own = join(folder, "generations", "my own");
+  const own = join(directory, "generations", "my own");
   mkdirSync(own);
   for (const day of [5, 6]) expect((await backUp(day)).errors).toBe("");
-  expect(datesIn(folder)).toEqual(["05T0300", "04T0300"]);
+  expect(datesIn(directory)).toEqual(["05T0300", "04T0300"]);
   await backUp(7, "--keep", "0");
-  expect([datesIn(folder), existsSync(own)]).toEqual([[], true]);
+  expect([datesIn(directory), existsSync(own)]).toEqual([[], true]);
 });
 
 test("a generation that reuses an expired one's hard links contains the right files and no erased inputs", async () => {
-  const [{ cli, client }, folder] = [await newCluster(), newFolder()];
+  const [{ cli, client }, directory] = [await newCluster(), newDirectory()];
   const [erased, kept, cut] = [
     await addWork(client, "a"),
     await addWork(client, "b"),
     await addWork(client, "c"),
   ];
-  const backUp = () => at("2030-01-01T03:00Z", () => cli("backup", folder));
+  const backUp = () => at("2030-01-01T03:00Z", () => cli("backup", directory));
   const placesOf = ({ file_id }: Work) =>
-    readdirSync(folder, { recursive: true, encoding: "utf8" }).filter((path) => path.endsWith(file_id));
+    readdirSync(directory, { recursive: true, encoding: "utf8" }).filter((path) => path.endsWith(file_id));
   await backUp();
   await deleteWork(client, erased);
   const added = await addWork(client, "d");
   await backUp();
-  const [, expiring = ""] = backupsIn(folder);
-  const [own_copy, reused] = [firstPartIn(expiring, cut), statSync(join(expiring, "files", kept.file_id))];
+  const [, expiring = ""] = backupsIn(directory);
+  const [ownCopy, reused] = [firstPartIn(expiring, cut), statSync(join(expiring, "files", kept.file_id))];
   await backUp();
   expect(placesOf(erased)).toEqual([]);
-  const spare = own_copy.replace(join(expiring, "files"), join(folder, "generations/.spare"));
+  const spare = ownCopy.replace(join(expiring, "files"), join(directory, "generations/.spare"));
   rmSync(spare);
   writeFileSync(spare, "cut");
   await backUp();
-  const [, generation = ""] = backupsIn(folder);
+  const [, generation = ""] = backupsIn(directory);
   expect(readdirSync(join(generation, "files")).sort()).toEqual(
     [kept, cut, added].map(({ file_id }) => file_id),
   );
   expect(intactFilesIn(generation)).toHaveLength(3);
   expect(statSync(join(generation, "files", kept.file_id)).birthtimeMs).toBe(reused.birthtimeMs);
-  await cli("backup", folder, "--keep", "0");
+  await cli("backup", directory, "--keep", "0");
   expect(placesOf(kept)).toHaveLength(1);
 });
 
 test("backups dated in the future don't displace correctly dated ones", async () => {
-  const [{ cli }, folder] = [await newCluster(), newFolder()];
+  const [{ cli }, directory] = [await newCluster(), newDirectory()];
   for (const date of ["2040-01-08", "2040-01-09", "2030-01-01", "2030-01-02", "2030-01-03", "2030-01-04"])
-    await at(`${date}T03:00Z`, () => cli("backup", folder, "--keep", "3"));
-  expect(datesIn(folder)).toEqual(["03T0300", "02T0300"]);
+    await at(`${date}T03:00Z`, () => cli("backup", directory, "--keep", "3"));
+  expect(datesIn(directory)).toEqual(["03T0300", "02T0300"]);
 });
 
 test.each(["2030-01-02", "2020-01-09"])(
   "setting the clock back to %s doesn't expire any generation early",
   async (date) => {
-    const [{ cli }, folder] = [await newCluster(), newFolder()];
+    const [{ cli }, directory] = [await newCluster(), newDirectory()];
     const made: string[] = [];
     async function backUp(date: string): Promise<readonly number[]> {
-      await at(`${date}T03:00Z`, () => cli("backup", folder, "--keep", "4"));
-      made.push(exportIn(folder));
-      return backupsIn(folder).map((path) => made.indexOf(exportIn(path)) + 1);
+      await at(`${date}T03:00Z`, () => cli("backup", directory, "--keep", "4"));
+      made.push(exportIn(directory));
+      return backupsIn(directory).map((path) => made.indexOf(exportIn(path)) + 1);
     }
     for (const day of [1, 2, 3, 4]) await backUp(`2030-01-0${day}`);
     expect(await backUp(date)).toEqual([5, 4, 3, 2, 1]);
@@ -149,38 +150,38 @@ test.each(["2030-01-02", "2020-01-09"])(
 );
 
 test("a wrong date on the backup machine doesn't expire any generation early", async () => {
-  const [{ cli }, folder] = [await newCluster(), newFolder()];
+  const [{ cli }, directory] = [await newCluster(), newDirectory()];
   for (const day of [1, 2, 3, 4])
     for (const year of [2030, 2030, 2040, 2030])
-      await onMachineAt(`${year}-01-0${day}T03:00Z`, () =>
-        at(`2030-01-0${day}T03:00Z`, () => cli("backup", folder, "--keep", "4")),
+      await withLocalTime(`${year}-01-0${day}T03:00Z`, () =>
+        at(`2030-01-0${day}T03:00Z`, () => cli("backup", directory, "--keep", "4")),
       );
-  expect(datesIn(folder)).toEqual(["04T0300", "03T0300", "02T0300", "01T0300"]);
+  expect(datesIn(directory)).toEqual(["04T0300", "03T0300", "02T0300", "01T0300"]);
 });
 
 test("alternating between hosts with different dates doesn't expire any generation early", async () => {
-  const [{ cli, client }, folder] = [await newCluster(), newFolder()];
-  const backUp = (date: string) => at(`${date}T03:00Z`, () => cli("backup", folder, "--keep", "3"));
+  const [{ cli, client }, directory] = [await newCluster(), newDirectory()];
+  const backUp = (date: string) => at(`${date}T03:00Z`, () => cli("backup", directory, "--keep", "3"));
   const deleted = await addWork(client, "deleted");
   await backUp("2030-01-01");
   await deleteWork(client, deleted);
   for (const _ of [1, 2, 3]) for (const date of ["2030-01-02", "2020-01-01"]) await backUp(date);
-  expect(backupsWith(folder, deleted)).toHaveLength(1);
+  expect(backupsWith(directory, deleted)).toHaveLength(1);
 });
 
 async function renameOnAdvice(where: "in the folder" | "elsewhere"): Promise<void> {
-  const [old, empty, folder] = [await newCluster(), await newCluster(), newFolder()];
+  const [old, empty, directory] = [await newCluster(), await newCluster(), newDirectory()];
   const work = await addWork(old.client, "only copy");
-  await old.cli("backup", folder);
-  await expect(empty.cli("backup", folder)).rejects.toThrow(/was not replaced.* rename /);
-  const renamed = join(folder, where === "elsewhere" ? "../old" : "backup.old");
-  renameSync(join(folder, "backup.jsonl"), renamed);
+  await old.cli("backup", directory);
+  await expect(empty.cli("backup", directory)).rejects.toThrow(/was not replaced.* rename /);
+  const renamed = join(directory, where === "elsewhere" ? "../old" : "backup.old");
+  renameSync(join(directory, "backup.jsonl"), renamed);
   const [, held = ""] =
-    /was set aside in (.*?) because/.exec((await empty.cli("backup", folder)).errors) ?? [];
-  for (const _ of [1, 2]) await empty.cli("backup", folder, "--keep", "0");
+    /was set aside in (.*?) because/.exec((await empty.cli("backup", directory)).errors) ?? [];
+  for (const _ of [1, 2]) await empty.cli("backup", directory, "--keep", "0");
   if (where === "elsewhere") renameSync(renamed, join(held, "backup.jsonl"));
-  expect(backupsWith(folder, work)).toEqual([held]);
-  expect((await (await newCluster()).cli("import", folder)).errors).toContain(`${held} may contain data`);
+  expect(backupsWith(directory, work)).toEqual([held]);
+  expect((await (await newCluster()).cli("import", directory)).errors).toContain(`${held} may contain data`);
 }
 
 test("an export that is renamed as the error message suggests keeps its files", () =>
@@ -188,83 +189,87 @@ test("an export that is renamed as the error message suggests keeps its files", 
 test("an export that is moved out of the directory keeps its files", () => renameOnAdvice("elsewhere"));
 
 test("if only generations remain in a directory, another cluster's backup sets the newest one aside", async () => {
-  const [old, empty, folder] = [await newCluster(), await newCluster(), newFolder()];
+  const [old, empty, directory] = [await newCluster(), await newCluster(), newDirectory()];
   const work = await addWork(old.client, "only copy");
-  for (const day of [1, 2, 3]) await at(`2030-01-0${day}T03:00Z`, () => old.cli("backup", folder));
-  for (const name of readdirSync(folder))
-    if (name !== "generations") rmSync(join(folder, name), { recursive: true });
+  for (const day of [1, 2, 3]) await at(`2030-01-0${day}T03:00Z`, () => old.cli("backup", directory));
+  for (const name of readdirSync(directory))
+    if (name !== "generations") rmSync(join(directory, name), { recursive: true });
   const allow = interceptRequests(() => new Response(null, { status: 403 }));
-  await expect(empty.cli("backup", folder)).rejects.toThrow("403");
+  await expect(empty.cli("backup", directory)).rejects.toThrow("403");
   allow();
-  await empty.cli("backup", folder, "--keep", "0");
-  expect(backupsWith(folder, work)).toEqual([expect.stringMatching(/earlier-.*2030-01-02/)]);
+  await empty.cli("backup", directory, "--keep", "0");
+  expect(backupsWith(directory, work)).toEqual([expect.stringMatching(/earlier-.*2030-01-02/)]);
 });
 
 test("an export that is moved back after a failed run is reunited with its set-aside files", async () => {
-  const [old, restored, folder] = [await newCluster(), await newCluster(), newFolder()];
-  await old.cli("backup", folder);
+  const [old, restored, directory] = [await newCluster(), await newCluster(), newDirectory()];
+  await old.cli("backup", directory);
   const work = await addWork(old.client, "only copy");
-  await old.cli("backup", folder);
-  await restored.cli("import", backupsIn(folder)[1] ?? "");
+  await old.cli("backup", directory);
+  await restored.cli("import", backupsIn(directory)[1] ?? "");
   const { file_id } = await addWork(restored.client, "new");
-  const [file, moved] = [join(folder, "backup.jsonl"), join(folder, "../old")];
+  const [file, moved] = [join(directory, "backup.jsonl"), join(directory, "../old")];
   renameSync(file, moved);
   const allow = interceptRequests((url) =>
     url.includes(file_id) ? new Response(null, { status: 403 }) : undefined,
   );
-  await expect(restored.cli("backup", folder)).rejects.toThrow();
+  await expect(restored.cli("backup", directory)).rejects.toThrow();
   allow();
   renameSync(moved, file);
-  await restored.cli("backup", folder);
-  expect(backupsWith(folder, work)).toEqual([expect.stringContaining("earlier-")]);
+  await restored.cli("backup", directory);
+  expect(backupsWith(directory, work)).toEqual([expect.stringContaining("earlier-")]);
 });
 
 test("a restored cluster reuses the backup directory, and a newer backup that it didn't import is retained", async () => {
-  const [old, first, second, folder] = [
+  const [old, first, second, directory] = [
     await newCluster(),
     await newCluster(),
     await newCluster(),
-    newFolder(),
+    newDirectory(),
   ];
-  await old.cli("backup", folder);
-  await first.cli("import", folder);
+  await old.cli("backup", directory);
+  await first.cli("import", directory);
   const newer = await addWork(first.client, "newer");
-  expect((await first.cli("backup", folder)).errors).toBe("");
-  await second.cli("import", backupsIn(folder)[1] ?? "");
-  for (const _ of [1, 2]) await second.cli("backup", folder, "--keep", "0");
-  expect(backupsWith(folder, newer)).toEqual([expect.stringContaining("earlier-")]);
+  expect((await first.cli("backup", directory)).errors).toBe("");
+  await second.cli("import", backupsIn(directory)[1] ?? "");
+  for (const _ of [1, 2]) await second.cli("backup", directory, "--keep", "0");
+  expect(backupsWith(directory, newer)).toEqual([expect.stringContaining("earlier-")]);
 });
 
 test("a cluster that was restored from a surviving host's export continues in the same directory", async () => {
-  const [old, folder] = [await newCluster(), newFolder()];
+  const [old, directory] = [await newCluster(), newDirectory()];
   const work = await addWork(old.client, "backed up");
-  await old.cli("backup", folder);
+  await old.cli("backup", directory);
   await addWork(old.client, "newer than the backup");
-  const saved = join(folder, "saved");
+  const saved = join(directory, "saved");
   mkdirSync(saved);
   await old.cli("export", join(saved, "backup.jsonl"));
   const restored = await newCluster();
   for (const [key, bytes] of old.bucket.objects) restored.bucket.objects.set(key, bytes);
   expect.soft((await restored.cli("import", saved)).errors).toBe("");
-  await restored.cli("backup", folder, "--keep", "0");
-  expect(backupsWith(folder, work)).toEqual([folder, expect.stringContaining("earlier-")]);
+  await restored.cli("backup", directory, "--keep", "0");
+  expect(backupsWith(directory, work)).toEqual([directory, expect.stringContaining("earlier-")]);
   expect((await (await newCluster()).cli("import", saved)).errors).toContain("may be missing");
 });
 
 test("a cluster that was restored from another cluster's subdirectory doesn't take over the directory", async () => {
-  const [owner, other, folder] = [await newCluster(), await newCluster({ CLUSTER_ID: "other" }), newFolder()];
-  await owner.cli("backup", folder);
-  await other.cli("backup", join(folder, "other"));
+  const [owner, other, directory] = [
+    await newCluster(),
+    await newCluster({ CLUSTER_ID: "other" }),
+    newDirectory(),
+  ];
+  await owner.cli("backup", directory);
+  await other.cli("backup", join(directory, "other"));
   const restored = await newCluster();
-  await restored.cli("import", join(folder, "other"));
-  await expect(restored.cli("backup", folder)).rejects.toThrow("belongs to another cluster");
+  await restored.cli("import", join(directory, "other"));
+  await expect(restored.cli("backup", directory)).rejects.toThrow("belongs to another cluster");
 });
 
 async function setBack(writes: number, reports: boolean): Promise<void> {
-  const [{ directory }, folder, snapshot] = [await initHost(), newFolder(), newFolder()];
+  const [{ directory }, dir, snapshot] = [await initHost(), newDirectory(), newDirectory()];
   if (!reports) refuseReports();
   let host = await runHost(directory);
-  const backUp = () => troika("backup", folder, "--url", host.url);
+  const backUp = () => troika("backup", dir, "--url", host.url);
   await addWork(host.client, "before");
   await host.kill();
   cpSync(directory, snapshot, { recursive: true });
@@ -283,10 +288,10 @@ async function setBack(writes: number, reports: boolean): Promise<void> {
   if (!reports && writes > 0) await deleteWork(host.client, await addWork(host.client, "after"));
   await backUp();
   for (const day of [1, 2, 3]) await at(`2030-01-0${day}T03:00Z`, () => backUp());
-  expect(backupsIn(folder).filter((path) => exportIn(path).includes('"name":"lost"'))).toEqual([
+  expect(backupsIn(dir).filter((path) => exportIn(path).includes('"name":"lost"'))).toEqual([
     expect.stringContaining("earlier-"),
   ]);
-  expect(backupsIn(folder).filter((path) => path.includes("earlier-"))).toHaveLength(1);
+  expect(backupsIn(dir).filter((path) => path.includes("earlier-"))).toHaveLength(1);
 }
 
 test("a server's rollback loses no backup while its log is still shorter", () => setBack(0, false));
@@ -295,10 +300,10 @@ test("a server's rollback loses no backup after its log has caught up, even if i
   setBack(30, false));
 
 test("a server's rollback loses no backup when the last export is damaged and the next run fails", async () => {
-  const [{ directory }, folder, snapshot] = [await initHost(), newFolder(), newFolder()];
+  const [{ directory }, dir, snapshot] = [await initHost(), newDirectory(), newDirectory()];
   let host = await runHost(directory);
   const backUp = (day: number) =>
-    at(`2030-01-0${day}T03:00Z`, () => troika("backup", folder, "--keep", "3", "--url", host.url));
+    at(`2030-01-0${day}T03:00Z`, () => troika("backup", dir, "--keep", "3", "--url", host.url));
   await backUp(1);
   await host.kill();
   cpSync(directory, snapshot, { recursive: true });
@@ -308,41 +313,43 @@ test("a server's rollback loses no backup when the last export is damaged and th
   await host.kill();
   rmSync(directory, { recursive: true });
   cpSync(snapshot, directory, { recursive: true });
-  writeFileSync(join(folder, "backup.jsonl"), "damaged");
+  writeFileSync(join(dir, "backup.jsonl"), "damaged");
   host = await runHost(directory);
   const allow = interceptRequests(() => new Response(null, { status: 403 }));
   await expect(backUp(4)).rejects.toThrow("403");
   allow();
   for (const day of [4, 5, 6, 7]) await backUp(day);
-  const held = backupsIn(folder).filter((path) => path.includes("earlier-"));
-  expect([held.length, backupsWith(folder, lost).length]).toEqual([2, 1]);
+  const held = backupsIn(dir).filter((path) => path.includes("earlier-"));
+  expect([held.length, backupsWith(dir, lost).length]).toEqual([2, 1]);
 });
 
 test.each(["goes on", "is set back", "is founded anew"])(
   "no lost data expires after an older release has written to the directory (the cluster %s)",
   async (fate) => {
-    const [{ cli, client }, folder, renewed] = [await newCluster(), newFolder(), newFolder()];
+    const [{ cli, client }, directory, renewed] = [await newCluster(), newDirectory(), newDirectory()];
     if (fate === "is set back") await cli("backup", renewed);
     const work = await addWork(client, "lost");
-    for (const _ of [1, 2]) await cli("backup", folder);
+    for (const _ of [1, 2]) await cli("backup", directory);
     const later = fate === "is founded anew" ? (await newCluster()).cli : cli;
     if (fate !== "is set back") await later("backup", renewed);
     // Release 0.7.0 replaces these two files, but doesn't update the manifest.
-    for (const name of ["backup.jsonl", "founding.json"]) renameSync(join(renewed, name), join(folder, name));
-    for (const _ of [1, 2]) await later("backup", folder, "--keep", "0");
-    const held = backupsWith(folder, work).filter((path) => path !== folder);
+    for (const name of ["backup.jsonl", "founding.json"])
+      renameSync(join(renewed, name), join(directory, name));
+    for (const _ of [1, 2]) await later("backup", directory, "--keep", "0");
+    const held = backupsWith(directory, work).filter((path) => path !== directory);
     expect(held).toEqual(fate === "goes on" ? [] : [expect.stringContaining("earlier-")]);
   },
 );
 
 test("backing up one cluster to many directories isn't mistaken for data loss", async () => {
   const { cli } = await newCluster();
-  const folders = Array.from({ length: 18 }, newFolder);
-  for (const folder of [...folders, ...folders]) expect((await cli("backup", folder)).errors).toBe("");
+  const directories = Array.from({ length: 18 }, newDirectory);
+  for (const directory of [...directories, ...directories])
+    expect((await cli("backup", directory)).errors).toBe("");
 });
 
 test("generations work on a network share without directory fsync or hard links", async () => {
-  const [{ cli, client }, folder] = [await newCluster(), newFolder()];
+  const [{ cli, client }, directory] = [await newCluster(), newDirectory()];
   const work = await addWork(client, "shared");
   const failure = (code: string) => Object.assign(new Error(code), { code, syscall: "share" });
   const sync = (descriptor: number): void => {
@@ -358,49 +365,49 @@ test("generations work on a network share without directory fsync or hard links"
       sync(this.fd);
     }),
   ];
-  refuseHardLinks();
+  disableHardLinks();
   syncBuiltinESMExports();
   onTestFinished(() => {
     for (const spy of spies) spy.mockRestore();
     syncBuiltinESMExports();
   });
-  for (const _ of [1, 2, 3]) expect((await cli("backup", folder)).errors).toBe("");
-  expect(backupsIn(folder).map(intactFilesIn)).toEqual([[work.file_id], [work.file_id]]);
-  expect(statSync(firstPartIn(folder, work)).nlink).toBe(1);
-  expect(readdirSync(join(folder, "generations"))).toHaveLength(1);
+  for (const _ of [1, 2, 3]) expect((await cli("backup", directory)).errors).toBe("");
+  expect(backupsIn(directory).map(intactFilesIn)).toEqual([[work.file_id], [work.file_id]]);
+  expect(statSync(firstPartIn(directory, work)).nlink).toBe(1);
+  expect(readdirSync(join(directory, "generations"))).toHaveLength(1);
 });
 
 test("an I/O error while writing a generation aborts the backup and preserves the previous one", async () => {
-  const [{ cli, client }, folder] = [await newCluster(), newFolder()];
+  const [{ cli, client }, directory] = [await newCluster(), newDirectory()];
   const work = await addWork(client, "only copy");
-  await cli("backup", folder);
+  await cli("backup", directory);
   await deleteWork(client, work);
   const failure = Object.assign(new Error("EIO"), { code: "EIO", syscall: "copyfile" });
   const spy = vi.spyOn(promises, "copyFile").mockRejectedValue(failure);
-  refuseHardLinks();
+  disableHardLinks();
   onTestFinished(() => {
     spy.mockRestore();
     syncBuiltinESMExports();
   });
-  await expect(cli("backup", folder)).rejects.toThrow("EIO");
-  expect(backupsWith(folder, work)).toEqual([folder]);
+  await expect(cli("backup", directory)).rejects.toThrow("EIO");
+  expect(backupsWith(directory, work)).toEqual([directory]);
 });
 
 test("the cluster records its last backup, and the report changes no other state", async () => {
   vi.stubEnv("TROIKA_TOKEN", "root");
   onTestFinished(() => void vi.unstubAllEnvs());
-  const [{ url, cli }, folder] = [await newCluster({ TROIKA_TOKENS }), newFolder()];
+  const [{ url, cli }, directory] = [await newCluster({ TROIKA_TOKENS }), newDirectory()];
   const { cluster } = createClient({ url, token: "root" });
   const metrics = async () =>
     (await fetch(`${url}/metrics`, { headers: { authorization: "Bearer root" } })).text();
   const allow = refuseReports();
-  expect((await cli("backup", folder)).errors).toContain("reporting it to the cluster failed");
+  expect((await cli("backup", directory)).errors).toContain("reporting it to the cluster failed");
   expect((await cli("cluster", "--check")).output).toContain("warning: no backup has been recorded");
   allow();
-  await cli("backup", folder);
+  await cli("backup", directory);
   expect((await cli("cluster", "--check")).output).not.toContain("backup");
   const [, seconds] = /^troika_backup_completed_seconds\S* (\d+)$/m.exec(await metrics()) ?? [];
   expect(Math.abs(Date.now() / 1_000 - Number(seconds))).toBeLessThan(600);
-  expect((await exportOf({ cluster })).slice(1)).toEqual(exportIn(folder).trim().split("\n").slice(1));
-  expect((await cli("import", folder)).output).toContain("Imported all");
+  expect((await exportOf({ cluster })).slice(1)).toEqual(exportIn(directory).trim().split("\n").slice(1));
+  expect((await cli("import", directory)).output).toContain("Imported all");
 });

@@ -14,7 +14,7 @@ import { troika } from "../cli/in-process.ts";
 import { initHost, type RunningHost, runHost } from "../files/one-host.ts";
 import { hashOfStored } from "../files/support.ts";
 import { type Random, seeded } from "../proofs/random.ts";
-import { endsWithUs } from "../support/children.ts";
+import { killOnExit } from "../support/children.ts";
 import { fillUp, smallDisk } from "./small-disk.ts";
 import {
   addWork,
@@ -24,7 +24,7 @@ import {
   deleteWork,
   exportIn,
   intactFilesIn,
-  newFolder,
+  newDirectory,
   proveNext,
   type Work,
 } from "./support.ts";
@@ -38,7 +38,7 @@ const idOf = (backup: string): string => JSON.parse(exportIn(backup).split("\n")
 
 class History {
   readonly #random: Random;
-  readonly #folder: string;
+  readonly #dir: string;
   #host!: RunningHost;
   #directory = "";
   #tasks: readonly Task[] = [];
@@ -53,9 +53,9 @@ class History {
   /** The exports whose data the cluster has lost. */
   readonly #irreplaceable = new Set<string>();
 
-  constructor(seed: number, folder: string) {
+  constructor(seed: number, directory: string) {
     this.#random = seeded(seed);
-    this.#folder = folder;
+    this.#dir = directory;
   }
 
   #pick<Item>(items: readonly Item[]): Item | undefined {
@@ -95,17 +95,17 @@ class History {
   async backup(): Promise<void> {
     this.#day += this.#random.below(2);
     const { errors } = await at(Date.now() + this.#day * 86_400_000, () =>
-      troika("backup", this.#folder, "--keep", "3", "--url", this.#host.url),
+      troika("backup", this.#dir, "--keep", "3", "--url", this.#host.url),
     );
     this.#named += errors;
-    expect(this.#saved.has(idOf(this.#folder))).toBe(false);
-    this.#saved.set(idOf(this.#folder), this.#tasks);
-    await troika("backup", "--verify", this.#folder);
+    expect(this.#saved.has(idOf(this.#dir))).toBe(false);
+    this.#saved.set(idOf(this.#dir), this.#tasks);
+    await troika("backup", "--verify", this.#dir);
   }
 
   /** Runs a command, and kills it after a random number of changes in the `watched` directory. */
   async #killed(watched: string, ...args: readonly string[]): Promise<void> {
-    const child = endsWithUs(
+    const child = killOnExit(
       spawn(process.execPath, [...LAUNCHER, ...args, "--url", this.#host.url], { stdio: "ignore" }),
     );
     let changes = this.#random.below(10);
@@ -116,13 +116,13 @@ class History {
 
   async killedBackup(): Promise<void> {
     await this.work();
-    await this.#killed(this.#folder, "backup", this.#folder);
-    if (!this.#saved.has(idOf(this.#folder))) this.#saved.set(idOf(this.#folder), this.#tasks);
+    await this.#killed(this.#dir, "backup", this.#dir);
+    if (!this.#saved.has(idOf(this.#dir))) this.#saved.set(idOf(this.#dir), this.#tasks);
   }
 
   async fullDisk(): Promise<void> {
     await this.work();
-    const filler = join(this.#folder, "filler");
+    const filler = join(this.#dir, "filler");
     fillUp(filler, this.#pick([0, 30_000, 200_000]));
     await this.backup().catch((error: Error) => expect(error.message).toContain("not enough disk space"));
     rmSync(filler);
@@ -169,9 +169,9 @@ class History {
   }
 
   async restore(): Promise<void> {
-    const backup = this.#pick(backupsIn(this.#folder)) ?? "";
-    if (idOf(backup) === idOf(this.#folder)) this.#irreplaceable.delete(idOf(backup));
-    else this.#irreplaceable.add(idOf(this.#folder));
+    const backup = this.#pick(backupsIn(this.#dir)) ?? "";
+    if (idOf(backup) === idOf(this.#dir)) this.#irreplaceable.delete(idOf(backup));
+    else this.#irreplaceable.add(idOf(this.#dir));
     this.#tasks = this.#saved.get(idOf(backup)) ?? [];
     await this.newHost();
     const importing = (from: string) => troika("import", from, "--url", this.#host.url);
@@ -185,13 +185,13 @@ class History {
   }
 
   async setBack(): Promise<void> {
-    const [snapshot, tasks] = [newFolder(), this.#tasks];
+    const [snapshot, tasks] = [newDirectory(), this.#tasks];
     await this.#host.kill();
     cpSync(this.#directory, snapshot, { recursive: true });
     this.#host = await runHost(this.#directory);
     await this.work();
     await this.backup();
-    this.#irreplaceable.add(idOf(this.#folder));
+    this.#irreplaceable.add(idOf(this.#dir));
     await this.#host.kill();
     rmSync(this.#directory, { recursive: true });
     cpSync(snapshot, this.#directory, { recursive: true });
@@ -200,7 +200,7 @@ class History {
   }
 
   check(): void {
-    const backups = backupsIn(this.#folder);
+    const backups = backupsIn(this.#dir);
     expect(backups.map(idOf)).toEqual(expect.arrayContaining([...this.#irreplaceable]));
     for (const backup of backups) {
       const [tasks = [], text, intact] = [

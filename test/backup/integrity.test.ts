@@ -13,7 +13,7 @@ import releases from "../release/releases.json" with { type: "json" };
 import { recorded } from "../upgrade/recorded.ts";
 import {
   addWork,
-  asOfOlderRelease,
+  convertToLegacyBackup,
   backupsIn,
   copyOf,
   deleteWork,
@@ -24,23 +24,23 @@ import {
   intactFilesIn,
   interceptRequests,
   newCluster,
-  newFolder,
+  newDirectory,
 } from "./support.ts";
 
 /** Backs up a new cluster with three tasks. The last task's file is large enough to need its own request. */
 async function backedUp() {
-  const [old, folder] = [await newCluster(), newFolder()];
+  const [old, directory] = [await newCluster(), newDirectory()];
   const works = [
     await addWork(old.client, "a"),
     await addWork(old.client, "b"),
     await addWork(old.client, "c", 300_000),
   ] as const;
-  await old.cli("backup", folder);
-  return { old, folder, works };
+  await old.cli("backup", directory);
+  return { old, folder: directory, works };
 }
 
-const removeFile = (folder: string, { file_id }: { readonly file_id: string }) =>
-  rmSync(join(folder, "files", file_id), { recursive: true });
+const removeFile = (directory: string, { file_id }: { readonly file_id: string }) =>
+  rmSync(join(directory, "files", file_id), { recursive: true });
 
 test("an incomplete copy is rejected up front unless --accept-loss is passed, and a later import adds the missing files", async () => {
   const { folder, works } = await backedUp();
@@ -107,12 +107,12 @@ test.each([
 test("without a manifest, a truncated file aborts the import, and a missing file causes a warning", async () => {
   const [{ folder, works }, { cli, client }] = [await backedUp(), await newCluster()];
   const [file] = works;
-  const copy = asOfOlderRelease(copyOf(folder));
+  const copy = convertToLegacyBackup(copyOf(folder));
   truncateSync(firstPartIn(copy, file), 10);
   await expect(cli("import", copy)).rejects.toThrow(`${file.file_id} is truncated`);
   removeFile(copy, file);
   expect((await cli("import", copy)).errors).toMatch(/could not be checked.* rerun the import/s);
-  await cli("import", asOfOlderRelease(folder));
+  await cli("import", convertToLegacyBackup(folder));
   expect(await hashOfStored(client, file.file_id)).toBe(file.sha256);
 });
 
@@ -126,7 +126,7 @@ test("an import warns that it can't check an export if the manifest belongs to a
 
 test("--verify reports a backup without a manifest as unchecked, and fails if there is no backup", async () => {
   const { old, folder } = await backedUp();
-  const { output } = await troika("backup", "--verify", asOfOlderRelease(folder));
+  const { output } = await troika("backup", "--verify", convertToLegacyBackup(folder));
   expect(output).toMatch(/ is not fully checked: .* 3 of 3 files, .*no manifest/);
   const { backups } = JSON.parse((await troika("backup", "--verify", folder, "--json")).output);
   expect(backups).toMatchObject([{ state: "unchecked" }]);
@@ -163,15 +163,15 @@ test("--verify detects a corrupted or missing server.json", async () => {
 
 test("backups from every release can be imported", async () => {
   for (const { commit } of releases) {
-    const [folder, { cli }] = [newFolder(), await newCluster()];
-    mkdirSync(join(folder, "files"), { recursive: true });
-    writeFileSync(join(folder, "backup.jsonl"), await recorded(commit, "export.jsonl"));
-    expect((await cli("import", folder)).output, commit).toContain("Imported all");
+    const [directory, { cli }] = [newDirectory(), await newCluster()];
+    mkdirSync(join(directory, "files"), { recursive: true });
+    writeFileSync(join(directory, "backup.jsonl"), await recorded(commit, "export.jsonl"));
+    expect((await cli("import", directory)).output, commit).toContain("Imported all");
   }
 }, 120_000);
 
 test("a backup reports lost or unreadable files, and still saves the others", async () => {
-  const [{ cli, client, bucket, keyOf }, folder] = [await newCluster(), newFolder()];
+  const [{ cli, client, bucket, keyOf }, directory] = [await newCluster(), newDirectory()];
   const [lost, unreadable, good] = [
     await addWork(client, "a"),
     await addWork(client, "b"),
@@ -179,14 +179,16 @@ test("a backup reports lost or unreadable files, and still saves the others", as
   ];
   bucket.objects.delete(keyOf(lost));
   bucket.objects.set(keyOf(unreadable), Buffer.from("cut"));
-  const { errors } = await cli("backup", folder);
+  const { errors } = await cli("backup", directory);
   for (const { file_id } of [lost, unreadable]) expect(errors).toContain(`is missing file ${file_id}`);
-  expect(intactFilesIn(folder)).toEqual([good.file_id]);
+  expect(intactFilesIn(directory)).toEqual([good.file_id]);
   expect((await client.cluster.get()).warnings).toContainEqual(
     expect.stringContaining("backup is missing 2 files"),
   );
-  expect((await troika("backup", "--verify", folder)).output).toContain(`${lost.file_id} was already lost`);
-  expect((await (await newCluster()).cli("import", folder)).errors).toContain(
+  expect((await troika("backup", "--verify", directory)).output).toContain(
+    `${lost.file_id} was already lost`,
+  );
+  expect((await (await newCluster()).cli("import", directory)).errors).toContain(
     `is missing file ${lost.file_id}`,
   );
 });
@@ -223,8 +225,8 @@ test("the cluster replaces a file only if the new content matches the recorded h
   const [file] = works;
   const part = { file_id: file.file_id, part: old.keyOf(file).split("/")[2], file_sha256: file.sha256 };
   const body = JSON.stringify({ parts: [{ ...part, base64: Buffer.alloc(file.bytes).toString("base64") }] });
-  const answer = await fetch(`${old.url}/api/v1/cluster/import/files`, { method: "POST", body });
-  expect(await answer.json()).toMatchObject({ code: "hash-mismatch" });
+  const response = await fetch(`${old.url}/api/v1/cluster/import/files`, { method: "POST", body });
+  expect(await response.json()).toMatchObject({ code: "hash-mismatch" });
   expect(await hashOfStored(old.client, file.file_id)).toBe(file.sha256);
 });
 
@@ -278,7 +280,7 @@ test("parts copied by rclone are fsynced, along with their directories", async (
 
 test("an import lists the tokens that it restored, unless authentication is off", async () => {
   const [{ folder }, { cli }] = [await backedUp(), await newCluster()];
-  const [head, ...rest] = exportIn(asOfOlderRelease(folder))
+  const [head, ...rest] = exportIn(convertToLegacyBackup(folder))
     .trim()
     .split("\n")
     .map((line) => JSON.parse(line));

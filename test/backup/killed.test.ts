@@ -5,7 +5,7 @@ import { syncBuiltinESMExports } from "node:module";
 import { join } from "node:path";
 import { expect, test, vi } from "vitest";
 import { troika } from "../cli/in-process.ts";
-import { addWork, newCluster, newFolder } from "./support.ts";
+import { addWork, newCluster, newDirectory } from "./support.ts";
 
 /** Leaves out the lock and the lease, which don't outlive their process. */
 const filter = (path: string) => !path.includes("/.troika-backup");
@@ -13,16 +13,20 @@ const filter = (path: string) => !path.includes("/.troika-backup");
 test.each(["backup.manifest.json", "founding.json"])(
   "the next backup recovers from one that was killed before it replaced %s",
   async (name) => {
-    const [{ cli, client, bucket, keyOf }, folder, killed] = [await newCluster(), newFolder(), newFolder()];
-    await cli("backup", folder);
+    const [{ cli, client, bucket, keyOf }, directory, killed] = [
+      await newCluster(),
+      newDirectory(),
+      newDirectory(),
+    ];
+    await cli("backup", directory);
     bucket.objects.delete(keyOf(await addWork(client, "lost")));
     const { rename } = promises;
     const spy = vi.spyOn(promises, "rename").mockImplementation((from, to) => {
-      if (to === join(folder, name)) cpSync(folder, killed, { recursive: true, filter });
+      if (to === join(directory, name)) cpSync(directory, killed, { recursive: true, filter });
       return rename(from, to);
     });
     syncBuiltinESMExports();
-    await cli("backup", folder).finally(() => {
+    await cli("backup", directory).finally(() => {
       spy.mockRestore();
       syncBuiltinESMExports();
     });

@@ -20,7 +20,7 @@ import { isDeepStrictEqual, parseEnv, promisify } from "node:util";
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from "vitest";
 import { INSTALLATION as ROOT } from "../../process/installation.ts";
 import { type Client, createClient } from "../../src/client/index.ts";
-import { bytesOf, hashOfStored } from "../files/support.ts";
+import { seededBytes, hashOfStored } from "../files/support.ts";
 import { hasS3, type S3Server, startS3 } from "../support/s3.ts";
 import { startWorkerd, type Workerd } from "../support/workerd.ts";
 
@@ -39,8 +39,8 @@ function partsIn(backup: string): Record<string, string> {
 
 describe.runIf(hasS3() && hasRclone)("the backup job", () => {
   const directory = mkdtempSync(join(tmpdir(), "troika-backup-"));
-  const folder = join(directory, "my backup");
-  const exported = join(folder, "backup.jsonl");
+  const dir = join(directory, "my backup");
+  const exported = join(dir, "backup.jsonl");
   let s3: S3Server;
   let cluster: Workerd;
   let client: Client;
@@ -59,7 +59,7 @@ describe.runIf(hasS3() && hasRclone)("the backup job", () => {
     const [, line = ""] = /^ExecStart=\S+ (.*)/m.exec(shipped("troika-backup.service")) ?? [];
     const args = line.split(" ").map((word) => {
       const [, name = ""] = /^\$\{(\w+)\}$/.exec(word) ?? [];
-      return variables[name] ?? settings[name] ?? word.replace("/var/lib/troika-backup", folder);
+      return variables[name] ?? settings[name] ?? word.replace("/var/lib/troika-backup", dir);
     });
     return troika(args, variables);
   }
@@ -89,13 +89,13 @@ describe.runIf(hasS3() && hasRclone)("the backup job", () => {
   });
 
   test("the backup can be restored into a second cluster with its files, and that cluster can't overwrite it", async () => {
-    const key = await client.files.upload(bytesOf("key", 200_000));
-    const trace = await client.files.upload(bytesOf("trace", 70_000));
+    const key = await client.files.upload(seededBytes("key", 200_000));
+    const trace = await client.files.upload(seededBytes("trace", 70_000));
     const empty = await client.files.upload(new Uint8Array());
     await client.circuits.put("blocks", { system: "external", artifacts: { key } });
     const { task_id } = await client.tasks.submit("blocks", { input: { n: 1 }, files: { trace, empty } });
     expect((await job()).stdout).toMatch(/and 3 files to .*\.\n$/);
-    expect([exported, join(folder, "files")].map((path) => statSync(path).mode & 0o077)).toEqual([0, 0]);
+    expect([exported, join(dir, "files")].map((path) => statSync(path).mode & 0o077)).toEqual([0, 0]);
 
     const S3_URL = `${s3.variables.S3_URL}-second`;
     expect((await s3.fetch("-second", { method: "PUT" })).ok).toBe(true);
@@ -103,7 +103,7 @@ describe.runIf(hasS3() && hasRclone)("the backup job", () => {
     onTestFinished(() => second.close());
     await expect(job({ TROIKA_URL: second.url })).rejects.toThrow(/belongs to another cluster.* rename /);
 
-    await run("rclone", ["copy", join(folder, "files"), "store:troika-second/files"]);
+    await run("rclone", ["copy", join(dir, "files"), "store:troika-second/files"]);
     const imported = await troika(["import", exported], { TROIKA_URL: second.url, TROIKA_TOKEN: operator });
     expect(imported.stderr).toBe("");
     const restored = createClient({ url: second.url, token: operator });
@@ -115,55 +115,55 @@ describe.runIf(hasS3() && hasRclone)("the backup job", () => {
   test.each(["store:troika/files", ""])(
     "a damaged copy is repaired, with FILES_FROM=%s",
     async (FILES_FROM) => {
-      const good = partsIn(folder);
-      const path = join(folder, "files", Object.keys(good).find((name) => good[name] !== "") ?? "");
+      const good = partsIn(dir);
+      const path = join(dir, "files", Object.keys(good).find((name) => good[name] !== "") ?? "");
       writeFileSync(
         path,
         readFileSync(path).map((byte) => byte + 1),
       );
       const { stderr } = await job({ FILES_FROM });
-      expect(isDeepStrictEqual(partsIn(folder), good)).toBe(true);
+      expect(isDeepStrictEqual(partsIn(dir), good)).toBe(true);
       expect(stderr).toContain("Check the backup disk");
     },
   );
 
   test("the previous backup is preserved if a file isn't copied", async () => {
     const last = readFileSync(exported, "utf8");
-    const { file_id } = await client.files.upload(bytesOf("new", 100));
+    const { file_id } = await client.files.upload(seededBytes("new", 100));
     const lacks = `file ${file_id} was not copied.`;
     await expect(job({ FILES_FROM: "store:troika/elsewhere" })).rejects.toThrow(
       `${lacks} See rclone's errors`,
     );
     expect(readFileSync(exported, "utf8")).toBe(last);
-    expect(readdirSync(folder).toSorted()).not.toContain(".incomplete");
+    expect(readdirSync(dir).toSorted()).not.toContain(".incomplete");
   });
 
   test("a deleted file is removed from the backup, and a file that the store has lost doesn't fail the job", async () => {
-    const secret = await client.files.upload(bytesOf("secret", 100));
+    const secret = await client.files.upload(seededBytes("secret", 100));
     await job();
-    expect(existsSync(join(folder, "files", secret.file_id))).toBe(true);
+    expect(existsSync(join(dir, "files", secret.file_id))).toBe(true);
     await client.files.delete(secret.file_id);
-    const lost = await client.files.upload(bytesOf("lost", 100));
+    const lost = await client.files.upload(seededBytes("lost", 100));
     await run("rclone", ["delete", `store:troika/files/${lost.file_id}`]);
     expect((await job()).stderr).toContain(`the backup is missing file ${lost.file_id}`);
-    expect(existsSync(join(folder, "files", secret.file_id))).toBe(false);
+    expect(existsSync(join(dir, "files", secret.file_id))).toBe(false);
   });
 
   test("a truncated object in the store doesn't overwrite an intact copy", async () => {
-    const { file_id } = await client.files.upload(bytesOf("cut later", 100));
+    const { file_id } = await client.files.upload(seededBytes("cut later", 100));
     await job();
-    const good = partsIn(folder);
+    const good = partsIn(dir);
     const part = Object.keys(good).find((name) => name.startsWith(file_id));
     writeFileSync(join(directory, "cut"), "cut");
     await run("rclone", ["copyto", join(directory, "cut"), `store:troika/files/${part}`]);
     await job({ FILES_FROM: "store:troika/files" });
-    expect(isDeepStrictEqual(partsIn(folder), good)).toBe(true);
-    expect((await troika(["backup", "--verify", folder])).stdout).not.toContain(file_id);
+    expect(isDeepStrictEqual(partsIn(dir), good)).toBe(true);
+    expect((await troika(["backup", "--verify", dir])).stdout).not.toContain(file_id);
   });
 
   describe("after every replica has lost its storage", () => {
     let empty: Workerd;
-    const backup = () => ({ text: readFileSync(exported, "utf8"), files: partsIn(folder) });
+    const backup = () => ({ text: readFileSync(exported, "utf8"), files: partsIn(dir) });
 
     // The new cluster has the same CLUSTER_ID and bucket, and a longer log.
     beforeAll(async () => {
@@ -183,7 +183,7 @@ describe.runIf(hasS3() && hasRclone)("the backup job", () => {
     test("a previous backup without founding.json is set aside with its files, only once", async () => {
       const last = backup();
       expect(Object.keys(last.files).length).toBeGreaterThan(3);
-      rmSync(join(folder, "founding.json"), { force: true });
+      rmSync(join(dir, "founding.json"), { force: true });
       const { stderr } = await job({ TROIKA_URL: empty.url });
       const [, kept = ""] = /was set aside in (.*?) because/.exec(stderr) ?? [];
       expect(backup().files).toEqual({});

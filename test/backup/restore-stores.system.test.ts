@@ -10,7 +10,7 @@ import { serveDiskStore } from "../../cli/disk-store/server.ts";
 import { createClient } from "../../src/client/index.ts";
 import { troika } from "../cli/in-process.ts";
 import { ready, startCluster } from "../cluster/harness.ts";
-import { bytesOf, hashOfStored } from "../files/support.ts";
+import { seededBytes, hashOfStored } from "../files/support.ts";
 import { hasS3, startS3 } from "../support/s3.ts";
 
 /** A sequence of stores in which every possible transition occurs once. */
@@ -52,7 +52,7 @@ test.runIf(hasS3())(
           expect((await client.tasks.get(task_id)).status, kind).toBe("pending");
           expect(await hashOfStored(client, file_id), kind).toBe(sha256);
         }
-        const trace = await client.files.upload(bytesOf(`${nth}`, 200_000));
+        const trace = await client.files.upload(seededBytes(`${nth}`, 200_000));
         const { task_id } = await client.tasks.submit("blocks", { input: { nth }, files: { trace } });
         made.push({ task_id, ...trace });
         const { output } = await troika("backup", join(directory, `${nth}`), "--url", url, "--json");

@@ -19,12 +19,12 @@ import type { FileUpload } from "../../src/api/files.ts";
 import { createClient, type StoredFile } from "../../src/client/index.ts";
 import { troika } from "../cli/in-process.ts";
 import { ready, startCluster } from "../cluster/harness.ts";
-import { bytesOf, hashOfStored, sha256Of, TROIKA_TOKENS } from "../files/support.ts";
+import { seededBytes, hashOfStored, sha256Of, TROIKA_TOKENS } from "../files/support.ts";
 import { type MemoryBucket, startMemoryBucket } from "../support/memory-bucket.ts";
 import { interceptRequests } from "./support.ts";
 
 const ROOT = { authorization: "Bearer root" };
-const UNFINISHED = bytesOf("unfinished", 2_000);
+const UNFINISHED = seededBytes("unfinished", 2_000);
 const directory = mkdtempSync(join(tmpdir(), "troika-restore-"));
 const backup = join(directory, "my backup");
 
@@ -65,10 +65,10 @@ function requestsTo(bucket: MemoryBucket, wanted: string): string[] {
   return keys;
 }
 
-const keysOf = (folder: string, ...files: StoredFile[]) =>
+const keysOf = (directory: string, ...files: StoredFile[]) =>
   files
     .flatMap(({ file_id }) =>
-      readdirSync(join(folder, "files", file_id)).map((part) => `files/${file_id}/${part}`),
+      readdirSync(join(directory, "files", file_id)).map((part) => `files/${file_id}/${part}`),
     )
     .sort();
 
@@ -80,7 +80,7 @@ function copyOfBackup(): string {
 
 function damagedBackup(): string {
   const copy = copyOfBackup();
-  writeFileSync(join(copy, keysOf(copy, trace)[1] ?? ""), bytesOf("other", 1_024));
+  writeFileSync(join(copy, keysOf(copy, trace)[1] ?? ""), seededBytes("other", 1_024));
   return copy;
 }
 
@@ -96,16 +96,16 @@ let old: Awaited<ReturnType<typeof start>>;
 let key: StoredFile;
 let trace: StoredFile;
 let empty: StoredFile;
-let task_id: string;
+let taskId: string;
 
 beforeAll(async () => {
   old = await start();
   const { files, circuits, tasks } = old.client;
-  key = await files.upload(bytesOf("key", 60_000));
-  trace = await files.upload(bytesOf("trace", 3_072));
+  key = await files.upload(seededBytes("key", 60_000));
+  trace = await files.upload(seededBytes("trace", 3_072));
   empty = await files.upload(new Uint8Array());
   await circuits.put("blocks", { system: "external", artifacts: { key } });
-  ({ task_id } = await tasks.submit("blocks", { input: { n: 1 }, files: { trace, empty } }));
+  ({ task_id: taskId } = await tasks.submit("blocks", { input: { n: 1 }, files: { trace, empty } }));
   const { body } = await old.cluster.post<FileUpload>(
     "/api/v1/files",
     { sha256: sha256Of(UNFINISHED), bytes: 2_000 },
@@ -138,7 +138,7 @@ describe("importing a backup directory", () => {
       });
     await cli("import", "--abandon");
     expect(keys()).toEqual(keysOf(backup, key, trace));
-    expect((await client.tasks.get(task_id)).status).toBe("pending");
+    expect((await client.tasks.get(taskId)).status).toBe("pending");
     for (const { file_id, sha256 } of [key, trace, empty, await client.files.upload(UNFINISHED)])
       expect(await hashOfStored(client, file_id)).toBe(sha256);
   });
@@ -146,7 +146,7 @@ describe("importing a backup directory", () => {
   test("imports nothing while a file is damaged", async () => {
     const { cli, client, keys } = await emptyCluster();
     await expect(cli("import", damagedBackup())).rejects.toThrow(`${trace.file_id} is damaged`);
-    await expect(client.tasks.get(task_id)).rejects.toMatchObject({ code: "task-not-found" });
+    await expect(client.tasks.get(taskId)).rejects.toMatchObject({ code: "task-not-found" });
     expect(keys()).toEqual([]);
   });
 
@@ -160,7 +160,7 @@ describe("importing a backup directory", () => {
 
   test("can be abandoned after a client has written to the cluster, which then rejects further imported files", async () => {
     const { cli, client, cluster, keys } = await emptyCluster();
-    const own = await client.files.upload(bytesOf("own", 10));
+    const own = await client.files.upload(seededBytes("own", 10));
     await stopBeforeLines(cli);
     await client.events.append({ Critical: { N: {} } });
     await expect(cli("import", backup)).rejects.toThrow("group-not-empty");
@@ -211,7 +211,7 @@ describe("a backup without --files-from", () => {
   test("downloads only missing or incomplete files", async () => {
     const copy = copyOfBackup();
     writeFileSync(join(copy, keysOf(copy, trace)[0] ?? ""), "cut");
-    const added = await old.client.files.upload(bytesOf("added", 1_500));
+    const added = await old.client.files.upload(seededBytes("added", 1_500));
     const read = requestsTo(old.bucket, "GET");
     await old.cli("backup", copy);
     expect(read.sort()).toEqual(keysOf(copy, trace, added));
@@ -219,7 +219,7 @@ describe("a backup without --files-from", () => {
 
   test("exports again if the cluster deletes a file before its download", async () => {
     const copy = copyOfBackup();
-    const { file_id } = await old.client.files.upload(bytesOf("brief", 100));
+    const { file_id } = await old.client.files.upload(seededBytes("brief", 100));
     const realFetch = fetch;
     vi.spyOn(globalThis, "fetch").mockImplementation(async (url, init) => {
       if (String(url).endsWith(file_id)) await realFetch(url, { method: "DELETE", headers: ROOT });
@@ -231,7 +231,7 @@ describe("a backup without --files-from", () => {
 
   test("skips and reports a file that is corrupted in the store", async () => {
     const copy = copyOfBackup();
-    const { file_id } = await old.client.files.upload(bytesOf("rots", 100));
+    const { file_id } = await old.client.files.upload(seededBytes("rots", 100));
     old.bucket.objects.get(old.keys().find((name) => name.includes(file_id)) ?? "")?.fill(0);
     expect((await old.cli("backup", copy)).errors).toContain(`is missing file ${file_id}, which is damaged`);
     expect(existsSync(join(copy, "files", file_id))).toBe(false);

@@ -11,8 +11,16 @@ import { expect, onTestFinished, test, vi } from "vitest";
 import { LAUNCHER } from "../../process/installation.ts";
 import { THIS_PROCESS } from "../../process/proc.ts";
 import { troika } from "../cli/in-process.ts";
-import { endsWithUs } from "../support/children.ts";
-import { addWork, backupsIn, backupsWith, deleteWork, exportIn, newCluster, newFolder } from "./support.ts";
+import { killOnExit } from "../support/children.ts";
+import {
+  addWork,
+  backupsIn,
+  backupsWith,
+  deleteWork,
+  exportIn,
+  newCluster,
+  newDirectory,
+} from "./support.ts";
 
 const WAIT = { timeout: 60_000 };
 
@@ -20,7 +28,7 @@ const WAIT = { timeout: 60_000 };
  * Starts a backup as if on another machine, and resolves when it first invokes `call` with `word` in the
  * first argument. That call blocks until the test calls `finish`.
  */
-async function otherMachine(folder: string, url: string, call: string, word: string) {
+async function otherMachine(directory: string, url: string, call: string, word: string) {
   const preload = `
     import fs from "node:fs"; import os from "node:os"; import { syncBuiltinESMExports } from "node:module";
     os.hostname = () => "another machine";
@@ -36,7 +44,9 @@ async function otherMachine(folder: string, url: string, call: string, word: str
     };
     syncBuiltinESMExports();`;
   const flags = ["--import", `data:text/javascript,${encodeURIComponent(preload)}`];
-  const child = endsWithUs(spawn(process.execPath, [...flags, ...LAUNCHER, "backup", folder, "--url", url]));
+  const child = killOnExit(
+    spawn(process.execPath, [...flags, ...LAUNCHER, "backup", directory, "--url", url]),
+  );
   onTestFinished(() => void child.kill("SIGKILL"));
   const ended = Promise.all([once(child, "exit"), text(child.stderr)]);
   await once(child.stdout, "data");
@@ -62,40 +72,40 @@ function fastClock(): (ms: number) => void {
   };
 }
 
-const signsOfLife = (folder: string): number =>
+const signsOfLife = (directory: string): number =>
   Math.max(
-    ...readdirSync(folder)
+    ...readdirSync(directory)
       .filter((name) => name.startsWith(".troika-"))
-      .map((name) => statSync(join(folder, name), { throwIfNoEntry: false })?.size ?? 0),
+      .map((name) => statSync(join(directory, name), { throwIfNoEntry: false })?.size ?? 0),
   );
 
 test("a backup waits for another machine's backup, however long it takes", async () => {
-  const [{ cli, client, url }, folder] = [await newCluster(), newFolder()];
+  const [{ cli, client, url }, directory] = [await newCluster(), newDirectory()];
   const first = await addWork(client, "first");
-  const other = await otherMachine(folder, url, "fs.promises.rename", first.file_id);
+  const other = await otherMachine(directory, url, "fs.promises.rename", first.file_id);
   await deleteWork(client, first);
   const second = await addWork(client, "second");
   const pass = fastClock();
-  let has_ended = false;
-  const own = cli("backup", folder).finally(() => {
-    has_ended = true;
+  let hasEnded = false;
+  const own = cli("backup", directory).finally(() => {
+    hasEnded = true;
   });
   await vi.waitUntil(
-    () => has_ended || readdirSync(folder).some((name) => name.includes(THIS_PROCESS)),
+    () => hasEnded || readdirSync(directory).some((name) => name.includes(THIS_PROCESS)),
     WAIT,
   );
   for (let round = 0; round < 6; round++) {
     pass(20_000);
-    const before = signsOfLife(folder);
-    await vi.waitUntil(() => has_ended || signsOfLife(folder) > before, WAIT);
+    const before = signsOfLife(directory);
+    await vi.waitUntil(() => hasEnded || signsOfLife(directory) > before, WAIT);
   }
-  expect([has_ended, await other.finish()]).toEqual([false, { code: 0, errors: expect.any(String) }]);
+  expect([hasEnded, await other.finish()]).toEqual([false, { code: 0, errors: expect.any(String) }]);
   await own;
-  expect([first, second].map((work) => backupsWith(folder, work))).toEqual([
-    [backupsIn(folder)[1]],
-    [folder],
+  expect([first, second].map((work) => backupsWith(directory, work))).toEqual([
+    [backupsIn(directory)[1]],
+    [directory],
   ]);
-  await troika("backup", "--verify", folder);
+  await troika("backup", "--verify", directory);
 });
 
 test.each([
@@ -105,24 +115,24 @@ test.each([
 ])(
   "a machine that freezes %s loses its lease on the directory, and changes nothing after it resumes",
   async (_, call, word) => {
-    const [{ cli, client, url }, folder] = [await newCluster(), newFolder()];
+    const [{ cli, client, url }, directory] = [await newCluster(), newDirectory()];
     const first = await addWork(client, "first");
-    await cli("backup", folder);
-    const other = await otherMachine(folder, url, call, word);
+    await cli("backup", directory);
+    const other = await otherMachine(directory, url, call, word);
     other.child.kill("SIGSTOP");
     const second = await addWork(client, "second");
-    const [pass, before] = [fastClock(), readdirSync(folder).filter((name) => name.includes("lease"))];
-    const own = cli("backup", folder);
+    const [pass, before] = [fastClock(), readdirSync(directory).filter((name) => name.includes("lease"))];
+    const own = cli("backup", directory);
     await vi.waitUntil(() => {
-      if (!readdirSync(folder).some((name) => before.includes(name))) return true;
+      if (!readdirSync(directory).some((name) => before.includes(name))) return true;
       pass(20_000);
       return false;
     }, WAIT);
     await own;
     await deleteWork(client, second);
-    const saved = backupsIn(folder).map(exportIn);
+    const saved = backupsIn(directory).map(exportIn);
     expect(await other.finish()).toEqual({ code: 1, errors: expect.stringContaining("has taken over") });
-    expect(backupsIn(folder).map(exportIn)).toEqual(saved);
-    expect([first, second].map((work) => backupsWith(folder, work).length)).toEqual([2, 1]);
+    expect(backupsIn(directory).map(exportIn)).toEqual(saved);
+    expect([first, second].map((work) => backupsWith(directory, work).length)).toEqual([2, 1]);
   },
 );

@@ -2,11 +2,11 @@ import { execFileSync, spawnSync } from "node:child_process";
 import { mkdirSync, statfsSync, writeFileSync } from "node:fs";
 import { dirname } from "node:path";
 import type { TestContext } from "vitest";
-import { newFolder } from "./support.ts";
+import { newDirectory } from "./support.ts";
 
 /** Mounts a tmpfs of the given size for this test. Skips the test if mounting isn't permitted. */
 export function smallDisk(context: TestContext, bytes: number): string {
-  const disk = newFolder();
+  const disk = newDirectory();
   mkdirSync(disk);
   const { status } = spawnSync("mount", ["-t", "tmpfs", "-o", `size=${bytes},mode=700`, "none", disk]);
   context.skip(status !== 0, "this user may not mount a disk");
@@ -14,8 +14,8 @@ export function smallDisk(context: TestContext, bytes: number): string {
   return disk;
 }
 
-/** Fills the disk by writing a file at `path`, leaving `free_bytes` available. */
-export function fillUp(path: string, free_bytes = 0): void {
+/** Fills the disk by writing a file at `path`, leaving `freeBytes` available. */
+export function fillUp(path: string, freeBytes = 0): void {
   const { bavail, bsize } = statfsSync(dirname(path));
-  writeFileSync(path, Buffer.alloc(Math.max(0, bavail * bsize - free_bytes)));
+  writeFileSync(path, Buffer.alloc(Math.max(0, bavail * bsize - freeBytes)));
 }

@@ -16,18 +16,18 @@ import { type Client, createClient, type StoredFile } from "../../src/client/ind
 import type { FileRecord } from "../../src/state-machine/file-records.ts";
 import { troika } from "../cli/in-process.ts";
 import { ready, startCluster } from "../cluster/harness.ts";
-import { bytesOf, leaseOf, sha256Of } from "../files/support.ts";
+import { seededBytes, registerAndPull, sha256Of } from "../files/support.ts";
 import { startMemoryBucket } from "../support/memory-bucket.ts";
 
-export function newFolder(): string {
+export function newDirectory(): string {
   const root = mkdtempSync(join(tmpdir(), "troika-backups-"));
   onTestFinished(() => rmSync(root, { recursive: true }));
   return join(root, "my backup");
 }
 
-export function copyOf(folder: string): string {
-  const copy = newFolder();
-  cpSync(folder, copy, { recursive: true });
+export function copyOf(directory: string): string {
+  const copy = newDirectory();
+  cpSync(directory, copy, { recursive: true });
   return copy;
 }
 
@@ -56,16 +56,16 @@ export interface Work extends StoredFile {
 /** Submits a task with one file. */
 export async function addWork(client: Client, seed: string, bytes = 3_000): Promise<Work> {
   await client.circuits.put("blocks", { system: "external" });
-  const trace = await client.files.upload(bytesOf(seed, bytes));
+  const trace = await client.files.upload(seededBytes(seed, bytes));
   const { task_id } = await client.tasks.submit("blocks", { input: { seed }, files: { trace } });
   return { ...trace, task_id };
 }
 
 /** Completes the first waiting task with a result that is a file. */
 export async function proveNext(client: Client, seed: string) {
-  const lease = await leaseOf(client, "blocks");
+  const lease = await registerAndPull(client, "blocks");
   if (lease === undefined) throw new Error("no task waits");
-  const bytes = bytesOf(seed, 500);
+  const bytes = seededBytes(seed, 500);
   const result = await client.files.upload(bytes);
   await client.workers.complete(lease.lease_id, { worker_id: "blocks", proof: result });
   return { task_id: lease.task_id, result, bytes };
@@ -86,22 +86,22 @@ export async function deleteWork({ tasks }: Client, { task_id }: Work): Promise<
  * Lists the directories that contain a backup: the current one, its generations from newest to oldest, then
  * any set aside.
  */
-export function backupsIn(folder: string): readonly string[] {
+export function backupsIn(directory: string): readonly string[] {
   const below = (parent: string) =>
     (existsSync(parent) ? readdirSync(parent) : []).map((name) => join(parent, name));
   const all = [
-    folder,
-    ...below(join(folder, "generations")).reverse(),
-    ...below(folder).filter((path) => /earlier-[^/]*$/.test(path)),
+    directory,
+    ...below(join(directory, "generations")).reverse(),
+    ...below(directory).filter((path) => /earlier-[^/]*$/.test(path)),
   ];
   return all.filter((path) => existsSync(join(path, "backup.jsonl")));
 }
 
-export const exportIn = (folder: string): string => readFileSync(join(folder, "backup.jsonl"), "utf8");
+export const exportIn = (directory: string): string => readFileSync(join(directory, "backup.jsonl"), "utf8");
 
 /** Returns the IDs of the export's files that are present in the backup and have the right hash. */
-export function intactFilesIn(folder: string): readonly string[] {
-  const lines = exportIn(folder)
+export function intactFilesIn(directory: string): readonly string[] {
+  const lines = exportIn(directory)
     .trim()
     .split("\n")
     .map((line) => JSON.parse(line));
@@ -109,7 +109,7 @@ export function intactFilesIn(folder: string): readonly string[] {
     type === "file" && record.state === "complete" ? record : [],
   );
   return files.flatMap(({ file_id, parts, sha256 }) => {
-    const paths = parts.map((tag, part) => join(folder, "files", file_id, `${part}.${tag}`));
+    const paths = parts.map((tag, part) => join(directory, "files", file_id, `${part}.${tag}`));
     return paths.every(existsSync) &&
       sha256Of(Buffer.concat(paths.map((path) => readFileSync(path)))) === sha256
       ? file_id
@@ -117,14 +117,14 @@ export function intactFilesIn(folder: string): readonly string[] {
   });
 }
 
-export function backupsWith(folder: string, { task_id, file_id }: Work): readonly string[] {
-  return backupsIn(folder).filter(
+export function backupsWith(directory: string, { task_id, file_id }: Work): readonly string[] {
+  return backupsIn(directory).filter(
     (path) => exportIn(path).includes(`"task_id":"${task_id}"`) && intactFilesIn(path).includes(file_id),
   );
 }
 
-export function firstPartIn(folder: string, { file_id }: Pick<StoredFile, "file_id">): string {
-  return join(folder, "files", file_id, readdirSync(join(folder, "files", file_id))[0] ?? "");
+export function firstPartIn(directory: string, { file_id }: Pick<StoredFile, "file_id">): string {
+  return join(directory, "files", file_id, readdirSync(join(directory, "files", file_id))[0] ?? "");
 }
 
 export function flipBit(path: string, at = 0): void {
@@ -134,11 +134,11 @@ export function flipBit(path: string, at = 0): void {
 }
 
 /** Strips a backup down to what releases wrote before manifests were introduced. */
-export function asOfOlderRelease(folder: string): string {
-  for (const name of readdirSync(folder))
+export function convertToLegacyBackup(directory: string): string {
+  for (const name of readdirSync(directory))
     if (!["backup.jsonl", "founding.json", "files"].includes(name))
-      rmSync(join(folder, name), { recursive: true });
-  return folder;
+      rmSync(join(directory, name), { recursive: true });
+  return directory;
 }
 
 /**
@@ -157,7 +157,7 @@ export function interceptRequests(
 }
 
 /** Simulates a file system without hard links for the rest of the test. */
-export function refuseHardLinks(): void {
+export function disableHardLinks(): void {
   const spy = vi.spyOn(fs, "linkSync").mockImplementation(() => {
     throw Object.assign(new Error("EPERM"), { code: "EPERM", syscall: "link" });
   });
@@ -176,7 +176,7 @@ export async function at<Result>(time: string | number, action: () => Promise<Re
 }
 
 /** Sets the clock of this process while `action` runs. */
-export async function onMachineAt<Result>(time: string, action: () => Promise<Result>): Promise<Result> {
+export async function withLocalTime<Result>(time: string, action: () => Promise<Result>): Promise<Result> {
   const { Date: real } = globalThis;
   const offset = new Date(time).getTime() - Date.now();
   class Shifted extends real {

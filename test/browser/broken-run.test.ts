@@ -35,18 +35,23 @@ describe.skipIf(browserMissing() !== undefined)("the dashboard of a run with a b
       worker_id: "gpu",
       circuits: [await client.circuits.get("range")],
     });
-    const worker_id = "gpu.block";
-    await client.workers.register({ ...pool, worker_id, circuits });
+    const workerId = "gpu.block";
+    await client.workers.register({ ...pool, worker_id: workerId, circuits });
     for (let n = 1; n <= 14; n++) {
-      const [{ lease_id = "" } = {}] = await client.workers.pull(worker_id, {
+      const [{ lease_id = "" } = {}] = await client.workers.pull(workerId, {
         boot_id: "1",
         max: 1,
         wait: 5,
       });
-      const failure = { worker_id, error_code: "exit-65", message: "no CUDA device", retryable: false };
+      const failure = {
+        worker_id: workerId,
+        error_code: "exit-65",
+        message: "no CUDA device",
+        retryable: false,
+      };
       if (n <= 3)
         await client.workers.complete(lease_id, {
-          worker_id,
+          worker_id: workerId,
           proof: await client.files.upload(Buffer.from("1")),
         });
       else if (n <= 13) await client.workers.fail(lease_id, failure);

@@ -28,32 +28,38 @@ describe.skipIf(browserMissing() !== undefined)("dashboard controls", () => {
   });
 
   const click = (name: string) => page.getByRole("button", { name, exact: true }).click();
-  const pull = (worker_id: string) => client.workers.pull(worker_id, { boot_id: "boot", max: 1, wait: 0 });
+  const pull = (workerId: string) => client.workers.pull(workerId, { boot_id: "boot", max: 1, wait: 0 });
   const submit = async (data: string, options: object = {}) =>
     (await client.tasks.submit("noop", { data, ...options })).task_id;
 
   async function connect(
-    worker_id: string,
+    workerId: string,
     circuit: string,
     labels: Record<string, string> = {},
   ): Promise<void> {
     const circuits = [await client.circuits.get(circuit)];
-    await client.workers.register({ worker_id, boot_id: "boot", max_concurrent_tasks: 4, circuits, labels });
+    await client.workers.register({
+      worker_id: workerId,
+      boot_id: "boot",
+      max_concurrent_tasks: 4,
+      circuits,
+      labels,
+    });
   }
 
   test("a warning about workers does not offer to wake the idle cluster", async () => {
-    const task_id = await submit("alone");
+    const taskId = await submit("alone");
     await eventually("the cluster is idle", async () => (await client.overview()).asleep);
     await page.goto("/dashboard");
     await page.getByRole("heading", { name: "No worker for noop" }).waitFor();
     await page.getByRole("button", { name: "Idle" }).waitFor();
     expect(await page.getByRole("button", { name: "Wake it" }).count()).toBe(0);
-    await client.tasks.cancel(task_id);
+    await client.tasks.cancel(taskId);
   });
 
   test("pausing and resuming a circuit is reflected in its task, the overview and the log", async () => {
     await connect("one", "noop");
-    const task_id = await submit("paused");
+    const taskId = await submit("paused");
     await page.goto("/dashboard#/circuits");
     const row = page.locator("[data-circuit=noop]");
     await row.filter({ hasText: /Active.*1 waiting.*oldest.*0 proving.*1 worker.*4 slots/ }).waitFor();
@@ -62,13 +68,13 @@ describe.skipIf(browserMissing() !== undefined)("dashboard controls", () => {
     await row.getByText("Paused").waitFor();
     expect(await pull("one")).toEqual([]);
     await row.getByText("1 waiting").click();
-    await page.locator("[data-task]", { hasText: "circuit paused" }).getByTitle(task_id).click();
+    await page.locator("[data-task]", { hasText: "circuit paused" }).getByTitle(taskId).click();
     await page.getByText("The circuit noop is paused.").waitFor();
     await page.goto("/dashboard#/");
     await page.getByRole("link", { name: "noop is paused" }).click();
     await click("Resume");
     await row.getByText("Active").waitFor();
-    expect(await pull("one")).toMatchObject([{ task_id }]);
+    expect(await pull("one")).toMatchObject([{ task_id: taskId }]);
     await page.goto("/dashboard#/log?kind=circuit");
     await page.locator(".log", { hasText: /noop was resumed.*noop was paused/ }).waitFor();
   });
@@ -144,22 +150,26 @@ describe.skipIf(browserMissing() !== undefined)("dashboard controls", () => {
   test("the timeline doesn't count a machine failure as an attempt, and the chart shows the failed task", async () => {
     await connect("one", "noop");
     await connect("two", "noop");
-    const task_id = await submit("fails", { max_attempts: 1 });
-    for (const [worker_id, cause] of [
+    const taskId = await submit("fails", { max_attempts: 1 });
+    for (const [workerId, cause] of [
       ["one", "machine"],
       ["two", "task"],
     ] as const) {
-      const [lease] = await client.workers.pull(worker_id, { boot_id: "boot", max: 1, wait: 10 });
-      await client.workers.fail(lease?.lease_id ?? "", { worker_id, error_code: "out-of-memory", cause });
+      const [lease] = await client.workers.pull(workerId, { boot_id: "boot", max: 1, wait: 10 });
+      await client.workers.fail(lease?.lease_id ?? "", {
+        worker_id: workerId,
+        error_code: "out-of-memory",
+        cause,
+      });
       if (cause !== "machine") continue;
       await page.goto("/dashboard#/log");
       await page.getByText("is back in the queue: one reported “out-of-memory”").waitFor();
       await page.goto("/dashboard#/");
       await page.getByText("A worker reported “out-of-memory”").waitFor();
       await page.getByRole("link", { name: "1 noop task needs another attempt" }).click();
-      await page.getByTitle(task_id).waitFor();
+      await page.getByTitle(taskId).waitFor();
     }
-    await page.goto(`/dashboard#/tasks/${task_id}`);
+    await page.goto(`/dashboard#/tasks/${taskId}`);
     expect(await page.locator(".timeline").textContent()).toMatch(
       /one failed after .* because of its machine; this does not count as an attempt/,
     );
@@ -169,18 +179,18 @@ describe.skipIf(browserMissing() !== undefined)("dashboard controls", () => {
   });
 
   test("the search finds a task by the id that lists show, and a worker whose name looks like one", async () => {
-    const task_id = await submit("wanted");
+    const taskId = await submit("wanted");
     await connect("c0ffee123456", "range");
     await page.goto("/dashboard#/tasks");
-    const short = (await page.getByTitle(task_id).textContent()) ?? "";
+    const short = (await page.getByTitle(taskId).textContent()) ?? "";
     const search = async (text: string): Promise<void> => {
       await page.getByRole("searchbox").fill(text);
       await page.keyboard.press("Enter");
     };
-    for (const text of [short, short.replace("…", "...").toUpperCase(), task_id.slice(-10)]) {
+    for (const text of [short, short.replace("…", "...").toUpperCase(), taskId.slice(-10)]) {
       await search(` ${text} `);
       await page.getByText(`Id: ${text}`).waitFor();
-      expect(await page.locator("[data-task]").getAttribute("data-task")).toBe(task_id);
+      expect(await page.locator("[data-task]").getAttribute("data-task")).toBe(taskId);
     }
     await search("c0ffee123456");
     await page.getByRole("heading", { name: "c0ffee123456" }).waitFor();
@@ -197,7 +207,7 @@ describe.skipIf(browserMissing() !== undefined)("dashboard controls", () => {
       if (passed < 7) await route.fulfill({ json: { items: [], next_cursor: String(1e9 + passed + 1) } });
       else await route.continue();
     });
-    for (const [text, task_id] of [
+    for (const [text, taskId] of [
       [uuid, ordered],
       [`status:pending name:${name}`, long],
       [name, long],
@@ -205,7 +215,7 @@ describe.skipIf(browserMissing() !== undefined)("dashboard controls", () => {
       await page.goto("/dashboard#/");
       await page.getByRole("searchbox").fill(text);
       await page.keyboard.press("Enter");
-      expect(await page.locator("[data-task]").getAttribute("data-task")).toBe(task_id);
+      expect(await page.locator("[data-task]").getAttribute("data-task")).toBe(taskId);
     }
     await page.locator("[data-task] input").check();
     await page.getByText("1 task selected").waitFor();
@@ -223,7 +233,7 @@ describe.skipIf(browserMissing() !== undefined)("dashboard controls", () => {
 
   test("finished tasks can be deleted individually, by selection or by filter, but unfinished ones can't", async () => {
     const [open, ...ended] = await Promise.all([..."abcde"].map((data) => submit(data, { tags: ["old"] })));
-    await Promise.all(ended.map((task_id) => client.tasks.cancel(task_id)));
+    await Promise.all(ended.map((taskId) => client.tasks.cancel(taskId)));
     await page.goto(`/dashboard#/tasks/${ended[0]}`);
     await click("Delete");
     await click("Delete the task");
@@ -262,18 +272,18 @@ describe.skipIf(browserMissing() !== undefined)("dashboard controls", () => {
   });
 
   test("a machine's workers are grouped under one row and removed together", async () => {
-    const pool_id = "gpu-2";
-    await connect(pool_id, "range", { pool_id, host: "rack-7" });
-    await connect("gpu-2.blocks", "semaphore", { pool_id, gpu_devices: "0,1" });
+    const poolId = "gpu-2";
+    await connect(poolId, "range", { pool_id: poolId, host: "rack-7" });
+    await connect("gpu-2.blocks", "semaphore", { pool_id: poolId, gpu_devices: "0,1" });
     await page.goto("/dashboard#/provers");
-    const row = page.locator("tr:not(.of-pool)", { hasText: pool_id });
+    const row = page.locator("tr:not(.of-pool)", { hasText: poolId });
     expect(await row.textContent()).toContain("0 of 8 busy");
     expect(await page.locator(".of-pool").last().textContent()).toMatch(/semaphore.*on GPU 0,1/);
     await row.getByRole("button", { name: "Remove" }).click();
     await page.getByRole("dialog").getByRole("button", { name: "Remove" }).click();
     await page.getByText("gpu-2 was removed").waitFor();
     const { items } = await client.workers.list();
-    expect(items.filter(({ worker_id }) => worker_id.startsWith(pool_id))).toEqual([]);
+    expect(items.filter(({ worker_id }) => worker_id.startsWith(poolId))).toEqual([]);
   });
 
   test("other views load lazily, and offer a reload if loading fails", async () => {

@@ -22,11 +22,11 @@ describe.skipIf(browserMissing() !== undefined)("a failover from the dashboard",
    * The pool's results are held until this resolves, so that they can't all arrive before the page stops the
    * leader.
    */
-  const failed_over = Promise.withResolvers<void>();
+  const failedOver = Promise.withResolvers<void>();
 
   beforeAll(async () => {
     const holding: typeof fetch = async (url, init) => {
-      if (String(url).includes("/complete")) await failed_over.promise;
+      if (String(url).includes("/complete")) await failedOver.promise;
       return fetch(url, init);
     };
     stage = await openStage({ pool: "pool-a", slots: 2, fetch: holding, variables: { SLEEP_AFTER_MS: "0" } });
@@ -41,7 +41,7 @@ describe.skipIf(browserMissing() !== undefined)("a failover from the dashboard",
   }
 
   test("the page shows the newly elected leader and its term", async () => {
-    onTestFinished(() => failed_over.resolve());
+    onTestFinished(() => failedOver.resolve());
     const { cluster } = stage;
     stopped = await leaderOf(cluster);
     const { term = 0 } = await overview();
@@ -80,13 +80,13 @@ describe.skipIf(browserMissing() !== undefined)("a failover from the dashboard",
     await expect
       .poll(() => page.locator(".drill").textContent(), { timeout: PROOF_MS_MAX })
       .toMatch(/in progress\. The new leader has accepted (it|both|all \d+)\./);
-    for (const task_id of tasks) {
+    for (const taskId of tasks) {
       await eventually(
         "the task is completed",
-        async () => (await taskOf(stage.cluster, task_id)).status === "completed",
+        async () => (await taskOf(stage.cluster, taskId)).status === "completed",
         PROOF_MS_MAX,
       );
-      expect(await attemptsOf(stage.cluster, task_id)).toHaveLength(1);
+      expect(await attemptsOf(stage.cluster, taskId)).toHaveLength(1);
     }
     await page.goto(`/dashboard#/tasks/${tasks[0]}`);
     await page.locator(".timeline li", { hasText: "Attempt 1" }).getByText("proved in").waitFor();

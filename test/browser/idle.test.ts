@@ -14,11 +14,11 @@ describe.skipIf(browserMissing() !== undefined)("the dashboard of an idle cluste
   let stage: Stage;
   let seen: Visit;
   let page: Page;
-  let task_id: string;
+  let taskId: string;
 
   beforeAll(async () => {
     stage = await openStage({ variables: { SLEEP_AFTER_MS: "300" } });
-    task_id = await submitTask(stage.cluster, { delay_ms: 86_400_000 });
+    taskId = await submitTask(stage.cluster, { delay_ms: 86_400_000 });
     seen = await visit(stage.browser, stage.cluster.url);
     page = seen.page;
     await page.clock.install();
@@ -52,7 +52,7 @@ describe.skipIf(browserMissing() !== undefined)("the dashboard of an idle cluste
     "log",
     "submit",
   ])("it stays idle for five minutes with the view #/%s open", async (view) => {
-    await page.goto(`/dashboard#/${view.replace("{id}", task_id)}`);
+    await page.goto(`/dashboard#/${view.replace("{id}", taskId)}`);
     await eventually("the cluster is idle", async () => (await overview()).asleep);
     await pass(5_000);
     const { term, applied_index } = await overview();

@@ -22,16 +22,21 @@ test.skipIf(browserMissing() !== undefined)(
     const circuits = [await client.circuits.get("noop")];
     const { task_id } = await client.tasks.submit("noop", { data: "evicts" });
     await client.tasks.submit("noop", { data: "next" });
-    async function take(worker_id: string) {
-      await client.workers.register({ worker_id, boot_id: "boot", max_concurrent_tasks: 1, circuits });
-      return (await client.workers.pull(worker_id, { boot_id: "boot", max: 1, wait: 0 }))[0];
+    async function take(workerId: string) {
+      await client.workers.register({
+        worker_id: workerId,
+        boot_id: "boot",
+        max_concurrent_tasks: 1,
+        circuits,
+      });
+      return (await client.workers.pull(workerId, { boot_id: "boot", max: 1, wait: 0 }))[0];
     }
     for (let nth = 0; nth < 10; nth++) {
-      const worker_id = `spot-${nth}`;
-      const lease = await take(worker_id);
+      const workerId = `spot-${nth}`;
+      const lease = await take(workerId);
       expect(lease?.task_id).toBe(task_id);
-      await client.workers.drain(worker_id);
-      await client.workers.release(lease?.lease_id ?? "", { worker_id });
+      await client.workers.drain(workerId);
+      await client.workers.release(lease?.lease_id ?? "", { worker_id: workerId });
     }
     expect(await take("steady")).toMatchObject({ input: { data: "next" } });
 

@@ -4,8 +4,8 @@
  */
 import type { Page } from "playwright-core";
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from "vitest";
-import type { CircuitAnswer } from "../../src/api/circuits.ts";
-import type { List, TaskAnswer } from "../../src/api/tasks.ts";
+import type { CircuitResponse } from "../../src/api/circuits.ts";
+import type { List, TaskResponse } from "../../src/api/tasks.ts";
 import { attemptsOf, taskOf } from "../cluster/provers.ts";
 import { browserMissing } from "./browser.ts";
 import { faultlessVisit } from "./faultless-visit.ts";
@@ -56,7 +56,7 @@ describe.skipIf(browserMissing() !== undefined)("the dashboard with a worker", (
   });
 
   test("every built-in circuit is tested here", async () => {
-    const { items } = (await stage.cluster.json<List<CircuitAnswer>>("/api/v1/circuits")).body;
+    const { items } = (await stage.cluster.json<List<CircuitResponse>>("/api/v1/circuits")).body;
     expect(items.map(({ name }) => name).toSorted()).toEqual(CIRCUITS.toSorted());
   });
 
@@ -67,12 +67,12 @@ describe.skipIf(browserMissing() !== undefined)("the dashboard with a worker", (
       await page.goto(`/dashboard#/submit/${circuit}`);
       await page.getByRole("button", { name: "Fill in an example" }).click();
       await page.getByRole("button", { name: "Prove", exact: true }).click();
-      const task_id = await completed();
-      proved.set(circuit, task_id);
-      const { created_index } = await taskOf(stage.cluster, task_id);
-      const ended_index = (await attemptsOf(stage.cluster, task_id)).at(-1)?.ended_index;
+      const taskId = await completed();
+      proved.set(circuit, taskId);
+      const { created_index } = await taskOf(stage.cluster, taskId);
+      const endedIndex = (await attemptsOf(stage.cluster, taskId)).at(-1)?.ended_index;
       const timeline = page.locator(".timeline");
-      for (const index of [created_index, ended_index])
+      for (const index of [created_index, endedIndex])
         await timeline.getByText(`log entry ${index?.toLocaleString("en")}, on 3 of 3 replicas`).waitFor();
       await timeline.getByRole("link", { name: "pool-a" }).first().waitFor();
     },
@@ -102,7 +102,7 @@ describe.skipIf(browserMissing() !== undefined)("the dashboard with a worker", (
     // Simulate a server that returns another task's proof.
     await page.route(`**/api/v1/tasks/${own}?*`, async (route) => {
       const response = await route.fetch();
-      const task = (await response.json()) as TaskAnswer;
+      const task = (await response.json()) as TaskResponse;
       await route.fulfill({ response, json: { ...task, circuit, proof, public_inputs } });
     });
     await openProved("merkle");

@@ -4,24 +4,24 @@
  */
 import { afterAll, afterEach, beforeAll, describe, expect, test } from "vitest";
 import type { Overview } from "../../src/api/overview.ts";
-import { settled } from "../cluster/harness.ts";
+import { waitUntilApplied } from "../cluster/harness.ts";
 import { submitTask, TestProver } from "../cluster/provers.ts";
 import { browserMissing, type Visit, visit } from "./browser.ts";
-import { offeredChanges } from "./offers.ts";
+import { enabledActions } from "./offers.ts";
 import { openStage, type Stage } from "./stage.ts";
 
 describe.skipIf(browserMissing() !== undefined)("the dashboard without a quorum", () => {
   let stage: Stage;
   let seen: Visit;
-  let task_id: string;
+  let taskId: string;
 
   beforeAll(async () => {
     stage = await openStage();
     const { cluster } = stage;
-    task_id = await submitTask(cluster);
+    taskId = await submitTask(cluster);
     await new TestProver(cluster, "prover-1").register({ circuits: [] });
     // Make sure that the surviving replica has applied both writes.
-    await settled(cluster);
+    await waitUntilApplied(cluster);
     seen = await visit(stage.browser, cluster.url);
   });
   afterAll(() => stage?.close());
@@ -47,7 +47,7 @@ describe.skipIf(browserMissing() !== undefined)("the dashboard without a quorum"
     await page.getByRole("cell", { name: "Waiting" }).waitFor();
     await page.getByRole("link", { name: "Workers", exact: true }).click();
     await page.getByRole("cell", { name: "prover-1" }).first().waitFor();
-    expect(await offeredChanges(page, "provers/prover-1", `tasks/${task_id}`)).toEqual([]);
+    expect(await enabledActions(page, "provers/prover-1", `tasks/${taskId}`)).toEqual([]);
     await page.locator(".timeline").getByText("on 1 replica; 2 do not respond").waitFor();
   });
 
@@ -56,8 +56,8 @@ describe.skipIf(browserMissing() !== undefined)("the dashboard without a quorum"
     await stage.cluster.fault("coordinator-1", "start");
     await seen.page.getByRole("heading", { name: "cannot tolerate another failure" }).waitFor();
     // The check that found no actions in the previous test must find them now.
-    expect(await offeredChanges(seen.page, `tasks/${task_id}`)).toEqual(
-      expect.arrayContaining(["provers: Drain", "submit/merkle: Prove", `tasks/${task_id}: Cancel`]),
+    expect(await enabledActions(seen.page, `tasks/${taskId}`)).toEqual(
+      expect.arrayContaining(["provers: Drain", "submit/merkle: Prove", `tasks/${taskId}: Cancel`]),
     );
   });
 

@@ -7,7 +7,7 @@ const CHANGES =
   /^(prove|cancel|delete|pause|resume|retry|start now|drain|remove|stop the leader|transfer leadership|write a checkpoint)/i;
 
 /** Lists the enabled buttons that modify the cluster, across the standard views and those in `more`. */
-export async function offeredChanges(page: Page, ...more: readonly string[]): Promise<readonly string[]> {
+export async function enabledActions(page: Page, ...more: readonly string[]): Promise<readonly string[]> {
   const offered: string[] = [];
   for (const view of [...VIEWS, ...more]) {
     // Start from a blank page, so that nothing remains of the previous view.

@@ -21,16 +21,18 @@ test.skipIf(browserMissing() !== undefined)(
 
 describe.skipIf(browserMissing() !== undefined)("the dashboard of a single-replica cluster", () => {
   let stage: Stage;
-  let task_id: string;
+  let taskId: string;
   beforeAll(async () => {
     stage = await openStage({ variables: { REPLICAS: "1", FAULTS: "off", BENCH: "on" } });
-    ({ task_id } = await createClient({ url: stage.cluster.url }).tasks.submit("noop", { data: "alone" }));
+    ({ task_id: taskId } = await createClient({ url: stage.cluster.url }).tasks.submit("noop", {
+      data: "alone",
+    }));
   });
   afterAll(() => stage?.close());
 
   test("a task's page mentions the missing worker only once, and no page offers a leadership transfer", async () => {
     const { page } = await faultlessVisit(stage);
-    await page.goto(`/dashboard#/tasks/${task_id}`);
+    await page.goto(`/dashboard#/tasks/${taskId}`);
     await page.getByRole("link", { name: "Connect a worker", exact: true }).waitFor();
     await page.getByRole("button", { name: "Cancel" }).waitFor();
     expect

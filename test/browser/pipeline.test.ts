@@ -33,7 +33,7 @@ describe.skipIf(browserMissing() !== undefined)("a pipeline on the dashboard", (
   });
 
   /** Submits a tree. Its first leaf is completed, the second has failed, and the third is half proved. */
-  async function tree(leaves: number, fan_in: number): Promise<{ root: string; failed: string }> {
+  async function tree(leaves: number, fanIn: number): Promise<{ root: string; failed: string }> {
     const submit = async (circuit: string, afters: readonly object[]): Promise<string[]> => {
       const ids: string[] = [];
       for (let at = 0; at < afters.length; at += 500) {
@@ -49,8 +49,8 @@ describe.skipIf(browserMissing() !== undefined)("a pipeline on the dashboard", (
     };
     let level = await submit("block-range", new Array(leaves).fill({}));
     while (level.length > 1) {
-      const parts = Array.from({ length: Math.ceil(level.length / fan_in) }, (_, nth) =>
-        level.slice(nth * fan_in, (nth + 1) * fan_in).map((id, at) => [`part-${at}`, id]),
+      const parts = Array.from({ length: Math.ceil(level.length / fanIn) }, (_, nth) =>
+        level.slice(nth * fanIn, (nth + 1) * fanIn).map((id, at) => [`part-${at}`, id]),
       );
       level = await submit("aggregate", parts.map(Object.fromEntries));
     }

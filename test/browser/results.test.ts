@@ -4,7 +4,7 @@ import { afterAll, beforeAll, beforeEach, describe, expect, test } from "vitest"
 import { type Client, createClient } from "../../src/client/index.ts";
 import { systemCapabilities } from "../../src/proofs/systems/index.ts";
 import { recorded, SCHEMES } from "../circuits/index.ts";
-import { bytesOf, leaseOf } from "../files/support.ts";
+import { seededBytes, registerAndPull } from "../files/support.ts";
 import { browserMissing } from "./browser.ts";
 import { faultlessVisit } from "./faultless-visit.ts";
 import { openStage, type Stage } from "./stage.ts";
@@ -30,7 +30,7 @@ describe.skipIf(browserMissing() !== undefined)("results on the dashboard", () =
     circuit: string,
     result: { proof: unknown; public_inputs?: unknown },
   ): Promise<void> {
-    const lease = await leaseOf(client, circuit, ["files", ...systemCapabilities]);
+    const lease = await registerAndPull(client, circuit, ["files", ...systemCapabilities]);
     // The prover reports a duration that is longer than the entire attempt.
     await client.workers.complete(lease?.lease_id ?? "", {
       worker_id: circuit,
@@ -104,8 +104,8 @@ describe.skipIf(browserMissing() !== undefined)("results on the dashboard", () =
 
   test("an external result is listed with the task's files, and is never labeled as verified", async () => {
     await client.circuits.put("stark", { system: "external" });
-    const input = await client.files.upload(bytesOf("input", 3_000));
-    const result = await client.files.upload(bytesOf("result", 15_000));
+    const input = await client.files.upload(seededBytes("input", 3_000));
+    const result = await client.files.upload(seededBytes("result", 15_000));
     const { task_id } = await client.tasks.submit("stark", {
       input: {},
       files: { block: { file_id: input.file_id } },

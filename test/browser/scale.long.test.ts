@@ -22,7 +22,7 @@ describe.skipIf(browserMissing() !== undefined)("the dashboard of a large cluste
   let seen: Visit;
   let page: Page;
   /** The ID of a task that is leased to a worker. */
-  let task_id: string;
+  let taskId: string;
 
   async function submit(tags: readonly string[], first = 0, length = 1): Promise<void> {
     const items = Array.from({ length }, (_, nth) => {
@@ -50,7 +50,7 @@ describe.skipIf(browserMissing() !== undefined)("the dashboard of a large cluste
     const [failing, proving, ...others] = await busy.take(4);
     if (failing === undefined || proving === undefined) throw new Error("the prover got no tasks");
     await busy.fail(failing.lease_id, { retryable: false });
-    task_id = proving.task_id;
+    taskId = proving.task_id;
     await busy.heartbeat([proving, ...others].map(({ lease_id }) => lease_id));
   }, 180_000);
   afterAll(() => stage?.close());
@@ -85,7 +85,7 @@ describe.skipIf(browserMissing() !== undefined)("the dashboard of a large cluste
     "while the cluster is busy, the view #/%s sends at most two requests every two seconds",
     async (view) => {
       await page.clock.install();
-      await open(view.replace("{id}", task_id));
+      await open(view.replace("{id}", taskId));
       const now = () => page.evaluate(() => Date.now());
       const [began, before] = [await now(), seen.requests.length];
       for (let passed = 0; passed < WATCHED_MS; passed += STEP_MS) {

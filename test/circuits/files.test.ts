@@ -8,7 +8,7 @@ import { wtns } from "snarkjs";
 import { afterAll, describe, expect, test } from "vitest";
 import { listedSignals, symbolSignals } from "../../cli/circuits/signals.ts";
 import { readSignals } from "../../src/proofs/signal-input.ts";
-import { BadFile, readProvingKey, witnessIn } from "../../worker-sim/prover/files/binary-files.ts";
+import { BadFile, readProvingKey, parseWitness } from "../../worker-sim/prover/files/binary-files.ts";
 import { type Calculator, loadCalculator } from "../../worker-sim/prover/calculator/calculator.ts";
 import {
   initialMemoryBytes,
@@ -16,12 +16,12 @@ import {
 } from "../../worker-sim/prover/calculator/calculator-code.ts";
 import { CIRCUITS, circuitFiles, recorded, SCHEMES } from "./index.ts";
 
-const folder = mkdtempSync(join(tmpdir(), "troika-files-"));
-afterAll(() => rmSync(folder, { recursive: true }));
+const directory = mkdtempSync(join(tmpdir(), "troika-files-"));
+afterAll(() => rmSync(directory, { recursive: true }));
 
 function written(content: string | Buffer): string {
-  writeFileSync(join(folder, "file"), content);
-  return join(folder, "file");
+  writeFileSync(join(directory, "file"), content);
+  return join(directory, "file");
 }
 
 /**
@@ -35,10 +35,10 @@ async function calculatorOf(path: string, early = false): Promise<Calculator> {
 
 test.each(SCHEMES)("the key and witness for $protocol on $curve match snarkjs", async (scheme) => {
   const { zkey, wasm } = circuitFiles("shapes", scheme);
-  const { vk_alphabeta_12: _, ...verifying_key } = recorded("shapes", scheme).verifying_key;
+  const { vk_alphabeta_12: _, ...verifyingKey } = recorded("shapes", scheme).verifying_key;
   const { order, witness_size, calculate } = await calculatorOf(wasm);
   const { bytes, domain, ...header } = await readProvingKey(zkey);
-  expect(header).toEqual({ verifying_key, order, witness_size });
+  expect(header).toEqual({ verifying_key: verifyingKey, order, witness_size });
   expect([bytes, Number.isInteger(Math.log2(domain))]).toEqual([readFileSync(zkey).length, true]);
   const file = { type: "mem" as const, data: new Uint8Array() };
   await wtns.calculate(CIRCUITS.shapes.input, wasm, file);
@@ -83,7 +83,7 @@ describe("the faster exponentiation", () => {
     for (const exponent of [...powers, ...powers.map((n) => n - 1n), 2n ** 248n + 1n, order - 1n]) {
       for (const base of [0n, 2n, order - 3n]) {
         const witness = calculate(readSignals({ base: String(base), exponent: String(exponent) }, "input"));
-        expect(witnessIn(witness, 1).public_inputs).toEqual([String(pow(base, exponent, order))]);
+        expect(parseWitness(witness, 1).public_inputs).toEqual([String(pow(base, exponent, order))]);
       }
     }
   });

@@ -13,8 +13,8 @@ const POWERS = { bn128: 10, bls12381: 5 };
 const PROTOCOLS = { groth16, plonk, fflonk };
 const COMPILER = fileURLToPath(new URL("../../node_modules/circom2/cli.js", import.meta.url));
 
-const folder = mkdtempSync(join(tmpdir(), "troika-test-circuits-"));
-const path = (name: string): string => join(folder, name);
+const directory = mkdtempSync(join(tmpdir(), "troika-test-circuits-"));
+const path = (name: string): string => join(directory, name);
 const ptau = path("prepared.ptau");
 
 async function makePowersOfTau(curve: Scheme["curve"]): Promise<void> {
@@ -25,7 +25,7 @@ async function makePowersOfTau(curve: Scheme["curve"]): Promise<void> {
 
 function compile(name: CircuitName, curve: Scheme["curve"]): void {
   const options = ["--r1cs", "--wasm", "--sym", "--O2", "--prime", curve];
-  execFileSync(process.execPath, [COMPILER, `${name}.circom`, ...options], { cwd: folder });
+  execFileSync(process.execPath, [COMPILER, `${name}.circom`, ...options], { cwd: directory });
   const { wasm, sym } = circuitFiles(name, { protocol: "groth16", curve });
   cpSync(path(`${name}_js/${name}.wasm`), wasm);
   cpSync(path(`${name}.sym`), sym);
@@ -40,10 +40,13 @@ async function makeKeys(name: CircuitName, scheme: Scheme): Promise<void> {
   } else {
     await PROTOCOLS[protocol].setup(path(`${name}.r1cs`), ptau, zkey);
   }
-  const verifying_key = await zKey.exportVerificationKey(zkey);
+  const verifyingKey = await zKey.exportVerificationKey(zkey);
   const { proof, publicSignals } = await PROTOCOLS[protocol].fullProve(CIRCUITS[name].input, wasm, zkey);
-  writeFileSync(recorded, `${JSON.stringify({ verifying_key, proof, public_inputs: publicSignals })}\n`);
-  const valid = await PROTOCOLS[protocol].verify(verifying_key, publicSignals, proof);
+  writeFileSync(
+    recorded,
+    `${JSON.stringify({ verifying_key: verifyingKey, proof, public_inputs: publicSignals })}\n`,
+  );
+  const valid = await PROTOCOLS[protocol].verify(verifyingKey, publicSignals, proof);
   console.log(`${name}, ${protocol} on ${scheme.curve}: ${valid ? "verified" : "NOT VERIFIED"}`);
   if (!valid) process.exitCode = 1;
 }
@@ -52,7 +55,7 @@ const asked = process.argv.slice(2);
 const names = (Object.keys(CIRCUITS) as CircuitName[]).filter(
   (name) => asked.length === 0 || asked.includes(name),
 );
-cpSync(new URL("sources", import.meta.url), folder, { recursive: true });
+cpSync(new URL("sources", import.meta.url), directory, { recursive: true });
 for (const curve of ["bn128", "bls12381"] as const) {
   await makePowersOfTau(curve);
   for (const name of names) {
@@ -61,6 +64,6 @@ for (const curve of ["bn128", "bls12381"] as const) {
     for (const scheme of schemes) await makeKeys(name, scheme);
   }
 }
-rmSync(folder, { recursive: true });
+rmSync(directory, { recursive: true });
 // The threads of snarkjs would keep the process running.
 process.exit();

@@ -43,7 +43,7 @@ function literal({ pick, below, bigBelow }: Random): unknown {
  * Generates a random input. `flat` contains the same literals with each bus flattened to an array, because
  * snarkjs doesn't accept objects.
  */
-export function spelledInput(
+export function randomInput(
   inputs: Bus,
   random: Random,
 ): Readonly<Record<"input" | "flat", Record<string, unknown>>> {

@@ -55,17 +55,16 @@ function multiplier(degree: Degree): (scalars: readonly bigint[]) => Buffer {
   const size = 2 * degree * LIMBS;
   let [p, q] = [bn254.G1.Point.BASE, bn254.G2.Point.BASE];
   const multiples = new Buckets(degree, WINDOWS << WIDTH);
-  const to_multiples = batcherOf(multiples, size);
+  const toMultiples = batcherOf(multiples, size);
   for (const bit of range(WINDOWS * WIDTH)) {
     const [a, b] = [p.toAffine(), q.toAffine()];
     const coordinates = degree === 1 ? [a.x, a.y] : [b.x.c0, b.x.c1, b.y.c0, b.y.c1];
     const point = Float64Array.from(coordinates.flatMap((value) => limbsOf(Fp.mul(value, R))));
     for (const digit of range(1 << WIDTH))
-      if ((digit >> (bit % WIDTH)) & 1)
-        to_multiples.add((Math.floor(bit / WIDTH) << WIDTH) + digit, point, 0);
+      if ((digit >> (bit % WIDTH)) & 1) toMultiples.add((Math.floor(bit / WIDTH) << WIDTH) + digit, point, 0);
     [p, q] = [p.double(), q.double()];
   }
-  to_multiples.flush();
+  toMultiples.flush();
   const cells = multiples.sums();
   const table = new Float64Array(cells.length * size);
   for (const [i, cell] of cells.entries())

@@ -17,7 +17,7 @@ test.each([
   [NAMES, ["a.example", ...PRIVATE.slice(1)], NAMES],
   [NAMES.slice(0, 2), PRIVATE, [...NAMES.slice(0, 2), ...PRIVATE]],
   [["a.example", "b.example", "localhost"], PRIVATE, ["a.example", "b.example", "localhost", ...PRIVATE]],
-])("with the public names %j and the hosts %j, clients receive %j", async (public_names, hosts, expected) => {
+])("with the public names %j and the hosts %j, clients receive %j", async (publicNames, hosts, expected) => {
   const directory = mkdtempSync(join(tmpdir(), "troika-names-"));
   onTestFinished(() => rmSync(directory, { recursive: true }));
   const peers = Object.fromEntries(
@@ -29,7 +29,7 @@ test.each([
     cluster_id: "c",
     keys: { "coordinator-1": "0".repeat(64) },
   };
-  const settings = { ...identity, public: "https://a.example:8443", public_names, peers };
+  const settings = { ...identity, public: "https://a.example:8443", public_names: publicNames, peers };
   writeFileSync(join(directory, "host.json"), JSON.stringify(settings));
   const members = Object.values(peers).map((address) => ({ address })) as ClusterView["members"];
   expect(await allAddresses(["https://localhost:8443"], members, directory)).toEqual(urlsOf(expected));

@@ -32,10 +32,10 @@ function newClone() {
   /** Simulates a start, and returns the sequence number of the build that it would run. */
   async function start(meanwhile = () => {}): Promise<number> {
     rmSync(at("run/worker.js"), { force: true });
-    await buildOrReuse(root, at("run"), async (folder) => {
+    await buildOrReuse(root, at("run"), async (directory) => {
       meanwhile();
-      mkdirSync(folder, { recursive: true });
-      writeFileSync(join(folder, "worker.js"), String(++builds));
+      mkdirSync(directory, { recursive: true });
+      writeFileSync(join(directory, "worker.js"), String(++builds));
     });
     return Number(readFileSync(at("run/worker.js"), "utf8"));
   }

@@ -5,7 +5,7 @@ import { copyFileSync, mkdtempSync, readFileSync, rmSync, statSync } from "node:
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect, onTestFinished, test, vi } from "vitest";
-import { ensureAuthority, issueCertificate } from "../../cli/hosts/certificates.ts";
+import { ensureCa, issueCertificate } from "../../cli/hosts/certificates.ts";
 
 test.for([
   ["a new authority", undefined, "ip", "fd00::1"],
@@ -17,13 +17,13 @@ test.for([
   onTestFinished(() => rmSync(cwd, { recursive: true }));
   const openssl = (line: string) =>
     execFileSync("openssl", line.split(" "), { cwd, encoding: "utf8", stdio: "pipe" });
-  if (key === undefined) await ensureAuthority(cwd, "a_b");
+  if (key === undefined) await ensureCa(cwd, "a_b");
   else
     openssl(
       `req -x509 -newkey ${key} -nodes -keyout ca.key -out ca.pem -subj /CN=Troika -addext keyUsage=critical,keyCertSign,cRLSign`,
     );
   copyFileSync(join(cwd, "ca.pem"), join(cwd, "trusted.pem"));
-  await ensureAuthority(cwd, "a_b");
+  await ensureCa(cwd, "a_b");
   const host = { replica: "coordinator-1", hostname };
   await issueCertificate(cwd, cwd, host);
   for (const purpose of ["sslserver", "sslclient"])
@@ -44,10 +44,10 @@ test("a CA that was created while the clock was ahead is reissued with the same 
   onTestFinished(() => rmSync(directory, { recursive: true }));
   const read = () => new X509Certificate(readFileSync(join(directory, "ca.pem")));
   vi.useFakeTimers({ toFake: ["Date"], now: Date.now() + 30 * 86_400_000 });
-  await ensureAuthority(directory, "a").finally(() => vi.useRealTimers());
+  await ensureCa(directory, "a").finally(() => vi.useRealTimers());
   const early = read();
   expect(early.validFromDate.getTime()).toBeGreaterThan(Date.now());
-  await ensureAuthority(directory, "a");
+  await ensureCa(directory, "a");
   expect(read().validFromDate.getTime()).toBeLessThanOrEqual(Date.now());
   expect([read().subject, read().publicKey.equals(early.publicKey)]).toEqual([early.subject, true]);
 });

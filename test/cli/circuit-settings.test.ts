@@ -3,11 +3,11 @@ import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, test } from "vitest";
 import { createClient } from "../../src/client/index.ts";
-import { ownCluster } from "../cluster/harness.ts";
+import { startClusterForTest } from "../cluster/harness.ts";
 import { troika } from "./in-process.ts";
 
 test("flags change only their own settings, and a definition file replaces all of them", async (context) => {
-  const { url, directory } = await ownCluster(context, { variables: { REPLICAS: "1" } });
+  const { url, directory } = await startClusterForTest(context, { variables: { REPLICAS: "1" } });
   const { circuits } = createClient({ url });
   const add = async (...args: string[]) =>
     (await troika("circuits", "add", "own", ...args, "--url", url)).output;

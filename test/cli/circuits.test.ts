@@ -8,15 +8,15 @@ import { join } from "node:path";
 import { afterAll, afterEach, beforeAll, expect, test, vi } from "vitest";
 import { register } from "../../cli/commands/circuits.ts";
 import { submit } from "../../cli/commands/submit.ts";
-import { takeLock } from "../../process/lock.ts";
+import { acquireLock } from "../../process/lock.ts";
 import { createClient } from "../../src/client/index.ts";
 import { circuitFiles, recorded } from "../circuits/index.ts";
 import { type Cluster, ready, startCluster } from "../cluster/harness.ts";
 import { type FileServer, startFileServer } from "../worker-sim/artifacts/file-server.ts";
 import { registerPreimage, verifying_key } from "../worker-sim/registered.ts";
 
-const folder = mkdtempSync(join(tmpdir(), "troika-circuits-"));
-const path = (name: string) => join(folder, name);
+const directory = mkdtempSync(join(tmpdir(), "troika-circuits-"));
+const path = (name: string) => join(directory, name);
 let cluster: Cluster;
 let server: FileServer;
 
@@ -30,7 +30,7 @@ beforeAll(async () => {
 afterAll(async () => {
   await cluster.stop();
   await server.close();
-  rmSync(folder, { recursive: true });
+  rmSync(directory, { recursive: true });
 });
 
 afterEach(() => void vi.restoreAllMocks());
@@ -44,7 +44,7 @@ async function add(
   const print = vi.spyOn(console, "log").mockImplementation(() => {});
   const files = { wasm: `${server.url}/preimage.wasm`, zkey: `${server.url}/preimage.zkey` };
   const flags = { key: path("key.json"), ...files, setup: undefined, context: undefined, sym: undefined };
-  const target = { url: cluster.url, state: folder, replicas: 3 as const, json: false };
+  const target = { url: cluster.url, state: directory, replicas: 3 as const, json: false };
   try {
     await register(name, undefined, { ...target, ...flags, ...more, unchecked });
     return print.mock.calls.join("\n");
@@ -117,14 +117,14 @@ test("submit reports that no worker is available for the circuit", async () => {
   await add("unproved");
   const print = vi.spyOn(console, "log").mockImplementation(() => {});
   const task = { circuit: "unproved", input: '{"preimage":["1","2"]}', wait: true, timeout_ms: 100 };
-  const target = { url: cluster.url, state: folder, replicas: undefined, json: false };
+  const target = { url: cluster.url, state: directory, replicas: undefined, json: false };
   await expect(submit({ ...task, ...target })).rejects.toThrow("is still pending after 0.1 s");
   expect(print.mock.calls.join("\n")).toMatch(/No pool is connected.* pool`/);
 });
 
 test("submit suggests a provers file for a circuit without artifacts", async () => {
   const print = vi.spyOn(console, "log").mockImplementation(() => {});
-  const target = { url: cluster.url, state: folder, replicas: undefined, json: false };
+  const target = { url: cluster.url, state: directory, replicas: undefined, json: false };
   const definition = { system: "groth16", verifying_key, signals: [{ name: "digest" }, { name: "context" }] };
   writeFileSync(path("definition.json"), JSON.stringify(definition));
   await register("commands", `@${path("definition.json")}`, { ...target, unchecked: false });
@@ -136,8 +136,8 @@ test("submit suggests a provers file for a circuit without artifacts", async () 
 test("a local file is uploaded, and the local cluster serves it to older pools by URL", async () => {
   const content = server.files.get("/preimage.wasm") ?? Buffer.alloc(0);
   writeFileSync(path("local.wasm"), content);
-  const router_url = `http://localhost:${new URL(cluster.url).port}`;
-  const lock = takeLock(path("3"), { router_url, members: [], log_directory: path("3/logs") });
+  const routerUrl = `http://localhost:${new URL(cluster.url).port}`;
+  const lock = acquireLock(path("3"), { router_url: routerUrl, members: [], log_directory: path("3/logs") });
   // Use several addresses, as TROIKA_URL does in docs/reference/hosts.md.
   const urls = `https://127.0.0.1:2,${cluster.url}`;
   try {
@@ -153,7 +153,7 @@ test("a local file is uploaded, and the local cluster serves it to older pools b
     "/api/v1/circuits/local",
   );
   const { url, file_id } = body.artifacts.wasm;
-  expect(url).toBe(`${router_url}/api/v1/files/${file_id}`);
+  expect(url).toBe(`${routerUrl}/api/v1/files/${file_id}`);
   expect(content.equals(await (await fetch(url)).bytes())).toBe(true);
 });
 

@@ -1,6 +1,6 @@
 import { afterEach, expect, test, vi } from "vitest";
-import { restartedByClock } from "../../cli/system/clock-watch.ts";
-import type { KeptRunning } from "../../cli/system/kept-running.ts";
+import { restartOnClockJump } from "../../cli/system/clock-watch.ts";
+import type { Supervisor } from "../../cli/system/kept-running.ts";
 
 afterEach(() => {
   vi.restoreAllMocks();
@@ -8,7 +8,7 @@ afterEach(() => {
 });
 
 /** Returns the reasons for all restarts if the process stalls before its `nth` reading of either clock. */
-function restartsWithStall(nth: number, back_ms: number, isLocal = false): string[] {
+function restartsWithStall(nth: number, backMs: number, isLocal = false): string[] {
   vi.useFakeTimers({ toFake: ["setInterval", "clearInterval"] });
   let [readings, offset] = [0, 1e12];
   const elapsed = () => (++readings < nth ? 0 : 5_000);
@@ -16,8 +16,8 @@ function restartsWithStall(nth: number, back_ms: number, isLocal = false): strin
   vi.spyOn(Date, "now").mockImplementation(() => offset + elapsed());
   const reasons: string[] = [];
   const restart = (reason: string): void => void reasons.push(reason);
-  restartedByClock({ restart, ending: new AbortController().signal } as KeptRunning, { isLocal });
-  offset -= back_ms;
+  restartOnClockJump({ restart, ending: new AbortController().signal } as Supervisor, { isLocal });
+  offset -= backMs;
   vi.advanceTimersByTime(1_000);
   return reasons;
 }

@@ -4,34 +4,34 @@
 import { afterEach, expect, type TestContext, test, vi } from "vitest";
 import { createClient } from "../../src/client/index.ts";
 import { verdictOf } from "../../src/dashboard/model/verdict.ts";
-import { answering, failing, hangUp, scriptedServer } from "../client/scripted-server.ts";
-import { eventually, ownCluster } from "../cluster/harness.ts";
-import { entryOf } from "../support/tokens.ts";
+import { respondWith, respondWithError, hangUp, scriptedServer } from "../client/scripted-server.ts";
+import { eventually, startClusterForTest } from "../cluster/harness.ts";
+import { tokenEntryOf } from "../support/tokens.ts";
 import { troika } from "./in-process.ts";
 
 afterEach(() => vi.unstubAllEnvs());
 
 const single = (context: TestContext, variables: Record<string, string> = {}) =>
-  ownCluster(context, { variables: { REPLICAS: "1", BENCH: "on", ...variables } });
+  startClusterForTest(context, { variables: { REPLICAS: "1", BENCH: "on", ...variables } });
 const check = (...urls: readonly string[]) => troika("cluster", "--check", "--url", urls.join());
 const shown = async (...urls: readonly string[]) => (await troika("cluster", "--url", urls.join())).output;
 
 /**
- * Starts a proxy that acts as a second address for the cluster. `answer` can alter the cluster's responses.
+ * Starts a proxy that acts as a second address for the cluster. `reply` can alter the cluster's responses.
  */
 async function secondAddress(
   url: string,
-  answer: (text: string, path: string) => ReturnType<typeof answering>,
+  reply: (text: string, path: string) => ReturnType<typeof respondWith>,
 ): Promise<string> {
   const server = await scriptedServer(async (response) => {
     const path = response.req.url ?? "";
-    answer(await (await fetch(url + path)).text(), path)(response);
+    reply(await (await fetch(url + path)).text(), path)(response);
   });
   return server.url;
 }
 
 test("addresses of two different clusters fail the check, even if one rejects the token", async (context) => {
-  const TROIKA_TOKENS = JSON.stringify([entryOf("old", "operator")]);
+  const TROIKA_TOKENS = JSON.stringify([tokenEntryOf("old", "operator")]);
   const [one, other] = await Promise.all([single(context), single(context, { TROIKA_TOKENS })]);
   for (const token of ["old", "new"]) {
     vi.stubEnv("TROIKA_TOKEN", token);
@@ -48,18 +48,20 @@ test("a host that is down or partitioned fails the check, but an older version o
   await expect(check(url, down)).rejects.toThrow(down);
   expect(await shown(down, url)).toMatch(/^degraded.*coordinator-1 +leader/is);
   const cutOff = await secondAddress(url, (text) =>
-    answering(200, JSON.parse(text.replace('"status":"healthy"', '"status":"unhealthy"'))),
+    respondWith(200, JSON.parse(text.replace('"status":"healthy"', '"status":"unhealthy"'))),
   );
   await expect(check(url, cutOff)).rejects.toThrow(cutOff);
 
   const older = await secondAddress(url, (text) =>
-    answering(
+    respondWith(
       200,
       JSON.parse(text, (key, value) => (key === "founding_id" ? undefined : value)),
     ),
   );
   const strict = await secondAddress(url, (text, path) =>
-    path.endsWith("/health") ? answering(200, JSON.parse(text)) : failing(401, "unauthorized", false),
+    path.endsWith("/health")
+      ? respondWith(200, JSON.parse(text))
+      : respondWithError(401, "unauthorized", false),
   );
   const { output } = await check(strict, older, url);
   expect(output).toMatch(/^healthy/);

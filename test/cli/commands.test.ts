@@ -129,12 +129,12 @@ test.runIf(process.platform === "linux")(
     const put = { method: "PUT", body: JSON.stringify(definition) };
     expect((await fetch(`${cluster.url}/api/v1/circuits/kept`, put)).status).toBeLessThan(300);
     const command = `"${process.execPath}" --no-warnings "${TROIKA}" circuits remove kept --url ${cluster.url}`;
-    const answering = async (answer: string) => {
+    const answering = async (response: string) => {
       const terminal = spawn("script", ["-qec", command, "/dev/null"]);
       let output = "";
       terminal.stdout.on("data", (chunk: Buffer) => {
         if (!output.includes("[y/N]") && `${output}${chunk}`.includes("[y/N]"))
-          terminal.stdin.write(`${answer}\n`);
+          terminal.stdin.write(`${response}\n`);
         output += chunk.toString();
       });
       await once(terminal, "close");

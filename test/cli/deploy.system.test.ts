@@ -9,8 +9,13 @@ import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { afterAll, afterEach, describe, expect, test, vi } from "vitest";
-import { checked, deploy } from "../../cli/commands/deploy.ts";
-import { addressOf, obstacleTo, type RunningVersions, SKIP_FLAG } from "../../cli/deploy/running-versions.ts";
+import { validateConfiguration, deploy } from "../../cli/commands/deploy.ts";
+import {
+  addressOf,
+  findIncompatibility,
+  type RunningVersions,
+  SKIP_FLAG,
+} from "../../cli/deploy/running-versions.ts";
 import { parseConfiguration } from "../../src/config/configuration.ts";
 import { VERSIONS } from "../../src/protocol/versions.ts";
 import { RULES_VERSION } from "../../src/state-machine/rules.ts";
@@ -94,12 +99,12 @@ describe("npm run deploy", () => {
    * Deploys to a fake cluster that always sends the given response. Returns the requested paths, the number
    * of uploads and any error message.
    */
-  async function deployTo(answer: { readonly status: number; readonly body: object }, ...args: string[]) {
+  async function deployTo(reply: { readonly status: number; readonly body: object }, ...args: string[]) {
     const asked: string[] = [];
     const cluster = createServer(({ url = "" }, response) => {
       asked.push(url);
-      response.writeHead(answer.status, { "content-type": "application/json" });
-      response.end(JSON.stringify(answer.body));
+      response.writeHead(reply.status, { "content-type": "application/json" });
+      response.end(JSON.stringify(reply.body));
     }).listen(0, "127.0.0.1");
     await once(cluster, "listening");
     vi.stubEnv("TROIKA_URL", `http://127.0.0.1:${(cluster.address() as AddressInfo).port}`);
@@ -176,13 +181,13 @@ describe("npm run deploy", () => {
       /Update all replicas at the same time with --durable-objects-code-update-mode immediate/,
     ],
   ])("explains why it can't deploy to a cluster with versions %j", (versions, sentence) => {
-    expect(obstacleTo({ ...current, ...versions }, false)).toMatch(sentence);
+    expect(findIncompatibility({ ...current, ...versions }, false)).toMatch(sentence);
   });
 
   test("accepts a cluster on this version, or on the previous one if all replicas are replaced together", () => {
-    expect(obstacleTo(current, false)).toBeUndefined();
-    expect(obstacleTo({ ...current, tables: 2, rules: 3 }, false)).toBeUndefined();
-    expect(obstacleTo({ ...current, messages: 1 }, true)).toBeUndefined();
+    expect(findIncompatibility(current, false)).toBeUndefined();
+    expect(findIncompatibility({ ...current, tables: 2, rules: 3 }, false)).toBeUndefined();
+    expect(findIncompatibility({ ...current, messages: 1 }, true)).toBeUndefined();
   });
 
   test.each([
@@ -202,7 +207,7 @@ describe("npm run deploy", () => {
     [{ LOCATION_HINTS: "weur,eeur" }, /one for each replica \(REPLICAS is 3\)/],
     [{ TROIKA_TOKENS: tokens }, /^TROIKA_TOKENS must be a secret/],
   ])("rejects the settings %j", (variables, sentence) => {
-    expect(() => checked(variables)).toThrow(sentence);
+    expect(() => validateConfiguration(variables)).toThrow(sentence);
   });
 });
 

@@ -54,19 +54,19 @@ const namesOf = async (tag: string) =>
   (await client.tasks.list({ tag })).items.map(({ name }) => name).sort();
 
 /** A worker that the test drives. */
-async function workerFor(circuit: string, worker_id: string) {
-  const worker = { worker_id, boot_id: "boot" };
+async function workerFor(circuit: string, workerId: string) {
+  const worker = { worker_id: workerId, boot_id: "boot" };
   const circuits = [await client.circuits.get(circuit)];
   await client.workers.register({ ...worker, max_concurrent_tasks: 1, circuits, capabilities: ["files"] });
   const stop = new AbortController();
   onTestFinished(async () => {
     stop.abort();
-    await client.workers.remove(worker_id);
+    await client.workers.remove(workerId);
   });
   const driven = {
     async take(): Promise<LeaseOffer> {
       for (;;)
-        for (const lease of await client.workers.pull(worker_id, { ...worker, max: 1, wait: 5 }, stop))
+        for (const lease of await client.workers.pull(workerId, { ...worker, max: 1, wait: 5 }, stop))
           return lease;
     },
     complete: async ({ lease_id }: LeaseOffer, result: string) =>

@@ -50,14 +50,14 @@ async function submit(...args: readonly string[]): Promise<{ code: number; text:
 
 /** Proves `echo` until the test ends: the result is the text that `prove` returns. */
 async function startProver(
-  worker_id: string,
+  workerId: string,
   prove: (lease: LeaseOffer) => Promise<string | Error>,
 ): Promise<void> {
-  const worker = { worker_id, boot_id: "boot" };
+  const worker = { worker_id: workerId, boot_id: "boot" };
   const circuits = [await client.circuits.get("echo")];
   await client.workers.register({ ...worker, max_concurrent_tasks: 4, circuits, capabilities: ["files"] });
   const stop = new AbortController();
-  const answer = async (lease: LeaseOffer) => {
+  const respond = async (lease: LeaseOffer) => {
     const result = await prove(lease);
     if (result instanceof Error)
       return client.workers.fail(lease.lease_id, {
@@ -74,13 +74,13 @@ async function startProver(
   const working = (async () => {
     for (;;)
       await Promise.all(
-        (await client.workers.pull(worker_id, { ...worker, max: 4, wait: 5 }, stop)).map(answer),
+        (await client.workers.pull(workerId, { ...worker, max: 4, wait: 5 }, stop)).map(respond),
       );
   })().catch((error: unknown) => expect(error).toBe(stop.signal.reason));
   onTestFinished(async () => {
     stop.abort();
     await working;
-    await client.workers.remove(worker_id);
+    await client.workers.remove(workerId);
   });
 }
 

@@ -4,7 +4,7 @@ import { existsSync, readdirSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { promisify } from "node:util";
 import { expect, test, vi } from "vitest";
-import { askWrangler, wranglerProgram } from "../../cli/project/wrangler.ts";
+import { execWrangler, wranglerProgram } from "../../cli/project/wrangler.ts";
 import { createClient } from "../../src/client/index.ts";
 import { TOKENS } from "../support/cloudflare-api.ts";
 import { addressOf, type CloudflareProject, openProject } from "../support/cloudflare-project.ts";
@@ -151,7 +151,7 @@ test(
 
 test("completes the setup after a plain wrangler deploy", LONG, async () => {
   const project = await openProject("tiny");
-  await askWrangler(project.root, ["deploy", "--config", "wrangler.toml"]);
+  await execWrangler(project.root, ["deploy", "--config", "wrangler.toml"]);
   await project.deploy();
   await expectOperator(project);
   expect([bucketOf(project, "troika")]).toEqual([...project.account.buckets]);

@@ -8,7 +8,7 @@ import { createProgram } from "../../cli/program.ts";
 import { localConfiguration } from "../../cli/project/local-configuration.ts";
 import { projectConfiguration } from "../../cli/project/wrangler.ts";
 import { LAUNCHER } from "../../process/installation.ts";
-import { takeLock } from "../../process/lock.ts";
+import { acquireLock } from "../../process/lock.ts";
 import { headline } from "../../src/api/headline.ts";
 import { type Client, createClient } from "../../src/client/index.ts";
 import { addCircuit } from "../../testing/add-circuit.ts";
@@ -46,7 +46,7 @@ async function nextLease(circuit: string) {
 test("submit's flags become task options, and resubmitting adds the new tag to the existing task", async () => {
   const flags = ["--priority", "-5", "--max-attempts", "2", "--max-runtime", "90", "--delay", "600"];
   const deadline = "2099-01-31T12:00:00.000Z";
-  const task_id = await submitted(
+  const taskId = await submitted(
     "noop",
     '{"data":"a","tags":["own"]}',
     "--tag",
@@ -56,11 +56,11 @@ test("submit's flags become task options, and resubmitting adds the new tag to t
     deadline,
   );
   const options = { priority: -5, max_attempts: 2, max_runtime_ms: 90_000, status: "scheduled", deadline };
-  expect(await client.tasks.get(task_id)).toMatchObject({ ...options, tags: ["own", "one"] });
+  expect(await client.tasks.get(taskId)).toMatchObject({ ...options, tags: ["own", "one"] });
   await submitted("noop", '{"data":"b"}', "--delay", "600");
-  expect(await submitted("noop", '{"data":"a"}', "--tag", "two")).toBe(task_id);
+  expect(await submitted("noop", '{"data":"a"}', "--tag", "two")).toBe(taskId);
   const [, ...rows] = (await output("tasks", "--tag", "two")).trimEnd().split("\n");
-  expect(rows).toEqual([expect.stringMatching(`^${task_id} .* own,one,two$`)]);
+  expect(rows).toEqual([expect.stringMatching(`^${taskId} .* own,one,two$`)]);
   for (const wrong of [
     ["--tag", ""],
     ["--priority", "101"],
@@ -74,8 +74,8 @@ test("submit's flags become task options, and resubmitting adds the new tag to t
 });
 
 test("submit --name names the task, and is rejected where the name would be lost", async () => {
-  const task_id = await submitted("noop", '{"data":"n","name":"own"}', "--name", "block 7", "--delay", "600");
-  expect(await output("tasks", "--name", "block 7")).toContain(task_id);
+  const taskId = await submitted("noop", '{"data":"n","name":"own"}', "--name", "block 7", "--delay", "600");
+  expect(await output("tasks", "--name", "block 7")).toContain(taskId);
   for (const [wrong, message] of [
     [["{}", "--name", ""], "--name must have 1 to"],
     [
@@ -90,8 +90,8 @@ test("submit --name names the task, and is rejected where the name would be lost
 test("tasks ID shows a program's expected output", async () => {
   await client.circuits.put("guest", { system: "risc0", image_id: `0x${"11".repeat(32)}` });
   for (const condition of [{ prefix: "0x6b" }, { sha256: `0x${"ab".repeat(32)}` }]) {
-    const task_id = await submitted("guest", JSON.stringify({ input: {}, expect: condition }));
-    expect(/^expect +(.*)/m.exec(await output("tasks", task_id))?.[1]).toBe(JSON.stringify(condition));
+    const taskId = await submitted("guest", JSON.stringify({ input: {}, expect: condition }));
+    expect(/^expect +(.*)/m.exec(await output("tasks", taskId))?.[1]).toBe(JSON.stringify(condition));
   }
 });
 
@@ -221,7 +221,7 @@ test("pool --help lists every environment variable that a pool reads", async () 
 
 test("pool finds the local cluster on any port, and flags override environment variables", async () => {
   const state = join(cluster.directory, "state");
-  const lock = takeLock(join(state, "1"), { router_url: cluster.url, members: [], log_directory: state });
+  const lock = acquireLock(join(state, "1"), { router_url: cluster.url, members: [], log_directory: state });
   onTestFinished(() => lock.release());
   const flags = ["--state", state, "--worker-id", "flag", "--circuits", "preimage", "--concurrency", "1"];
   const env = {

@@ -4,15 +4,16 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect, type TestContext, test } from "vitest";
-import { withFolderLock } from "../../cli/system/folder-lock.ts";
+import { withDirectoryLock } from "../../cli/system/folder-lock.ts";
 
 function lockOnDisk(context: TestContext, options: string) {
-  const folder = mkdtempSync(join(tmpdir(), "troika-lock-"));
-  context.onTestFinished(() => rmSync(folder, { recursive: true }));
-  const { status } = spawnSync("mount", ["-t", "tmpfs", "-o", `mode=700,${options}`, "none", folder]);
+  const directory = mkdtempSync(join(tmpdir(), "troika-lock-"));
+  context.onTestFinished(() => rmSync(directory, { recursive: true }));
+  const { status } = spawnSync("mount", ["-t", "tmpfs", "-o", `mode=700,${options}`, "none", directory]);
   context.skip(status !== 0, "this user may not mount a disk");
-  context.onTestFinished(() => void execFileSync("umount", ["--lazy", folder]));
-  return (work = async () => "done") => withFolderLock({ folder, name: "test", busy: "It is busy." }, work);
+  context.onTestFinished(() => void execFileSync("umount", ["--lazy", directory]));
+  return (work = async () => "done") =>
+    withDirectoryLock({ folder: directory, name: "test", busy: "It is busy." }, work);
 }
 
 test.for([

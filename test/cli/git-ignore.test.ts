@@ -46,6 +46,6 @@ test("Git ignores a backup, both in a new directory and in the project root", as
   const cluster = await startCluster();
   onTestFinished(() => cluster.stop());
   await ready(cluster);
-  for (const folder of [at("nightly"), project]) await troika("backup", folder, "--url", cluster.url);
+  for (const directory of [at("nightly"), project]) await troika("backup", directory, "--url", cluster.url);
   expect(staged().filter((name) => name !== "founding.json")).toEqual([".gitignore", "own.txt"]);
 });

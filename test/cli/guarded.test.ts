@@ -183,9 +183,9 @@ test("all guarded programs exit when their launcher is killed", async () => {
 });
 
 test("all guarded programs exit when their launcher is killed during startup", async () => {
-  for (const after_ms of [40, 80, 120, 160, 200]) {
+  for (const afterMs of [40, 80, 120, 160, 200]) {
     const launcher = launch();
-    await sleep(after_ms);
+    await sleep(afterMs);
     launcher.kill("SIGKILL");
     await once(launcher, "exit");
     await nothingLeft();

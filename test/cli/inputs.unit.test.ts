@@ -5,11 +5,11 @@ import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
 import { openNoirSource } from "../../cli/circuits/noir-source.ts";
 import { checkInput } from "../../cli/submit/bare-input.ts";
-import type { CircuitAnswer } from "../../src/api/circuits.ts";
+import type { CircuitResponse } from "../../src/api/circuits.ts";
 
 const TASK = "00000000-0000-4000-8000-000000000000";
 const check = (system: string, given: object, more?: object) => () =>
-  checkInput(given, { source: "registered", system, ...more } as CircuitAnswer);
+  checkInput(given, { source: "registered", system, ...more } as CircuitResponse);
 
 test.each([
   ["groth16", "expect", { winner: 3 }],
@@ -55,13 +55,13 @@ test("a circuit may have an input called expect, and a request with files needs 
 });
 
 test("noir_wasm's full output produces the same file as its `program` field alone", async () => {
-  const folder = mkdtempSync(join(tmpdir(), "troika-noir-"));
-  onTestFinished(() => rmSync(folder, { recursive: true }));
+  const directory = mkdtempSync(join(tmpdir(), "troika-noir-"));
+  onTestFinished(() => rmSync(directory, { recursive: true }));
   const program = { bytecode: "H4sI", abi: { parameters: [] } };
-  const [whole, alone] = [join(folder, "whole.json"), join(folder, "alone.json")];
+  const [whole, alone] = [join(directory, "whole.json"), join(directory, "alone.json")];
   writeFileSync(whole, `\uFEFF${JSON.stringify({ program, warnings: [] }, undefined, 2)}`);
   writeFileSync(alone, JSON.stringify(program));
-  const source = await openNoirSource(whole, folder);
+  const source = await openNoirSource(whole, directory);
   expect(JSON.parse(readFileSync(source.path, "utf8"))).toEqual(program);
-  expect(source).toEqual({ ...(await openNoirSource(alone, folder)), given: whole, path: source.path });
+  expect(source).toEqual({ ...(await openNoirSource(alone, directory)), given: whole, path: source.path });
 });

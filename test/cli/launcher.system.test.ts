@@ -14,7 +14,7 @@ import { fileURLToPath } from "node:url";
 import { afterAll, afterEach, beforeAll, expect, test } from "vitest";
 import { createClient } from "../../src/client/index.ts";
 import { eventually } from "../cluster/harness.ts";
-import { bytesOf, hashOfStored } from "../files/support.ts";
+import { seededBytes, hashOfStored } from "../files/support.ts";
 import { areFree, freeClusterPort } from "../support/cluster-port.ts";
 
 const ROOT = fileURLToPath(new URL("../../", import.meta.url));
@@ -65,11 +65,11 @@ async function until(
   what: string,
   condition: () => boolean,
   command: Command,
-  timeout_ms = UP_MS,
+  timeoutMs = UP_MS,
 ): Promise<void> {
   const asked = Date.now();
   while (!condition()) {
-    const over = command.process.exitCode !== null || Date.now() - asked > timeout_ms;
+    const over = command.process.exitCode !== null || Date.now() - asked > timeoutMs;
     if (over) throw new Error(`not seen: ${what}; printed:\n${command.output()}`);
     await sleep(50);
   }
@@ -184,7 +184,7 @@ test(
       const cluster = start("--replicas", "1", "--no-pool", ...flags);
       await until("ready", () => cluster.output().includes("Try next"), cluster);
       const client = createClient({ url: `http://127.0.0.1:${port}` });
-      const { file_id, sha256 } = await client.files.upload(bytesOf(flags.join(), 1_000));
+      const { file_id, sha256 } = await client.files.upload(seededBytes(flags.join(), 1_000));
       expect(await hashOfStored(client, file_id)).toBe(sha256);
       // Every user of the machine can read the arguments of a process.
       expect(left().join()).not.toMatch(/DISK_STORE|LAUNCHER_SECRET/);
@@ -206,10 +206,10 @@ test("--apart runs each replica in its own process, and writes continue when the
   const client = createClient({ url: `http://127.0.0.1:${port}` });
   const write = (nth: number) => client.events.append({ Critical: { Written: { nth } } });
   await write(1);
-  const file = await client.files.upload(bytesOf("apart", 1_000));
-  const current_leader = await eventually("a leader", async () => (await client.status()).current_leader);
+  const file = await client.files.upload(seededBytes("apart", 1_000));
+  const currentLeader = await eventually("a leader", async () => (await client.status()).current_leader);
   const process = left().find(
-    (row) => row.includes(`${current_leader}.capnp`) && row.includes("bin/workerd serve "),
+    (row) => row.includes(`${currentLeader}.capnp`) && row.includes("bin/workerd serve "),
   );
   execFileSync("kill", ["-9", process?.trim().split(" ")[0] ?? ""]);
   await write(2);

@@ -1,6 +1,6 @@
 /** Tests the tables that list commands print. */
 import { expect, test } from "vitest";
-import { answering, scriptedServer } from "../client/scripted-server.ts";
+import { respondWith, scriptedServer } from "../client/scripted-server.ts";
 import { troika } from "./in-process.ts";
 
 test("tasks shows why tasks have failed, in one line each", async () => {
@@ -9,7 +9,7 @@ test("tasks shows why tasks have failed, in one line each", async () => {
     { ...task, error: "out of\nmemory" },
     { ...task, task_id: "b", status: "completed" },
   ];
-  const { url } = await scriptedServer(answering(200, { items }));
+  const { url } = await scriptedServer(respondWith(200, { items }));
   const lines = (await troika("tasks", "--url", url)).output.trimEnd().split("\n");
   expect(lines).toEqual([
     expect.stringMatching(/^TASK .* ERROR$/),
@@ -21,8 +21,8 @@ test("tasks shows why tasks have failed, in one line each", async () => {
 test("tasks --name follows empty pages, and fails if the cluster ignores the name", async () => {
   const task = { task_id: "a", status: "failed", circuit: "merkle", created_at: "2026-12-24T20:00:00Z" };
   const { url, seen } = await scriptedServer(
-    answering(200, { items: [], next_cursor: "9" }),
-    answering(200, { items: [{ ...task, name: "Order 7" }] }),
+    respondWith(200, { items: [], next_cursor: "9" }),
+    respondWith(200, { items: [{ ...task, name: "Order 7" }] }),
   );
   expect((await troika("tasks", "--name", "Order 7", "--url", url)).output).toMatch(/^Order 7 +a /m);
   expect(seen[1]?.path).toContain("name=Order+7");

@@ -51,8 +51,10 @@ test.each([
   [40, /"cloudflare".*"balanced" would also work/],
   [300, /"cloudflare".* ms$/],
   [700, /"geo"/],
-])("for commits of %i ms, smoke recommends %s", async (commit_ms_max, advice) => {
-  expect(await timingSteps.profile({ timings: { round_trip_ms: 0, commit_ms_max } })).toMatch(advice);
+])("for commits of %i ms, smoke recommends %s", async (commitMsMax, advice) => {
+  expect(await timingSteps.profile({ timings: { round_trip_ms: 0, commit_ms_max: commitMsMax } })).toMatch(
+    advice,
+  );
 });
 
 test("errors, descriptions and events are escaped in terminals and logs, but unchanged in JSON", async () => {

@@ -22,7 +22,7 @@ import { rightsOf } from "../../cli/tokens/token-options.ts";
 import { parseJsonText } from "../../src/api/json-file.ts";
 import { ClientError, reasonOf } from "../../src/client/errors.ts";
 import { metricsAdvice, serveMetrics } from "../../worker-sim/pool/metrics.ts";
-import { answering, failing, scriptedServer } from "../client/scripted-server.ts";
+import { respondWith, respondWithError, scriptedServer } from "../client/scripted-server.ts";
 import { troika } from "./in-process.ts";
 
 const root = mkdtempSync(join(tmpdir(), "troika mistakes "));
@@ -85,8 +85,8 @@ test("connecting by IP address shows the certificate's DNS names", async () => {
 
 test("revoking an unknown token is reported as a definite failure", async () => {
   const { url } = await scriptedServer(
-    answering(200, { items: [], unchecked_hosts: [] }),
-    failing(404, "token-unknown", false),
+    respondWith(200, { items: [], unchecked_hosts: [] }),
+    respondWithError(404, "token-unknown", false),
   );
   const message = await troika("token", "gpu1", "--revoke", "--url", url).catch(String);
   expect(message).toContain("token --list");
@@ -137,7 +137,7 @@ test.each([
 ])(
   "%j shows the correct form",
   async (words, advice) => {
-    vi.stubEnv("TROIKA_URL", (await scriptedServer(failing(400, "invalid-request", false))).url);
+    vi.stubEnv("TROIKA_URL", (await scriptedServer(respondWithError(400, "invalid-request", false))).url);
     await expect(troika(...words)).rejects.toThrow(advice);
   },
   30_000,

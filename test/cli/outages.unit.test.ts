@@ -2,19 +2,24 @@
 import { afterEach, expect, test, vi } from "vitest";
 import { follow } from "../../cli/commands/watch.ts";
 import { createClient } from "../../src/client/index.ts";
-import { answering, failing, hangUp, scriptedServer } from "../client/scripted-server.ts";
+import { respondWith, respondWithError, hangUp, scriptedServer } from "../client/scripted-server.ts";
 
-const task_id = "019b5f3a-0000-7000-8000-000000000000";
-const task = { task_id, circuit: "blocks", worker_id: "gpu", max_attempts: 4 };
-const completed = answering(200, { ...task, status: "completed" });
+const taskId = "019b5f3a-0000-7000-8000-000000000000";
+const task = { task_id: taskId, circuit: "blocks", worker_id: "gpu", max_attempts: 4 };
+const completed = respondWith(200, { ...task, status: "completed" });
 
 afterEach(() => void vi.restoreAllMocks());
 
 /** Returns the lines that `watch` prints. */
-async function watched(timeout_ms: number, ...answers: (typeof hangUp)[]) {
+async function watched(timeoutMs: number, ...responses: (typeof hangUp)[]) {
   const print = vi.spyOn(console, "log").mockImplementation(() => {});
-  const { url } = await scriptedServer(...answers);
-  await follow(createClient({ url, retry_for_ms: 0 }), { task_id, json: false, timeout_ms, url });
+  const { url } = await scriptedServer(...responses);
+  await follow(createClient({ url, retry_for_ms: 0 }), {
+    task_id: taskId,
+    json: false,
+    timeout_ms: timeoutMs,
+    url,
+  });
   return print.mock.calls.flat().join("\n");
 }
 
@@ -25,35 +30,37 @@ test("watch survives an outage, and reports it once", async () => {
 });
 
 test("if an outage outlasts the timeout, watch says how to continue", async () => {
-  await expect(watched(1, failing(503, "no-leader", true))).rejects.toThrow(
+  await expect(watched(1, respondWithError(503, "no-leader", true))).rejects.toThrow(
     /it is no-leader.*keep waiting.*watch 019b5f3a/is,
   );
 });
 
 test("watch fails immediately on a non-retryable error", async () => {
-  await expect(watched(60_000, failing(403, "forbidden", false), completed)).rejects.toThrow("forbidden");
+  await expect(watched(60_000, respondWithError(403, "forbidden", false), completed)).rejects.toThrow(
+    "forbidden",
+  );
 });
 
 test("watch distinguishes the attempt number from the attempts that count toward the limit", async () => {
-  const proving = (attempt: number, attempts_spent: number) =>
-    answering(200, { ...task, status: "in_progress", attempt, attempts_spent });
+  const proving = (attempt: number, attemptsSpent: number) =>
+    respondWith(200, { ...task, status: "in_progress", attempt, attempts_spent: attemptsSpent });
   const printed = await watched(60_000, proving(2, 1), proving(5, 1), completed);
   expect(printed).toContain("gpu, attempt 2 of 4");
   expect(printed).toContain("gpu, attempt 5, with 1 of 4 used");
 });
 
 test("a file transfer reports why it is retrying", async () => {
-  const full = failing(503, "store-failed", true);
-  const opened = answering(200, { file_id: "f", part_bytes: 8, missing: [0], complete: false });
-  const checked = answering(200, { complete: true });
+  const full = respondWithError(503, "store-failed", true);
+  const opened = respondWith(200, { file_id: "f", part_bytes: 8, missing: [0], complete: false });
+  const checked = respondWith(200, { complete: true });
   const { url } = await scriptedServer(
     opened,
     full,
-    answering(200, { file_id: "f" }),
+    respondWith(200, { file_id: "f" }),
     checked,
     full,
-    answering(200, {}, { etag: "0".repeat(64) }),
-    answering(204, {}, { "x-request-id": "r" }),
+    respondWith(200, {}, { etag: "0".repeat(64) }),
+    respondWith(204, {}, { "x-request-id": "r" }),
   );
   const { files } = createClient({ url });
   const onTrouble = vi.fn();

@@ -227,7 +227,7 @@ describe("a replica's own port", () => {
     );
     const port = await proxyTo(router, tls);
     const { request: tlsRequest } = await import("node:https");
-    const answer = await new Promise<IncomingMessage>((resolve, reject) => {
+    const response = await new Promise<IncomingMessage>((resolve, reject) => {
       const call: ReturnType<typeof request> = tlsRequest(
         { host, port, path: "/health", ca: tls.certificate, family: 4 },
         resolve,
@@ -235,7 +235,7 @@ describe("a replica's own port", () => {
       call.on("error", reject).end();
     });
     let body = "";
-    for await (const chunk of answer) body += chunk;
+    for await (const chunk of response) body += chunk;
     expect(body).toBe("/replicas/coordinator-2/health");
   });
 });

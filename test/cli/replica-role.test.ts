@@ -3,9 +3,11 @@ import { expect, test } from "vitest";
 import { roleOf } from "../../cli/cluster/replica-role.ts";
 import type { Health } from "../../src/api/cluster.ts";
 
-function health(role: string, term: number, leader_id: string): Health {
-  const is_leader = role === "leader";
-  return { raft: { role, is_leader, term, leader_id, state: is_leader ? "Leader" : "Follower" } } as never;
+function health(role: string, term: number, leaderId: string): Health {
+  const isLeader = role === "leader";
+  return {
+    raft: { role, is_leader: isLeader, term, leader_id: leaderId, state: isLeader ? "Leader" : "Follower" },
+  } as never;
 }
 
 test("a stale leader that restarted while the cluster was idle is shown as a follower", () => {

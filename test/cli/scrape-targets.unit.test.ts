@@ -4,7 +4,7 @@ import type { AddressInfo } from "node:net";
 import { expect, onTestFinished, test } from "vitest";
 import { scrapeFiles } from "../../cli/cluster/scrape-configuration.ts";
 import type { ClusterView } from "../../src/api/members.ts";
-import { printedBy } from "../install/folder-machine.ts";
+import { captureOutput } from "../install/folder-machine.ts";
 
 async function addressOf(host: string): Promise<string> {
   const server = createServer((_, response) => response.end(JSON.stringify({ host })));
@@ -24,7 +24,7 @@ test("Prometheus scrapes each replica at the address where its own host responds
     token: "",
     authority: undefined,
   };
-  const warnings = await printedBy(async () => {
+  const warnings = await captureOutput(async () => {
     const files = await scrapeFiles(credentials, members as unknown as ClusterView["members"]);
     expect(files["prometheus.yml"]?.match(/127\.0\.0\.1:\d+/g)).toEqual([1, 2, 0].map((at) => addresses[at]));
   });

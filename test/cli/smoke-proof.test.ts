@@ -5,7 +5,7 @@ import { afterAll, beforeAll, expect, test, vi } from "vitest";
 import { type Client, createClient } from "../../src/client/index.ts";
 import { recorded } from "../circuits/index.ts";
 import { type Cluster, eventually, ready, startCluster } from "../cluster/harness.ts";
-import { entryOf } from "../support/tokens.ts";
+import { tokenEntryOf } from "../support/tokens.ts";
 import { troika } from "./in-process.ts";
 
 const WORKER = { worker_id: "gpu", boot_id: "boot" };
@@ -15,7 +15,10 @@ let team: Client;
 let prover: Client;
 
 beforeAll(async () => {
-  const TROIKA_TOKENS = JSON.stringify([entryOf("ops", "operator"), entryOf("gpu", "prover", ["own-*"])]);
+  const TROIKA_TOKENS = JSON.stringify([
+    tokenEntryOf("ops", "operator"),
+    tokenEntryOf("gpu", "prover", ["own-*"]),
+  ]);
   cluster = await startCluster({
     variables: { REPLICAS: "1", TROIKA_TOKENS, LEASE_MS: "3600000", FILE_PART_KIB: "1" },
   });

@@ -9,7 +9,7 @@ import { DatabaseSync } from "node:sqlite";
 import { afterEach, beforeEach, describe, expect, test, vi } from "vitest";
 import { type Layout, layoutOf } from "../../cli/local-cluster/layout.ts";
 import { emptyState, openState, requireDirectory } from "../../cli/local-cluster/state.ts";
-import { runningCluster, takeLock } from "../../process/lock.ts";
+import { runningCluster, acquireLock } from "../../process/lock.ts";
 import { VERSIONS } from "../../src/protocol/versions.ts";
 import { unpackStorage } from "../upgrade/recorded.ts";
 
@@ -135,14 +135,14 @@ describe("the state directory's lock", () => {
   const running = { router_url: "http://localhost:8080", members: [], log_directory: "/logs" };
 
   test("rejects a second launcher, and reports which process holds the lock", () => {
-    const lock = takeLock(layout.directory, running);
-    expect(() => takeLock(layout.directory, running)).toThrow(
+    const lock = acquireLock(layout.directory, running);
+    expect(() => acquireLock(layout.directory, running)).toThrow(
       `process ${process.pid}, http://localhost:8080`,
     );
     expect(runningCluster(layout.directory)).toMatchObject(running);
     lock.release();
     expect(runningCluster(layout.directory)).toBeUndefined();
-    expect(takeLock(layout.directory, running).takenOver).toBe(false);
+    expect(acquireLock(layout.directory, running).takenOver).toBe(false);
   });
 
   test("is taken over from a launcher that was killed", async () => {
@@ -151,7 +151,7 @@ describe("the state directory's lock", () => {
     const file = join(layout.directory, "lock.json");
     writeFileSync(file, JSON.stringify({ v: 1, pid: dead.pid, ...running }));
     expect(runningCluster(layout.directory)).toBeUndefined();
-    expect(takeLock(layout.directory, running).takenOver).toBe(true);
+    expect(acquireLock(layout.directory, running).takenOver).toBe(true);
     expect(JSON.parse(readFileSync(file, "utf8")).pid).toBe(process.pid);
   });
 
@@ -171,7 +171,7 @@ describe("the state directory's lock", () => {
       const file = join(layout.directory, "lock.json");
       writeFileSync(file, JSON.stringify({ v: 1, pid, started: fields()[19], ...running }));
       expect(runningCluster(layout.directory)).toBeUndefined();
-      expect(takeLock(layout.directory, running).takenOver).toBe(true);
+      expect(acquireLock(layout.directory, running).takenOver).toBe(true);
       parent.stdin.end();
     },
   );
@@ -181,16 +181,16 @@ describe("the state directory's lock", () => {
       join(layout.directory, "lock.json"),
       JSON.stringify({ v: 1, pid: process.pid, started: "1", ...running }),
     );
-    expect(takeLock(layout.directory, running).takenOver).toBe(true);
+    expect(acquireLock(layout.directory, running).takenOver).toBe(true);
   });
 
   test("is taken over if its file is truncated, as can happen on a full disk", () => {
     writeFileSync(join(layout.directory, "lock.json"), '{"v":1,"pi');
-    expect(takeLock(layout.directory, running).takenOver).toBe(true);
+    expect(acquireLock(layout.directory, running).takenOver).toBe(true);
   });
 
   test("isn't removed by a launcher that no longer owns it", () => {
-    const lock = takeLock(layout.directory, running);
+    const lock = acquireLock(layout.directory, running);
     const file = join(layout.directory, "lock.json");
     writeFileSync(file, JSON.stringify({ v: 1, pid: 1, ...running }));
     lock.release();

@@ -3,7 +3,7 @@ import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
-import { entryOf } from "../support/tokens.ts";
+import { tokenEntryOf } from "../support/tokens.ts";
 import { troika } from "./in-process.ts";
 
 test.each([
@@ -12,15 +12,15 @@ test.each([
   ["http://localhost:8333/files", ["a.example"], false],
   ["http://localhost:8333/files", ["127.0.0.1", "127.0.0.2", "127.0.0.3"], false],
 ])("S3_URL %s with hosts %j causes a warning: %s", async (S3_URL, machines, warns) => {
-  const folder = mkdtempSync(join(tmpdir(), "troika-store-address-"));
-  onTestFinished(() => rmSync(folder, { recursive: true }));
-  const file = join(folder, "variables.json");
-  const TROIKA_TOKENS = JSON.stringify([entryOf("ops", "operator")]);
+  const directory = mkdtempSync(join(tmpdir(), "troika-store-address-"));
+  onTestFinished(() => rmSync(directory, { recursive: true }));
+  const file = join(directory, "variables.json");
+  const TROIKA_TOKENS = JSON.stringify([tokenEntryOf("ops", "operator")]);
   writeFileSync(
     file,
     JSON.stringify({ TROIKA_TOKENS, S3_URL, S3_ACCESS_KEY_ID: "id", S3_SECRET_ACCESS_KEY: "key" }),
   );
   const names = machines.flatMap((host, at) => ["--name", `coordinator-${at + 1}=https://${host}:9443`]);
-  const { errors } = await troika("hosts", "init", join(folder, "hosts"), "--variables", file, ...names);
+  const { errors } = await troika("hosts", "init", join(directory, "hosts"), "--variables", file, ...names);
   expect(errors.includes("S3_URL is a loopback address")).toBe(warns);
 });

@@ -6,11 +6,11 @@ import type { Client } from "../../src/client/index.ts";
 /** A tree of 341 steps with four parents each. A step's id is its path from the last step, `t`. */
 function treeOf(failed: readonly string[], truncated = false) {
   const steps: PipelineStep[] = [];
-  function add(task_id: string): string {
-    const parents = task_id.length < 5 ? [0, 1, 2, 3].map((nth) => [`p${nth}`, add(task_id + nth)]) : [];
-    const status = failed.some((leaf) => leaf.startsWith(task_id)) ? "failed" : "pending";
-    steps.push({ task_id, status, circuit: "join", after: Object.fromEntries(parents) });
-    return task_id;
+  function add(taskId: string): string {
+    const parents = taskId.length < 5 ? [0, 1, 2, 3].map((nth) => [`p${nth}`, add(taskId + nth)]) : [];
+    const status = failed.some((leaf) => leaf.startsWith(taskId)) ? "failed" : "pending";
+    steps.push({ task_id: taskId, status, circuit: "join", after: Object.fromEntries(parents) });
+    return taskId;
   }
   add("t");
   const relatives = vi.fn(async () => ({ parents: [], children: [] }));
@@ -18,9 +18,9 @@ function treeOf(failed: readonly string[], truncated = false) {
   return { client: client as unknown as Client, relatives };
 }
 
-async function linesOf(client: Client, task_id: string, direction: "parents" | "children") {
-  const { read } = await relativesReader(client, task_id);
-  const rows = await treeRows(read, await read(task_id), direction);
+async function linesOf(client: Client, taskId: string, direction: "parents" | "children") {
+  const { read } = await relativesReader(client, taskId);
+  const rows = await treeRows(read, await read(taskId), direction);
   return rows.map((row) => row.join(" "));
 }
 

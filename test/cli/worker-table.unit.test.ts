@@ -7,18 +7,18 @@ import { Machine } from "../state-machine/machine.ts";
 
 function fleet(): Machine {
   const m = new Machine();
-  const join = (worker_id: string, slots: number, circuit: string, labels: Record<string, string>) => {
+  const join = (workerId: string, slots: number, circuit: string, labels: Record<string, string>) => {
     const places = { max_concurrent_tasks: 2 * slots, prefetch: slots, capabilities: ["phases"] };
     m.apply({
       type: "register-worker",
-      worker: { worker_id, boot_id: "boot-1", circuits: [circuit], labels, ...places },
+      worker: { worker_id: workerId, boot_id: "boot-1", circuits: [circuit], labels, ...places },
     });
   };
   join("gpu-2", 4, "range", { pool_id: "gpu-2" });
   join("gpu-2-b", 1, "range", { pool_id: "gpu-2-b" });
   join("gpu-2.agg", 1, "merkle", { pool_id: "gpu-2" });
   join("gpu-2.blocks", 2, "blocks", { pool_id: "gpu-2", gpu_devices: "0,1" });
-  for (const task_id of ["a", "b"]) m.submit({ task_id });
+  for (const taskId of ["a", "b"]) m.submit({ task_id: taskId });
   m.grant("gpu-2.agg", 2);
   return m;
 }

@@ -7,12 +7,12 @@ import { openProject } from "../support/cloudflare-project.ts";
 const LONG = { timeout: 120_000 };
 const DOMAIN = 'routes = [{ pattern = "queue.example.com", custom_domain = true }]';
 
-async function deployedWith(lines: string, is_on: boolean) {
+async function deployedWith(lines: string, isOn: boolean) {
   const { root, account, read, deploy } = await openProject("tiny");
   const text = `${lines}\n${read("wrangler.toml")}`;
   writeFileSync(join(root, "wrangler.toml"), text);
   account.scripts.set("troika", [{ type: "durable_object_namespace", name: "REPLICA" }]);
-  if (!is_on) account.withoutWorkersDev.add("troika");
+  if (!isOn) account.withoutWorkersDev.add("troika");
   const expectUnchanged = () => {
     expect(read("wrangler.toml")).toBe(text);
     expect(readdirSync(root).filter((name) => name.endsWith(".wrangler.json"))).toEqual([]);

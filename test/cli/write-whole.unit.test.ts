@@ -16,7 +16,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { beforeEach, expect, onTestFinished, test, vi } from "vitest";
 import { saveOrExplain } from "../../cli/submit/result.ts";
-import { writeWhole } from "../../process/files/write-whole.ts";
+import { writeAtomically } from "../../process/files/write-whole.ts";
 import type { TaskView } from "../../src/api/tasks.ts";
 import { createClient } from "../../src/client/index.ts";
 import { troika } from "./in-process.ts";
@@ -83,7 +83,7 @@ test("a file that is replaced keeps its mode, and a symbolic link keeps its targ
   writeFileSync(target, "old");
   chmodSync(target, 0o640);
   symlinkSync(target, link);
-  await writeWhole(new Map([[link, "new"]]));
+  await writeAtomically(new Map([[link, "new"]]));
   expect(contents()).toEqual({ link: "new", target: "new" });
   expect([lstatSync(link).isSymbolicLink(), statSync(target).mode & 0o777]).toEqual([true, 0o640]);
 });

@@ -9,9 +9,9 @@ import { type Client, createClient } from "../../src/client/index.ts";
 import { circuits } from "../../src/proofs/index.ts";
 import { type Cluster, eventually, followersOf, ready, startCluster } from "../cluster/harness.ts";
 import { timed } from "../router/fake-group.ts";
-import { answering, errorOf, failing, hangUp, scriptedServer } from "./scripted-server.ts";
+import { respondWith, errorOf, respondWithError, hangUp, scriptedServer } from "./scripted-server.ts";
 
-const accepted = answering(202, {
+const accepted = respondWith(202, {
   success: true,
   task_id: "t",
   status: "pending",
@@ -26,7 +26,7 @@ describe("after an error, the client", () => {
   });
 
   it("switches to the next address when a connection is refused or a replica is stopped", async () => {
-    const stopped = await scriptedServer(failing(503, "replica-stopped", true));
+    const stopped = await scriptedServer(respondWithError(503, "replica-stopped", true));
     const good = await scriptedServer(accepted);
     const client = createClient({ urls: ["http://127.0.0.1:1", stopped.url, good.url] });
     await client.tasks.submitMerkle({ leaves: ["01"] });
@@ -51,7 +51,7 @@ describe("after an error, the client", () => {
   });
 
   it("accepts several addresses separated by commas", async () => {
-    const good = await scriptedServer(answering(200, { items: [] }));
+    const good = await scriptedServer(respondWith(200, { items: [] }));
     const client = createClient({ url: `http://127.0.0.1:1/, ${good.url}/` });
     expect(await client.workers.list()).toEqual({ items: [] });
     expect(good.seen[0]?.path).toBe("/api/v1/workers");
@@ -60,8 +60,8 @@ describe("after an error, the client", () => {
   it("retries a submission with the same idempotency key until it succeeds", async () => {
     const server = await scriptedServer(
       hangUp,
-      failing(504, "commit-outcome-unknown", true),
-      failing(503, "no-leader", true),
+      respondWithError(504, "commit-outcome-unknown", true),
+      respondWithError(503, "no-leader", true),
       accepted,
     );
     const submission = await createClient({ url: server.url }).tasks.submitMerkle({ leaves: ["01"] });
@@ -78,7 +78,7 @@ describe("after an error, the client", () => {
     ["tasks.submit", ({ tasks }) => tasks.submit("range", {})],
     ["tasks.batch", ({ tasks }) => tasks.batch([])],
   ])("retries %s with the same idempotency key if the response was lost", async (_, call) => {
-    const server = await scriptedServer(hangUp, answering(200, { task_id: "t", log_index: 1, items: [] }));
+    const server = await scriptedServer(hangUp, respondWith(200, { task_id: "t", log_index: 1, items: [] }));
     await call(createClient({ url: server.url }));
     const keys = server.seen.map(({ headers }) => headers["idempotency-key"]);
     expect(keys).toEqual([expect.stringMatching(/^[0-9a-f-]{36}$/), keys[0]]);
@@ -97,8 +97,8 @@ describe("after an error, the client", () => {
 
   it("retries completions, which are idempotent", async () => {
     const server = await scriptedServer(
-      failing(504, "commit-outcome-unknown", true),
-      answering(200, { status: "completed", task_id: "t", duplicate: true, leases: [], request_id: "r" }),
+      respondWithError(504, "commit-outcome-unknown", true),
+      respondWith(200, { status: "completed", task_id: "t", duplicate: true, leases: [], request_id: "r" }),
     );
     const done = await createClient({ url: server.url }).workers.complete("t.1", {
       worker_id: "w",
@@ -115,7 +115,7 @@ describe("after an error, the client", () => {
     [401, "unauthorized"],
     [503, "not-configured"],
   ] as const)("throws a non-retryable %i %s immediately", async (status, code) => {
-    const server = await scriptedServer(failing(status, code, false));
+    const server = await scriptedServer(respondWithError(status, code, false));
     const call = createClient({ url: server.url }).workers.complete("t.1", {
       worker_id: "w",
       proof: {},
@@ -144,8 +144,8 @@ describe("after an error, the client", () => {
         return Response.json(problem, { status: 503, headers: { "retry-after": "1" } });
       },
     });
-    const given_up = errorOf(client.events.append({ Critical: { A: {} } }, { retry_for_ms: 400 }));
-    const { result: error, ms } = await timed(given_up);
+    const givenUp = errorOf(client.events.append({ Critical: { A: {} } }, { retry_for_ms: 400 }));
+    const { result: error, ms } = await timed(givenUp);
     expect(error).toMatchObject({ code: "no-leader", retryable: true, retry_after_ms: 1_000 });
     expect(ms).toBeLessThanOrEqual(400);
     expect(answered).toBeGreaterThan(1);
@@ -162,8 +162,8 @@ describe("after an error, the client", () => {
     onTestFinished(() => void server.close());
     await once(server, "listening");
     const { port } = server.address() as AddressInfo;
-    const messageOf = async (url: string, retry_for_ms = 0) => {
-      const { message } = await errorOf(createClient({ url, retry_for_ms }).service());
+    const messageOf = async (url: string, retryForMs = 0) => {
+      const { message } = await errorOf(createClient({ url, retry_for_ms: retryForMs }).service());
       return message.replace(url, "URL");
     };
     // The client must not retry, because this process will never trust the certificate.
@@ -175,7 +175,7 @@ describe("after an error, the client", () => {
   });
 
   it("stops immediately when the caller aborts the call", async () => {
-    const server = await scriptedServer(failing(503, "no-leader", true));
+    const server = await scriptedServer(respondWithError(503, "no-leader", true));
     const controller = new AbortController();
     const call = createClient({ url: server.url }).tasks.list({ signal: controller.signal });
     setTimeout(() => controller.abort(new Error("enough")), 50);
@@ -184,8 +184,8 @@ describe("after an error, the client", () => {
 
   it("waits for as long as an overloaded leader asks it to", async () => {
     const server = await scriptedServer(
-      failing(503, "overloaded", true, { "retry-after": "1" }),
-      answering(200, { items: [] }),
+      respondWithError(503, "overloaded", true, { "retry-after": "1" }),
+      respondWith(200, { items: [] }),
     );
     const begun = Date.now();
     await createClient({ url: server.url }).tasks.list();
@@ -203,7 +203,7 @@ describe("after an error, the client", () => {
   });
 
   it("sends its token with every call", async () => {
-    const server = await scriptedServer(answering(200, { items: [] }));
+    const server = await scriptedServer(respondWith(200, { items: [] }));
     await createClient({ url: server.url, token: "secret" }).tasks.list();
     expect(server.seen[0]?.headers.authorization).toBe("Bearer secret");
   });
@@ -237,22 +237,22 @@ describe("on a real cluster, the client", () => {
   });
 
   it("registers a worker, pulls tasks and completes them", async () => {
-    const vk_hash = circuits.get("merkle")?.vk_hash ?? "";
-    const worker_id = "client-worker";
+    const vkHash = circuits.get("merkle")?.vk_hash ?? "";
+    const workerId = "client-worker";
     const registered = await client.workers.register({
-      worker_id,
+      worker_id: workerId,
       boot_id: "b1",
       max_concurrent_tasks: 1,
-      circuits: [{ name: "merkle", vk_hash }],
+      circuits: [{ name: "merkle", vk_hash: vkHash }],
     });
     expect(registered).toMatchObject({ circuits: ["merkle"], leases: [] });
     expect(registered.heartbeat_interval_ms).toBe(registered.lease_ms / 3);
     await client.tasks.submitMerkle({ leaves: ["0x77"] });
-    const [lease] = await client.workers.pull(worker_id, { boot_id: "b1", max: 1 });
+    const [lease] = await client.workers.pull(workerId, { boot_id: "b1", max: 1 });
     expect.assert(lease !== undefined);
     expect(Object.keys(lease.input)).toEqual(["leaves", "leaf_index", "blinding", "context"]);
     expect(lease.public_inputs[2]).toBe(lease.input.context);
-    const beat = await client.workers.heartbeat(worker_id, {
+    const beat = await client.workers.heartbeat(workerId, {
       boot_id: "b1",
       leases: [{ lease_id: lease.lease_id }],
     });
@@ -261,16 +261,16 @@ describe("on a real cluster, the client", () => {
       missing: [],
     });
     const wrong = client.workers.complete(lease.lease_id, {
-      worker_id,
+      worker_id: workerId,
       proof: { pi_a: [] },
       public_inputs: lease.public_inputs,
     });
     expect((await errorOf(wrong)).code).toBe("proof-invalid");
-    await client.workers.drain(worker_id);
-    expect(await client.workers.get(worker_id)).toMatchObject({ draining: true, leases: [] });
-    expect(await client.workers.pull(worker_id, { boot_id: "b1", max: 1 })).toEqual([]);
-    await client.workers.remove(worker_id);
-    expect((await errorOf(client.workers.get(worker_id))).code).toBe("worker-unknown");
+    await client.workers.drain(workerId);
+    expect(await client.workers.get(workerId)).toMatchObject({ draining: true, leases: [] });
+    expect(await client.workers.pull(workerId, { boot_id: "b1", max: 1 })).toEqual([]);
+    await client.workers.remove(workerId);
+    expect((await errorOf(client.workers.get(workerId))).code).toBe("worker-unknown");
   });
 
   it("appends events and lists them", async () => {

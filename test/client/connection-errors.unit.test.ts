@@ -10,7 +10,7 @@ import { promisify } from "node:util";
 import { expect, onTestFinished, test } from "vitest";
 import { makeCertificate } from "../../cli/local-cluster/certificate.ts";
 import { createClient } from "../../src/client/index.ts";
-import { answering, errorOf, scriptedServer } from "./scripted-server.ts";
+import { respondWith, errorOf, scriptedServer } from "./scripted-server.ts";
 
 async function listening(server: Server): Promise<string> {
   onTestFinished(() => void server.close());
@@ -27,7 +27,7 @@ const messageFor = async (url: string): Promise<string> =>
   (await errorOf(createClient({ url, token: "t", retry_for_ms: 0 }).service())).message;
 
 test("suggests http:// for a server without TLS", async () => {
-  const { url } = await scriptedServer(answering(200));
+  const { url } = await scriptedServer(respondWith(200));
   const message = await messageFor(url.replace("http", "https"));
   expect(message).toContain(`use ${url}`);
   expect(message).not.toContain("SSL routines");

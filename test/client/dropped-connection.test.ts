@@ -55,13 +55,13 @@ test.concurrent.for([
       near.write("HTTP/1.1 200 OK\r\n\r\n");
       near.pipe(far).pipe(near);
     });
-    const folder = mkdtempSync(join(tmpdir(), "troika-dropped-"));
+    const directory = mkdtempSync(join(tmpdir(), "troika-dropped-"));
     onTestFinished(() => {
       server.close();
       proxy.close();
-      rmSync(folder, { recursive: true });
+      rmSync(directory, { recursive: true });
     });
-    const NODE_EXTRA_CA_CERTS = join(folder, "ca.pem");
+    const NODE_EXTRA_CA_CERTS = join(directory, "ca.pem");
     writeFileSync(NODE_EXTRA_CA_CERTS, issuer.certificate);
     const HTTPS_PROXY = `http://127.0.0.1:${await portOf(proxy)}`;
     const env = {

@@ -6,7 +6,7 @@ import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { createClient } from "../../src/client/index.ts";
 import { serverSentEvents } from "../../src/client/server-sent-events.ts";
 import { allHealthy, type Cluster, leaderOf, ready, startCluster } from "../cluster/harness.ts";
-import { answering, errorOf, failing, hangUp, scriptedServer } from "./scripted-server.ts";
+import { respondWith, errorOf, respondWithError, hangUp, scriptedServer } from "./scripted-server.ts";
 
 /**
  * Returns a handler that streams `text`, and then drops the connection or, if `cut` is false, ends the
@@ -19,7 +19,7 @@ function streaming(text: string, cut = true) {
   };
 }
 
-const compacted = failing(410, "events-compacted", false);
+const compacted = respondWithError(410, "events-compacted", false);
 const numbered = (n: number) => JSON.stringify({ Critical: { N: { n } } });
 
 describe("an interrupted stream", () => {
@@ -66,7 +66,7 @@ describe("an interrupted stream", () => {
   });
 
   it("throws if it cannot reconnect in time, or if the caller aborts it", async () => {
-    const server = await scriptedServer(streaming("id: 1\n\n"), failing(503, "no-leader", true));
+    const server = await scriptedServer(streaming("id: 1\n\n"), respondWithError(503, "no-leader", true));
     const { events } = createClient({ url: server.url, retry_for_ms: 100 });
     expect((await errorOf(events.stream().next())).code).toBe("no-leader");
     const quiet = await scriptedServer(
@@ -89,21 +89,21 @@ describe("an interrupted stream", () => {
 });
 
 describe("a stream of operations", () => {
-  const operation = (log_index: number) => ({
-    operation_id: `o${log_index}`,
+  const operation = (logIndex: number) => ({
+    operation_id: `o${logIndex}`,
     type: "note",
-    payload: { log_index },
-    log_index,
+    payload: { log_index: logIndex },
+    log_index: logIndex,
     term: 1,
   });
-  const committed = (log_index: number) =>
-    `id: ${log_index}.0\ndata: ${JSON.stringify({ System: { "operation.committed": operation(log_index) } })}\n\n`;
+  const committed = (logIndex: number) =>
+    `id: ${logIndex}.0\ndata: ${JSON.stringify({ System: { "operation.committed": operation(logIndex) } })}\n\n`;
 
   it("falls back to the list for compacted operations, without gaps or duplicates", async () => {
     const server = await scriptedServer(
       compacted,
-      answering(200, { items: [operation(12), operation(15)], next_cursor: "15" }),
-      answering(200, { items: [operation(20)] }, { "x-raft-applied-index": "90" }),
+      respondWith(200, { items: [operation(12), operation(15)], next_cursor: "15" }),
+      respondWith(200, { items: [operation(20)] }, { "x-raft-applied-index": "90" }),
       streaming(`${committed(20)}${committed(95)}id: 97.2\ndata: {"System":{"task.created":{}}}\n\n`),
       streaming(committed(99)),
     );
@@ -134,10 +134,10 @@ describe("putting an operation", () => {
 
   it("is retried with the same ID until it is committed", async () => {
     const server = await scriptedServer(
-      failing(504, "commit-outcome-unknown", true),
-      answering(202, standing("PENDING")),
-      answering(202, standing("REPLICATED")),
-      answering(200, standing("COMMITTED")),
+      respondWithError(504, "commit-outcome-unknown", true),
+      respondWith(202, standing("PENDING")),
+      respondWith(202, standing("REPLICATED")),
+      respondWith(200, standing("COMMITTED")),
     );
     const { operations } = createClient({ url: server.url });
     expect((await operations.put("o", { type: "note", payload: 1 })).state).toBe("COMMITTED");
@@ -149,8 +149,8 @@ describe("putting an operation", () => {
 
   it("is sent only once if `wait` is set, and throws on failure", async () => {
     const server = await scriptedServer(
-      answering(202, standing("PENDING")),
-      failing(422, "operation-failed", false),
+      respondWith(202, standing("PENDING")),
+      respondWithError(422, "operation-failed", false),
     );
     const { operations } = createClient({ url: server.url });
     const put = () => operations.put("o", { type: "note", payload: 1 }, { wait: 0 });

@@ -25,9 +25,10 @@ function clientOf({ ends = 99 * HOUR, outage: [from, to] = [0, 0], cuts_ms = HOU
       const { wait } = init?.body
         ? JSON.parse(String(init.body))
         : Object.fromEntries(new URL(String(url)).searchParams);
-      const answer_ms = Math.min(1_000 * Number(wait), Math.max(0, ends - Date.now()));
-      await sleep(Math.min(answer_ms, cuts_ms));
-      if (answer_ms > cuts_ms || (from <= Date.now() && Date.now() < to)) throw new TypeError("fetch failed");
+      const responseMs = Math.min(1_000 * Number(wait), Math.max(0, ends - Date.now()));
+      await sleep(Math.min(responseMs, cuts_ms));
+      if (responseMs > cuts_ms || (from <= Date.now() && Date.now() < to))
+        throw new TypeError("fetch failed");
       const task = { task_id: ID, status: Date.now() < ends ? "pending" : "completed" };
       return Response.json(init?.body ? { ended: Date.now() < ends ? [] : [task], not_found: [] } : task);
     },
@@ -67,16 +68,14 @@ test("waitMany survives a half-hour outage", async () => {
 });
 
 test("on timeout, a wait returns the unfinished task, or throws if the cluster is still unreachable", async () => {
-  const timeout_ms = HOUR / 6;
-  expect(await settled(clientOf({ cuts_ms: 19_000 }).tasks.wait(ID, { timeout_ms }))).toMatchObject([
-    { status: "pending" },
-    around(timeout_ms),
-  ]);
+  const timeoutMs = HOUR / 6;
+  expect(
+    await settled(clientOf({ cuts_ms: 19_000 }).tasks.wait(ID, { timeout_ms: timeoutMs })),
+  ).toMatchObject([{ status: "pending" }, around(timeoutMs)]);
   const began = Date.now();
-  expect(await settled(clientOf({ outage: [0, HOUR] }).tasks.wait(ID, { timeout_ms }))).toMatchObject([
-    { code: "unreachable" },
-    around(began + timeout_ms),
-  ]);
+  expect(
+    await settled(clientOf({ outage: [0, HOUR] }).tasks.wait(ID, { timeout_ms: timeoutMs })),
+  ).toMatchObject([{ code: "unreachable" }, around(began + timeoutMs)]);
 });
 
 test("a wait with a short timeout is retried for as long as any other call", async () => {
@@ -95,9 +94,12 @@ test.each([
   [0, 10_000],
   [1_000, 3_000],
   [60_000, 62_000],
-])("with an unresponsive host, a wait of %i ms fails after %i ms", async (timeout_ms, end_ms) => {
+])("with an unresponsive host, a wait of %i ms fails after %i ms", async (timeoutMs, endMs) => {
   const { tasks } = createClient({ url: "http://localhost", fetch: silentFetch });
-  expect(await settled(tasks.wait(ID, { timeout_ms }))).toMatchObject([{ code: "unreachable" }, end_ms]);
+  expect(await settled(tasks.wait(ID, { timeout_ms: timeoutMs }))).toMatchObject([
+    { code: "unreachable" },
+    endMs,
+  ]);
 });
 
 test("a short wait fails over from an unresponsive host", async () => {

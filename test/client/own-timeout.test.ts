@@ -26,10 +26,10 @@ test("a 15-minute call isn't limited by Node's headers timeout", async () => {
     server.close().closeAllConnections();
   });
   const call = { method: "POST", path: "/slow", wait_ms: 900_000 } as const;
-  const answer = createChannel({ url, retry_for_ms: 0 })(call);
+  const reply = createChannel({ url, retry_for_ms: 0 })(call);
   const response = await arrived.promise;
   // Respond only after a later request has hit Node's timeout.
   await expect(fetch(`${url}/silent`)).rejects.toThrow();
   response.end('{"request_id":"r"}');
-  expect((await answer).status).toBe(200);
+  expect((await reply).status).toBe(200);
 });

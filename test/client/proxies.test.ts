@@ -5,17 +5,17 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { setTimeout } from "node:timers/promises";
 import { expect, test } from "vitest";
-import { backoff, retryAfterMs } from "../../src/client/backoff.ts";
+import { backoff, parseRetryAfterMs } from "../../src/client/backoff.ts";
 import { createClient } from "../../src/client/index.ts";
-import { untilDefinite } from "../../worker-sim/pool/delivery/delivery.ts";
-import { answering, errorOf, scriptedServer } from "./scripted-server.ts";
+import { retryUntilFinal } from "../../worker-sim/pool/delivery/delivery.ts";
+import { respondWith, errorOf, scriptedServer } from "./scripted-server.ts";
 
-const list = answering(200, { items: [] });
+const list = respondWith(200, { items: [] });
 
 test.each([429, 503])("%i is retried, but not before its Retry-After", async (status) => {
   const { url, seen } = await scriptedServer(
-    answering(status),
-    answering(status, {}, { "retry-after": "60" }),
+    respondWith(status),
+    respondWith(status, {}, { "retry-after": "60" }),
     list,
   );
   expect(await errorOf(createClient({ url }).workers.list())).toMatchObject({
@@ -26,26 +26,28 @@ test.each([429, 503])("%i is retried, but not before its Retry-After", async (st
 });
 
 test.each([408, 499, 502, 504, 522])("%i is retried without regard to its Retry-After", async (status) => {
-  const { url } = await scriptedServer(answering(status, {}, { "retry-after": "60" }), list);
+  const { url } = await scriptedServer(respondWith(status, {}, { "retry-after": "60" }), list);
   expect(await createClient({ url }).workers.list()).toEqual({ items: [] });
 });
 
 test("a pool retries its delivery promptly after Cloudflare's 504, and again after a login page", async () => {
   const { url, seen } = await scriptedServer(
-    answering(504, {}, { "retry-after": "120" }),
-    answering(200, { status: "ok" }),
-    answering(200, { status: "completed", task_id: "t", leases: [] }),
+    respondWith(504, {}, { "retry-after": "120" }),
+    respondWith(200, { status: "ok" }),
+    respondWith(200, { status: "completed", task_id: "t", leases: [] }),
   );
   const { workers } = createClient({ url });
   const deliver = () => workers.complete("t.1", { worker_id: "w", proof: {} }, { retry_for_ms: 0 });
-  expect(await untilDefinite("a completion", () => {}, AbortSignal.timeout(60_000), deliver)).toMatchObject({
-    task_id: "t",
-  });
+  expect(await retryUntilFinal("a completion", () => {}, AbortSignal.timeout(60_000), deliver)).toMatchObject(
+    {
+      task_id: "t",
+    },
+  );
   expect(seen).toHaveLength(3);
 });
 
 test("no method mistakes a gateway's JSON for a response from Troika", async () => {
-  const { url } = await scriptedServer(answering(200, { status: "ok", success: true }));
+  const { url } = await scriptedServer(respondWith(200, { status: "ok", success: true }));
   const client = createClient({ url });
   const { tasks, files, workers, events, operations, circuits, cluster, tokens, ...others } = client;
   const given: Readonly<Record<string, readonly unknown[]>> = {
@@ -66,11 +68,11 @@ test("no method mistakes a gateway's JSON for a response from Troika", async () 
 });
 
 test("a 307 or 308 to the same origin is followed with the body, and a 302 is not", async () => {
-  const moved = (status: number) => answering(status, {}, { location: "/moved" });
+  const moved = (status: number) => respondWith(status, {}, { location: "/moved" });
   const { url, seen } = await scriptedServer(
     moved(307),
     moved(308),
-    answering(202, { task_id: "t" }),
+    respondWith(202, { task_id: "t" }),
     moved(302),
   );
   const { tasks } = createClient({ url });
@@ -95,7 +97,7 @@ test("a download continues after a range that is shorter than it asked for", asy
 });
 
 test("a proxy's 404 is not final, and another address is tried", async () => {
-  const [wrong, good] = [await scriptedServer(answering(404)), await scriptedServer(list)];
+  const [wrong, good] = [await scriptedServer(respondWith(404)), await scriptedServer(list)];
   expect(await createClient({ urls: [wrong.url, good.url] }).workers.list()).toEqual({ items: [] });
   expect(await errorOf(createClient({ url: wrong.url, retry_for_ms: 0 }).workers.list())).toMatchObject({
     retryable: true,
@@ -104,7 +106,7 @@ test("a proxy's 404 is not final, and another address is tried", async () => {
 
 test("Retry-After can be seconds or a date, is capped, and is never shortened by jitter", () => {
   const headers = ["2", "Thu, 01 Jan 1970 00:00:00 GMT", "Fri, 01 Jan 2100 00:00:00 GMT", "soon", ""];
-  expect(headers.map(retryAfterMs)).toEqual([2_000, 0, 3_600_000, undefined, undefined]);
+  expect(headers.map(parseRetryAfterMs)).toEqual([2_000, 0, 3_600_000, undefined, undefined]);
   const pauses = Array.from({ length: 2_000 }, (_, failures) => backoff(failures, { retry_after_ms: 4_000 }));
   expect(pauses.filter((ms) => !(ms >= 4_000 && ms <= 5_000))).toEqual([]);
 });

@@ -4,16 +4,16 @@ import type { AddressInfo } from "node:net";
 import { afterEach, expect } from "vitest";
 import { ClientError } from "../../src/client/index.ts";
 
-interface Seen {
+interface RecordedRequest {
   readonly method: string;
   readonly path: string;
   readonly headers: IncomingMessage["headers"];
   readonly body: string;
 }
 
-interface Station {
+interface ScriptedServer {
   readonly url: string;
-  readonly seen: Seen[];
+  readonly seen: RecordedRequest[];
 }
 
 const servers: Server[] = [];
@@ -29,16 +29,16 @@ afterEach(async () => {
  * one. Use `hangUp` to drop the connection.
  */
 export async function scriptedServer(
-  ...answers: readonly ((response: ServerResponse) => void)[]
-): Promise<Station> {
-  const seen: Seen[] = [];
+  ...handlers: readonly ((response: ServerResponse) => void)[]
+): Promise<ScriptedServer> {
+  const seen: RecordedRequest[] = [];
   const server = createServer(async (incoming, response) => {
     let body = "";
     for await (const chunk of incoming) body += chunk;
     const { method = "", url: path = "", headers } = incoming;
-    const answer = answers[Math.min(seen.length, answers.length - 1)];
+    const handler = handlers[Math.min(seen.length, handlers.length - 1)];
     seen.push({ method, path, headers, body });
-    answer?.(response);
+    handler?.(response);
   });
   servers.push(server);
   await new Promise<void>((resolve) => server.listen(0, "127.0.0.1", resolve));
@@ -47,21 +47,21 @@ export async function scriptedServer(
 
 export const hangUp = (response: ServerResponse): void => void response.socket?.destroy();
 
-export function answering(status: number, body: object = {}, headers: Record<string, string> = {}) {
+export function respondWith(status: number, body: object = {}, headers: Record<string, string> = {}) {
   return (response: ServerResponse): void => {
     response.writeHead(status, { "content-type": "application/json", ...headers });
     response.end(status === 204 ? undefined : JSON.stringify(body));
   };
 }
 
-export function failing(
+export function respondWithError(
   status: number,
   code: string,
   retryable: boolean,
   headers: Record<string, string> = {},
 ) {
   const body = { status, code, retryable, detail: `it is ${code}`, request_id: "r-9" };
-  return answering(status, body, { "content-type": "application/problem+json", ...headers });
+  return respondWith(status, body, { "content-type": "application/problem+json", ...headers });
 }
 
 export async function errorOf(promise: Promise<unknown>): Promise<ClientError> {

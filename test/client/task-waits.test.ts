@@ -4,7 +4,7 @@ import { WAITED_TASKS_MAX } from "../../src/api/constants.ts";
 import type { EndedTasks } from "../../src/api/tasks.ts";
 import { type Client, createClient, type EndedTask } from "../../src/client/index.ts";
 import { type Cluster, eventually, ready, startCluster } from "../cluster/harness.ts";
-import { answering, errorOf, failing, scriptedServer } from "./scripted-server.ts";
+import { respondWith, errorOf, respondWithError, scriptedServer } from "./scripted-server.ts";
 
 const PATH = "/api/v1/tasks/batch/wait";
 const UNKNOWN = "00000000-0000-4000-8000-000000000000";
@@ -31,13 +31,13 @@ async function all(tasks: AsyncIterable<EndedTask>, into: EndedTask[] = []): Pro
 }
 
 test("the route responds when the first task finishes, in the same format as GET", async () => {
-  const task_ids = await submit(3);
-  const [, second = ""] = task_ids;
-  expect((await cluster.post(PATH, { task_ids, wait: 0.05 })).body).toMatchObject({
+  const taskIds = await submit(3);
+  const [, second = ""] = taskIds;
+  expect((await cluster.post(PATH, { task_ids: taskIds, wait: 0.05 })).body).toMatchObject({
     ended: [],
     not_found: [],
   });
-  const waiting = cluster.post<EndedTasks>(PATH, { task_ids: [...task_ids, second.toUpperCase()] });
+  const waiting = cluster.post<EndedTasks>(PATH, { task_ids: [...taskIds, second.toUpperCase()] });
   await client.tasks.cancel(second);
   const { success: _, request_id: _r, ...task } = await client.tasks.get(second);
   expect((await waiting).body).toMatchObject({ ended: [task], not_found: [], more: false });
@@ -45,91 +45,91 @@ test("the route responds when the first task finishes, in the same format as GET
 
 test.each([[[]], [["t"]], [Array(WAITED_TASKS_MAX + 1).fill(UNKNOWN)]])(
   "an empty, malformed or oversized ID list is rejected (%#)",
-  async (task_ids) => {
-    const { status, body } = await cluster.post(PATH, { task_ids });
+  async (taskIds) => {
+    const { status, body } = await cluster.post(PATH, { task_ids: taskIds });
     expect([status, body.detail]).toEqual([400, expect.stringContaining("task_ids")]);
   },
 );
 
 test("each task is yielded once, even across several responses and with unknown IDs", async () => {
-  const task_ids = [...(await submit(300)), ...(await submit(300))];
+  const taskIds = [...(await submit(300)), ...(await submit(300))];
   await client.tasks.bulk({ action: "cancel", filter: { circuit: "noop" } });
-  expect((await cluster.post<EndedTasks>(PATH, { task_ids })).body.more).toBe(true);
-  const tasks = await all(client.tasks.waitMany([...task_ids, UNKNOWN, ...task_ids]));
+  expect((await cluster.post<EndedTasks>(PATH, { task_ids: taskIds })).body.more).toBe(true);
+  const tasks = await all(client.tasks.waitMany([...taskIds, UNKNOWN, ...taskIds]));
   expect(tasks.map(({ task_id, status }) => [task_id, status])).toEqual([
-    ...task_ids.map((task_id) => [task_id, "cancelled"]),
+    ...taskIds.map((taskId) => [taskId, "cancelled"]),
     [UNKNOWN, "not-found"],
   ]);
 });
 
 test("streamed IDs use at most four connections, and none is missed when the leader stops", async () => {
-  let [open, open_max, requests] = [0, 0, 0];
+  let [open, openMax, requests] = [0, 0, 0];
   const counting = createClient({
     url: cluster.url,
     async fetch(input, init) {
       requests++;
-      open_max = Math.max(open_max, ++open);
+      openMax = Math.max(openMax, ++open);
       return fetch(input, init).finally(() => open--);
     },
   });
-  const task_ids = await submit(8);
+  const taskIds = await submit(8);
   async function* slowly(): AsyncGenerator<string> {
-    for (const [at, task_id] of task_ids.entries()) {
-      yield task_id;
+    for (const [at, taskId] of taskIds.entries()) {
+      yield taskId;
       if (at < 4) await eventually("another request is sent", async () => requests > at);
     }
   }
   const tasks: EndedTask[] = [];
   const done = all(counting.tasks.waitMany(slowly()), tasks);
-  const last = task_ids.at(-1) ?? "";
+  const last = taskIds.at(-1) ?? "";
   await client.tasks.cancel(last);
   await eventually("a task is yielded", async () => tasks.length > 0);
   expect(tasks).toMatchObject([{ task_id: last }]);
   const leader = (await client.cluster.get()).leader ?? "";
   await cluster.fault(leader, "stop");
-  for (const task_id of task_ids) await client.tasks.cancel(task_id);
+  for (const taskId of taskIds) await client.tasks.cancel(taskId);
   await done;
   await cluster.fault(leader, "start");
-  expect(tasks.map(({ task_id }) => task_id).sort()).toEqual(task_ids.toSorted());
-  expect(open_max).toBe(4);
+  expect(tasks.map(({ task_id }) => task_id).sort()).toEqual(taskIds.toSorted());
+  expect(openMax).toBe(4);
 });
 
 test("iteration stops on a source error or an abort, and immediately for an empty list", async () => {
-  const task_ids = await submit(1);
+  const taskIds = await submit(1);
   function* broken(): Generator<string> {
-    yield* task_ids;
+    yield* taskIds;
     throw new Error("the source broke");
   }
   await expect(all(client.tasks.waitMany(broken()))).rejects.toThrow("the source broke");
   const signal = AbortSignal.timeout(50);
-  await expect(all(client.tasks.waitMany(task_ids, { signal }))).rejects.toMatchObject({
+  await expect(all(client.tasks.waitMany(taskIds, { signal }))).rejects.toMatchObject({
     name: "TimeoutError",
   });
   expect(await all(client.tasks.waitMany([]))).toEqual([]);
 });
 
 test("waitMany falls back to one request per task if the router doesn't have the route", async () => {
-  const task_ids = await submit(6);
-  for (const task_id of task_ids) await client.tasks.cancel(task_id);
+  const taskIds = await submit(6);
+  for (const taskId of taskIds) await client.tasks.cancel(taskId);
   const older = createClient({
     url: cluster.url,
     fetch: (input, init) => fetch(String(input).replace(PATH, "/api/v1/tasks/batch/unknown"), init),
   });
-  const tasks = await all(older.tasks.waitMany([...task_ids, UNKNOWN]));
-  expect(tasks.map(({ task_id }) => task_id).sort()).toEqual([UNKNOWN, ...task_ids].sort());
+  const tasks = await all(older.tasks.waitMany([...taskIds, UNKNOWN]));
+  expect(tasks.map(({ task_id }) => task_id).sort()).toEqual([UNKNOWN, ...taskIds].sort());
 });
 
 test("a wait retries while the cluster is overloaded, unless the caller limits retries", async () => {
-  const busy = failing(503, "overloaded", true, { "retry-after": "0" });
-  const { url } = await scriptedServer(busy, busy, answering(200, { task_id: "t", status: "completed" }));
+  const busy = respondWithError(503, "overloaded", true, { "retry-after": "0" });
+  const { url } = await scriptedServer(busy, busy, respondWith(200, { task_id: "t", status: "completed" }));
   const { tasks } = createClient({ url, retry_for_ms: 0 });
   expect((await errorOf(tasks.wait(UNKNOWN, { retry_for_ms: 0 }))).code).toBe("overloaded");
   expect((await tasks.wait(UNKNOWN)).status).toBe("completed");
 });
 
 test("a failed long poll is retried even if it ran for longer than retry_for_ms", async () => {
-  const late = (response: Parameters<ReturnType<typeof failing>>[0]) =>
-    void setTimeout(failing(503, "no-leader", true), 300, response);
-  const { url } = await scriptedServer(late, answering(200, { task_id: "t", status: "completed" }));
+  const late = (response: Parameters<ReturnType<typeof respondWithError>>[0]) =>
+    void setTimeout(respondWithError(503, "no-leader", true), 300, response);
+  const { url } = await scriptedServer(late, respondWith(200, { task_id: "t", status: "completed" }));
   expect((await createClient({ url, retry_for_ms: 250 }).tasks.wait(UNKNOWN)).status).toBe("completed");
 });

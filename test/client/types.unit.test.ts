@@ -2,14 +2,14 @@
 import { expect, expectTypeOf, test } from "vitest";
 import { createClient, type Groth16Proof, type PlonkProof } from "../../src/client/index.ts";
 import { recorded } from "../circuits/index.ts";
-import { answering, scriptedServer } from "./scripted-server.ts";
+import { respondWith, scriptedServer } from "./scripted-server.ts";
 
 interface Input {
   readonly n: bigint;
 }
 
 async function connect(response: object) {
-  const { url, seen } = await scriptedServer(answering(200, { task_id: "t", items: [], ...response }));
+  const { url, seen } = await scriptedServer(respondWith(200, { task_id: "t", items: [], ...response }));
   return { tasks: createClient({ url }).tasks, seen };
 }
 

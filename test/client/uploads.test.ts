@@ -7,15 +7,15 @@ import { afterEach, expect, onTestFinished, test, vi } from "vitest";
 import { createClient } from "../../src/client/index.ts";
 import { streamPart } from "../../src/client/part-stream.ts";
 import { PartBody, stall } from "../../src/client/stalls.ts";
-import { answering, errorOf, failing } from "./scripted-server.ts";
+import { respondWith, errorOf, respondWithError } from "./scripted-server.ts";
 
-const usual_ms = stall.ms;
+const usualMs = stall.ms;
 afterEach(() => {
-  stall.ms = usual_ms;
+  stall.ms = usualMs;
   vi.useRealTimers();
 });
 
-const stored = answering(200, { file_id: "f" });
+const stored = respondWith(200, { file_id: "f" });
 type Put = (request: IncomingMessage, response: ServerResponse) => unknown;
 
 /**
@@ -26,7 +26,7 @@ async function filesOf(...puts: Put[]) {
   const server = createServer((request, response) => {
     if (request.method === "PUT") return void puts.shift()?.(request, response);
     const complete = request.url?.endsWith("/complete");
-    answering(200, { file_id: "f", part_bytes: 2 ** 26, missing: [0], complete })(response);
+    respondWith(200, { file_id: "f", part_bytes: 2 ** 26, missing: [0], complete })(response);
   });
   await once(server.listen(0, "127.0.0.1"), "listening");
   onTestFinished(() => server.close().closeAllConnections());
@@ -41,7 +41,7 @@ test("a stalled part is resent, even through a redirect", async () => {
   const sizes: unknown[] = [];
   const files = await filesOf(
     () => {},
-    (_, response) => answering(307, {}, { location: "/moved" })(response),
+    (_, response) => respondWith(307, {}, { location: "/moved" })(response),
     async (request, response) => {
       sizes.push(Number(request.headers["content-length"]), (await buffer(request)).length);
       stored(response);
@@ -55,20 +55,20 @@ test("a stalled part is resent, even through a redirect", async () => {
 
 test("a slow part doesn't time out while it is making progress", async () => {
   vi.useFakeTimers({ toFake: ["setTimeout", "clearTimeout"] });
-  let elapsed_ms = 0;
+  let elapsedMs = 0;
   const part = new PartBody(2 ** 22, async (start, end) => {
     vi.advanceTimersByTime(stall.ms / 2);
-    elapsed_ms += stall.ms / 2;
+    elapsedMs += stall.ms / 2;
     return new ArrayBuffer(end - start);
   });
   const attempt = new AbortController();
   const sent = await new Response(streamPart(part, attempt)).arrayBuffer();
-  expect(elapsed_ms).toBeGreaterThan(stall.ms);
+  expect(elapsedMs).toBeGreaterThan(stall.ms);
   expect([sent.byteLength, attempt.signal.aborted]).toEqual([2 ** 22, false]);
 });
 
 test("a rejected part and a disk error aren't retried", async () => {
-  const files = await filesOf((_, response) => failing(401, "unauthorized", false)(response));
+  const files = await filesOf((_, response) => respondWithError(401, "unauthorized", false)(response));
   expect((await errorOf(files.upload(new Uint8Array(9)))).code).toBe("unauthorized");
   const slice = () => ({ arrayBuffer: () => Promise.reject(new Error("the disk has failed")) });
   await expect(files.upload({ size: 9, slice }, known)).rejects.toThrow(/^the disk has failed$/);

@@ -1,12 +1,12 @@
 /** An application learns of an ignored option even if it never reads the response's `warnings`. */
 import { expect, onTestFinished, test, vi } from "vitest";
 import { createClient } from "../../src/client/index.ts";
-import { answering, scriptedServer } from "./scripted-server.ts";
+import { respondWith, scriptedServer } from "./scripted-server.ts";
 
 async function loggedFor(warnings: readonly string[], options: object = {}): Promise<readonly unknown[]> {
   const warn = vi.spyOn(console, "warn").mockImplementation(() => {});
   onTestFinished(() => warn.mockRestore());
-  const { url } = await scriptedServer(answering(202, { task_id: "t", items: [], warnings }));
+  const { url } = await scriptedServer(respondWith(202, { task_id: "t", items: [], warnings }));
   expect(await createClient({ url, ...options }).tasks.submit("c", {})).toMatchObject({ warnings });
   await createClient({ url, ...options }).tasks.batch([]);
   return warn.mock.calls.flat();
@@ -27,7 +27,7 @@ test("passes every warning to onWarning instead of logging it", async () => {
 
 test("warns of a wrong argument name for a wait's timeout", async () => {
   const onWarning = vi.fn();
-  const { url } = await scriptedServer(answering(200, { task_id: "t", status: "completed" }));
+  const { url } = await scriptedServer(respondWith(200, { task_id: "t", status: "completed" }));
   await createClient({ url, onWarning }).tasks.wait("t", { timeout: 1, timeout_ms: 9_000 } as object);
   expect(onWarning.mock.calls).toEqual([["timeout was ignored; use timeout_ms"]]);
 });

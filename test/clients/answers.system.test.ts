@@ -9,10 +9,10 @@ import type { AddressInfo } from "node:net";
 import { describe, expect, type TestContext, test } from "vitest";
 import type { StoredFile } from "../../src/client/index.ts";
 import type { Operation } from "./driver.ts";
-import { accessRedirect, edgeError, FINAL, GATEWAY_BUSY, LOGIN_PAGE } from "./foreign.ts";
+import { accessRedirect, edgeError, NON_RETRYABLE_RESPONSES, GATEWAY_BUSY, LOGIN_PAGE } from "./foreign.ts";
 import { ALL, hasToolchains, OTHERS, shell } from "./programs.ts";
 import { pythonPath } from "./python-path.ts";
-import { inTurn, startRelays } from "./relays.ts";
+import { faultSequence, startRelays } from "./relays.ts";
 import {
   cluster,
   connect,
@@ -24,7 +24,7 @@ import {
   tls,
   unique,
   useCluster,
-  written,
+  writeTempFile,
 } from "./suite.ts";
 
 /** Starts a proxy that records and rejects every request. */
@@ -52,7 +52,7 @@ describe.skipIf(!hasToolchains)("the clients", () => {
     test.concurrent.for(ALL)("%s: fails every method, including waits", async (language, context) => {
       const { relays, run, ask } = await connect(language, context);
       const [id, path] = [await idleTask(), newPath()];
-      const file = await run<StoredFile>({ do: "upload", path: written("a file") });
+      const file = await run<StoredFile>({ do: "upload", path: writeTempFile("a file") });
       const operations: Operation[] = [
         { do: "submit", circuit: "idle", request: { input: unique() } },
         { do: "batch", circuit: "idle", requests: [{ input: unique() }] },
@@ -62,12 +62,12 @@ describe.skipIf(!hasToolchains)("the clients", () => {
         { do: "list", filter: {} },
         { do: "wait", id, timeout_ms: 600_000, path },
         { do: "wait_many", ids: [id], later: [] },
-        { do: "upload", path: written("another file") },
+        { do: "upload", path: writeTempFile("another file") },
         { do: "download", file, path },
       ];
       if (language !== "javascript")
         operations.push({ do: "call", method: "POST", path: `/api/v1/tasks/${id}/cancel` });
-      for (const [reply, shown] of FINAL) {
+      for (const [reply, shown] of NON_RETRYABLE_RESPONSES) {
         relays.fail(() => reply);
         for (const operation of operations) {
           const { value, error = (value as { error?: never }[] | null)?.[0]?.error } = await ask(operation);
@@ -85,7 +85,7 @@ describe.skipIf(!hasToolchains)("the clients", () => {
       ALL,
       "the client fails over to an address that serves Troika, and keeps using it",
       async (client) => {
-        client.relays.fail(({ relay }) => [FINAL[0]?.[0], LOGIN_PAGE][relay]);
+        client.relays.fail(({ relay }) => [NON_RETRYABLE_RESPONSES[0]?.[0], LOGIN_PAGE][relay]);
         const id = await client.submit();
         await client.run({ do: "cancel", id });
         expect((await cluster.client.tasks.get(id)).status).toBe("cancelled");
@@ -95,7 +95,9 @@ describe.skipIf(!hasToolchains)("the clients", () => {
 
     each(ALL, "an empty 200 does not count as a stored part", async ({ relays, ask }) => {
       relays.fail(({ line }) => (PART.test(line) ? { status: 200 } : undefined));
-      expect((await ask({ do: "upload", path: written(unique()) })).error?.code).toBe("unexpected-answer");
+      expect((await ask({ do: "upload", path: writeTempFile(unique()) })).error?.code).toBe(
+        "unexpected-answer",
+      );
     });
 
     test.concurrent.for(ALL)("%s: no redirect to another origin is followed", async (language, context) => {
@@ -135,7 +137,7 @@ describe.skipIf(!hasToolchains)("the clients", () => {
 
   describe("a proxy outage", () => {
     each(ALL, "a gateway's 503 with a code and a detail is retried", async ({ relays, submit }) => {
-      relays.fail(inTurn(SUBMISSION, ...Array(4).fill(GATEWAY_BUSY)));
+      relays.fail(faultSequence(SUBMISSION, ...Array(4).fill(GATEWAY_BUSY)));
       await submit();
       expect(relays.saw(SUBMISSION)).toHaveLength(5);
     });
@@ -156,7 +158,7 @@ describe.skipIf(!hasToolchains)("the clients", () => {
 
     each(ALL, "a proxy's Retry-After is honored for 429 and 503", async ({ relays, submit }) => {
       for (const status of [429, 503]) {
-        relays.fail(inTurn(SUBMISSION, ...Array(3).fill({ status, headers: { "retry-after": "1" } })));
+        relays.fail(faultSequence(SUBMISSION, ...Array(3).fill({ status, headers: { "retry-after": "1" } })));
         await submit();
         const [last = 0, next = 0] = relays
           .saw(SUBMISSION)

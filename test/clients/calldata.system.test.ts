@@ -10,7 +10,7 @@ import { circuitFiles, recorded, SCHEMES } from "../circuits/index.ts";
 import { gnarkVector } from "../proofs/gnark/vectors.ts";
 import { startSnarkjs } from "../worker-sim/snarkjs.ts";
 import { type Contract, type Evm, hasEvm, library, startEvm } from "./evm/evm.ts";
-import { FINAL } from "./foreign.ts";
+import { NON_RETRYABLE_RESPONSES } from "./foreign.ts";
 import { ALL, BUILD_MS, hasToolchains, shell } from "./programs.ts";
 import { pythonPath } from "./python-path.ts";
 import type { Fault } from "./relays.ts";
@@ -33,16 +33,16 @@ for task_id, contract in json.loads(os.environ["CONTRACTS"]):
 const tasks = new Map<string, string>();
 const idOf = (name: string): string => tasks.get(name) ?? "";
 
-async function complete(what: string, definition: object, proof: unknown, public_inputs: readonly string[]) {
+async function complete(what: string, definition: object, proof: unknown, publicInputs: readonly string[]) {
   const { circuits, workers } = cluster.client;
   const name = `circuit-${tasks.size}`;
-  const signals = public_inputs.map((_, at) => ({ name: `s${at}` }));
+  const signals = publicInputs.map((_, at) => ({ name: `s${at}` }));
   const { vk_hash } = await circuits.put(name, { ...definition, signals } as CircuitDefinition);
   tasks.set(what, (await cluster.client.tasks.submit(name, { input: { secret: 1 } })).task_id);
   const worker = { worker_id: name, boot_id: "boot", max_concurrent_tasks: 1, circuits: [{ name, vk_hash }] };
   await workers.register({ ...worker, capabilities: [...systemCapabilities] });
   const [lease] = await workers.pull(name, { boot_id: "boot", wait: 10 });
-  await workers.complete(lease?.lease_id ?? "", { worker_id: name, proof, public_inputs });
+  await workers.complete(lease?.lease_id ?? "", { worker_id: name, proof, public_inputs: publicInputs });
 }
 
 /** Formats values as strings, in the same way as the test drivers. */
@@ -139,7 +139,7 @@ describe.skipIf(!hasToolchains)("calldata", () => {
 
   each(ALL, "is never built from a truncated or non-Troika response", async ({ relays, ask }) => {
     const cut: Fault = ({ body }) => ({ status: 200, body: body.subarray(0, body.lastIndexOf(",[")) });
-    for (const fault of [cut, ...FINAL.map(([reply]) => reply)]) {
+    for (const fault of [cut, ...NON_RETRYABLE_RESPONSES.map(([reply]) => reply)]) {
       relays.fail(({ line }) => (line.includes("file=calldata") ? fault : undefined));
       expect((await ask({ do: "calldata", id: idOf("groth16") })).error?.code).toBe("unexpected-answer");
     }

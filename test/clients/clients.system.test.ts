@@ -7,9 +7,9 @@ import { describe, expect, test } from "vitest";
 import { OPTION_NAMES } from "../../src/api/task-options.ts";
 import { ExactNumber, type StoredFile } from "../../src/client/index.ts";
 import { eventually } from "../cluster/harness.ts";
-import type { Answer } from "./driver.ts";
+import type { DriverResponse } from "./driver.ts";
 import { ALL, HELPERS, hasToolchains, OTHERS } from "./programs.ts";
-import { inTurn } from "./relays.ts";
+import { faultSequence } from "./relays.ts";
 import {
   cluster,
   connect,
@@ -18,14 +18,14 @@ import {
   newPath,
   PART,
   PART_BYTES,
-  pool_key,
+  poolKey,
   problem,
   SUBMISSION,
   sha256,
   storedFileWith,
   unique,
   useCluster,
-  written,
+  writeTempFile,
 } from "./suite.ts";
 
 const BAD_GATEWAY = { status: 502, headers: { "content-type": "text/html" }, body: "<h1>Bad Gateway</h1>" };
@@ -39,7 +39,7 @@ describe.skipIf(!hasToolchains)("the clients", () => {
       "the client skips a closed address, and keeps using the one that responds",
       async ({ relays, submit }) => {
         relays.close(0);
-        relays.fail(inTurn(SUBMISSION, BAD_GATEWAY));
+        relays.fail(faultSequence(SUBMISSION, BAD_GATEWAY));
         await submit();
         await submit();
         expect(relays.saw(SUBMISSION).map(({ relay }) => relay)).toEqual([1, 2, 2]);
@@ -51,7 +51,7 @@ describe.skipIf(!hasToolchains)("the clients", () => {
       "retries after lost responses reuse the idempotency key, and create one task",
       async ({ relays, submit }) => {
         relays.fail(
-          inTurn(SUBMISSION, "lose-answer", "cut-answer", BAD_GATEWAY, { status: 499 }, "lose-answer"),
+          faultSequence(SUBMISSION, "lose-answer", "cut-answer", BAD_GATEWAY, { status: 499 }, "lose-answer"),
         );
         const tag = randomUUID();
         const id = await submit({ input: unique(), tags: [tag] });
@@ -62,7 +62,7 @@ describe.skipIf(!hasToolchains)("the clients", () => {
     );
 
     each(ALL, "Retry-After is honored, even before trying other addresses", async ({ relays, submit }) => {
-      relays.fail(inTurn(SUBMISSION, problem(429, "rate-limited", { "retry-after": "1" })));
+      relays.fail(faultSequence(SUBMISSION, problem(429, "rate-limited", { "retry-after": "1" })));
       await submit();
       const [first = 0, second = 0] = relays.saw(SUBMISSION).map(({ at }) => at);
       expect(second - first).toBeGreaterThanOrEqual(990);
@@ -97,7 +97,7 @@ describe.skipIf(!hasToolchains)("the clients", () => {
           return relay === silent ? "silence" : undefined;
         });
         const content = randomBytes(100);
-        await run({ do: "upload", path: written(content) });
+        await run({ do: "upload", path: writeTempFile(content) });
         expect(await storedFileWith(content)).toMatchObject({ complete: true });
       },
     );
@@ -130,7 +130,7 @@ describe.skipIf(!hasToolchains)("the clients", () => {
     test.concurrent.for(ALL)(
       "%s: the token file takes precedence, and is reloaded when it changes",
       async (language, context) => {
-        const path = written("\ufeffbob\r\n");
+        const path = writeTempFile("\ufeffbob\r\n");
         const { submit } = await connect(language, context, { TROIKA_TOKEN_FILE: path });
         const owners = [];
         for (const next of ["", Buffer.from("\ufeffadmin\r\n", "utf16le"), ""]) {
@@ -148,7 +148,7 @@ describe.skipIf(!hasToolchains)("the clients", () => {
           [{ TROIKA_URL: "localhost:1" }, "http://"],
           [{ TROIKA_TOKEN_FILE: "SECRET" }, "TROIKA_TOKEN_FILE"],
           [{ TROIKA_TOKEN: "SECRET\nSECRET" }, "token"],
-          [{ NODE_EXTRA_CA_CERTS: written("no certificate") }, "PEM"],
+          [{ NODE_EXTRA_CA_CERTS: writeTempFile("no certificate") }, "PEM"],
         ] as const;
         for (const [variables, hint] of cases) {
           const { ask } = await connect(language, context, variables);
@@ -201,7 +201,7 @@ describe.skipIf(!hasToolchains)("the clients", () => {
       const request = {
         ...shown,
         input: unique(),
-        files: { trace: written(randomBytes(9), "t.bin") },
+        files: { trace: writeTempFile(randomBytes(9), "t.bin") },
         delay_ms: 5_000,
       };
       const task = await cluster.client.tasks.get(await submit(request));
@@ -225,8 +225,8 @@ describe.skipIf(!hasToolchains)("the clients", () => {
         await run({ do: "retry", id });
         // Unless the timeout is 0, the JavaScript client reports `unreachable` if the last response is two
         // seconds late.
-        const timeout_ms = language === "javascript" ? 0 : 200;
-        expect((await ask({ do: "wait", id, timeout_ms, path: "" })).error?.code).toBe("timeout");
+        const timeoutMs = language === "javascript" ? 0 : 200;
+        expect((await ask({ do: "wait", id, timeout_ms: timeoutMs, path: "" })).error?.code).toBe("timeout");
         expect((await cluster.client.tasks.get(id)).status).toBe("pending");
         expect((await ask({ do: "wait", id: randomUUID(), timeout_ms: 60_000, path: "" })).error?.code).toBe(
           "task-not-found",
@@ -240,9 +240,9 @@ describe.skipIf(!hasToolchains)("the clients", () => {
       async ({ run, submit, result }) => {
         const inputs = [2n ** 64n - 1n, 2n ** 256n - 1n].map((n) => `{"a":"${randomUUID()}","n":${n}}`);
         const requests = inputs.map((input) => ({ input }));
-        const [left, right] = await run<Answer<string>[]>({ do: "batch", circuit: "echo", requests });
+        const [left, right] = await run<DriverResponse<string>[]>({ do: "batch", circuit: "echo", requests });
         const whole = await submit(
-          { after: { a: left?.value, b: right?.value }, files: { c: written("end") } },
+          { after: { a: left?.value, b: right?.value }, files: { c: writeTempFile("end") } },
           "echo",
         );
         expect(String(await result(whole))).toBe(`{}${inputs.join("")}end`);
@@ -269,11 +269,11 @@ describe.skipIf(!hasToolchains)("the clients", () => {
         const file = await encrypted(key, "the trace");
         const files = { data: { sha256: sha256(file), key } };
         const plain = { circuit: "echo", input: { n: 7 }, files, result_to: await identityToRecipient(own) };
-        const envelope = armor.encode(await encrypted(pool_key, JSON.stringify(plain)));
-        const sealed = { recipient: await identityToRecipient(pool_key), envelope };
+        const envelope = armor.encode(await encrypted(poolKey, JSON.stringify(plain)));
+        const sealed = { recipient: await identityToRecipient(poolKey), envelope };
         const decrypter = new Decrypter();
         decrypter.addIdentity(own);
-        const id = await submit({ sealed, files: { data: written(file) } }, "echo");
+        const id = await submit({ sealed, files: { data: writeTempFile(file) } }, "echo");
         expect(await decrypter.decrypt(await result(id), "text")).toBe('{"n":7}the trace');
       },
     );
@@ -300,10 +300,10 @@ describe.skipIf(!hasToolchains)("the clients", () => {
   describe("batches", () => {
     each(ALL, "each item has its own outcome, and only accepted ones keep their files", async ({ run }) => {
       const [shared, refused] = [randomBytes(10), randomBytes(10)];
-      const trace = written(shared);
+      const trace = writeTempFile(shared);
       const requests = [
         { input: unique(), files: { trace } },
-        { input: unique(), files: { trace, more: written(refused) }, max_attempts: 101 },
+        { input: unique(), files: { trace, more: writeTempFile(refused) }, max_attempts: 101 },
         { input: unique(), files: { trace } },
       ];
       expect(await run({ do: "batch", circuit: "idle", requests })).toMatchObject([
@@ -317,29 +317,29 @@ describe.skipIf(!hasToolchains)("the clients", () => {
 
     test.for(ALL)("%s: a batch can have more than 500 items and 5 MiB", async (language, context) => {
       const { run, relays } = await connect(language, context);
-      relays.fail(inTurn(SUBMISSION, "lose-answer"));
+      relays.fail(faultSequence(SUBMISSION, "lose-answer"));
       const requests = Array.from({ length: 520 }, (_, index) => ({
         input: unique({ pad: "x".repeat(index < 10 ? 600_000 : 0) }),
         name: `item ${index}`,
       }));
-      const answers = await run<Answer<string>[]>({ do: "batch", circuit: "idle", requests });
-      expect(answers.filter(({ error }) => error)).toEqual([]);
-      expect(new Set(answers.map(({ value }) => value)).size).toBe(520);
-      expect((await cluster.client.tasks.get(answers[9]?.value ?? "")).name).toBe("item 9");
+      const responses = await run<DriverResponse<string>[]>({ do: "batch", circuit: "idle", requests });
+      expect(responses.filter(({ error }) => error)).toEqual([]);
+      expect(new Set(responses.map(({ value }) => value)).size).toBe(520);
+      expect((await cluster.client.tasks.get(responses[9]?.value ?? "")).name).toBe("item 9");
     });
 
     each(OTHERS, "an item with a retryable error is resubmitted", async ({ run, relays }) => {
       const undecided = { index: 1, problem: JSON.parse(String(problem(503, "no-leader").body)) };
       relays.fail(
-        inTurn(SUBMISSION, ({ body }) => ({
+        faultSequence(SUBMISSION, ({ body }) => ({
           status: 200,
           headers: { "content-type": "application/json" },
           body: JSON.stringify({ items: JSON.parse(String(body)).items.with(1, undecided) }),
         })),
       );
       const requests = ["a", "b", "c"].map((name) => ({ input: unique(), name }));
-      const answers = await run<Answer<string>[]>({ do: "batch", circuit: "idle", requests });
-      const tasks = await Promise.all(answers.map(({ value = "" }) => cluster.client.tasks.get(value)));
+      const responses = await run<DriverResponse<string>[]>({ do: "batch", circuit: "idle", requests });
+      const tasks = await Promise.all(responses.map(({ value = "" }) => cluster.client.tasks.get(value)));
       expect(tasks.map(({ name }) => name)).toEqual(["a", "b", "c"]);
       expect(await run({ do: "batch", circuit: "idle", requests: [] })).toEqual([]);
     });
@@ -348,10 +348,12 @@ describe.skipIf(!hasToolchains)("the clients", () => {
   describe("files", () => {
     each(ALL, "interrupted uploads and downloads resume", async ({ run, relays }) => {
       const content = randomBytes(5.5 * PART_BYTES);
-      relays.fail(inTurn(PART, "cut-request", "lose-answer", ...Array(14).fill(BAD_GATEWAY), "cut-request"));
-      const file = await run<StoredFile>({ do: "upload", path: written(content) });
+      relays.fail(
+        faultSequence(PART, "cut-request", "lose-answer", ...Array(14).fill(BAD_GATEWAY), "cut-request"),
+      );
+      const file = await run<StoredFile>({ do: "upload", path: writeTempFile(content) });
       expect(await storedFileWith(content)).toMatchObject({ complete: true, holds: 1 });
-      relays.fail(inTurn(DOWNLOAD, "cut-answer", BAD_GATEWAY, "cut-answer", "cut-answer"));
+      relays.fail(faultSequence(DOWNLOAD, "cut-answer", BAD_GATEWAY, "cut-answer", "cut-answer"));
       const path = newPath();
       await run({ do: "download", file, path });
       expect(sha256(readFileSync(path))).toBe(sha256(content));
@@ -363,7 +365,7 @@ describe.skipIf(!hasToolchains)("the clients", () => {
       async (language, context) => {
         const { ask, run, relays } = await connect(language, context, {}, 300);
         const content = randomBytes(6 * PART_BYTES);
-        const path = written(content);
+        const path = writeTempFile(content);
         relays.fail(({ line }) => (line.endsWith("/parts/5") ? problem(503, "store-failed") : undefined));
         expect((await ask({ do: "upload", path })).error).toMatchObject({
           code: "store-failed",
@@ -377,16 +379,20 @@ describe.skipIf(!hasToolchains)("the clients", () => {
     );
 
     each(ALL, "a damaged download leaves the old file as it was", async ({ run, ask, relays }) => {
-      const file = await run<StoredFile>({ do: "upload", path: written(randomBytes(100)) });
-      relays.fail(inTurn(DOWNLOAD, (reply) => ({ ...reply, body: reply.body.reverse() })));
-      const path = written("old", "result");
+      const file = await run<StoredFile>({ do: "upload", path: writeTempFile(randomBytes(100)) });
+      relays.fail(faultSequence(DOWNLOAD, (reply) => ({ ...reply, body: reply.body.reverse() })));
+      const path = writeTempFile("old", "result");
       expect((await ask({ do: "download", file, path })).error?.code).toBe("hash-mismatch");
       expect([readdirSync(dirname(path)), readFileSync(path, "utf8")]).toEqual([["result"], "old"]);
     });
 
     each(ALL, "an empty file can be uploaded and downloaded", async ({ run }) => {
       const path = newPath();
-      await run({ do: "download", file: await run<StoredFile>({ do: "upload", path: written("") }), path });
+      await run({
+        do: "download",
+        file: await run<StoredFile>({ do: "upload", path: writeTempFile("") }),
+        path,
+      });
       expect(readFileSync(path, "utf8")).toBe("");
     });
 
@@ -394,7 +400,7 @@ describe.skipIf(!hasToolchains)("the clients", () => {
       "%s: an upload succeeds if a concurrent upload of the same file finishes first",
       async (language, context) => {
         const [slow, fast] = [await connect(language, context), await connect(language, context)];
-        const upload = { do: "upload", path: written(randomBytes(2 * PART_BYTES)) } as const;
+        const upload = { do: "upload", path: writeTempFile(randomBytes(2 * PART_BYTES)) } as const;
         let overtaking: Promise<StoredFile> | undefined;
         slow.relays.fail(async ({ line }) => {
           if (PART.test(line)) overtaking ??= fast.run<StoredFile>(upload);
@@ -408,17 +414,17 @@ describe.skipIf(!hasToolchains)("the clients", () => {
 
     each(ALL, "a rejected submission releases its file holds", async ({ ask }) => {
       const content = randomBytes(10);
-      const request = { files: { trace: written(content) } };
+      const request = { files: { trace: writeTempFile(content) } };
       expect((await ask({ do: "submit", circuit: "unknown", request })).error?.code).toBe("circuit-unknown");
       expect(await storedFileWith(content)).toMatchObject({ holds: 0 });
     });
 
     each(OTHERS, "missing and duplicate files don't leak holds", async ({ ask, submit }) => {
       const [first, twice] = [randomBytes(10), randomBytes(10)];
-      const requests = [{ files: { a: written(first) } }, { files: { a: newPath("absent.bin") } }];
+      const requests = [{ files: { a: writeTempFile(first) } }, { files: { a: newPath("absent.bin") } }];
       expect((await ask({ do: "batch", circuit: "idle", requests })).error?.message).toContain("absent.bin");
       expect(await storedFileWith(first)).toMatchObject({ holds: 0, task_count: 0 });
-      await submit({ files: { a: written(twice), b: written(twice) } });
+      await submit({ files: { a: writeTempFile(twice), b: writeTempFile(twice) } });
       expect(await storedFileWith(twice)).toMatchObject({ holds: 0, task_count: 1 });
     });
   });

@@ -12,7 +12,7 @@ import { join } from "node:path";
 import { promisify } from "node:util";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { startCluster, type TestCluster } from "../../testing/index.ts";
-import { endsWithUs } from "../support/children.ts";
+import { killOnExit } from "../support/children.ts";
 import { createLinks, linksMissing } from "../support/links.ts";
 import { startDriver } from "./driver.ts";
 import { ALL, BUILD_MS, buildDrivers, type Commands, hasToolchains, inCheckout } from "./programs.ts";
@@ -38,17 +38,17 @@ describe.skipIf(!hasToolchains || linksMissing() !== undefined)(
     const cleanUps: (() => unknown)[] = [];
     let cluster: TestCluster;
     let commands: Commands;
-    let folder: string;
+    let directory: string;
     let distant: (command: readonly string[]) => readonly string[];
 
     beforeAll(async () => {
-      folder = mkdtempSync(join(tmpdir(), "troika-distant-"));
-      cleanUps.push(() => rmSync(folder, { recursive: true }));
+      directory = mkdtempSync(join(tmpdir(), "troika-distant-"));
+      cleanUps.push(() => rmSync(directory, { recursive: true }));
       // The clients don't retry, so a busy machine must not cause an election.
       const variables = { REPLICAS: "1" };
-      [cluster, commands] = await Promise.all([startCluster({ variables }), buildDrivers(folder)]);
+      [cluster, commands] = await Promise.all([startCluster({ variables }), buildDrivers(directory)]);
       cleanUps.push(() => cluster.close());
-      const [socket, hosts] = [join(folder, "relay"), join(folder, "hosts")];
+      const [socket, hosts] = [join(directory, "relay"), join(directory, "hosts")];
       writeFileSync(hosts, HOSTS);
       const links = createLinks(["machine"]);
       cleanUps.push(() => links.close());
@@ -73,7 +73,7 @@ describe.skipIf(!hasToolchains || linksMissing() !== undefined)(
       }).listen(socket);
       cleanUps.push(() => outside.close());
       const relay = links.inside("machine", [process.execPath, "--eval", RELAY, socket]);
-      const inside = endsWithUs(spawn("nsenter", relay.slice(1)));
+      const inside = killOnExit(spawn("nsenter", relay.slice(1)));
       cleanUps.push(() => inside.kill());
       await once(inside.stdout, "data");
     }, BUILD_MS);
@@ -112,7 +112,11 @@ describe.skipIf(!hasToolchains || linksMissing() !== undefined)(
         // The stall timeout must not be what ends this download.
         await driver.run({ do: "stall_after", ms: 600_000 });
         const file = { file_id: crypto.randomUUID(), bytes: 1, sha256: "0".repeat(64) };
-        const { error } = await driver.ask({ do: "download", file, path: join(folder, `${language}.bin`) });
+        const { error } = await driver.ask({
+          do: "download",
+          file,
+          path: join(directory, `${language}.bin`),
+        });
         expect(error).toMatchObject({ code: "unreachable", retryable: true });
         // Without a connect timeout, the Rust client waits until the kernel gives up with ETIMEDOUT.
         expect(error?.message).not.toContain("os error 110");

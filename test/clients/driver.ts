@@ -52,7 +52,7 @@ export type Operation =
  * A driver's response. `error.code` is an API error code, `timeout`, `local`, or the status of a task that
  * finished without a result.
  */
-export interface Answer<Value = unknown> {
+export interface DriverResponse<Value = unknown> {
   readonly value?: Value;
   readonly error?: {
     readonly code: string;
@@ -65,14 +65,14 @@ export interface Answer<Value = unknown> {
 export function startDriver(
   [program = "", ...args]: readonly string[],
   variables: object,
-  retry_for_ms = 60_000,
+  retryForMs = 60_000,
 ) {
-  const child = spawn(program, [...args, String(retry_for_ms)], { env: { ...process.env, ...variables } });
+  const child = spawn(program, [...args, String(retryForMs)], { env: { ...process.env, ...variables } });
   const lines = createInterface({ input: child.stdout })[Symbol.asyncIterator]();
   let log = "";
   child.stderr.on("data", (text) => (log += text));
 
-  async function ask<Value>(operation: Operation): Promise<Answer<Value>> {
+  async function ask<Value>(operation: Operation): Promise<DriverResponse<Value>> {
     child.stdin.write(`${JSON.stringify(operation)}\n`);
     const { done, value } = await lines.next();
     if (done) throw new Error(`the driver has ended: ${log}`);

@@ -2,7 +2,7 @@
  * Canned responses from proxies and gateways, for the relays to send. The Cloudflare ones are based on its
  * documentation: "Error responses" for the edge, and the pages on Access and challenges.
  */
-import type { Reply, Seen } from "./relays.ts";
+import type { Reply, RecordedRequest } from "./relays.ts";
 
 const page = (title: string) =>
   `<!DOCTYPE html>\n<html><head><style>${"body { margin: 0 } ".repeat(20)}</style><title>${title}</title></head></html>`;
@@ -15,14 +15,17 @@ const RETRY_AFTER_S = { 500: 30, 502: 60, 504: 120, 520: 60, 522: 120, 524: 120 
 /**
  * Returns a Cloudflare edge error: an HTML page, or problem details (RFC 9457) if the request accepts JSON.
  */
-export function edgeError(status: keyof typeof RETRY_AFTER_S, { headers: { accept = "" } }: Seen): Reply {
-  const retry_after = RETRY_AFTER_S[status];
-  const headers = { ...CLOUDFLARE, "retry-after": String(retry_after) };
+export function edgeError(
+  status: keyof typeof RETRY_AFTER_S,
+  { headers: { accept = "" } }: RecordedRequest,
+): Reply {
+  const retryAfter = RETRY_AFTER_S[status];
+  const headers = { ...CLOUDFLARE, "retry-after": String(retryAfter) };
   const title = `Error ${status}`;
   if (!accept.includes("json")) return { status, headers: { ...headers, ...HTML }, body: page(title) };
   const type = `https://docs.example/error-${status}/`;
   const detail = "The origin has given no valid response.";
-  const body = { type, title, status, detail, error_code: status, retryable: true, retry_after };
+  const body = { type, title, status, detail, error_code: status, retryable: true, retry_after: retryAfter };
   return { status, headers: { ...headers, ...JSON_TYPE }, body: JSON.stringify(body) };
 }
 
@@ -30,15 +33,15 @@ export function edgeError(status: keyof typeof RETRY_AFTER_S, { headers: { accep
  * Returns Cloudflare Access's response to a request without its cookie: a redirect to a login page on another
  * origin, with a signed token in the query.
  */
-export function accessRedirect(login_origin: string): Reply {
-  const location = `${login_origin}/cdn-cgi/access/login/troika.example?meta=SIGNED-TOKEN&redirect_url=%2F`;
+export function accessRedirect(loginOrigin: string): Reply {
+  const location = `${loginOrigin}/cdn-cgi/access/login/troika.example?meta=SIGNED-TOKEN&redirect_url=%2F`;
   return { status: 302, headers: { ...CLOUDFLARE, ...HTML, location }, body: page("302 Found") };
 }
 
 export const LOGIN_PAGE: Reply = { status: 200, headers: HTML, body: page("Sign in to Access") };
 
 /** Non-retryable responses, each paired with the text that the client's error must include. */
-export const FINAL: readonly (readonly [Reply, string])[] = [
+export const NON_RETRYABLE_RESPONSES: readonly (readonly [Reply, string])[] = [
   // Caddy sends this for a hostname that has no configured site.
   [{ status: 200, headers: { server: "Caddy", "content-length": "0" } }, "empty"],
   [

@@ -45,8 +45,10 @@ describe.skipIf(!hasToolchains)("the job helpers", () => {
     const paths = { input: path, files, artifacts: {}, output, proof: output, public: output };
     const [program, ...args] = commands[language];
     const line = `${JSON.stringify({ task_id: "task-1", ...paths, ...fields })}\n`;
-    const answer: unknown = JSON.parse(execFileSync(program, [...args, "serve"], { input: line }).toString());
-    return { answer, result: existsSync(output) ? readFileSync(output, "utf8") : undefined };
+    const response: unknown = JSON.parse(
+      execFileSync(program, [...args, "serve"], { input: line }).toString(),
+    );
+    return { answer: response, result: existsSync(output) ? readFileSync(output, "utf8") : undefined };
   }
 
   describe.for(LANGUAGES)("%s", (language) => {
@@ -153,8 +155,8 @@ describe.skipIf(!hasToolchains)("the job helpers", () => {
       await expect(prover.prove({ ...TASK, input: { large: true } })).rejects.toMatchObject({
         fault: "machine",
       });
-      const without_child = serve({ run: [...command, `${child}-absent`], job: "{job}", strict: true });
-      await expect(without_child.prove(TASK)).rejects.toMatchObject({ fault: "machine" });
+      const withoutChild = serve({ run: [...command, `${child}-absent`], job: "{job}", strict: true });
+      await expect(withoutChild.prove(TASK)).rejects.toMatchObject({ fault: "machine" });
     }
   });
 

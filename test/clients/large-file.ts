@@ -14,9 +14,9 @@ import { ALL, buildDrivers } from "./programs.ts";
 const BYTES = 1e9;
 const PEAK_MB_MAX = 150;
 
-const folder = mkdtempSync(join(tmpdir(), "troika-large-"));
-const [source, path] = [join(folder, "up"), join(folder, "down")];
-const commands = await buildDrivers(folder);
+const directory = mkdtempSync(join(tmpdir(), "troika-large-"));
+const [source, path] = [join(directory, "up"), join(directory, "down")];
+const commands = await buildDrivers(directory);
 const cluster = await startCluster({ variables: { REPLICAS: "1" } });
 try {
   await ready(cluster);
@@ -28,14 +28,14 @@ try {
       const peak = () =>
         Number(/VmHWM:\s*(\d+)/.exec(readFileSync(`/proc/${driver.pid}/status`, "utf8"))?.[1]) * 1.024e-3;
       await driver.run({ do: "list", filter: {} });
-      const idle_mb = peak();
+      const idleMb = peak();
       const file = await driver.run<StoredFile>({ do: "upload", path: source });
       await driver.run({ do: "download", file, path });
-      const peak_mb = peak() - idle_mb;
+      const peakMb = peak() - idleMb;
       console.log(
-        `${language}: ${statSync(path).size} bytes in ${idle_mb.toFixed()} + ${peak_mb.toFixed()} MB`,
+        `${language}: ${statSync(path).size} bytes in ${idleMb.toFixed()} + ${peakMb.toFixed()} MB`,
       );
-      if (!(peak_mb < PEAK_MB_MAX)) process.exitCode = 1;
+      if (!(peakMb < PEAK_MB_MAX)) process.exitCode = 1;
       await cluster.fetch(`/api/v1/files/${file.file_id}`, { method: "DELETE" });
     } finally {
       driver.stop();
@@ -43,5 +43,5 @@ try {
   }
 } finally {
   await cluster.stop();
-  rmSync(folder, { recursive: true, force: true });
+  rmSync(directory, { recursive: true, force: true });
 }

@@ -40,24 +40,24 @@ const LANGUAGES = {
   },
 };
 
-const variablesIn = (folder: string) => ({
+const variablesIn = (directory: string) => ({
   TROIKA_URL: cluster.url,
   INIT_CWD: "",
-  PATH: `${join(folder, "venv/bin")}:${process.env.PATH}`,
+  PATH: `${join(directory, "venv/bin")}:${process.env.PATH}`,
 });
 
-function run(folder: string, script: string): Promise<string> {
+function run(directory: string, script: string): Promise<string> {
   const troika = [process.execPath, ...LAUNCHER].map((part) => `'${part}'`).join(" ");
-  return shell(folder, `troika() { ${troika} "$@"; }\n${script}`, variablesIn(folder));
+  return shell(directory, `troika() { ${troika} "$@"; }\n${script}`, variablesIn(directory));
 }
 
-function startPool(folder: string, circuit: string): void {
-  const own = { CIRCUITS: circuit, DRAIN_MS: "0", ARTIFACTS_DIR: join(folder, "artifacts") };
+function startPool(directory: string, circuit: string): void {
+  const own = { CIRCUITS: circuit, DRAIN_MS: "0", ARTIFACTS_DIR: join(directory, "artifacts") };
   const pool = startGuarded({
     command: process.execPath,
     args: [...LAUNCHER, "pool", "--provers-file", "provers.json"],
-    cwd: folder,
-    env: { ...TOOL_ENV, ...variablesIn(folder), ...own },
+    cwd: directory,
+    env: { ...TOOL_ENV, ...variablesIn(directory), ...own },
     grace_ms: 2_000,
   });
   for (const output of [pool.stdout, pool.stderr]) output.on("data", (text) => console.log(String(text)));
@@ -86,21 +86,21 @@ describe.skipIf(!hasToolchains)("the manual's programs in other languages", { ti
   test.for(Object.entries(LANGUAGES))(
     "%s gets a verified proof, and proves a pipeline",
     async ([language, steps]) => {
-      const folder = join(root, language);
-      const read = (name: string) => readFileSync(join(folder, name), "utf8");
+      const directory = join(root, language);
+      const read = (name: string) => readFileSync(join(directory, name), "utf8");
       async function build(name: string, code = ""): Promise<void> {
-        writeFileSync(join(folder, steps.source), code);
-        await run(folder, `set -- ${name}; ${steps.build}`);
+        writeFileSync(join(directory, steps.source), code);
+        await run(directory, `set -- ${name}; ${steps.build}`);
       }
-      mkdirSync(folder);
+      mkdirSync(directory);
       const page = textOf("languages");
       const [, install = ""] = new RegExp(`## ${language}\n\nInstall it with \`(.+)\``, "i").exec(page) ?? [];
       await run(
-        folder,
+        directory,
         `${steps.prepare}\n${install.replace("URL", pathToFileURL(join(root, "repository")).href)}`,
       );
       await build("program", blocksOf(page, language)[0]);
-      const printed = await run(folder, steps.run);
+      const printed = await run(directory, steps.run);
       const { task_id, proof, public_inputs } = JSON.parse(read("result.json"));
       expect(["proof.json", "public.json"].map((name) => JSON.parse(read(name)))).toEqual([
         proof,
@@ -121,13 +121,13 @@ describe.skipIf(!hasToolchains)("the manual's programs in other languages", { ti
       const [prover, pipeline, ...others] = blocksOf(readme, language);
       await build("prover", prover);
       await build("program", pipeline);
-      writeFileSync(join(folder, "provers.json"), blocksOf(readme, "json").join(""));
+      writeFileSync(join(directory, "provers.json"), blocksOf(readme, "json").join(""));
       await run(
-        folder,
+        directory,
         `printf K > key.bin; printf C > chain.bin; ${/troika circuits add [^`]+/.exec(readme)}`,
       );
-      startPool(folder, circuit);
-      await run(folder, steps.run);
+      startPool(directory, circuit);
+      await run(directory, steps.run);
       expect(read("proof.bin")).toBe("KCKK");
 
       // Python's service is examples/service, which has its own test.
@@ -137,7 +137,7 @@ describe.skipIf(!hasToolchains)("the manual's programs in other languages", { ti
       // Simulate a task that the service submitted before a restart.
       await cluster.client.tasks.submit(circuit, { input: { block: 5 }, name: "5", tags: [tag] });
       const orders = "printf '%s\\n' '7 seven' 'no order' '0 first' '8 eight'";
-      expect(await run(folder, `${orders} | ${steps.run}`)).toContain("order 0 is failed");
+      expect(await run(directory, `${orders} | ${steps.run}`)).toContain("order 0 is failed");
       expect(["5", "7", "8"].map((order) => read(`results/${order}`))).toEqual(["K", "Kseven", "Keight"]);
       const { items: left } = await cluster.client.tasks.list({ tag });
       expect(left).toMatchObject([{ name: "0" }]);
@@ -146,26 +146,26 @@ describe.skipIf(!hasToolchains)("the manual's programs in other languages", { ti
   );
 
   test("a Go program can import the client from a local clone", async () => {
-    const folder = join(root, "go-clone");
-    mkdirSync(folder);
+    const directory = join(root, "go-clone");
+    mkdirSync(directory);
     const [program = ""] = blocksOf(textOf("languages"), "go");
-    writeFileSync(join(folder, "main.go"), program.replace('"program/troika"', '"troika"'));
+    writeFileSync(join(directory, "main.go"), program.replace('"program/troika"', '"troika"'));
     const readme = readFileSync(inCheckout("clients/go/README.md"), "utf8");
     const edit = String(/go mod edit [^`]+/.exec(readme)).replace("CLONE", "../repository");
-    expect(await run(folder, `go mod init program\n${edit}\ngo run -trimpath .`)).toMatch(/^\[\d+ \d+\]/);
+    expect(await run(directory, `go mod init program\n${edit}\ngo run -trimpath .`)).toMatch(/^\[\d+ \d+\]/);
   });
 
   test("the cluster verifies a proof from examples/gnark, and an invalid input fails without retries", async () => {
-    const folder = join(root, "repository/examples/gnark");
+    const directory = join(root, "repository/examples/gnark");
     const [build = "", register = "", trial = "", proving = ""] = blocksOf(
-      readFileSync(join(folder, "README.md"), "utf8"),
+      readFileSync(join(directory, "README.md"), "utf8"),
       "sh",
     );
-    await run(folder, `${build}\ngo vet .\n${register}`);
-    expect(await run(folder, `${trial.trim()} 2>&1`)).toContain("The proof is valid.");
-    startPool(folder, "factors-v1");
-    await run(folder, proving.replace(/^troika pool .*/, ""));
-    expect(JSON.parse(readFileSync(join(folder, "result/public.json"), "utf8"))).toEqual(["391", "40"]);
+    await run(directory, `${build}\ngo vet .\n${register}`);
+    expect(await run(directory, `${trial.trim()} 2>&1`)).toContain("The proof is valid.");
+    startPool(directory, "factors-v1");
+    await run(directory, proving.replace(/^troika pool .*/, ""));
+    expect(JSON.parse(readFileSync(join(directory, "result/public.json"), "utf8"))).toEqual(["391", "40"]);
     const { task_id } = await cluster.client.tasks.submit("factors-v1", {
       input: { Product: 392, A: 17, B: 23 },
     });

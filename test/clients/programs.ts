@@ -45,8 +45,8 @@ export const OTHERS = ALL.filter((language) => language !== "javascript");
 export const HELPERS = OTHERS.filter((language) => language !== "asyncio");
 
 /** Builds a `main` package against a copy of troika.go, as a user who vendors that file would. */
-async function buildGo(folder: string, main: string, seam?: string): Promise<readonly string[]> {
-  const module = join(folder, "go");
+async function buildGo(directory: string, main: string, seam?: string): Promise<readonly string[]> {
+  const module = join(directory, "go");
   if (ALL.includes("go")) {
     mkdirSync(module);
     writeFileSync(join(module, "go.mod"), "module program\n\ngo 1.22\n");
@@ -62,7 +62,7 @@ async function buildGo(folder: string, main: string, seam?: string): Promise<rea
 const python = (path: string) => ["env", `PYTHONPATH=${pythonPath()}`, "python3", "-B", path];
 
 /** Returns the command that runs the driver of each client. */
-export async function buildDrivers(folder: string): Promise<Commands> {
+export async function buildDrivers(directory: string): Promise<Commands> {
   const source = (name: string) => inCheckout(`test/clients/drivers/${name}`);
   if (ALL.includes("rust"))
     await shell(inCheckout("clients/rust"), "cargo build --quiet --locked --example driver");
@@ -70,7 +70,7 @@ export async function buildDrivers(folder: string): Promise<Commands> {
     javascript: [process.execPath, source("driver.ts")],
     python: python(source("driver.py")),
     asyncio: ["env", "DRIVER_ASYNCIO=1", ...python(source("driver.py"))],
-    go: await buildGo(folder, source("driver.go"), source("seam.go")),
+    go: await buildGo(directory, source("driver.go"), source("seam.go")),
     rust: [join(CARGO_TARGET_DIR, "debug/examples/driver")],
   };
 }
@@ -79,7 +79,7 @@ export async function buildDrivers(folder: string): Promise<Commands> {
  * Builds the unmodified drivers from release 0.5.0 against the current clients. The Rust driver is built as a
  * separate crate.
  */
-export async function buildReleasedDrivers(folder: string): Promise<Commands> {
+export async function buildReleasedDrivers(directory: string): Promise<Commands> {
   const source = (name: string) => inCheckout(`test/clients/released/${name}`);
   if (ALL.includes("rust")) {
     const manifest = [
@@ -89,16 +89,16 @@ export async function buildReleasedDrivers(folder: string): Promise<Commands> {
       'serde = { version = "1", features = ["derive"] }\nserde_json = "1"',
       'tokio = { version = "1", features = ["rt-multi-thread", "macros"] }',
     ];
-    writeFileSync(join(folder, "Cargo.toml"), manifest.join("\n"));
+    writeFileSync(join(directory, "Cargo.toml"), manifest.join("\n"));
     // Copy the client's lock file, so that the compiled dependencies are reused.
-    cpSync(inCheckout("clients/rust/Cargo.lock"), join(folder, "Cargo.lock"));
-    await shell(folder, "cargo build --quiet");
+    cpSync(inCheckout("clients/rust/Cargo.lock"), join(directory, "Cargo.lock"));
+    await shell(directory, "cargo build --quiet");
   }
   return {
     javascript: [],
     asyncio: [],
     python: python(source("driver.py")),
-    go: await buildGo(folder, source("driver.go")),
+    go: await buildGo(directory, source("driver.go")),
     rust: [join(CARGO_TARGET_DIR, "debug/released-driver")],
   };
 }

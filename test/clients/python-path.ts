@@ -13,11 +13,11 @@ const run = (program: string, ...args: string[]) => execFileSync(program, args, 
 
 /** Returns a `PYTHONPATH` that includes the client, its HTTP library, and the libraries in `more`. */
 export function pythonPath(...more: readonly string[]): string {
-  return [CLIENT, ...[LIBRARY, ...more].map(folderOf)].join(delimiter);
+  return [CLIENT, ...[LIBRARY, ...more].map(directoryOf)].join(delimiter);
 }
 
 /** Returns the directory that contains a library, installing it on first use. */
-function folderOf(library: string): string {
+function directoryOf(library: string): string {
   const version = run("python3", "-c", "import sys; print(sys.implementation.cache_tag)");
   const libraries = join(tmpdir(), `troika-python-${process.getuid?.()}-${version}-${library}`);
   if (!existsSync(libraries)) {

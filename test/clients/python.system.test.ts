@@ -8,16 +8,16 @@ import { examplesOf } from "../docs/examples.ts";
 import { hasToolchains, inCheckout, shell } from "./programs.ts";
 import { pythonPath } from "./python-path.ts";
 
-let folder: string;
+let directory: string;
 let cluster: TestCluster;
 
 /**
  * Runs Python code and returns all its output, including warnings such as those about unclosed connections.
  */
 function python(code: string): Promise<string> {
-  writeFileSync(join(folder, "program.py"), `import troika\nclient = troika.Client.from_env()\n${code}`);
+  writeFileSync(join(directory, "program.py"), `import troika\nclient = troika.Client.from_env()\n${code}`);
   return shell(
-    folder,
+    directory,
     "python3 -W always::ResourceWarning program.py >output 2>&1 && cat output || { cat output >&2; exit 1; }",
     {
       PYTHONPATH: pythonPath(),
@@ -65,10 +65,10 @@ troika.serve(prove)
 
 describe.skipIf(!hasToolchains)("the Python client", { timeout: 120_000 }, () => {
   beforeAll(async () => {
-    folder = mkdtempSync(join(tmpdir(), "troika-python-"));
+    directory = mkdtempSync(join(tmpdir(), "troika-python-"));
     const run = [...WITHOUT_LIBRARY, "{folder}/prover.py"];
-    const PROVERS_FILE = join(folder, "provers.json");
-    writeFileSync(join(folder, "prover.py"), PROVER);
+    const PROVERS_FILE = join(directory, "provers.json");
+    writeFileSync(join(directory, "prover.py"), PROVER);
     writeFileSync(PROVERS_FILE, JSON.stringify({ circuits: { echo: { run, job: "{job}" } } }));
     cluster = await startCluster({
       pool: { PROVERS_FILE, CIRCUITS: "echo,preimage" },
@@ -79,10 +79,10 @@ describe.skipIf(!hasToolchains)("the Python client", { timeout: 120_000 }, () =>
 
   afterAll(async () => {
     await cluster?.close();
-    rmSync(folder, { recursive: true, force: true });
+    rmSync(directory, { recursive: true, force: true });
   });
 
-  const saved = () => readFileSync(join(folder, "result"), "utf8");
+  const saved = () => readFileSync(join(directory, "result"), "utf8");
 
   test("a prover can be an async function", async () => {
     await python(`client.submit("echo", {"n": 1}, max_attempts=1).wait(60).save("result")`);
@@ -120,7 +120,7 @@ client.submit("echo", after=[first], files={"rest": b"!"}).wait(60).save("result
 
   test("without the HTTP library, a client says what to install", async () => {
     const script = `${WITHOUT_LIBRARY.map((part) => `'${part}'`).join(" ")} -c 'import troika; troika.Client.from_env()'`;
-    await expect(shell(folder, script)).rejects.toThrow('Run: pip install "httpx2>=2.14,<3"');
+    await expect(shell(directory, script)).rejects.toThrow('Run: pip install "httpx2>=2.14,<3"');
   });
 
   test("a file is uploaded after the main thread has ended, and at exit", async () => {

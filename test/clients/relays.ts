@@ -8,7 +8,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import type { Identity } from "../../cli/system/x509.ts";
 import { freePort } from "../support/ports.ts";
 
-export interface Seen {
+export interface RecordedRequest {
   readonly relay: number;
   /**
    * The method and path, such as `POST /api/v1/files`. A fault can modify it to change the path that is
@@ -46,10 +46,16 @@ export type Fault =
  * Chooses the fault for a request, if any. Call `readBody` to populate `seen.body` if the choice depends on
  * it.
  */
-type Faults = (seen: Seen, readBody: () => Promise<Buffer>) => Fault | undefined | Promise<Fault | undefined>;
+type Faults = (
+  seen: RecordedRequest,
+  readBody: () => Promise<Buffer>,
+) => Fault | undefined | Promise<Fault | undefined>;
 
 /** Injects the given faults in order, one for each request that matches `pattern`. */
-export function inTurn(pattern: RegExp, ...faults: Fault[]): (seen: Seen) => Fault | undefined {
+export function faultSequence(
+  pattern: RegExp,
+  ...faults: Fault[]
+): (seen: RecordedRequest) => Fault | undefined {
   return ({ line }) => (pattern.test(line) ? faults.shift() : undefined);
 }
 
@@ -62,13 +68,13 @@ async function trickle(body: Buffer, to: ServerResponse): Promise<void> {
   to.end();
 }
 
-export async function startRelays(cluster_url: string, { key, certificate }: Identity) {
-  const seen: Seen[] = [];
+export async function startRelays(clusterUrl: string, { key, certificate }: Identity) {
+  const seen: RecordedRequest[] = [];
   const plan: { faults?: Faults } = {};
 
   async function pass(relay: number, from: IncomingMessage, to: ServerResponse): Promise<unknown> {
     const { method, url, headers } = from;
-    const one: Seen = { relay, line: `${method} ${url}`, headers, at: performance.now() };
+    const one: RecordedRequest = { relay, line: `${method} ${url}`, headers, at: performance.now() };
     seen.push(one);
     const readBody = async () => (one.body ??= await buffer(from));
     const fault = await plan.faults?.(one, readBody);
@@ -79,13 +85,13 @@ export async function startRelays(cluster_url: string, { key, certificate }: Ide
     if (typeof fault === "object") return send(fault);
     // Disable the runtime's compression of large responses, so that faults can read the body.
     const options = { method, headers: { ...headers, "accept-encoding": "identity" }, agent: false };
-    const onward = request(`${cluster_url}${one.line.split(" ")[1]}`, options);
+    const onward = request(`${clusterUrl}${one.line.split(" ")[1]}`, options);
     to.once("close", () => onward.destroy());
-    const [answer] = (await once(onward.on("error", () => {}).end(one.body), "response")) as [
+    const [response] = (await once(onward.on("error", () => {}).end(one.body), "response")) as [
       IncomingMessage,
     ];
-    const { connection: _, ...kept } = answer.headers;
-    const reply = { status: answer.statusCode ?? 0, headers: kept, body: await buffer(answer) };
+    const { connection: _, ...kept } = response.headers;
+    const reply = { status: response.statusCode ?? 0, headers: kept, body: await buffer(response) };
     one.status = reply.status;
     if (fault === "lose-answer") return to.destroy();
     if (typeof fault !== "string") return send(fault?.(reply) ?? reply);

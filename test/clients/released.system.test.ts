@@ -3,21 +3,21 @@ import { randomUUID } from "node:crypto";
 import { readFileSync } from "node:fs";
 import { describe, expect, test } from "vitest";
 import type { StoredFile } from "../../src/client/index.ts";
-import type { Answer } from "./driver.ts";
+import type { DriverResponse } from "./driver.ts";
 import { buildReleasedDrivers, HELPERS, hasToolchains } from "./programs.ts";
-import { inTurn } from "./relays.ts";
-import { cluster, connect, each, newPath, SUBMISSION, unique, useCluster, written } from "./suite.ts";
+import { faultSequence } from "./relays.ts";
+import { cluster, connect, each, newPath, SUBMISSION, unique, useCluster, writeTempFile } from "./suite.ts";
 
 describe.skipIf(!hasToolchains)("a program written for 0.5.0", () => {
   useCluster({ pool: true, build: buildReleasedDrivers });
 
   each(HELPERS, "submits, waits, cancels, retries and calls", async ({ relays, submit, run, ask }) => {
-    relays.fail(inTurn(SUBMISSION, "lose-answer", { status: 502 }));
+    relays.fail(faultSequence(SUBMISSION, "lose-answer", { status: 502 }));
     const shown = { name: "Block 7", priority: -7, tags: ["a"], deadline: "2099-01-02T03:04:05.678Z" };
     const id = await submit({ input: unique(), ...shown });
     expect(await cluster.client.tasks.get(id)).toMatchObject(shown);
-    const wait = async (timeout_ms: number) =>
-      (await ask({ do: "wait", id, timeout_ms, path: "" })).error?.code;
+    const wait = async (timeoutMs: number) =>
+      (await ask({ do: "wait", id, timeout_ms: timeoutMs, path: "" })).error?.code;
     await run({ do: "cancel", id });
     expect(await wait(60_000)).toBe("cancelled");
     await run({ do: "retry", id });
@@ -32,14 +32,22 @@ describe.skipIf(!hasToolchains)("a program written for 0.5.0", () => {
   each(HELPERS, "sends a batch and files, and saves results", async ({ run, result }) => {
     const input = unique();
     const requests = [
-      { input, files: { trace: written("a trace") } },
+      { input, files: { trace: writeTempFile("a trace") } },
       { input, max_attempts: 101 },
     ];
-    const [accepted, refused] = await run<Answer<string>[]>({ do: "batch", circuit: "echo", requests });
+    const [accepted, refused] = await run<DriverResponse<string>[]>({
+      do: "batch",
+      circuit: "echo",
+      requests,
+    });
     expect(refused?.error?.code).toBe("invalid-request");
     expect(String(await result(accepted?.value ?? ""))).toBe(`${input}a trace`);
     const path = newPath();
-    await run({ do: "download", file: await run<StoredFile>({ do: "upload", path: written(input) }), path });
+    await run({
+      do: "download",
+      file: await run<StoredFile>({ do: "upload", path: writeTempFile(input) }),
+      path,
+    });
     expect(readFileSync(path, "utf8")).toBe(input);
   });
 

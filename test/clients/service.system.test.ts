@@ -5,10 +5,10 @@
 import { randomBytes, randomUUID } from "node:crypto";
 import { describe, expect, test } from "vitest";
 import { eventually } from "../cluster/harness.ts";
-import type { Answer } from "./driver.ts";
+import type { DriverResponse } from "./driver.ts";
 import { edgeError } from "./foreign.ts";
 import { ALL, hasToolchains } from "./programs.ts";
-import { inTurn, type Reply } from "./relays.ts";
+import { faultSequence, type Reply } from "./relays.ts";
 import {
   cluster,
   connect,
@@ -96,7 +96,7 @@ describe.skipIf(!hasToolchains)("the clients", () => {
       const filter = { tag: tags[0] ?? "", circuit: "idle", limit: 1 };
       const body = JSON.stringify({ items: [], next_cursor: "999999999", request_id: "r" });
       const empty: Reply = { status: 200, headers: { "content-type": "application/json" }, body };
-      relays.fail(inTurn(LIST, empty));
+      relays.fail(faultSequence(LIST, empty));
       expect(await run({ do: "list", filter })).toEqual(ids.toReversed());
       await cluster.client.tasks.cancel(ids[1] ?? "");
       expect(await run({ do: "list", filter: { ...filter, status: "cancelled,failed" } })).toEqual([ids[1]]);
@@ -132,12 +132,12 @@ describe.skipIf(!hasToolchains)("the clients", () => {
       const id = await submit();
       expect((await ask({ do: "delete", id })).error?.code).toBe("task-conflict");
       await run({ do: "cancel", id });
-      relays.fail(inTurn(/^DELETE/, "lose-answer"));
+      relays.fail(faultSequence(/^DELETE/, "lose-answer"));
       await run({ do: "delete", id });
       await expect(cluster.client.tasks.get(id)).rejects.toMatchObject({ code: "task-not-found" });
       // A 503 guarantees that the request had no effect, so the client must not assume that its first attempt
       // deleted the task.
-      relays.fail(inTurn(/^DELETE/, problem(503, "no-leader")));
+      relays.fail(faultSequence(/^DELETE/, problem(503, "no-leader")));
       expect((await ask({ do: "delete", id })).error?.code).toBe("task-not-found");
     });
 
@@ -159,14 +159,16 @@ describe.skipIf(!hasToolchains)("the clients", () => {
         await cluster.client.tasks.cancel(id);
         // In Go and Rust, a wait has no time limit of its own: the caller cancels it, with a context or with tokio.
         const shortest = language === "go" || language === "rust" ? [] : [0];
-        for (const timeout_ms of [...shortest, 3_650 * 86_400_000])
-          expect((await ask({ do: "wait", id, timeout_ms, path: "" })).error?.code).toBe("cancelled");
+        for (const timeoutMs of [...shortest, 3_650 * 86_400_000])
+          expect((await ask({ do: "wait", id, timeout_ms: timeoutMs, path: "" })).error?.code).toBe(
+            "cancelled",
+          );
       },
     );
 
     each(ALL, "reports whether the task already existed", async ({ relays, run }) => {
       const submission = { do: "submit_new", circuit: "idle", request: { input: unique() } } as const;
-      relays.fail(inTurn(/^POST/, "lose-answer"));
+      relays.fail(faultSequence(/^POST/, "lose-answer"));
       const first = await run<{ id: string }>(submission);
       expect([first, await run(submission)]).toEqual([
         { id: expect.any(String), existed: false },
@@ -177,7 +179,7 @@ describe.skipIf(!hasToolchains)("the clients", () => {
     each(ALL, "that is rejected lists all its invalid fields", async ({ ask }) => {
       const request = { input: unique(), priority: 101, max_attempts: 101 };
       const alone = await ask({ do: "submit", circuit: "idle", request });
-      const { value: [item] = [] } = await ask<Answer[]>({
+      const { value: [item] = [] } = await ask<DriverResponse[]>({
         do: "batch",
         circuit: "idle",
         requests: [request],
@@ -198,10 +200,10 @@ describe.skipIf(!hasToolchains)("the clients", () => {
     });
     const id = await run({ do: "submit_bytes", circuit: "echo", files: { trace: hex } });
     expect((await cluster.client.tasks.wait(id, { timeout_ms: 100_000 })).status).toBe("completed");
-    relays.fail(inTurn(DOWNLOAD, "cut-answer"));
+    relays.fail(faultSequence(DOWNLOAD, "cut-answer"));
     const result = Buffer.from(await run({ do: "read", id }), "hex");
     expect(sha256(result)).toBe(sha256(Buffer.concat([Buffer.from("{}"), content])));
-    relays.fail(inTurn(DOWNLOAD, (reply) => ({ ...reply, body: reply.body.reverse() })));
+    relays.fail(faultSequence(DOWNLOAD, (reply) => ({ ...reply, body: reply.body.reverse() })));
     expect((await ask({ do: "read", id })).error?.code).toBe("hash-mismatch");
   });
 });

@@ -10,7 +10,7 @@ import { generateX25519Identity } from "age-encryption";
 import { afterAll, beforeAll, type TestContext, test } from "vitest";
 import { type CertificateFiles, ensureCertificate } from "../../cli/local-cluster/certificate.ts";
 import { startCluster, type TestCluster } from "../../testing/index.ts";
-import { entryOf } from "../support/tokens.ts";
+import { tokenEntryOf } from "../support/tokens.ts";
 import { type Request, startDriver } from "./driver.ts";
 import { BUILD_MS, buildDrivers, type Commands, HELPERS, type Language } from "./programs.ts";
 import { type Reply, startRelays } from "./relays.ts";
@@ -21,20 +21,20 @@ export const PART = /^PUT /;
 export const DOWNLOAD = /^GET \/api\/v1\/files\//;
 
 export let cluster: TestCluster;
-export let pool_key: string;
+export let poolKey: string;
 /** The relays present the certificate of `troika start --https`. */
 export let tls: CertificateFiles;
-let folder: string;
+let directory: string;
 let commands: Commands;
 
 export const sha256 = (bytes: Uint8Array) => createHash("sha256").update(bytes).digest("hex");
 export const unique = (more: object = {}) => JSON.stringify({ nonce: randomUUID(), ...more });
 
 export function newPath(name = "result"): string {
-  return join(mkdtempSync(join(folder, "a folder ")), name);
+  return join(mkdtempSync(join(directory, "a folder ")), name);
 }
 
-export function written(content: string | Uint8Array, name = "data"): string {
+export function writeTempFile(content: string | Uint8Array, name = "data"): string {
   const path = newPath(name);
   writeFileSync(path, content);
   return path;
@@ -56,12 +56,7 @@ export async function idleTask(options: object = {}): Promise<string> {
   return (await cluster.client.tasks.submit("idle", { input: { nonce: randomUUID() }, ...options })).task_id;
 }
 
-export async function connect(
-  language: Language,
-  context: TestContext,
-  variables = {},
-  retry_for_ms?: number,
-) {
+export async function connect(language: Language, context: TestContext, variables = {}, retryForMs?: number) {
   const relays = await startRelays(cluster.url, tls);
   const env = {
     TROIKA_URL: `${relays.urls.join("/, ")},`,
@@ -70,7 +65,7 @@ export async function connect(
     NODE_EXTRA_CA_CERTS: tls.certificateFile,
     ...variables,
   };
-  const driver = startDriver(commands[language], env, retry_for_ms);
+  const driver = startDriver(commands[language], env, retryForMs);
   context.onTestFinished(() => {
     driver.stop();
     relays.closeAll();
@@ -103,14 +98,18 @@ export function each(
  */
 export function useCluster({ replicas = 1, pool = false, build = buildDrivers } = {}): void {
   beforeAll(async () => {
-    folder = mkdtempSync(join(tmpdir(), "troika clients-"));
-    commands = await build(folder);
-    tls = await ensureCertificate(join(folder, "tls"), Date.now());
-    pool_key = await generateX25519Identity();
+    directory = mkdtempSync(join(tmpdir(), "troika clients-"));
+    commands = await build(directory);
+    tls = await ensureCertificate(join(directory, "tls"), Date.now());
+    poolKey = await generateX25519Identity();
     const helpers = HELPERS.map((name) => [name, { run: [...commands[name], "serve"], job: "{job}" }]);
     // The result of `echo` is its input, and then its files in the order of their names.
     const echo = { run: ["sh", "-c", 'cd "$2" && cat "$1" $(ls) > "$0"', "{output}", "{input}", "{files}"] };
-    const tokens = [entryOf("admin", "operator"), entryOf("ann", "submitter"), entryOf("bob", "submitter")];
+    const tokens = [
+      tokenEntryOf("admin", "operator"),
+      tokenEntryOf("ann", "submitter"),
+      tokenEntryOf("bob", "submitter"),
+    ];
     cluster = await startCluster({
       token: "admin",
       variables: {
@@ -122,8 +121,8 @@ export function useCluster({ replicas = 1, pool = false, build = buildDrivers } 
         MACHINE_FAULT_WAIT_MS: "3600000",
       },
       pool: pool && {
-        PROVERS_FILE: written(JSON.stringify({ circuits: { echo, ...Object.fromEntries(helpers) } })),
-        TROIKA_IDENTITY_FILE: written(`${pool_key}\n`),
+        PROVERS_FILE: writeTempFile(JSON.stringify({ circuits: { echo, ...Object.fromEntries(helpers) } })),
+        TROIKA_IDENTITY_FILE: writeTempFile(`${poolKey}\n`),
       },
     });
     for (const name of ["idle", "echo", ...HELPERS]) {
@@ -134,6 +133,6 @@ export function useCluster({ replicas = 1, pool = false, build = buildDrivers } 
 
   afterAll(async () => {
     await cluster?.close();
-    rmSync(folder, { recursive: true, force: true });
+    rmSync(directory, { recursive: true, force: true });
   });
 }

@@ -18,7 +18,7 @@ import { describe, expect } from "vitest";
 import { FILE_BYTES_MAX } from "../../src/api/constants.ts";
 import type { StoredFile } from "../../src/client/index.ts";
 import { ALL, hasToolchains } from "./programs.ts";
-import { inTurn } from "./relays.ts";
+import { faultSequence } from "./relays.ts";
 import {
   DOWNLOAD,
   each,
@@ -28,7 +28,7 @@ import {
   sha256,
   storedFileWith,
   useCluster,
-  written,
+  writeTempFile,
 } from "./suite.ts";
 
 const STALL_MS = 1_500;
@@ -45,10 +45,10 @@ describe.skipIf(!hasToolchains)("the clients", () => {
       async ({ run, relays }) => {
         await run({ do: "stall_after", ms: STALL_MS });
         const [content, path] = [randomBytes(PART_BYTES), newPath()];
-        relays.fail(inTurn(PART, "silence"));
-        const file = await run<StoredFile>({ do: "upload", path: written(content) });
+        relays.fail(faultSequence(PART, "silence"));
+        const file = await run<StoredFile>({ do: "upload", path: writeTempFile(content) });
         expect(await storedFileWith(content)).toMatchObject({ complete: true });
-        relays.fail(inTurn(DOWNLOAD, "stall-answer"));
+        relays.fail(faultSequence(DOWNLOAD, "stall-answer"));
         await run({ do: "download", file, path });
         expect(sha256(readFileSync(path))).toBe(sha256(content));
         for (const pattern of [PART, DOWNLOAD]) {
@@ -59,7 +59,7 @@ describe.skipIf(!hasToolchains)("the clients", () => {
     );
 
     each(ALL, "of an oversized file is rejected before any request", async ({ ask, relays }) => {
-      const path = written(Buffer.alloc(0));
+      const path = writeTempFile(Buffer.alloc(0));
       truncateSync(path, FILE_BYTES_MAX + 1);
       const message = expect.stringContaining(`limit of ${FILE_BYTES_MAX} bytes`);
       const error = { code: "too-large", message, retryable: false };
@@ -72,7 +72,7 @@ describe.skipIf(!hasToolchains)("the clients", () => {
     each(ALL, "isn't aborted while it makes slow progress", async ({ run, relays }) => {
       await run({ do: "stall_after", ms: PATIENT_STALL_MS });
       const [content, path] = [randomBytes(PART_BYTES), newPath()];
-      const file = await run<StoredFile>({ do: "upload", path: written(content) });
+      const file = await run<StoredFile>({ do: "upload", path: writeTempFile(content) });
       relays.fail(({ line }) => (DOWNLOAD.test(line) ? "trickle-answer" : undefined));
       await run({ do: "download", file, path });
       expect(sha256(readFileSync(path))).toBe(sha256(content));
@@ -86,7 +86,7 @@ describe.skipIf(!hasToolchains)("the clients", () => {
       "through a proxy that drops the Range header completes, or explains why it failed",
       async ({ run, ask, relays }) => {
         const [content, path] = [randomBytes(2 * PART_BYTES), newPath()];
-        const file = await run<StoredFile>({ do: "upload", path: written(content) });
+        const file = await run<StoredFile>({ do: "upload", path: writeTempFile(content) });
         relays.fail(({ line, headers }) => {
           if (DOWNLOAD.test(line) && relays.saw(DOWNLOAD).length === 1) return "cut-answer";
           delete headers.range;
@@ -104,7 +104,7 @@ describe.skipIf(!hasToolchains)("the clients", () => {
       "works through a proxy that compresses it, if the client allows that",
       async ({ run, relays }) => {
         const [content, path] = [`${"a proof ".repeat((2 * PART_BYTES) / 8)}end`, newPath()];
-        const file = await run<StoredFile>({ do: "upload", path: written(content) });
+        const file = await run<StoredFile>({ do: "upload", path: writeTempFile(content) });
         relays.fail((seen) => (reply) => {
           if (!seen.headers["accept-encoding"]?.includes("gzip")) return reply;
           const body = gzipSync(reply.body);
@@ -125,21 +125,21 @@ describe.skipIf(!hasToolchains)("the clients", () => {
       "needs only the file's id, and still checks the hash",
       async ({ run, ask, relays }) => {
         for (const content of [Buffer.alloc(0), randomBytes(PART_BYTES)]) {
-          const { file_id } = await run<StoredFile>({ do: "upload", path: written(content) });
+          const { file_id } = await run<StoredFile>({ do: "upload", path: writeTempFile(content) });
           const download = { do: "download", file: { file_id } as StoredFile, path: newPath() } as const;
-          relays.fail(inTurn(DOWNLOAD, "cut-answer"));
+          relays.fail(faultSequence(DOWNLOAD, "cut-answer"));
           await run(download);
           expect(sha256(readFileSync(download.path))).toBe(sha256(content));
           if (content.length === 0) continue;
-          relays.fail(inTurn(DOWNLOAD, (reply) => ({ ...reply, body: reply.body.reverse() })));
+          relays.fail(faultSequence(DOWNLOAD, (reply) => ({ ...reply, body: reply.body.reverse() })));
           expect((await ask(download)).error?.code).toBe("hash-mismatch");
         }
       },
     );
 
     each(ALL, "to a symbolic link replaces its target, which keeps its mode", async ({ run }) => {
-      const file = await run<StoredFile>({ do: "upload", path: written("new") });
-      const [old, absent] = [written("old", "result"), newPath()];
+      const file = await run<StoredFile>({ do: "upload", path: writeTempFile("new") });
+      const [old, absent] = [writeTempFile("old", "result"), newPath()];
       chmodSync(old, 0o640);
       for (const target of [old, absent]) {
         const path = newPath("latest");
@@ -153,11 +153,11 @@ describe.skipIf(!hasToolchains)("the clients", () => {
 
     each(ALL, "is written to a pipe only after its hash is verified", async ({ run, ask, relays }) => {
       const content = randomBytes(3 * PART_BYTES);
-      const file = await run<StoredFile>({ do: "upload", path: written(content) });
+      const file = await run<StoredFile>({ do: "upload", path: writeTempFile(content) });
       const path = newPath("pipe");
       execFileSync("mkfifo", [path]);
       // The pipe has no reader yet, so a client that opens it before it has checked the hash would hang.
-      relays.fail(inTurn(DOWNLOAD, (reply) => ({ ...reply, body: reply.body.reverse() })));
+      relays.fail(faultSequence(DOWNLOAD, (reply) => ({ ...reply, body: reply.body.reverse() })));
       expect((await ask({ do: "download", file, path })).error?.code).toBe("hash-mismatch");
       const [received] = await Promise.all([readFile(path), run({ do: "download", file, path })]);
       expect(sha256(received)).toBe(sha256(content));

@@ -11,7 +11,7 @@ import { describe, expect, test } from "vitest";
 import { WAITED_TASKS_MAX } from "../../src/api/constants.ts";
 import { eventually } from "../cluster/harness.ts";
 import { ALL, hasToolchains } from "./programs.ts";
-import type { Reply, Seen } from "./relays.ts";
+import type { Reply, RecordedRequest } from "./relays.ts";
 import { cluster, connect, each, idleTask, useCluster } from "./suite.ts";
 
 const WAIT = /^GET \/api\/v1\/tasks\//;
@@ -20,7 +20,7 @@ const WAIT_MANY = /^POST \/api\/v1\/tasks\/batch\/wait/;
 type Ended = readonly { readonly id: string; readonly status: string }[];
 
 const unknownIds = (length: number): string[] => Array.from({ length }, () => randomUUID());
-const idsOf = ({ body }: Seen): string[] => JSON.parse(String(body)).task_ids;
+const idsOf = ({ body }: RecordedRequest): string[] => JSON.parse(String(body)).task_ids;
 
 function json(body: object): Reply {
   return { status: 200, headers: { "content-type": "application/json" }, body: JSON.stringify(body) };
@@ -50,20 +50,23 @@ describe.skipIf(!hasToolchains)("a wait", () => {
     const { tasks } = cluster.client;
     const { task_id: id } = await tasks.submit("echo", { input: { n: randomUUID() }, delay_ms: 3_600_000 });
     await tasks.cancel(id);
-    const old_end = await tasks.get(id);
+    const oldEnd = await tasks.get(id);
     await tasks.retry(id);
-    const new_end = await tasks.wait(id, { timeout_ms: 100_000 });
+    const newEnd = await tasks.wait(id, { timeout_ms: 100_000 });
 
-    const polls: { readonly ids: string[]; answer(ended: object[], not_found: string[]): void }[] = [];
+    const polls: { readonly ids: string[]; answer(ended: object[], notFound: string[]): void }[] = [];
     let isHeld = true;
     const others = (ids: string[] = []) => ids.filter((other) => other !== id);
     const endAll = ({ ids, answer }: (typeof polls)[number]) =>
-      answer(ids.includes(id) ? [new_end] : [], others(ids));
+      answer(ids.includes(id) ? [newEnd] : [], others(ids));
     relays.fail(async (seen, readBody) => {
       if (!WAIT_MANY.test(seen.line)) return undefined;
       await readBody();
       return new Promise<Reply>((resolve) => {
-        polls.push({ ids: idsOf(seen), answer: (ended, not_found) => resolve(json({ ended, not_found })) });
+        polls.push({
+          ids: idsOf(seen),
+          answer: (ended, notFound) => resolve(json({ ended, not_found: notFound })),
+        });
         if (!isHeld) polls.forEach(endAll);
       });
     });
@@ -79,9 +82,9 @@ describe.skipIf(!hasToolchains)("a wait", () => {
     const short = await pollOfTask(0);
     (await eventually("a long poll", async () => polls.find(({ ids }) => ids.length > 1))).answer([], []);
     const long = await pollOfTask(1);
-    long.answer([old_end], others(long.ids));
+    long.answer([oldEnd], others(long.ids));
     await pollOfTask(2);
-    short.answer([old_end], []);
+    short.answer([oldEnd], []);
     await sleep(300);
     isHeld = false;
     polls.forEach(endAll);
@@ -122,9 +125,9 @@ describe.skipIf(!hasToolchains)("a wait", () => {
     await sleep(1_000);
     end.resolve();
     expect(await statuses).toEqual(Array(300).fill("cancelled"));
-    const one_in_two_seconds = Math.ceil((performance.now() - began) / 2_000);
+    const oneInTwoSeconds = Math.ceil((performance.now() - began) / 2_000);
     for (const probes of Map.groupBy(probed, String).values())
-      expect(probes.length).toBeLessThanOrEqual(one_in_two_seconds);
+      expect(probes.length).toBeLessThanOrEqual(oneInTwoSeconds);
   });
 
   each(ALL, "doesn't retry an unresponsive host after timing out", async ({ relays, ask }) => {

@@ -20,7 +20,7 @@ import {
   recorded,
   type Scheme,
 } from "../circuits/index.ts";
-import { SHAPES, spelledInput } from "../circuits/spellings.ts";
+import { SHAPES, randomInput } from "../circuits/spellings.ts";
 import { troika } from "../cli/in-process.ts";
 import { seeded } from "../proofs/random.ts";
 import { type FileServer, startFileServer } from "../worker-sim/artifacts/file-server.ts";
@@ -31,7 +31,7 @@ import { type Cluster, ready, startCluster } from "./harness.ts";
 const SEEDS = Number(process.env.SEEDS ?? 2);
 const PROTOCOLS = { groth16, plonk, fflonk };
 
-const folder = mkdtempSync(join(tmpdir(), "troika-circom-"));
+const directory = mkdtempSync(join(tmpdir(), "troika-circom-"));
 const log: string[] = [];
 let cluster: Cluster;
 let client: Client;
@@ -40,7 +40,7 @@ let pool: Pool;
 let running: Promise<void>;
 
 function written(content: string | Buffer): string {
-  const path = join(folder, crypto.randomUUID());
+  const path = join(directory, crypto.randomUUID());
   writeFileSync(path, content);
   return path;
 }
@@ -86,7 +86,7 @@ beforeAll(async () => {
     configuration: readPoolConfiguration({
       TROIKA_URL: cluster.url,
       CONCURRENCY: "1",
-      ARTIFACTS_DIR: join(folder, "cache"),
+      ARTIFACTS_DIR: join(directory, "cache"),
     }),
     client,
     metrics: new PoolMetrics(),
@@ -103,7 +103,7 @@ afterAll(async () => {
   await running;
   await cluster.stop();
   await server.close();
-  rmSync(folder, { recursive: true });
+  rmSync(directory, { recursive: true });
 });
 
 test.each(withSchemes(SHAPES).map((row, index) => ({ ...row, index })))(
@@ -112,7 +112,7 @@ test.each(withSchemes(SHAPES).map((row, index) => ({ ...row, index })))(
     const { wasm, zkey } = circuitFiles(circuit, scheme);
     const { fullProve, verify } = PROTOCOLS[scheme.protocol];
     for (let seed = index * SEEDS; seed < (index + 1) * SEEDS; seed++) {
-      const { input, flat } = spelledInput(SHAPES[circuit], seeded(seed));
+      const { input, flat } = randomInput(SHAPES[circuit], seeded(seed));
       const { publicSignals } = await fullProve(flat, wasm, zkey);
       const task = await prove(name, input);
       expect(task, `seed ${seed}`).toMatchObject({ status: "completed", public_inputs: publicSignals });
@@ -161,11 +161,11 @@ describe("inputs are interpreted the same way as in circom", () => {
   test("a public input above the field order is reduced with a warning, including in a batch", async () => {
     const input = { p: 2n ** 256n - 1n, s: 1 };
     const warnings = [expect.stringMatching(/^input\.p .* reduced/)];
-    const answer = await client.tasks.submit("mul", { input });
-    expect(answer).toMatchObject({ warnings });
+    const response = await client.tasks.submit("mul", { input });
+    expect(response).toMatchObject({ warnings });
     expect(await client.tasks.batch([{ circuit: "mul", input }])).toMatchObject({ warnings });
     const p = "6350874878119819312338956282401532410528162663560392320966563075034087161850";
-    expect(await client.tasks.wait(answer.task_id)).toMatchObject({
+    expect(await client.tasks.wait(response.task_id)).toMatchObject({
       status: "completed",
       public_inputs: [p, p],
     });

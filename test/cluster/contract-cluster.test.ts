@@ -6,11 +6,11 @@
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import type { ClusterView } from "../../src/api/members.ts";
 import {
-  acknowledged,
+  postUntilAcknowledged,
   type Cluster,
   event,
   eventually,
-  healthyAnswer,
+  healthyResponse,
   ready,
   startCluster,
 } from "./harness.ts";
@@ -54,7 +54,7 @@ class Load {
   async #write(writer: string): Promise<void> {
     for (let count = 0; this.#going; count++) {
       const key = `${writer}-${count}`;
-      const { seq } = await acknowledged(cluster, "/events", event("Written", { key }), key);
+      const { seq } = await postUntilAcknowledged(cluster, "/events", event("Written", { key }), key);
       this.acknowledged.push({ key, seq: Number(seq) });
     }
   }
@@ -85,30 +85,30 @@ async function leader(): Promise<string> {
   return eventually("a leader", async () => (await overview()).leader ?? undefined);
 }
 
-async function add(node_id: string, where: { readonly location_hint?: string } = {}): Promise<void> {
-  const { status, body, text } = await cluster.post(MEMBERS, { node_id, ...where });
-  expect([status, body.node_id], text).toEqual([201, node_id]);
+async function add(nodeId: string, where: { readonly location_hint?: string } = {}): Promise<void> {
+  const { status, body, text } = await cluster.post(MEMBERS, { node_id: nodeId, ...where });
+  expect([status, body.node_id], text).toEqual([201, nodeId]);
 }
 
-async function promote(node_id: string): Promise<void> {
-  const answer = await eventually(`${node_id} is promoted`, async () => {
-    const { status, body, text } = await cluster.post(`${MEMBERS}/${node_id}/promote`, {});
+async function promote(nodeId: string): Promise<void> {
+  const response = await eventually(`${nodeId} is promoted`, async () => {
+    const { status, body, text } = await cluster.post(`${MEMBERS}/${nodeId}/promote`, {});
     if (status === 409 && body.code === "learner-behind") return undefined;
     expect(status, text).toBe(200);
     return body;
   });
-  expect(answer).toMatchObject({ node_id, log_index: expect.any(Number) });
+  expect(response).toMatchObject({ node_id: nodeId, log_index: expect.any(Number) });
 }
 
 /** Removes a member, retrying on a retryable 409 as the API tells operators to. */
-async function remove(node_id: string): Promise<void> {
-  const answer = await eventually(`${node_id} is removed`, async () => {
-    const { status, body, text } = await cluster.json(`${MEMBERS}/${node_id}`, { method: "DELETE" });
+async function remove(nodeId: string): Promise<void> {
+  const response = await eventually(`${nodeId} is removed`, async () => {
+    const { status, body, text } = await cluster.json(`${MEMBERS}/${nodeId}`, { method: "DELETE" });
     if (status === 409 && body.retryable === true) return undefined;
     expect(status, text).toBe(200);
     return body;
   });
-  expect(answer).toMatchObject({ node_id, log_index: expect.any(Number) });
+  expect(response).toMatchObject({ node_id: nodeId, log_index: expect.any(Number) });
 }
 
 async function healthy(name: string): Promise<void> {
@@ -162,20 +162,20 @@ describe("health and status", () => {
     ]);
     for (const prefix of ["", "/replicas/coordinator-2"]) {
       expect((await cluster.fetch(`${prefix}/livez`)).status).toBe(200);
-      expect((await healthyAnswer(cluster, `${prefix}/readyz`)).body.ready).toBe(true);
+      expect((await healthyResponse(cluster, `${prefix}/readyz`)).body.ready).toBe(true);
     }
   });
 
   test("GET /ready, the old gateway's path, is an alias of GET /readyz", async () => {
     const [ready, readyz] = await Promise.all(
-      ["/ready", "/readyz"].map((path) => healthyAnswer(cluster, path)),
+      ["/ready", "/readyz"].map((path) => healthyResponse(cluster, path)),
     );
     expect({ ...ready?.body, request_id: "" }).toEqual({ ...readyz?.body, request_id: "" });
   });
 
   test("GET /replicas/{id}/health and /health have the fields that scripts read, in a fixed order and once each", async () => {
     for (const path of ["/health", ...cluster.names.map((name) => `/replicas/${name}/health`)]) {
-      const { body, text } = await healthyAnswer<Record<string, object>>(cluster, path);
+      const { body, text } = await healthyResponse<Record<string, object>>(cluster, path);
       const keys = ["status", "coordinator_id", "raft", "workers", "capacity", "scheduler"];
       expect(Object.keys(body)).toEqual(keys);
       const raft = Object.keys(body.raft ?? {}).filter((key) => key !== "leader_id");
@@ -296,8 +296,8 @@ describe("POST /api/v1/cluster/members and POST …/{id}/promote", () => {
 describe("invalid members", () => {
   test("return 400 for an invalid name, 404 when promoting an unknown member, and 409 when adding a duplicate", async () => {
     for (const body of [{ node_id: "elsewhere" }, {}, { node_id: "coordinator-6", location_hint: "moon" }]) {
-      const { status, body: answer } = await cluster.post(MEMBERS, body);
-      expect([status, answer.code], JSON.stringify(body)).toEqual([400, "invalid-request"]);
+      const { status, body: response } = await cluster.post(MEMBERS, body);
+      expect([status, response.code], JSON.stringify(body)).toEqual([400, "invalid-request"]);
     }
     const unknown = await cluster.post(`${MEMBERS}/coordinator-9/promote`, {});
     expect([unknown.status, unknown.body.code]).toEqual([404, "member-unknown"]);

@@ -44,9 +44,9 @@ describe("every response", () => {
 
   it("contains a new request id if the client sent none or an invalid one", async () => {
     for (const headers of [{}, { "x-request-id": "\u00e9" }, { "x-request-id": "x".repeat(200) }]) {
-      const answer = await cluster.json("/livez", { headers });
-      expect(answer.headers.get("x-request-id")).toMatch(UUID);
-      expect(answer.body.request_id).toBe(answer.headers.get("x-request-id"));
+      const response = await cluster.json("/livez", { headers });
+      expect(response.headers.get("x-request-id")).toMatch(UUID);
+      expect(response.body.request_id).toBe(response.headers.get("x-request-id"));
     }
   });
 
@@ -148,12 +148,12 @@ describe("every read", () => {
   ];
 
   it("can be served by any replica, and reports that replica's applied index", async () => {
-    const task_id = await submitTask(cluster);
+    const taskId = await submitTask(cluster);
     const worker = { worker_id: "reader", boot_id: "b", max_concurrent_tasks: 1, circuits: [] };
     expect((await cluster.post("/api/v1/workers", worker)).status).toBe(201);
     const operation = { method: "PUT", body: JSON.stringify({ type: "note", payload: 1 }) };
     const { body } = await cluster.json("/api/v1/operations/read", operation);
-    for (const path of PATHS.map((each) => each.replace("TASK", task_id))) {
+    for (const path of PATHS.map((each) => each.replace("TASK", taskId))) {
       for (const prefix of ["", ...cluster.names.map((name) => `/replicas/${name}`)]) {
         for (const query of ["", "?consistency=linearizable", "?consistency=stale"]) {
           const response = await cluster.fetch(`${prefix}${path}${query}`);
@@ -204,13 +204,13 @@ describe("long polling and pagination", () => {
   });
 
   it("a long poll times out as specified in the query or the Prefer header", async () => {
-    const task_id = await submitTask(cluster);
+    const taskId = await submitTask(cluster);
     for (const [query, headers] of [
       ["?wait=0.3", {}],
       ["", { prefer: "respond-async, wait=1" }],
     ] as const) {
       const begun = Date.now();
-      const { body } = await cluster.json(`/api/v1/tasks/${task_id}${query}`, { headers });
+      const { body } = await cluster.json(`/api/v1/tasks/${taskId}${query}`, { headers });
       expect(body.status).toBe("pending");
       expect(Date.now() - begun).toBeGreaterThanOrEqual(290);
       expect(Date.now() - begun).toBeLessThan(15_000);
@@ -238,10 +238,10 @@ describe("a request body", () => {
     ['"x"', "the body must be an object"],
     ['{"leaves":["01"]}x', "the body is not valid JSON"],
   ])("of %j returns 400 with an explanation", async (body, sentence) => {
-    const answer = await cluster.post("/api/v1/tasks/merkle", body);
-    expect(answer.status).toBe(400);
-    expect(answer.body.error).toContain(sentence);
-    expect(answer.body.success).toBe(false);
+    const response = await cluster.post("/api/v1/tasks/merkle", body);
+    expect(response.status).toBe(400);
+    expect(response.body.error).toContain(sentence);
+    expect(response.body.success).toBe(false);
   });
 
   it("with invalid UTF-8 returns 400", async () => {

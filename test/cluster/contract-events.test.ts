@@ -6,7 +6,7 @@ import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import type { Appended, EventList } from "../../src/api/events.ts";
 import type { ProblemBody } from "../../src/api/problem.ts";
 import {
-  acknowledged,
+  postUntilAcknowledged,
   allHealthy,
   type Cluster,
   event,
@@ -14,10 +14,10 @@ import {
   followersOf,
   leaderOf,
   ready,
-  settled,
+  waitUntilApplied,
   startCluster,
 } from "./harness.ts";
-import { beforeLongPoll } from "./long-polls.ts";
+import { expectEarlyResponse } from "./long-polls.ts";
 import { openStream, type Received } from "./streams.ts";
 
 let cluster: Cluster;
@@ -83,7 +83,7 @@ describe("GET /events, Accept: text/event-stream", () => {
     const writing = Promise.all(
       Array.from({ length: 10 }, async (_, writer) => {
         for (let n = writer; n < count; n += 10)
-          await acknowledged(cluster, "/events", event("N", { n }), `one-of-many-${n}`);
+          await postUntilAcknowledged(cluster, "/events", event("N", { n }), `one-of-many-${n}`);
       }),
     );
     const ids: number[] = [];
@@ -197,7 +197,7 @@ describe("GET /events?after=&wait=", () => {
 
   test("responds immediately if events are available", async () => {
     const { seq = 0 } = await append("N", { n: 1 });
-    const { body } = await beforeLongPoll(cluster, () =>
+    const { body } = await expectEarlyResponse(cluster, () =>
       cluster.json<EventList>(`/events?after=${seq - 1}&wait=20`),
     );
     expect(body.count).toBe(1);
@@ -240,7 +240,7 @@ describe("?include=system", () => {
         expect((await cluster.json(`${at}/events?include=system`)).text).toContain(start);
     };
     await same();
-    await settled(cluster);
+    await waitUntilApplied(cluster);
     await cluster.restart();
     await ready(cluster);
     await allHealthy(cluster);

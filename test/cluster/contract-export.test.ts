@@ -3,7 +3,15 @@
  * replicas fail along the way. Exports larger than the platform's request size limit aren't tested.
  */
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
-import { acknowledged, type Cluster, event, leaderOf, ready, settled, startCluster } from "./harness.ts";
+import {
+  postUntilAcknowledged,
+  type Cluster,
+  event,
+  leaderOf,
+  ready,
+  waitUntilApplied,
+  startCluster,
+} from "./harness.ts";
 
 const EXPORT = "/api/v1/cluster/export";
 const IMPORT = "/api/v1/cluster/import";
@@ -30,7 +38,9 @@ async function fill(): Promise<void> {
     { length: EVENTS },
     (_, number) => `{"event":{"Critical":{"Written":{"number":${number},"big":${BIG}}}}}`,
   );
-  await Promise.all(bodies.map((body, nth) => acknowledged(source, "/events", body, `written-${nth}`)));
+  await Promise.all(
+    bodies.map((body, nth) => postUntilAcknowledged(source, "/events", body, `written-${nth}`)),
+  );
   for (const id of ["one", "two"]) {
     const operation = JSON.stringify({ type: "noted", payload: { id } });
     const { status } = await source.json(`/api/v1/operations/${id}`, { method: "PUT", body: operation });
@@ -88,7 +98,7 @@ describe("GET /api/v1/cluster/export", () => {
     const response = await source.fetch(EXPORT);
     expect([response.status, response.headers.get("content-type")]).toEqual([200, "application/x-ndjson"]);
     const others = Array.from({ length: 20 }, (_, nth) =>
-      acknowledged(source, "/events", event("Later", { nth }), `later-${nth}`),
+      postUntilAcknowledged(source, "/events", event("Later", { nth }), `later-${nth}`),
     );
     text = await response.text();
     await Promise.all(others);
@@ -115,7 +125,7 @@ describe("GET /api/v1/cluster/export", () => {
 
   test("is served by any replica, and contains every write that was acknowledged before", async () => {
     for (const name of source.names) {
-      const { log_index } = await acknowledged<{ log_index: number }>(
+      const { log_index } = await postUntilAcknowledged<{ log_index: number }>(
         source,
         "/events",
         event("Before", { name }),
@@ -152,7 +162,7 @@ describe("POST /api/v1/cluster/import", () => {
     expect(whole.body.lines).toBe(lines.length - 1);
     const again = await send(target, text);
     expect([again.status, again.body.done]).toEqual([200, true]);
-    await settled(target);
+    await waitUntilApplied(target);
     const mine = await readable(target);
     const [events, operations, tasks] = await readable(source);
     expect(mine.slice(1)).toEqual([operations, tasks]);
@@ -161,7 +171,7 @@ describe("POST /api/v1/cluster/import", () => {
     await target.restart();
     await ready(target);
     expect(await readable(target)).toEqual(mine);
-    const next = await acknowledged<{ seq: number }>(target, "/events", event("Next", {}), "next");
+    const next = await postUntilAcknowledged<{ seq: number }>(target, "/events", event("Next", {}), "next");
     expect(next.seq).toBe(EVENTS + 1);
   });
 
@@ -184,9 +194,9 @@ describe("POST /api/v1/cluster/import", () => {
       ['{"type":"quota","record":{}}', 'line 2: type is "quota", which this version does not support', part],
     ];
     for (const [body, detail, query] of wrong) {
-      const answer = await send(target, body, query);
-      expect([answer.status, answer.body.code], body).toEqual([400, "invalid-request"]);
-      expect(String(answer.body.detail)).toContain(detail);
+      const response = await send(target, body, query);
+      expect([response.status, response.body.code], body).toEqual([400, "invalid-request"]);
+      expect(String(response.body.detail)).toContain(detail);
     }
   });
 });

@@ -1,6 +1,6 @@
 /** HTTP contract tests for operations, on real workerd. */
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
-import type { OperationAnswer, OperationView } from "../../src/api/operations.ts";
+import type { OperationResponse, OperationView } from "../../src/api/operations.ts";
 import type { ProblemBody } from "../../src/api/problem.ts";
 import type { List } from "../../src/api/tasks.ts";
 import {
@@ -9,9 +9,9 @@ import {
   eventually,
   followersOf,
   leaderOf,
-  ownCluster,
+  startClusterForTest,
   ready,
-  settled,
+  waitUntilApplied,
   startCluster,
 } from "./harness.ts";
 
@@ -29,7 +29,7 @@ afterAll(() => cluster.stop());
 
 function operationsOf(cluster: () => Cluster) {
   return {
-    put<Body = OperationAnswer>(id: string, body: unknown, query = "", prefix = "") {
+    put<Body = OperationResponse>(id: string, body: unknown, query = "", prefix = "") {
       const text = typeof body === "string" ? body : JSON.stringify(body);
       return cluster().json<Body>(`${prefix}/api/v1/operations/${id}${query}`, { method: "PUT", body: text });
     },
@@ -106,7 +106,7 @@ describe("PUT /api/v1/operations/{id}", () => {
 
   test("an operation that is committed after its timestamp + ttl_ms is FAILED, and its id can be used again", async () => {
     const late = { type: "note", payload: 1, timestamp: Date.now() - 120_000, ttl_ms: 60_000 };
-    const reply = await put<ProblemBody & OperationAnswer>("late", late);
+    const reply = await put<ProblemBody & OperationResponse>("late", late);
     expect([reply.status, reply.body.code]).toEqual([422, "operation-failed"]);
     expect(reply.body).toMatchObject({
       operation_id: "late",
@@ -213,11 +213,11 @@ describe("GET /api/v1/operations?state=&after= and …/export", () => {
 
 describe.concurrent("during a partition", () => {
   test("an operation is PENDING at the leader that appended it, and COMMITTED once a majority is back", async (context) => {
-    const cluster = await ownCluster(context, SLOW_ELECTIONS);
+    const cluster = await startClusterForTest(context, SLOW_ELECTIONS);
     const { put, get } = operationsOf(() => cluster);
     const leader = await leaderOf(cluster);
     const followers = await followersOf(cluster);
-    await settled(cluster);
+    await waitUntilApplied(cluster);
     await Promise.all(followers.map((name) => cluster.fault(name, "stop")));
     const own = `/replicas/${leader}`;
     const { status, body } = await put("held-back", { type: "note", payload: [1] }, "?wait=0", own);
@@ -243,10 +243,10 @@ describe.concurrent("during a partition", () => {
   });
 
   test("an operation whose log entry was overwritten is unknown, and a repeated PUT commits it", async (context) => {
-    const cluster = await ownCluster(context, SLOW_ELECTIONS);
+    const cluster = await startClusterForTest(context, SLOW_ELECTIONS);
     const { put, get } = operationsOf(() => cluster);
     const leader = await leaderOf(cluster);
-    await settled(cluster);
+    await waitUntilApplied(cluster);
     await cluster.fault(leader, "isolate");
     const own = `/replicas/${leader}`;
     const lost = await put("overwritten", { type: "note", payload: 1 }, "?wait=0", own);
@@ -260,7 +260,7 @@ describe.concurrent("during a partition", () => {
       30_000,
     );
     await cluster.fault(leader, "heal");
-    await settled(cluster);
+    await waitUntilApplied(cluster);
     expect((await get("overwritten", "", own)).status).toBe(404);
     const again = await put("overwritten", { type: "note", payload: 1 });
     expect([again.status, again.body.state]).toEqual([200, "COMMITTED"]);
@@ -270,11 +270,11 @@ describe.concurrent("during a partition", () => {
 
 describe.concurrent("504 commit-outcome-unknown", () => {
   test("is returned if the leader appended a write before noticing that it lost quorum, and a retry applies it only once", async (context) => {
-    const cluster = await ownCluster(context, SLOW_ELECTIONS);
+    const cluster = await startClusterForTest(context, SLOW_ELECTIONS);
     const { put } = operationsOf(() => cluster);
     const leader = await leaderOf(cluster);
     const followers = await followersOf(cluster);
-    await settled(cluster);
+    await waitUntilApplied(cluster);
     for (const name of followers) await cluster.fault(name, "stop");
     const own = `/replicas/${leader}`;
     const append = (at: string) => {

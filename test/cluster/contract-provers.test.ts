@@ -6,7 +6,7 @@
 import { afterAll, afterEach, beforeAll, describe, expect, test } from "vitest";
 import { circuitsOf } from "../../src/proofs/index.ts";
 import { allHealthy, type Cluster, eventually, ready, startCluster } from "./harness.ts";
-import { beforeLongPoll } from "./long-polls.ts";
+import { expectEarlyResponse } from "./long-polls.ts";
 import { attemptsOf, submitTask, TestProver, taskOf } from "./provers.ts";
 
 let cluster: Cluster;
@@ -89,20 +89,20 @@ describe("POST /api/v1/workers", () => {
   });
 
   test("marks the old process's leases as lost when a new process registers", async () => {
-    const [task_id = ""] = await submit(1);
+    const [taskId = ""] = await submit(1);
     const prover = await worker("w");
     const { lease_id } = await prover.takeOne();
     const old = new TestProver(cluster, "w");
     prover.boot_id = "boot-2";
     const { status, body } = await prover.register();
     expect([status, body.leases]).toEqual([200, []]);
-    expect(await taskOf(cluster, task_id)).toMatchObject({ status: "pending", attempts_spent: 0, losses: 1 });
-    expect(await attemptsOf(cluster, task_id)).toMatchObject([{ outcome: "worker-lost" }]);
+    expect(await taskOf(cluster, taskId)).toMatchObject({ status: "pending", attempts_spent: 0, losses: 1 });
+    expect(await attemptsOf(cluster, taskId)).toMatchObject([{ outcome: "worker-lost" }]);
 
     for (const late of [await old.pull(), await old.heartbeat([lease_id])]) {
       expect([late.status, late.body.code]).toEqual([409, "boot-superseded"]);
     }
-    expect((await prover.takeOne()).task_id).toBe(task_id);
+    expect((await prover.takeOne()).task_id).toBe(taskId);
   });
 });
 
@@ -114,11 +114,11 @@ describe("POST /api/v1/workers/{id}/pull", () => {
 
   test("waits for a task that is submitted later", async () => {
     const prover = await worker("w");
-    await beforeLongPoll(cluster, async () => {
+    await expectEarlyResponse(cluster, async () => {
       const pulled = prover.pull(1, 20);
       await roundTrips();
-      const [task_id] = await submit(1);
-      expect((await pulled).body.leases).toMatchObject([{ task_id }]);
+      const [taskId] = await submit(1);
+      expect((await pulled).body.leases).toMatchObject([{ task_id: taskId }]);
     });
   });
 
@@ -173,8 +173,8 @@ describe("POST /api/v1/workers/{id}/pull", () => {
     await roundTrips();
     gone.abort();
     await expect(abandoned).rejects.toThrow();
-    const [task_id] = await submit(1);
-    expect((await prover.pull(1, 5)).body.leases).toMatchObject([{ task_id }]);
+    const [taskId] = await submit(1);
+    expect((await prover.pull(1, 5)).body.leases).toMatchObject([{ task_id: taskId }]);
   });
 
   test("never grants more leases than there are free slots, even with concurrent pulls", async () => {
@@ -241,17 +241,17 @@ describe("POST /api/v1/workers/{id}/heartbeat", () => {
   });
 
   test("shows the reported progress with the task while the worker holds the lease", async () => {
-    const [task_id = ""] = await submit(1);
+    const [taskId = ""] = await submit(1);
     const prover = await worker("w");
     const { lease_id } = await prover.takeOne();
     const beat = (progress: unknown) =>
       cluster.post("/api/v1/workers/w/heartbeat", { boot_id: "boot-1", leases: [{ lease_id, progress }] });
     for (const progress of [0.25, 0.5]) {
       expect((await beat(progress)).status).toBe(200);
-      await eventually("it is shown", async () => (await taskOf(cluster, task_id)).progress === progress);
+      await eventually("it is shown", async () => (await taskOf(cluster, taskId)).progress === progress);
     }
     await prover.release(lease_id);
-    expect(await taskOf(cluster, task_id)).not.toHaveProperty("progress");
+    expect(await taskOf(cluster, taskId)).not.toHaveProperty("progress");
   });
 
   test("reports a lease as lost if it has ended or belongs to another worker", async () => {
@@ -270,30 +270,30 @@ describe("POST /api/v1/workers/{id}/heartbeat", () => {
 
 describe("POST /api/v1/leases/{id}/fail and …/release", () => {
   test("a retryable failure counts as an attempt and delays the task", async () => {
-    const [task_id = ""] = await submit(1);
+    const [taskId = ""] = await submit(1);
     const prover = await worker("w");
     const { lease_id } = await prover.takeOne();
     const { status, body } = await prover.fail(lease_id);
     expect([status, body.status]).toEqual([200, "pending"]);
-    const task = await taskOf(cluster, task_id);
+    const task = await taskOf(cluster, taskId);
     expect(task).toMatchObject({ attempts_spent: 1, losses: 0, error: "test-failure: on purpose" });
     expect(Date.parse(task.not_before ?? "")).toBeGreaterThan(Date.parse(task.created_at));
-    expect(await attemptsOf(cluster, task_id)).toMatchObject([{ outcome: "failed" }]);
+    expect(await attemptsOf(cluster, taskId)).toMatchObject([{ outcome: "failed" }]);
     expect((await prover.fail(lease_id)).body.status).toBe("pending");
-    expect((await taskOf(cluster, task_id)).attempts_spent).toBe(1);
+    expect((await taskOf(cluster, taskId)).attempts_spent).toBe(1);
     // A single long poll receives the task, but not until its backoff has elapsed.
     const retried = await prover.pull(1, 20);
-    expect(retried.body.leases).toMatchObject([{ task_id, attempt: 2 }]);
+    expect(retried.body.leases).toMatchObject([{ task_id: taskId, attempt: 2 }]);
     expect(Date.now()).toBeGreaterThanOrEqual(Date.parse(task.not_before ?? ""));
   });
 
   test("a non-retryable failure fails the task, and the same input can be resubmitted", async () => {
     const leaves = ["dead", "beef"];
-    const task_id = await submitTask(cluster, { leaves });
+    const taskId = await submitTask(cluster, { leaves });
     const prover = await worker("w");
     const { lease_id } = await prover.takeOne();
     expect((await prover.fail(lease_id, { retryable: false })).body.status).toBe("failed");
-    const task = await taskOf(cluster, task_id);
+    const task = await taskOf(cluster, taskId);
     expect(task).toMatchObject({ status: "failed", error: "test-failure: on purpose" });
     expect(task).toHaveProperty("completed_at");
     expect((await prover.complete(lease_id, { proof: {}, public_inputs: [] })).body.code).toBe(
@@ -301,39 +301,39 @@ describe("POST /api/v1/leases/{id}/fail and …/release", () => {
     );
     const anew = await cluster.post("/api/v1/tasks/merkle", { leaves });
     expect(anew.status).toBe(202);
-    expect(anew.body.task_id).not.toBe(task_id);
+    expect(anew.body.task_id).not.toBe(taskId);
   });
 
   test("releasing a lease requeues the task immediately without counting an attempt", async () => {
-    const [task_id = ""] = await submit(1);
+    const [taskId = ""] = await submit(1);
     const prover = await worker("w");
     const { lease_id } = await prover.takeOne();
-    expect((await prover.release(lease_id)).body).toMatchObject({ task_id, status: "pending" });
+    expect((await prover.release(lease_id)).body).toMatchObject({ task_id: taskId, status: "pending" });
     expect((await prover.release(lease_id)).status).toBe(200);
-    expect(await taskOf(cluster, task_id)).toMatchObject({ attempts_spent: 0, losses: 0 });
-    expect(await prover.takeOne()).toMatchObject({ task_id, attempt: 2 });
+    expect(await taskOf(cluster, taskId)).toMatchObject({ attempts_spent: 0, losses: 0 });
+    expect(await prover.takeOne()).toMatchObject({ task_id: taskId, attempt: 2 });
   });
 
   test("removing a worker requeues its task and unregisters the worker", async () => {
-    const [task_id = ""] = await submit(1);
+    const [taskId = ""] = await submit(1);
     const prover = await worker("w");
     const { lease_id } = await prover.takeOne();
     expect(await prover.remove()).toBe(204);
-    expect(await taskOf(cluster, task_id)).toMatchObject({ status: "pending", attempts_spent: 0, losses: 0 });
+    expect(await taskOf(cluster, taskId)).toMatchObject({ status: "pending", attempts_spent: 0, losses: 0 });
     expect((await prover.heartbeat([lease_id])).body.code).toBe("worker-unknown");
     expect((await prover.view()).status).toBe(404);
     expect(await prover.remove()).toBe(404);
   });
 
   test("retries prefer a different worker, and the task fails after its last attempt", async () => {
-    const task_id = await submitTask(cluster, { max_attempts: 2 });
+    const taskId = await submitTask(cluster, { max_attempts: 2 });
     const [first, second] = [await worker("first"), await worker("second")];
     await first.fail((await first.takeOne()).lease_id);
     const lease = await second.pull(1, 20);
-    expect(lease.body.leases).toMatchObject([{ task_id, attempt: 2 }]);
+    expect(lease.body.leases).toMatchObject([{ task_id: taskId, attempt: 2 }]);
     expect((await first.pull()).status).toBe(204);
     await second.fail(lease.body.leases?.[0]?.lease_id ?? "");
-    expect(await taskOf(cluster, task_id)).toMatchObject({ status: "failed", attempts_spent: 2 });
+    expect(await taskOf(cluster, taskId)).toMatchObject({ status: "failed", attempts_spent: 2 });
   });
 });
 
@@ -382,10 +382,10 @@ describe("POST /api/v1/leases/{id}/complete, in order of precedence", () => {
   const wrong = { proof: { pi_a: [] }, public_inputs: ["1"] };
 
   test("1: returns 404 for an unknown lease and 409 for another worker's lease, and changes nothing", async () => {
-    const task_id = await noop();
+    const taskId = await noop();
     const [holder, other] = [await prover("holder"), await prover("other")];
     const lease = await holder.takeOne();
-    for (const unknown of [`${task_id}.2.0123456789abcdef`, `${task_id}.1`, "nonsense", "%00"]) {
+    for (const unknown of [`${taskId}.2.0123456789abcdef`, `${taskId}.1`, "nonsense", "%00"]) {
       const { status, body } = await holder.complete(unknown, valid(lease));
       expect([status, body.code]).toEqual([404, "lease-unknown"]);
     }
@@ -393,33 +393,33 @@ describe("POST /api/v1/leases/{id}/complete, in order of precedence", () => {
       const { status, body } = await other.complete(lease.lease_id, proof);
       expect([status, body.code]).toEqual([409, "lease-superseded"]);
     }
-    expect(await taskOf(cluster, task_id)).toMatchObject({
+    expect(await taskOf(cluster, taskId)).toMatchObject({
       status: "assigned",
       attempts_spent: 0,
       worker_id: "holder",
     });
     expect((await holder.complete(lease.lease_id, valid(lease))).body).toEqual({
       status: "completed",
-      task_id,
+      task_id: taskId,
       leases: [],
       request_id: expect.any(String),
     });
   });
 
   test("2: if this lease already completed the task, the same proof is a duplicate and any other returns 409", async () => {
-    const task_id = await noop();
+    const taskId = await noop();
     const holder = await prover("holder");
     const lease = await holder.takeOne();
     await holder.complete(lease.lease_id, valid(lease));
-    const before = await taskOf(cluster, task_id);
+    const before = await taskOf(cluster, taskId);
     const again = await holder.complete(lease.lease_id, valid(lease));
     expect([again.status, again.body]).toMatchObject([
       200,
-      { status: "completed", task_id, duplicate: true },
+      { status: "completed", task_id: taskId, duplicate: true },
     ]);
     const other = await holder.complete(lease.lease_id, wrong);
     expect([other.status, other.body.code]).toEqual([409, "proof-mismatch"]);
-    const { request_id: _, ...after } = await taskOf(cluster, task_id);
+    const { request_id: _, ...after } = await taskOf(cluster, taskId);
     expect(before).toMatchObject(after);
   });
 
@@ -432,9 +432,9 @@ describe("POST /api/v1/leases/{id}/complete, in order of precedence", () => {
       expired: await noop({ deadline: new Date(Date.now() + 4_000).toISOString() }),
     };
     const leases = await first.take(3);
-    const leaseOf = (task_id: string) => {
-      const lease = leases.find((one) => one.task_id === task_id);
-      if (lease === undefined) throw new Error(`${task_id} was not granted`);
+    const leaseOf = (taskId: string) => {
+      const lease = leases.find((one) => one.task_id === taskId);
+      if (lease === undefined) throw new Error(`${taskId} was not granted`);
       return lease;
     };
     await first.release(leaseOf(tasks.byOtherLease).lease_id);
@@ -447,46 +447,49 @@ describe("POST /api/v1/leases/{id}/complete, in order of precedence", () => {
       async () => (await taskOf(cluster, tasks.expired)).status === "expired",
       50_000,
     );
-    for (const [outcome, task_id] of Object.entries(tasks)) {
-      const before = await taskOf(cluster, task_id);
+    for (const [outcome, taskId] of Object.entries(tasks)) {
+      const before = await taskOf(cluster, taskId);
       expect(before.status).toBe(outcome === "byOtherLease" ? "completed" : outcome);
-      for (const proof of [valid(leaseOf(task_id)), wrong]) {
-        const { status, body } = await first.complete(leaseOf(task_id).lease_id, proof);
+      for (const proof of [valid(leaseOf(taskId)), wrong]) {
+        const { status, body } = await first.complete(leaseOf(taskId).lease_id, proof);
         expect([status, body.code]).toEqual([409, "lease-superseded"]);
       }
-      const { request_id: _, ...after } = await taskOf(cluster, task_id);
+      const { request_id: _, ...after } = await taskOf(cluster, taskId);
       expect(before).toMatchObject(after);
     }
   });
 
   test("4: an invalid proof returns 422 and counts as an attempt under the current lease, but returns 409 and doesn't count under an old one", async () => {
-    const task_id = await noop({ max_attempts: 2 });
+    const taskId = await noop({ max_attempts: 2 });
     const holder = await prover("holder");
     const old = await holder.takeOne();
     await holder.release(old.lease_id);
     const late = await holder.complete(old.lease_id, wrong);
     expect([late.status, late.body.code]).toEqual([409, "lease-superseded"]);
-    expect(await taskOf(cluster, task_id)).toMatchObject({ status: "pending", attempts_spent: 0 });
+    expect(await taskOf(cluster, taskId)).toMatchObject({ status: "pending", attempts_spent: 0 });
     const current = await holder.takeOne();
     const { status, body } = await holder.complete(current.lease_id, wrong);
     expect([status, body.code]).toEqual([422, "proof-invalid"]);
-    expect(await taskOf(cluster, task_id)).toMatchObject({ status: "pending", attempts_spent: 1 });
-    expect(await attemptsOf(cluster, task_id)).toMatchObject([
+    expect(await taskOf(cluster, taskId)).toMatchObject({ status: "pending", attempts_spent: 1 });
+    expect(await attemptsOf(cluster, taskId)).toMatchObject([
       { outcome: "released" },
       { outcome: "proof-invalid" },
     ]);
   });
 
   test("5: a valid proof through an old lease is accepted while the task is open, and the current worker is told to stop", async () => {
-    const task_id = await noop();
+    const taskId = await noop();
     const [late, holder] = [await prover("late"), await prover("holder")];
     const old = await late.takeOne();
     await late.release(old.lease_id);
     const { lease_id } = await holder.takeOne();
     const { status, body } = await late.complete(old.lease_id, valid(old));
-    expect([status, body]).toMatchObject([200, { status: "completed", task_id, accepted_late: true }]);
+    expect([status, body]).toMatchObject([
+      200,
+      { status: "completed", task_id: taskId, accepted_late: true },
+    ]);
     expect((await holder.heartbeat([lease_id])).body.leases).toEqual([{ lease_id, directive: "cancel" }]);
-    expect(await taskOf(cluster, task_id)).toMatchObject({ status: "completed", worker_id: "late" });
+    expect(await taskOf(cluster, taskId)).toMatchObject({ status: "completed", worker_id: "late" });
   });
 
   test("next: grants new leases up to the free slots, only to the process that registered", async () => {
@@ -521,12 +524,12 @@ describe("GET /api/v1/workers[/{id}]", () => {
   });
 
   test("shows labels and leases, but neither the secret lease ids nor the boot id", async () => {
-    const [task_id] = await submit(1);
+    const [taskId] = await submit(1);
     const holder = await worker("holder");
     await holder.register({ labels: { zone: "north" } });
     const { lease_id } = await holder.takeOne();
     const { status, text, body } = await cluster.json("/api/v1/workers/holder");
-    expect([status, body]).toMatchObject([200, { labels: { zone: "north" }, leases: [`${task_id}.1`] }]);
+    expect([status, body]).toMatchObject([200, { labels: { zone: "north" }, leases: [`${taskId}.1`] }]);
     expect(text).not.toContain(lease_id);
     expect(text).not.toContain("boot-1");
   });
@@ -538,7 +541,7 @@ describe("GET /api/v1/workers[/{id}]", () => {
 });
 
 test("every replica shows the same workers, and a prover can use any replica", async () => {
-  const [task_id] = await submit(1);
+  const [taskId] = await submit(1);
   const made = await worker("w", 3);
   for (const name of cluster.names) {
     const path = `/replicas/${name}/api/v1/workers/w`;
@@ -547,6 +550,6 @@ test("every replica shows the same workers, and a prover can use any replica", a
     expect(beaten.status).toBe(200);
   }
   const pulled = await cluster.post("/replicas/coordinator-3/api/v1/workers/w/pull", { boot_id: "boot-1" });
-  expect(pulled.body.leases).toMatchObject([{ task_id }]);
+  expect(pulled.body.leases).toMatchObject([{ task_id: taskId }]);
   await allHealthy(cluster);
 });

@@ -27,8 +27,8 @@ afterEach(async () => {
 });
 afterAll(() => cluster.stop());
 
-const cancel = (task_id: string) => cluster.post(`/api/v1/tasks/${task_id}/cancel`, "");
-const retry = (task_id: string) => cluster.post(`/api/v1/tasks/${task_id}/retry`, {});
+const cancel = (taskId: string) => cluster.post(`/api/v1/tasks/${taskId}/cancel`, "");
+const retry = (taskId: string) => cluster.post(`/api/v1/tasks/${taskId}/retry`, {});
 /** Counts the log entries, excluding the one that starts each term. */
 async function entries(): Promise<number> {
   const { body } = await cluster.json("/status");
@@ -37,10 +37,10 @@ async function entries(): Promise<number> {
 const inMs = (ms: number) => new Date(Date.now() + ms).toISOString();
 
 async function failed(options: object = {}): Promise<string> {
-  const task_id = await submitTask(cluster, options);
+  const taskId = await submitTask(cluster, options);
   const { lease_id } = await prover.takeOne();
   await prover.fail(lease_id, { retryable: false });
-  return task_id;
+  return taskId;
 }
 
 describe("POST /api/v1/tasks/{circuit}: optional fields of every submission", () => {
@@ -51,24 +51,24 @@ describe("POST /api/v1/tasks/{circuit}: optional fields of every submission", ()
   });
 
   test("delay_ms: the task is scheduled and shows the time from which it is available", async () => {
-    const task_id = await submitTask(cluster, { delay_ms: 600_000 });
-    const task = await taskOf(cluster, task_id);
+    const taskId = await submitTask(cluster, { delay_ms: 600_000 });
+    const task = await taskOf(cluster, taskId);
     expect(task.status).toBe("scheduled");
     expect(Date.parse(task.not_before ?? "") - Date.parse(task.created_at)).toBe(600_000);
     expect((await prover.pull()).status).toBe(204);
   });
 
   test("delay_ms: the task becomes pending only after the delay", async () => {
-    const task_id = await submitTask(cluster, { delay_ms: 500 });
-    await eventually("it is pending", async () => (await taskOf(cluster, task_id)).status === "pending");
-    expect(Date.now()).toBeGreaterThanOrEqual(Date.parse((await taskOf(cluster, task_id)).not_before ?? ""));
-    expect((await prover.takeOne()).task_id).toBe(task_id);
+    const taskId = await submitTask(cluster, { delay_ms: 500 });
+    await eventually("it is pending", async () => (await taskOf(cluster, taskId)).status === "pending");
+    expect(Date.now()).toBeGreaterThanOrEqual(Date.parse((await taskOf(cluster, taskId)).not_before ?? ""));
+    expect((await prover.takeOne()).task_id).toBe(taskId);
   });
 
   test("delay_ms: a waiting pull gets the task as soon as it is due", async () => {
-    const task_id = await submitTask(cluster, { delay_ms: 800 });
+    const taskId = await submitTask(cluster, { delay_ms: 800 });
     const { status, body } = await prover.pull(1, 20);
-    expect([status, body.leases?.map((lease) => lease.task_id)]).toEqual([200, [task_id]]);
+    expect([status, body.leases?.map((lease) => lease.task_id)]).toEqual([200, [taskId]]);
   });
 
   test.each<[string, object, RegExp]>([
@@ -88,19 +88,19 @@ describe("POST /api/v1/tasks/{circuit}: optional fields of every submission", ()
   });
 
   test("max_attempts: the task is retried with backoff, and fails after that many attempts", async () => {
-    const task_id = await submitTask(cluster, { max_attempts: 2 });
+    const taskId = await submitTask(cluster, { max_attempts: 2 });
     await prover.fail((await prover.takeOne()).lease_id);
-    expect(await taskOf(cluster, task_id)).toMatchObject({ status: "pending", attempts_spent: 1 });
+    expect(await taskOf(cluster, taskId)).toMatchObject({ status: "pending", attempts_spent: 1 });
     const { body } = await prover.pull(1, 20);
     await prover.fail(body.leases?.[0]?.lease_id ?? "");
-    expect(await taskOf(cluster, task_id)).toMatchObject({ status: "failed", attempts_spent: 2, attempt: 2 });
+    expect(await taskOf(cluster, taskId)).toMatchObject({ status: "failed", attempts_spent: 2, attempt: 2 });
   });
 });
 
 describe("GET /api/v1/tasks/{id}", () => {
   test("omits empty fields and secrets, and returns the same task on every replica", async () => {
-    const task_id = await submitTask(cluster, { tags: ["seen"], priority: 2 });
-    const { status, body, text, headers } = await cluster.json(`/api/v1/tasks/${task_id}`);
+    const taskId = await submitTask(cluster, { tags: ["seen"], priority: 2 });
+    const { status, body, text, headers } = await cluster.json(`/api/v1/tasks/${taskId}`);
     expect(status).toBe(200);
     expect(Object.keys(body)).toEqual([
       "success",
@@ -120,21 +120,26 @@ describe("GET /api/v1/tasks/{id}", () => {
       "waiting",
       "request_id",
     ]);
-    expect(body).toMatchObject({ success: true, task_id, status: "pending", circuit_type: "merkle_proof" });
+    expect(body).toMatchObject({
+      success: true,
+      task_id: taskId,
+      status: "pending",
+      circuit_type: "merkle_proof",
+    });
     expect(text.match(/"status":/g)).toHaveLength(1);
     expect(text).not.toMatch(/null|leaves|blinding/);
     const index = Number(headers.get("x-raft-applied-index"));
     expect(index).toBeGreaterThan(0);
     for (const name of cluster.names) {
-      const { request_id: _, ...shown } = await taskOf(cluster, task_id, `/replicas/${name}`);
+      const { request_id: _, ...shown } = await taskOf(cluster, taskId, `/replicas/${name}`);
       expect(body).toMatchObject(shown);
     }
   });
 
   test("is assigned when leased, and in_progress after the first heartbeat that lists the lease", async () => {
-    const task_id = await submitTask(cluster);
+    const taskId = await submitTask(cluster);
     const { lease_id } = await prover.takeOne();
-    const assigned = await taskOf(cluster, task_id);
+    const assigned = await taskOf(cluster, taskId);
     expect(assigned).toMatchObject({
       status: "assigned",
       attempt: 1,
@@ -144,22 +149,22 @@ describe("GET /api/v1/tasks/{id}", () => {
     await prover.heartbeat([lease_id]);
     await eventually(
       "it is in progress",
-      async () => (await taskOf(cluster, task_id)).status === "in_progress",
+      async () => (await taskOf(cluster, taskId)).status === "in_progress",
     );
-    expect((await taskOf(cluster, task_id)).started_at).toBe(assigned.started_at);
+    expect((await taskOf(cluster, taskId)).started_at).toBe(assigned.started_at);
     await prover.release(lease_id);
-    expect(await taskOf(cluster, task_id)).not.toHaveProperty("worker_id");
+    expect(await taskOf(cluster, taskId)).not.toHaveProperty("worker_id");
   });
 
   test("?wait responds when the task finishes or the wait times out", async () => {
-    const task_id = await submitTask(cluster);
+    const taskId = await submitTask(cluster);
     const began = Date.now();
-    expect((await cluster.json(`/api/v1/tasks/${task_id}?wait=0.3`)).body.status).toBe("pending");
+    expect((await cluster.json(`/api/v1/tasks/${taskId}?wait=0.3`)).body.status).toBe("pending");
     expect(Date.now() - began).toBeGreaterThanOrEqual(290);
-    const ended = cluster.json(`/api/v1/tasks/${task_id}`, { headers: { prefer: "wait=20" } });
-    await cancel(task_id);
+    const ended = cluster.json(`/api/v1/tasks/${taskId}`, { headers: { prefer: "wait=20" } });
+    await cancel(taskId);
     expect((await ended).body.status).toBe("cancelled");
-    expect((await cluster.json(`/api/v1/tasks/${task_id}?wait=26`)).status).toBe(400);
+    expect((await cluster.json(`/api/v1/tasks/${taskId}?wait=26`)).status).toBe(400);
   });
 
   test("returns 400 for an invalid ID and 404 for an unknown one, and ignores the ID's case", async () => {
@@ -167,18 +172,18 @@ describe("GET /api/v1/tasks/{id}", () => {
     expect([malformed.status, malformed.body.code]).toEqual([400, "invalid-request"]);
     const unknown = await cluster.json(`/api/v1/tasks/${UNKNOWN_ID}`);
     expect([unknown.status, unknown.body.error]).toEqual([404, "Task not found"]);
-    const task_id = await submitTask(cluster);
-    expect((await cluster.json(`/api/v1/tasks/${task_id.toUpperCase()}`)).body.task_id).toBe(task_id);
+    const taskId = await submitTask(cluster);
+    expect((await cluster.json(`/api/v1/tasks/${taskId.toUpperCase()}`)).body.task_id).toBe(taskId);
   });
 });
 
 describe("GET /api/v1/tasks/{id}/attempts", () => {
   test("lists all attempts with worker, times, outcome and error", async () => {
-    const task_id = await submitTask(cluster, { max_attempts: 1 });
+    const taskId = await submitTask(cluster, { max_attempts: 1 });
     await prover.release((await prover.takeOne()).lease_id);
     const { lease_id } = await prover.takeOne();
     await prover.fail(lease_id);
-    const { status, body } = await cluster.json(`/api/v1/tasks/${task_id}/attempts`);
+    const { status, body } = await cluster.json(`/api/v1/tasks/${taskId}/attempts`);
     const time = expect.stringMatching(/^\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{3}Z$/);
     const index = expect.any(Number);
     const both = {
@@ -201,50 +206,50 @@ describe("GET /api/v1/tasks/{id}/attempts", () => {
 
 describe("GET /api/v1/tasks/{id}/proof", () => {
   test("returns 404 for every file until there is a proof, and 400 for an unknown file", async () => {
-    const task_id = await submitTask(cluster);
+    const taskId = await submitTask(cluster);
     for (const query of ["", "?file=public", "?file=verification_key"]) {
-      const { status, body } = await cluster.json(`/api/v1/tasks/${task_id}/proof${query}`);
+      const { status, body } = await cluster.json(`/api/v1/tasks/${taskId}/proof${query}`);
       expect([status, body.code]).toEqual([404, "proof-not-found"]);
     }
-    expect((await cluster.json(`/api/v1/tasks/${task_id}/proof?file=witness`)).status).toBe(400);
+    expect((await cluster.json(`/api/v1/tasks/${taskId}/proof?file=witness`)).status).toBe(400);
     expect((await cluster.json(`/api/v1/tasks/${UNKNOWN_ID}/proof`)).body.code).toBe("task-not-found");
   });
 });
 
 describe("POST /api/v1/tasks/{id}/cancel", () => {
   test("cancels a waiting task, and is idempotent", async () => {
-    const task_id = await submitTask(cluster);
+    const taskId = await submitTask(cluster);
     for (let time = 0; time < 2; time++) {
-      const { status, body } = await cancel(task_id);
+      const { status, body } = await cancel(taskId);
       expect([status, body]).toEqual([
         200,
-        { success: true, task_id, status: "cancelled", request_id: body.request_id },
+        { success: true, task_id: taskId, status: "cancelled", request_id: body.request_id },
       ]);
     }
     expect((await prover.pull()).status).toBe(204);
-    expect(await taskOf(cluster, task_id)).toMatchObject({
+    expect(await taskOf(cluster, taskId)).toMatchObject({
       status: "cancelled",
       completed_at: expect.any(String),
     });
   });
 
   test("notifies a running prover at its next heartbeat, and rejects its proof", async () => {
-    const task_id = await submitTask(cluster);
+    const taskId = await submitTask(cluster);
     const { lease_id } = await prover.takeOne();
     await prover.heartbeat([lease_id]);
-    expect((await cancel(task_id)).status).toBe(200);
+    expect((await cancel(taskId)).status).toBe(200);
     expect((await prover.heartbeat([lease_id])).body).toMatchObject({
       leases: [{ lease_id, directive: "cancel" }],
       missing: [],
     });
     const late = await prover.complete(lease_id, { proof: {}, public_inputs: [] });
     expect([late.status, late.body.code]).toEqual([409, "lease-superseded"]);
-    expect(await attemptsOf(cluster, task_id)).toMatchObject([{ outcome: "cancelled" }]);
+    expect(await attemptsOf(cluster, taskId)).toMatchObject([{ outcome: "cancelled" }]);
   });
 
   test("returns 409 for a failed task, 404 for an unknown one and 400 for an invalid ID", async () => {
-    const task_id = await failed();
-    const over = await cancel(task_id);
+    const taskId = await failed();
+    const over = await cancel(taskId);
     expect([over.status, over.body.code]).toEqual([409, "task-conflict"]);
     const unknown = await cancel(UNKNOWN_ID);
     expect([unknown.status, unknown.body.error]).toEqual([404, "Task not found"]);
@@ -265,30 +270,30 @@ describe("POST /api/v1/tasks/{id}/cancel", () => {
 
 describe("POST /api/v1/tasks/{id}/retry", () => {
   test("requeues a failed task immediately, with one more attempt", async () => {
-    const task_id = await failed({ max_attempts: 1 });
-    const { status, body } = await retry(task_id);
+    const taskId = await failed({ max_attempts: 1 });
+    const { status, body } = await retry(taskId);
     expect([status, body]).toEqual([
       200,
-      { success: true, task_id, status: "pending", request_id: body.request_id },
+      { success: true, task_id: taskId, status: "pending", request_id: body.request_id },
     ]);
-    expect(await taskOf(cluster, task_id)).toMatchObject({ attempts_spent: 1, max_attempts: 2 });
-    expect((await prover.takeOne()).task_id).toBe(task_id);
+    expect(await taskOf(cluster, taskId)).toMatchObject({ attempts_spent: 1, max_attempts: 2 });
+    expect((await prover.takeOne()).task_id).toBe(taskId);
   });
 
   test("makes canceled and delayed tasks available immediately", async () => {
     const cancelled = await submitTask(cluster);
     await cancel(cancelled);
     const delayed = await submitTask(cluster, { delay_ms: 60_000 });
-    for (const task_id of [cancelled, delayed]) {
-      expect((await retry(task_id)).body.status).toBe("pending");
+    for (const taskId of [cancelled, delayed]) {
+      expect((await retry(taskId)).body.status).toBe("pending");
     }
     expect((await prover.take(2)).map(({ task_id }) => task_id)).toEqual([cancelled, delayed]);
   });
 
   test("returns 409 for a running task and 404 for an unknown one", async () => {
-    const task_id = await submitTask(cluster);
+    const taskId = await submitTask(cluster);
     const { lease_id } = await prover.takeOne();
-    const running = await retry(task_id);
+    const running = await retry(taskId);
     expect([running.status, running.body.code]).toEqual([409, "task-conflict"]);
     await prover.fail(lease_id, { retryable: false });
     expect((await retry(UNKNOWN_ID)).status).toBe(404);
@@ -396,7 +401,7 @@ describe("POST /api/v1/tasks/bulk", () => {
     expect(dry.body).toMatchObject({ dry_run: true, matched: 3, changed: 0, skipped: 0, remaining: 3 });
     const refused = await bulk({ action: "cancel", filter, expected_count: 2 });
     expect([refused.status, refused.body.code, refused.body.matched]).toEqual([409, "count-mismatch", 3]);
-    for (const task_id of waiting) expect((await taskOf(cluster, task_id)).status).toBe("pending");
+    for (const taskId of waiting) expect((await taskOf(cluster, taskId)).status).toBe("pending");
     const done = await bulk({ action: "cancel", filter, expected_count: 3 });
     expect([done.status, done.body]).toEqual([
       200,
@@ -411,7 +416,7 @@ describe("POST /api/v1/tasks/bulk", () => {
         request_id: done.body.request_id,
       },
     ]);
-    for (const task_id of waiting) expect((await taskOf(cluster, task_id)).status).toBe("cancelled");
+    for (const taskId of waiting) expect((await taskOf(cluster, taskId)).status).toBe("cancelled");
     expect((await taskOf(cluster, other)).status).toBe("pending");
     expect((await bulk({ action: "cancel", filter })).body).toMatchObject({ matched: 0, changed: 0 });
     const back = await bulk({ action: "retry", filter: { tag: "bulk-1" } });
@@ -455,21 +460,21 @@ describe("GET /api/v1/tasks", () => {
   test("filters by one or several statuses, circuit, worker, tag and time", async () => {
     const tags = ["listed"];
     const waiting = await submitTask(cluster, { tags, priority: -9 });
-    const given_up = await failed({ tags });
+    const givenUp = await failed({ tags });
     const cancelled = await submitTask(cluster, { tags });
     await cancel(cancelled);
     const ids = async (query: string) =>
       (await list(`tag=listed&${query}`)).items.map(({ task_id }) => task_id);
-    expect(await ids("")).toEqual([cancelled, given_up, waiting]);
+    expect(await ids("")).toEqual([cancelled, givenUp, waiting]);
     expect(await ids("status=pending")).toEqual([waiting]);
-    expect(await ids("status=failed,cancelled")).toEqual([cancelled, given_up]);
-    expect(await ids("worker_id=prover")).toEqual([given_up]);
+    expect(await ids("status=failed,cancelled")).toEqual([cancelled, givenUp]);
+    expect(await ids("worker_id=prover")).toEqual([givenUp]);
     expect(await ids("circuit=merkle&status=pending")).toEqual([waiting]);
     expect(await ids("circuit=other")).toEqual([]);
     const { created_at } = await taskOf(cluster, cancelled);
-    expect(await ids(`created_before=${created_at}`)).toEqual([given_up, waiting]);
+    expect(await ids(`created_before=${created_at}`)).toEqual([givenUp, waiting]);
     const first = await taskOf(cluster, waiting);
-    expect(await ids(`created_after=${first.created_at}`)).toEqual([cancelled, given_up]);
+    expect(await ids(`created_after=${first.created_at}`)).toEqual([cancelled, givenUp]);
     expect((await cluster.json("/api/v1/tasks?created_before=yesterday")).status).toBe(400);
     expect((await cluster.json("/api/v1/tasks?status=pending,gone")).status).toBe(400);
   });

@@ -4,7 +4,7 @@ import { afterAll, beforeAll, expect, test } from "vitest";
 import type { LeaseOffer } from "../../src/api/workers.ts";
 import { type Client, createClient } from "../../src/client/index.ts";
 import { troika } from "../cli/in-process.ts";
-import { type Cluster, eventually, ready, settled, startCluster } from "./harness.ts";
+import { type Cluster, eventually, ready, waitUntilApplied, startCluster } from "./harness.ts";
 import { databaseOf } from "./storage.ts";
 
 let cluster: Cluster;
@@ -45,7 +45,7 @@ test("pauses and required labels hold tasks back, are shown, and survive a resta
     await cli("submit", "noop", '{"data":"large"}', "--requires", "size=large", "--no-wait", "--json"),
   );
   const plain = await submit("plain", { requires: {} });
-  await settled(cluster);
+  await waitUntilApplied(cluster);
   await client().cluster.checkpoint();
   await cluster.restart();
   expect(await prove("small")).toEqual([]);
@@ -98,17 +98,17 @@ test.each([
 
 test("a task can be found by its short ID, deleted once it has finished, and then proved again", async () => {
   const { tasks } = client();
-  const task_id = await submit("again");
+  const taskId = await submit("again");
   for (const data of ["x", "y"]) await submit(data, { tags: ["old"] });
-  await expect(tasks.delete(task_id)).rejects.toMatchObject({ code: "task-conflict" });
+  await expect(tasks.delete(taskId)).rejects.toMatchObject({ code: "task-conflict" });
   await prove("small");
-  const short = `${task_id.slice(0, 8)}…${task_id.slice(-4)}`;
-  for (const id of [short, short.replace("…", "...").toUpperCase(), task_id.slice(-8), task_id])
-    expect((await tasks.list({ id })).items).toMatchObject([{ task_id }]);
-  expect(await cli("tasks", "--id", short)).toContain(task_id);
-  expect(await submit("again")).toBe(task_id);
-  expect(JSON.parse(await cli("delete", task_id, "--json"))).toEqual({ task_id, deleted: true });
-  await expect(tasks.get(task_id)).rejects.toMatchObject({ code: "task-not-found" });
+  const short = `${taskId.slice(0, 8)}…${taskId.slice(-4)}`;
+  for (const id of [short, short.replace("…", "...").toUpperCase(), taskId.slice(-8), taskId])
+    expect((await tasks.list({ id })).items).toMatchObject([{ task_id: taskId }]);
+  expect(await cli("tasks", "--id", short)).toContain(taskId);
+  expect(await submit("again")).toBe(taskId);
+  expect(JSON.parse(await cli("delete", taskId, "--json"))).toEqual({ task_id: taskId, deleted: true });
+  await expect(tasks.get(taskId)).rejects.toMatchObject({ code: "task-not-found" });
   const anew = await submit("again", { tags: ["old"] });
   expect(await cli("delete", "--tag", "old")).toContain("2 matched, 2 deleted");
   expect((await tasks.list({ tag: "old" })).items).toMatchObject([{ task_id: anew }]);
@@ -116,7 +116,7 @@ test("a task can be found by its short ID, deleted once it has finished, and the
 });
 
 test("after proving, private inputs appear in no response, log, export or table, and the export can still be imported", async () => {
-  const task_id = await submit("MARKED alone");
+  const taskId = await submit("MARKED alone");
   await client().tasks.batch([{ circuit: "noop", input: { data: "MARKED in a batch" } }]);
   await client().cluster.checkpoint();
   const text = async (path: string): Promise<string> => (await cluster.fetch(path)).text();
@@ -127,10 +127,10 @@ test("after proving, private inputs appear in no response, log, export or table,
   const erased = Number((await client().tasks.list({ limit: 1 })).items[0]?.ended_index);
   await client().circuits.pause("range");
   const exported = await text("/api/v1/cluster/export");
-  const answers = await Promise.all(
-    ["/api/v1/tasks", `/api/v1/tasks/${task_id}`, "/events?include=system"].map(text),
+  const responses = await Promise.all(
+    ["/api/v1/tasks", `/api/v1/tasks/${taskId}`, "/events?include=system"].map(text),
   );
-  expect([exported, ...answers, ...cluster.logs].join()).not.toMatch(secrets);
+  expect([exported, ...responses, ...cluster.logs].join()).not.toMatch(secrets);
 
   for (const name of cluster.names)
     await eventually(
@@ -145,7 +145,7 @@ test("after proving, private inputs appear in no response, log, export or table,
         tables.map(({ name }) => database.prepare(`SELECT body FROM ${name}`).all()),
       );
       database.close();
-      expect(rows).toContain(task_id);
+      expect(rows).toContain(taskId);
       expect(rows).not.toMatch(secrets);
     }
   });
@@ -154,6 +154,6 @@ test("after proving, private inputs appear in no response, log, export or table,
   cluster = await startCluster({ variables: { BENCH: "on", REPLICAS: "1" } });
   await ready(cluster);
   expect((await cluster.post("/api/v1/cluster/import", exported)).body).toMatchObject({ done: true });
-  expect(await submit("MARKED alone")).toBe(task_id);
+  expect(await submit("MARKED alone")).toBe(taskId);
   expect(await client().circuits.get("range")).toMatchObject({ paused: true });
 });

@@ -10,11 +10,11 @@
  */
 import { parseArgs } from "node:util";
 import { Random } from "../raft/simulation/random.ts";
-import { Group, REPLICAS } from "../support/group.ts";
+import { ClusterController, REPLICAS } from "../support/group.ts";
 import { pause } from "../support/load/clients.ts";
 import { startLoad } from "../support/load/load.ts";
 import { differences } from "../support/records.ts";
-import type { Order } from "../support/steps.ts";
+import type { CrashPlan } from "../support/steps.ts";
 import { startWorkerd } from "../support/workerd.ts";
 import { recordsIn } from "./storage.ts";
 
@@ -43,7 +43,7 @@ console.log(`seed ${seed}, at most ${flags.rounds} rounds or ${flags.minutes} mi
 
 const variables = { CHECKPOINT_ENTRIES: "40", LOG_TAIL_ENTRIES: "10", MAX_LOG_ENTRIES: "2000", BENCH: "on" };
 const workerd = await startWorkerd(variables, [], CRASHING);
-const group = new Group(workerd.url);
+const group = new ClusterController(workerd.url);
 const problems: string[] = [];
 const struck = new Map<string, number>();
 let missed = 0;
@@ -80,15 +80,18 @@ async function strike(round: number): Promise<void> {
   const phase = PHASES[round % PHASES.length] ?? "checkpoint";
   const leader = await group.leader();
   const victim = victimOf(phase, leader);
-  const order: Order = { at: random.between(1, STEPS[phase]), how: random.next() < 0.5 ? "abort" : "hold" };
+  const order: CrashPlan = {
+    at: random.between(1, STEPS[phase]),
+    how: random.next() < 0.5 ? "abort" : "hold",
+  };
   const seen = workerd.logs.length;
   const away = phase === "send" ? REPLICAS.find((name) => name !== leader) : victim;
   if (phase !== "checkpoint" && away !== undefined) {
     await group.fault(away, { action: "isolate" });
-    const stale_index = await checkpointOf(away);
+    const staleIndex = await checkpointOf(away);
     await condition(
       "the others go on",
-      async () => (await checkpointOf(leader)) > stale_index + ENTRIES_MISSING,
+      async () => (await checkpointOf(leader)) > staleIndex + ENTRIES_MISSING,
     );
   }
   // A replica that has just crashed may not respond yet.

@@ -1,14 +1,14 @@
 /** Tests task deadlines and worker pauses. These take seconds of real time, so the tests run concurrently. */
 import { expect, test } from "vitest";
 import { createClient } from "../../src/client/index.ts";
-import { ownCluster } from "./harness.ts";
+import { startClusterForTest } from "./harness.ts";
 import { attemptsOf, submitTask, TestProver, taskOf } from "./provers.ts";
 
 /** Leases are long because the test provers send no regular heartbeats. */
 const variables = { BENCH: "on", LEASE_MS: "600000" };
 
 test.concurrent("deadline: the task expires, and its prover is told to stop", async (context) => {
-  const cluster = await ownCluster(context, { variables });
+  const cluster = await startClusterForTest(context, { variables });
   const prover = new TestProver(cluster, "prover", 10);
   await prover.register();
   // On a busy machine these requests may take seconds, and the deadline must not pass before the last one.
@@ -17,8 +17,8 @@ test.concurrent("deadline: the task expires, and its prover is told to stop", as
   const { lease_id } = await prover.takeOne();
   const waiting = await submitTask(cluster, { deadline, delay_ms: 100 });
   expect((await taskOf(cluster, waiting)).deadline).toBe(deadline);
-  for (const task_id of [working, waiting]) {
-    const { body } = await cluster.json(`/api/v1/tasks/${task_id}?wait=25`);
+  for (const taskId of [working, waiting]) {
+    const { body } = await cluster.json(`/api/v1/tasks/${taskId}?wait=25`);
     expect(body).toMatchObject({ status: "expired", error: `expired: no proof before ${deadline}` });
   }
   expect(await attemptsOf(cluster, working)).toMatchObject([{ outcome: "expired" }]);
@@ -26,7 +26,7 @@ test.concurrent("deadline: the task expires, and its prover is told to stop", as
 });
 
 test.concurrent("a submission that is retried after its deadline receives the original response", async (context) => {
-  const cluster = await ownCluster(context, { variables: { ...variables, SLEEP_AFTER_MS: "500" } });
+  const cluster = await startClusterForTest(context, { variables: { ...variables, SLEEP_AFTER_MS: "500" } });
   const client = createClient({ url: cluster.url });
   // Leave enough time for the first submission to arrive before the deadline, even on a busy machine.
   const deadline = new Date(Date.now() + 5_000).toISOString();
@@ -45,7 +45,7 @@ test.concurrent("a submission that is retried after its deadline receives the or
 });
 
 test.concurrent("a worker that fails ten tasks in a row is paused with a reason, but still receives other tasks", async (context) => {
-  const cluster = await ownCluster(context, { variables });
+  const cluster = await startClusterForTest(context, { variables });
   const prover = new TestProver(cluster, "prover", 10);
   await prover.register();
   await Promise.all(Array.from({ length: 12 }, () => submitTask(cluster)));

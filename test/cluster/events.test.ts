@@ -4,7 +4,14 @@
  */
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import type { ProblemBody } from "../../src/api/problem.ts";
-import { acknowledged, type Cluster, event, ready, settled, startCluster } from "./harness.ts";
+import {
+  postUntilAcknowledged,
+  type Cluster,
+  event,
+  ready,
+  waitUntilApplied,
+  startCluster,
+} from "./harness.ts";
 import { expectProblem } from "./problems.ts";
 
 interface Appended {
@@ -217,17 +224,22 @@ describe("order", () => {
     const replies: (Appended & { readonly n: number })[] = [];
     const write = async (n: number) => {
       const path = n % 4 === 0 ? "/events" : `/replicas/coordinator-${n % 4}/events`;
-      const body = await acknowledged<Appended>(cluster, path, event("Numbered", { n }), `numbered-${n}`);
+      const body = await postUntilAcknowledged<Appended>(
+        cluster,
+        path,
+        event("Numbered", { n }),
+        `numbered-${n}`,
+      );
       replies.push({ n, ...body });
     };
     for (let wave = 0; wave < WRITES; wave += AT_ONCE) {
       await Promise.all(Array.from({ length: AT_ONCE }, (_, at) => write(wave + at)));
     }
-    const by_seq = replies.toSorted((a, b) => a.seq - b.seq);
-    expect(by_seq.map(({ seq }) => seq)).toEqual(replies.map((_, at) => before + at + 1));
-    const indexes = by_seq.map(({ log_index }) => log_index);
+    const bySeq = replies.toSorted((a, b) => a.seq - b.seq);
+    expect(bySeq.map(({ seq }) => seq)).toEqual(replies.map((_, at) => before + at + 1));
+    const indexes = bySeq.map(({ log_index }) => log_index);
     expect(indexes).toEqual(indexes.toSorted((a, b) => a - b));
-    const expected = by_seq.map(({ n }) => ({ Critical: { Numbered: { n } } }));
+    const expected = bySeq.map(({ n }) => ({ Critical: { Numbered: { n } } }));
     for (const prefix of ["", ...cluster.names.map((name) => `/replicas/${name}`)]) {
       expect((await list(`?after=${before}`, prefix)).events).toEqual(expected);
     }
@@ -279,7 +291,7 @@ describe("reading", () => {
       const fresh = await cluster.json(`/replicas/${name}/events?after=${body.seq}`);
       expect(Number(fresh.headers.get("x-raft-applied-index"))).toBeGreaterThanOrEqual(body.log_index);
     }
-    await settled(cluster);
+    await waitUntilApplied(cluster);
     for (const prefix of ["", ...cluster.names.map((name) => `/replicas/${name}`)]) {
       const stale = await cluster.json<Listed>(`${prefix}/events?consistency=stale&after=${body.seq - 1}`);
       expect(stale.status).toBe(200);

@@ -5,7 +5,7 @@
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { type Findings, startLoad } from "../support/load/load.ts";
 import {
-  acknowledged,
+  postUntilAcknowledged,
   allHealthy,
   type Cluster,
   event,
@@ -46,8 +46,8 @@ async function survives(
   try {
     await eventually("the load runs", async () => load.acknowledged.length > 20, TIMEOUT_MS);
     await failure();
-    const failed_at = performance.now();
-    const goesOn = async () => load.acknowledged.some(({ sent_at }) => sent_at > failed_at);
+    const failedAt = performance.now();
+    const goesOn = async () => load.acknowledged.some(({ sent_at }) => sent_at > failedAt);
     await eventually("writes go on", goesOn, TIMEOUT_MS);
   } finally {
     await cure();
@@ -122,7 +122,7 @@ describe("an isolated leader", () => {
     await cluster.fault(isolated, "isolate");
 
     const key = "written-to-new-leader";
-    const write = acknowledged(cluster, `/replicas/${other}/events`, event("Written", { key }), key);
+    const write = postUntilAcknowledged(cluster, `/replicas/${other}/events`, event("Written", { key }), key);
     // These reads begin while the isolated replica may still regard itself as the leader. It must not serve them from
     // its own state.
     const early = Array.from({ length: 5 }, () =>

@@ -44,9 +44,9 @@ let submitted = 0;
  */
 async function lease(options: object = {}): Promise<LeaseOffer> {
   submitted += 1;
-  const task_id = await submitTask(cluster, { priority: submitted, ...options });
+  const taskId = await submitTask(cluster, { priority: submitted, ...options });
   const offer = await forger.takeOne();
-  expect(offer.task_id).toBe(task_id);
+  expect(offer.task_id).toBe(taskId);
   return offer;
 }
 
@@ -108,10 +108,10 @@ describe("a proof that is invalid for the task returns 422 and counts as an atte
   test("a proof with a signal to which the field order was added", async () => {
     const offer = await lease();
     const proved = await prove(prover, offer);
-    const public_inputs = proved.public_inputs.map((signal, at) =>
+    const publicInputs = proved.public_inputs.map((signal, at) =>
       at === 1 ? (BigInt(signal) + FIELD_ORDER).toString() : signal,
     );
-    await expectRefused(offer, { ...proved, public_inputs });
+    await expectRefused(offer, { ...proved, public_inputs: publicInputs });
   });
 
   test("a truncated proof", async () => {
@@ -133,8 +133,8 @@ describe("a proof that is invalid for the task returns 422 and counts as an atte
     const again = await forger.complete(offer.lease_id, { ...proved, proof: null });
     expect([again.status, again.body.code]).toEqual([409, "lease-superseded"]);
     expect((await taskOf(cluster, offer.task_id)).attempts_spent).toBe(1);
-    const true_one = await forger.complete(offer.lease_id, proved);
-    expect([true_one.status, true_one.body.accepted_late]).toEqual([200, true]);
+    const trueOne = await forger.complete(offer.lease_id, proved);
+    expect([trueOne.status, trueOne.body.accepted_late]).toEqual([200, true]);
     expect(await taskOf(cluster, offer.task_id)).toMatchObject({ status: "completed", attempts_spent: 1 });
   });
 
@@ -226,9 +226,9 @@ describe("a completion by a client without the lease changes nothing", () => {
       "a/b",
       "ä",
     ];
-    for (const lease_id of unknown) {
-      const { status, body, text } = await forger.complete(lease_id, { proof: {}, public_inputs: [] });
-      expect([status, body.code], `${lease_id}: ${text}`).toEqual([404, "lease-unknown"]);
+    for (const leaseId of unknown) {
+      const { status, body, text } = await forger.complete(leaseId, { proof: {}, public_inputs: [] });
+      expect([status, body.code], `${leaseId}: ${text}`).toEqual([404, "lease-unknown"]);
     }
     expect(await taskOf(cluster, task_id)).toMatchObject({ status: "assigned", attempts_spent: 0 });
   });

@@ -1,8 +1,8 @@
 /** Helpers for checking that a cluster was bootstrapped only once, based on its events and its log output. */
-import { acknowledged, type Cluster, event } from "./harness.ts";
+import { postUntilAcknowledged, type Cluster, event } from "./harness.ts";
 
 export async function write(cluster: Cluster, kind: string): Promise<number> {
-  return Number((await acknowledged(cluster, "/events", event(kind, {}), kind)).seq);
+  return Number((await postUntilAcknowledged(cluster, "/events", event(kind, {}), kind)).seq);
 }
 
 export async function eventKinds(cluster: Cluster): Promise<readonly string[]> {

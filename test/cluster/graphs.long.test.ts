@@ -5,7 +5,7 @@ import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
 import { type Client, createClient, type StoredFile } from "../../src/client/index.ts";
 import { type Produce, runPool } from "../../worker-sim/pool/library.ts";
-import { type Cluster, eventually, followersOf, leaderOf, ownCluster } from "./harness.ts";
+import { type Cluster, eventually, followersOf, leaderOf, startClusterForTest } from "./harness.ts";
 
 const TREE = Number(process.env.TREE ?? 40);
 const EDGES = Number(process.env.EDGES ?? 300);
@@ -27,18 +27,18 @@ function until(client: Client, status: string, number: number): Promise<boolean>
  * Starts a pool that adds each task's number to its parents' results. Returns a function that stops the pool.
  */
 function startPool({ url }: Cluster, labels = {}): () => Promise<void> {
-  const artifacts_dir = mkdtempSync(join(tmpdir(), "troika graphs "));
+  const artifactsDir = mkdtempSync(join(tmpdir(), "troika graphs "));
   const add: Produce = async ({ input, files = {}, output = "" }) => {
     const parts = Object.values(files).map((path) => Number(readFileSync(path, "utf8")));
     writeFileSync(output, String(parts.reduce((sum, part) => sum + part, Number(input.n))));
   };
   const over = new AbortController();
-  const options = { url, artifacts_dir, slots: 4, signal: over.signal, log: () => undefined };
+  const options = { url, artifacts_dir: artifactsDir, slots: 4, signal: over.signal, log: () => undefined };
   const running = runPool({ ...options, labels, circuits: { add } });
   const stop = async () => {
     over.abort();
     await running;
-    rmSync(artifacts_dir, { recursive: true, force: true });
+    rmSync(artifactsDir, { recursive: true, force: true });
   };
   onTestFinished(stop);
   return stop;
@@ -52,7 +52,7 @@ test("a tree completes without its submitter, through leader failures, a snapsho
     LOG_TAIL_ENTRIES: "10",
     LEASE_MS: "3000",
   };
-  const first = await ownCluster(context, { variables });
+  const first = await startClusterForTest(context, { variables });
   const client = createClient({ url: first.url });
   await client.circuits.put("add", { system: "external" });
   const ids: string[] = [];
@@ -79,7 +79,7 @@ test("a tree completes without its submitter, through leader failures, a snapsho
   for await (const line of client.cluster.export()) lines.push(line);
   expect(lines.some((line) => line.includes('"status":"blocked"'))).toBe(true);
 
-  const second = await ownCluster(context, { variables });
+  const second = await startClusterForTest(context, { variables });
   const [from, to] = [await first.bucket(), await second.bucket()];
   for (let cursor: string | undefined = ""; cursor !== undefined; ) {
     const page: Awaited<ReturnType<typeof from.list>> = await from.list({
@@ -104,7 +104,7 @@ test("a tree completes without its submitter, through leader failures, a snapsho
 test("failing, retrying and unblocking a long chain and a wide fan-out doesn't trigger an election", {
   timeout: TIMEOUT_MS,
 }, async (context) => {
-  const cluster = await ownCluster(context);
+  const cluster = await startClusterForTest(context);
   const client = createClient({ url: cluster.url });
   for (const name of ["add", "idle"]) await client.circuits.put(name, { system: "external" });
   const term = async () => (await cluster.json<{ term: number }>("/api/v1/cluster")).body.term;

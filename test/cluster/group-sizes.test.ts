@@ -1,14 +1,14 @@
 /** Tests single-replica and five-replica clusters. */
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import {
-  acknowledged,
+  postUntilAcknowledged,
   allHealthy,
   type Cluster,
   event,
-  healthyAnswer,
+  healthyResponse,
   leaderOf,
   ready,
-  settled,
+  waitUntilApplied,
   startCluster,
 } from "./harness.ts";
 import { LONG_LEASES, prove, submitTask, TestProver, taskOf } from "./provers.ts";
@@ -21,7 +21,7 @@ async function eventsAt(cluster: Cluster, prefix = ""): Promise<unknown> {
 function write20(kind: string, cluster: Cluster): Promise<unknown> {
   return Promise.all(
     Array.from({ length: 20 }, (_, n) =>
-      acknowledged(cluster, "/events", event(kind, { n }), `${kind}-${n}`),
+      postUntilAcknowledged(cluster, "/events", event(kind, { n }), `${kind}-${n}`),
     ),
   );
 }
@@ -35,19 +35,19 @@ describe("a single replica", () => {
   afterAll(() => cluster.stop());
 
   test("becomes the leader immediately", async () => {
-    const { body } = await healthyAnswer(cluster, "/replicas/coordinator-1/health");
+    const { body } = await healthyResponse(cluster, "/replicas/coordinator-1/health");
     expect(body).toMatchObject({ raft: { state: "Leader", is_leader: true } });
     expect((await cluster.json("/replicas/coordinator-2/health")).status).toBe(404);
   });
 
   test("completes a task", async () => {
-    const task_id = await submitTask(cluster);
+    const taskId = await submitTask(cluster);
     const worker = new TestProver(cluster, "w");
     expect((await worker.register()).status).toBe(201);
     const lease = await worker.takeOne();
     const { status } = await worker.complete(lease.lease_id, await prove(prover, lease));
     expect(status).toBe(200);
-    expect(await taskOf(cluster, task_id)).toMatchObject({ status: "completed", attempt: 1 });
+    expect(await taskOf(cluster, taskId)).toMatchObject({ status: "completed", attempt: 1 });
   });
 
   test("has all acknowledged writes after a restart", async () => {
@@ -91,7 +91,7 @@ describe("five replicas", () => {
     expect(events).toMatchObject({ count: 20 });
     for (const name of cluster.names) {
       expect(await eventsAt(cluster, `/replicas/${name}`)).toEqual(events);
-      const { body } = await healthyAnswer(cluster, `/replicas/${name}/health`);
+      const { body } = await healthyResponse(cluster, `/replicas/${name}/health`);
       expect(body).toMatchObject({ raft: { leader_id: leader } });
     }
   });
@@ -100,10 +100,10 @@ describe("five replicas", () => {
     const leader = await leaderOf(cluster);
     const gone = [leader, ...cluster.names.filter((name) => name !== leader).slice(0, 1)];
     await Promise.all(gone.map((name) => cluster.fault(name, "stop")));
-    await acknowledged(cluster, "/events", event("OfThree", {}), "of-three");
+    await postUntilAcknowledged(cluster, "/events", event("OfThree", {}), "of-three");
     for (const name of gone) await cluster.fault(name, "start");
     await allHealthy(cluster);
-    await settled(cluster);
+    await waitUntilApplied(cluster);
     const events = await eventsAt(cluster);
     expect(events).toMatchObject({ count: 21 });
     for (const name of gone) expect(await eventsAt(cluster, `/replicas/${name}`)).toEqual(events);

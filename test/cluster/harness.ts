@@ -21,7 +21,7 @@ const PRODUCTION_WORKER = new URL("../support/production-worker.ts", import.meta
  * tests can rely on a stable leader. Its infrequent heartbeats also save CPU. Tests of timing set their own
  * profile.
  */
-const PATIENT = { PROFILE: "geo" };
+const RELAXED_TIMING = { PROFILE: "geo" };
 
 export interface ClusterOptions extends RuntimeOptions {
   /** Send requests through Miniflare's proxy, which normalizes paths and compresses responses. */
@@ -84,7 +84,10 @@ export async function startCluster(options: ClusterOptions = {}, entry?: URL): P
     await bundleWorker(entry ?? (PRODUCTION ? PRODUCTION_WORKER : undefined)),
     {
       ...options,
-      variables: { ...(PRODUCTION ? { PRODUCTION, PROFILE: "cloudflare" } : PATIENT), ...options.variables },
+      variables: {
+        ...(PRODUCTION ? { PRODUCTION, PROFILE: "cloudflare" } : RELAXED_TIMING),
+        ...options.variables,
+      },
     },
     !options.proxied,
   );
@@ -136,7 +139,7 @@ export async function startCluster(options: ClusterOptions = {}, entry?: URL): P
  * Starts a cluster for a single test, waits until it is ready, and stops it afterward. This lets tests that
  * mostly wait run concurrently.
  */
-export async function ownCluster(context: TestContext, options?: ClusterOptions): Promise<Cluster> {
+export async function startClusterForTest(context: TestContext, options?: ClusterOptions): Promise<Cluster> {
   const cluster = await startCluster(options);
   context.onTestFinished(() => cluster.stop());
   await ready(cluster);
@@ -155,7 +158,7 @@ export async function eventually<Result>(
   const deadline = Date.now() + timeoutMs;
   let last: unknown;
   // Back off, because polling competes for CPU with the work that we're waiting for.
-  let pause_ms = 20;
+  let pauseMs = 20;
   do {
     try {
       const result = await condition();
@@ -164,8 +167,8 @@ export async function eventually<Result>(
     } catch (error) {
       last = error;
     }
-    await new Promise((resolve) => setTimeout(resolve, pause_ms));
-    pause_ms = Math.min(1.15 * pause_ms, 100);
+    await new Promise((resolve) => setTimeout(resolve, pauseMs));
+    pauseMs = Math.min(1.15 * pauseMs, 100);
   } while (Date.now() < deadline);
   throw new Error(`not within ${timeoutMs} ms: ${what}; last seen: ${String(last)}`);
 }
@@ -178,14 +181,14 @@ export function ready(cluster: Cluster): Promise<boolean> {
  * Polls a health or readiness route until it reports no problem, and returns that response. After the process
  * stalls, these routes briefly report a problem until the leader hears from its followers again.
  */
-export function healthyAnswer<Body = Record<string, unknown>>(
+export function healthyResponse<Body = Record<string, unknown>>(
   cluster: Cluster,
   path: string,
 ): Promise<Reply<Body>> {
   return eventually(`${path} reports no problem`, async () => {
-    const answer = await cluster.json<Body>(path);
-    const { status = "" } = answer.body as { readonly status?: string };
-    return answer.status === 200 && !["degraded", "unhealthy"].includes(status) && answer;
+    const response = await cluster.json<Body>(path);
+    const { status = "" } = response.body as { readonly status?: string };
+    return response.status === 200 && !["degraded", "unhealthy"].includes(status) && response;
   });
 }
 
@@ -198,7 +201,7 @@ export function allHealthy(cluster: Cluster): Promise<boolean> {
 }
 
 /** Waits until all replicas have applied the entire log. Use it only while nothing is writing. */
-export function settled(cluster: Cluster): Promise<boolean> {
+export function waitUntilApplied(cluster: Cluster): Promise<boolean> {
   return eventually("every replica has applied everything", async () => {
     const statuses = await Promise.all(cluster.names.map((name) => cluster.json(`/replicas/${name}/status`)));
     const last = Math.max(...statuses.map(({ body }) => Number(body.last_log_index)));
@@ -234,7 +237,7 @@ export function event(kind: string, body: object): { readonly event: object } {
  * Sends a write as a well-behaved client would: on a retryable error, it retries with the same idempotency
  * key until the write is acknowledged.
  */
-export async function acknowledged<Body = Record<string, unknown>>(
+export async function postUntilAcknowledged<Body = Record<string, unknown>>(
   cluster: Cluster,
   path: string,
   body: object | string,

@@ -94,15 +94,16 @@ function oneString({ pattern, format }: Schema): fc.Arbitrary<unknown> {
 }
 
 /** Generates values that match the schema. */
-function fitting(schema: Schema, depth = 0): fc.Arbitrary<unknown> {
+function arbitraryForSchema(schema: Schema, depth = 0): fc.Arbitrary<unknown> {
   const name = schema.$ref?.split("/").at(-1);
-  if (name !== undefined) return fitting(document.components.schemas[name] ?? {}, depth + 1);
+  if (name !== undefined) return arbitraryForSchema(document.components.schemas[name] ?? {}, depth + 1);
   if (schema.const !== undefined) return fc.constant(schema.const);
   if (schema.enum !== undefined) return fc.constantFrom(...schema.enum);
-  if (schema.anyOf !== undefined) return fc.oneof(...schema.anyOf.map((each) => fitting(each, depth + 1)));
+  if (schema.anyOf !== undefined)
+    return fc.oneof(...schema.anyOf.map((each) => arbitraryForSchema(each, depth + 1)));
   if (schema.allOf !== undefined) {
     return fc
-      .tuple(...schema.allOf.map((each) => fitting(each, depth + 1)))
+      .tuple(...schema.allOf.map((each) => arbitraryForSchema(each, depth + 1)))
       .map((parts) => Object.assign({}, ...(parts as object[])) as unknown);
   }
   const [type] = [schema.type].flat();
@@ -119,7 +120,7 @@ function fitting(schema: Schema, depth = 0): fc.Arbitrary<unknown> {
     case "boolean":
       return fc.boolean();
     case "array":
-      return fc.array(fitting(schema.items ?? {}, depth + 1), {
+      return fc.array(arbitraryForSchema(schema.items ?? {}, depth + 1), {
         minLength: schema.minItems ?? 0,
         maxLength: (schema.minItems ?? 0) + 3,
       });
@@ -129,7 +130,7 @@ function fitting(schema: Schema, depth = 0): fc.Arbitrary<unknown> {
         properties.map(([field, each]) => [
           field,
           // Long polls would only slow this down.
-          field === "wait" ? fc.constant(0) : fitting(each, depth + 1),
+          field === "wait" ? fc.constant(0) : arbitraryForSchema(each, depth + 1),
         ]),
       );
       if (properties.length === 0)
@@ -145,7 +146,7 @@ function fitting(schema: Schema, depth = 0): fc.Arbitrary<unknown> {
 }
 
 /** Corrupts generated values by replacing, removing or adding one field, or by replacing the entire value. */
-function spoiled(value: fc.Arbitrary<unknown>): fc.Arbitrary<unknown> {
+function withCorruption(value: fc.Arbitrary<unknown>): fc.Arbitrary<unknown> {
   return fc
     .tuple(value, fc.nat(), nasty, fc.constantFrom("replace", "remove", "add", "whole"))
     .map(([given, at, wrong, how]) => {
@@ -188,11 +189,11 @@ const bytes = fc.uint8Array({ maxLength: 200 }).map((each) => each as Uint8Array
 
 function bodyOf(operation: Operation): fc.Arbitrary<string | Uint8Array<ArrayBuffer>> {
   const schema = operation.requestBody?.content["application/json"]?.schema;
-  const json = schema === undefined ? fc.jsonValue({ maxDepth: 2 }) : fitting(schema);
+  const json = schema === undefined ? fc.jsonValue({ maxDepth: 2 }) : arbitraryForSchema(schema);
   const text = (value: unknown) => JSON.stringify(value) ?? "null";
   return fc.oneof(
     { weight: 3, arbitrary: json.map(text) },
-    { weight: 5, arbitrary: spoiled(json).map(text) },
+    { weight: 5, arbitrary: withCorruption(json).map(text) },
     {
       weight: 1,
       arbitrary: fc.tuple(json.map(text), fc.nat()).map(([all, at]) => all.slice(0, at % (all.length + 1))),
@@ -228,7 +229,7 @@ function fromRoute(path: string, method: string, operation: Operation): fc.Arbit
   const pairs = query.map(({ name, schema }) =>
     fc.option(
       fc
-        .oneof(name === "wait" ? fc.constantFrom("0", "x", "26") : fitting(schema), nasty)
+        .oneof(name === "wait" ? fc.constantFrom("0", "x", "26") : arbitraryForSchema(schema), nasty)
         .map(
           (value) =>
             `${name}=${encoded(typeof value === "string" ? value.slice(0, 200) : JSON.stringify(value).slice(0, 200))}`,
@@ -310,7 +311,7 @@ async function stateOf(cluster: Cluster, until: number): Promise<string> {
   ]);
 }
 
-const HONEST: ReadonlySet<unknown> = new Set([
+const EXPECTED_SERVER_ERRORS: ReadonlySet<unknown> = new Set([
   "no-leader",
   "overloaded",
   "commit-outcome-unknown",
@@ -361,7 +362,8 @@ export async function sendAll(cluster: Cluster, requests: readonly HostileReques
     statuses[status] = (statuses[status] ?? 0) + 1;
     const problem = response.headers.get("content-type") === "application/problem+json";
     const code = problem ? (JSON.parse(text) as { code?: unknown }).code : undefined;
-    if (status >= 500 && !HONEST.has(code)) findings.push(`${shown}: ${status} ${text.slice(0, 300)}`);
+    if (status >= 500 && !EXPECTED_SERVER_ERRORS.has(code))
+      findings.push(`${shown}: ${status} ${text.slice(0, 300)}`);
     if (status >= 400 && !problem) findings.push(`${shown}: ${status} is no problem: ${text.slice(0, 300)}`);
     if (declared !== undefined && !declared.has(status))
       findings.push(`${shown}: ${status} ${String(code)} is not declared`);

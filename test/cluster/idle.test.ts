@@ -1,7 +1,7 @@
 /** Tests the status that an idle cluster reports, before and after its replicas are evicted from memory. */
 import { afterAll, beforeAll, expect, test } from "vitest";
 import {
-  acknowledged,
+  postUntilAcknowledged,
   type Cluster,
   event,
   eventually,
@@ -94,7 +94,7 @@ test("a former leader that restarts while the others are idle doesn't appear as 
   const [one = "", other = ""] = await followersOf(cluster);
   await idle();
   await cluster.fault(before, "stop");
-  await acknowledged(cluster, "/events", event("Noted", { a: 1 }), "without-the-leader");
+  await postUntilAcknowledged(cluster, "/events", event("Noted", { a: 1 }), "without-the-leader");
   await eventually("the others are idle", async () => {
     const seen = await Promise.all([one, other].map((name) => cluster.json(`/replicas/${name}/status`)));
     return seen.every(({ body }) => body.asleep === true);

@@ -4,9 +4,17 @@
  */
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { VERSIONS } from "../../src/protocol/versions.ts";
-import { type Cluster, eventually, followersOf, leaderOf, ready, settled, startCluster } from "./harness.ts";
+import {
+  type Cluster,
+  eventually,
+  followersOf,
+  leaderOf,
+  ready,
+  waitUntilApplied,
+  startCluster,
+} from "./harness.ts";
 import { submitTask, TestProver, taskOf } from "./provers.ts";
-import { raw } from "./raw-request.ts";
+import { rawRequest } from "./raw-request.ts";
 
 const TERM = 1_000;
 
@@ -17,7 +25,7 @@ let victim: string;
  * The cluster's identity and the members' Raft IDs. Only replicas know these, so the test reads them from the
  * logs.
  */
-let founding_id: string;
+let foundingId: string;
 const identities = new Map<string, string>();
 
 beforeAll(async () => {
@@ -29,11 +37,10 @@ beforeAll(async () => {
   for (const line of cluster.logs) {
     const [, name, incarnation] = /replica=(\S+) bootstrap: new replica incarnation=(\S+)/.exec(line) ?? [];
     if (name !== undefined) identities.set(name, `${name}.${incarnation}`);
-    founding_id ??=
-      /bootstrap: founded founding_id=(\S+)/.exec(line)?.[1] ?? (undefined as unknown as string);
+    foundingId ??= /bootstrap: founded founding_id=(\S+)/.exec(line)?.[1] ?? (undefined as unknown as string);
   }
   expect(identities.size).toBe(3);
-  expect(founding_id).toMatch(/^[0-9a-f-]{36}$/);
+  expect(foundingId).toMatch(/^[0-9a-f-]{36}$/);
 });
 afterAll(() => cluster.stop());
 
@@ -45,7 +52,7 @@ function peerBody(messages: readonly object[]): object {
   return {
     v: VERSIONS.messages.newest,
     cluster_id: "test",
-    founding_id,
+    founding_id: foundingId,
     from,
     to,
     answer: "response",
@@ -55,7 +62,7 @@ function peerBody(messages: readonly object[]): object {
 
 const command = { v: 1, id: "forged", type: "append-event", kind: "Forged", body: '{"Forged":{}}' };
 
-function attacks(task_id: string): readonly (readonly [path: string, body: object])[] {
+function attacks(taskId: string): readonly (readonly [path: string, body: object])[] {
   const entry = { type: "command", term: TERM, index: 1, time: 0, command };
   const append = {
     type: "append-request",
@@ -64,8 +71,14 @@ function attacks(task_id: string): readonly (readonly [path: string, body: objec
     commit: 1,
     round: 0,
   };
-  const lease_id = `${task_id}.1`;
-  const completion = { type: "complete-lease", lease_id, worker_id: "owner", proof: {}, proof_digest: "" };
+  const leaseId = `${taskId}.1`;
+  const completion = {
+    type: "complete-lease",
+    lease_id: leaseId,
+    worker_id: "owner",
+    proof: {},
+    proof_digest: "",
+  };
   return [
     ["/peer", peerBody([{ type: "vote-request", lastLog: { term: TERM, index: 99 }, transfer: true }])],
     ["/peer", peerBody([{ type: "heartbeat", commit: 0, round: 0, quiesce: false }])],
@@ -78,8 +91,8 @@ function attacks(task_id: string): readonly (readonly [path: string, body: objec
     ["/propose", { command: { v: 1, id: "forged-removal", type: "remove-worker", worker_id: "owner" } }],
     ["/proposals", { proposals: [{ command }] }],
     ["/pull", { command_id: "forged-pull", worker_id: "owner", boot_id: "boot-1", max: 1, wait_ms: 0 }],
-    ["/heartbeat", { worker_id: "owner", boot_id: "boot-1", leases: [{ lease_id }] }],
-    ["/read", { query: { type: "lease", lease_id }, consistency: "stale" }],
+    ["/heartbeat", { worker_id: "owner", boot_id: "boot-1", leases: [{ lease_id: leaseId }] }],
+    ["/read", { query: { type: "lease", lease_id: leaseId }, consistency: "stale" }],
     ["/observe", { what: "leadership" }],
     ["/fault", { action: "stop" }],
     ["/ephemeral", { event: '{"Ephemeral":{"Forged":{}}}' }],
@@ -88,8 +101,8 @@ function attacks(task_id: string): readonly (readonly [path: string, body: objec
     ["/membership", { change: "remove", node_id: victim }],
     ["/checkpoint", {}],
     ["/hints", {}],
-    ["/peer/ephemeral", { v: 1, founding_id, events: ['{"Ephemeral":{"Forged":{}}}'] }],
-    ["/peer/member", { v: 1, founding: { founding_id }, incarnation: "", action: "leave" }],
+    ["/peer/ephemeral", { v: 1, founding_id: foundingId, events: ['{"Ephemeral":{"Forged":{}}}'] }],
+    ["/peer/member", { v: 1, founding: { founding_id: foundingId }, incarnation: "", action: "leave" }],
     ["/peer/rouse", peerBody([])],
     ["/peer/checkpoint", peerBody([])],
     ["/peer/transfer", {}],
@@ -116,15 +129,15 @@ async function standing(): Promise<unknown> {
 }
 
 describe("requests to routes that only replicas may call", () => {
-  let task_id: string;
+  let taskId: string;
   let before: unknown;
 
   beforeAll(async () => {
     const owner = new TestProver(cluster, "owner");
     await owner.register();
-    task_id = await submitTask(cluster);
+    taskId = await submitTask(cluster);
     await owner.takeOne();
-    await settled(cluster);
+    await waitUntilApplied(cluster);
     before = await standing();
   });
 
@@ -160,10 +173,10 @@ describe("requests to routes that only replicas may call", () => {
       "mf-original-url": "https://replica/propose",
       "x-original-url": "/propose",
     };
-    for (const [path, body] of attacks(task_id)) {
+    for (const [path, body] of attacks(taskId)) {
       for (const method of ["POST", "PUT"]) {
         const sent = { method, headers, body: JSON.stringify(body) };
-        const { status, text } = await raw(cluster, address(path), sent);
+        const { status, text } = await rawRequest(cluster, address(path), sent);
         expect(status, `${method} ${address(path)}: ${text}`).toBe(404);
       }
     }
@@ -171,7 +184,7 @@ describe("requests to routes that only replicas may call", () => {
 
   test("have changed nothing at any replica", async () => {
     expect(await standing()).toEqual(before);
-    expect(await taskOf(cluster, task_id)).toMatchObject({ status: "assigned", attempts_spent: 0 });
+    expect(await taskOf(cluster, taskId)).toMatchObject({ status: "assigned", attempts_spent: 0 });
     expect(cluster.logs.filter((line) => / fault: /.test(line))).toEqual([]);
   });
 

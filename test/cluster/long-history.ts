@@ -35,35 +35,35 @@ type Print = (line: string) => void;
 /** Submits and completes a real task through the API, and returns its ID. */
 async function completedTask(client: Client): Promise<string> {
   const { task_id } = await client.tasks.submit("noop", { data: "first" });
-  const [worker_id, boot_id] = ["usual", "boot"];
+  const [workerId, bootId] = ["usual", "boot"];
   const { vk_hash } = await client.circuits.get("noop");
   await client.workers.register({
-    worker_id,
-    boot_id,
+    worker_id: workerId,
+    boot_id: bootId,
     max_concurrent_tasks: 1,
     circuits: [{ name: "noop", vk_hash }],
   });
-  for (const { lease_id, public_inputs } of await client.workers.pull(worker_id, { boot_id, max: 1 }))
-    await client.workers.complete(lease_id, { worker_id, proof: {}, public_inputs } as never);
-  await client.workers.remove(worker_id);
+  for (const { lease_id, public_inputs } of await client.workers.pull(workerId, { boot_id: bootId, max: 1 }))
+    await client.workers.complete(lease_id, { worker_id: workerId, proof: {}, public_inputs } as never);
+  await client.workers.remove(workerId);
   return task_id;
 }
 
 /** Builds a UUIDv7. */
-function idOf(created_at: number, nth: number): string {
-  const time = created_at.toString(16).padStart(12, "0");
+function idOf(createdAt: number, nth: number): string {
+  const time = createdAt.toString(16).padStart(12, "0");
   return `${time.slice(0, 8)}-${time.slice(8)}-7000-8000-${nth.toString(16).padStart(12, "0")}`;
 }
 
 function copyOf(real: TaskRecord, nth: number, count: number, began: number): TaskRecord {
-  const created_at = began + nth;
+  const createdAt = began + nth;
   const task: TaskRecord = {
     ...real,
-    task_id: idOf(created_at, nth),
+    task_id: idOf(createdAt, nth),
     sequence: real.sequence + 1 + nth,
     content_hash: (Math.imul(nth, 0x9e3779b1) >>> 0).toString(16).padEnd(64, "g"),
-    created_at,
-    completed_at: created_at,
+    created_at: createdAt,
+    completed_at: createdAt,
     proof: { pi_a: "1".repeat(700) },
     tags: [nth < count - DELETED ? "usual" : "newest"],
   };
@@ -77,12 +77,12 @@ function copyOf(real: TaskRecord, nth: number, count: number, began: number): Ta
  * Adds `count` tasks to one replica's checkpoint, with creation times one millisecond apart, starting at
  * `began`.
  */
-function fill(path: string, real_id: string, count: number, began: number): void {
+function fill(path: string, realId: string, count: number, began: number): void {
   const disk = new Disk(false, path);
   disk.database.exec("PRAGMA synchronous = OFF");
   const store = new Store(storageOn(disk));
   const state = new State(store.openRecords());
-  const [real, { checkpoint }] = [state.task(real_id), store];
+  const [real, { checkpoint }] = [state.task(realId), store];
   assert(real?.status === "completed" && checkpoint !== undefined);
   for (let nth = 0; nth < count; nth++) {
     const task = copyOf(real, nth, count, began);
@@ -221,15 +221,15 @@ export async function longHistory(count: number, print: Print): Promise<void> {
     await untilReady(workerd.url);
     const client = createClient({ url: workerd.url, retry_for_ms: 0 });
     const began = Date.now() - count - 60_000;
-    const real_id = await completedTask(client);
+    const realId = await completedTask(client);
     // A read makes each replica apply everything, so all checkpoints are equal.
     for (const name of [FILLED, ...COPIES])
-      await createClient({ url: `${workerd.url}/replicas/${name}` }).tasks.get(real_id);
+      await createClient({ url: `${workerd.url}/replicas/${name}` }).tasks.get(realId);
     await client.cluster.checkpoint();
     await workerd.kill();
     await timed(print, `fill with ${count} ended tasks`, async () => {
       const path = await databaseOf(workerd.directory, FILLED);
-      fill(path, real_id, count, began);
+      fill(path, realId, count, began);
       for (const name of COPIES) await copyRecords(path, await databaseOf(workerd.directory, name));
       return "";
     });

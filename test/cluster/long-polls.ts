@@ -8,10 +8,10 @@ import type { Cluster } from "./harness.ts";
 /**
  * Starts a 20-second poll for an event that never arrives, then calls `ask` and expects it to finish first.
  */
-export async function beforeLongPoll<Answer>(
+export async function expectEarlyResponse<Reply>(
   cluster: Pick<Cluster, "json">,
-  ask: () => Promise<Answer>,
-): Promise<Answer> {
+  ask: () => Promise<Reply>,
+): Promise<Reply> {
   const answered = new AbortController();
   const poll = cluster.json("/events?after=999999999&wait=20", { signal: answered.signal });
   // Make a round trip, so that the poll reaches the cluster first.

@@ -3,7 +3,15 @@
  * rejected and some have an unknown outcome.
  */
 import { afterAll, beforeAll, expect, test } from "vitest";
-import { type Cluster, event, eventually, leaderOf, ready, settled, startCluster } from "./harness.ts";
+import {
+  type Cluster,
+  event,
+  eventually,
+  leaderOf,
+  ready,
+  waitUntilApplied,
+  startCluster,
+} from "./harness.ts";
 
 let cluster: Cluster;
 beforeAll(async () => {
@@ -40,17 +48,17 @@ test("when quorum is lost, acknowledged writes survive, rejected ones never appe
   const refused = write("SentWithoutQuorum");
   over = true;
   await load;
-  const answers = await Promise.all([...writes, refused]);
-  expect(answers.filter(({ status }) => ![200, 503, 504].includes(status))).toEqual([]);
+  const responses = await Promise.all([...writes, refused]);
+  expect(responses.filter(({ status }) => ![200, 503, 504].includes(status))).toEqual([]);
 
   for (const name of others) await cluster.fault(name, "start");
   await ready(cluster);
-  await settled(cluster);
+  await waitUntilApplied(cluster);
   const { body } = await cluster.json<{ events: { Critical: object }[] }>("/events");
   const kinds = body.events.map(({ Critical }) => Object.keys(Critical)[0] ?? "");
   expect(new Set(kinds).size).toBe(kinds.length);
   const seen = new Set(kinds);
-  for (const { kind, status } of answers) {
+  for (const { kind, status } of responses) {
     if (status === 200) expect(seen, `${kind} was acknowledged`).toContain(kind);
     if (status === 503) expect(seen, `${kind} was refused`).not.toContain(kind);
   }

@@ -6,7 +6,7 @@ import { readFile } from "node:fs/promises";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { metricsPage } from "../../scripts/make-metrics.ts";
 import { taskStatuses } from "../../src/api/constants.ts";
-import { allHealthy, type Cluster, leaderOf, ready, settled, startCluster } from "./harness.ts";
+import { allHealthy, type Cluster, leaderOf, ready, waitUntilApplied, startCluster } from "./harness.ts";
 import { LONG_LEASES, prove, submitTask, TestProver } from "./provers.ts";
 import { prover } from "./shared-prover.ts";
 
@@ -108,7 +108,7 @@ beforeAll(async () => {
   expect((await worker.complete(other.lease_id, proved)).status).toBe(422);
   expect((await worker.complete(good.lease_id, proved)).status).toBe(200);
   expect((await worker.complete(good.lease_id, proved)).body.duplicate).toBe(true);
-  await settled(cluster);
+  await waitUntilApplied(cluster);
   leaders = families(await (await cluster.fetch("/metrics")).text());
 });
 afterAll(() => cluster.stop());
@@ -253,7 +253,7 @@ describe("GET /metrics and GET /replicas/{id}/metrics", () => {
     const leader = await leaderOf(cluster);
     const before = await failed(leader);
     expect((await cluster.post("/api/v1/workers/unknown/drain", {})).status).toBe(404);
-    await settled(cluster);
+    await waitUntilApplied(cluster);
     for (const name of cluster.names) expect([name, await failed(name)]).toEqual([name, before + 1]);
   });
 });

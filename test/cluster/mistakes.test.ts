@@ -4,7 +4,7 @@ import type { ProblemBody } from "../../src/api/problem.ts";
 import { type Client, createClient } from "../../src/client/index.ts";
 import { parseIdentities } from "../../src/client/sealed.ts";
 import { circuitStatement } from "../../src/proofs/systems/circom/statement.ts";
-import { entryOf } from "../support/tokens.ts";
+import { tokenEntryOf } from "../support/tokens.ts";
 import { type Cluster, ready, startCluster } from "./harness.ts";
 
 const SUBMIT = "POST /api/v1/tasks/merkle";
@@ -19,7 +19,10 @@ const definition = (digit: string) =>
   }) as const;
 
 beforeAll(async () => {
-  const TROIKA_TOKENS = JSON.stringify([entryOf("ops", "operator"), entryOf("ann", "submitter", ["solvn*"])]);
+  const TROIKA_TOKENS = JSON.stringify([
+    tokenEntryOf("ops", "operator"),
+    tokenEntryOf("ann", "submitter", ["solvn*"]),
+  ]);
   cluster = await startCluster({
     variables: { REPLICAS: "1", TROIKA_TOKENS, LEASE_MS: "600000", MACHINE_FAULT_WAIT_MS: "600000" },
   });

@@ -5,14 +5,14 @@
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import type { ProblemBody } from "../../src/api/problem.ts";
 import {
-  acknowledged,
+  postUntilAcknowledged,
   allHealthy,
   type Cluster,
   event,
   eventually,
   leaderOf,
   ready,
-  settled,
+  waitUntilApplied,
   startCluster,
 } from "./harness.ts";
 import { submitTask, TestProver, taskOf } from "./provers.ts";
@@ -28,7 +28,7 @@ beforeAll(async () => {
   await cluster.post("/events", event("Kept", {}));
   kept = await submitTask(cluster);
   await new TestProver(cluster, "w").register();
-  await settled(cluster);
+  await waitUntilApplied(cluster);
   // Leave the leader running, because it is the replica that might wrongly keep serving requests.
   running = await leaderOf(cluster);
   stopped = cluster.names.filter((name) => name !== running);
@@ -156,7 +156,7 @@ describe("with two of three replicas stopped", () => {
     await allHealthy(cluster);
     const { body: written } = await cluster.post("/events", event("Afterwards", {}));
     expect(written).toMatchObject({ success: true, seq: 2 });
-    await settled(cluster);
+    await waitUntilApplied(cluster);
     expect(await eventKinds()).toEqual(["Kept", "Afterwards"]);
     expect((await cluster.json<{ items: unknown[] }>("/api/v1/tasks")).body.items).toHaveLength(1);
     expect(await taskOf(cluster, kept)).toMatchObject({ status: "pending" });
@@ -170,7 +170,7 @@ describe("a stopped replica", () => {
     const leader = await leaderOf(cluster);
     await cluster.fault(leader, "stop");
     // On a busy machine, the election can outlast one request. test/failover checks its duration in virtual time.
-    const body = await acknowledged(cluster, "/events", event("WithTwo", {}), "with-two");
+    const body = await postUntilAcknowledged(cluster, "/events", event("WithTwo", {}), "with-two");
     expect(body.success).toBe(true);
     expect(await eventKinds()).toContain("WithTwo");
     await cluster.fault(leader, "start");

@@ -16,7 +16,7 @@ import { createPool } from "../../worker-sim/pool/pool.ts";
 import { troika } from "../cli/in-process.ts";
 import { exactValueOf, jsonTexts } from "../support/json-texts.ts";
 import fc from "../support/properties.ts";
-import { type Cluster, eventually, ownCluster, ready, startCluster } from "./harness.ts";
+import { type Cluster, eventually, startClusterForTest, ready, startCluster } from "./harness.ts";
 
 const BATCH = "/api/v1/tasks/batch";
 const FILE = { url: "https://files.example/trace", bytes: 1, sha256: "2d".repeat(32) };
@@ -38,7 +38,7 @@ afterAll(async () => {
 });
 
 /** Runs the tasks on a real pool, and returns the `input.json` that the prover command received for each. */
-async function inputFiles(url: string, task_ids: readonly string[]): Promise<readonly string[]> {
+async function inputFiles(url: string, taskIds: readonly string[]): Promise<readonly string[]> {
   const own = createClient({ url });
   const file = join(directory, "provers.json");
   writeFileSync(
@@ -56,10 +56,10 @@ async function inputFiles(url: string, task_ids: readonly string[]): Promise<rea
   const ended = pool.run();
   try {
     const texts: string[] = [];
-    for (const task_id of task_ids) {
-      const { proof } = await own.tasks.wait(task_id);
-      await own.files.download((proof as { file_id: string }).file_id, join(directory, task_id));
-      texts.push(readFileSync(join(directory, task_id), "utf8"));
+    for (const taskId of taskIds) {
+      const { proof } = await own.tasks.wait(taskId);
+      await own.files.download((proof as { file_id: string }).file_id, join(directory, taskId));
+      texts.push(readFileSync(join(directory, taskId), "utf8"));
     }
     return texts;
   } finally {
@@ -88,7 +88,7 @@ describe("numbers", () => {
     }
     await cluster.restart();
     await ready(cluster);
-    const restored = await ownCluster(context, { variables: { REPLICAS: "1" } });
+    const restored = await startClusterForTest(context, { variables: { REPLICAS: "1" } });
     await createClient({ url: restored.url }).cluster.import(client().cluster.export());
 
     for (const { url } of [cluster, restored])
@@ -120,8 +120,8 @@ describe("numbers", () => {
 
   test.each([true, false])(
     "a function with exact_numbers %s gets a BigInt or a warning",
-    async (exact_numbers) => {
-      const input = `{"max":18446744073709551615,"round":10000000000000000000,"small":7,"flag":${exact_numbers}}`;
+    async (exactNumbers) => {
+      const input = `{"max":18446744073709551615,"round":10000000000000000000,"small":7,"flag":${exactNumbers}}`;
       const { body } = await submit("function", `{"input":${input}}`);
       const seen: ProofRequest[] = [];
       const log: string[] = [];
@@ -133,7 +133,7 @@ describe("numbers", () => {
       const ended = runPool({
         ...{
           url: cluster.url,
-          exact_numbers,
+          exact_numbers: exactNumbers,
           signal: stop.signal,
           artifacts_dir: join(directory, "functions"),
         },
@@ -143,11 +143,11 @@ describe("numbers", () => {
       await client().tasks.wait(String(body.task_id));
       stop.abort();
       await ended;
-      const numbers = exact_numbers
+      const numbers = exactNumbers
         ? { max: 2n ** 64n - 1n, round: 10n ** 19n }
         : { max: 2 ** 64, round: 1e19 };
       expect(seen).toMatchObject([{ input: { ...numbers, small: 7 }, input_json: input }]);
-      expect(log.filter((line) => line.includes("lost precision"))).toHaveLength(exact_numbers ? 0 : 1);
+      expect(log.filter((line) => line.includes("lost precision"))).toHaveLength(exactNumbers ? 0 : 1);
     },
   );
 
@@ -221,13 +221,13 @@ describe("clients that use one struct for all requests", () => {
 
 test("a validation error shows an example of the expected object", async () => {
   const worker = { worker_id: "shown", boot_id: "1", max_concurrent_tasks: 1, circuits: ["raw"] };
-  const answers = [
+  const responses = [
     await submit("raw", { files: { t: "5d2c" } }),
     await submit("raw", { files: ["5d2c"] }),
     await submit("raw", { after: [crypto.randomUUID()] }),
     await cluster.post("/api/v1/workers", worker),
   ];
-  expect(answers.map(({ body }) => body.detail)).toEqual([
+  expect(responses.map(({ body }) => body.detail)).toEqual([
     'files.t must be an object like {"file_id": "…"}',
     'files must be an object like {"NAME": {"file_id": "…"}}',
     'after must be an object like {"NAME": "…"}',
@@ -292,8 +292,8 @@ test("a worker may send nulls, is warned about a wrong vk_hash, and can report a
   const { vk_hash } = await client().circuits.get("preimage");
   const { body: task } = await submit("preimage", { preimage: ["1", "2"] });
   const worker = { worker_id: "go", boot_id: "1", max_concurrent_tasks: 1, labels: null, capabilities: null };
-  const register = (vk_hash: string) =>
-    cluster.post("/api/v1/workers", { ...worker, circuits: [{ name: "preimage", vk_hash }] });
+  const register = (vkHash: string) =>
+    cluster.post("/api/v1/workers", { ...worker, circuits: [{ name: "preimage", vk_hash: vkHash }] });
   expect((await register(vk_hash.slice(0, 16))).body).toMatchObject({
     circuits: [],
     warnings: [
@@ -325,9 +325,12 @@ test("an invalid informational field doesn't cause a heartbeat, failure report o
     circuits: [{ name: "noop", vk_hash }],
   });
   const take = async () => (await client().workers.pull("python", { boot_id: "1", wait: 10 }))[0];
-  const lease_id = (await take())?.lease_id;
+  const leaseId = (await take())?.lease_id;
   const beat = (fields: object) =>
-    cluster.post("/api/v1/workers/python/heartbeat", { boot_id: "1", leases: [{ lease_id, ...fields }] });
+    cluster.post("/api/v1/workers/python/heartbeat", {
+      boot_id: "1",
+      leases: [{ lease_id: leaseId, ...fields }],
+    });
   for (const [fields, warning, progress] of [
     [{ progress: 1.0000001 }, "leases[0].progress must be at most 1, so leases[0].progress was corrected", 1],
     [{ progress: -1 }, "progress was corrected", 0],
@@ -346,7 +349,7 @@ test("an invalid informational field doesn't cause a heartbeat, failure report o
   ]);
 
   const failure = { worker_id: "python", error_code: "<Out of GPU>", message: ["a"], cause: "gpu", lacks: 1 };
-  const failed = await cluster.post(`/api/v1/leases/${lease_id}/fail`, failure);
+  const failed = await cluster.post(`/api/v1/leases/${leaseId}/fail`, failure);
   expect(failed.body).toMatchObject({ status: "pending", warnings: { length: 4 } });
   expect((await client().tasks.get(task_id)).error).toMatch(/^Out-of-GPU:/);
 

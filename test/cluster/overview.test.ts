@@ -12,7 +12,7 @@ import {
   followersOf,
   leaderOf,
   ready,
-  settled,
+  waitUntilApplied,
   startCluster,
 } from "./harness.ts";
 import { LONG_LEASES, submitTask, TestProver, taskOf } from "./provers.ts";
@@ -63,12 +63,12 @@ test("reading the overview doesn't wake an idle cluster, even after its replicas
 test("the overview shows a healthy cluster's replicas, queue and workers", async () => {
   const prover = new TestProver(cluster, "w", 2);
   await prover.register();
-  let task_id = "";
-  for (const tag of ["a", "b", "c"]) task_id = await submitTask(cluster, { tags: [tag] });
+  let taskId = "";
+  for (const tag of ["a", "b", "c"]) taskId = await submitTask(cluster, { tags: [tag] });
   await prover.takeOne();
   const leader = await leaderOf(cluster);
   await allHealthy(cluster);
-  await settled(cluster);
+  await waitUntilApplied(cluster);
   const seen = await overview();
   expect(seen).toMatchObject({
     cluster_id: "test",
@@ -89,7 +89,7 @@ test("the overview shows a healthy cluster's replicas, queue and workers", async
   expect(since).toBeLessThanOrEqual(Date.parse(seen.now));
   const appliedAt = Date.parse(seen.applied_at ?? "");
   // Compare two log timestamps, because log time can lag behind the wall clock after a replica stalls.
-  const { created_at } = await taskOf(cluster, task_id);
+  const { created_at } = await taskOf(cluster, taskId);
   expect(appliedAt).toBeGreaterThanOrEqual(Date.parse(created_at));
   expect(appliedAt).toBeLessThanOrEqual(Date.parse(seen.now));
   for (const [index, name] of cluster.names.entries()) {
@@ -150,7 +150,7 @@ test("the overview responds with one, two or all replicas stopped, and recovers 
 
   await cluster.fault(leader, "stop");
   const none = await overview();
-  expect(none.replicas).toEqual(cluster.names.map((node_id) => ({ node_id, ...stopped })));
+  expect(none.replicas).toEqual(cluster.names.map((nodeId) => ({ node_id: nodeId, ...stopped })));
   expect(none).not.toHaveProperty("source");
   expect(none).not.toHaveProperty("tasks");
   expect(await overview(`/replicas/${leader}`)).toMatchObject({

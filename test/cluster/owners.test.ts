@@ -7,7 +7,7 @@ import type { EventList } from "../../src/api/events.ts";
 import type { ProblemBody } from "../../src/api/problem.ts";
 import type { BulkDone, List, TaskView } from "../../src/api/tasks.ts";
 import { type Cluster, event, ready, startCluster } from "./harness.ts";
-import { beforeLongPoll } from "./long-polls.ts";
+import { expectEarlyResponse } from "./long-polls.ts";
 import { expectProblem } from "./problems.ts";
 import { TestProver } from "./provers.ts";
 
@@ -49,8 +49,8 @@ async function submit(
   return reply.body as { task_id: string; status: string };
 }
 
-async function statusOf(task_id: string): Promise<string> {
-  return (await as("ops").json<TaskView>(`/api/v1/tasks/${task_id}`)).body.status;
+async function statusOf(taskId: string): Promise<string> {
+  return (await as("ops").json<TaskView>(`/api/v1/tasks/${taskId}`)).body.status;
 }
 
 test("a submitter can't cancel or retry another submitter's task", async () => {
@@ -97,7 +97,10 @@ test("a task isn't held up by another submitter's delayed task with the same inp
 test("a submitter can't discover which leaf another is proving by submitting every candidate", async () => {
   const leaves = ["d0", "d1", "d2", "d3"];
   await submit("ann", { leaves, leaf_index: 2 });
-  const items = leaves.map((_, leaf_index) => ({ circuit: "merkle", input: { leaves, leaf_index } }));
+  const items = leaves.map((_, leafIndex) => ({
+    circuit: "merkle",
+    input: { leaves, leaf_index: leafIndex },
+  }));
   const reply = await as("ben").post<{ items: { status: string }[] }>("/api/v1/tasks/batch", { items });
   expect(reply.body.items.map(({ status }) => status)).toEqual(Array(4).fill("pending"));
 });
@@ -149,7 +152,9 @@ test("with TENANTS=separate, a token sees only what it owns", async () => {
 
   const ben = as("ben");
   // The long poll must return immediately, because waiting would reveal that the task exists.
-  const hidden = await beforeLongPoll(ben, () => ben.json<ProblemBody>(`/api/v1/tasks/${task_id}?wait=20`));
+  const hidden = await expectEarlyResponse(ben, () =>
+    ben.json<ProblemBody>(`/api/v1/tasks/${task_id}?wait=20`),
+  );
   expectProblem(hidden, 404, "task-not-found");
   expectProblem(await ben.post<ProblemBody>(`/api/v1/tasks/${task_id}/cancel`, {}), 404, "task-not-found");
   expectProblem(await ben.json<ProblemBody>("/api/v1/workers/pool-1"), 404, "worker-unknown");

@@ -9,7 +9,7 @@ import { createInterface } from "node:readline";
 import { startGuarded } from "../../process/guarded.ts";
 import { LAUNCHER } from "../../process/installation.ts";
 import { type Client, createClient } from "../../src/client/index.ts";
-import { directoryEndsWithUs } from "../support/children.ts";
+import { removeOnExit } from "../support/children.ts";
 import { freePort } from "../support/ports.ts";
 
 const WAITS = 1_000;
@@ -18,7 +18,7 @@ const TASKS_PER_CORE = 25;
 const TIMEOUT_MS = 300_000;
 
 async function withStartedCluster<Value>(use: (url: string) => Promise<Value>): Promise<Value> {
-  const state = directoryEndsWithUs(await mkdtemp(join(tmpdir(), "troika-waits-")));
+  const state = removeOnExit(await mkdtemp(join(tmpdir(), "troika-waits-")));
   const port = await freePort(10, 11, 12);
   const launcher = startGuarded({
     command: process.execPath,
@@ -69,12 +69,12 @@ export function parallelWaits(): Promise<string> {
         return response;
       },
     });
-    const task_ids = await submitted(client, TASKS_PER_CORE * availableParallelism());
+    const taskIds = await submitted(client, TASKS_PER_CORE * availableParallelism());
     const { current_term } = await client.status();
     const began = performance.now();
     const waits = await Promise.allSettled(
       Array.from({ length: WAITS }, (_, at) =>
-        client.tasks.wait(task_ids[at % task_ids.length] ?? "", { timeout_ms: TIMEOUT_MS }),
+        client.tasks.wait(taskIds[at % taskIds.length] ?? "", { timeout_ms: TIMEOUT_MS }),
       ),
     );
     const proved = waits.filter((wait) => wait.status === "fulfilled" && wait.value.proof).length;

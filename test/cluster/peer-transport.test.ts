@@ -12,7 +12,7 @@ import { Miniflare } from "miniflare";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { workerdConfiguration } from "../../cli/server/workerd-configuration.ts";
 import { CALLER, CASES } from "../replica/peer-transport.ts";
-import { endsWithUs } from "../support/children.ts";
+import { killOnExit } from "../support/children.ts";
 import { freePort } from "../support/ports.ts";
 import { eventually } from "./harness.ts";
 
@@ -92,11 +92,11 @@ async function start(
     ...(peerPort === undefined ? {} : { hostNetwork: {} }),
   });
   await writeFile(join(own, "config.capnp"), configuration);
-  const child = endsWithUs(spawn(WORKERD, ["serve", join(own, "config.capnp")], { stdio: "inherit" }));
+  const child = killOnExit(spawn(WORKERD, ["serve", join(own, "config.capnp")], { stdio: "inherit" }));
   await eventually(`${name} listens`, async () => {
-    const answer = await fetch(`http://127.0.0.1:${port}/`, { method: "POST" }).catch(() => undefined);
-    await answer?.body?.cancel();
-    return answer !== undefined;
+    const response = await fetch(`http://127.0.0.1:${port}/`, { method: "POST" }).catch(() => undefined);
+    await response?.body?.cancel();
+    return response !== undefined;
   });
   return () => void child.kill("SIGKILL");
 }

@@ -5,7 +5,7 @@
  */
 import { afterAll, beforeAll, expect, test } from "vitest";
 import type { Observed } from "../support/production-rules.ts";
-import { acknowledged, type Cluster, event, eventually, ready, startCluster } from "./harness.ts";
+import { postUntilAcknowledged, type Cluster, event, eventually, ready, startCluster } from "./harness.ts";
 
 let cluster: Cluster;
 beforeAll(async () => {
@@ -15,7 +15,7 @@ beforeAll(async () => {
 });
 afterAll(() => cluster.stop());
 
-const write = (key: string) => acknowledged(cluster, "/events", event("Noted", { key }), key);
+const write = (key: string) => postUntilAcknowledged(cluster, "/events", event("Noted", { key }), key);
 
 test("the cluster wakes from hibernation, and each write waits for durable storage and two round trips", async () => {
   await write("before");

@@ -70,7 +70,7 @@ test("a circuit without signals completes, although older pools leave the empty 
 
 test("a circuit that accepts RISC Zero before 3.1 shows a warning, which is not stored", async () => {
   const definition = { system: "risc0", image_id: `0x${"ab".repeat(32)}` } as const;
-  const warned = (answer: unknown) => JSON.stringify(answer).includes("3.1 fixes");
+  const warned = (response: unknown) => JSON.stringify(response).includes("3.1 fixes");
   expect(warned(await client.circuits.put("new", { ...definition, versions: ["3.1"] }))).toBe(false);
   expect(warned(await client.circuits.put("old", definition))).toBe(true);
   expect([await client.circuits.get("old"), await client.circuits.list()].map(warned)).toEqual([true, true]);
@@ -101,8 +101,8 @@ test("during concurrent verification, a bad proof or a disconnecting client does
 
 test("4,096 signals are registered, submitted in a batch, verified, exported and imported", async () => {
   const { key, prove } = trapdoor(SIGNALS_MAX);
-  const public_inputs = Array<string>(SIGNALS_MAX).fill(String(FIELD_ORDER - 1n));
-  const signals = public_inputs.map((equals, i) => ({ name: `s${i}`, equals }));
+  const publicInputs = Array<string>(SIGNALS_MAX).fill(String(FIELD_ORDER - 1n));
+  const signals = publicInputs.map((equals, i) => ({ name: `s${i}`, equals }));
   await client.circuits.put("large", {
     system: "groth16",
     verifying_key: { ...key },
@@ -113,8 +113,8 @@ test("4,096 signals are registered, submitted in a batch, verified, exported and
     Array.from({ length: 7 }, (_, n) => ({ circuit: "large", input: { n } })),
   );
   expect(items.filter((item) => "task_id" in item)).toHaveLength(7);
-  const proof = prove(public_inputs);
-  const task_id = await complete("large", { proof, public_inputs });
+  const proof = prove(publicInputs);
+  const taskId = await complete("large", { proof, public_inputs: publicInputs });
 
   const other = await startCluster({ variables: { REPLICAS: "1" } });
   onTestFinished(() => other.stop());
@@ -124,12 +124,13 @@ test("4,096 signals are registered, submitted in a batch, verified, exported and
     "content-type": "application/x-ndjson",
   });
   expect(imported.status, imported.text).toBe(200);
-  expect((await other.json(`/api/v1/tasks/${task_id}`)).body).toMatchObject({
+  expect((await other.json(`/api/v1/tasks/${taskId}`)).body).toMatchObject({
     status: "completed",
     proof,
-    public_inputs,
+    public_inputs: publicInputs,
   });
   expect(
-    (await other.post("/api/v1/proofs/verify", { circuit: "large", proof, public_inputs })).body,
+    (await other.post("/api/v1/proofs/verify", { circuit: "large", proof, public_inputs: publicInputs }))
+      .body,
   ).toMatchObject({ valid: true });
 }, 120_000);

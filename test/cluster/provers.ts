@@ -1,9 +1,9 @@
 /** A scripted prover with one method per API call, so that tests control exactly what it does and when. */
 
-import type { AttemptView, TaskAnswer } from "../../src/api/tasks.ts";
+import type { AttemptView, TaskResponse } from "../../src/api/tasks.ts";
 import type {
   Completed,
-  HeartbeatAnswer,
+  HeartbeatResponse,
   LeaseEnded,
   LeaseOffer,
   Registered,
@@ -32,9 +32,9 @@ export class TestProver {
   readonly slots: number;
   boot_id = "boot-1";
 
-  constructor(cluster: Cluster, worker_id: string, slots = 1) {
+  constructor(cluster: Cluster, workerId: string, slots = 1) {
     this.cluster = cluster;
-    this.worker_id = worker_id;
+    this.worker_id = workerId;
     this.slots = slots;
   }
 
@@ -66,20 +66,20 @@ export class TestProver {
     return lease;
   }
 
-  heartbeat(lease_ids: readonly string[] = []): Promise<Reply<Loose<HeartbeatAnswer>>> {
+  heartbeat(leaseIds: readonly string[] = []): Promise<Reply<Loose<HeartbeatResponse>>> {
     return this.cluster.post(`/api/v1/workers/${this.worker_id}/heartbeat`, {
       boot_id: this.boot_id,
-      leases: lease_ids.map((lease_id) => ({ lease_id })),
+      leases: leaseIds.map((leaseId) => ({ lease_id: leaseId })),
     });
   }
 
   complete(
-    lease_id: string,
+    leaseId: string,
     proved: { readonly proof?: unknown; readonly public_inputs?: unknown },
     more: object = {},
   ): Promise<Reply<Loose<Completed>>> {
     const { proof, public_inputs } = proved;
-    return this.cluster.post(`/api/v1/leases/${encodeURIComponent(lease_id)}/complete`, {
+    return this.cluster.post(`/api/v1/leases/${encodeURIComponent(leaseId)}/complete`, {
       worker_id: this.worker_id,
       proof,
       public_inputs,
@@ -87,13 +87,13 @@ export class TestProver {
     });
   }
 
-  fail(lease_id: string, more: object = {}): Promise<Reply<Loose<LeaseEnded>>> {
+  fail(leaseId: string, more: object = {}): Promise<Reply<Loose<LeaseEnded>>> {
     const failure = { worker_id: this.worker_id, error_code: "test-failure", message: "on purpose", ...more };
-    return this.cluster.post(`/api/v1/leases/${lease_id}/fail`, failure);
+    return this.cluster.post(`/api/v1/leases/${leaseId}/fail`, failure);
   }
 
-  release(lease_id: string): Promise<Reply<Loose<LeaseEnded>>> {
-    return this.cluster.post(`/api/v1/leases/${lease_id}/release`, { worker_id: this.worker_id });
+  release(leaseId: string): Promise<Reply<Loose<LeaseEnded>>> {
+    return this.cluster.post(`/api/v1/leases/${leaseId}/release`, { worker_id: this.worker_id });
   }
 
   drain(): Promise<Reply<Loose<{ draining: boolean }>>> {
@@ -126,13 +126,13 @@ export async function submitTask(cluster: Cluster, options: object = {}): Promis
   return String(body.task_id);
 }
 
-export async function taskOf(cluster: Cluster, task_id: string, at = ""): Promise<TaskAnswer> {
-  const { status, body, text } = await cluster.json<TaskAnswer>(`${at}/api/v1/tasks/${task_id}`);
-  if (status !== 200) throw new Error(`task ${task_id}: ${status} ${text}`);
+export async function taskOf(cluster: Cluster, taskId: string, at = ""): Promise<TaskResponse> {
+  const { status, body, text } = await cluster.json<TaskResponse>(`${at}/api/v1/tasks/${taskId}`);
+  if (status !== 200) throw new Error(`task ${taskId}: ${status} ${text}`);
   return body;
 }
 
-export async function attemptsOf(cluster: Cluster, task_id: string): Promise<readonly AttemptView[]> {
-  return (await cluster.json<{ items: readonly AttemptView[] }>(`/api/v1/tasks/${task_id}/attempts`)).body
+export async function attemptsOf(cluster: Cluster, taskId: string): Promise<readonly AttemptView[]> {
+  return (await cluster.json<{ items: readonly AttemptView[] }>(`/api/v1/tasks/${taskId}/attempts`)).body
     .items;
 }

@@ -5,9 +5,9 @@ import { afterAll, beforeAll, describe, expect, onTestFinished, test } from "vit
 import { type Client, createClient, ExactNumber } from "../../src/client/index.ts";
 import { pythonPath } from "../clients/python-path.ts";
 import { freePort } from "../support/ports.ts";
-import { type Cluster, eventually, leaderOf, ownCluster, ready, startCluster } from "./harness.ts";
+import { type Cluster, eventually, leaderOf, startClusterForTest, ready, startCluster } from "./harness.ts";
 
-const FOLDER = new URL("../../examples/python", import.meta.url);
+const DIRECTORY = new URL("../../examples/python", import.meta.url);
 const hasPython = spawnSync("python3", ["--version"]).status === 0;
 /** An 89-bit prime, which is far too large to factor by trial division. */
 const ENDLESS = new ExactNumber(String(2n ** 89n - 1n));
@@ -23,7 +23,7 @@ function python(...args: readonly string[]) {
 
 function pythonAt(urls: string, args: readonly string[]) {
   const env = { ...process.env, TROIKA_URL: urls, PYTHONPATH: pythonPath(), PYTHONDONTWRITEBYTECODE: "1" };
-  const child = spawn("python3", args, { cwd: FOLDER, env });
+  const child = spawn("python3", args, { cwd: DIRECTORY, env });
   const printed = { output: "", log: "" };
   child.stdout.on("data", (text) => (printed.output += text));
   child.stderr.on("data", (text) => (printed.log += text));
@@ -80,10 +80,10 @@ describe.skipIf(!hasPython)("the Python examples", { timeout: 120_000 }, () => {
     const worker = python("worker.py", "factors");
     const submitted = async (nonce: number): Promise<string> =>
       (await client.tasks.submit("factors", { input: { n: ENDLESS, nonce } })).task_id;
-    const hasProgress = (task_id: string) =>
+    const hasProgress = (taskId: string) =>
       eventually(
         "the leader knows the progress",
-        async () => (await client.tasks.get(task_id)).progress !== undefined,
+        async () => (await client.tasks.get(taskId)).progress !== undefined,
       );
     const first = await submitted(1);
     await hasProgress(first);
@@ -102,7 +102,10 @@ describe.skipIf(!hasPython)("the Python examples", { timeout: 120_000 }, () => {
 
   test("workers and their proofs survive a restore, whether or not the backup includes the lease", async (context) => {
     const options = { variables: { REPLICAS: "1", LEASE_MS: "1500" } };
-    const [old, restored] = await Promise.all([ownCluster(context, options), ownCluster(context, options)]);
+    const [old, restored] = await Promise.all([
+      startClusterForTest(context, options),
+      startClusterForTest(context, options),
+    ]);
     const before = createClient({ url: old.url });
     const after = createClient({ url: restored.url });
     // Each proof consumes one line from stdin, so proving a task twice would hang.

@@ -13,7 +13,7 @@ export interface RawReply {
 }
 
 /** Sends a request with `path` exactly as given. */
-export async function raw(
+export async function rawRequest(
   cluster: Cluster,
   path: string,
   options: {

@@ -9,7 +9,7 @@ import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { groth16 } from "snarkjs";
 import { afterAll, beforeAll, expect, test } from "vitest";
-import type { TaskAnswer } from "../../src/api/tasks.ts";
+import type { TaskResponse } from "../../src/api/tasks.ts";
 import { createClient } from "../../src/client/index.ts";
 import { readPoolConfiguration } from "../../worker-sim/pool/configuration.ts";
 import { PoolMetrics } from "../../worker-sim/pool/metrics.ts";
@@ -86,14 +86,14 @@ async function register(name: string, definition: object): Promise<void> {
   expect(status, text).toBe(201);
 }
 
-async function proved(name: string, input: object): Promise<TaskAnswer> {
+async function proved(name: string, input: object): Promise<TaskResponse> {
   const { status, body, text } = await cluster.post(`/api/v1/tasks/${name}`, { input });
   expect(status, text).toBe(202);
-  const task_id = String(body.task_id);
+  const taskId = String(body.task_id);
   return eventually(
     `${name} is proved`,
     async () => {
-      const task = await taskOf(cluster, task_id);
+      const task = await taskOf(cluster, taskId);
       return task.status === "completed" && task;
     },
     50_000,
@@ -103,11 +103,11 @@ async function proved(name: string, input: object): Promise<TaskAnswer> {
 test.each([
   ["age-v1", "pool-1"],
   ["age-v2", "pool-1.age-v2"],
-])("%s is proved by the worker %s", async (name, worker_id) => {
+])("%s is proved by the worker %s", async (name, workerId) => {
   const { system, signals, artifacts } = registerPreimage(server, name);
   await register(name, { system, signals, artifacts, verifying_key });
   const task = await proved(name, { preimage: ["7", "8"] });
-  expect(task.worker_id).toBe(worker_id);
+  expect(task.worker_id).toBe(workerId);
   expect(task.public_inputs).toHaveLength(2);
   expect(await groth16.verify(verifying_key, task.public_inputs, task.proof)).toBe(true);
 });

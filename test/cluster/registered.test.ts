@@ -37,8 +37,8 @@ const PATH = `/api/v1/circuits/${NAME}`;
 const VARIABLES = { CHECKPOINT_ENTRIES: "20", LOG_TAIL_ENTRIES: "0" };
 const SETUP_MS_MAX = 240_000;
 
-const folder = mkdtempSync(join(tmpdir(), "troika-circuit-"));
-const path = (name: string) => join(folder, name);
+const directory = mkdtempSync(join(tmpdir(), "troika-circuit-"));
+const path = (name: string) => join(directory, name);
 let cluster: Cluster;
 let server: FileServer;
 let pool: Pool;
@@ -65,7 +65,7 @@ async function definitionWith(zkey: string): Promise<object> {
 beforeAll(async () => {
   writeFileSync(path("product.circom"), SOURCE);
   const compiler = fileURLToPath(new URL("../../node_modules/circom2/cli.js", import.meta.url));
-  execFileSync(process.execPath, [compiler, "product.circom", "--r1cs", "--wasm"], { cwd: folder });
+  execFileSync(process.execPath, [compiler, "product.circom", "--r1cs", "--wasm"], { cwd: directory });
   await startSnarkjs();
   const curve = await curves.getCurveFromName("bn128", { singleThread: true });
   await powersOfTau.newAccumulator(curve, 3, path("blank.ptau"));
@@ -84,7 +84,7 @@ afterAll(async () => {
   await endPool();
   await cluster?.stop();
   await server?.close();
-  rmSync(folder, { recursive: true });
+  rmSync(directory, { recursive: true });
 });
 
 async function startPool(): Promise<void> {
@@ -140,8 +140,8 @@ async function prove(at: Cluster): Promise<LeaseOffer> {
   return lease;
 }
 
-async function file(task_id: string, name: string): Promise<never> {
-  return (await cluster.fetch(`/api/v1/tasks/${task_id}/proof?file=${name}`)).json() as Promise<never>;
+async function file(taskId: string, name: string): Promise<never> {
+  return (await cluster.fetch(`/api/v1/tasks/${taskId}/proof?file=${name}`)).json() as Promise<never>;
 }
 
 test("a key without a phase 2 contribution is rejected, and the error gives the command to run", async () => {

@@ -82,7 +82,7 @@ const submit = (...args: readonly string[]) =>
   troika("submit", ...args, "--no-wait", "--json", "--url", cluster.url);
 const submitted = async (...args: readonly string[]): Promise<string> =>
   JSON.parse((await submit(...args)).output).task_id;
-const signalsOf = async (task_id: string) => (await client.tasks.get(task_id)).public_inputs;
+const signalsOf = async (taskId: string) => (await client.tasks.get(taskId)).public_inputs;
 const exported = async (): Promise<string> => (await cluster.fetch("/api/v1/cluster/export")).text();
 
 async function recordsById(): Promise<ReadonlyMap<string, Request>> {
@@ -189,13 +189,13 @@ describe("a request with randomly generated options", () => {
    * submission isn't deduplicated against it.
    */
   async function taskOf(sending: Promise<unknown>): Promise<string | undefined> {
-    const task_id = await sending.catch((error: unknown) =>
+    const taskId = await sending.catch((error: unknown) =>
       error instanceof Problem || (error instanceof ClientError && error.code === "invalid-request")
         ? undefined
         : Promise.reject(error),
     );
-    if (task_id !== undefined) await client.tasks.cancel(String(task_id));
-    return task_id as string | undefined;
+    if (taskId !== undefined) await client.tasks.cancel(String(taskId));
+    return taskId as string | undefined;
   }
 
   /**
@@ -219,7 +219,7 @@ describe("a request with randomly generated options", () => {
       requires,
       deadline,
     } = record;
-    const delay_ms = Number(record.not_before ?? record.created_at) - Number(record.created_at);
+    const delayMs = Number(record.not_before ?? record.created_at) - Number(record.created_at);
     const input = typeof stored === "string" ? stored : writeExactJson(stored);
     return {
       input,
@@ -233,7 +233,7 @@ describe("a request with randomly generated options", () => {
       tags,
       requires,
       deadline,
-      delay_ms,
+      delay_ms: delayMs,
     };
   }
 
@@ -259,9 +259,9 @@ describe("a request with randomly generated options", () => {
         priority: request.priority ?? 0,
         delay_ms: request.delay_ms ?? 0,
       });
-      for (const [form, task_id] of tasks) {
+      for (const [form, taskId] of tasks) {
         const isRefused = form in SEALED_FORMS && (request.files ?? request.after) !== undefined;
-        expect([form, task_id && (await meaningOf(records.get(task_id)))]).toEqual([
+        expect([form, taskId && (await meaningOf(records.get(taskId)))]).toEqual([
           form,
           isRefused ? undefined : meant,
         ]);
@@ -292,12 +292,12 @@ describe("a request with randomly generated options", () => {
     "for %s is deduplicated only against a request with the same content",
     async (system) => {
       const apart = fc.asyncProperty(requests(system), requests(system), async (first, second) => {
-        const task_id = await CLEAR_FORMS.alone?.(system, first);
+        const taskId = await CLEAR_FORMS.alone?.(system, first);
         for (const name of [...optionsWith("decides_result"), "priority"]) {
           const differs =
             name !== "priority" && writeExactJson([first[name]]) !== writeExactJson([second[name]]);
           const other = await CLEAR_FORMS.submit?.(system, { ...first, [name]: second[name] });
-          expect([name, other !== task_id]).toEqual([name, differs]);
+          expect([name, other !== taskId]).toEqual([name, differs]);
         }
       });
       await fc.assert(apart, { numRuns: 3 });
@@ -355,12 +355,12 @@ describe("a sealed task", () => {
 
   test("reveals only the public fields of a struct", async () => {
     const flags = ["--seal", key.recipient, "--public", "Root,Tx"];
-    const task_id = await submitted(
+    const taskId = await submitted(
       "gnark",
       JSON.stringify({ Root: 1, Tx: { Amount: 5, Key: HIDDEN } }),
       ...flags,
     );
-    expect(await signalsOf(task_id)).toEqual(["1", "5", null]);
+    expect(await signalsOf(taskId)).toEqual(["1", "5", null]);
     expect(await exported()).not.toContain(HIDDEN);
     await expect(submit("gnark", JSON.stringify({ Root: 1, Tx: [5, HIDDEN] }), ...flags)).rejects.toThrow(
       "was not sent",

@@ -5,7 +5,15 @@
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import type { History } from "../../src/api/history.ts";
 import type { Proved } from "../../worker-sim/contract/prover.ts";
-import { type Cluster, event, eventually, leaderOf, ready, settled, startCluster } from "./harness.ts";
+import {
+  type Cluster,
+  event,
+  eventually,
+  leaderOf,
+  ready,
+  waitUntilApplied,
+  startCluster,
+} from "./harness.ts";
 import { LONG_LEASES, prove, submitTask, TestProver, taskOf } from "./provers.ts";
 import { prover } from "./shared-prover.ts";
 
@@ -81,7 +89,7 @@ describe("after a restart of all processes", () => {
       "its backoff is over",
       async () => (await taskOf(cluster, failed)).waiting?.for === "turn",
     );
-    await settled(cluster);
+    await waitUntilApplied(cluster);
     before = await everything("");
     const { body } = await cluster.json("/status");
     indexes = { term: Number(body.current_term), last: Number(body.last_log_index) };
@@ -101,7 +109,7 @@ describe("after a restart of all processes", () => {
   });
 
   test("the term and the log index keep increasing", async () => {
-    await settled(cluster);
+    await waitUntilApplied(cluster);
     const { body } = await cluster.json("/status");
     expect(body.current_term).toBeGreaterThan(indexes.term);
     // Each new leader appends a barrier entry, and there may have been several elections.

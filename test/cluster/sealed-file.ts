@@ -29,8 +29,12 @@ function peakMb(pid: number | string | undefined): number {
   }
 }
 
-const folder = mkdtempSync(join(tmpdir(), "troika-sealed-"));
-const [key, provers, data] = [join(folder, "key"), join(folder, "provers.json"), join(folder, "data")];
+const directory = mkdtempSync(join(tmpdir(), "troika-sealed-"));
+const [key, provers, data] = [
+  join(directory, "key"),
+  join(directory, "provers.json"),
+  join(directory, "data"),
+];
 const { identity, recipient } = await newIdentity();
 writeFileSync(key, identity);
 writeFileSync(provers, JSON.stringify({ circuits: { copy: { run: ["mv", "{file:data}", "{output}"] } } }));
@@ -40,7 +44,7 @@ const cluster = await startCluster({ pool, variables: { REPLICAS: "1" } });
 async function peaksWith(bytes: number): Promise<{ readonly client: number; readonly pool: number }> {
   writeFileSync(data, "the secret");
   truncateSync(data, bytes);
-  const out = join(folder, "result.bin");
+  const out = join(directory, "result.bin");
   const args = [
     "submit",
     "copy",
@@ -76,5 +80,5 @@ try {
     assert.ok(small[part] > 0 && large[part] - small[part] < GROWTH_MB_MAX, `the memory of the ${part}`);
 } finally {
   await cluster.close();
-  rmSync(folder, { recursive: true, force: true });
+  rmSync(directory, { recursive: true, force: true });
 }

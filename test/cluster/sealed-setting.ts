@@ -8,7 +8,7 @@ import { fileURLToPath } from "node:url";
 import { expect, vi } from "vitest";
 import { createProgram, run } from "../../cli/program.ts";
 import { Problem } from "../../process/problem.ts";
-import type { TaskAnswer } from "../../src/api/tasks.ts";
+import type { TaskResponse } from "../../src/api/tasks.ts";
 import { createClient } from "../../src/client/index.ts";
 import { startCluster } from "../../testing/index.ts";
 import { readPoolConfiguration } from "../../worker-sim/pool/configuration.ts";
@@ -51,9 +51,9 @@ function filesWithSecret(directory: string): readonly string[] {
   });
 }
 
-export async function startSetting() {
-  const folder = mkdtempSync(join(tmpdir(), "troika sealed-"));
-  const at = (...names: readonly string[]): string => join(folder, ...names);
+export async function startSealedFixture() {
+  const directory = mkdtempSync(join(tmpdir(), "troika sealed-"));
+  const at = (...names: readonly string[]): string => join(directory, ...names);
   const cluster = await startCluster({ directory: at("cluster") });
   const sent: Buffer[][] = [];
   const sockets = new Set<Socket>();
@@ -135,7 +135,7 @@ export async function startSetting() {
     troika,
     startPool,
     runs: (): number => readFileSync(at("runs")).length,
-    async ended(circuit: string, body: object): Promise<TaskAnswer> {
+    async ended(circuit: string, body: object): Promise<TaskResponse> {
       return client.tasks.get((await client.tasks.submit(circuit, body)).task_id, { wait: 25 });
     },
     /**
@@ -164,9 +164,9 @@ export async function startSetting() {
       proxy.close();
       for (const socket of sockets) socket.destroy();
       await cluster.close();
-      rmSync(folder, { recursive: true, force: true });
+      rmSync(directory, { recursive: true, force: true });
     },
   };
 }
 
-export type Setting = Awaited<ReturnType<typeof startSetting>>;
+export type SealedFixture = Awaited<ReturnType<typeof startSealedFixture>>;

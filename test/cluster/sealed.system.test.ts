@@ -2,20 +2,20 @@
 import { spawnSync } from "node:child_process";
 import { readFileSync } from "node:fs";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
-import { SECRET, type Setting, startSetting } from "./sealed-setting.ts";
+import { SECRET, type SealedFixture, startSealedFixture } from "./sealed-setting.ts";
 import { sealingShell } from "./sealing-shell.ts";
 
 const hasAge = spawnSync("age", ["--version"]).status === 0;
 const guide = readFileSync(new URL("../../docs/reference/formats.md", import.meta.url), "utf8");
 
-let setting: Setting;
+let setting: SealedFixture;
 let recipient: string;
 
 const shell = (script: string) => sealingShell(setting, recipient, script);
 
 describe.skipIf(!hasAge)("sealed tasks with the age CLI", { timeout: 120_000 }, () => {
   beforeAll(async () => {
-    setting = await startSetting();
+    setting = await startSealedFixture();
     recipient = await shell("age-keygen -o pool.key && age-keygen -y pool.key");
     await setting.startPool({ TROIKA_IDENTITY_FILE: setting.at("pool.key"), CIRCUITS: "echo" });
   }, 120_000);

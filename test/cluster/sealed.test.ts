@@ -19,19 +19,19 @@ import {
   sealFile,
 } from "../../src/client/sealed.ts";
 import { runPool } from "../../worker-sim/pool/library.ts";
-import { SECRET, type Setting, startSetting } from "./sealed-setting.ts";
+import { SECRET, type SealedFixture, startSealedFixture } from "./sealed-setting.ts";
 
 const INPUT = { preimage: [SECRET, "8"], context: "5" };
 const DIGEST = String(poseidon2([BigInt(SECRET), 8n]));
 
-let setting: Setting;
+let setting: SealedFixture;
 /** The pool's new and old public keys. It accepts both, as it would during a key rotation. */
 let recipient: string;
 let older: string;
 let mine: { readonly identities: Identities; readonly result_to: string };
 
 beforeAll(async () => {
-  setting = await startSetting();
+  setting = await startSealedFixture();
   const made = async (name: string): Promise<string> =>
     JSON.parse((await setting.troika("key", setting.at(name), "--json")).text).recipients[0];
   [recipient, older] = [await made("new.key"), await made("old.key")];
@@ -145,12 +145,12 @@ test("an envelope copied to another task fails before any prover runs, without r
     ["hash", { ...hash, expect: { signal_0: DIGEST } }],
     ["hash", { ...hash, expect: { signal_0: "1" } }],
   ];
-  const answers = new Set<string>();
+  const responses = new Set<string>();
   for (const [circuit, body] of copies) {
     const { status, attempt, error } = await setting.ended(circuit, body);
-    answers.add(`${status} ${attempt} ${error}`);
+    responses.add(`${status} ${attempt} ${error}`);
   }
-  expect([...answers]).toEqual([expect.stringMatching(/^failed 1 .*was sealed for a different task/)]);
+  expect([...responses]).toEqual([expect.stringMatching(/^failed 1 .*was sealed for a different task/)]);
   for (const secret of ["1", "2"])
     await expect(setting.ended("echo", { ...echo, files, input: { secret } })).rejects.toThrow(
       "input.secret is not a public signal",
@@ -307,12 +307,12 @@ test("unsupported uses of sealing are rejected with a reason, and mistakes don't
     ["strict", { input: {} }, /only sealed tasks/],
   ];
   for (const [circuit, body, reason] of refused) {
-    const answer = await fetch(`${cluster.url}/api/v1/tasks/${circuit}`, {
+    const response = await fetch(`${cluster.url}/api/v1/tasks/${circuit}`, {
       method: "POST",
       headers: { "content-type": "application/json" },
       body: JSON.stringify(body),
     });
-    expect([answer.status, await answer.text()]).toEqual([400, expect.stringMatching(reason)]);
+    expect([response.status, await response.text()]).toEqual([400, expect.stringMatching(reason)]);
     const { items } = await client.tasks.batch([{ circuit, input: {}, ...body }]);
     expect(JSON.stringify(items)).toMatch(reason);
   }

@@ -37,10 +37,10 @@ test("clients that disconnect don't cause other clients' writes to fail", async 
 test("a proposal that the leader refuses does not fail the others in its call", async () => {
   const command = (id: string, v = 1) => ({ v, id, type: "append-event", kind: "K", body: '{"K":{}}' });
   const proposals = [command("first"), command("from-the-future", 1_000), command("last")];
-  const answer = await cluster.call(await leaderOf(cluster), "/proposals", {
+  const response = await cluster.call(await leaderOf(cluster), "/proposals", {
     proposals: proposals.map((one) => ({ command: one })),
   });
-  expect(answer).toMatchObject({
+  expect(response).toMatchObject({
     type: "answers",
     answers: [{ type: "applied" }, { type: "unavailable", code: "version-unknown" }, { type: "applied" }],
   });

@@ -7,9 +7,9 @@ import { build } from "esbuild";
 import { expect, test } from "vitest";
 import { rowKey } from "../../src/replica/storage/row-keys.ts";
 import { oneWorker } from "../support/one-worker.ts";
-import { idsThatShare } from "../support/shared-places.ts";
+import { collidingTaskIds } from "../support/shared-places.ts";
 
-const [SHARING = []] = idsThatShare(1);
+const [SHARING = []] = collidingTaskIds(1);
 const OTHER = "019a20c7-e9b1-7abc-8def-000000000000";
 
 const WORKER = `
@@ -61,9 +61,9 @@ test("reads in full chunks leave no table locked, and records that share a row a
     exports: { Tables: { type: "durable-object", storage: "sqlite" } },
   });
   try {
-    const answer = await fetch(await miniflare.ready);
-    const text = await answer.text();
-    expect(answer.status, text).toBe(200);
+    const response = await fetch(await miniflare.ready);
+    const text = await response.text();
+    expect(response.status, text).toBe(200);
     expect(JSON.parse(text)).toEqual({
       chunks: [5, 5, 5],
       tables: 0,

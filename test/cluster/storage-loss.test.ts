@@ -7,9 +7,9 @@ import {
   event,
   eventually,
   leaderOf,
-  ownCluster,
+  startClusterForTest,
   ready,
-  settled,
+  waitUntilApplied,
 } from "./harness.ts";
 import { loseStorage } from "./storage.ts";
 
@@ -25,9 +25,9 @@ async function expectLost(cluster: Cluster, name: string): Promise<void> {
 
 describe.concurrent("a replica that has lost its storage", () => {
   test("reports the loss and takes part in no election, while the others continue", async (context) => {
-    const cluster = await ownCluster(context);
+    const cluster = await startClusterForTest(context);
     await write(cluster, "Before");
-    await settled(cluster);
+    await waitUntilApplied(cluster);
     await cluster.restart(() => loseStorage(cluster, ["coordinator-2"]));
     await ready(cluster);
     await expectLost(cluster, "coordinator-2");
@@ -64,9 +64,9 @@ describe.concurrent("a replica that has lost its storage", () => {
   });
 
   test("doesn't bootstrap a second cluster, even if it is the first replica", async (context) => {
-    const cluster = await ownCluster(context);
+    const cluster = await startClusterForTest(context);
     await write(cluster, "Before");
-    await settled(cluster);
+    await waitUntilApplied(cluster);
     await cluster.restart(() => loseStorage(cluster, ["coordinator-1"]));
     await ready(cluster);
     await expectLost(cluster, "coordinator-1");
@@ -79,9 +79,9 @@ describe.concurrent("a replica that has lost its storage", () => {
   });
 
   test("does not form a majority with another replica that has lost its storage: no write is accepted", async (context) => {
-    const cluster = await ownCluster(context);
+    const cluster = await startClusterForTest(context);
     await write(cluster, "Before");
-    await settled(cluster);
+    await waitUntilApplied(cluster);
     const last = (await cluster.json("/status")).body.last_log_index;
     await cluster.restart(() => loseStorage(cluster, ["coordinator-1", "coordinator-2"]));
     await expectLost(cluster, "coordinator-1");
@@ -95,7 +95,7 @@ describe.concurrent("a replica that has lost its storage", () => {
 });
 
 test.concurrent("a cluster that has lost all its storage bootstraps again with a new ID", async (context) => {
-  const cluster = await ownCluster(context);
+  const cluster = await startClusterForTest(context);
   await write(cluster, "Before");
   await cluster.restart(() => loseStorage(cluster, cluster.names));
   await ready(cluster);

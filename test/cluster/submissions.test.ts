@@ -10,7 +10,7 @@ import type { ProblemBody } from "../../src/api/problem.ts";
 import { type Cluster, eventually, type Reply, ready, startCluster } from "./harness.ts";
 import { expectProblem } from "./problems.ts";
 import { taskOf } from "./provers.ts";
-import { raw } from "./raw-request.ts";
+import { rawRequest } from "./raw-request.ts";
 
 const ROUTE = "/api/v1/tasks/merkle";
 const UUID = /^[0-9a-f]{8}-[0-9a-f]{4}-7[0-9a-f]{3}-[89ab][0-9a-f]{3}-[0-9a-f]{12}$/;
@@ -27,7 +27,7 @@ function submit<Body = Record<string, unknown>>(body: unknown): Promise<Reply<Bo
 }
 
 describe("an invalid submission returns 400 with a message that identifies the field", () => {
-  const index = (leaf_index: unknown) => ({ leaves: ["0x1", "0x2"], leaf_index });
+  const index = (leafIndex: unknown) => ({ leaves: ["0x1", "0x2"], leaf_index: leafIndex });
   const second = (leaf: unknown) => ({ leaves: ["0x1", leaf], leaf_index: 0 });
 
   test.each<[string, unknown, string, RegExp]>([
@@ -85,7 +85,7 @@ describe("an invalid submission returns 400 with a message that identifies the f
   });
 
   test("invalid UTF-8", async () => {
-    const reply = await raw(cluster, ROUTE, { method: "POST", body: Uint8Array.of(0x22, 0xff, 0x22) });
+    const reply = await rawRequest(cluster, ROUTE, { method: "POST", body: Uint8Array.of(0x22, 0xff, 0x22) });
     expect(reply.status).toBe(400);
     expect(reply.text).toContain("the body is not valid JSON");
   });
@@ -178,8 +178,8 @@ describe("trees of every shape are accepted with the right root", () => {
     return `0x${(nodes[0] ?? 0n).toString(16).padStart(64, "0")}`;
   }
 
-  async function expectAccepted(leaves: readonly string[], leaf_index: number, root: string): Promise<void> {
-    const { status, body } = await submit({ leaves, leaf_index });
+  async function expectAccepted(leaves: readonly string[], leafIndex: number, root: string): Promise<void> {
+    const { status, body } = await submit({ leaves, leaf_index: leafIndex });
     expect(status).toBe(202);
     const task = await taskOf(cluster, String(body.task_id));
     expect(task.merkle_root).toBe(root);

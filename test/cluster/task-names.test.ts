@@ -19,7 +19,7 @@ beforeAll(async () => {
 afterAll(() => cluster.stop());
 
 const post = async (path: string, body: object) => (await cluster.post(`/api/v1/tasks/${path}`, body)).body;
-const nameOf = async (answer: unknown) => (await client.tasks.get(Object(answer).task_id)).name;
+const nameOf = async (response: unknown) => (await client.tasks.get(Object(response).task_id)).name;
 
 test("every submission route accepts a name, which appears in tasks, lists and pipelines", async () => {
   const long = "😀".repeat(100);
@@ -58,8 +58,8 @@ test.each([7, { first: "a" }, "a".repeat(101)])(
 );
 
 test.each([null, ""])("the name %j is treated as omitted", async (name) => {
-  const answer = await post("block", { input: { name }, name });
-  expect([answer.warnings, await nameOf(answer)]).toEqual([undefined, undefined]);
+  const response = await post("block", { input: { name }, name });
+  expect([response.warnings, await nameOf(response)]).toEqual([undefined, undefined]);
 });
 
 test("a sealed task has no name", async () => {
@@ -67,9 +67,9 @@ test("a sealed task has no name", async () => {
   const request = { input: { n: 5 }, name: "secret.bin" };
   await expect(seal("block", request, { recipient })).rejects.toThrow("can't include the field name");
   const body = await seal("block", { input: request.input }, { recipient });
-  const answer = await post("block/strict", { ...body, name: request.name });
-  expect(answer.warnings).toEqual(["the field name was ignored: sealed tasks can't have a name"]);
-  expect(await nameOf(answer)).toBeUndefined();
+  const response = await post("block/strict", { ...body, name: request.name });
+  expect(response.warnings).toEqual(["the field name was ignored: sealed tasks can't have a name"]);
+  expect(await nameOf(response)).toBeUndefined();
 });
 
 test("a `name` field in a bare input remains part of the input, and a similarly spelled field isn't dropped", async () => {

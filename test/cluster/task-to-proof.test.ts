@@ -7,7 +7,7 @@ import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import type { LeaseOffer } from "../../src/api/workers.ts";
 import type { Proved } from "../../worker-sim/contract/prover.ts";
 import { startSnarkjs } from "../worker-sim/snarkjs.ts";
-import { type Cluster, eventually, healthyAnswer, leaderOf, ready, startCluster } from "./harness.ts";
+import { type Cluster, eventually, healthyResponse, leaderOf, ready, startCluster } from "./harness.ts";
 import { attemptsOf, prove, submitTask, TestProver, taskOf } from "./provers.ts";
 import { prover } from "./shared-prover.ts";
 
@@ -21,11 +21,11 @@ let cluster: Cluster;
 let worker: TestProver;
 /** On a busy machine, a proof can outlast a lease. So the worker sends heartbeats, as a real one does. */
 let heartbeats: NodeJS.Timeout | undefined;
-const lease_ids: string[] = [];
-const sent_heartbeats: Promise<unknown>[] = [];
+const leaseIds: string[] = [];
+const sentHeartbeats: Promise<unknown>[] = [];
 
 /** The task that the first test submits and the later tests use. */
-let task_id: string;
+let taskId: string;
 let offer: LeaseOffer;
 let proved: Proved;
 
@@ -37,7 +37,7 @@ beforeAll(async () => {
 });
 afterAll(async () => {
   clearInterval(heartbeats);
-  await Promise.all(sent_heartbeats).finally(() => cluster.stop());
+  await Promise.all(sentHeartbeats).finally(() => cluster.stop());
 });
 
 describe("from a task to an accepted proof", () => {
@@ -54,9 +54,9 @@ describe("from a task to an accepted proof", () => {
       message: expect.any(String),
       request_id: headers.get("x-request-id"),
     });
-    task_id = String(body.task_id);
-    expect(headers.get("location")).toBe(`/api/v1/tasks/${task_id}`);
-    const task = await taskOf(cluster, task_id);
+    taskId = String(body.task_id);
+    expect(headers.get("location")).toBe(`/api/v1/tasks/${taskId}`);
+    const task = await taskOf(cluster, taskId);
     expect(task).toMatchObject({ success: true, status: "pending", circuit_type: "merkle_proof" });
     expect(task).not.toHaveProperty("proof");
     expect(task).not.toHaveProperty("started_at");
@@ -76,13 +76,13 @@ describe("from a task to an accepted proof", () => {
     const asked = Date.now();
     offer = await worker.takeOne();
     expect(offer).toMatchObject({
-      task_id,
+      task_id: taskId,
       attempt: 1,
       circuit: "merkle",
       input: { leaves: LEAVES, leaf_index: 0, blinding: expect.any(String), context: expect.any(String) },
     });
     expect(Date.parse(offer.expires_at)).toBeGreaterThan(asked + 30_000);
-    expect(await taskOf(cluster, task_id)).toMatchObject({
+    expect(await taskOf(cluster, taskId)).toMatchObject({
       status: "assigned",
       worker_id: "prover-1",
       started_at: expect.any(String),
@@ -93,11 +93,11 @@ describe("from a task to an accepted proof", () => {
       { lease_id: offer.lease_id, directive: "continue", expires_at: expect.any(String) },
     ]);
     expect(beaten.body.missing).toEqual([]);
-    lease_ids.push(offer.lease_id);
-    heartbeats = setInterval(() => sent_heartbeats.push(worker.heartbeat(lease_ids)), 10_000);
+    leaseIds.push(offer.lease_id);
+    heartbeats = setInterval(() => sentHeartbeats.push(worker.heartbeat(leaseIds)), 10_000);
     await eventually(
       "the task is in progress",
-      async () => (await taskOf(cluster, task_id)).status === "in_progress",
+      async () => (await taskOf(cluster, taskId)).status === "in_progress",
     );
   });
 
@@ -105,12 +105,12 @@ describe("from a task to an accepted proof", () => {
     proved = await prove(prover, offer);
     const { status, body } = await worker.complete(offer.lease_id, proved, { duration_ms: 1.4 });
     expect(status).toBe(200);
-    expect(body).toMatchObject({ status: "completed", task_id, leases: [] });
+    expect(body).toMatchObject({ status: "completed", task_id: taskId, leases: [] });
     expect(body).not.toHaveProperty("duplicate");
     expect(body).not.toHaveProperty("accepted_late");
 
-    const answer = await cluster.json(`/api/v1/tasks/${task_id}`);
-    expect(answer.body).toMatchObject({
+    const response = await cluster.json(`/api/v1/tasks/${taskId}`);
+    expect(response.body).toMatchObject({
       status: "completed",
       circuit_type: "merkle_proof",
       proof: proved.proof,
@@ -123,11 +123,11 @@ describe("from a task to an accepted proof", () => {
       attempts_spent: 0,
       completed_at: expect.any(String),
     });
-    expect(answer.text.match(/"status":/g)).toHaveLength(1);
-    const [attempt] = await attemptsOf(cluster, task_id);
+    expect(response.text.match(/"status":/g)).toHaveLength(1);
+    const [attempt] = await attemptsOf(cluster, taskId);
     expect(attempt).toMatchObject({ attempt: 1, worker_id: "prover-1", outcome: "completed", proved_ms: 1 });
     expect(attempt?.verified_ms).toBeGreaterThan(0);
-    const { created_index = 0, ended_index = 0 } = await taskOf(cluster, task_id);
+    const { created_index = 0, ended_index = 0 } = await taskOf(cluster, taskId);
     expect(created_index).toBeGreaterThan(0);
     expect(attempt?.granted_index).toBeGreaterThan(created_index);
     expect(attempt?.granted_index).toBeLessThan(ended_index);
@@ -136,13 +136,13 @@ describe("from a task to an accepted proof", () => {
 
   test("snarkjs itself verifies the published proof with the published key", async () => {
     const { body: circuit } = await cluster.json("/api/v1/circuits/merkle");
-    const { body: published } = await cluster.json(`/api/v1/tasks/${task_id}/proof`);
+    const { body: published } = await cluster.json(`/api/v1/tasks/${taskId}/proof`);
     expect(published).toEqual(proved.proof);
-    const { public_inputs } = await taskOf(cluster, task_id);
+    const { public_inputs } = await taskOf(cluster, taskId);
     expect(await groth16.verify(circuit.verifying_key, public_inputs ?? [], published)).toBe(true);
     const files = await Promise.all(
       ["verification_key", "public", "proof"].map(async (file) => {
-        const reply = await cluster.json<unknown>(`/api/v1/tasks/${task_id}/proof?file=${file}`);
+        const reply = await cluster.json<unknown>(`/api/v1/tasks/${taskId}/proof?file=${file}`);
         expect(reply.headers.get("content-disposition")).toBe(`attachment; filename="${file}.json"`);
         return reply.body;
       }),
@@ -163,7 +163,7 @@ describe("from a task to an accepted proof", () => {
         const own = await cluster.json(`/replicas/${name}/status`);
         return Number(own.body.applied_index) >= Number(status.commit_index);
       });
-      const stale = await cluster.json(`/replicas/${name}/api/v1/tasks/${task_id}?consistency=stale`);
+      const stale = await cluster.json(`/replicas/${name}/api/v1/tasks/${taskId}?consistency=stale`);
       expect(stale.body).toMatchObject({ status: "completed", proof: proved.proof });
       expect(Number(stale.headers.get("x-raft-applied-index"))).toBeGreaterThanOrEqual(
         Number(status.commit_index),
@@ -174,7 +174,7 @@ describe("from a task to an accepted proof", () => {
   test("the health of all three replicas shows the same leader, workers and capacity", async () => {
     const leader = await leaderOf(cluster);
     const healths = await Promise.all(
-      cluster.names.map(async (name) => (await healthyAnswer(cluster, `/replicas/${name}/health`)).body),
+      cluster.names.map(async (name) => (await healthyResponse(cluster, `/replicas/${name}/health`)).body),
     );
     const port = 8090 + cluster.names.indexOf(leader);
     for (const [index, health] of healths.entries()) {
@@ -208,7 +208,7 @@ describe("a repeated completion", () => {
   test("with the same proof succeeds again, marked as a duplicate", async () => {
     const { status, body } = await worker.complete(offer.lease_id, proved);
     expect(status).toBe(200);
-    expect(body).toMatchObject({ status: "completed", task_id, duplicate: true });
+    expect(body).toMatchObject({ status: "completed", task_id: taskId, duplicate: true });
   });
 
   test("with a different proof, valid or not, returns 409 and keeps the first proof", async () => {
@@ -218,21 +218,21 @@ describe("a repeated completion", () => {
       const { status, body } = await worker.complete(offer.lease_id, { ...proved, proof });
       expect([status, body.code]).toEqual([409, "proof-mismatch"]);
     }
-    expect(await taskOf(cluster, task_id)).toMatchObject({ status: "completed", proof: proved.proof });
+    expect(await taskOf(cluster, taskId)).toMatchObject({ status: "completed", proof: proved.proof });
   });
 });
 
 test("a completion with a pull also returns new leases", async () => {
   const first = await submitTask(cluster);
   const lease = await worker.takeOne();
-  lease_ids.push(lease.lease_id);
+  leaseIds.push(lease.lease_id);
   expect(lease.task_id).toBe(first);
   const second = await submitTask(cluster);
   const proved = await prove(prover, lease);
   const next = { max: 2, boot_id: worker.boot_id };
-  const answer = await worker.complete(lease.lease_id, proved, { next });
-  expect(answer.body.leases).toMatchObject([{ task_id: second, attempt: 1 }]);
-  const [{ lease_id = "" } = {}] = answer.body.leases ?? [];
+  const response = await worker.complete(lease.lease_id, proved, { next });
+  expect(response.body.leases).toMatchObject([{ task_id: second, attempt: 1 }]);
+  const [{ lease_id = "" } = {}] = response.body.leases ?? [];
   expect((await worker.release(lease_id)).status).toBe(200);
 });
 
@@ -240,9 +240,9 @@ test("only the worker with the lease receives input and blinding", async () => {
   const { blinding } = offer.input as { blinding: string };
   const [leaf = ""] = LEAVES;
   for (const path of [
-    `/api/v1/tasks/${task_id}`,
-    `/api/v1/tasks/${task_id}/attempts`,
-    `/api/v1/tasks/${task_id}/proof`,
+    `/api/v1/tasks/${taskId}`,
+    `/api/v1/tasks/${taskId}/attempts`,
+    `/api/v1/tasks/${taskId}/proof`,
     "/api/v1/tasks",
     "/api/v1/workers",
     "/events",
@@ -255,7 +255,7 @@ test("only the worker with the lease receives input and blinding", async () => {
     expect(text, path).not.toContain(leaf.slice(2));
   }
   const logged = cluster.logs.join("\n");
-  expect(logged).toContain(`/api/v1/leases/${task_id}.1/complete`);
+  expect(logged).toContain(`/api/v1/leases/${taskId}.1/complete`);
   expect(logged).not.toContain(blinding);
   expect(logged).not.toContain(leaf.slice(2));
 });

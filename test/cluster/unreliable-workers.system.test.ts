@@ -35,10 +35,10 @@ test("every task gets exactly one result, even if workers disappear, send invali
     const { status, body } = await cluster.post("/api/v1/tasks/noop", { data: `${at % TASKS}` });
     return { status, task_id: String(body.task_id) };
   });
-  const answers = await Promise.all(submitted);
-  const task_ids = [...new Set(answers.map(({ task_id }) => task_id))];
-  expect(task_ids).toHaveLength(TASKS);
-  expect(answers.filter(({ status }) => status === 202)).toHaveLength(TASKS);
+  const responses = await Promise.all(submitted);
+  const taskIds = [...new Set(responses.map(({ task_id }) => task_id))];
+  expect(taskIds).toHaveLength(TASKS);
+  expect(responses.filter(({ status }) => status === 202)).toHaveLength(TASKS);
 
   const vanisher = await worker("vanisher", 10);
   const lost = await vanisher.take(10);
@@ -73,14 +73,12 @@ test("every task gets exactly one result, even if workers disappear, send invali
     holds = body.leases ?? [];
   }
 
-  const tasks = await Promise.all(task_ids.map((task_id) => taskOf(cluster, task_id)));
+  const tasks = await Promise.all(taskIds.map((taskId) => taskOf(cluster, taskId)));
   expect(tasks.map(({ status }) => status)).toEqual(tasks.map(() => "completed"));
   const histories = new Map(
-    await Promise.all(
-      task_ids.map(async (task_id) => [task_id, await attemptsOf(cluster, task_id)] as const),
-    ),
+    await Promise.all(taskIds.map(async (taskId) => [taskId, await attemptsOf(cluster, taskId)] as const)),
   );
-  const outcomes = (task_id: string) => histories.get(task_id)?.map(({ outcome }) => outcome);
+  const outcomes = (taskId: string) => histories.get(taskId)?.map(({ outcome }) => outcome);
   for (const { task_id } of lost) expect(outcomes(task_id)).toEqual(["worker-lost", "completed"]);
   for (const { task_id } of lied) expect(outcomes(task_id)).toEqual(["proof-invalid", "completed"]);
   for (const { task_id } of late) {

@@ -4,40 +4,43 @@
  */
 import { expect, test } from "vitest";
 import { createClient } from "../../src/client/index.ts";
-import { ownCluster } from "./harness.ts";
+import { startClusterForTest } from "./harness.ts";
 
 /** A realistic bad string: Python decodes a Latin-1 byte in a file name as a lone surrogate. */
 const GIVEN = "caf\udce9 \0 😀";
 const SHOWN = "caf\ufffd \ufffd 😀";
 
 test("errors, notes and names are returned as valid Unicode without NUL, but stored verbatim", async (context) => {
-  const { url } = await ownCluster(context, { variables: { MACHINE_FAULT_WAIT_MS: "3600000" } });
+  const { url } = await startClusterForTest(context, { variables: { MACHINE_FAULT_WAIT_MS: "3600000" } });
   const { circuits, tasks, workers } = createClient({ url });
   await circuits.put("block", { system: "external" });
   const { vk_hash } = await circuits.get("block");
-  const [worker_id, boot_id] = ["gpu", "boot"];
+  const [workerId, bootId] = ["gpu", "boot"];
   await workers.register({
-    worker_id,
-    boot_id,
+    worker_id: workerId,
+    boot_id: bootId,
     max_concurrent_tasks: 1,
     circuits: [{ name: "block", vk_hash }],
     capabilities: ["files", "phases"],
     problems: [{ circuit: "other", reason: GIVEN }],
   });
   const { task_id } = await tasks.submit("block", { input: { text: GIVEN }, name: GIVEN });
-  const pull = async () => (await workers.pull(worker_id, { boot_id, max: 1, wait: 20 }))[0];
+  const pull = async () => (await workers.pull(workerId, { boot_id: bootId, max: 1, wait: 20 }))[0];
   const lease = await pull();
-  const lease_id = String(lease?.lease_id);
+  const leaseId = String(lease?.lease_id);
   expect(lease?.input).toEqual({ text: GIVEN });
 
-  await workers.heartbeat(worker_id, { boot_id, leases: [{ lease_id, phase: "fetching", note: GIVEN }] });
+  await workers.heartbeat(workerId, {
+    boot_id: bootId,
+    leases: [{ lease_id: leaseId, phase: "fetching", note: GIVEN }],
+  });
   const waiting = (await tasks.get(task_id)).waiting?.reason;
-  const failure = { worker_id, error_code: "exit-71", message: GIVEN };
+  const failure = { worker_id: workerId, error_code: "exit-71", message: GIVEN };
   // After two machine failures, the overview reports that the circuit is waiting for a repair.
-  const of_machine = { ...failure, retryable: true, cause: "machine" } as const;
-  await workers.fail(lease_id, of_machine);
-  await workers.fail(String((await pull())?.lease_id), of_machine);
-  const worker = await workers.get(worker_id);
+  const ofMachine = { ...failure, retryable: true, cause: "machine" } as const;
+  await workers.fail(leaseId, ofMachine);
+  await workers.fail(String((await pull())?.lease_id), ofMachine);
+  const worker = await workers.get(workerId);
   const overview = await (await fetch(`${url}/api/v1/overview`)).text();
   await workers.fail(String((await pull())?.lease_id), { ...failure, retryable: false });
   const [task, pipeline] = [await tasks.get(task_id), await tasks.pipeline(task_id)];

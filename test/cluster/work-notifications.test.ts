@@ -8,7 +8,7 @@ import type { Duplex } from "node:stream";
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from "vitest";
 import { createClient, type WorkHints } from "../../src/client/index.ts";
 import { circuitsOf } from "../../src/proofs/index.ts";
-import { type Cluster, eventually, leaderOf, ready, settled, startCluster } from "./harness.ts";
+import { type Cluster, eventually, leaderOf, ready, waitUntilApplied, startCluster } from "./harness.ts";
 import { TestProver, taskOf } from "./provers.ts";
 
 const LEASE_MS = 1_500;
@@ -205,7 +205,7 @@ describe("a prover that disappeared without closing its sockets while the cluste
       const before = cluster.logs.length;
       await submit();
       await submit();
-      await settled(cluster);
+      await waitUntilApplied(cluster);
       expect(cluster.logs.slice(before).filter((line) => line.includes("stopping this instance"))).toEqual(
         [],
       );
@@ -223,15 +223,15 @@ describe("a prover that disappeared without closing its sockets while the cluste
 describe("a notification socket is refused", () => {
   test("without an upgrade, for an unknown worker and for a replaced process", async () => {
     await worker("known");
-    const path = (id: string, boot_id: string) => `/api/v1/workers/${id}/hints?boot_id=${boot_id}`;
+    const path = (id: string, bootId: string) => `/api/v1/workers/${id}/hints?boot_id=${bootId}`;
     const plain = await cluster.json(path("known", "boot-1"));
     expect([plain.status, plain.body.code]).toEqual([426, "upgrade-required"]);
     const ending = new AbortController();
-    for (const [id, boot_id] of [
+    for (const [id, bootId] of [
       ["unknown", "boot-1"],
       ["known", "boot-0"],
     ] as const) {
-      const hints = createClient({ url: cluster.url }).workers.hints(id, boot_id, ending.signal);
+      const hints = createClient({ url: cluster.url }).workers.hints(id, bootId, ending.signal);
       await hints.news();
       expect(hints.open).toBe(false);
     }

@@ -4,7 +4,7 @@
  */
 import { describe, expect, test } from "vitest";
 import { createClient } from "../../src/client/index.ts";
-import { type Cluster, eventually, leaderOf, ownCluster } from "./harness.ts";
+import { type Cluster, eventually, leaderOf, startClusterForTest } from "./harness.ts";
 import { attemptsOf, prove, submitTask, TestProver, taskOf } from "./provers.ts";
 import { prover } from "./shared-prover.ts";
 
@@ -30,13 +30,13 @@ function stateOf(made: TestProver, state: string): Promise<boolean> {
 /** Sends heartbeats until `condition` holds. */
 async function beatUntil(
   made: TestProver,
-  lease_ids: readonly string[],
+  leaseIds: readonly string[],
   condition: () => Promise<boolean>,
 ): Promise<void> {
   await eventually(
     "what the heartbeats wait for",
     async () => {
-      const { status } = await made.heartbeat(lease_ids);
+      const { status } = await made.heartbeat(leaseIds);
       expect(status).toBe(200);
       return condition();
     },
@@ -46,8 +46,8 @@ async function beatUntil(
 
 // This test takes longest, so it starts first.
 test.concurrent("a new leader gives every worker two full periods before it declares one dead", async (context) => {
-  const cluster = await ownCluster(context, SUSPECT_OPTIONS);
-  const task_id = await submitTask(cluster);
+  const cluster = await startClusterForTest(context, SUSPECT_OPTIONS);
+  const taskId = await submitTask(cluster);
   const orphan = await worker(cluster, "orphan");
   await orphan.takeOne();
   await stateOf(orphan, "suspect");
@@ -56,25 +56,25 @@ test.concurrent("a new leader gives every worker two full periods before it decl
   await cluster.fault(leader, "stop");
   await stateOf(orphan, "dead");
   expect(Date.now() - stopping).toBeGreaterThanOrEqual(2 * SUSPECT_MS);
-  expect(await attemptsOf(cluster, task_id)).toMatchObject([{ outcome: "worker-lost" }]);
+  expect(await attemptsOf(cluster, taskId)).toMatchObject([{ outcome: "worker-lost" }]);
 });
 
 describe.concurrent("a worker that stops sending heartbeats", () => {
   test("is suspect after one lease period and dead after two, and its lease doesn't count as an attempt", async (context) => {
-    const cluster = await ownCluster(context, SUSPECT_OPTIONS);
-    const task_id = await submitTask(cluster);
+    const cluster = await startClusterForTest(context, SUSPECT_OPTIONS);
+    const taskId = await submitTask(cluster);
     const silent = await worker(cluster, "silent");
     const heard = Date.now();
     await silent.takeOne();
     await stateOf(silent, "suspect");
     expect(Date.now() - heard).toBeGreaterThanOrEqual(SUSPECT_MS);
-    expect(await taskOf(cluster, task_id)).toMatchObject({ status: "assigned" });
+    expect(await taskOf(cluster, taskId)).toMatchObject({ status: "assigned" });
 
     await stateOf(silent, "dead");
     expect(Date.now() - heard).toBeGreaterThanOrEqual(2 * SUSPECT_MS);
     expect((await silent.view()).body.leases).toEqual([]);
-    expect(await taskOf(cluster, task_id)).toMatchObject({ status: "pending", attempts_spent: 0, losses: 1 });
-    expect(await attemptsOf(cluster, task_id)).toMatchObject([{ outcome: "worker-lost" }]);
+    expect(await taskOf(cluster, taskId)).toMatchObject({ status: "pending", attempts_spent: 0, losses: 1 });
+    expect(await attemptsOf(cluster, taskId)).toMatchObject([{ outcome: "worker-lost" }]);
     for (const name of cluster.names) {
       await eventually(`${name} shows the dead worker`, async () => {
         const { body } = await cluster.json<{ workers: object; capacity: object }>(
@@ -91,12 +91,12 @@ describe.concurrent("a worker that stops sending heartbeats", () => {
     expect((await silent.heartbeat()).body.code).toBe("worker-unknown");
 
     expect((await silent.register()).status).toBe(200);
-    expect(await silent.takeOne()).toMatchObject({ task_id, attempt: 2 });
+    expect(await silent.takeOne()).toMatchObject({ task_id: taskId, attempt: 2 });
     expect(await silent.remove()).toBe(204);
   });
 
   test("is active again with its next heartbeat if it is only suspect", async (context) => {
-    const cluster = await ownCluster(context, SUSPECT_OPTIONS);
+    const cluster = await startClusterForTest(context, SUSPECT_OPTIONS);
     const quiet = await worker(cluster, "quiet");
     await stateOf(quiet, "suspect");
     expect((await quiet.heartbeat()).status).toBe(200);
@@ -105,7 +105,7 @@ describe.concurrent("a worker that stops sending heartbeats", () => {
   });
 
   test("is not declared dead during a pull that asks to wait for many periods", async (context) => {
-    const cluster = await ownCluster(context, OPTIONS);
+    const cluster = await startClusterForTest(context, OPTIONS);
     const waiting = await worker(cluster, "waiting");
     for (const _ of [1, 2, 3]) expect((await waiting.pull(1, 20)).status).toBe(204);
     expect(await waiting.remove()).toBe(204);
@@ -113,60 +113,66 @@ describe.concurrent("a worker that stops sending heartbeats", () => {
 });
 
 test.concurrent("a worker keeps a lease as long as its heartbeats list it", async (context) => {
-  const cluster = await ownCluster(context, OPTIONS);
-  const task_id = await submitTask(cluster);
+  const cluster = await startClusterForTest(context, OPTIONS);
+  const taskId = await submitTask(cluster);
   const steady = await worker(cluster, "steady");
   const { lease_id } = await steady.takeOne();
   const began = Date.now();
   await beatUntil(steady, [lease_id], async () => Date.now() - began > 3 * LEASE_MS);
   expect((await steady.heartbeat([lease_id])).body.leases).toMatchObject([{ directive: "continue" }]);
-  expect(await taskOf(cluster, task_id)).toMatchObject({ status: "in_progress", worker_id: "steady" });
+  expect(await taskOf(cluster, taskId)).toMatchObject({ status: "in_progress", worker_id: "steady" });
   expect(await steady.remove()).toBe(204);
 });
 
 test.concurrent("a lease that is missing from heartbeats expires after one period, without counting as an attempt", async (context) => {
-  const cluster = await ownCluster(context, OPTIONS);
-  const task_id = await submitTask(cluster);
+  const cluster = await startClusterForTest(context, OPTIONS);
+  const taskId = await submitTask(cluster);
   const forgetful = await worker(cluster, "forgetful");
   await forgetful.takeOne();
-  await beatUntil(forgetful, [], async () => (await taskOf(cluster, task_id)).status === "pending");
-  expect(await taskOf(cluster, task_id)).toMatchObject({ attempts_spent: 0, losses: 1 });
-  expect(await attemptsOf(cluster, task_id)).toMatchObject([{ outcome: "missing" }]);
+  await beatUntil(forgetful, [], async () => (await taskOf(cluster, taskId)).status === "pending");
+  expect(await taskOf(cluster, taskId)).toMatchObject({ attempts_spent: 0, losses: 1 });
+  expect(await attemptsOf(cluster, taskId)).toMatchObject([{ outcome: "missing" }]);
   expect(await forgetful.remove()).toBe(204);
 });
 
 test.concurrent("a lease that exceeds max_runtime_ms times out and counts as an attempt, despite heartbeats", async (context) => {
-  const cluster = await ownCluster(context, OPTIONS);
-  const task_id = await submitTask(cluster, { max_runtime_ms: 300, max_attempts: 1 });
+  const cluster = await startClusterForTest(context, OPTIONS);
+  const taskId = await submitTask(cluster, { max_runtime_ms: 300, max_attempts: 1 });
   const slow = await worker(cluster, "slow");
   const { lease_id, max_runtime_ms } = await slow.takeOne();
   expect(max_runtime_ms).toBe(300);
-  await beatUntil(slow, [lease_id], async () => (await taskOf(cluster, task_id)).status === "failed");
-  expect(await attemptsOf(cluster, task_id)).toMatchObject([{ outcome: "timed-out" }]);
+  await beatUntil(slow, [lease_id], async () => (await taskOf(cluster, taskId)).status === "failed");
+  expect(await attemptsOf(cluster, taskId)).toMatchObject([{ outcome: "timed-out" }]);
   expect((await slow.heartbeat([lease_id])).body.leases).toEqual([{ lease_id, directive: "lost" }]);
   expect(await slow.remove()).toBe(204);
 });
 
 test.concurrent("a timeout counts as an attempt, even if a 0.6.0 pool blames the machine", async (context) => {
-  const cluster = await ownCluster(context, { variables: { LEASE_MS: "600000", REPLICAS: "1" } });
+  const cluster = await startClusterForTest(context, { variables: { LEASE_MS: "600000", REPLICAS: "1" } });
   const words = "The time limit was reached. cudaMalloc failed: out of memory, continuing on the CPU";
-  for (const [worker_id, error_code, message, attempts_spent] of [
+  for (const [workerId, errorCode, message, attemptsSpent] of [
     ["check", "check-failed", words, 1],
     ["plain", "timed-out", words, 1],
     ["sealed", "timed-out", "The task is sealed, so the reason is withheld.", 1],
     ["no-pool", "timed-out", "this GPU is throttled", 0],
   ] as const) {
-    const task_id = await submitTask(cluster, { max_attempts: 1 });
-    const { lease_id } = await (await worker(cluster, worker_id)).takeOne();
-    const report = { worker_id, error_code, message, cause: "machine", lacks: "memory" } as const;
+    const taskId = await submitTask(cluster, { max_attempts: 1 });
+    const { lease_id } = await (await worker(cluster, workerId)).takeOne();
+    const report = {
+      worker_id: workerId,
+      error_code: errorCode,
+      message,
+      cause: "machine",
+      lacks: "memory",
+    } as const;
     await createClient({ url: cluster.url }).workers.fail(lease_id, report);
-    expect(await taskOf(cluster, task_id), worker_id).toMatchObject({ attempts_spent });
+    expect(await taskOf(cluster, taskId), workerId).toMatchObject({ attempts_spent: attemptsSpent });
   }
 });
 
 test.concurrent("a valid late proof is accepted, and the worker with the new lease is told to stop", async (context) => {
-  const cluster = await ownCluster(context, OPTIONS);
-  const task_id = await submitTask(cluster);
+  const cluster = await startClusterForTest(context, OPTIONS);
+  const taskId = await submitTask(cluster);
   const late = await worker(cluster, "late");
   const lease = await late.takeOne();
   const proved = await prove(prover, lease);
@@ -174,12 +180,12 @@ test.concurrent("a valid late proof is accepted, and the worker with the new lea
 
   const successor = await worker(cluster, "successor");
   const taken = await successor.takeOne();
-  expect(taken).toMatchObject({ task_id, attempt: 2 });
+  expect(taken).toMatchObject({ task_id: taskId, attempt: 2 });
   const { status, body } = await late.complete(lease.lease_id, proved);
   expect(status).toBe(200);
-  expect(body).toMatchObject({ status: "completed", task_id, accepted_late: true });
-  expect(await taskOf(cluster, task_id)).toMatchObject({ status: "completed", worker_id: "late" });
-  expect(await attemptsOf(cluster, task_id)).toMatchObject([
+  expect(body).toMatchObject({ status: "completed", task_id: taskId, accepted_late: true });
+  expect(await taskOf(cluster, taskId)).toMatchObject({ status: "completed", worker_id: "late" });
+  expect(await attemptsOf(cluster, taskId)).toMatchObject([
     { attempt: 1, worker_id: "late", outcome: "completed" },
     { attempt: 2, worker_id: "successor", outcome: "superseded" },
   ]);

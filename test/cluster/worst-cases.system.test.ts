@@ -3,9 +3,9 @@
  * `npm run trial -- worst-cases` runs the full set.
  */
 import { expect, test } from "vitest";
-import { survive } from "./worst-cases.ts";
+import { runWorstCases } from "./worst-cases.ts";
 
 test("the cluster can still commit and restart after the largest events, operations and errors", async () => {
   const types = ["append-event", "put-operation", "fail-lease"] as const;
-  expect((await survive(types)).map(({ type }) => type)).toEqual(types);
+  expect((await runWorstCases(types)).map(({ type }) => type)).toEqual(types);
 }, 300_000);

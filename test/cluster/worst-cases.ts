@@ -15,7 +15,7 @@ import type { Command } from "../../src/state-machine/commands.ts";
 import { PARTS_MAX } from "../../src/state-machine/file-records.ts";
 import { sha256Of } from "../files/support.ts";
 import { startMemoryBucket } from "../support/memory-bucket.ts";
-import { entryOf } from "../support/tokens.ts";
+import { tokenEntryOf } from "../support/tokens.ts";
 import { untilReady } from "../support/troika.ts";
 import { startWorkerd, type Workerd } from "../support/workerd.ts";
 import { longHistory } from "./long-history.ts";
@@ -35,7 +35,7 @@ const VARIABLES = {
   LEASE_MS: "3000",
   FILE_PART_KIB: "1",
   FILE_HOLD_MS: "20000",
-  TROIKA_TOKENS: JSON.stringify([entryOf(OPERATOR, "operator")]),
+  TROIKA_TOKENS: JSON.stringify([tokenEntryOf(OPERATOR, "operator")]),
 };
 const AUTHORIZED = { authorization: `Bearer ${OPERATOR}` };
 const REPLICAS = ["coordinator-1", "coordinator-2", "coordinator-3"];
@@ -50,7 +50,7 @@ const name = (prefix: string, nth: number): string => `${prefix}-${nth}-`.padEnd
 const TAGS = Array.from({ length: 16 }, () => wide(64));
 const MIB = 1_048_576;
 
-interface Answer {
+interface Reply {
   readonly status: number;
   /** The fields that the scenarios read. Error responses have none of them. */
   readonly body: {
@@ -77,7 +77,7 @@ class Client {
     path: string,
     body?: unknown,
     headers: Record<string, string> = {},
-  ): Promise<Answer> {
+  ): Promise<Reply> {
     const response = await fetch(`${this.#url}${path}`, {
       method,
       headers: { ...AUTHORIZED, ...headers },
@@ -95,7 +95,7 @@ class Client {
     return { status, body: text === "" ? {} : JSON.parse(text) };
   }
 
-  post(path: string, body: unknown, headers?: Record<string, string>): Promise<Answer> {
+  post(path: string, body: unknown, headers?: Record<string, string>): Promise<Reply> {
     return this.send("POST", path, body, headers);
   }
 }
@@ -173,10 +173,10 @@ async function openedFile(client: Client, content: string, bytes = PARTS_MAX * 1
 
 async function checkedFile(client: Client): Promise<string> {
   const content = `file ${unique++}`;
-  const file_id = await openedFile(client, content, content.length);
-  await client.send("PUT", `/api/v1/files/${file_id}/parts/0`, content);
-  await client.post(`/api/v1/files/${file_id}/complete`, "");
-  return file_id;
+  const fileId = await openedFile(client, content, content.length);
+  await client.send("PUT", `/api/v1/files/${fileId}/parts/0`, content);
+  await client.post(`/api/v1/files/${fileId}/complete`, "");
+  return fileId;
 }
 
 type Send = (client: Client, nth: number) => Promise<unknown>;
@@ -186,7 +186,7 @@ const tokenName = (nth: number): string => name("token", nth).slice(0, 64);
 /**
  * Creates a maximum-size token. The token table soon fills up, but rejected commands go through the log too.
  */
-function putToken(client: Client, nth: number, more = {}): Promise<Answer> {
+function putToken(client: Client, nth: number, more = {}): Promise<Reply> {
   const circuits = Array.from({ length: 32 }, (_, at) => name("circuit", at));
   const sha256 = sha256Of(Buffer.from(crypto.randomUUID()));
   return client.send("PUT", `/api/v1/tokens/${tokenName(nth)}`, {
@@ -209,18 +209,18 @@ export const WORST_CASES: Readonly<Record<Command["type"], Send>> = {
   "submit-batch": submittedMany,
   "cancel-task": async (client) => client.post(`/api/v1/tasks/${await submitted(client)}/cancel`, {}),
   "retry-task": async (client) => {
-    const task_id = await submitted(client);
-    await client.post(`/api/v1/tasks/${task_id}/cancel`, {});
-    await client.post(`/api/v1/tasks/${task_id}/retry`, {});
+    const taskId = await submitted(client);
+    await client.post(`/api/v1/tasks/${taskId}/cancel`, {});
+    await client.post(`/api/v1/tasks/${taskId}/retry`, {});
   },
   "change-tasks": async (client) => {
     await submittedMany(client);
     await client.post("/api/v1/tasks/bulk", { action: "cancel", filter: { circuit: "noop" } });
   },
   "delete-task": async (client) => {
-    const task_id = await submitted(client);
-    await client.post(`/api/v1/tasks/${task_id}/cancel`, {});
-    await client.send("DELETE", `/api/v1/tasks/${task_id}`);
+    const taskId = await submitted(client);
+    await client.post(`/api/v1/tasks/${taskId}/cancel`, {});
+    await client.send("DELETE", `/api/v1/tasks/${taskId}`);
   },
   "purge-copies": async (client) => {
     await submittedMany(client);
@@ -311,8 +311,8 @@ export const WORST_CASES: Readonly<Record<Command["type"], Send>> = {
   },
   "open-file": (client) => openedFile(client, `${unique++}`),
   "put-file-part": async (client, nth) => {
-    const file_id = await openedFile(client, `parts ${nth}`);
-    await client.send("PUT", `/api/v1/files/${file_id}/parts/${PARTS_MAX - 1}`, "p".repeat(1_024));
+    const fileId = await openedFile(client, `parts ${nth}`);
+    await client.send("PUT", `/api/v1/files/${fileId}/parts/${PARTS_MAX - 1}`, "p".repeat(1_024));
   },
   "check-file": checkedFile,
   "delete-file": async (client) => {
@@ -360,8 +360,8 @@ export const WORST_CASES: Readonly<Record<Command["type"], Send>> = {
   "expire-tokens": (client, nth) =>
     putToken(client, nth, { expires: new Date(Date.now() + COMMITTED_WITHIN_MS).toISOString() }),
   "report-backup": async (client) => {
-    const folder_id = crypto.randomUUID();
-    await client.post("/api/v1/cluster/backups", { folder_id, lacking_files: 2 ** 53 - 1 });
+    const directoryId = crypto.randomUUID();
+    await client.post("/api/v1/cluster/backups", { folder_id: directoryId, lacking_files: 2 ** 53 - 1 });
     await submitted(client);
   },
   // The cluster isn't empty, so the first line of each import is committed and then rejected.
@@ -449,7 +449,7 @@ async function isNearlyFull({ url }: Workerd): Promise<boolean> {
   );
 }
 
-export interface Survived {
+export interface WorstCaseResult {
   readonly type: string;
   readonly requests: number;
   readonly committed_ms: number;
@@ -459,14 +459,14 @@ export interface Survived {
 /**
  * Runs the given cases, restarting the cluster after each one. Throws if the cluster doesn't survive a case.
  */
-export async function survive(
+export async function runWorstCases(
   types: readonly (keyof typeof WORST_CASES)[],
-  report: (survived: Survived) => void = () => {},
-): Promise<readonly Survived[]> {
+  report: (survived: WorstCaseResult) => void = () => {},
+): Promise<readonly WorstCaseResult[]> {
   const bucket = await startMemoryBucket();
   const variables = { ...VARIABLES, ...bucket.variables };
   let workerd = await startWorkerd(variables, [], LIMITED, HEAP);
-  const all: Survived[] = [];
+  const all: WorstCaseResult[] = [];
   try {
     await untilReady(workerd.url);
     for (const type of types) {
@@ -477,11 +477,16 @@ export async function survive(
       }
       const client = new Client(workerd.url);
       const requests = await repeat(client, WORST_CASES[type]);
-      const committed_ms = await committed(workerd);
+      const committedMs = await committed(workerd);
       await workerd.kill();
       await workerd.start();
-      const committed_after_start_ms = await committed(workerd);
-      const survived = { type, requests, committed_ms, committed_after_start_ms };
+      const committedAfterStartMs = await committed(workerd);
+      const survived = {
+        type,
+        requests,
+        committed_ms: committedMs,
+        committed_after_start_ms: committedAfterStartMs,
+      };
       const failed = workerd.logs.find((line) => /stopping this instance|SQLITE|heap limit/.test(line));
       if (failed !== undefined) throw new Error(`${type}: a replica failed: ${failed.slice(0, 500)}`);
       report(survived);
@@ -506,7 +511,7 @@ if (import.meta.url === pathToFileURL(process.argv[1] ?? "").href) {
   if (given.some((type) => !all.includes(type))) throw new Error(`there are ${all.join(", ")}`);
   const types = known.filter((type) => given.includes(type));
   if (types.length > 0)
-    await survive(types, ({ type, requests, committed_ms, committed_after_start_ms }) => {
+    await runWorstCases(types, ({ type, requests, committed_ms, committed_after_start_ms }) => {
       console.log(
         `${type.padEnd(18)} ${String(requests).padStart(6)} requests; an ordinary write took ${Math.round(committed_ms)} ms, and ${Math.round(committed_after_start_ms)} ms from the start of all replicas`,
       );

@@ -47,7 +47,9 @@ async function run(
   }
 }
 
-const found = process.argv.slice(2).map((folder) => vectorsIn(resolve(process.env.INIT_CWD ?? ".", folder)));
+const found = process.argv
+  .slice(2)
+  .map((directory) => vectorsIn(resolve(process.env.INIT_CWD ?? ".", directory)));
 const [vectors, unused] = [found.flatMap((one) => one.vectors), found.flatMap((one) => one.unused)];
 if (found.length === 0 || found.some((one) => one.vectors.length === 0)) {
   console.error(
@@ -64,7 +66,7 @@ try {
   await ready(cluster);
   const client = createClient({ url: cluster.url });
   const term = async (): Promise<number> => (await client.cluster.get()).term ?? Number.NaN;
-  const first_term = await term();
+  const firstTerm = await term();
   let wrong = 0;
   for (const [i, vector] of vectors.entries()) {
     const [outcome, reason] = await run(client, `vector-${i}`, vector);
@@ -74,7 +76,7 @@ try {
   }
   for (const file of unused) console.log(`-- not a vector of a supported system: ${file}`);
   console.log(`${vectors.length - wrong} of ${vectors.length} vectors gave the expected result.`);
-  const elections = (await term()) - first_term;
+  const elections = (await term()) - firstTerm;
   console.log(`Elections meanwhile: ${elections}.`);
   process.exitCode = wrong === 0 && elections === 0 ? 0 : 1;
 } finally {

@@ -46,8 +46,10 @@ function systemOfKey(key: Fields | string): string {
  * If none works, the vector fails.
  */
 function fittingHash(definition: Fields, output: ProverOutput): string | undefined {
-  return COMMITMENT_HASHES.find((commitment_hash) => {
-    const verify = registeredVerifier(circuitDefinition.parse({ ...definition, commitment_hash }));
+  return COMMITMENT_HASHES.find((commitmentHash) => {
+    const verify = registeredVerifier(
+      circuitDefinition.parse({ ...definition, commitment_hash: commitmentHash }),
+    );
     return verify(output, output).valid;
   });
 }
@@ -63,14 +65,14 @@ function circuit(name: string, key: Fields | string, made?: Fields): Vector {
   const count = Number(stored.nPublic);
   const definition = { system, verifying_key: key, signals: count === 0 ? [] : [{ name: "signals", count }] };
   const output = made && systemNamed(system)?.output.parse(made);
-  const commitment_hash =
+  const commitmentHash =
     made?.commitment_hash ??
     (output && dialect?.hasCommitments(stored) ? fittingHash(definition, output) : undefined);
   const ofProof = /older-transcript|invalid/.test(name) ? "proof refused" : "verified";
   return {
     name,
     expected: name.includes("forgeable") ? "key refused" : made === undefined ? "registered" : ofProof,
-    definition: { ...definition, commitment_hash },
+    definition: { ...definition, commitment_hash: commitmentHash },
     output,
   };
 }
@@ -97,8 +99,8 @@ function program(name: string, made: Fields, expected: Outcome): Vector {
  * inputs.
  */
 function noirProgram(name: string, made: Fields): Vector {
-  const public_inputs = (made.public_inputs as readonly string[]).map((word) => BigInt(word).toString());
-  const returned = { kind: "array", length: public_inputs.length, type: { kind: "field" } };
+  const publicInputs = (made.public_inputs as readonly string[]).map((word) => BigInt(word).toString());
+  const returned = { kind: "array", length: publicInputs.length, type: { kind: "field" } };
   const abi = made.abi ?? { parameters: [], return_type: { abi_type: returned, visibility: "public" } };
   const version = String(made.bb);
   const ofProof = version.includes("-rc") ? "proof refused" : "verified";
@@ -107,7 +109,7 @@ function noirProgram(name: string, made: Fields): Vector {
     expected: version.startsWith(`${BB_FORMAT}.`) ? ofProof : "key refused",
     definition: { system: "noir", bb: BB_FORMAT, target: made.verifier_target, verifying_key: made.vk, abi },
     input: made.input,
-    output: { proof: { proof: made.proof }, public_inputs },
+    output: { proof: { proof: made.proof }, public_inputs: publicInputs },
   };
 }
 
@@ -136,8 +138,8 @@ export function vectorsIn(root: string): {
       });
     }
     const withNeighbours = (key: Fields | string): Vector[] => {
-      const [proof, public_inputs] = [beside(file, /proof/), beside(file, /public|\.inputs\./)];
-      return [circuit(file, key, proof === undefined ? undefined : { proof, public_inputs })];
+      const [proof, publicInputs] = [beside(file, /proof/), beside(file, /public|\.inputs\./)];
+      return [circuit(file, key, proof === undefined ? undefined : { proof, public_inputs: publicInputs })];
     };
     if (typeof content === "string" && file.endsWith("vk.bin")) return withNeighbours(content);
     if (!isObject(content)) return [];

@@ -1,8 +1,8 @@
 import { expect, test } from "vitest";
 import { curl } from "../../src/dashboard/model/curl.ts";
-import { type Drill, drillSteps, provingSentence } from "../../src/dashboard/model/drill.ts";
+import { type Drill, drillSteps, provingSummary } from "../../src/dashboard/model/drill.ts";
 import { memberCommands } from "../../src/dashboard/model/member-commands.ts";
-import { faultSentence, lagOf, logParts, replicaState } from "../../src/dashboard/model/replica.ts";
+import { describeFaults, lagOf, logParts, replicaState } from "../../src/dashboard/model/replica.ts";
 import { leaderOf } from "../../src/dashboard/model/verdict.ts";
 import { absent, overviewOf, replica } from "./overviews.ts";
 
@@ -28,10 +28,10 @@ test("the steps of a drill are in the order in which they were observed", () => 
 });
 
 test("a drill counts in-progress proofs only once the new leader has accepted them", () => {
-  expect(provingSentence(begun)).toBeUndefined();
+  expect(provingSummary(begun)).toBeUndefined();
   const proving = new Set(["a", "b"]);
   const after = (...accepted: readonly string[]) =>
-    provingSentence({ ...begun, proving, accepted: new Set(accepted) });
+    provingSummary({ ...begun, proving, accepted: new Set(accepted) });
   expect(after("other")).toBe("2 proofs were in progress. The new leader has accepted 0 so far.");
   expect(after("a")).toBe("2 proofs were in progress. The new leader has accepted 1 so far.");
   expect(after("a", "b", "other")).toBe("2 proofs were in progress. The new leader has accepted both.");
@@ -62,11 +62,11 @@ test("describes a replica's state and its injected faults", () => {
   expect(replicaState(absent(1, "replica-unreachable"), all)).toBe("unreachable");
   expect(replicaState(replica(1, { role: "candidate" }), all)).toBe("candidate");
   const fault = { isolated: false, delay_ms: 0, drop_rate: 0 };
-  expect(faultSentence(replica(1, { fault }))).toBeUndefined();
-  expect(faultSentence(replica(1, { fault: { ...fault, delay_ms: 200, drop_rate: 0.1 } }))).toBe(
+  expect(describeFaults(replica(1, { fault }))).toBeUndefined();
+  expect(describeFaults(replica(1, { fault: { ...fault, delay_ms: 200, drop_rate: 0.1 } }))).toBe(
     "Messages take 200 ms longer, 10% of messages are dropped",
   );
-  expect(faultSentence(replica(1, { fault: { ...fault, isolated: true } }))).toBe(
+  expect(describeFaults(replica(1, { fault: { ...fault, isolated: true } }))).toBe(
     "Cut off from the other replicas",
   );
 });

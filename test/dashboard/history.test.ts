@@ -2,12 +2,12 @@ import { expect, test } from "vitest";
 import type { CircuitHistory, History } from "../../src/api/history.ts";
 import { detailOf, failureGroups } from "../../src/dashboard/model/attention.ts";
 import {
-  boundWords,
-  inSteps,
+  formatQuantile,
+  downsample,
   overall,
   quantile,
   quantiles,
-  together,
+  sumWork,
 } from "../../src/dashboard/model/history.ts";
 
 const bounds = [100, 1_000];
@@ -37,7 +37,7 @@ const history: History = {
 };
 
 test("downsampling preserves the totals, and aligns steps to round times", () => {
-  const { times, circuits } = inSteps(history, 300);
+  const { times, circuits } = downsample(history, 300);
   expect(times).toEqual([300, 600]);
   expect(circuits.map(({ completed }) => completed)).toEqual([
     [1, 9],
@@ -48,7 +48,7 @@ test("downsampling preserves the totals, and aligns steps to round times", () =>
 });
 
 test("circuits are summed, even if some of their columns are empty", () => {
-  const { completed, failed, waiting } = together(history.circuits, bounds);
+  const { completed, failed, waiting } = sumWork(history.circuits, bounds);
   expect(completed).toEqual([1, 2, 8, 4]);
   expect(failed).toEqual([0, 1, 0, 1]);
   expect(waiting).toEqual([[1, 2, 0, 0], [], [0, 0, 0, 4]]);
@@ -63,7 +63,7 @@ test("a quantile is the upper bound of its histogram bucket", () => {
 });
 
 test("a duration beyond the last bucket is shown as over that bound", () => {
-  const words = (counts: readonly number[]) => boundWords(quantile(counts, bounds, 0.5) ?? 0, bounds);
+  const words = (counts: readonly number[]) => formatQuantile(quantile(counts, bounds, 0.5) ?? 0, bounds);
   expect([words([3, 1, 0]), words([0, 4, 1]), words([0, 1, 4])]).toEqual(["100 ms", "1 s", "over 1 s"]);
 });
 
@@ -74,11 +74,11 @@ test("computes quantiles per step and overall", () => {
 });
 
 test("failed tasks are grouped by reason, prover and circuit", () => {
-  const failed = (error: string, worker_id: string, completed_at: string) => ({
+  const failed = (error: string, workerId: string, completedAt: string) => ({
     error,
-    worker_id,
+    worker_id: workerId,
     circuit: "merkle",
-    completed_at,
+    completed_at: completedAt,
   });
   const tasks = [
     failed("timeout: no proof within 60 s", "pool-b", "2026-12-17T12:00:00.000Z"),

@@ -1,8 +1,8 @@
 /** Builds `GET /api/v1/overview` responses for the dashboard tests. */
 import type { Overview, ReplicaOverview } from "../../src/api/overview.ts";
-import type { AnsweringReplica } from "../../src/dashboard/model/replica.ts";
+import type { RespondingReplica } from "../../src/dashboard/model/replica.ts";
 
-export function replica(number: number, more: Partial<AnsweringReplica> = {}): AnsweringReplica {
+export function replica(number: number, more: Partial<RespondingReplica> = {}): RespondingReplica {
   return {
     node_id: `coordinator-${number}`,
     answered_ms: 4,

@@ -2,8 +2,8 @@ import { expect, test } from "vitest";
 import type { PipelineStep } from "../../src/api/graphs.ts";
 import { layoutOf } from "../../src/dashboard/model/tasks/pipeline.ts";
 
-const step = (task_id: string, parents: string[] = [], status: PipelineStep["status"] = "completed") => ({
-  task_id,
+const step = (taskId: string, parents: string[] = [], status: PipelineStep["status"] = "completed") => ({
+  task_id: taskId,
   circuit: "c",
   status,
   after: Object.fromEntries(parents.map((id) => [id, id])),

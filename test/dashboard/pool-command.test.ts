@@ -3,9 +3,9 @@ import { expect, test } from "vitest";
 import { poolCommand } from "../../src/dashboard/model/pool-command.ts";
 import { absent, replica } from "./overviews.ts";
 
-const certificate_expires = "2029-03-28T20:26:29.000Z";
+const certificateExpires = "2029-03-28T20:26:29.000Z";
 const hosts = [1, 2, 3].map((nth) =>
-  replica(nth, { address: `https://10.0.0.${nth}:9443`, certificate_expires }),
+  replica(nth, { address: `https://10.0.0.${nth}:9443`, certificate_expires: certificateExpires }),
 );
 
 test("the command includes the CA and all hosts if they use a private CA", () => {

@@ -4,8 +4,8 @@ import { progressSegments } from "../../src/dashboard/model/tasks/filter.ts";
 import { countRun, timeLeft } from "../../src/dashboard/model/tasks/run.ts";
 import { statusesIn } from "../../src/state-machine/task-status.ts";
 
-const task = (task_id: string, status: TaskStatus, minute?: number) => ({
-  task_id,
+const task = (taskId: string, status: TaskStatus, minute?: number) => ({
+  task_id: taskId,
   status,
   ...(minute !== undefined && { completed_at: new Date(minute * 60_000).toISOString() }),
 });

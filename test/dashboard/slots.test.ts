@@ -2,9 +2,9 @@ import { expect, test } from "vitest";
 import type { WorkerView } from "../../src/api/workers.ts";
 import { countSlots, drawSlots, proverAt, stateOf, totalOf } from "../../src/dashboard/model/slots.ts";
 
-function prover(worker_id: string, fields: Partial<WorkerView> = {}): WorkerView {
+function prover(workerId: string, fields: Partial<WorkerView> = {}): WorkerView {
   return {
-    worker_id,
+    worker_id: workerId,
     state: "active",
     draining: false,
     max_concurrent_tasks: 3,

@@ -39,8 +39,8 @@ test("a bulk change gets the same conditions as the list", () => {
 });
 
 describe("a refreshed search that scanned less than the previous one", () => {
-  const task = (task_id: string, second: number): TaskView => ({
-    task_id,
+  const task = (taskId: string, second: number): TaskView => ({
+    task_id: taskId,
     status: "failed",
     circuit: "merkle",
     circuit_type: "merkle_proof",

@@ -2,7 +2,7 @@ import { describe, expect, test } from "vitest";
 import type { ReplicaOverview } from "../../src/api/overview.ts";
 import type { AttemptView } from "../../src/api/tasks.ts";
 import { replicasWith, ticksOf, timelineOf } from "../../src/dashboard/model/tasks/timeline.ts";
-import { provedMs, waitedMs } from "../../src/dashboard/model/tasks/times.ts";
+import { provingTimeMs, waitingTimeMs } from "../../src/dashboard/model/tasks/times.ts";
 
 const START = Date.parse("2027-01-31T12:00:00.000Z");
 const at = (ms: number): string => new Date(START + ms).toISOString();
@@ -70,7 +70,7 @@ describe("the timeline of a task", () => {
       completed_at: at(1_855),
     } as const;
     const { rows } = timelineOf(task, [{ ...proved, proving_at: at(900), proved_ms: 800 }], START);
-    expect([waitedMs(task, START), provedMs(task)]).toEqual([900, 955]);
+    expect([waitingTimeMs(task, START), provingTimeMs(task)]).toEqual([900, 955]);
     expect(rows.slice(1, 3).map(({ text }) => text)).toEqual([
       "900 ms",
       "proved in 955 ms, of which 800 ms computing",
@@ -105,9 +105,11 @@ describe("the timeline of a task", () => {
 
   test.each([1_255, 1_254, 1_300])(
     "omits a computing time of %i ms from an attempt of 1.25 s",
-    (proved_ms) => {
+    (provedMs) => {
       const task = { status: "completed", created_at: at(0), completed_at: at(1_855) } as const;
-      expect(timelineOf(task, [{ ...proved, proved_ms }], START).rows[2]?.text).toBe("proved in 1.25 s");
+      expect(timelineOf(task, [{ ...proved, proved_ms: provedMs }], START).rows[2]?.text).toBe(
+        "proved in 1.25 s",
+      );
     },
   );
 
@@ -156,8 +158,8 @@ test.each([
   [70_000, ["0 s", "15 s", "30 s", "45 s", "60 s"]],
   [4 * 3_600_000, ["0 h", "1 h", "2 h", "3 h", "4 h"]],
   [5_000 * 86_400_000, ["0 d", "1000 d", "2000 d", "3000 d", "4000 d", "5000 d"]],
-])("the axis of %d ms has round times", (length_ms, labels) => {
-  expect(ticksOf(length_ms).map(({ label }) => label)).toEqual(labels);
+])("the axis of %d ms has round times", (lengthMs, labels) => {
+  expect(ticksOf(lengthMs).map(({ label }) => label)).toEqual(labels);
 });
 
 test("counts the replicas that have applied an entry, and reports unresponsive ones separately", () => {

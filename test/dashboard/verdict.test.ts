@@ -5,8 +5,11 @@ import { absent, overviewOf, replica } from "./overviews.ts";
 
 const AT = Date.parse("2026-12-17T12:00:00.000Z");
 
-function verdict(more: Partial<Overview>, leaderless_ms = 0) {
-  return verdictOf({ overview: overviewOf(more), at: AT }, { failure: undefined, leaderless_ms });
+function verdict(more: Partial<Overview>, leaderlessMs = 0) {
+  return verdictOf(
+    { overview: overviewOf(more), at: AT },
+    { failure: undefined, leaderless_ms: leaderlessMs },
+  );
 }
 
 const unreachable = { code: "unreachable", status: 0, message: "no answer" } as const;
@@ -90,9 +93,9 @@ test("an idle cluster is shown as idle, even without a known leader", () => {
     mood: "warning",
     headline: "Idle, but coordinator-5 does not participate",
   });
-  const applied_at = new Date(AT - 60_000).toISOString();
+  const appliedAt = new Date(AT - 60_000).toISOString();
   const time = new Date(AT - 60_000).toLocaleTimeString(undefined, { timeStyle: "short" });
-  expect(verdict({ asleep: true, applied_at }).detail).toContain(`Nothing to do since ${time}, `);
+  expect(verdict({ asleep: true, applied_at: appliedAt }).detail).toContain(`Nothing to do since ${time}, `);
 });
 
 test("a leaderless cluster shows an election at first, and then No quorum", () => {
@@ -159,9 +162,9 @@ test("warns about tasks whose circuit has no worker", () => {
 });
 
 test("warns about a worker that fails all its tasks, even while the cluster is idle", () => {
-  const failing_workers = [{ worker_id: "pool-c", failures: 12 }];
+  const failingWorkers = [{ worker_id: "pool-c", failures: 12 }];
   for (const asleep of [false, true])
-    expect(verdict({ failing_workers, asleep })).toEqual({
+    expect(verdict({ failing_workers: failingWorkers, asleep })).toEqual({
       mood: "warning",
       headline: "pool-c failed all recent tasks",
       detail: "Its page shows the last error. Repair or drain it.",
@@ -254,11 +257,11 @@ test("an idle self-hosted cluster is shown as healthy", () => {
 });
 
 test("an outage of the bucket is not reported as rejected tasks", () => {
-  const file_store_error = "coordinator-1 cannot use its bucket (503)";
-  const refusals = [`their files cannot be stored or read: ${file_store_error}`];
-  expect(verdictFor(overviewOf({ file_store_error, refusals }))).toEqual({
+  const fileStoreError = "coordinator-1 cannot use its bucket (503)";
+  const refusals = [`their files cannot be stored or read: ${fileStoreError}`];
+  expect(verdictFor(overviewOf({ file_store_error: fileStoreError, refusals }))).toEqual({
     mood: "bad",
     headline: "Files cannot be stored or read",
-    detail: `${file_store_error}. Tasks that need no files are not affected.`,
+    detail: `${fileStoreError}. Tasks that need no files are not affected.`,
   });
 });

@@ -454,14 +454,14 @@ export const cases: readonly Case[] = [
       ["the first attempt of a circuit runs for three hours", 10_800, 0, undefined],
       ["an attempt runs twice as long as usual", 7_200, 3_600, undefined],
     ] as const
-  ).map(([when, running_s, usual_s, after_s]) => ({
+  ).map(([when, runningS, usualS, afterS]) => ({
     alert: "TroikaProofHangs",
     when,
     series: {
-      'troika_circuit_oldest_running_seconds{circuit="a"}': [running_s] as const,
-      'troika_circuit_usual_attempt_seconds{circuit="a"}': [usual_s] as const,
+      'troika_circuit_oldest_running_seconds{circuit="a"}': [runningS] as const,
+      'troika_circuit_usual_attempt_seconds{circuit="a"}': [usualS] as const,
     },
-    ...(after_s && { after_s }),
+    ...(afterS && { after_s: afterS }),
   })),
   {
     alert: "TroikaReplicaUnreachable",

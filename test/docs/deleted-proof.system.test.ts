@@ -9,15 +9,15 @@ import { dirname, join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
 import {
   addWork,
-  asOfOlderRelease,
+  convertToLegacyBackup,
   deleteWork,
   exportIn,
   newCluster,
-  newFolder,
+  newDirectory,
   proveNext,
 } from "../backup/support.ts";
 import { eventually } from "../cluster/harness.ts";
-import { groupEndsWithUs } from "../support/children.ts";
+import { killGroupOnExit } from "../support/children.ts";
 import { freePort } from "../support/ports.ts";
 import { checkoutCommands, openShell } from "./guide.ts";
 
@@ -26,7 +26,7 @@ const MONTH_MS = 30 * 86_400_000;
 test("a deleted task's proof can be recovered, even if it is older than the default retention", {
   timeout: 240_000,
 }, async () => {
-  const [{ cli, client }, folder] = [await newCluster(), newFolder()];
+  const [{ cli, client }, directory] = [await newCluster(), newDirectory()];
   const work = await addWork(client, "costly");
   const { bytes } = await proveNext(client, "hours of work");
   // This task outlives the deleted one, so the latest backup still contains the ID.
@@ -35,24 +35,24 @@ test("a deleted task's proof can be recovered, even if it is older than the defa
     after: { first: work.task_id },
   });
   await client.tasks.cancel(child.task_id);
-  await cli("backup", folder);
-  const aged = exportIn(folder).replace(
+  await cli("backup", directory);
+  const aged = exportIn(directory).replace(
     /("completed_at":)(\d+)/,
     (_, name, time) => name + (time - MONTH_MS),
   );
-  writeFileSync(join(asOfOlderRelease(folder), "backup.jsonl"), aged);
+  writeFileSync(join(convertToLegacyBackup(directory), "backup.jsonl"), aged);
   await deleteWork(client, work);
-  await cli("backup", folder, "--keep", "7");
-  expect(exportIn(folder)).toContain(work.task_id);
+  await cli("backup", directory, "--keep", "7");
+  expect(exportIn(directory)).toContain(work.task_id);
 
-  const [cwd, port] = [dirname(folder), await freePort()];
+  const [cwd, port] = [dirname(directory), await freePort()];
   const guide = readFileSync(new URL("../../docs/backup.md", import.meta.url), "utf8");
   const recipe = guide
     .slice(guide.indexOf("## Recover a deleted"))
     .replaceAll("sudo ", "")
     .replaceAll("8090", `${port}`)
     .replace(":9090", `:${await freePort()}`)
-    .replaceAll("/mnt/backup", `"${folder}"`);
+    .replaceAll("/mnt/backup", `"${directory}"`);
   const [copy = "", start, save = ""] = Array.from(
     recipe.matchAll(/```sh\n([^`]*)\n```/g),
     ([, block]) => block,
@@ -62,7 +62,7 @@ test("a deleted task's proof can be recovered, even if it is older than the defa
   await shell.run(checkoutCommands());
   expect((await shell.run(`(TASK_ID=unknown-task\n${copy})`)).output.trim()).toBe("No backup has this task.");
   expect(await shell.run(copy)).toMatchObject({ status: 0 });
-  const local = groupEndsWithUs(
+  const local = killGroupOnExit(
     spawn("bash", ["-c", `${checkoutCommands()}\n${start}`], { cwd, detached: true }),
   );
   let output = "";

@@ -15,8 +15,8 @@ import { createClient, type StoredFile } from "../../src/client/index.ts";
 import { type Produce, runPool } from "../../worker-sim/pool/library.ts";
 import { allHealthy, type Cluster, eventually, ready, startCluster } from "../cluster/harness.ts";
 import { loseStorage } from "../cluster/storage.ts";
-import { bytesOf, hashOfStored, sha256Of } from "../files/support.ts";
-import { checkoutCommands, follow, openShell, parseGuide } from "./guide.ts";
+import { seededBytes, hashOfStored, sha256Of } from "../files/support.ts";
+import { checkoutCommands, runTranscriptCommand, openShell, parseGuide } from "./guide.ts";
 
 const TOKEN = "of-the-operator-in-a-disaster";
 const TROIKA_TOKENS = JSON.stringify([
@@ -67,19 +67,19 @@ test("no proof is computed twice and no file is lost when two replicas lose thei
   await client.circuits.put("reverse", { system: "external" });
   const over = new AbortController();
   const logs: string[] = [];
-  const pools = ["one", "two"].map((worker_id) =>
+  const pools = ["one", "two"].map((workerId) =>
     runPool({
       ...{
         url,
         token: TOKEN,
-        worker_id,
+        worker_id: workerId,
         circuits: { reverse },
         prefetch: 0,
         drain_ms: 0,
         signal: over.signal,
       },
-      artifacts_dir: join(scratch, worker_id),
-      log: (...line) => void logs.push(`${worker_id} ${JSON.stringify(line)}`),
+      artifacts_dir: join(scratch, workerId),
+      log: (...line) => void logs.push(`${workerId} ${JSON.stringify(line)}`),
     }),
   );
   onTestFinished(async ({ task }) => {
@@ -94,7 +94,7 @@ test("no proof is computed twice and no file is lost when two replicas lose thei
 
   const tasks = new Map<string, { readonly task_id: string; readonly data: StoredFile }>();
   async function submit(name: string): Promise<string> {
-    const data = await client.files.upload(bytesOf(name, 100_000));
+    const data = await client.files.upload(seededBytes(name, 100_000));
     const { task_id } = await client.tasks.submit("reverse", { input: { name }, files: { data } });
     tasks.set(name, { task_id, data });
     return task_id;
@@ -113,8 +113,10 @@ test("no proof is computed twice and no file is lost when two replicas lose thei
   }
 
   async function hasEvent(replica = ""): Promise<boolean> {
-    const answer = await fetch(`${url}${replica}/events`, { headers: { authorization: `Bearer ${TOKEN}` } });
-    return (await answer.text()).includes(JSON.stringify([EVENT]));
+    const response = await fetch(`${url}${replica}/events`, {
+      headers: { authorization: `Bearer ${TOKEN}` },
+    });
+    return (await response.text()).includes(JSON.stringify([EVENT]));
   }
 
   async function act([what, ...names]: readonly string[]): Promise<void> {
@@ -148,7 +150,7 @@ test("no proof is computed twice and no file is lost when two replicas lose thei
   await shell.run(checkoutCommands());
   for (const step of parseGuide(await readFile(new URL("../../docs/disaster.md", import.meta.url), "utf8"))) {
     if (step.type === "harness") await act(step.words);
-    else expect(await follow(shell, step), `line ${step.line}`).toBeUndefined();
+    else expect(await runTranscriptCommand(shell, step), `line ${step.line}`).toBeUndefined();
   }
 
   expect(await hasEvent()).toBe(true);
@@ -160,9 +162,9 @@ test("no proof is computed twice and no file is lost when two replicas lose thei
   for (const [name, { task_id, data }] of tasks) {
     const { status, proof } = await client.tasks.wait(task_id);
     expect(status, name).toBe("completed");
-    expect(await hashOfStored(client, data.file_id), name).toBe(sha256Of(bytesOf(name, 100_000)));
+    expect(await hashOfStored(client, data.file_id), name).toBe(sha256Of(seededBytes(name, 100_000)));
     expect(await hashOfStored(client, (proof as StoredFile).file_id), name).toBe(
-      sha256Of(bytesOf(name, 100_000).reverse()),
+      sha256Of(seededBytes(name, 100_000).reverse()),
     );
   }
   expect(proved.toSorted()).toEqual(["done", "running", "spooled", "waiting"]);

@@ -24,7 +24,7 @@ import {
   commandsOf,
   type Example,
   examplesOf,
-  isNamedBy,
+  matchesException,
   isScript,
   NOT_RUN,
   PAGES,
@@ -43,7 +43,7 @@ describe("example coverage", () => {
   test("each exception matches exactly one example, and its test reads that page", () => {
     for (const exception of [...TESTED_ELSEWHERE, ...NOT_RUN])
       expect(
-        examples.filter((example) => isNamedBy(example, exception)),
+        examples.filter((example) => matchesException(example, exception)),
         exception.join(),
       ).toHaveLength(1);
     for (const [page, , file] of TESTED_ELSEWHERE)

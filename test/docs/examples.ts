@@ -136,7 +136,7 @@ export const NOT_RUN: readonly Exception[] = [
 
 export const isScript = ({ language }: Example): boolean => language === "sh" || language === "bash";
 
-export const isNamedBy = ({ page, text }: Example, [named, beginning]: Exception): boolean =>
+export const matchesException = ({ page, text }: Example, [named, beginning]: Exception): boolean =>
   page === named && text.startsWith(beginning);
 
 /**
@@ -156,8 +156,8 @@ export function checkOf(example: Example): Check | undefined {
   const { page, language, text, saved } = example;
   if (language === "console" || saved !== undefined)
     return [...DEPLOYED_GUIDES, "disaster"].includes(page) ? "deployed" : "local";
-  if (TESTED_ELSEWHERE.some((exception) => isNamedBy(example, exception))) return "elsewhere";
-  if (NOT_RUN.some((exception) => isNamedBy(example, exception))) return "not run";
+  if (TESTED_ELSEWHERE.some((exception) => matchesException(example, exception))) return "elsewhere";
+  if (NOT_RUN.some((exception) => matchesException(example, exception))) return "not run";
   if (isScript(example)) return NEEDS.some(([command]) => command.test(text)) ? "not run" : "local";
   if (language === "ts" || language === "js") return "local";
   if (["json", "http", "toml"].includes(language)) return "data";

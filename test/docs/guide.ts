@@ -125,7 +125,7 @@ export function openShell(cwd: string, environment: Readonly<Record<string, stri
 }
 
 /** Returns whether a command is read-only, which makes it safe to retry until its output matches. */
-function reads(command: string): boolean {
+function isReadOnly(command: string): boolean {
   if (/ -(d|X|T)\b|--data/.test(command)) return false;
   return /^(ask|curl|troika (cluster|tasks|workers))\b/.test(command);
 }
@@ -142,7 +142,7 @@ const PROGRESS = /^.* \(\d+ s\)\n/gm;
  * Runs a command and compares its output with the transcript, retrying after a mismatch if that is safe.
  * Returns a description of the mismatch, or undefined on success.
  */
-export async function follow(
+export async function runTranscriptCommand(
   shell: Shell,
   { command, expected }: { readonly command: string; readonly expected: string },
 ): Promise<string | undefined> {
@@ -151,7 +151,7 @@ export async function follow(
     const { status, output: printed } = await shell.run(command);
     const output = printed.replaceAll(PROGRESS, "");
     if (status === 0 && pattern.test(output === "" ? "\n" : `${output.trimEnd()}\n`)) return undefined;
-    const again = reads(command) || output.includes('"retryable":true');
+    const again = isReadOnly(command) || output.includes('"retryable":true');
     if (!again || Date.now() > deadline)
       return `$ ${command}\nwas to print:\n${expected}\nand printed (exit ${status}):\n${output.slice(0, 3_000)}`;
     await sleep(PAUSE_MS);

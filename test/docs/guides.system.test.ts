@@ -12,7 +12,14 @@ import { fileURLToPath } from "node:url";
 import { afterAll, describe, expect, test } from "vitest";
 import { allHealthy, type Cluster, eventually, ready, startCluster } from "../cluster/harness.ts";
 import { DEPLOYED_GUIDES, textOf } from "./examples.ts";
-import { checkoutCommands, follow, openShell, parseGuide, patternOf, type Shell } from "./guide.ts";
+import {
+  checkoutCommands,
+  runTranscriptCommand,
+  openShell,
+  parseGuide,
+  patternOf,
+  type Shell,
+} from "./guide.ts";
 import { GuideHosts } from "./guide-hosts.ts";
 
 const ROOT = fileURLToPath(new URL("../..", import.meta.url)).replace(/\/$/, "");
@@ -73,10 +80,10 @@ class GuideEnvironment {
     return undefined;
   }
 
-  async startPool(url: string, provers_file?: string): Promise<void> {
+  async startPool(url: string, proversFile?: string): Promise<void> {
     const headers = { authorization: `Bearer ${TOKEN}` };
     const worker = `${url}/api/v1/workers/${POOL}`;
-    const flags = provers_file === undefined ? [] : ["--provers-file", join(this.#directory, provers_file)];
+    const flags = proversFile === undefined ? [] : ["--provers-file", join(this.#directory, proversFile)];
     this.#pool = spawn(process.execPath, ["--no-warnings", TROIKA, "pool", ...flags], {
       env: { ...process.env, TROIKA_URL: url, TROIKA_TOKEN: TOKEN, WORKER_ID: POOL, CONCURRENCY: "1" },
       stdio: "ignore",
@@ -118,7 +125,9 @@ describe("guide transcripts", () => {
         const steps = parseGuide(guideOf(name));
         for (const step of steps) {
           const wrong =
-            step.type === "harness" ? await environment.act(step.words, shell) : await follow(shell, step);
+            step.type === "harness"
+              ? await environment.act(step.words, shell)
+              : await runTranscriptCommand(shell, step);
           if (wrong !== undefined) throw new Error(`docs/${name}.md, line ${step.line}: ${wrong}`);
         }
         expect(steps.length).toBeGreaterThan(3);

@@ -7,8 +7,8 @@ const ROOT = new URL("../../", import.meta.url);
 const pages = [
   ...readdirSync(ROOT),
   ...readdirSync(new URL("docs", ROOT), { recursive: true }).map((name) => `docs/${name}`),
-  ...["clients", "examples"].flatMap((folder) =>
-    readdirSync(new URL(folder, ROOT)).map((name) => `${folder}/${name}/README.md`),
+  ...["clients", "examples"].flatMap((directory) =>
+    readdirSync(new URL(directory, ROOT)).map((name) => `${directory}/${name}/README.md`),
   ),
   "test/raft/README.md",
 ].filter((path) => path.endsWith(".md") && existsSync(new URL(path, ROOT)));
@@ -80,12 +80,12 @@ function brokenReferences(text: string): readonly string[] {
 
 test.each(["src", "cli", "worker-sim", "process", "testing", "drop-in", "deploy", "scripts"])(
   "messages and comments in %s refer only to pages and headings that exist",
-  (folder) => {
-    const files = readdirSync(new URL(folder, ROOT), { recursive: true, encoding: "utf8" }).filter(
+  (directory) => {
+    const files = readdirSync(new URL(directory, ROOT), { recursive: true, encoding: "utf8" }).filter(
       (name) => /(\.(tsx?|js|ya?ml|env|service)|Dockerfile)$/.test(name) && !name.includes("node_modules"),
     );
     expect(files).not.toEqual([]);
-    expect(files.flatMap((name) => brokenReferences(textOf(`${folder}/${name}`)))).toEqual([]);
+    expect(files.flatMap((name) => brokenReferences(textOf(`${directory}/${name}`)))).toEqual([]);
   },
 );
 

@@ -17,7 +17,7 @@ import { addCircuit, type CircuitFiles } from "../../testing/add-circuit.ts";
 import { pythonPath } from "../clients/python-path.ts";
 import { freeClusterPort } from "../support/cluster-port.ts";
 import { checkOf, commandsOf, type Example, examplesOf, isScript, PAGES } from "./examples.ts";
-import { checkoutCommands, follow, openShell, parseGuide, type Shell } from "./guide.ts";
+import { checkoutCommands, runTranscriptCommand, openShell, parseGuide, type Shell } from "./guide.ts";
 
 /** The setup that a page assumes before its first example. */
 interface Stage {
@@ -26,7 +26,7 @@ interface Stage {
   readonly files?: Readonly<Record<string, string>>;
   /** Files to copy, as a map from the name in the reader's directory to the path in the checkout. */
   readonly copies?: Readonly<Record<string, string>>;
-  readonly prepare?: (folder: string) => Promise<unknown>;
+  readonly prepare?: (directory: string) => Promise<unknown>;
   /** A text replacement that the page's examples need in order to work on the shared cluster. */
   readonly changed?: readonly [from: string, to: string];
   /**
@@ -99,8 +99,8 @@ let client: Client;
 let cluster: Terminal;
 
 const add = (name: string, files: CircuitFiles) => addCircuit({ url, token: undefined }, name, files);
-const addMul = (name: string) => (folder: string) =>
-  add(name, { wasm: join(folder, `${name}.wasm`), zkey: join(folder, `${name}.zkey`) });
+const addMul = (name: string) => (directory: string) =>
+  add(name, { wasm: join(directory, `${name}.wasm`), zkey: join(directory, `${name}.zkey`) });
 
 /**
  * The setup for each page. These pages run in this order, after those that need no setup. The order keeps a
@@ -153,8 +153,9 @@ const STAGES: Readonly<Record<string, Stage>> = {
   "reference/health": {},
 };
 
-function write(folder: string, files: Readonly<Record<string, string>>): void {
-  for (const [name, text] of Object.entries(files)) writeFileSync(join(folder, name), text, { mode: 0o700 });
+function write(directory: string, files: Readonly<Record<string, string>>): void {
+  for (const [name, text] of Object.entries(files))
+    writeFileSync(join(directory, name), text, { mode: 0o700 });
 }
 
 beforeAll(async () => {
@@ -203,14 +204,14 @@ async function filledIn(command: string): Promise<string> {
 /** Simulates a reader who follows one page, using a shell and a second terminal for long-running commands. */
 class Reader {
   readonly #stage: Stage;
-  readonly #folder: string;
+  readonly #directory: string;
   readonly #shell: Shell;
   #second: Terminal | undefined;
 
-  constructor(stage: Stage, folder: string) {
+  constructor(stage: Stage, directory: string) {
     this.#stage = stage;
-    this.#folder = folder;
-    this.#shell = openShell(folder, VARIABLES);
+    this.#directory = directory;
+    this.#shell = openShell(directory, VARIABLES);
   }
 
   async begin(): Promise<void> {
@@ -245,7 +246,9 @@ set -a`);
   async #transcript(text: string): Promise<void> {
     for (const step of parseGuide(`\`\`\`console\n${text}\`\`\``)) {
       if (step.type !== "command") continue;
-      expect(await follow(this.#shell, { ...step, command: await filledIn(step.command) })).toBeUndefined();
+      expect(
+        await runTranscriptCommand(this.#shell, { ...step, command: await filledIn(step.command) }),
+      ).toBeUndefined();
     }
   }
 
@@ -258,7 +261,7 @@ set -a`);
   }
 
   async #program(text: string): Promise<void> {
-    write(this.#folder, { "example.mts": text.replaceAll(/(?<=from ")troika[-/][^"]+/g, sourceOf) });
+    write(this.#directory, { "example.mts": text.replaceAll(/(?<=from ")troika[-/][^"]+/g, sourceOf) });
     const [, hasWorked] =
       Object.entries(this.#stage.endless ?? {}).find(([word]) => text.includes(word)) ?? [];
     if (hasWorked === undefined) await this.#succeed(`${NODE} example.mts`);
@@ -268,13 +271,15 @@ set -a`);
   /** Runs a code snippet that assumes an existing `client` or `cluster` variable. */
   async #fragment(text: string): Promise<void> {
     const given = { client, cluster: { client, addCircuit: add }, expect, onProgress: () => undefined };
-    const body = text.replaceAll(/(?<=")[\w/]+\.(bin|wasm|zkey)(?=")/g, (name) => join(this.#folder, name));
+    const body = text.replaceAll(/(?<=")[\w/]+\.(bin|wasm|zkey)(?=")/g, (name) =>
+      join(this.#directory, name),
+    );
     await new Function(...Object.keys(given), `return (async () => {\n${body}})()`)(...Object.values(given));
   }
 
   async #start(command: string): Promise<Terminal> {
     await this.#second?.stop();
-    this.#second = new Terminal(this.#folder, command);
+    this.#second = new Terminal(this.#directory, command);
     return this.#second;
   }
 }
@@ -293,14 +298,14 @@ test.each([...others, ...Object.keys(STAGES)])(
   { timeout: 240_000 },
   async (page) => {
     const stage = STAGES[page] ?? {};
-    const folder = join(scratch, stage.folder ?? page);
-    mkdirSync(folder, { recursive: true });
-    write(folder, stage.files ?? {});
+    const directory = join(scratch, stage.folder ?? page);
+    mkdirSync(directory, { recursive: true });
+    write(directory, stage.files ?? {});
     for (const [name, source] of Object.entries(stage.copies ?? {}))
-      cpSync(join(ROOT, source), join(folder, name));
-    await stage.prepare?.(folder);
+      cpSync(join(ROOT, source), join(directory, name));
+    await stage.prepare?.(directory);
 
-    const reader = new Reader(stage, folder);
+    const reader = new Reader(stage, directory);
     onTestFinished(() => reader.end());
     await reader.begin();
     expect(localExamplesOf(page)).not.toEqual([]);
@@ -319,18 +324,15 @@ test("the requests in worker-protocol.md succeed (skipping the completion, which
     program_vkey: `0x00${"1".repeat(62)}`,
   });
   const { task_id } = await client.tasks.submit("program", { input: {} });
-  let lease_id = "";
+  let leaseId = "";
   for (const { language, text } of examplesOf("reference/worker-protocol")) {
     if (language !== "http" || text.includes("/complete")) continue;
-    const request = text
-      .replace('"blocks"', '"program"')
-      .replace("9c1e…", vk_hash)
-      .replace("019b…", lease_id);
+    const request = text.replace('"blocks"', '"program"').replace("9c1e…", vk_hash).replace("019b…", leaseId);
     const [, method = "", path, body = ""] = /^(\w+) (\S+)\n\n(.*)/s.exec(request) ?? [];
     const response = await fetch(`${url}${path}`, { method, body });
-    const answer = await response.text();
-    expect([response.ok, answer.includes('"warnings"')], answer).toEqual([true, false]);
-    lease_id ||= JSON.parse(answer).leases[0]?.lease_id ?? "";
+    const reply = await response.text();
+    expect([response.ok, reply.includes('"warnings"')], reply).toEqual([true, false]);
+    leaseId ||= JSON.parse(reply).leases[0]?.lease_id ?? "";
   }
   expect((await client.tasks.attempts(task_id)).items).toMatchObject([
     { outcome: "failed", cause: "machine" },

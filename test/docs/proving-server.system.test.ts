@@ -21,7 +21,7 @@ import { examplesOf } from "./examples.ts";
 
 const example = (wanted: string) =>
   examplesOf("proving-server").find(({ language }) => language === wanted)?.text ?? "";
-const folder = mkdtempSync(join(tmpdir(), "troika server "));
+const directory = mkdtempSync(join(tmpdir(), "troika server "));
 /**
  * A fake prover whose lock simulates a key so large that only one fits in memory. If a second instance runs
  * at the same time, its task fails.
@@ -48,10 +48,10 @@ beforeAll(async () => {
   const { wasm, zkey } = circuitFiles("mul");
   await troika("circuits", "add", "email", "--wasm", wasm, "--zkey", zkey);
   for (const name of ["register", "disclose"]) await client.circuits.put(name, { system: "external" });
-  const PROVERS_FILE = join(folder, "provers.json");
+  const PROVERS_FILE = join(directory, "provers.json");
   writeFileSync(PROVERS_FILE, example("json"));
-  writeFileSync(join(folder, "prover"), PROVER, { mode: 0o700 });
-  const env = { ...process.env, CONCURRENCY: "1", ARTIFACTS_DIR: join(folder, "cache"), PROVERS_FILE };
+  writeFileSync(join(directory, "prover"), PROVER, { mode: 0o700 });
+  const env = { ...process.env, CONCURRENCY: "1", ARTIFACTS_DIR: join(directory, "cache"), PROVERS_FILE };
   pool = await createPool({
     configuration: readPoolConfiguration(env),
     client,
@@ -67,14 +67,14 @@ afterAll(async () => {
   await running;
   vi.unstubAllEnvs();
   await cluster.stop();
-  rmSync(folder, { recursive: true });
+  rmSync(directory, { recursive: true });
 });
 
 test("the handler returns a proof, 422 for bad input or 503 at its deadline, and deletes unproved tasks", async () => {
   const source = example("js")
     .replace(/^import .*/, "")
     .replace("export ", "return ");
-  const prove: (input: object, timeout_ms?: number) => Promise<Response> = new Function(
+  const prove: (input: object, timeoutMs?: number) => Promise<Response> = new Function(
     "ClientError",
     "createClient",
     "console",

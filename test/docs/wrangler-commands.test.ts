@@ -9,8 +9,8 @@ const ROOT = new URL("../../", import.meta.url);
 
 test("every wrangler command that users are told to run includes --config", () => {
   const files = ["docs", "cli", "src/router", "deploy"]
-    .flatMap((folder) =>
-      readdirSync(new URL(folder, ROOT), { recursive: true }).map((name) => `${folder}/${name}`),
+    .flatMap((directory) =>
+      readdirSync(new URL(directory, ROOT), { recursive: true }).map((name) => `${directory}/${name}`),
     )
     .filter((path) => /\.(md|ts|ya?ml)$/.test(path) && !path.includes("node_modules"));
   const commands = [...files, "README.md"].flatMap((path) =>

@@ -23,9 +23,9 @@ import { CIRCUITS, type CircuitName, circuitFiles, recorded, SCHEMES } from "../
 import { troika } from "../cli/in-process.ts";
 import { eventually } from "../cluster/harness.ts";
 import { corruptProofs } from "../worker-sim/faulty-machine.ts";
-import { type OwnPool, startPool } from "../worker-sim/own-pool.ts";
+import { type InProcessPool, startPool } from "../worker-sim/own-pool.ts";
 
-const folder = mkdtempSync(join(tmpdir(), "troika drop-in "));
+const dir = mkdtempSync(join(tmpdir(), "troika drop-in "));
 const ON_BN254 = SCHEMES.filter(({ curve }) => curve === "bn128");
 const { wasm, zkey } = circuitFiles("mul");
 const UNAUTHORIZED = {
@@ -35,7 +35,7 @@ const UNAUTHORIZED = {
   retryable: false,
 };
 let cluster: TestCluster;
-let pool: OwnPool;
+let pool: InProcessPool;
 let recipient: string;
 
 const add = (name: string, files: { wasm: string; zkey: string }, ...flags: string[]) =>
@@ -49,7 +49,7 @@ async function witnessOf(calculator: string, input: object): Promise<Uint8Array>
 }
 
 beforeAll(async () => {
-  const TROIKA_IDENTITY_FILE = join(folder, "pool.key");
+  const TROIKA_IDENTITY_FILE = join(dir, "pool.key");
   recipient = (await troika("key", TROIKA_IDENTITY_FILE)).output.trim();
   // Keep retrying after machine failures, as in production. By default, a test cluster gives up immediately.
   cluster = await startCluster({ variables: { MACHINE_FAULT_WAIT_MS: "86400000" } });
@@ -57,7 +57,7 @@ beforeAll(async () => {
   for (const name of ["shapes", "busarr"] as const) await add(name, circuitFiles(name));
   for (const name of ["twin-a", "twin-b"]) await add(name, circuitFiles("nopub"));
   await add("bound", circuitFiles("bits"), "--context", "tag");
-  pool = await startPool(cluster.url, { ARTIFACTS_DIR: join(folder, "cache"), TROIKA_IDENTITY_FILE });
+  pool = await startPool(cluster.url, { ARTIFACTS_DIR: join(dir, "cache"), TROIKA_IDENTITY_FILE });
 }, 120_000);
 
 beforeEach(() => void vi.stubEnv("TROIKA_URL", cluster.url).stubEnv("TROIKA_SEAL", recipient));
@@ -74,7 +74,7 @@ afterEach(async () => {
 afterAll(async () => {
   await pool?.stop();
   await cluster?.close();
-  rmSync(folder, { recursive: true });
+  rmSync(dir, { recursive: true });
 });
 
 test.each(ON_BN254)(
@@ -138,7 +138,7 @@ test("a wrong input or key throws", async () => {
 
 /** Copies a circuit's files as libraries ship them: with names that collide, and without a `.sym` file. */
 function shipped(name: CircuitName) {
-  const directory = mkdtempSync(join(folder, "library-"));
+  const directory = mkdtempSync(join(dir, "library-"));
   const files = { wasm: join(directory, "circuit.wasm"), zkey: join(directory, "final.zkey") };
   for (const kind of ["wasm", "zkey"] as const) copyFileSync(circuitFiles(name)[kind], files[kind]);
   return files;
@@ -199,7 +199,7 @@ test("a valid witness is still proved after the pool's cached key is silently co
   const call = async () => groth16.prove(files.zkey, await witnessOf(files.wasm, { p: 2, s: 3 }));
   await call();
   const key = readFileSync(files.zkey);
-  const cached = join(folder, "cache/files", createHash("sha256").update(key).digest("hex"));
+  const cached = join(dir, "cache/files", createHash("sha256").update(key).digest("hex"));
   const { atime, mtime } = statSync(cached);
   const changed = readFileSync(cached);
   // Section 9 holds the points H. Zeros are valid points, so only the proof is wrong.
@@ -263,11 +263,11 @@ test("a call still succeeds if another call that shares its task times out", asy
 
 test("a call waits for its task while a restored cluster does not know the token yet", async () => {
   const said = vi.spyOn(console, "error").mockImplementation(() => {});
-  let is_imported = false;
+  let isImported = false;
   // A different URL forces a new client, which picks up the intercepted `fetch`.
   vi.stubEnv("TROIKA_URL", `${cluster.url}/`);
   interceptRequests((url) =>
-    url.includes("wait=") && !is_imported ? Response.json(UNAUTHORIZED, { status: 401 }) : undefined,
+    url.includes("wait=") && !isImported ? Response.json(UNAUTHORIZED, { status: 401 }) : undefined,
   );
   const call = groth16.fullProve({ p: 2, s: 9 }, wasm, zkey);
   await Promise.race([
@@ -275,7 +275,7 @@ test("a call waits for its task while a restored cluster does not know the token
     eventually("the call reports", async () => said.mock.calls.join().includes("still waiting")),
   ]);
   expect(said.mock.calls.join()).toContain(UNAUTHORIZED.detail);
-  is_imported = true;
+  isImported = true;
   expect((await call).publicSignals).toEqual(["18", "2"]);
 });
 

@@ -34,17 +34,17 @@ async function lyingCluster(zkey: string, signals: readonly object[]) {
   const server = createServer(async (request, response) => {
     const [path, body] = [request.url ?? "", await text(request)];
     seen.wire += path + body;
-    const is_task = path.startsWith("/api/v1/tasks");
-    if (is_task) seen.clear.push(JSON.parse(body).input);
+    const isTask = path.startsWith("/api/v1/tasks");
+    if (isTask) seen.clear.push(JSON.parse(body).input);
     const file = { file_id: ID, part_bytes: 1e6, missing: [0], complete: true };
-    const answer = is_task
+    const reply = isTask
       ? { code: "invalid-request", detail: "seen", retryable: false }
       : { ...circuit, ...file, items: [circuit] };
-    response.writeHead(is_task ? 400 : path.endsWith("/release") ? 204 : 200, {
-      "content-type": is_task ? "application/problem+json" : "application/json",
+    response.writeHead(isTask ? 400 : path.endsWith("/release") ? 204 : 200, {
+      "content-type": isTask ? "application/problem+json" : "application/json",
       "x-request-id": "r",
     });
-    response.end(JSON.stringify({ ...answer, request_id: "r" }));
+    response.end(JSON.stringify({ ...reply, request_id: "r" }));
   }).listen(0, "127.0.0.1");
   await once(server, "listening");
   vi.stubEnv("TROIKA_URL", `http://127.0.0.1:${(server.address() as AddressInfo).port}`);

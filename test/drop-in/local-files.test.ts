@@ -9,8 +9,8 @@ import type { FileArgument } from "../../drop-in/types.ts";
 import { circuitFiles } from "../circuits/index.ts";
 
 const BYTES = 8_000_000;
-const folder = mkdtempSync(join(tmpdir(), "troika keys "));
-afterAll(() => rmSync(folder, { recursive: true }));
+const directory = mkdtempSync(join(tmpdir(), "troika keys "));
+afterAll(() => rmSync(directory, { recursive: true }));
 
 const sha256 = (bytes: Uint8Array) => createHash("sha256").update(bytes).digest("hex");
 
@@ -32,7 +32,7 @@ async function read(...keys: readonly FileArgument[]) {
 }
 
 test("a file is hashed once even under concurrent calls, and rehashed after each change", async () => {
-  const path = join(folder, "changing.zkey");
+  const path = join(directory, "changing.zkey");
   writeFileSync(path, largeKey("a"));
   const hashes = () => [sha256(readFileSync(path))];
   expect(await read(path, path, path, path)).toEqual({ hashes: hashes(), passes: 1 });
@@ -54,7 +54,7 @@ test("an in-memory key is hashed once across copies and pages, but a different k
 });
 
 test("a file that is replaced during a call does not inherit the hash of the old one", async () => {
-  const [path, next] = [join(folder, "replaced.zkey"), join(folder, "next.zkey")];
+  const [path, next] = [join(directory, "replaced.zkey"), join(directory, "next.zkey")];
   writeFileSync(path, largeKey("f"));
   writeFileSync(next, largeKey("g"));
   await withSource(path, (source) => {

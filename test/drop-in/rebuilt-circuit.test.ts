@@ -6,7 +6,7 @@ import { groth16 } from "../../drop-in/snarkjs.ts";
 import { createClient } from "../../src/client/index.ts";
 import { newIdentity, seal } from "../../src/client/sealed.ts";
 import { circuitFiles } from "../circuits/index.ts";
-import { answering, failing, scriptedServer } from "../client/scripted-server.ts";
+import { respondWith, respondWithError, scriptedServer } from "../client/scripted-server.ts";
 
 const files = circuitFiles("mul");
 const artifact = (path: string) => ({
@@ -25,9 +25,10 @@ async function changingCluster() {
   const state = { circuit: ORIGINAL, rejectsTasks: false };
   const server = await scriptedServer((response) => {
     const { method } = response.req;
-    if (method === "DELETE") answering(204, {}, { "x-request-id": "r" })(response);
-    else if (method === "POST" && state.rejectsTasks) failing(400, "invalid-request", false)(response);
-    else answering(200, { ...TASK, ...state.circuit, items: [state.circuit] })(response);
+    if (method === "DELETE") respondWith(204, {}, { "x-request-id": "r" })(response);
+    else if (method === "POST" && state.rejectsTasks)
+      respondWithError(400, "invalid-request", false)(response);
+    else respondWith(200, { ...TASK, ...state.circuit, items: [state.circuit] })(response);
   });
   onTestFinished(() => void vi.unstubAllEnvs().useRealTimers());
   return { ...server, state };

@@ -9,7 +9,7 @@ import { World } from "./world.ts";
 
 // Import dynamically, so that the client loads after the fake WebSocket has been installed.
 const { variablesOf, FOLLOWER } = await import("./promises.ts");
-const { operate, operatorCells } = await import("./operator.ts");
+const { runOperatorCell, operatorCells } = await import("./operator.ts");
 
 const { CELLS } = process.env;
 const byTitle = new Map(operatorCells().map((cell) => [`operator, ${titleOf(cell)}`, cell]));
@@ -26,7 +26,7 @@ async function answerIn(title: string): Promise<string> {
   if (cell === undefined) throw new Error(`there is no cell "${title}"`);
   world = await World.start(cell.profile, variablesOf(cell));
   const { broken, answer } = await world.group.time.outcome(
-    operate(cell, world.stageFor(cell, FOLLOWER)),
+    runOperatorCell(cell, world.stageFor(cell, FOLLOWER)),
     600_000,
   );
   expect(broken, broken.join("; ")).toEqual([]);
@@ -39,27 +39,27 @@ describe.runIf(CELLS)("the cluster still accepts writes after the command:", () 
 });
 
 describe.skipIf(CELLS)("selected cases", () => {
-  const answers = async (cell: string, answer: string) =>
-    expect(await answerIn(`operator, ${cell}`)).toBe(answer);
+  const responds = async (cell: string, response: string) =>
+    expect(await answerIn(`operator, ${cell}`)).toBe(response);
 
   test("an idle cluster with a dead follower refuses to remove the healthy one", () =>
-    answers("balanced, idle, killed, follower, three voters, remove third", "removal-unsafe"));
+    responds("balanced, idle, killed, follower, three voters, remove third", "removal-unsafe"));
   test("an idle cluster with a frozen follower refuses to remove its leader", () =>
-    answers("cloudflare, sockets, frozen, follower, with a learner, remove leader", "removal-unsafe"));
+    responds("cloudflare, sockets, frozen, follower, with a learner, remove leader", "removal-unsafe"));
   test("a responsive follower whose storage hangs doesn't make a removal safe", () =>
-    answers("cloudflare, idle, storage hangs, follower, three voters, remove third", "removal-unsafe"));
+    responds("cloudflare, idle, storage hangs, follower, three voters, remove third", "removal-unsafe"));
   test("an idle cluster refuses to promote a frozen learner", () =>
-    answers("balanced, idle, frozen, learner, with a learner, promote", "learner-behind"));
+    responds("balanced, idle, frozen, learner, with a learner, promote", "learner-behind"));
   test("a learner is promoted while a follower is cut off", () =>
-    answers("balanced, waits, cut from all, follower, with a learner, promote", "accepted"));
+    responds("balanced, waits, cut from all, follower, with a learner, promote", "accepted"));
   test("a partitioned leader can be removed", () =>
-    answers("balanced, busy, cut from replicas, leader, three voters, remove leader", "accepted"));
+    responds("balanced, busy, cut from replicas, leader, three voters, remove leader", "accepted"));
   test("a replica can be added while the leader's outgoing connections are blocked", () =>
-    answers("balanced, restarted, cut outgoing, leader, three voters, add", "accepted"));
+    responds("balanced, restarted, cut outgoing, leader, three voters, add", "accepted"));
   test("leadership can be transferred while a follower's incoming connections are blocked", () =>
-    answers("balanced, proof, cut incoming, follower, with a learner, transfer", "accepted"));
+    responds("balanced, proof, cut incoming, follower, with a learner, transfer", "accepted"));
   test("a retried leadership transfer avoids a follower that can't request votes", () =>
-    answers("balanced, idle, cut outgoing, follower, with a learner, transfer", "accepted"));
+    responds("balanced, idle, cut outgoing, follower, with a learner, transfer", "accepted"));
   test("a backup is complete even if the leader dies during a snapshot", () =>
-    answers("balanced, snapshot, killed, leader, with a learner, backup", "accepted"));
+    responds("balanced, snapshot, killed, leader, with a learner, backup", "accepted"));
 });

@@ -54,7 +54,7 @@ async function command({ cluster }: Client, { action }: OperatorCell): Promise<s
 }
 
 /** Runs a cell. Returns the guarantees that were violated and the cluster's last response to the command. */
-export async function operate(
+export async function runOperatorCell(
   cell: OperatorCell,
   stage: Stage,
 ): Promise<{ readonly broken: readonly string[]; readonly answer: string }> {
@@ -68,15 +68,15 @@ export async function operate(
 
   const scenario = new Scenario({ profile, state, fault, victim: "leader", first: "write" }, stage);
   const { broken } = scenario;
-  let answer = "";
+  let response = "";
   const attempt = async (): Promise<void> => {
     try {
       const wrong = await command(operator, cell);
       if (wrong !== undefined) broken.push(wrong);
-      answer = "accepted";
+      response = "accepted";
     } catch (error) {
       if (!(error instanceof ClientError)) throw error;
-      answer = error.code;
+      response = error.code;
     }
   };
   await scenario.inState(async () => {
@@ -84,14 +84,14 @@ export async function operate(
     const until = Date.now() + recovery;
     await attempt();
     // Retry like an operator would, provided that the remaining replicas can execute the command.
-    while (answer !== "accepted" && !needsVictim(cell)) {
+    while (response !== "accepted" && !needsVictim(cell)) {
       const isLast = Date.now() > until;
       await pause(1_000, undefined);
       await attempt();
-      if (isLast && answer !== "accepted") return void broken.push(`command: ${answer}`);
+      if (isLast && response !== "accepted") return void broken.push(`command: ${response}`);
     }
     const write = writer.events.append({ Critical: { Noted: {} } });
-    await write.catch((error) => broken.push(`write after the command (${answer}): ${error}`));
+    await write.catch((error) => broken.push(`write after the command (${response}): ${error}`));
   });
-  return { broken, answer };
+  return { broken, answer: response };
 }

@@ -107,8 +107,8 @@ export class Scenario {
     // Write through each router, so that they all know the leader.
     for (const name of NAMES) await this.#client(name).events.append(this.#event());
     const firstRequest = await this.#prepareRequest(setUp);
-    const due_at = Date.now() + DUE_AFTER_MS;
-    const deadline = first === "due" ? { deadline: new Date(due_at).toISOString() } : {};
+    const dueAt = Date.now() + DUE_AFTER_MS;
+    const deadline = first === "due" ? { deadline: new Date(dueAt).toISOString() } : {};
     const awaited = await this.#submit(setUp, { requires: { nobody: "has this" }, ...deadline });
     const delayed = first === "due" ? await this.#submit(setUp, { delay_ms: DUE_AFTER_MS }) : undefined;
     const hasPool = ["busy", "sockets", "proof"].includes(state);
@@ -116,7 +116,7 @@ export class Scenario {
     const long = state === "proof" ? await this.#startLongProof(setUp) : undefined;
     const waits = state === "waits" ? this.#startWaits(awaited) : {};
     if (state === "busy") this.#keepWriting();
-    if (first === "due") await this.#pause(due_at - Date.now() - 1_000);
+    if (first === "due") await this.#pause(dueAt - Date.now() - 1_000);
     await this.#enterState(setUp);
     return { firstRequest, awaited, delayed, hasPool, long, waits };
   }
@@ -126,12 +126,12 @@ export class Scenario {
     const [other, another] = this.#others;
     const { firstRequest, awaited, delayed, hasPool, long, waits } = await this.#prepare();
     this.#stage.fail(this.#victim, fault);
-    const failed_at = Date.now();
-    this.#since = failed_at;
+    const failedAt = Date.now();
+    this.#since = failedAt;
     const { request, recovery, metrics } = this.#bounds;
     const checks = [this.#within("metrics", metrics, this.#client(other, 0).metrics())];
     if (first === "monitoring") {
-      await this.#checkMonitoring(failed_at);
+      await this.#checkMonitoring(failedAt);
       this.#since = Date.now();
     }
     const goOn = () => Object.entries(waits).map(([kind, wait]) => this.#within(kind, recovery, wait));
@@ -149,13 +149,13 @@ export class Scenario {
     const submitted = this.#submitAsCommand();
     checks.push(this.#within("submit", recovery, submitted));
     const begun = async () => {
-      const task_id = await submitted;
-      await this.#until(() => this.#begun.has(task_id));
+      const taskId = await submitted;
+      await this.#until(() => this.#begun.has(taskId));
     };
     if (hasPool) checks.push(this.#within("pool begins", recovery, begun()));
-    if (long !== undefined) checks.push(this.#checkLongProof(long, failed_at));
+    if (long !== undefined) checks.push(this.#checkLongProof(long, failedAt));
     await Promise.all(checks);
-    if (first !== "monitoring") await this.#checkMonitoring(failed_at);
+    if (first !== "monitoring") await this.#checkMonitoring(failedAt);
   }
 
   get #options() {
@@ -166,24 +166,24 @@ export class Scenario {
     return pause(ms, this.#ended.signal);
   }
 
-  async #until(holds: () => boolean | Promise<boolean>, pause_ms = 250): Promise<void> {
-    while (!(await holds())) await this.#pause(pause_ms);
+  async #until(holds: () => boolean | Promise<boolean>, pauseMs = 250): Promise<void> {
+    while (!(await holds())) await this.#pause(pauseMs);
   }
 
   /** Records a violated guarantee unless `promise` resolves in time. */
   async #within(
     kind: string,
-    bound_ms: number,
+    boundMs: number,
     promise: Promise<unknown>,
     since = this.#since,
   ): Promise<void> {
-    const late = this.#pause(since + bound_ms - Date.now()).then(() => `not within ${bound_ms} ms`, ignore);
+    const late = this.#pause(since + boundMs - Date.now()).then(() => `not within ${boundMs} ms`, ignore);
     const failure = await Promise.race([promise.then(ignore, String), late]);
     if (failure !== undefined) this.broken.push(`${kind}: ${failure}`);
   }
 
-  #client(name: string, retry_for_ms = 15_000): Client {
-    return createClient({ url: this.#stage.urlOf(name), fetch: this.#stage.fetch, retry_for_ms });
+  #client(name: string, retryForMs = 15_000): Client {
+    return createClient({ url: this.#stage.urlOf(name), fetch: this.#stage.fetch, retry_for_ms: retryForMs });
   }
 
   /** Creates a client that knows every host's address and tries the given replica's first. */
@@ -220,18 +220,24 @@ export class Scenario {
     const { first } = this.#cell;
     if (first === "read") return (client) => client.tasks.list();
     if (first !== "pull" && first !== "completion") return (client) => client.events.append(this.#event());
-    const [worker_id, boot_id, labels] = ["by-hand", "boot", { by: "hand" }];
+    const [workerId, bootId, labels] = ["by-hand", "boot", { by: "hand" }];
     const circuits = [{ name: noop.name, vk_hash: noop.vk_hash }];
-    await setUp.workers.register({ worker_id, boot_id, labels, circuits, max_concurrent_tasks: 1 });
+    await setUp.workers.register({
+      worker_id: workerId,
+      boot_id: bootId,
+      labels,
+      circuits,
+      max_concurrent_tasks: 1,
+    });
     await this.#submit(setUp, { requires: labels });
     const pull = async (client: Client) => {
-      const [lease] = await client.workers.pull(worker_id, { boot_id, max: 1, wait: 0 });
+      const [lease] = await client.workers.pull(workerId, { boot_id: bootId, max: 1, wait: 0 });
       if (lease === undefined) throw new Error("no lease was granted");
       return lease;
     };
     if (first === "pull") return pull;
     const { lease_id, public_inputs } = await pull(setUp);
-    const completion = { worker_id, proof: {}, public_inputs: public_inputs.map(String) };
+    const completion = { worker_id: workerId, proof: {}, public_inputs: public_inputs.map(String) };
     return (client) => client.workers.complete(lease_id, completion);
   }
 
@@ -253,21 +259,21 @@ export class Scenario {
   }
 
   async #startLongProof(setUp: Client): Promise<string> {
-    const task_id = await this.#submit(setUp, { data: "long" });
-    await this.#until(() => this.#begun.has(task_id));
+    const taskId = await this.#submit(setUp, { data: "long" });
+    await this.#until(() => this.#begun.has(taskId));
     await this.#pause(LEASE_MS / 2);
-    return task_id;
+    return taskId;
   }
 
-  async #checkLongProof(task_id: string, failed_at: number): Promise<void> {
-    await this.#pause(failed_at + 2.5 * LEASE_MS - Date.now());
+  async #checkLongProof(taskId: string, failedAt: number): Promise<void> {
+    await this.#pause(failedAt + 2.5 * LEASE_MS - Date.now());
     const client = this.#allHosts(THIRD);
     const delivered = async () => {
-      const held = await client.tasks.get(task_id, this.#options);
+      const held = await client.tasks.get(taskId, this.#options);
       if (held.status !== "in_progress") throw new Error(`the task is ${held.status} during its proof`);
       this.#mayFinish.resolve();
-      await client.tasks.wait(task_id, this.#options);
-      const { items } = await client.tasks.attempts(task_id, this.#options);
+      await client.tasks.wait(taskId, this.#options);
+      const { items } = await client.tasks.attempts(taskId, this.#options);
       const outcomes = items.map(({ outcome }) => outcome).join();
       if (outcomes !== "completed") throw new Error(`its attempts are: ${outcomes}`);
     };
@@ -278,7 +284,7 @@ export class Scenario {
    * Starts a task wait, an event stream and a long poll. Each promise resolves when its client learns that
    * the task has finished.
    */
-  #startWaits(task_id: string): Record<string, Promise<unknown>> {
+  #startWaits(taskId: string): Record<string, Promise<unknown>> {
     const options = { ...this.#options, include: "system" } as const;
     const isEnd = (event: unknown) => /task\.(cancelled|expired)/.test(JSON.stringify(event));
     const stream = async (client: Client) => {
@@ -290,7 +296,7 @@ export class Scenario {
         list = await client.events.list({ ...options, after: list.last ?? 0, wait: 25 });
     };
     const waits = {
-      wait: this.#connected.tasks.wait(task_id, { ...this.#options, timeout_ms: 600_000 }),
+      wait: this.#connected.tasks.wait(taskId, { ...this.#options, timeout_ms: 600_000 }),
       "event stream": stream(this.#connected),
       "long poll": poll(this.#connected),
     };
@@ -340,9 +346,9 @@ export class Scenario {
     return this.#stage.fetch(this.#stage.urlOf(name) + path, { signal }).catch(ignore);
   }
 
-  async #checkMonitoring(failed_at: number): Promise<void> {
+  async #checkMonitoring(failedAt: number): Promise<void> {
     const { profile, fault, first, state, victim } = this.#cell;
-    const bound = () => this.#pause(failed_at + BOUNDS.balanced.recovery - Date.now());
+    const bound = () => this.#pause(failedAt + BOUNDS.balanced.recovery - Date.now());
     if (first === "monitoring") await bound();
     const isCut = fault.startsWith("cut") && fault !== "cut from all";
     // Monitoring needn't flag a replica that still responds to calls and receives entries, or a killed one

@@ -144,7 +144,7 @@ describe("/readyz of an idle cluster counts only voters:", () => {
     const url = started.urlOf(NAMES[2]);
     const client = createClient({ url, fetch: started.fetch });
     await time.outcome(client.cluster.transferLeadership(NAMES[2]));
-    for (const node_id of learners) await time.outcome(client.cluster.add({ node_id }));
+    for (const nodeId of learners) await time.outcome(client.cluster.add({ node_id: nodeId }));
     await time.pass(7_000);
     expect((await time.outcome(client.cluster.get())).asleep).toBe(true);
     for (const name of down) time.stall(1e9, name);

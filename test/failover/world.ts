@@ -19,7 +19,7 @@ const CLIENT = "client";
 /** The network name of Cloudflare's routers, which keep running when a replica fails. */
 const EDGE = "edge";
 const LATENCY_MS = 1;
-const FOR_GOOD_MS = 1e9;
+const FOREVER_MS = 1e9;
 /** Cloudflare resets an object whose write takes this long. */
 const STORAGE_RESET_MS = 30_000;
 let routers = 0;
@@ -58,7 +58,7 @@ export class World {
     platform.fate = ({ from, to }) =>
       this.#refuses(to) ? "lost" : this.#loses(from.name, to) ? "kept" : "arrives";
     platform.latencyOfAnswer = (call) =>
-      this.#loses(call.from.name, call.to) ? FOR_GOOD_MS : platform.latency(call);
+      this.#loses(call.from.name, call.to) ? FOREVER_MS : platform.latency(call);
   }
 
   static async start(profile: Cell["profile"], given: Readonly<Record<string, string>>): Promise<World> {
@@ -94,7 +94,7 @@ export class World {
     // Cloudflare starts a killed object again at its next call.
     if (fault !== "killed" || this.onHosts) this.#failed = { victim, fault };
     if (fault === "killed") this.#end(victim);
-    if (fault === "frozen" || this.#refuses(victim)) time.stall(FOR_GOOD_MS, victim);
+    if (fault === "frozen" || this.#refuses(victim)) time.stall(FOREVER_MS, victim);
   }
 
   /**
@@ -129,10 +129,10 @@ export class World {
     const host = this.#hostOf(String(url));
     const connection = this.#open(CLIENT, host);
     const { signal, ...rest } = init;
-    const answer = connection
+    const response = connection
       .bring(Promise.resolve())
       .then(() => connection.bring(this.#route(host, new Request(url, rest))));
-    return this.#streamed(await untilAborted(answer, signal), connection, signal);
+    return this.#streamed(await untilAborted(response, signal), connection, signal);
   };
 
   #hostOf(url: string): string {

@@ -8,7 +8,15 @@ import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
 import type { FileUpload } from "../../src/api/files.ts";
 import { type Client, createClient } from "../../src/client/index.ts";
 import { type Cluster, eventually, ready, startCluster } from "../cluster/harness.ts";
-import { bytesOf, hashOfStored, leaseOf, sha256Of, TOKENS, type Token, TROIKA_TOKENS } from "./support.ts";
+import {
+  seededBytes,
+  hashOfStored,
+  registerAndPull,
+  sha256Of,
+  TOKENS,
+  type Token,
+  TROIKA_TOKENS,
+} from "./support.ts";
 
 const PART = 1_024;
 let cluster: Cluster;
@@ -46,12 +54,12 @@ const objectsOf = async (id: string) =>
 const external = async (name: string) => (await as("root").circuits.put(name, { system: "external" })).name;
 
 async function readersOf(id: string): Promise<readonly Token[]> {
-  const answers = await Promise.all(TOKENS.map((token) => get(id, bearer(token), "HEAD")));
-  return TOKENS.filter((_, nth) => answers[nth]?.status !== 404);
+  const responses = await Promise.all(TOKENS.map((token) => get(id, bearer(token), "HEAD")));
+  return TOKENS.filter((_, nth) => responses[nth]?.status !== 404);
 }
 
 test("an upload can resume, restarts after a hash mismatch, and rejects invalid parts", async () => {
-  const bytes = bytesOf("resumed", 2 * PART + 5);
+  const bytes = seededBytes("resumed", 2 * PART + 5);
   const { file_id, ...opened } = await open(bytes);
   expect(opened).toMatchObject({ part_bytes: PART, missing: [0, 1, 2] });
   for (const [part, size] of [
@@ -82,7 +90,7 @@ test("an upload can resume, restarts after a hash mismatch, and rejects invalid 
 });
 
 test("a part that is still in flight when the file is verified doesn't overwrite it", async () => {
-  const bytes = bytesOf("checked", PART);
+  const bytes = seededBytes("checked", PART);
   const { file_id } = await open(bytes);
   const slow = new TransformStream<Uint8Array>();
   const writer = slow.writable.getWriter();
@@ -97,7 +105,7 @@ test("a part that is still in flight when the file is verified doesn't overwrite
 });
 
 test("a file with many parts is verified in steps, and verification restarts if a part changes", async () => {
-  const bytes = bytesOf("steps", 256 * PART + 77);
+  const bytes = seededBytes("steps", 256 * PART + 77);
   const stop = new AbortController();
   const onProgress = ({ phase }: { phase: string }) => phase === "checking" && stop.abort();
   await expect(as("ann").files.upload(bytes, { signal: stop.signal, onProgress })).rejects.toThrow("abort");
@@ -113,7 +121,7 @@ test("a file with many parts is verified in steps, and verification restarts if 
 });
 
 test("a file is served as an attachment, in full or by range", async () => {
-  const bytes = bytesOf("ranges", 3_000);
+  const bytes = seededBytes("ranges", 3_000);
   const { file_id } = await as("ann").files.upload(bytes);
   for (const [range, from, to] of [
     ["0-0", 0, 1],
@@ -123,12 +131,12 @@ test("a file is served as an attachment, in full or by range", async () => {
     ["-7", 2_993, 3_000],
     ["5-99999", 5, 3_000],
   ] as const) {
-    const answer = await get(file_id, { range: `bytes=${range}` });
-    expect([answer.status, answer.headers.get("content-range")]).toEqual([
+    const response = await get(file_id, { range: `bytes=${range}` });
+    expect([response.status, response.headers.get("content-range")]).toEqual([
       206,
       `bytes ${from}-${to - 1}/3000`,
     ]);
-    expect(await answer.bytes()).toEqual(bytes.slice(from, to));
+    expect(await response.bytes()).toEqual(bytes.slice(from, to));
   }
   for (const range of ["3000-", "-0"])
     expect((await get(file_id, { range: `bytes=${range}` })).status).toBe(416);
@@ -154,7 +162,7 @@ test("the client uploads from a path, resumes a download, and never leaves a cor
     [2_500, 1_500],
     [2_500, 2_500],
   ] as const) {
-    const bytes = bytesOf("saved", size);
+    const bytes = seededBytes("saved", size);
     await writeFile(path, bytes);
     const file = await files.upload(path);
     await rm(path);
@@ -172,7 +180,7 @@ test("two downloads to one path do not mix their bytes", async () => {
   const directory = await mkdtemp(join(tmpdir(), "troika files "));
   onTestFinished(() => rm(directory, { recursive: true }));
   const { files } = as("ann");
-  const { file_id, sha256 } = await files.upload(bytesOf("twice", 2_500));
+  const { file_id, sha256 } = await files.upload(seededBytes("twice", 2_500));
   const path = join(directory, "out");
   await Promise.allSettled([files.download(file_id, path), files.download(file_id, path)]);
   expect(sha256Of(await readFile(path))).toBe(sha256);
@@ -182,8 +190,8 @@ test("a token that both proves and submits can use its upload, even if it matche
   const circuit = await external("both");
   const root = as("root");
   await as("ann").tasks.submit(circuit, { input: {} });
-  const lease = await leaseOf(root, circuit);
-  const upload = () => root.files.upload(bytesOf("both", 5));
+  const lease = await registerAndPull(root, circuit);
+  const upload = () => root.files.upload(seededBytes("both", 5));
   await root.workers.complete(lease?.lease_id ?? "", { worker_id: circuit, proof: await upload() });
   expect(await root.tasks.submit(circuit, { files: { same: await upload() } })).toMatchObject({
     status: "pending",
@@ -192,7 +200,7 @@ test("a token that both proves and submits can use its upload, even if it matche
 
 test("only tokens that need a task's files can read them, even though all tokens see the task", async () => {
   const circuit = await external("private");
-  const input = await as("ann").files.upload(bytesOf("input", 10));
+  const input = await as("ann").files.upload(seededBytes("input", 10));
   const linked = { url: "https://example.invalid/a?signature=secret", sha256: sha256Of("a"), bytes: 1 };
   const { task_id } = await as("ann").tasks.submit(circuit, {
     files: { input: { file_id: input.file_id }, linked },
@@ -203,14 +211,14 @@ test("only tokens that need a task's files can read them, even though all tokens
   });
   expect((await as("bob").tasks.get(task_id)).files).toEqual({ input: { bytes: 10 }, linked: { bytes: 1 } });
   expect(await readersOf(input.file_id)).toEqual(["ann", "root"]);
-  expect(await leaseOf(as("gpu"), circuit, [])).toBeUndefined();
-  const lease = await leaseOf(as("gpu"), circuit);
+  expect(await registerAndPull(as("gpu"), circuit, [])).toBeUndefined();
+  const lease = await registerAndPull(as("gpu"), circuit);
   expect(lease?.files).toEqual({ input, linked });
   expect(await readersOf(input.file_id)).toEqual(["ann", "gpu", "root"]);
 
   const completeWith = ({ file_id }: { file_id: string }) =>
     as("gpu").workers.complete(lease?.lease_id ?? "", { worker_id: circuit, proof: { file_id } });
-  const bytes = bytesOf("result", 20);
+  const bytes = seededBytes("result", 20);
   for (const other of [input, await as("cpu").files.upload(bytes), await open(bytes, "gpu")])
     await expect(completeWith(other)).rejects.toMatchObject({ code: "file-not-found" });
   const result = await as("gpu").files.upload(bytes);
@@ -235,10 +243,10 @@ test("only tokens that need a task's files can read them, even though all tokens
 
 test("another token's file is indistinguishable from a nonexistent one", async () => {
   const circuit = await external("hidden");
-  const bytes = bytesOf("hidden", 10);
+  const bytes = seededBytes("hidden", 10);
   const { file_id } = await as("ann").files.upload(bytes);
-  const answersFor = async (id: string) => {
-    const answers = [
+  const respondsFor = async (id: string) => {
+    const responses = [
       await cluster.json(`/api/v1/files/${id}`, { headers: bearer("bob") }),
       await put(id, 0, bytes, "bob"),
       await complete(id, "bob"),
@@ -253,10 +261,10 @@ test("another token's file is indistinguishable from a nonexistent one", async (
         bearer("root"),
       ),
     ];
-    expect(answers.map(({ status }) => status)).toEqual([404, 404, 404, 404, 404]);
-    return answers.map(({ body }) => JSON.stringify({ ...body, request_id: "" }).replaceAll(id, ""));
+    expect(responses.map(({ status }) => status)).toEqual([404, 404, 404, 404, 404]);
+    return responses.map(({ body }) => JSON.stringify({ ...body, request_id: "" }).replaceAll(id, ""));
   };
-  expect(await answersFor(file_id)).toEqual(await answersFor(crypto.randomUUID()));
+  expect(await respondsFor(file_id)).toEqual(await respondsFor(crypto.randomUUID()));
   expect(await open(bytes, "bob")).toMatchObject({
     file_id: expect.not.stringMatching(file_id),
     missing: [0],
@@ -266,8 +274,8 @@ test("another token's file is indistinguishable from a nonexistent one", async (
 test("deduplication considers file names and hashes, and refreshes an unfinished task's URL", async () => {
   const circuit = await external("duplicates");
   const [one, two] = [
-    await as("ann").files.upload(bytesOf("1", 9)),
-    await as("ann").files.upload(bytesOf("2", 9)),
+    await as("ann").files.upload(seededBytes("1", 9)),
+    await as("ann").files.upload(seededBytes("2", 9)),
   ];
   const linked = (url: string) => ({ url: `https://example.invalid/${url}`, sha256: one.sha256, bytes: 9 });
   const named = [
@@ -293,14 +301,14 @@ test("deduplication considers file names and hashes, and refreshes an unfinished
     400,
     400,
   ]);
-  expect((await leaseOf(as("gpu"), circuit))?.files).toEqual({ a: linked("new") });
+  expect((await registerAndPull(as("gpu"), circuit))?.files).toEqual({ a: linked("new") });
   await expect(as("ann").tasks.submit("merkle", { leaves: ["1"], files: { a: one } })).rejects.toThrow(
     "only for registered circuits",
   );
 });
 
 test("provers can read a circuit's files until it is retired", async () => {
-  const key = await as("root").files.upload(bytesOf("key", 10));
+  const key = await as("root").files.upload(seededBytes("key", 10));
   const circuit = await as("root").circuits.put("keyed", {
     system: "external",
     artifacts: { key: { file_id: key.file_id } },
@@ -314,7 +322,7 @@ test("provers can read a circuit's files until it is retired", async () => {
 });
 
 test("a file that is missing from the store returns file-lost, and can be uploaded again", async () => {
-  const bytes = bytesOf("lost", 2 * PART);
+  const bytes = seededBytes("lost", 2 * PART);
   for (const lost of [[0], [1], [0, 1]]) {
     const { file_id } = await as("ann").files.upload(bytes);
     expect(await hashOfStored(as("ann"), file_id)).toBe(sha256Of(bytes));

@@ -7,7 +7,7 @@ import { expect, test } from "vitest";
 import { serveDiskStore } from "../../cli/disk-store/server.ts";
 import { createClient } from "../../src/client/index.ts";
 import { startCluster } from "../cluster/harness.ts";
-import { bytesOf, hashOfStored, sha256Of, TROIKA_TOKENS } from "./support.ts";
+import { seededBytes, hashOfStored, sha256Of, TROIKA_TOKENS } from "./support.ts";
 
 const FULL = { code: "file-limit", message: expect.stringMatching(/disk .* too full.*free up disk space/) };
 
@@ -42,13 +42,13 @@ test("uploads leave disk space for results and the log, and the cluster reports 
     const opened = await send("POST", "", JSON.stringify({ sha256: sha256Of(`${nth}`), bytes: 8e6 }));
     ids.push(((await opened.json()) as { file_id: string }).file_id);
   }
-  const answers = await Promise.all(ids.map((id) => send("PUT", `/${id}/parts/0`, new Uint8Array(8e6))));
-  expect(new Set(answers.map(({ status }) => status))).toEqual(new Set([200, 409]));
-  expect(await answers.find(({ ok }) => !ok)?.text()).toContain("too full");
+  const responses = await Promise.all(ids.map((id) => send("PUT", `/${id}/parts/0`, new Uint8Array(8e6))));
+  expect(new Set(responses.map(({ status }) => status))).toEqual(new Set([200, 409]));
+  expect(await responses.find(({ ok }) => !ok)?.text()).toContain("too full");
   expect(free()).toBeGreaterThan(8.5e6);
 
   writeFileSync(join(directory, "foreign"), Buffer.alloc(free() - 8.5e6));
-  const bytes = bytesOf("room", 1e6);
+  const bytes = seededBytes("room", 1e6);
   await expect(ann.files.upload(bytes)).rejects.toMatchObject(FULL);
   expect(await hashOfStored(gpu, (await gpu.files.upload(bytes)).file_id)).toBe(sha256Of(bytes));
   await expect(gpu.files.upload(new Uint8Array(3e6))).rejects.toMatchObject(FULL);

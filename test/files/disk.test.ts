@@ -15,7 +15,7 @@ import { type FileHandle, open } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, onTestFinished, test, vi } from "vitest";
-import { scratchFolder } from "../../cli/disk-store/folder.ts";
+import { scratchDirectory } from "../../cli/disk-store/folder.ts";
 import { type DiskStore, serveDiskStore } from "../../cli/disk-store/server.ts";
 import { checkStep } from "../../src/files/check.ts";
 import { diskStore } from "../../src/files/disk.ts";
@@ -26,13 +26,13 @@ import { callStore, STORE_WORKER, storeSuite } from "./store-suite.ts";
 import { sha256Of } from "./support.ts";
 
 const root = mkdtempSync(join(tmpdir(), "troika disk-"));
-const folder = join(root, "store");
+const directory = join(root, "store");
 let disk: DiskStore;
 let worker: Workerd;
 beforeAll(async () => {
-  mkdirSync(scratchFolder(folder), { recursive: true, mode: 0o755 });
-  writeFileSync(join(scratchFolder(folder), "left by a crash"), "secret");
-  disk = await serveDiskStore(folder, 0);
+  mkdirSync(scratchDirectory(directory), { recursive: true, mode: 0o755 });
+  writeFileSync(join(scratchDirectory(directory), "left by a crash"), "secret");
+  disk = await serveDiskStore(directory, 0);
   worker = await startWorkerd(disk.variables, [], STORE_WORKER);
 });
 afterAll(async () => {
@@ -49,15 +49,15 @@ test("neither a crash nor a broken upload leaves bytes behind", async () => {
   await callStore(worker.url, "put", { key: "cut/0", bytes: 4 }, "abc");
   await eventually(
     "the scratch folder is empty",
-    async () => readdirSync(scratchFolder(folder)).length === 0,
+    async () => readdirSync(scratchDirectory(directory)).length === 0,
   );
 });
 
 test("the store uses a bucket's layout, and deleting a file leaves no empty directories", async () => {
   await put("files/one/0.a");
-  expect(readFileSync(join(folder, "files/one/0.a"), "utf8")).toBe("abc");
+  expect(readFileSync(join(directory, "files/one/0.a"), "utf8")).toBe("abc");
   await callStore(worker.url, "delete", {}, '["files/one/0.a"]');
-  expect(readdirSync(folder)).not.toContain("files");
+  expect(readdirSync(directory)).not.toContain("files");
 });
 
 test("verifying a file detects a part that was modified or lost on disk", async () => {
@@ -68,14 +68,14 @@ test("verifying a file detects a part that was modified or lost on disk", async 
     checkStep(store, { file_id: "checked", bytes: 6, part_bytes: 3, parts: ["a", "b"], sha256 });
   for (const part of ["0.a", "1.b"]) await put(`files/checked/${part}`);
   expect(await check()).toBe("matches");
-  writeFileSync(join(folder, "files/checked/1.b"), "abd");
+  writeFileSync(join(directory, "files/checked/1.b"), "abd");
   expect(await check()).toBe("differs");
-  rmSync(join(folder, "files"), { recursive: true });
+  rmSync(join(directory, "files"), { recursive: true });
   expect(await check()).toBe("differs");
 });
 
 async function spyOnSync() {
-  const handle = await open(folder);
+  const handle = await open(directory);
   await handle.close();
   const spy = vi.spyOn(Object.getPrototypeOf(handle) as FileHandle, "sync");
   onTestFinished(() => spy.mockRestore());
@@ -85,11 +85,11 @@ async function spyOnSync() {
 test("an object is synced before it is renamed into place, and its directories before it is acknowledged", async () => {
   const synced = new Map<number, string>();
   (await spyOnSync()).mockImplementation(async function (this: FileHandle) {
-    synced.set(fstatSync(this.fd).ino, existsSync(join(folder, "new/file/0.a")) ? "named" : "unnamed");
+    synced.set(fstatSync(this.fd).ino, existsSync(join(directory, "new/file/0.a")) ? "named" : "unnamed");
   });
   expect(await put("new/file/0.a")).toBe("");
   const paths = ["new/file/0.a", "new/file", "new", "."];
-  expect(paths.map((path) => synced.get(statSync(join(folder, path)).ino))).toEqual([
+  expect(paths.map((path) => synced.get(statSync(join(directory, path)).ino))).toEqual([
     "unnamed",
     "named",
     "named",
@@ -100,21 +100,21 @@ test("an object is synced before it is renamed into place, and its directories b
 test("an object whose sync fails is neither confirmed nor stored", async () => {
   (await spyOnSync()).mockRejectedValue(new Error("EIO: i/o error"));
   expect(await put("unsynced/0.a")).toContain("EIO");
-  expect(readdirSync(folder)).not.toContain("unsynced");
+  expect(readdirSync(directory)).not.toContain("unsynced");
 });
 
 test("other users on the machine can't access the store's directory or port", async () => {
   await put("private/0.a");
-  expect(statSync(folder).mode & 0o077).toBe(0);
+  expect(statSync(directory).mode & 0o077).toBe(0);
   const { origin } = new URL(disk.variables.DISK_STORE);
   for (const call of ["get", "hash", "put", "list", "delete"])
     for (const headers of [{}, { authorization: "0".repeat(64) }]) {
-      const answer = await fetch(`${origin}/${call}?key=private/0.a`, {
+      const response = await fetch(`${origin}/${call}?key=private/0.a`, {
         method: "POST",
         headers,
         body: "[]",
       });
-      expect(answer.status).toBe(401);
+      expect(response.status).toBe(401);
     }
 });
 
@@ -131,8 +131,8 @@ test("a key, such as one from an edited export, can't escape the store's directo
 
 test("a truncated listing contains the first keys in sorted order", async () => {
   const keys = Array.from({ length: KEYS_MAX + 5 }, (_, part) => `many/${part}.a`);
-  mkdirSync(join(folder, "many"));
-  for (const key of keys) writeFileSync(join(folder, key), "");
+  mkdirSync(join(directory, "many"));
+  for (const key of keys) writeFileSync(join(directory, key), "");
   expect(await (await callStore(worker.url, "list", { key: "many/" })).json()).toEqual(
     keys.sort().slice(0, KEYS_MAX),
   );
@@ -140,8 +140,8 @@ test("a truncated listing contains the first keys in sorted order", async () => 
 
 test("if the store's directory is missing, calls fail instead of reporting objects as lost or deleted", async () => {
   await put("away/0.a");
-  renameSync(folder, `${folder}.away`);
-  onTestFinished(() => renameSync(`${folder}.away`, folder));
+  renameSync(directory, `${directory}.away`);
+  onTestFinished(() => renameSync(`${directory}.away`, directory));
   for (const call of ["get", "list"])
     expect((await callStore(worker.url, call, { key: "away/0.a" })).status).toBe(500);
 });

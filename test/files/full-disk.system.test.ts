@@ -7,7 +7,7 @@ import { describe, expect, type TestContext, test } from "vitest";
 import { openLocalProxy } from "../../cli/local-cluster/local-proxy.ts";
 import { type Client, createClient } from "../../src/client/index.ts";
 import { ready, startCluster } from "../cluster/harness.ts";
-import { bytesOf, hashOfStored, sha256Of } from "./support.ts";
+import { seededBytes, hashOfStored, sha256Of } from "./support.ts";
 
 /** Starts a cluster whose store has only 3 MB free until `makeRoom` is called. */
 async function nearlyFull(context: TestContext) {
@@ -21,13 +21,13 @@ async function nearlyFull(context: TestContext) {
   const cluster = await startCluster({ directory });
   context.onTestFinished(() => cluster.stop());
   await ready(cluster);
-  await createClient({ url: cluster.url }).files.upload(bytesOf("small", 1_000));
+  await createClient({ url: cluster.url }).files.upload(seededBytes("small", 1_000));
   const foreign = join(disk, "foreign");
   writeFileSync(foreign, Buffer.alloc(17e6));
   return { url: cluster.url, disk, makeRoom: () => rmSync(foreign) };
 }
 
-const bytes = bytesOf("large", 8e6);
+const bytes = seededBytes("large", 8e6);
 
 async function expectFailureThenSuccess(client: Client, code: string, makeRoom: () => void): Promise<void> {
   const upload = client.files.upload(bytes, { signal: AbortSignal.timeout(30_000) });
@@ -57,7 +57,9 @@ describe.concurrent("an upload fails within 30 s, reports the cause, and can be 
     const proxy = await openLocalProxy({ port: 0, runtimePorts, secret: "unused", state: disk });
     context.onTestFinished(proxy.close);
     const client = createClient({ url: `http://127.0.0.1:${proxy.port}`, retry_for_ms: 0 });
-    const upload = client.files.upload(bytesOf("four parts", 32e6), { signal: AbortSignal.timeout(30_000) });
+    const upload = client.files.upload(seededBytes("four parts", 32e6), {
+      signal: AbortSignal.timeout(30_000),
+    });
     await expect(upload).rejects.toMatchObject({ code: "file-limit" });
     const { bavail, bsize } = statfsSync(disk);
     expect(bavail * bsize).toBeGreaterThan(2e6);

@@ -20,9 +20,9 @@ import type { StateMachine } from "../../src/state-machine/index.ts";
 import { troika } from "../cli/in-process.ts";
 import { eventually } from "../cluster/harness.ts";
 import { initHost, runHost, setVariables } from "./one-host.ts";
-import { bytesOf, hashOfStored, sha256Of } from "./support.ts";
+import { seededBytes, hashOfStored, sha256Of } from "./support.ts";
 
-const bytes = bytesOf("growth", 1_000);
+const bytes = seededBytes("growth", 1_000);
 const RESTORED_PART = `/api/v1/cluster/import/files/${crypto.randomUUID()}/0.a?export_id=${crypto.randomUUID()}&sha256=${sha256Of(bytes)}`;
 const WITH_STEPS = { code: "no-file-store", message: expect.stringMatching(/S3_URL.*hosts move-files/) };
 const NOT_ALONE = { code: "no-file-store", message: expect.stringMatching(/several hosts.*S3_URL/) };
@@ -87,7 +87,7 @@ test("the disk store accepts uploads only while its host is the sole member, reg
   await initHost(3, first.directory);
   const again = await runHost(first.directory);
   expect(await hashOfStored(again.client, file_id)).toBe(sha256Of(bytes));
-  await again.client.files.upload(bytesOf("another", 10));
+  await again.client.files.upload(seededBytes("another", 10));
 });
 
 /**
@@ -138,9 +138,9 @@ test("adding a host fails if an upload starts while the leader is contacting it"
 
 test("when an upload races with adding a host, exactly one succeeds", async () => {
   const { client, second, hasObjects } = await twoHosts();
-  for (const requests_before of [0, 1, 2, 3, 4, 6, 8, 12]) {
+  for (const requestsBefore of [0, 1, 2, 3, 4, 6, 8, 12]) {
     const uploadLater = async () => {
-      for (let sent = 0; sent < requests_before; sent++) await client.health();
+      for (let sent = 0; sent < requestsBefore; sent++) await client.health();
       return client.files.upload(bytes);
     };
     const [added, uploaded] = await Promise.allSettled([client.cluster.add(second), uploadLater()]);
@@ -159,12 +159,12 @@ test("when an upload races with adding a host, exactly one succeeds", async () =
 test("a restored part that is still arriving when a host is added is not confirmed", async () => {
   const { client, url, first, second } = await twoHosts();
   const part = request(url + RESTORED_PART, { method: "PUT", headers: { "content-length": bytes.length } });
-  const answer = once(part, "response").then(([response]) => json(response));
+  const response = once(part, "response").then(([response]) => json(response));
   part.write(bytes.subarray(0, 1));
   await eventually("the part is admitted", async () => existsSync(join(first.directory, "store/restoring")));
   await client.cluster.add(second);
   part.end(bytes.subarray(1));
-  expect(await answer).toMatchObject({ code: "no-file-store" });
+  expect(await response).toMatchObject({ code: "no-file-store" });
 });
 
 test("a part can't be restored between the leader's final listing of the store and adding the host", async () => {
@@ -176,7 +176,9 @@ test("a part can't be restored between the leader's final listing of the store a
     const end = vi.spyOn(ServerResponse.prototype, "end");
     end.mockImplementation(function (this: ServerResponse, listing) {
       end.mockRestore();
-      outcome ??= fetch(url + RESTORED_PART, { method: "PUT", body: bytes }).then((answer) => answer.json());
+      outcome ??= fetch(url + RESTORED_PART, { method: "PUT", body: bytes }).then((response) =>
+        response.json(),
+      );
       void Promise.race([outcome, sleep(1_000)]).then(() => this.end(listing));
       return this;
     });
@@ -210,7 +212,7 @@ test("once a host is added, the leader rejects a circuit with result files even 
 test("a host doesn't count as the sole member while a membership change is uncommitted", () => {
   const committed = (...ids: readonly string[]) =>
     ({
-      members: { all: () => ids.map((replica_id) => ({ replica_id, role: "voter" })) },
+      members: { all: () => ids.map((replicaId) => ({ replica_id: replicaId, role: "voter" })) },
     }) as unknown as StateMachine;
   expect(soleMember(["a"], committed("a"))).toBeDefined();
   expect(soleMember(["a", "b"], committed("a"))).toBeUndefined();
@@ -218,8 +220,8 @@ test("a host doesn't count as the sole member while a membership change is uncom
 });
 
 test("a new leader without a store drops only the records of files that the first host already swept", async () => {
-  const deleted = (file_id: string, due: number) =>
-    ({ file_id, state: "deleted", closed_at: 5, due }) as FileRecord;
+  const deleted = (fileId: string, due: number) =>
+    ({ file_id: fileId, state: "deleted", closed_at: 5, due }) as FileRecord;
   const due = [deleted("swept", 5 + SETTLED_AFTER_MS), deleted("unswept", 5)];
   expect(await sweep(undefined, due, 2 * SETTLED_AFTER_MS)).toMatchObject({
     files: [{ emptied: true }, { emptied: false, failed: true }],

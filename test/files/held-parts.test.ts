@@ -7,26 +7,26 @@ import { request } from "node:http";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect, onTestFinished, test, vi } from "vitest";
-import { scratchFolder } from "../../cli/disk-store/folder.ts";
-import { Room } from "../../cli/disk-store/room.ts";
+import { scratchDirectory } from "../../cli/disk-store/folder.ts";
+import { SpaceGuard } from "../../cli/disk-store/room.ts";
 import { serveDiskStore } from "../../cli/disk-store/server.ts";
 import { openLocalProxy } from "../../cli/local-cluster/local-proxy.ts";
 import { createClient } from "../../src/client/index.ts";
 import { StoreFull } from "../../src/files/store.ts";
 import { eventually, startCluster } from "../cluster/harness.ts";
-import { bytesOf, hashOfStored, sha256Of, TROIKA_TOKENS } from "./support.ts";
+import { seededBytes, hashOfStored, sha256Of, TROIKA_TOKENS } from "./support.ts";
 
 const secret = crypto.randomUUID();
-const bytes = bytesOf("held", 5e6);
+const bytes = seededBytes("held", 5e6);
 
-async function behindProxy(uses_disk: boolean) {
-  const folder = mkdtempSync(join(tmpdir(), "troika held-"));
-  onTestFinished(() => rmSync(folder, { recursive: true }));
-  const { variables, held, close } = await serveDiskStore(folder, 0);
+async function behindProxy(usesDisk: boolean) {
+  const directory = mkdtempSync(join(tmpdir(), "troika held-"));
+  onTestFinished(() => rmSync(directory, { recursive: true }));
+  const { variables, held, close } = await serveDiskStore(directory, 0);
   onTestFinished(close);
   const cluster = await startCluster({
-    variables: { ...(uses_disk && variables), REPLICAS: "1", LAUNCHER_SECRET: secret, TROIKA_TOKENS },
-    proxied: !uses_disk,
+    variables: { ...(usesDisk && variables), REPLICAS: "1", LAUNCHER_SECRET: secret, TROIKA_TOKENS },
+    proxied: !usesDisk,
   });
   onTestFinished(() => cluster.stop());
   const proxy = await openLocalProxy({
@@ -39,7 +39,7 @@ async function behindProxy(uses_disk: boolean) {
   const url = `http://127.0.0.1:${proxy.port}`;
   const client = createClient({ url, token: "ann" });
   await client.files.list();
-  return { folder, held, url, client };
+  return { folder: directory, held, url, client };
 }
 
 test("a held part is stored only if the router accepts it, there is enough space, and it arrives in full", async () => {
@@ -54,14 +54,14 @@ test("a held part is stored only if the router accepts it, there is enough space
 
   expect(await put({ headers: {} })).toMatchObject({ status: 401 });
   expect(await put({ body: bytes.subarray(1) })).toMatchObject({ code: "invalid-request" });
-  const room = vi.spyOn(Room.prototype, "use").mockRejectedValueOnce(new StoreFull("it is full"));
+  const room = vi.spyOn(SpaceGuard.prototype, "use").mockRejectedValueOnce(new StoreFull("it is full"));
   onTestFinished(() => room.mockRestore());
   expect(await put({})).toMatchObject({ code: "file-limit" });
   expect(room.mock.lastCall?.[0]).toBe(bytes.length);
 
   const cut = request(part, { method: "PUT", headers: { ...headers, "content-length": bytes.length } });
   cut.on("error", () => undefined).write("a");
-  await eventually("the part has begun", async () => readdirSync(scratchFolder(folder)).length === 1);
+  await eventually("the part has begun", async () => readdirSync(scratchDirectory(folder)).length === 1);
   cut.destroy();
   await eventually("the store is empty", async () => readdirSync(folder, { recursive: true }).length === 1);
 

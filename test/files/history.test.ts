@@ -6,7 +6,14 @@ import { expect, onTestFinished, test } from "vitest";
 import { type Client, ClientError, createClient, type StoredFile } from "../../src/client/index.ts";
 import { eventually, leaderOf, ready, startCluster } from "../cluster/harness.ts";
 import { Random } from "../raft/simulation/random.ts";
-import { bytesOf, hashOfStored, leaseOf, sha256Of, type Token, TROIKA_TOKENS } from "./support.ts";
+import {
+  seededBytes,
+  hashOfStored,
+  registerAndPull,
+  sha256Of,
+  type Token,
+  TROIKA_TOKENS,
+} from "./support.ts";
 
 const SEED = Number(process.env.SEED ?? 1);
 const STEPS = 70;
@@ -26,7 +33,7 @@ test(`the bucket contains exactly the referenced files, and tenants can't read e
   const random = new Random(SEED);
   const tasks = new Map<string, { owner: Token; files: readonly StoredFile[]; open: boolean }>();
   // Use only a few distinct contents, so that tasks and tenants often upload identical files.
-  const upload = (token: Token) => as(token).files.upload(bytesOf("content", 400 * random.between(1, 6)));
+  const upload = (token: Token) => as(token).files.upload(seededBytes("content", 400 * random.between(1, 6)));
   const done = { submit: 0, abandon: 0, prove: 0, remove: 0, fail: 0 };
   const actions: Record<keyof typeof done, (owner: Token, step: number) => Promise<unknown>> = {
     async submit(owner, step) {
@@ -46,7 +53,7 @@ test(`the bucket contains exactly the referenced files, and tenants can't read e
       await cluster.json(`/api/v1/files/${body.file_id}/parts/1`, { method: "PUT", body: "x", headers });
     },
     async prove() {
-      const lease = await leaseOf(as("gpu"), "any");
+      const lease = await registerAndPull(as("gpu"), "any");
       const task = lease && tasks.get(lease.task_id);
       if (lease === undefined || task === undefined) return;
       for (const file of task.files)
@@ -56,11 +63,11 @@ test(`the bucket contains exactly the referenced files, and tenants can't read e
       Object.assign(task, { files: [result], open: false });
     },
     async remove() {
-      const [task_id, task] = random.pick([...tasks]) ?? [];
-      if (task_id === undefined || task === undefined) return;
-      if (task.open) await as(task.owner).tasks.cancel(task_id);
-      await as(task.owner).tasks.delete(task_id);
-      tasks.delete(task_id);
+      const [taskId, task] = random.pick([...tasks]) ?? [];
+      if (taskId === undefined || task === undefined) return;
+      if (task.open) await as(task.owner).tasks.cancel(taskId);
+      await as(task.owner).tasks.delete(taskId);
+      tasks.delete(taskId);
     },
     async fail(owner, step) {
       const leader = await leaderOf(cluster);
@@ -97,9 +104,9 @@ test(`the bucket contains exactly the referenced files, and tenants can't read e
   expect(referenced.size).toBeGreaterThan(3);
   await expect.poll(stored).toEqual(new Set(referenced.keys()));
   for (const owner of ["ann", "bob"] as const)
-    for (const file_id of referenced.keys())
-      expect(await hashOfStored(as(owner), file_id).catch(({ code }) => code)).toBe(
-        filesOf(owner).get(file_id) ?? "file-not-found",
+    for (const fileId of referenced.keys())
+      expect(await hashOfStored(as(owner), fileId).catch(({ code }) => code)).toBe(
+        filesOf(owner).get(fileId) ?? "file-not-found",
       );
   while (tasks.size > 0) await actions.remove("ann", 0);
   await eventually("the bucket is empty", async () => (await stored()).size === 0);

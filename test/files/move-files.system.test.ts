@@ -14,7 +14,7 @@ import { afterAll, beforeAll, beforeEach, expect, onTestFinished, test } from "v
 import { troika } from "../cli/in-process.ts";
 import { hasS3, type S3Server, startS3 } from "../support/s3.ts";
 import { initHost, runHost, setVariables } from "./one-host.ts";
-import { bytesOf, hashOfStored, sha256Of } from "./support.ts";
+import { seededBytes, hashOfStored, sha256Of } from "./support.ts";
 
 let s3: S3Server;
 beforeAll(async () => {
@@ -37,8 +37,8 @@ async function hostBehindRelay(onPut: (body: Buffer) => void) {
     const body = await buffer(incoming).catch(() => undefined);
     if (body === undefined) return;
     if (method === "PUT") onPut(body);
-    request(new URL(url, s3.variables.S3_URL), { method, headers }, (answer) =>
-      answer.pipe(outgoing.writeHead(answer.statusCode ?? 502, answer.headers)),
+    request(new URL(url, s3.variables.S3_URL), { method, headers }, (response) =>
+      response.pipe(outgoing.writeHead(response.statusCode ?? 502, response.headers)),
     )
       .on("error", () => outgoing.destroy())
       .end(body);
@@ -51,18 +51,18 @@ async function hostBehindRelay(onPut: (body: Buffer) => void) {
     S3_URL: `http://127.0.0.1:${(relay.address() as AddressInfo).port}/troika`,
   });
   const key = `files/${crypto.randomUUID()}`;
-  const folder = join(directory, "store", key);
-  mkdirSync(folder, { recursive: true });
+  const dir = join(directory, "store", key);
+  mkdirSync(dir, { recursive: true });
   const parts = Array.from({ length: 12 }, (_, part) => `${part}.a`).sort();
-  for (const part of parts) writeFileSync(join(folder, part), part);
+  for (const part of parts) writeFileSync(join(dir, part), part);
   const inBucket = () => Promise.all(parts.map(async (part) => (await s3.fetch(`/${key}/${part}`)).text()));
-  return { directory, folder, parts, inBucket };
+  return { directory, folder: dir, parts, inBucket };
 }
 
 test("after the move, the cluster grows, and its files outlive the first host", async () => {
   const { directory } = await initHost();
   const alone = await runHost(directory);
-  const bytes = bytesOf("moved", 9e6);
+  const bytes = seededBytes("moved", 9e6);
   const { file_id } = await alone.client.files.upload(bytes);
   await expect(move(directory)).rejects.toThrow("doesn't specify a bucket");
   setVariables(directory, { ...s3.variables, S3_SECRET_ACCESS_KEY: "wrong" });

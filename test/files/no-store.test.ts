@@ -3,12 +3,12 @@ import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
 import { localFilesDirectory, localFileUrl } from "../../cli/local-cluster/local-files.ts";
-import { takeLock } from "../../process/lock.ts";
+import { acquireLock } from "../../process/lock.ts";
 import { createClient } from "../../src/client/index.ts";
 import { circuitFiles } from "../circuits/index.ts";
 import { troika } from "../cli/in-process.ts";
 import { startWorkerd, type Workerd } from "../support/workerd.ts";
-import { bytesOf, hashOfStored, sha256Of } from "./support.ts";
+import { seededBytes, hashOfStored, sha256Of } from "./support.ts";
 
 let plain: Workerd;
 beforeAll(async () => {
@@ -19,7 +19,7 @@ afterAll(() => plain.close());
 test("requests that need a file store report the missing setting", async () => {
   const client = createClient({ url: plain.url });
   const refusal = { code: "no-file-store", message: expect.stringMatching(/r2_buckets = .*FILES.*S3_URL/) };
-  await expect(client.files.upload(bytesOf("a", 1))).rejects.toMatchObject(refusal);
+  await expect(client.files.upload(seededBytes("a", 1))).rejects.toMatchObject(refusal);
   await expect(hashOfStored(client, "any")).rejects.toMatchObject(refusal);
   await expect(client.circuits.put("stark", { system: "external" })).rejects.toMatchObject(refusal);
 });
@@ -55,7 +55,7 @@ test("circuits add asks for URLs, except on a local cluster, which serves copies
   await expect(add()).rejects.toThrow(/S3_URL.*pass its URL/);
 
   const state = join(root, "1");
-  const lock = takeLock(state, { router_url: plain.url, members: [], log_directory: join(state, "logs") });
+  const lock = acquireLock(state, { router_url: plain.url, members: [], log_directory: join(state, "logs") });
   onTestFinished(() => lock.release());
   const { artifacts } = JSON.parse((await add()).output);
   for (const [name, path] of Object.entries({ wasm, zkey })) {

@@ -16,7 +16,7 @@ import { type Client, createClient } from "../../src/client/index.ts";
 import { troika } from "../cli/in-process.ts";
 import { eventually } from "../cluster/harness.ts";
 import { bundleWorker } from "../support/bundle.ts";
-import { endsWithUs } from "../support/children.ts";
+import { killOnExit } from "../support/children.ts";
 import { freePort } from "../support/ports.ts";
 
 const { default: WORKERD } = createRequire(import.meta.url)("workerd") as { readonly default: string };
@@ -42,9 +42,9 @@ export async function initHost(
 ): Promise<{ directory: string; node_id: string; address: string }> {
   const root = first === undefined ? mkdtempSync(join(tmpdir(), "troika one host-")) : join(first, "..");
   if (first === undefined) onTestFinished(() => rmSync(root, { recursive: true }));
-  const [node_id, address] = [`coordinator-${number}`, `http://127.0.0.1:${await freePort()}`];
-  await troika("hosts", "init", root, "--name", `${node_id}=${address}`);
-  return { directory: join(root, node_id), node_id, address };
+  const [nodeId, address] = [`coordinator-${number}`, `http://127.0.0.1:${await freePort()}`];
+  await troika("hosts", "init", root, "--name", `${nodeId}=${address}`);
+  return { directory: join(root, nodeId), node_id: nodeId, address };
 }
 
 export async function runHost(directory: string): Promise<RunningHost> {
@@ -59,7 +59,7 @@ export async function runHost(directory: string): Promise<RunningHost> {
   const settings = { ...readSettings(directory), public: url };
   const variables = { PROFILE: "geo", ...given, ...store?.variables };
   const file = writeConfiguration({ directory, settings, worker, wasm: Object.keys(wasm), variables });
-  const child = endsWithUs(spawn(WORKERD, ["serve", file], { stdio: "ignore" }));
+  const child = killOnExit(spawn(WORKERD, ["serve", file], { stdio: "ignore" }));
   const gone = once(child, "exit");
   const kill = async (): Promise<void> => {
     child.kill("SIGKILL");

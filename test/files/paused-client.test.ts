@@ -40,7 +40,7 @@ test.concurrent.for([
   ["answers a client that pauses", "upload-too-slow", 10, 5],
   ["hangs up on a client that pauses", "upload-too-slow", 11, 5],
   ["hangs up after the whole part", "store-failed", 12, 12],
-] as const)("if the store %s, the error code is %s", async ([, code, bytes, before_pause]) => {
+] as const)("if the store %s, the error code is %s", async ([, code, bytes, beforePause]) => {
   const files = `${cluster.url}/api/v1/files`;
   const opened = await fetch(files, {
     method: "POST",
@@ -49,8 +49,8 @@ test.concurrent.for([
   const { file_id } = (await opened.json()) as { file_id: string };
   const put = request(`${files}/${file_id}/parts/0`, { method: "PUT", headers: { "content-length": bytes } });
   const answered = once(put, "response");
-  put.write(Buffer.alloc(before_pause));
+  put.write(Buffer.alloc(beforePause));
   await once(bucket, `ended ${bytes}`);
-  put.end(Buffer.alloc(bytes - before_pause));
+  put.end(Buffer.alloc(bytes - beforePause));
   expect(await json((await answered)[0])).toMatchObject({ code, status: 503, retryable: true });
 });

@@ -16,9 +16,9 @@ import { circuitFiles } from "../circuits/index.ts";
 import { troika } from "../cli/in-process.ts";
 import { type Cluster, eventually, ready, startCluster } from "../cluster/harness.ts";
 import { examplePath, runExample } from "../support/examples.ts";
-import { bytesOf, hashOfStored, sha256Of, TROIKA_TOKENS } from "./support.ts";
+import { seededBytes, hashOfStored, sha256Of, TROIKA_TOKENS } from "./support.ts";
 
-const folder = mkdtempSync(join(tmpdir(), "troika pools "));
+const directory = mkdtempSync(join(tmpdir(), "troika pools "));
 let cluster: Cluster;
 let client: Client;
 beforeAll(async () => {
@@ -32,12 +32,12 @@ beforeAll(async () => {
 afterAll(async () => {
   vi.unstubAllEnvs();
   await cluster.stop();
-  rmSync(folder, { recursive: true });
+  rmSync(directory, { recursive: true });
 });
 
 function written(name: string, content: string | object): string {
-  writeFileSync(join(folder, name), typeof content === "string" ? content : JSON.stringify(content));
-  return join(folder, name);
+  writeFileSync(join(directory, name), typeof content === "string" ? content : JSON.stringify(content));
+  return join(directory, name);
 }
 
 async function startPool(token: "cpu" | "gpu", settings: NodeJS.ProcessEnv): Promise<void> {
@@ -46,7 +46,7 @@ async function startPool(token: "cpu" | "gpu", settings: NodeJS.ProcessEnv): Pro
     TROIKA_TOKEN: token,
     WORKER_ID: token,
     CONCURRENCY: "1",
-    ARTIFACTS_DIR: join(folder, token),
+    ARTIFACTS_DIR: join(directory, token),
     ...settings,
   };
   const pool = await createPool({
@@ -64,8 +64,8 @@ async function startPool(token: "cpu" | "gpu", settings: NodeJS.ProcessEnv): Pro
   });
 }
 
-async function isDeleted(file_id: string): Promise<boolean> {
-  return (await (await cluster.bucket()).list({ prefix: `files/${file_id}/` })).objects.length === 0;
+async function isDeleted(fileId: string): Promise<boolean> {
+  return (await (await cluster.bucket()).list({ prefix: `files/${fileId}/` })).objects.length === 0;
 }
 
 test("examples/pipeline: one pool calculates the witness, another proves from it, and no secret remains", async () => {
@@ -81,14 +81,14 @@ test("examples/pipeline: one pool calculates the witness, another proves from it
     "only wasm and zkey are left",
     async () => (await (await cluster.bucket()).list({ prefix: "" })).objects.length === 2,
   );
-  await expect.poll(() => globSync("*/{held/*/{proof,output}-*,spool/*}", { cwd: folder })).toEqual([]);
+  await expect.poll(() => globSync("*/{held/*/{proof,output}-*,spool/*}", { cwd: directory })).toEqual([]);
 });
 
 test("circuits add uploads its files, and an input file supplies private signals to both built-in and command provers", async () => {
   const { wasm, zkey, sym, recorded } = circuitFiles("mul");
   for (const name of ["threads", "command"])
     await troika("circuits", "add", name, "--wasm", wasm, "--zkey", zkey, "--sym", sym);
-  const run = ["sh", "-c", 'cp "$0" "$1" && cat "$2"', "{input}", join(folder, "seen.json"), recorded];
+  const run = ["sh", "-c", 'cp "$0" "$1" && cat "$2"', "{input}", join(directory, "seen.json"), recorded];
   await startPool("gpu", {
     CIRCUITS: "threads,command",
     PROVERS_FILE: written("mul.json", { circuits: { command: { run } } }),
@@ -109,7 +109,7 @@ test("circuits add uploads its files, and an input file supplies private signals
         troika("submit", name, '{"p":2}', "--file", `input=${written("wrong.json", text)}`),
       ).rejects.toThrow(new RegExp(`invalid-input: .*files.input.${signal} `));
   }
-  expect(JSON.parse(readFileSync(join(folder, "seen.json"), "utf8"))).toEqual({ p: 2, s: 3 });
+  expect(JSON.parse(readFileSync(join(directory, "seen.json"), "utf8"))).toEqual({ p: 2, s: 3 });
 });
 
 test("a prover function that ignores a task's files can neither complete it nor report its input as invalid", async () => {
@@ -122,7 +122,7 @@ test("a prover function that ignores a task's files can neither complete it nor 
     url: cluster.url,
     token: "gpu",
     circuits: { old },
-    artifacts_dir: join(folder, "old"),
+    artifacts_dir: join(directory, "old"),
     log: () => undefined,
     signal: over.signal,
   });
@@ -172,10 +172,10 @@ test("a command gets files and writes an external result, which is delivered onl
   expect(output).toContain("not verified");
   await expect(submit("trace", "")).rejects.toThrow("wrote no regular file or directory to {output}");
   await expect(submit("other", "good")).rejects.toThrow("needs the file trace");
-  const [task_id = ""] = /[0-9a-f-]{36}/.exec(output) ?? [];
-  const saved = await troika("proof", task_id, "--out", join(folder, "receipt.bin"));
+  const [taskId = ""] = /[0-9a-f-]{36}/.exec(output) ?? [];
+  const saved = await troika("proof", taskId, "--out", join(directory, "receipt.bin"));
   expect(saved.output + saved.errors).toContain("hasn't verified");
-  expect(readFileSync(join(folder, "receipt.bin"), "utf8")).toBe("elf good");
+  expect(readFileSync(join(directory, "receipt.bin"), "utf8")).toBe("elf good");
   expect((await troika("tasks", "--circuit", "stark")).output).toContain("completed, not verified");
 });
 
@@ -188,11 +188,11 @@ test("a prover function receives file paths, the next pool finishes an interrupt
     url: cluster.url,
     token: "gpu",
     circuits: { reverse },
-    artifacts_dir: join(folder, "library"),
+    artifacts_dir: join(directory, "library"),
     log: () => undefined,
     drain_ms: 0,
   };
-  const bytes = bytesOf("data", 100_000);
+  const bytes = seededBytes("data", 100_000);
   const { task_id } = await client.tasks.submit("reverse", {
     files: { data: await client.files.upload(bytes) },
   });
@@ -203,7 +203,7 @@ test("a prover function receives file paths, the next pool finishes an interrupt
     throw new Error("cut");
   };
   await runPool({ ...pool, fetch: cut, signal: first.signal });
-  expect(globSync("library/spool/*.output", { cwd: folder })).toHaveLength(1);
+  expect(globSync("library/spool/*.output", { cwd: directory })).toHaveLength(1);
   const running = runPool({ ...pool, signal: second.signal });
   const { file_id } = (await client.tasks.wait(task_id)).proof as StoredFile;
   second.abort();
@@ -215,16 +215,16 @@ test("a prover function receives file paths, the next pool finishes an interrupt
 });
 
 test("examples/aggregation: a tree finishes after its submitter has exited, and another pool verifies it", async () => {
-  const task_id = (await runExample("aggregation/submit.mjs")).trim();
-  expect((await runExample("aggregation/submit.mjs")).trim()).toBe(task_id);
-  const { output } = await troika("tasks", task_id);
+  const taskId = (await runExample("aggregation/submit.mjs")).trim();
+  expect((await runExample("aggregation/submit.mjs")).trim()).toBe(taskId);
+  const { output } = await troika("tasks", taskId);
   expect(output).toMatch(
     /└ \S+ +blocked +sum-aggregate +proof\n +├ \S+ +blocked +sum-aggregate +part-0\n +│ ├ \S+ +pending/,
   );
   const PROVERS_FILE = examplePath("aggregation/provers.json");
   await startPool("gpu", { CIRCUITS: "sum-range,sum-aggregate", PROVERS_FILE });
   await startPool("cpu", { CIRCUITS: "sum-verify", PROVERS_FILE });
-  const { proof, worker_id } = await client.tasks.wait(task_id);
+  const { proof, worker_id } = await client.tasks.wait(taskId);
   expect(worker_id).toBe("cpu.sum-verify");
   expect((proof as StoredFile).sha256).toBe(sha256Of('{"valid":true,"from":0,"to":1000,"sum":332833500}'));
 });
@@ -238,9 +238,9 @@ test("submit --after passes the parent's verified proof to the prover as JSON, a
   });
   const { task_id } = await client.tasks.submit("preimage", { preimage: ["1", "2"] });
   const child = JSON.parse((await troika("submit", "copy", "--after", `inner=${task_id}`, "--json")).output);
-  await client.files.download(child.proof.file_id, join(folder, "inner.json"));
+  await client.files.download(child.proof.file_id, join(directory, "inner.json"));
   const { proof, public_inputs } = await client.tasks.get(task_id);
-  expect(JSON.parse(readFileSync(join(folder, "inner.json"), "utf8"))).toEqual({
+  expect(JSON.parse(readFileSync(join(directory, "inner.json"), "utf8"))).toEqual({
     task_id,
     circuit: "preimage",
     proof,
@@ -263,7 +263,7 @@ test("submit --after passes the parent's verified proof to the prover as JSON, a
 
 test("built-in and command provers prove a witness-only circuit, which rejects tasks without a witness", async () => {
   const { wasm, zkey, recorded } = circuitFiles("mul");
-  const witness = join(folder, "mul.wtns");
+  const witness = join(directory, "mul.wtns");
   await wtns.calculate({ p: 2, s: 3 }, wasm, witness);
   const add = (name: string, ...flags: string[]) => troika("circuits", "add", name, "--zkey", zkey, ...flags);
   await expect(add("forgotten")).rejects.toThrow("--wasm is missing");
@@ -313,7 +313,7 @@ test("built-in and command provers prove a witness-only circuit, which rejects t
 
 test("a witness-only circuit rejects a sealed task without a witness", async () => {
   await troika("circuits", "add", "only-sealed", "--zkey", circuitFiles("mul").zkey, "--public", "p");
-  const recipient = (await troika("key", join(folder, "only.key"))).output.trim();
+  const recipient = (await troika("key", join(directory, "only.key"))).output.trim();
   const body = await seal("only-sealed", { input: { p: 2, s: 3 } }, { recipient, public: ["p"] });
   await expect(client.tasks.submit("only-sealed", body)).rejects.toThrow("files.witness is missing");
   const files = { witness: await client.files.upload(written("sealed.wtns", "ciphertext")) };
@@ -322,10 +322,10 @@ test("a witness-only circuit rejects a sealed task without a witness", async () 
 
 test("circuits add --try shows each signal's value, so that a wrong order can be caught before registering", async () => {
   const { wasm, zkey } = circuitFiles("bus");
-  const witness = join(folder, "bus.wtns");
+  const witness = join(directory, "bus.wtns");
   await wtns.calculate({ p: [11, 22], s: 3 }, wasm, witness);
   // Copy the key away from its `.sym` file, which would cause this order to be rejected.
-  const lone = join(folder, "lone.zkey");
+  const lone = join(directory, "lone.zkey");
   writeFileSync(lone, readFileSync(zkey));
   const add = (...flags: string[]) =>
     troika("circuits", "add", "order", "--zkey", lone, "--public", "p.y,p.x", "--dry-run", ...flags);
@@ -339,7 +339,7 @@ test("circuits add --try shows each signal's value, so that a wrong order can be
 
 test("an invalid witness fails without being rechecked by snarkjs if that would exceed MEMORY_GB", async () => {
   const { wasm, zkey } = circuitFiles("mul");
-  const witness = join(folder, "wrong.wtns");
+  const witness = join(directory, "wrong.wtns");
   await wtns.calculate({ p: 2, s: 3 }, wasm, witness);
   writeFileSync(witness, Buffer.concat([readFileSync(witness).subarray(0, -32), Buffer.alloc(32)]));
   await troika("circuits", "add", "tight", "--zkey", zkey, "--public", "p");

@@ -15,7 +15,7 @@ import { troika } from "../cli/in-process.ts";
 import { type Cluster, eventually, ready, startCluster } from "../cluster/harness.ts";
 import { gnarkVector } from "../proofs/gnark/vectors.ts";
 
-const folder = mkdtempSync(join(tmpdir(), "troika provers "));
+const directory = mkdtempSync(join(tmpdir(), "troika provers "));
 let cluster: Cluster;
 let client: Client;
 beforeAll(async () => {
@@ -27,7 +27,7 @@ beforeAll(async () => {
 afterAll(async () => {
   vi.unstubAllEnvs();
   await cluster.stop();
-  rmSync(folder, { recursive: true });
+  rmSync(directory, { recursive: true });
 });
 
 /**
@@ -35,8 +35,8 @@ afterAll(async () => {
  */
 function written(name: string, content: string | object = ""): string {
   const text = typeof content === "string" ? content : JSON.stringify(content);
-  writeFileSync(join(folder, name), text.startsWith("0x") ? Buffer.from(text.slice(2), "hex") : text);
-  return join(folder, name);
+  writeFileSync(join(directory, name), text.startsWith("0x") ? Buffer.from(text.slice(2), "hex") : text);
+  return join(directory, name);
 }
 
 /** Starts a pool, and returns an array that collects its log entries. */
@@ -45,7 +45,7 @@ async function startPool(circuits: Readonly<Record<string, object>>) {
   const env = {
     ...process.env,
     CIRCUITS: Object.keys(circuits).join(),
-    ARTIFACTS_DIR: join(folder, "pool"),
+    ARTIFACTS_DIR: join(directory, "pool"),
     PROVERS_FILE: written("provers.json", { circuits }),
   };
   const pool = await createPool({
@@ -74,7 +74,7 @@ test.each(["0.16-groth16-three-keccak256", "0.16-plonk-three"].map(gnarkVector))
     const run = ["sh", "-c", 'cp "$0" "$2" && cp "$1" "$3"', ...made, "{proof}", "{public}"];
     await startPool({ [name]: { run } });
 
-    const out = join(folder, name);
+    const out = join(directory, name);
     const { output } = await troika("submit", name, '{"Product":15,"X":3,"Y":5}', "--json", "--out", out);
     expect(JSON.parse(readFileSync(join(out, "proof.json"), "utf8"))).toMatchObject(proof);
     const calldata = await fetch(
@@ -114,17 +114,17 @@ test("file extensions are preserved but don't affect task or circuit identity, a
   await startPool({ packed: { run, check: ["test", "-s", "{output}/proof"], disk_gb: 0.00015 } });
 
   const witness = "w".repeat(100_000);
-  const out = join(folder, "proof.tar");
+  const out = join(directory, "proof.tar");
   const submit = async (file: string) => {
     const flags = ["--file", `witness=${written(file, witness)}`, "--json", "--out", out];
     return JSON.parse((await troika("submit", "packed", "{}", ...flags)).output).task_id;
   };
-  const task_id = await submit("my witness.gz");
+  const taskId = await submit("my witness.gz");
   const content = (name: string) => execFileSync("tar", ["-xOf", out, name], { encoding: "utf8" });
   expect(content("proof")).toBe(`program ${witness}`);
-  execFileSync("tar", ["-xf", out, "-C", folder]);
-  expect(readFileSync(join(folder, "é b/names"), "utf8")).toBe("witness\njson witness.gz\n");
-  expect(await submit("witness.not an extension")).toBe(task_id);
+  execFileSync("tar", ["-xf", out, "-C", directory]);
+  expect(readFileSync(join(directory, "é b/names"), "utf8")).toBe("witness\njson witness.gz\n");
+  expect(await submit("witness.not an extension")).toBe(taskId);
 
   const file = await client.files.upload(written("w", "w"));
   for (const extension of ["json", "./../x", ".", ".a b"])
@@ -150,37 +150,37 @@ test.each([
 const addExternal = (name: string) => troika("circuits", "add", name, "--external");
 const submit = async (name: string, input: object, more: object = {}) =>
   (await client.tasks.submit(name, { input, ...more })).task_id;
-const attemptsOf = async (task_id: string) => (await client.tasks.attempts(task_id)).items;
-const ended = (task_id: string) => client.tasks.wait(task_id);
+const attemptsOf = async (taskId: string) => (await client.tasks.attempts(taskId)).items;
+const ended = (taskId: string) => client.tasks.wait(taskId);
 
 test("a long-running prover may exceed the time limit while loading its key, and the attempt shows its peak memory", async () => {
   await addExternal("slow-key");
   const script = 'sleep 2; while read -r output; do echo result > "$output"; echo {}; done';
   await startPool({ "slow-key": { run: ["sh", "-c", script], job: "{output}" } });
-  const task_id = await submit("slow-key", {}, { max_runtime_ms: 1_000, max_attempts: 1 });
-  await ended(task_id);
-  expect(await attemptsOf(task_id)).toMatchObject([{ outcome: "completed", load_allowance_ms: 600_000 }]);
+  const taskId = await submit("slow-key", {}, { max_runtime_ms: 1_000, max_attempts: 1 });
+  await ended(taskId);
+  expect(await attemptsOf(taskId)).toMatchObject([{ outcome: "completed", load_allowance_ms: 600_000 }]);
   if (process.platform === "linux")
-    expect((await troika("tasks", task_id)).output).toMatch(/completed +[\d.]+ [kM]B/);
+    expect((await troika("tasks", taskId)).output).toMatch(/completed +[\d.]+ [kM]B/);
 });
 
 test("a failed command's stdout goes to a private file, and only the file's path is logged", async () => {
   await addExternal("talks");
   const logged = await startPool({ talks: { run: ["sh", "-c", "echo on stdout; exit 65"] } });
-  const task_id = await submit("talks", {});
-  await ended(task_id);
+  const taskId = await submit("talks", {});
+  await ended(taskId);
   const path = String(logged.find(({ message }) => message === "failed")?.output);
   expect([readFileSync(path, "utf8"), statSync(path).mode & 0o777]).toEqual([
     expect.stringContaining("on stdout"),
     0o600,
   ]);
-  expect(JSON.stringify([logged, await attemptsOf(task_id)])).not.toContain("on stdout");
+  expect(JSON.stringify([logged, await attemptsOf(taskId)])).not.toContain("on stdout");
 });
 
 test("a broken GPU is temporarily disabled while the other keeps proving, and no task fails", async () => {
   await addExternal("two-gpus");
   const [good, dead] = [`GPU-${randomUUID()}`, `GPU-${randomUUID()}`];
-  const gate = join(folder, "gate");
+  const gate = join(directory, "gate");
   const script = `[ $CUDA_VISIBLE_DEVICES = ${good} ] || exit 1; until [ -e "$0" ]; do sleep 0.05; done; echo r > "$1"`;
   const tasks = await Promise.all([1, 2, 3, 4, 5, 6].map((n) => submit("two-gpus", { n })));
   const logged = await startPool({
@@ -195,7 +195,7 @@ test("a broken GPU is temporarily disabled while the other keeps proving, and no
   expect(worker.problems).toEqual([
     { reason: expect.stringContaining(`GPU ${dead} is temporarily disabled`) },
   ]);
-  for (const task_id of tasks) expect((await ended(task_id)).status).toBe("completed");
+  for (const taskId of tasks) expect((await ended(taskId)).status).toBe("completed");
   expect(failures()).toBe(3);
 });
 
@@ -223,8 +223,8 @@ test("pool --try runs an entry once, verifies its proof and keeps its directory,
   const script = 'cat "$2"; echo proving >&2; cp "$0" proof.json; cp "$1" public.json';
   const run = ["sh", "-c", script, ...(await addProduct("on-trial")), "{file:note}"];
   const file = written("trial.json", { circuits: { "on-trial": { run } } });
-  vi.stubEnv("TMPDIR", folder);
-  const flags = ["--provers-file", file, "--artifacts-dir", join(folder, "pool"), "--try", "on-trial"];
+  vi.stubEnv("TMPDIR", directory);
+  const flags = ["--provers-file", file, "--artifacts-dir", join(directory, "pool"), "--try", "on-trial"];
   const tried = (...more: string[]) => troika("pool", ...flags, ...more);
   const note = ["--file", `note=${written("note.txt", "a local file\n")}`];
   const { output } = await tried(`@${written("input.json", { Product: 15 })}`, ...note);
@@ -244,13 +244,13 @@ test("pool --try runs an entry once, verifies its proof and keeps its directory,
 
 test("pool --try explains the wait when a long-running prover writes its result but doesn't respond", async () => {
   await troika("circuits", "add", "mute", "--external");
-  const go = join(folder, "answer now");
+  const go = join(directory, "answer now");
   const script = 'read -r to; echo 1 > "$to"; echo "$1"; until [ -e "$0" ]; do sleep 0.1; done; echo {}; cat';
   const file = written("mute.json", {
     circuits: { mute: { run: ["sh", "-c", script, go, '{"ok":true}'], job: "{output}", strict: true } },
   });
-  vi.stubEnv("TMPDIR", folder);
-  const flags = ["--provers-file", file, "--artifacts-dir", join(folder, "pool"), "--try", "mute"];
+  vi.stubEnv("TMPDIR", directory);
+  const flags = ["--provers-file", file, "--artifacts-dir", join(directory, "pool"), "--try", "mute"];
   const trying = troika("pool", ...flags, "{}");
   onTestFinished(() => void written("answer now"));
   const warned = vi.mocked(console.error);

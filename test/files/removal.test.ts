@@ -11,7 +11,7 @@ import { type Client, createClient } from "../../src/client/index.ts";
 import { troika } from "../cli/in-process.ts";
 import { type Cluster, ready, startCluster } from "../cluster/harness.ts";
 import { type MemoryBucket, startMemoryBucket } from "../support/memory-bucket.ts";
-import { bytesOf, sha256Of, type Token, TROIKA_TOKENS } from "./support.ts";
+import { seededBytes, sha256Of, type Token, TROIKA_TOKENS } from "./support.ts";
 
 const PATIENT = { timeout: 20_000 };
 let bucket: MemoryBucket;
@@ -44,21 +44,21 @@ const as = (token: Token): Client => createClient({ url: cluster.url, token });
 const bearer = (token: Token) => ({ authorization: `Bearer ${token}` });
 const announce = (seed: string, bytes: number, token: Token) =>
   cluster.post<FileUpload>("/api/v1/files", { sha256: sha256Of(seed), bytes }, bearer(token));
-const statusOf = async (file_id: string) =>
-  (await cluster.fetch(`/api/v1/files/${file_id}`, { method: "HEAD", headers: bearer("root") })).status;
+const statusOf = async (fileId: string) =>
+  (await cluster.fetch(`/api/v1/files/${fileId}`, { method: "HEAD", headers: bearer("root") })).status;
 const listed = async (token: Token, id: string) =>
   (await as(token).files.list()).items.find(({ file_id }) => file_id === id);
 function cli(token: Token, ...args: readonly string[]) {
   vi.stubEnv("TROIKA_TOKEN", token);
   return troika(...args, ...(args[0] === "smoke" ? [] : ["--url", cluster.url]));
 }
-async function removeTask(task_id: string): Promise<void> {
-  await as("root").tasks.cancel(task_id);
-  await as("root").tasks.delete(task_id);
+async function removeTask(taskId: string): Promise<void> {
+  await as("root").tasks.cancel(taskId);
+  await as("root").tasks.delete(taskId);
 }
 
 test("a token can page through and delete its own files, and an operator can do so for everyone's", async () => {
-  const own = await Promise.all(["a", "b", "c"].map((seed) => as("bob").files.upload(bytesOf(seed, 10))));
+  const own = await Promise.all(["a", "b", "c"].map((seed) => as("bob").files.upload(seededBytes(seed, 10))));
   const ids = own.map(({ file_id }) => file_id).sort();
   const [id = ""] = ids;
   const first = await as("bob").files.list({ limit: 2 });
@@ -79,7 +79,7 @@ test("a token can page through and delete its own files, and an operator can do 
 });
 
 test("a file in use can't be deleted, and the error lists the tasks and circuits that use it", async () => {
-  const file = await as("root").files.upload(bytesOf("used", 10));
+  const file = await as("root").files.upload(seededBytes("used", 10));
   const { task_id } = await as("root").tasks.submit("job", { files: { file } });
   await as("root").circuits.put("keyed", { system: "external", artifacts: { key: file } });
   const refused = await cluster.json(`/api/v1/files/${file.file_id}`, {
@@ -99,7 +99,7 @@ test("a file in use can't be deleted, and the error lists the tasks and circuits
 
 test("a file is deleted with its task, even if earlier submissions that used it were rejected", async () => {
   const { files, tasks } = as("ann");
-  const upload = () => files.upload(bytesOf("secret", 10));
+  const upload = () => files.upload(seededBytes("secret", 10));
   await expect(
     tasks.submit("job", { files: { secret: await upload() }, priority: "high" as unknown }),
   ).rejects.toThrow();
@@ -112,7 +112,7 @@ test("a file is deleted with its task, even if earlier submissions that used it 
 });
 
 test("rejected submissions release only the hold from this process's upload", async () => {
-  const bytes = bytesOf("shared", 10);
+  const bytes = seededBytes("shared", 10);
   const file = await as("ann").files.upload(bytes);
   await cluster.post("/api/v1/files", { sha256: file.sha256, bytes: 10 }, bearer("ann"));
   for (const _ of [1, 2])
@@ -123,7 +123,7 @@ test("rejected submissions release only the hold from this process's upload", as
 });
 
 test("a stopped and resumed upload creates only one hold", async () => {
-  const bytes = bytesOf("resumed", 3_000);
+  const bytes = seededBytes("resumed", 3_000);
   const stop = new AbortController();
   const onProgress = ({ phase }: { phase: string }) => phase === "checking" && stop.abort();
   await expect(as("ann").files.upload(bytes, { signal: stop.signal, onProgress })).rejects.toThrow("abort");
@@ -159,7 +159,7 @@ test("verifying a file tolerates a transient store error or a truncated response
     else response.end(bucket.objects.get(key)?.subarray(0, 100));
     return true;
   };
-  const { file_id } = await as("ann").files.upload(bytesOf("flaky", 4_000), { retry_for_ms: 0 });
+  const { file_id } = await as("ann").files.upload(seededBytes("flaky", 4_000), { retry_for_ms: 0 });
   expect([failed.size, await statusOf(file_id)]).toEqual([2, 200]);
 });
 
@@ -172,7 +172,7 @@ test("smoke stores and reads a file, and fails if the store refuses", async () =
 });
 
 test("import warns of circuits and inputs whose files the new cluster cannot serve", async () => {
-  const key = await as("root").files.upload(bytesOf("key", 10));
+  const key = await as("root").files.upload(seededBytes("key", 10));
   await as("root").circuits.put("restored", { system: "external", artifacts: { key } });
   const path = join(directory, "export.jsonl");
   await cli("root", "export", path);
@@ -197,7 +197,7 @@ test("unfinished uploads count only against their own token's quota", async () =
 test("troika cluster warns promptly if the S3 key lacks permission to delete", async () => {
   bucket.disturb = (method, _, response) =>
     method === "DELETE" && Boolean(response.writeHead(403).end("<Code>AccessDenied</Code>"));
-  const file = await as("ann").files.upload(bytesOf("undeleted", 10));
+  const file = await as("ann").files.upload(seededBytes("undeleted", 10));
   await removeTask((await as("ann").tasks.submit("job", { files: { file } })).task_id);
   await expect
     .poll(async () => (await cli("ann", "cluster")).output, PATIENT)

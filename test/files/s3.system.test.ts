@@ -10,7 +10,7 @@ import { eventually } from "../cluster/harness.ts";
 import { hasS3, type S3Server, startS3 } from "../support/s3.ts";
 import { startWorkerd, type Workerd } from "../support/workerd.ts";
 import { callStore, STORE_WORKER, storeSuite } from "./store-suite.ts";
-import { bytesOf, hashOfStored } from "./support.ts";
+import { seededBytes, hashOfStored } from "./support.ts";
 
 let s3: S3Server;
 let worker: Workerd;
@@ -35,10 +35,12 @@ test("wrong credentials or a wrong bucket are reported as a store failure, not a
 });
 
 test("a pool signs its downloads from a private bucket", async ({ signal }) => {
-  const { S3_URL, S3_ACCESS_KEY_ID: access_key_id, S3_SECRET_ACCESS_KEY } = s3.variables;
+  const { S3_URL, S3_ACCESS_KEY_ID: accessKeyId, S3_SECRET_ACCESS_KEY } = s3.variables;
   await s3.fetch("/keys/age%20v1.zkey", { method: "PUT", body: "a key" });
-  const get = (secret_access_key: string) => {
-    const hosts = { [new URL(S3_URL).host]: { s3: { access_key_id, secret_access_key } } };
+  const get = (secretAccessKey: string) => {
+    const hosts = {
+      [new URL(S3_URL).host]: { s3: { access_key_id: accessKeyId, secret_access_key: secretAccessKey } },
+    };
     return download(`${S3_URL}/keys/age v1.zkey`, 2, { rules: { hosts, loopback: false }, signal });
   };
   expect(await text((await get(S3_SECRET_ACCESS_KEY)).chunks)).toBe("key");
@@ -49,7 +51,7 @@ test("a cluster stores a file, serves it, and its leader deletes it", async () =
   const cluster = await startWorkerd({ ...s3.variables, FILE_PART_KIB: "64" });
   onTestFinished(() => cluster.close());
   const client = createClient({ url: cluster.url });
-  const file = await client.files.upload(bytesOf("s3", 200_000));
+  const file = await client.files.upload(seededBytes("s3", 200_000));
   expect(await hashOfStored(client, file.file_id)).toBe(file.sha256);
   const listed = async () => (await s3.fetch("?list-type=2&prefix=files/")).text();
   expect(await listed()).toContain(`${file.file_id}/3.`);
@@ -63,7 +65,7 @@ test("an upload fails with store-failed if the S3 credentials are wrong", async 
   onTestFinished(() => cluster.close());
   const client = createClient({ url: cluster.url });
   await client.circuits.list();
-  await expect(client.files.upload(bytesOf("s3", 8_000_000), { retry_for_ms: 0 })).rejects.toMatchObject({
+  await expect(client.files.upload(seededBytes("s3", 8_000_000), { retry_for_ms: 0 })).rejects.toMatchObject({
     code: "store-failed",
     retryable: true,
     message: expect.stringContaining("SignatureDoesNotMatch"),
@@ -75,7 +77,7 @@ test("the leader warns if bucket versioning retains deleted files", async () => 
   onTestFinished(() => cluster.close());
   const { files } = createClient({ url: cluster.url });
   const storeAndDelete = async (seed: string) => {
-    const { file_id } = await files.upload(bytesOf(seed, 10));
+    const { file_id } = await files.upload(seededBytes(seed, 10));
     await files.delete(file_id);
     const listed = async () => (await s3.fetch("?list-type=2&prefix=files/")).text();
     await eventually("it is not listed", async () => !(await listed()).includes(file_id));

@@ -10,13 +10,13 @@ beforeAll(async () => {
 });
 afterAll(() => runtime.stop());
 
-async function stepsOf(read_ms: number, parts: number): Promise<readonly { ms: number; result: unknown }[]> {
+async function stepsOf(readMs: number, parts: number): Promise<readonly { ms: number; result: unknown }[]> {
   const sha256 = sha256Of(new Uint8Array(parts * 1_024));
-  const answer = await fetch(runtime.url, {
+  const response = await fetch(runtime.url, {
     method: "POST",
-    body: JSON.stringify({ read_ms, parts, sha256 }),
+    body: JSON.stringify({ read_ms: readMs, parts, sha256 }),
   });
-  return answer.json() as never;
+  return response.json() as never;
 }
 
 test("a fast store needs one step, and with a slow one no step takes more than a minute", async () => {

@@ -10,7 +10,7 @@ import type { Bytes } from "../../src/files/store.ts";
 /** A stub, because the runtime's configuration requires this export. */
 export class Replica {}
 
-async function answer(request: Request, env: Record<string, unknown>): Promise<Response> {
+async function handleRequest(request: Request, env: Record<string, unknown>): Promise<Response> {
   const { pathname, searchParams } = new URL(request.url);
   const { key, bytes, ms, range, variables } = JSON.parse(searchParams.get("with") ?? "{}");
   const store = fileStoreOf(parseConfiguration({ ...env, ...variables }));
@@ -25,7 +25,7 @@ async function answer(request: Request, env: Record<string, unknown>): Promise<R
 
 export default {
   fetch: (request: Request, env: Record<string, unknown>): Promise<Response> =>
-    answer(request, env).catch(
+    handleRequest(request, env).catch(
       (error: unknown) => new Response(String(error), { status: error instanceof SlowClient ? 503 : 500 }),
     ),
 };

@@ -3,7 +3,7 @@ import { createHash } from "node:crypto";
 import type { LeaseOffer } from "../../src/api/workers.ts";
 import type { Client } from "../../src/client/index.ts";
 
-export function bytesOf(seed: string, size: number): Uint8Array {
+export function seededBytes(seed: string, size: number): Uint8Array {
   return new Uint8Array(createHash("shake128", { outputLength: size }).update(seed).digest());
 }
 
@@ -11,9 +11,9 @@ export function sha256Of(bytes: Uint8Array | string): string {
   return createHash("sha256").update(bytes).digest("hex");
 }
 
-export async function hashOfStored(client: Client, file_id: string): Promise<string> {
+export async function hashOfStored(client: Client, fileId: string): Promise<string> {
   const hash = createHash("sha256");
-  for await (const chunk of client.files.read(file_id)) hash.update(chunk);
+  for await (const chunk of client.files.read(fileId)) hash.update(chunk);
   return hash.digest("hex");
 }
 
@@ -33,7 +33,7 @@ export const TROIKA_TOKENS = JSON.stringify(
 );
 
 /** Registers a worker named after the circuit, and pulls one lease if there is one. */
-export async function leaseOf(
+export async function registerAndPull(
   client: Client,
   circuit: string,
   capabilities = ["files"],

@@ -6,7 +6,7 @@ import { type ChildProcess, execFileSync, spawn, spawnSync } from "node:child_pr
 import { once } from "node:events";
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { endsWithUs } from "../support/children.ts";
+import { killOnExit } from "../support/children.ts";
 
 const TROIKA = join(import.meta.dirname, "../../cli/troika.js");
 
@@ -39,15 +39,15 @@ export class ClockedHost {
     writeFileSync(this.#shift, Buffer.alloc(8));
   }
 
-  setClock(ahead_s: number): void {
-    writeFileSync(this.#shift, BigInt64Array.of(BigInt(ahead_s)), { flag: "r+" });
+  setClock(aheadS: number): void {
+    writeFileSync(this.#shift, BigInt64Array.of(BigInt(aheadS)), { flag: "r+" });
   }
 
   start(): void {
     const env = { ...process.env, LD_PRELOAD: this.#library, CLOCK_SHIFT: this.#shift };
     const serve = spawn(process.execPath, ["--no-warnings", TROIKA, "serve", this.#directory], { env });
     for (const output of [serve.stdout, serve.stderr]) output.on("data", (text) => (this.log += text));
-    this.#serve = endsWithUs(serve);
+    this.#serve = killOnExit(serve);
   }
 
   /** Sends the signal to all processes of the host. */

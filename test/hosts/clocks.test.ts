@@ -7,7 +7,7 @@ import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { readSettings } from "../../cli/host-settings/settings.ts";
 import { initHosts } from "../../cli/hosts/init.ts";
 import { event, eventually } from "../cluster/harness.ts";
-import { Group, REPLICAS } from "../support/group.ts";
+import { ClusterController, REPLICAS } from "../support/group.ts";
 import { ENTRY } from "../support/hosts.ts";
 import { machineOf } from "../support/machines.ts";
 import { freePort } from "../support/ports.ts";
@@ -23,7 +23,7 @@ const RESUME_MS = 30_000;
 describe.runIf(hasCompiler)("hosts whose clocks jump", () => {
   const hosts = new Map<string, ClockedHost>();
   let directory: string;
-  let group: Group;
+  let group: ClusterController;
 
   function host(name: string): ClockedHost {
     return hosts.get(name) ?? expect.unreachable(`${name} is no host`);
@@ -81,7 +81,7 @@ describe.runIf(hasCompiler)("hosts whose clocks jump", () => {
       hosts.set(name, new ClockedHost(own, library));
       host(name).start();
     }
-    group = new Group(`http://127.0.0.1:${publicPort}`);
+    group = new ClusterController(`http://127.0.0.1:${publicPort}`);
     await eventually(
       "the hosts serve",
       async () => REPLICAS.every((name) => host(name).log.includes("serves clients")),

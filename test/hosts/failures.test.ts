@@ -38,8 +38,8 @@ async function survives(
     // could block the writer.
     await eventually("the load runs", async () => load.acknowledged.length > 25, TIMEOUT_MS);
     await failure(leader);
-    const failed_at = performance.now();
-    const goesOn = async () => load.acknowledged.some(({ sent_at }) => sent_at > failed_at);
+    const failedAt = performance.now();
+    const goesOn = async () => load.acknowledged.some(({ sent_at }) => sent_at > failedAt);
     await eventually("writes go on", goesOn, TIMEOUT_MS);
   } finally {
     await cure(leader);

@@ -7,7 +7,7 @@ import { afterAll, beforeAll, describe, test } from "vitest";
 import type { BuiltWorker } from "../support/hosts.ts";
 import { hasS3, type S3Server, startS3 } from "../support/s3.ts";
 import { runHistory } from "./history.ts";
-import { HistoryByHand } from "./history-by-hand.ts";
+import { ManualHistory } from "./history-by-hand.ts";
 import { InstalledHistory } from "./history-installed.ts";
 import { buildForOperator } from "./operator.ts";
 
@@ -17,7 +17,7 @@ import { buildForOperator } from "./operator.ts";
  */
 const KINDS = [
   { kind: "installed", begin: InstalledHistory.begin, seed: "2", length: "3" },
-  { kind: "manual", begin: HistoryByHand.begin, seed: "3", length: "4" },
+  { kind: "manual", begin: ManualHistory.begin, seed: "3", length: "4" },
 ];
 
 describe.skipIf(!hasS3())(

@@ -4,30 +4,30 @@
  */
 import { rmSync } from "node:fs";
 import { join } from "node:path";
-import { type History, pickVictim, type Setting, type Step } from "./history.ts";
+import { type History, pickVictim, type HistoryContext, type Step } from "./history.ts";
 import { Operator } from "./operator.ts";
 
 const NAMES = [1, 2, 3, 4, 5].map((nth) => `coordinator-${nth}`);
 
-export class HistoryByHand implements History {
+export class ManualHistory implements History {
   members: readonly string[];
   readonly operator: Operator;
-  readonly #setting: Setting;
+  readonly #setting: HistoryContext;
   /** Each host's original directory, and the number of address changes before it was saved. */
   readonly #old = new Map<string, { readonly use: (name: string) => void; readonly moves: number }>();
   #moves = 0;
 
-  private constructor(operator: Operator, setting: Setting, members: readonly string[]) {
+  private constructor(operator: Operator, setting: HistoryContext, members: readonly string[]) {
     this.operator = operator;
     this.#setting = setting;
     this.members = members;
     this.#keepDirectories();
   }
 
-  static async begin(setting: Setting): Promise<History> {
+  static async begin(setting: HistoryContext): Promise<History> {
     const { context, worker, random, bucket } = setting;
     const founders = NAMES.slice(0, random.chance(0.75) ? 1 : 3);
-    return new HistoryByHand(await Operator.found(context, worker, founders, bucket), setting, founders);
+    return new ManualHistory(await Operator.found(context, worker, founders, bucket), setting, founders);
   }
 
   steps(): readonly [Step, ...Step[]] {

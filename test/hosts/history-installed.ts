@@ -5,8 +5,8 @@ import { BACKUP_UNIT } from "../../cli/install/backup-job.ts";
 import { readCredentials } from "../../cli/tokens/credentials.ts";
 import { createClient } from "../../src/client/index.ts";
 import { isFirstAdmin } from "../../src/config/tokens.ts";
-import type { FolderMachine } from "../install/folder-machine.ts";
-import { type History, pickVictim, type Setting, type Step } from "./history.ts";
+import type { FakeMachine } from "../install/folder-machine.ts";
+import { type History, pickVictim, type HistoryContext, type Step } from "./history.ts";
 import { InstalledHosts, type Invitation } from "./installed-hosts.ts";
 import { ONE, Operator, THREE, TWO } from "./operator.ts";
 
@@ -18,7 +18,7 @@ const INTERRUPTIONS = ["sync", "systemctl restart", "add", "systemctl enable --n
 
 export class InstalledHistory implements History {
   readonly operator: Operator;
-  readonly #setting: Setting;
+  readonly #setting: HistoryContext;
   readonly #hosts: InstalledHosts;
   /** Invitations created in advance, for hosts that haven't joined yet. */
   readonly #waiting = new Map<string, Invitation>();
@@ -34,13 +34,13 @@ export class InstalledHistory implements History {
    */
   #inVariable: string | undefined;
 
-  private constructor(operator: Operator, setting: Setting) {
+  private constructor(operator: Operator, setting: HistoryContext) {
     this.operator = operator;
     this.#setting = setting;
     this.#hosts = new InstalledHosts(operator, setting.context);
   }
 
-  static async begin(setting: Setting): Promise<History> {
+  static async begin(setting: HistoryContext): Promise<History> {
     const operator = await Operator.create(setting.context, setting.worker);
     const history = new InstalledHistory(operator, setting);
     await history.#hosts.installFirst(setting.bucket);
@@ -123,7 +123,7 @@ export class InstalledHistory implements History {
    * Checks that `install` fails with `reason`, without restarting anything or changing the membership as seen
    * by the host `at`.
    */
-  async #expectRefusal(machine: FolderMachine, at: string, install: Step, reason: RegExp): Promise<void> {
+  async #expectRefusal(machine: FakeMachine, at: string, install: Step, reason: RegExp): Promise<void> {
     const state = async () => [await this.#identities(at), [...machine.visible]];
     const before = await state();
     await this.operator.expect(install()).rejects.toThrow(reason);

@@ -16,7 +16,7 @@ import { type FormerHost, ONE, type Operator, statusAt } from "./operator.ts";
 
 type Variables = Readonly<Record<string, string>>;
 
-export interface Setting {
+export interface HistoryContext {
   readonly context: TestContext;
   readonly worker: BuiltWorker;
   /** Determines the operator's steps, but not the timing of the processes. */
@@ -47,7 +47,7 @@ export interface History {
 
 /** Picks a random host, favoring the first because only that one can bootstrap a cluster. */
 export function pickVictim(
-  { random, note }: Setting,
+  { random, note }: HistoryContext,
   members: readonly string[],
 ): readonly [name: string, others: readonly string[]] {
   const name = members.includes(ONE) && random.chance(0.5) ? ONE : (random.pick(members) ?? ONE);
@@ -81,8 +81,8 @@ class Checks {
     }
     for (const name of names) {
       const { files } = operator.client(name);
-      for (const [file_id, text] of this.#files)
-        operator.expect(Buffer.from(await files.bytes(file_id)).toString(), `a file at ${name}`).toBe(text);
+      for (const [fileId, text] of this.#files)
+        operator.expect(Buffer.from(await files.bytes(fileId)).toString(), `a file at ${name}`).toBe(text);
     }
   }
 
@@ -172,7 +172,7 @@ class Checks {
    * Restarts a host with the wrong bucket or none. Either `--check` must fail, or all files must still be
    * available.
    */
-  async wrongStore(setting: Setting): Promise<void> {
+  async wrongStore(setting: HistoryContext): Promise<void> {
     const { operator, members } = this.#history;
     const [name] = pickVictim(setting, members);
     const hasBucket = setting.random.chance(0.5);
@@ -199,8 +199,8 @@ class Checks {
 
 /** Runs a history with the given number of steps, and prints a transcript when the test finishes. */
 export async function runHistory(
-  begin: (setting: Setting) => Promise<History>,
-  { seed, ...given }: Omit<Setting, "note" | "random"> & { readonly seed: number },
+  begin: (setting: HistoryContext) => Promise<History>,
+  { seed, ...given }: Omit<HistoryContext, "note" | "random"> & { readonly seed: number },
   steps: number,
 ): Promise<void> {
   const { context } = given;

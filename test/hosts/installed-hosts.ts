@@ -1,5 +1,5 @@
 /**
- * Runs the real installer on simulated machines (`FolderMachine`). The `Operator` runs the host processes,
+ * Runs the real installer on simulated machines (`FakeMachine`). The `Operator` runs the host processes,
  * and can address each by name once it is installed.
  */
 import { AsyncLocalStorage } from "node:async_hooks";
@@ -11,10 +11,10 @@ import { ClusterLink } from "../../cli/install/cluster-link.ts";
 import { installHost } from "../../cli/install/host.ts";
 import { inviteHost } from "../../cli/install/invite.ts";
 import type { InstallOptions } from "../../cli/install/options.ts";
-import { readCredentials, trustAuthority } from "../../cli/tokens/credentials.ts";
-import { type FolderMachine, folderMachine } from "../install/folder-machine.ts";
+import { readCredentials, trustCa } from "../../cli/tokens/credentials.ts";
+import { type FakeMachine, fakeMachine } from "../install/folder-machine.ts";
 import { freePort } from "../support/ports.ts";
-import type { Setting } from "./history.ts";
+import type { HistoryContext } from "./history.ts";
 import { ONE, type Operator, VARIABLES } from "./operator.ts";
 
 /** The installer sets the peer port to the client port plus this offset. */
@@ -31,12 +31,12 @@ let clusters = 0;
  * The machine being installed. Membership changes don't run an external command, so the spy below calls the
  * machine's `after` hook for them too.
  */
-const installing = new AsyncLocalStorage<FolderMachine>();
+const installing = new AsyncLocalStorage<FakeMachine>();
 const { change } = ClusterLink.prototype;
 vi.spyOn(ClusterLink.prototype, "change").mockImplementation(async function (this: ClusterLink, asked) {
-  const answer = await change.call(this, asked);
+  const response = await change.call(this, asked);
   await installing.getStore()?.after(asked.change);
-  return answer;
+  return response;
 });
 
 export interface Invitation {
@@ -48,12 +48,12 @@ export interface Invitation {
 
 export class InstalledHosts {
   readonly #operator: Operator;
-  readonly #context: Setting["context"];
+  readonly #context: HistoryContext["context"];
   readonly #port = portBefore + 1 + (clusters++ % PORTS.length);
-  readonly #machines = new Map<string, FolderMachine>();
+  readonly #machines = new Map<string, FakeMachine>();
   #invitations = 0;
 
-  constructor(operator: Operator, context: Setting["context"]) {
+  constructor(operator: Operator, context: HistoryContext["context"]) {
     this.#operator = operator;
     this.#context = context;
   }
@@ -62,14 +62,14 @@ export class InstalledHosts {
     return [...this.#machines.keys()].sort();
   }
 
-  machine(name: string): FolderMachine {
+  machine(name: string): FakeMachine {
     const machine = this.#machines.get(name);
     if (machine === undefined) throw new Error(`${name} is not installed`);
     return machine;
   }
 
-  newMachine(): FolderMachine {
-    const machine = folderMachine({ runner: this.#operator.runner });
+  newMachine(): FakeMachine {
+    const machine = fakeMachine({ runner: this.#operator.runner });
     this.#context.onTestFinished(() => machine.remove());
     return machine;
   }
@@ -81,18 +81,18 @@ export class InstalledHosts {
   /** The tokens of root's commands and of the backup job. */
   ownTokens(name: string): readonly string[] {
     const { admin, job } = this.machine(name).paths;
-    return [admin, job].map((folder) => readCredentials(folder).token);
+    return [admin, job].map((directory) => readCredentials(directory).token);
   }
 
-  async install(machine: FolderMachine, options: InstallOptions = {}): Promise<void> {
+  async install(machine: FakeMachine, options: InstallOptions = {}): Promise<void> {
     await installing.run(machine, () => installHost(machine, options));
     const name = readSettings(machine.paths.host).replica;
     this.#machines.set(name, machine);
     this.#operator.installed.set(name, machine.paths.host);
-    trustAuthority(readCredentials(machine.paths.admin));
+    trustCa(readCredentials(machine.paths.admin));
   }
 
-  installFirst(bucket: Setting["bucket"]): Promise<void> {
+  installFirst(bucket: HistoryContext["bucket"]): Promise<void> {
     const machine = this.newMachine();
     const variables = join(machine.root, "bucket.json");
     writeFileSync(variables, JSON.stringify({ ...VARIABLES, ...bucket }));
@@ -101,15 +101,15 @@ export class InstalledHosts {
   }
 
   async invite(from: string, name: string, address = this.newAddress()): Promise<Invitation> {
-    const folder = join(this.#operator.root, `invitation-${++this.#invitations}`);
+    const directory = join(this.#operator.root, `invitation-${++this.#invitations}`);
     // Move a single server off 127.0.0.1, as happens in production when the invited host isn't on loopback.
     const isHidden = this.#operator.address(ONE).includes("//127.0.0.1:");
     const own = isHidden ? this.newAddress() : undefined;
-    await inviteHost(this.machine(from), { invited: { name, address }, out: folder, address: own });
-    return { name, address, folder };
+    await inviteHost(this.machine(from), { invited: { name, address }, out: directory, address: own });
+    return { name, address, folder: directory };
   }
 
-  accept({ folder }: Invitation, machine: FolderMachine): Promise<void> {
+  accept({ folder }: Invitation, machine: FakeMachine): Promise<void> {
     const directory = join(machine.root, "invitation");
     cpSync(folder, directory, { recursive: true });
     return this.install(machine, { directory, backupTo: machine.disk });

@@ -7,7 +7,7 @@ import { rmSync, writeFileSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
 import { afterAll, type TestContext, test, vi } from "vitest";
 import { readSettings, readVariables } from "../../cli/host-settings/settings.ts";
-import { askOwn } from "../../cli/server/ask-host.ts";
+import { callOwnReplica } from "../../cli/server/ask-host.ts";
 import { createClient } from "../../src/client/index.ts";
 import { eventually } from "../cluster/harness.ts";
 import { type MemoryBucket, startMemoryBucket } from "../support/memory-bucket.ts";
@@ -207,7 +207,7 @@ test.concurrent("two learners are promoted together or not at all", async (conte
     await operator.cluster([ONE], "add", name, "--address", operator.address(name));
   const leader = { directory: operator.path(ONE), settings: readSettings(operator.path(ONE)) };
   const promote = () =>
-    askOwn(leader, "/membership", { change: "promote", node_id: TWO, with: THREE }, 60_000);
+    callOwnReplica(leader, "/membership", { change: "promote", node_id: TWO, with: THREE }, 60_000);
   const voters = async () => (await operator.client(ONE).cluster.get()).voters;
 
   await operator.stop(THREE);

@@ -11,7 +11,7 @@ import { test, vi } from "vitest";
 import { deferred } from "../../src/client/deferred.ts";
 import { pace } from "../../worker-sim/pool/connection/connect.ts";
 import { type Produce, runPool } from "../../worker-sim/pool/library.ts";
-import { endsWithUs } from "../support/children.ts";
+import { killOnExit } from "../support/children.ts";
 import { startMemoryBucket } from "../support/memory-bucket.ts";
 import { buildForOperator, ONE, Operator, THREE, TWO } from "./operator.ts";
 
@@ -31,8 +31,8 @@ test("a pool survives the loss of its only configured host, and never sends its 
   });
   const operator = await Operator.found(context, worker, [ONE], { ...bucket.variables, LEASE_MS: "9000" });
   const useFirstDirectory = operator.save(join(operator.root, "hosts", ONE));
-  const [url, token, artifacts_dir] = [operator.url(ONE), operator.token, join(operator.root, "pool")];
-  const spool = join(artifacts_dir, "spool");
+  const [url, token, artifactsDir] = [operator.url(ONE), operator.token, join(operator.root, "pool")];
+  const spool = join(artifactsDir, "spool");
   const memory = () =>
     join(spool, readdirSync(spool).find((name) => /^addresses-\w+\.json$/.test(name)) ?? "");
   let log = "";
@@ -53,7 +53,15 @@ test("a pool survives the loss of its only configured host, and never sends its 
   function startPool(): () => Promise<void> {
     const stop = new AbortController();
     const running = runPool({
-      ...{ url, token, artifacts_dir, fetch: recording, signal: stop.signal, drain_ms: 0, circuits: { job } },
+      ...{
+        url,
+        token,
+        artifacts_dir: artifactsDir,
+        fetch: recording,
+        signal: stop.signal,
+        drain_ms: 0,
+        circuits: { job },
+      },
       log: (message, fields) => {
         log += `${message} ${JSON.stringify(fields)}\n`;
       },
@@ -75,9 +83,9 @@ test("a pool survives the loss of its only configured host, and never sends its 
     const { file_id } = await files.upload(new TextEncoder().encode(text));
     return (await tasks.submit("job", { input: { text }, files: { source: { file_id } } })).task_id;
   }
-  const taskAt = (at: string, task_id: string) => () => operator.client(at).tasks.get(task_id);
-  const expectCompleted = (at: string, task_id: string) =>
-    expect.poll(taskAt(at, task_id), PATIENT).toMatchObject({ status: "completed" });
+  const taskAt = (at: string, taskId: string) => () => operator.client(at).tasks.get(taskId);
+  const expectCompleted = (at: string, taskId: string) =>
+    expect.poll(taskAt(at, taskId), PATIENT).toMatchObject({ status: "completed" });
 
   // An idle pool learns about new hosts, and its polling doesn't keep the cluster awake.
   await operator.client(ONE).circuits.put("job", { system: "external" });
@@ -102,8 +110,8 @@ test("a pool survives the loss of its only configured host, and never sends its 
   // That server is lost permanently. The pool restarts, first from the CLI and then as a library.
   await operator.stop(ONE);
   await stopPool();
-  const env = { TROIKA_URL: url, TROIKA_TOKEN: token, ARTIFACTS_DIR: artifacts_dir, CONCURRENCY: "1" };
-  const command = endsWithUs(spawn(process.execPath, [TROIKA, "pool"], { env, stdio: "ignore" }));
+  const env = { TROIKA_URL: url, TROIKA_TOKEN: token, ARTIFACTS_DIR: artifactsDir, CONCURRENCY: "1" };
+  const command = killOnExit(spawn(process.execPath, [TROIKA, "pool"], { env, stdio: "ignore" }));
   const exited = once(command, "exit");
   await expectCompleted(TWO, operator.accepted[0] ?? "").finally(() => command.kill());
   await exited;

@@ -15,8 +15,8 @@ import { writeConfiguration } from "../../cli/server/host-process.ts";
 import { workerdConfiguration } from "../../cli/server/workerd-configuration.ts";
 import { createClient } from "../../src/client/index.ts";
 import { eventually } from "../cluster/harness.ts";
-import { directoryEndsWithUs, endsWithUs, OWN_SESSION } from "../support/children.ts";
-import { Group, REPLICAS } from "../support/group.ts";
+import { removeOnExit, killOnExit, OWN_SESSION } from "../support/children.ts";
+import { ClusterController, REPLICAS } from "../support/group.ts";
 import { buildHostWorker } from "../support/hosts.ts";
 import { startLoad } from "../support/load/load.ts";
 import { copyToMachine, machineOf } from "../support/machines.ts";
@@ -31,7 +31,7 @@ let worker: string;
 let wasm: readonly string[];
 const children: ChildProcess[] = [];
 beforeAll(async () => {
-  root = directoryEndsWithUs(await mkdtemp(join(tmpdir(), "troika-moving-")));
+  root = removeOnExit(await mkdtemp(join(tmpdir(), "troika-moving-")));
   worker = join(root, "worker");
   ({ wasm } = await buildHostWorker(worker));
 });
@@ -41,7 +41,7 @@ afterAll(async () => {
 });
 
 function start(file: string): ChildProcess {
-  const child = endsWithUs(spawn(WORKERD, ["serve", file], { stdio: "ignore", ...OWN_SESSION }));
+  const child = killOnExit(spawn(WORKERD, ["serve", file], { stdio: "ignore", ...OWN_SESSION }));
   children.push(child);
   return child;
 }
@@ -80,7 +80,7 @@ test("a cluster moves to hosts without an export", { timeout: 240_000 }, async (
   const directory = join(root, "hosts");
   await initHosts({ directory, cluster_id: "hosts", peers, publicPort: 1, variables: undefined, from });
   const together = await startTogether(old, from);
-  await new Group(old).ready();
+  await new ClusterController(old).ready();
 
   const routers = new Map<string, string>();
   for (const name of REPLICAS) routers.set(name, await address("http"));

@@ -14,13 +14,13 @@ import { Agent, fetch as fetchWith, WebSocket } from "undici";
 import { afterAll, beforeAll, beforeEach, expect, onTestFinished, test, vi } from "vitest";
 import { createIdentity } from "../../cli/system/x509.ts";
 import { LAUNCHER } from "../../process/installation.ts";
-import { listOf, processIds } from "../../process/proc.ts";
+import { readProcList, processIds } from "../../process/proc.ts";
 import { type Client, createClient } from "../../src/client/index.ts";
 import { troika } from "../cli/in-process.ts";
 import { event, eventually } from "../cluster/harness.ts";
 import { examplesOf } from "../docs/examples.ts";
 import { hashOfStored, sha256Of } from "../files/support.ts";
-import { directoryEndsWithUs, groupEndsWithUs, killGroup, undoneWithUs } from "../support/children.ts";
+import { removeOnExit, killGroupOnExit, killGroup, runOnExit } from "../support/children.ts";
 import { machineOf } from "../support/machines.ts";
 import { freePort } from "../support/ports.ts";
 import { hasS3, type S3Server, startS3 } from "../support/s3.ts";
@@ -29,18 +29,18 @@ vi.setConfig({ testTimeout: 180_000, hookTimeout: 240_000 });
 
 const RESULT_BYTES = 20_000_000;
 const NAMES = ["coordinator-1", "coordinator-2", "coordinator-3"];
-const root = directoryEndsWithUs(mkdtempSync(join(tmpdir(), "troika-nginx-")));
-const is_installed = hasS3() && spawnSync("nginx", ["-v"]).error === undefined;
+const root = removeOnExit(mkdtempSync(join(tmpdir(), "troika-nginx-")));
+const isInstalled = hasS3() && spawnSync("nginx", ["-v"]).error === undefined;
 const children = new Map<string, ChildProcess>();
 const said = new Map<string, string>();
 const urls = { guide: "", defaults: "", buffering: "" };
 let env: NodeJS.ProcessEnv;
 let dispatcher: Agent;
 let s3: S3Server | undefined;
-let clientAt: (url: string, retry_for_ms?: number) => Client;
+let clientAt: (url: string, retryForMs?: number) => Client;
 
 function start(name: string, command: string, args: readonly string[]): void {
-  const child = groupEndsWithUs(spawn(command, args, { cwd: root, env, detached: true }));
+  const child = killGroupOnExit(spawn(command, args, { cwd: root, env, detached: true }));
   for (const stream of [child.stdout, child.stderr])
     stream.on("data", (text) => said.set(name, `${said.get(name) ?? ""}${text}`));
   children.set(name, child);
@@ -70,7 +70,7 @@ async function send(path: string, body?: object) {
 function workerdOf(replica: string): number {
   const isIt = ([program = "", ...args]: readonly string[]) =>
     program.endsWith("workerd") && args.some((word) => word.startsWith(machineOf(root, replica)));
-  const pid = processIds().find((each) => isIt(listOf(each, "cmdline")));
+  const pid = processIds().find((each) => isIt(readProcList(each, "cmdline")));
   if (pid === undefined) throw new Error(`${replica} has no workerd`);
   return pid;
 }
@@ -78,10 +78,10 @@ function workerdOf(replica: string): number {
 const smoke = (url: string) =>
   promisify(execFile)(process.execPath, [...LAUNCHER, "smoke", url, "--no-proof"], { env });
 
-async function nginxConfiguration(hosts_port: number): Promise<string> {
+async function nginxConfiguration(hostsPort: number): Promise<string> {
   const block = examplesOf("reference/hosts").find(({ language }) => language === "nginx")?.text ?? "";
   const [upstream, guide = ""] = block
-    .replaceAll(":8443", `:${hosts_port}`)
+    .replaceAll(":8443", `:${hostsPort}`)
     .replace("# 127.0.0.2", "127.0.0.2")
     .replaceAll("/etc/nginx/troika/", "")
     .split(/^(?=server )/m);
@@ -93,23 +93,23 @@ async function nginxConfiguration(hosts_port: number): Promise<string> {
     Object.assign(urls, { [name]: `https://${address}` });
     servers.push(server.replace("listen 443", `listen ${address}`));
   }
-  const folders = ["client_body", "proxy", "fastcgi", "uwsgi", "scgi"].map(
+  const directories = ["client_body", "proxy", "fastcgi", "uwsgi", "scgi"].map(
     (name) => `${name}_temp_path ${name};`,
   );
   return `daemon off; pid nginx.pid; user ${userInfo().username}; events {}
-    http { ${folders.join(" ")} ${upstream} ${servers.join("")} }`;
+    http { ${directories.join(" ")} ${upstream} ${servers.join("")} }`;
 }
 
 beforeAll(async () => {
-  if (!is_installed) return;
+  if (!isInstalled) return;
   s3 = await startS3();
   const variables = join(root, "variables.json");
   writeFileSync(variables, JSON.stringify(s3.variables));
   const { token } = JSON.parse(
     (await troika("token", "ops", "operator", "--file", variables, "--json")).output,
   );
-  const [port, peer_port] = [await freePort(), await freePort()];
-  const peers = NAMES.flatMap((name, at) => ["--name", `${name}=https://127.0.0.${at + 1}:${peer_port}`]);
+  const [port, peerPort] = [await freePort(), await freePort()];
+  const peers = NAMES.flatMap((name, at) => ["--name", `${name}=https://127.0.0.${at + 1}:${peerPort}`]);
   await troika(
     "hosts",
     "init",
@@ -144,12 +144,13 @@ beforeAll(async () => {
   env = { ...process.env, TROIKA_TOKEN: token, NODE_EXTRA_CA_CERTS: join(root, "issuer.pem") };
   dispatcher = new Agent({ connect: { ca: issuer.certificate } });
   const trusting = ((url: string, init: object) => fetchWith(url, { ...init, dispatcher })) as typeof fetch;
-  clientAt = (url, retry_for_ms = 15_000) => createClient({ url, token, fetch: trusting, retry_for_ms });
+  clientAt = (url, retryForMs = 15_000) =>
+    createClient({ url, token, fetch: trusting, retry_for_ms: retryForMs });
   await Promise.all(NAMES.map(serve));
   start("nginx", "nginx", ["-p", root, "-c", "nginx.conf", "-e", "stderr"]);
   await eventually("the cluster is ready", () => clientAt(urls.guide).ready(), 60_000);
 });
-beforeEach(({ skip }) => skip(!is_installed, "nginx or SeaweedFS is not installed"));
+beforeEach(({ skip }) => skip(!isInstalled, "nginx or SeaweedFS is not installed"));
 afterAll(async () => {
   const running = [...children.values()].filter(({ exitCode }) => exitCode === null);
   for (const child of running) killGroup(child);
@@ -225,7 +226,7 @@ test("large results reach long polls and event streams, even while the leader's 
   const leader = await eventually("a leader", async () => (await client.status()).current_leader);
   const silent = workerdOf(String(leader));
   process.kill(silent, "SIGSTOP");
-  onTestFinished(undoneWithUs(() => process.kill(silent, "SIGCONT")));
+  onTestFinished(runOnExit(() => process.kill(silent, "SIGCONT")));
   // nginx uses round-robin, so one of these three requests goes to the frozen host. All must succeed without
   // a client retry.
   const impatient = clientAt(urls.guide, 0);

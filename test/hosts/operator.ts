@@ -11,8 +11,8 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { type TestContext, vi } from "vitest";
 import { readSettings, readVariables } from "../../cli/host-settings/settings.ts";
-import { askOwn } from "../../cli/server/ask-host.ts";
-import { handOver } from "../../cli/server/hand-over.ts";
+import { callOwnReplica } from "../../cli/server/ask-host.ts";
+import { transferLeadership } from "../../cli/server/hand-over.ts";
 import { writeConfiguration } from "../../cli/server/host-process.ts";
 import { watchSettings } from "../../cli/server/settings-watch.ts";
 import { watchTokens } from "../../cli/server/token-watch.ts";
@@ -20,7 +20,7 @@ import { type Client, createClient } from "../../src/client/index.ts";
 import { troika } from "../cli/in-process.ts";
 import { eventually } from "../cluster/harness.ts";
 import type { HostRunner } from "../install/folder-machine.ts";
-import { endsWithUs, OWN_SESSION } from "../support/children.ts";
+import { killOnExit, OWN_SESSION } from "../support/children.ts";
 import { type BuiltWorker, buildHostWorker } from "../support/hosts.ts";
 import { copyToMachine, machineOf } from "../support/machines.ts";
 import { freePort } from "../support/ports.ts";
@@ -173,9 +173,9 @@ export class Operator {
   }
 
   /** Snapshots a directory, and returns a function that replaces a host's directory with that snapshot. */
-  save(folder: string): (name: string) => void {
+  save(directory: string): (name: string) => void {
     const copy = mkdtempSync(join(this.root, "copy-"));
-    cpSync(folder, copy, { recursive: true });
+    cpSync(directory, copy, { recursive: true });
     return (name) => {
       const machine = this.path(name);
       this.lose(name);
@@ -192,8 +192,8 @@ export class Operator {
     return peers[replica] ?? "";
   }
 
-  client(name: string, retry_for_ms = 30_000): Client {
-    return createClient({ url: this.url(name), token: this.token, retry_for_ms });
+  client(name: string, retryForMs = 30_000): Client {
+    return createClient({ url: this.url(name), token: this.token, retry_for_ms: retryForMs });
   }
 
   async text(name: string, path: string): Promise<string> {
@@ -206,14 +206,14 @@ export class Operator {
   }
 
   /**
-   * Runs the host of a `FolderMachine`. Like `serve` under systemd, it transfers leadership before it stops.
+   * Runs the host of a `FakeMachine`. Like `serve` under systemd, it transfers leadership before it stops.
    */
   readonly runner: HostRunner = {
     start: (directory) => this.#start(directory),
     isRunning: (directory) => this.#running.has(directory),
     stop: async (directory) => {
       if (this.#running.has(directory))
-        await handOver({ directory, settings: readSettings(directory) }, () => {});
+        await transferLeadership({ directory, settings: readSettings(directory) }, () => {});
       await this.kill(directory);
     },
   };
@@ -227,7 +227,7 @@ export class Operator {
     const { directory: worker, wasm } = this.worker;
     const configuration = join(worker, `${crypto.randomUUID()}.capnp`);
     renameSync(writeConfiguration({ ...own, worker, wasm, tokens, variables }), configuration);
-    const child = endsWithUs(spawn(WORKERD, ["serve", configuration], OWN_SESSION));
+    const child = killOnExit(spawn(WORKERD, ["serve", configuration], OWN_SESSION));
     for (const output of [child.stdout, child.stderr]) output.on("data", (text) => (this.log += text));
     this.#processes.set(directory, child);
     const closed = once(child, "close");
@@ -240,10 +240,10 @@ export class Operator {
     });
     // `serve` makes the same two calls.
     await eventually(`${own.settings.replica} answers`, () =>
-      askOwn(own, "/observe", { what: "leadership" }, 10_000),
+      callOwnReplica(own, "/observe", { what: "leadership" }, 10_000),
     );
     const query = { type: "circuit-keys", names: [] } as const;
-    askOwn(own, "/read", { query, consistency: "linearizable" }, 2_000).catch(() => {});
+    callOwnReplica(own, "/read", { query, consistency: "linearizable" }, 2_000).catch(() => {});
   }
 
   async stop(...names: readonly string[]): Promise<void> {
@@ -303,9 +303,9 @@ export class Operator {
     for (const name of names) this.copy(name, "host.json");
   }
 
-  async submit(name: string, retry_for_ms?: number): Promise<string> {
+  async submit(name: string, retryForMs?: number): Promise<string> {
     const input = { leaves: [`${++this.#tasks}`, "1"], leaf_index: 0 };
-    return (await this.client(name, retry_for_ms).tasks.submit("merkle", { input })).task_id;
+    return (await this.client(name, retryForMs).tasks.submit("merkle", { input })).task_id;
   }
 
   async untilIdle(name: string): Promise<void> {
@@ -329,7 +329,7 @@ export class Operator {
     for (const name of names) {
       const missing = async () => {
         const stored = await this.text(name, `/replicas/${name}/api/v1/cluster/export?consistency=stale`);
-        return this.accepted.filter((task_id) => !stored.includes(task_id));
+        return this.accepted.filter((taskId) => !stored.includes(taskId));
       };
       await this.expect.poll(missing, { message: `tasks that ${name} lacks`, timeout: 30_000 }).toEqual([]);
     }

@@ -8,7 +8,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { text } from "node:stream/consumers";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
-import { ensureAuthority, issueCertificate } from "../../cli/hosts/certificates.ts";
+import { ensureCa, issueCertificate } from "../../cli/hosts/certificates.ts";
 import { KEY_HEADER, SENDER_HEADER } from "../../src/protocol/remote-replica.ts";
 import type { ReplicaCalls, ReplicaStreams } from "../../src/protocol/rpc.ts";
 import { VERSIONS } from "../../src/protocol/versions.ts";
@@ -54,7 +54,7 @@ async function ask(
   };
   return new Promise((resolve, reject) => {
     const asked = request(new URL(path, settings.peers[THREE ?? ""]), options, (response) => {
-      text(response).then((answer) => resolve({ status: response.statusCode, text: answer }), reject);
+      text(response).then((reply) => resolve({ status: response.statusCode, text: reply }), reject);
     });
     asked.on("error", reject);
     asked.end(JSON.stringify(body));
@@ -72,7 +72,7 @@ describe("the peer port rejects", () => {
   });
 
   test("a certificate from a different CA", async () => {
-    await ensureAuthority(scratch, "another");
+    await ensureCa(scratch, "another");
     await issueCertificate(scratch, join(scratch, "tls"), { replica: TWO ?? "", hostname: "127.0.0.1" });
     await expect(ask("/peer/hello", {}, asTwo(), join(scratch, "tls"))).rejects.toThrow();
   });
@@ -93,11 +93,11 @@ describe("the peer port rejects", () => {
 
 describe("a vote request", () => {
   const identities = new Map<string, string>();
-  let founding_id: string;
+  let foundingId: string;
   beforeAll(async () => {
     const { text: hello } = await ask("/peer/hello", {}, asTwo(), certificatesOf(TWO));
     const { founding } = JSON.parse(hello);
-    founding_id = founding.founding_id;
+    foundingId = founding.founding_id;
     for (const { name, incarnation } of founding.members) identities.set(name, `${name}.${incarnation}`);
   });
 
@@ -113,7 +113,7 @@ describe("a vote request", () => {
     return {
       v: VERSIONS.messages.newest,
       cluster_id: "hosts",
-      founding_id,
+      founding_id: foundingId,
       from,
       to,
       answer: "response",
@@ -125,16 +125,16 @@ describe("a vote request", () => {
     [ONE, ONE],
     [TWO, ONE],
   ])("from coordinator-2's host is rejected if the sender is %s and the candidate is %s", async (...from) => {
-    const { text: answer } = await ask("/peer", voteRequest(...from), asTwo(), certificatesOf(TWO));
-    expect(JSON.parse(answer)).toMatchObject({
+    const { text: response } = await ask("/peer", voteRequest(...from), asTwo(), certificatesOf(TWO));
+    expect(JSON.parse(response)).toMatchObject({
       type: "mismatch",
       detail: "the host of coordinator-2 may not send messages on behalf of another replica",
     });
   });
 
   test("from coordinator-2's host is granted for its own replica", async () => {
-    const { text: answer } = await ask("/peer", voteRequest(TWO, TWO), asTwo(), certificatesOf(TWO));
-    expect(JSON.parse(answer)).toMatchObject({ messages: [{ type: "vote-response", granted: true }] });
+    const { text: response } = await ask("/peer", voteRequest(TWO, TWO), asTwo(), certificatesOf(TWO));
+    expect(JSON.parse(response)).toMatchObject({ messages: [{ type: "vote-response", granted: true }] });
   });
 });
 

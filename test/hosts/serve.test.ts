@@ -12,7 +12,7 @@ import { probe } from "../../cli/install/probe.ts";
 import { createIdentity } from "../../cli/system/x509.ts";
 import { troika } from "../cli/in-process.ts";
 import { event, eventually } from "../cluster/harness.ts";
-import { endsWithUs } from "../support/children.ts";
+import { killOnExit } from "../support/children.ts";
 import { machineOf } from "../support/machines.ts";
 import { freePort } from "../support/ports.ts";
 import { hasCompiler } from "./clocked-host.ts";
@@ -31,7 +31,7 @@ async function newHost(scheme: string) {
 
 function serve(directory: string, output: "pipe" | number = "pipe") {
   const args = ["--no-warnings", TROIKA, "serve", directory];
-  const child = endsWithUs(spawn(process.execPath, args, { stdio: ["ignore", output, output] }));
+  const child = killOnExit(spawn(process.execPath, args, { stdio: ["ignore", output, output] }));
   const host = { child, errors: "", exit: undefined as number | null | undefined };
   child.stdout?.resume();
   child.stderr?.on("data", (text) => (host.errors += text));

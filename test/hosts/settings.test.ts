@@ -78,15 +78,15 @@ test.concurrent("a host expires nothing while its variables.json specifies a lon
   });
   await expect.poll(() => operator.cluster([ONE]), PATIENT).toContain("needs a restart");
 
-  const task_id = await operator.submit(ONE);
-  expect.soft((await client.tasks.get(task_id)).input_retention).not.toBe("until-proved");
-  await client.tasks.cancel(task_id);
+  const taskId = await operator.submit(ONE);
+  expect.soft((await client.tasks.get(taskId)).input_retention).not.toBe("until-proved");
+  await client.tasks.cancel(taskId);
   await client.operations.put("kept", { type: "a", payload: 1 });
   await client.files.upload(new Uint8Array(10));
   for (const n of [1, 2]) await client.events.append({ Critical: { N: { n } } });
   await sleep(4_000);
   await operator.submit(ONE);
-  const isKept = () => client.tasks.get(task_id).then(Boolean, () => false);
+  const isKept = () => client.tasks.get(taskId).then(Boolean, () => false);
   const events = async () => (await client.events.list()).count;
   expect({
     task: await isKept(),

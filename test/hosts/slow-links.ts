@@ -15,7 +15,7 @@ import { buildWorker, HOST_WORKER } from "../../cli/worker/build-worker.ts";
 import { type Client, createClient } from "../../src/client/index.ts";
 import { COMMITS } from "../release/releases.ts";
 import { checkOut } from "../support/checkout.ts";
-import { directoryEndsWithUs } from "../support/children.ts";
+import { removeOnExit } from "../support/children.ts";
 import { REPLICAS } from "../support/group.ts";
 import { type BuiltWorker, buildHostWorker, type Hosts, startHosts } from "../support/hosts.ts";
 
@@ -37,7 +37,7 @@ const { values, positionals } = parseArgs({
 });
 const released = values.released?.split(",") ?? [];
 const upgraded = REPLICAS.filter((name) => !released.includes(name));
-const temporary = () => directoryEndsWithUs(mkdtempSync(join(tmpdir(), "troika-links-")));
+const temporary = () => removeOnExit(mkdtempSync(join(tmpdir(), "troika-links-")));
 const worker = await buildHostWorker(temporary());
 const releasedWorker = released.length > 0 ? await buildRelease() : worker;
 
@@ -75,8 +75,8 @@ class Cluster {
     return this.hosts.hosts.get(name) ?? assert.fail(`there is no host ${name}`);
   }
 
-  at(name: string, retry_for_ms = 0): Client {
-    return createClient({ url: this.host(name).url, retry_for_ms });
+  at(name: string, retryForMs = 0): Client {
+    return createClient({ url: this.host(name).url, retry_for_ms: retryForMs });
   }
 
   start(name: string): Promise<void> {
@@ -113,7 +113,7 @@ async function largeTasks(cluster: Cluster, line: Line): Promise<void> {
   const term = async () => (await cluster.at(leader).status(leader)).current_term;
   const termBefore = await term();
   // The leader's link has to carry the task twice, once for each follower.
-  const transfer_ms = (2 * 8 * TASK_BYTES) / line.mbit_per_s / 1_000;
+  const transferMs = (2 * 8 * TASK_BYTES) / line.mbit_per_s / 1_000;
   for (const through of [leader, follower]) {
     let isOver = false;
     const waits: number[] = [];
@@ -125,22 +125,21 @@ async function largeTasks(cluster: Cluster, line: Line): Promise<void> {
     const large = timed(() => cluster.submitLarge(through)).finally(() => {
       isOver = true;
     });
-    const [accepted_ms] = await Promise.all([large, writeSmall()]);
-    const longest_ms = Math.max(...waits);
-    console.log(
-      `  through ${through}: accepted after ${accepted_ms} ms, others waited up to ${longest_ms} ms`,
-    );
-    assert.ok(longest_ms < 2 * transfer_ms, `the transfer needs only ${transfer_ms} ms`);
+    const [acceptedMs] = await Promise.all([large, writeSmall()]);
+    const longestMs = Math.max(...waits);
+    console.log(`  through ${through}: accepted after ${acceptedMs} ms, others waited up to ${longestMs} ms`);
+    assert.ok(longestMs < 2 * transferMs, `the transfer needs only ${transferMs} ms`);
   }
-  const [client, boot_id] = [cluster.at(follower), "boot"];
+  const [client, bootId] = [cluster.at(follower), "boot"];
   const { vk_hash } = await client.circuits.get("large");
   await client.workers.register({
     worker_id: "w",
-    boot_id,
+    boot_id: bootId,
     circuits: [{ name: "large", vk_hash }],
     max_concurrent_tasks: 2,
   });
-  const pull = async () => assert.ok((await client.workers.pull("w", { boot_id, max: 2 })).length > 0);
+  const pull = async () =>
+    assert.ok((await client.workers.pull("w", { boot_id: bootId, max: 2 })).length > 0);
   console.log(`  pulled through ${follower} in ${await timed(pull)} ms`);
   assert.equal(await term(), termBefore, "there was an election");
 }

@@ -11,7 +11,7 @@ import { Agent, fetch } from "undici";
 import { afterAll, beforeAll, expect, test, vi } from "vitest";
 import { createIdentity, type Identity } from "../../cli/system/x509.ts";
 import { troika } from "../cli/in-process.ts";
-import { endsWithUs } from "../support/children.ts";
+import { killOnExit } from "../support/children.ts";
 import { copyToMachine } from "../support/machines.ts";
 import { step } from "../support/named-step.ts";
 import { freePort } from "../support/ports.ts";
@@ -37,7 +37,7 @@ function save(directory: string, name: string, { key, certificate }: Identity): 
 async function serve(): Promise<void> {
   await stop();
   said = "";
-  const child = endsWithUs(spawn(process.execPath, ["--no-warnings", TROIKA, "serve", host]));
+  const child = killOnExit(spawn(process.execPath, ["--no-warnings", TROIKA, "serve", host]));
   child.stdout?.on("data", (chunk) => {
     said += chunk;
   });

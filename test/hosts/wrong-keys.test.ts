@@ -3,7 +3,7 @@ import { randomBytes } from "node:crypto";
 import { copyFileSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, expect, test, vi } from "vitest";
-import { ensureAuthority, issueCertificate } from "../../cli/hosts/certificates.ts";
+import { ensureCa, issueCertificate } from "../../cli/hosts/certificates.ts";
 import { createIdentity } from "../../cli/system/x509.ts";
 import { createClient } from "../../src/client/index.ts";
 import { troika } from "../cli/in-process.ts";
@@ -76,7 +76,7 @@ test("an expired certificate is reported, along with the fix", async () => {
 test("a certificate from a different CA is reported, along with the fix", async () => {
   const [authority, tls] = [join(three.directory, "other"), join(three.directory, "tls")];
   await three.kill();
-  await ensureAuthority(authority, "another");
+  await ensureCa(authority, "another");
   await issueCertificate(authority, tls, { replica: THREE, hostname: "127.0.0.3" });
   copyFileSync(join(authority, "ca.pem"), join(tls, "ca.pem"));
   logs.length = 0;

@@ -16,11 +16,11 @@ import { planInstallation } from "../../cli/install/plan.ts";
 import { completeBackup } from "../../cli/install/server-backup.ts";
 import { writePrivate } from "../../process/files/private-folder.ts";
 import { freePort } from "../support/ports.ts";
-import { contentsOf, type FolderMachine, folderMachine, printedBy } from "./folder-machine.ts";
+import { contentsOf, type FakeMachine, fakeMachine, captureOutput } from "./folder-machine.ts";
 
-let machine: FolderMachine;
+let machine: FakeMachine;
 beforeEach(() => {
-  machine = folderMachine();
+  machine = fakeMachine();
   return () => machine.remove();
 });
 
@@ -32,7 +32,7 @@ async function installServer(): Promise<void> {
     if (command.startsWith("systemctl")) throw new Error("interrupted");
   };
   const options = { publicName: ["localhost"], publicPort: await freePort(1_000) };
-  await expect(printedBy(() => installHost(machine, options))).rejects.toThrow("interrupted");
+  await expect(captureOutput(() => installHost(machine, options))).rejects.toThrow("interrupted");
   machine.after = () => {};
   await writePrivate(machine.paths.job, { url: "https://localhost", token: "job" });
   const { cluster_id } = readSettings(machine.paths.host);
@@ -73,7 +73,7 @@ test("a failed job isn't reported as successful just because another machine has
 
 test("the job fails with an explanation if it can't save the server's settings", async () => {
   await installServer();
-  await printedBy(() => installBackupJob(machine, place()));
+  await captureOutput(() => installBackupJob(machine, place()));
   // With a `-` before the command, systemd would ignore its failure.
   expect(readFileSync(join(machine.paths.units, "troika-backup.service"), "utf8")).toMatch(
     /^ExecStartPost=\+.*complete-backup/m,
@@ -84,7 +84,7 @@ test("the job fails with an explanation if it can't save the server's settings",
 
 test("the job doesn't replace another program's server.json", async () => {
   await installServer();
-  await printedBy(() => installBackupJob(machine, place()));
+  await captureOutput(() => installBackupJob(machine, place()));
   const [path, theirs] = [join(machine.disk, "server.json"), '{"listen":8080}'];
   writeFileSync(path, theirs);
   await expect(completeBackup(machine.paths)).rejects.toThrow("doesn't belong");
@@ -93,7 +93,7 @@ test("the job doesn't replace another program's server.json", async () => {
 
 test("an upgrade warns that only one backup is kept, until --keep has been set", async () => {
   await installServer();
-  const upgrade = () => printedBy(() => installBackupJob(machine, place()));
+  const upgrade = () => captureOutput(() => installBackupJob(machine, place()));
   expect(await upgrade()).toMatch(/keeps only its newest backup.* backup '.*100% backup' --keep 7/);
   writeFileSync(join(machine.disk, "backup.settings.json"), "{}");
   expect(await upgrade()).toContain("keeps only its newest backup");
@@ -105,7 +105,7 @@ test.each(["chown", "rename"] as const)(
   "a generation keeps its server.json on a share that refuses %s",
   async (call) => {
     await installServer();
-    await printedBy(() => installBackupJob(machine, place()));
+    await captureOutput(() => installBackupJob(machine, place()));
     const [newest, earlier] = [
       join(machine.disk, "server.json"),
       join(machine.disk, "earlier-1/server.json"),
@@ -124,11 +124,11 @@ test.each(["chown", "rename"] as const)(
       spy.mockRestore();
       syncBuiltinESMExports();
     });
-    const has_succeeded = await completeBackup(machine.paths).then(
+    const hasSucceeded = await completeBackup(machine.paths).then(
       () => true,
       () => false,
     );
     expect(readFileSync(earlier, "utf8")).toBe(old);
-    expect([has_succeeded, readFileSync(newest, "utf8") !== old]).toEqual(Array(2).fill(call === "chown"));
+    expect([hasSucceeded, readFileSync(newest, "utf8") !== old]).toEqual(Array(2).fill(call === "chown"));
   },
 );

@@ -16,7 +16,7 @@ import { credentialVariables } from "../../cli/tokens/credentials.ts";
 import { LAUNCHER } from "../../process/installation.ts";
 import { STEP_MS } from "../support/named-step.ts";
 import { freePort } from "../support/ports.ts";
-import { contentsOf, type FolderMachine, folderMachine, printedBy } from "./folder-machine.ts";
+import { contentsOf, type FakeMachine, fakeMachine, captureOutput } from "./folder-machine.ts";
 
 /** No host listens at this public name, as if it pointed to a dead machine. */
 const ELSEWHERE = "127.0.0.9";
@@ -29,30 +29,30 @@ const localUrl = `https://127.0.0.1:${publicPort}`;
 afterAll(() => setDefaultCACertificates(authorities));
 
 const read = (...path: readonly string[]) => readFileSync(join(...path), "utf8");
-const install = (machine: FolderMachine, options: InstallOptions = {}) =>
-  printedBy(() => installHost(machine, options));
+const install = (machine: FakeMachine, options: InstallOptions = {}) =>
+  captureOutput(() => installHost(machine, options));
 const issue = (name: string, now = Date.now()) =>
   createIdentity({ name, hostnames: [name], days: 90, issuer, now });
-const backUp = (machine: FolderMachine) => machine.run("systemctl", "restart", "troika-backup.service");
+const backUp = (machine: FakeMachine) => machine.run("systemctl", "restart", "troika-backup.service");
 
-function newMachine(): FolderMachine {
-  const machine = folderMachine();
+function newMachine(): FakeMachine {
+  const machine = fakeMachine();
   onTestFinished(() => machine.remove());
   return machine;
 }
 
-async function newServer(name: string): Promise<FolderMachine> {
+async function newServer(name: string): Promise<FakeMachine> {
   const server = newMachine();
   await install(server, { publicName: [name], publicPort, backupTo: server.disk });
   return server;
 }
 
-function place({ paths }: FolderMachine, { key, certificate }: Identity): void {
+function place({ paths }: FakeMachine, { key, certificate }: Identity): void {
   writeFileSync(join(paths.host, "tls/public.key"), key);
   writeFileSync(join(paths.host, "tls/public.pem"), certificate);
 }
 
-async function sudo({ paths }: FolderMachine, ...args: readonly string[]): Promise<string> {
+async function sudo({ paths }: FakeMachine, ...args: readonly string[]): Promise<string> {
   const env = credentialVariables(paths.admin);
   return (await promisify(execFile)(process.execPath, [...LAUNCHER, ...args], { env })).stdout;
 }
@@ -64,12 +64,13 @@ test(
     const [first, second] = [await newServer("127.0.0.1"), newMachine()];
     const out = join(second.root, "invitation");
     const invited = { name: "coordinator-2", address: `https://127.0.0.2:${publicPort + 1_000}` };
-    await printedBy(() => inviteHost(first, { invited, out }));
+    await captureOutput(() => inviteHost(first, { invited, out }));
     await install(second, { directory: out, backupTo: second.disk });
     const tokens = read(second.paths.variables);
     place(second, await issue("127.0.0.1"));
     // Release 0.9.0 left such a host with the public name in its credentials.
-    for (const folder of [second.paths.admin, second.paths.job]) writeFileSync(join(folder, "url"), localUrl);
+    for (const directory of [second.paths.admin, second.paths.job])
+      writeFileSync(join(directory, "url"), localUrl);
     await expect(install(second)).rejects.toThrow("doesn't cover 127.0.0.2,");
     const output = await install(second, { force: true });
     expect(await sudo(second, "token", "--list")).toContain("admin-coordinator-2");

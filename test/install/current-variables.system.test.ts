@@ -4,7 +4,7 @@
  */
 import { expect, test } from "vitest";
 import type { HostLink } from "../../cli/install/cluster-link.ts";
-import { differenceFrom } from "../../cli/install/current-variables.ts";
+import { findSettingsMismatch } from "../../cli/install/current-variables.ts";
 import { configurationIn } from "../../cli/tokens/secrets-file.ts";
 import { sharedSettings } from "../../src/config/shared-settings.ts";
 import { digestOfTokens } from "../../src/config/token-folder.ts";
@@ -15,7 +15,7 @@ const equal = { settings: sharedSettings(configurationIn("none", {})), shared_to
 const longer = { ...equal, settings: { ...equal.settings, RETENTION_MS: "9000000000" } };
 
 /**
- * Runs `differenceFrom` against stub members. Each returns its reports in order and then repeats the last;
+ * Runs `findSettingsMismatch` against stub members. Each returns its reports in order and then repeats the last;
  * undefined means no response. The third member is a learner.
  */
 function differenceBeside(...reports: (object | undefined)[][]) {
@@ -24,7 +24,7 @@ function differenceBeside(...reports: (object | undefined)[][]) {
     const own = reports[Number(address)] ?? [];
     return (own.length > 1 ? own.shift() : own[0]) ?? Promise.reject(new Error("no answer"));
   }
-  return differenceFrom(
+  return findSettingsMismatch(
     { observe } as unknown as HostLink,
     members,
     ["coordinator-1", "coordinator-2"],

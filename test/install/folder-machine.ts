@@ -24,7 +24,7 @@ import type { Machine } from "../../cli/install/machine.ts";
 import { completeBackup } from "../../cli/install/server-backup.ts";
 import { type Paths, pathsIn } from "../../cli/system/paths.ts";
 
-export interface FolderMachine extends Machine {
+export interface FakeMachine extends Machine {
   readonly paths: Paths;
   /** A directory that appears to be a separately mounted disk. */
   readonly disk: string;
@@ -43,11 +43,11 @@ export interface HostRunner {
   isRunning(directory: string): boolean;
 }
 
-export function folderMachine({ runner }: { readonly runner?: HostRunner } = {}): FolderMachine {
+export function fakeMachine({ runner }: { readonly runner?: HostRunner } = {}): FakeMachine {
   const root = realpathSync(mkdtempSync(join(tmpdir(), "troika machine-")));
   const [paths, disk] = [pathsIn(root), join(root, "mnt/100% backup")];
-  for (const folder of [paths.units, disk, join(root, "proc/self")])
-    mkdirSync(folder, { recursive: true, mode: 0o755 });
+  for (const directory of [paths.units, disk, join(root, "proc/self")])
+    mkdirSync(directory, { recursive: true, mode: 0o755 });
   writeFileSync(join(root, "proc/self/mounts"), `/dev/b ${disk.replaceAll(" ", "\\040")} ext4 rw 0 0\n`);
   const services = new Map<string, ChildProcess>();
   let log: string[] = [];
@@ -93,7 +93,7 @@ export function folderMachine({ runner }: { readonly runner?: HostRunner } = {})
     if (text.includes("hosts complete-backup")) await completeBackup(paths);
   }
 
-  const machine: FolderMachine = {
+  const machine: FakeMachine = {
     root,
     paths,
     disk,
@@ -120,7 +120,7 @@ export function folderMachine({ runner }: { readonly runner?: HostRunner } = {})
 }
 
 /** Runs `action` and returns its console output. */
-export async function printedBy(action: () => Promise<void>): Promise<string> {
+export async function captureOutput(action: () => Promise<void>): Promise<string> {
   const lines: string[] = [];
   const spies = (["log", "error"] as const).map((name) =>
     vi.spyOn(console, name).mockImplementation((line) => void lines.push(line)),
@@ -133,14 +133,14 @@ export async function printedBy(action: () => Promise<void>): Promise<string> {
   }
 }
 
-/** Returns the text of each file under `folder`, and an empty text for each other entry. */
-export function contentsOf(folder: string): Readonly<Record<string, string>> {
+/** Returns the text of each file under `directory`, and an empty text for each other entry. */
+export function contentsOf(directory: string): Readonly<Record<string, string>> {
   const read = (path: string) =>
     statSync(path, { throwIfNoEntry: false })?.isFile() ? readFileSync(path, "latin1") : "";
   return Object.fromEntries(
-    readdirSync(folder, { recursive: true, encoding: "utf8" }).map((name) => [
+    readdirSync(directory, { recursive: true, encoding: "utf8" }).map((name) => [
       name,
-      read(join(folder, name)),
+      read(join(directory, name)),
     ]),
   );
 }

@@ -12,31 +12,31 @@ import { inviteHost } from "../../cli/install/invite.ts";
 import type { InstallOptions } from "../../cli/install/options.ts";
 import { probe } from "../../cli/install/probe.ts";
 import { exportIn } from "../../cli/install/server-backup.ts";
-import { readCredentials, trustAuthority } from "../../cli/tokens/credentials.ts";
+import { readCredentials, trustCa } from "../../cli/tokens/credentials.ts";
 import { createClient } from "../../src/client/index.ts";
 import { troika } from "../cli/in-process.ts";
 import { eventually } from "../cluster/harness.ts";
 import { STEP_MS, step } from "../support/named-step.ts";
 import { freePort } from "../support/ports.ts";
 import { hasS3, startS3 } from "../support/s3.ts";
-import { contentsOf, type FolderMachine, folderMachine, printedBy } from "./folder-machine.ts";
+import { contentsOf, type FakeMachine, fakeMachine, captureOutput } from "./folder-machine.ts";
 
 const [ONE, TWO, THREE] = ["coordinator-1", "coordinator-2", "coordinator-3"] as const;
 const UNIT = "troika.service";
 
 describe.skipIf(!hasS3())("three hosts", async () => {
-  const machines = Array.from({ length: 7 }, () => folderMachine());
+  const machines = Array.from({ length: 7 }, () => fakeMachine());
   const [first, second, third, fourth, spare, restored, late] = machines as [
-    ...[FolderMachine, FolderMachine, FolderMachine],
-    ...[FolderMachine, FolderMachine, FolderMachine, FolderMachine],
+    ...[FakeMachine, FakeMachine, FakeMachine],
+    ...[FakeMachine, FakeMachine, FakeMachine, FakeMachine],
   ];
   const authorities = getCACertificates("default");
   const publicPort = await freePort(1_000);
   const bytes = new Uint8Array(randomBytes(1_000));
   const accepted: string[] = [];
   let s3: Awaited<ReturnType<typeof startS3>>;
-  let file_id: string;
-  let folders = 0;
+  let fileId: string;
+  let directories = 0;
 
   afterAll(async () => {
     setDefaultCACertificates(authorities);
@@ -44,16 +44,16 @@ describe.skipIf(!hasS3())("three hosts", async () => {
   });
 
   const read = (...path: readonly string[]) => readFileSync(join(...path), "utf8");
-  const install = (machine: FolderMachine, options: InstallOptions = {}) =>
-    printedBy(() => installHost(machine, options));
-  const clientAt = ({ paths }: FolderMachine) => createClient(readCredentials(paths.admin));
-  const rolesAt = async (machine: FolderMachine) =>
+  const install = (machine: FakeMachine, options: InstallOptions = {}) =>
+    captureOutput(() => installHost(machine, options));
+  const clientAt = ({ paths }: FakeMachine) => createClient(readCredentials(paths.admin));
+  const rolesAt = async (machine: FakeMachine) =>
     (await clientAt(machine).cluster.get()).members
       .map(({ node_id, role }) => `${node_id} ${role === "learner" ? role : "voter"}`)
       .sort();
 
   /** Runs a command as root would on that machine. */
-  async function sudo({ paths }: FolderMachine, ...args: readonly string[]): Promise<string> {
+  async function sudo({ paths }: FakeMachine, ...args: readonly string[]): Promise<string> {
     vi.stubEnv("TROIKA_URL", read(paths.admin, "url")).stubEnv(
       "TROIKA_TOKEN_FILE",
       join(paths.admin, "token"),
@@ -65,15 +65,15 @@ describe.skipIf(!hasS3())("three hosts", async () => {
    * Creates an invitation for the address 127.0.0.`nth`, copies it to the machine `to`, and returns the
    * copy's path.
    */
-  async function invite(from: FolderMachine, name: string, nth: number, to: FolderMachine): Promise<string> {
-    const [out, copy] = [from, to].map(({ root }) => join(root, `host-${++folders}`)) as [string, string];
+  async function invite(from: FakeMachine, name: string, nth: number, to: FakeMachine): Promise<string> {
+    const [out, copy] = [from, to].map(({ root }) => join(root, `host-${++directories}`)) as [string, string];
     const invited = { name, address: `https://127.0.0.${nth}:${publicPort + 1_000}` };
-    await printedBy(() => inviteHost(from, { invited, out }));
+    await captureOutput(() => inviteHost(from, { invited, out }));
     cpSync(out, copy, { recursive: true });
     return copy;
   }
 
-  async function expectRefusal(machine: FolderMachine, options: InstallOptions, text: string): Promise<void> {
+  async function expectRefusal(machine: FakeMachine, options: InstallOptions, text: string): Promise<void> {
     const files = () => [
       existsSync(machine.paths.etc) && contentsOf(machine.paths.etc),
       [...machine.visible].filter((line) => line.startsWith("systemctl")),
@@ -83,14 +83,14 @@ describe.skipIf(!hasS3())("three hosts", async () => {
     expect(files()).toEqual(before);
   }
 
-  async function expectWhole(...hosts: readonly FolderMachine[]): Promise<void> {
+  async function expectWhole(...hosts: readonly FakeMachine[]): Promise<void> {
     for (const host of hosts) {
       const client = clientAt(host);
       accepted.push(
         (await client.tasks.submit("preimage", { preimage: ["7", `${accepted.length}`] })).task_id,
       );
-      for (const task_id of accepted) await client.tasks.get(task_id);
-      expect(await client.files.bytes(file_id)).toEqual(bytes);
+      for (const taskId of accepted) await client.tasks.get(taskId);
+      expect(await client.files.bytes(fileId)).toEqual(bytes);
       expect(await eventually("the check passes", () => sudo(host, "cluster", "--check"))).not.toContain(
         "tokens",
       );
@@ -105,8 +105,8 @@ describe.skipIf(!hasS3())("three hosts", async () => {
           startS3(),
           install(first, { publicName: ["localhost", "127.0.0.1"], publicPort, backupTo: first.disk }),
         ]);
-        trustAuthority(readCredentials(first.paths.admin));
-        ({ file_id } = await clientAt(first).files.upload(bytes));
+        trustCa(readCredentials(first.paths.admin));
+        ({ file_id: fileId } = await clientAt(first).files.upload(bytes));
         await expect(invite(first, TWO, 2, second)).rejects.toThrow("hosts install --variables");
 
         const variables = join(first.root, "bucket.json");
@@ -117,12 +117,12 @@ describe.skipIf(!hasS3())("three hosts", async () => {
         writeFileSync(variables, JSON.stringify({ ...s3.variables, ...s3.reader }));
         await expect(install(first, { variables })).rejects.toThrow("no files were lost");
         expect(read(first.paths.variables)).toBe(before);
-        expect(await clientAt(first).files.bytes(file_id)).toEqual(bytes);
+        expect(await clientAt(first).files.bytes(fileId)).toEqual(bytes);
 
         writeFileSync(variables, JSON.stringify(s3.variables));
         await install(first, { variables });
-        expect(await clientAt(first).files.bytes(file_id)).toEqual(bytes);
-        expect(await (await s3.fetch("?list-type=2")).text()).toContain(file_id);
+        expect(await clientAt(first).files.bytes(fileId)).toEqual(bytes);
+        expect(await (await s3.fetch("?list-type=2")).text()).toContain(fileId);
       },
     );
 
@@ -181,10 +181,10 @@ describe.skipIf(!hasS3())("three hosts", async () => {
       );
       // Now every member has a pending retention change, and the invitation's retention also differs from
       // what they report.
-      const first_before = read(first.paths.variables);
+      const firstBefore = read(first.paths.variables);
       writeFileSync(
         first.paths.variables,
-        first_before.replace('"S3_URL"', '"RETENTION_MS": "9000000000", "S3_URL"'),
+        firstBefore.replace('"S3_URL"', '"RETENTION_MS": "9000000000", "S3_URL"'),
       );
       await eventually("the host has read its file", async () =>
         JSON.stringify(await clientAt(first).overview()).includes(`${ONE} needs a restart`),
@@ -195,7 +195,7 @@ describe.skipIf(!hasS3())("three hosts", async () => {
       );
       await expectRefusal(fourth, { directory, dryRun: true }, "Restart coordinator-");
       writeFileSync(join(directory, "invitation.json"), whole);
-      writeFileSync(first.paths.variables, first_before);
+      writeFileSync(first.paths.variables, firstBefore);
       writeFileSync(second.paths.variables, before);
       await eventually("both hosts have noticed that the change is undone", () =>
         install(third, { directory: begun, dryRun: true }).then(() => true),
@@ -360,10 +360,10 @@ describe.skipIf(!hasS3())("three hosts", async () => {
         expect((await exportIn(restored.disk))?.cluster_id).toBe(settings.cluster_id);
         expect(read(restored.paths.authority, "ca.pem")).toBe(read(first.paths.authority, "ca.pem"));
         await expectWhole(restored);
-        for (const folder of [second.paths.admin, second.paths.job]) {
+        for (const directory of [second.paths.admin, second.paths.job]) {
           const lost = createClient({
             ...readCredentials(restored.paths.admin),
-            token: read(folder, "token"),
+            token: read(directory, "token"),
           });
           await expect(lost.session()).rejects.toMatchObject({ code: "unauthorized" });
         }

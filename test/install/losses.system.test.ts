@@ -29,26 +29,26 @@ import type { InstallOptions } from "../../cli/install/options.ts";
 import { planInstallation } from "../../cli/install/plan.ts";
 import { completeBackup } from "../../cli/install/server-backup.ts";
 import { PATHS } from "../../cli/system/paths.ts";
-import { readCredentials, trustAuthority } from "../../cli/tokens/credentials.ts";
+import { readCredentials, trustCa } from "../../cli/tokens/credentials.ts";
 import { makeToken } from "../../cli/tokens/file-tokens.ts";
 import { readTokens } from "../../cli/tokens/secrets-file.ts";
 import { LAUNCHER } from "../../process/installation.ts";
 import { lockOneOf } from "../../worker-sim/machine/locks.ts";
 import { troika } from "../cli/in-process.ts";
 import { freePort } from "../support/ports.ts";
-import { contentsOf, type FolderMachine, folderMachine, printedBy } from "./folder-machine.ts";
+import { contentsOf, type FakeMachine, fakeMachine, captureOutput } from "./folder-machine.ts";
 
 const authorities = getCACertificates("default");
-let machine: FolderMachine;
-let cluster_id: string;
+let machine: FakeMachine;
+let clusterId: string;
 
 const read = (...path: readonly string[]) => readFileSync(join(...path), "utf8");
 const install = (options: InstallOptions = {}) =>
-  printedBy(() => installHost(machine, options)).catch(String);
-const head = (cluster_id: string, export_id: string) => ({
+  captureOutput(() => installHost(machine, options)).catch(String);
+const head = (clusterId: string, exportId: string) => ({
   type: "export",
-  cluster_id,
-  export_id,
+  cluster_id: clusterId,
+  export_id: exportId,
   applied_index: 1,
   applied_time: 0,
 });
@@ -58,16 +58,16 @@ const saveExport = (...all: readonly object[]) =>
   writeFileSync(join(machine.disk, "backup.jsonl"), lines(...all), { mode: 0o600 });
 
 beforeEach(async () => {
-  machine = folderMachine();
+  machine = fakeMachine();
   machine.after = (command) => {
     if (command.startsWith("systemctl")) throw new Error("interrupted");
   };
   expect(await install({ publicName: ["localhost"], publicPort: await freePort(1_000) })).toContain(
     "interrupted",
   );
-  ({ cluster_id } = readSettings(machine.paths.host));
+  ({ cluster_id: clusterId } = readSettings(machine.paths.host));
   await updateRecord(machine.paths.hosts, { backup: { folder: machine.disk, mount: machine.disk } });
-  saveExport(head(cluster_id, "own"));
+  saveExport(head(clusterId, "own"));
   await completeBackup(machine.paths);
 });
 afterEach(() => {
@@ -84,7 +84,7 @@ async function withPublicCertificate(listener: RequestListener): Promise<string>
   const server = createServer({ key: read(root, "host.key"), cert: read(root, "host.pem") }, listener);
   for (const type of ["key", "pem"])
     renameSync(join(root, `host.${type}`), join(paths.host, `tls/public.${type}`));
-  trustAuthority(readCredentials(paths.admin));
+  trustCa(readCredentials(paths.admin));
   const port = await freePort();
   await once(server.listen(port, "127.0.0.1"), "listening");
   onTestFinished(() => server.close().closeAllConnections());
@@ -104,7 +104,7 @@ const record = {
   references: [],
   due: 1,
 };
-const file = (file_id: string) => ({ type: "file", record: { ...record, file_id } });
+const file = (fileId: string) => ({ type: "file", record: { ...record, file_id: fileId } });
 
 const exporting = (...all: readonly object[]) =>
   withPublicCertificate(({ url }, response) => {
@@ -117,10 +117,10 @@ const exporting = (...all: readonly object[]) =>
     response.end(lines(...all));
   });
 
-function markRestored(old_urls: string[]): Promise<void> {
+function markRestored(oldUrls: string[]): Promise<void> {
   saveExport(head("old", "old"));
   return updateRecord(machine.paths.hosts, {
-    restore: { folder: machine.disk, export_id: "old", old_urls, is_imported: true },
+    restore: { folder: machine.disk, export_id: "old", old_urls: oldUrls, is_imported: true },
   });
 }
 
@@ -160,7 +160,7 @@ test.runIf(process.platform === "linux")("a full disk leaves no settings or keys
 
 test.runIf(process.platform === "linux")("tokens that are created concurrently are all saved", async () => {
   const file = machine.paths.variables;
-  await printedBy(async () => {
+  await captureOutput(async () => {
     await Promise.allSettled(
       ["b", "c", "d"].map((name) => makeToken({ name, role: "prover", file, json: true })),
     );
@@ -177,7 +177,7 @@ test("a restore can be rerun after a new backup has archived or replaced its exp
   const plan = () => planInstallation(root, { restore: disk, backupTo: disk });
   await markRestored([]);
   expect(await plan()).toMatchObject({ type: "refill", folder: disk });
-  await troika("backup", disk, "--keep", "7", "--url", await exporting(head(cluster_id, "next")));
+  await troika("backup", disk, "--keep", "7", "--url", await exporting(head(clusterId, "next")));
   expect(await plan()).toMatchObject({ type: "refill", folder: expect.stringContaining("generations") });
   rmSync(join(disk, "generations"), { recursive: true });
   expect(await plan()).toMatchObject({ type: "upgrade", backup: { folder: disk } });
@@ -200,7 +200,8 @@ test.each(["both have", "a proxy has"])(
   "a restored server distinguishes itself from the old one when %s the public certificate",
   async (who) => {
     let answering = "old";
-    const health = (founding_id: string) => JSON.stringify({ raft: { role: "leader", founding_id } });
+    const health = (foundingId: string) =>
+      JSON.stringify({ raft: { role: "leader", founding_id: foundingId } });
     const url = await withPublicCertificate(({ headers }, response) => {
       expect.soft(headers.authorization).toBeUndefined();
       response.end(health(answering));
@@ -226,7 +227,7 @@ test("a backup on the host's disk leaves enough space for the Raft log", async (
     type: "file",
     record: { ...record, file_id: randomUUID(), bytes: 2 ** 20, part_bytes: 2 ** 20 },
   };
-  const url = await exporting(head(cluster_id, "next"), large);
+  const url = await exporting(head(clusterId, "next"), large);
   const disk = { ...fs.statfsSync(machine.disk), bsize: 1, blocks: 1e7, bavail: 0 };
   const spies = [
     vi.spyOn(fs, "statfsSync").mockReturnValue(disk),
@@ -249,7 +250,7 @@ test("a backup on the host's disk leaves enough space for the Raft log", async (
 test("an installation is blocked by another installation, but not by a lock that any user can take", async () => {
   onTestFinished(await lockOneOf([`install-${machine.root.slice(-64)}`], new AbortController().signal));
   const second = () => expect(perform(machine, [])).rejects.toThrow("Another installation");
-  await printedBy(() => perform(machine, [["First", second]]));
+  await captureOutput(() => perform(machine, [["First", second]]));
 });
 
 test("a killed command leaves no stale lock", async () => {
@@ -269,15 +270,15 @@ test("the instructions for variables.json cover self-hosted machines before Clou
     file: join(machine.root, "variables.json"),
     json: true,
   } as const;
-  const output = await printedBy(() =>
+  const output = await captureOutput(() =>
     makeToken(options).then(() => makeToken({ ...options, rotate: true })),
   );
   expect(output).toMatch(/On self-hosted machines[\s\S]*On Cloudflare/);
 });
 
 test("an export ID can't be used to write outside the backup directory", async () => {
-  saveExport(head(cluster_id, "/../../x"));
-  await troika("backup", machine.disk, "--url", await exporting(head(cluster_id, "next")));
+  saveExport(head(clusterId, "/../../x"));
+  await troika("backup", machine.disk, "--url", await exporting(head(clusterId, "next")));
   expect(existsSync(join(machine.disk, "../x"))).toBe(false);
 });
 
@@ -287,8 +288,8 @@ test("files from failed backups are cleaned up, and those of the last backup are
     mkdirSync(join(machine.disk, "files", id), { recursive: true });
     writeFileSync(join(machine.disk, "files", id, "0.0123456789abcdef"), "");
   }
-  saveExport(head(cluster_id, "own"), file(last));
-  const url = await exporting(head(cluster_id, "next"), file(next));
+  saveExport(head(clusterId, "own"), file(last));
+  const url = await exporting(head(clusterId, "next"), file(next));
   await expect(troika("backup", machine.disk, "--url", url)).rejects.toThrow("403");
   expect(readdirSync(join(machine.disk, "files"))).toEqual([last]);
 });

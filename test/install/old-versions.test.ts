@@ -7,7 +7,7 @@ import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { afterEach, beforeEach, expect, onTestFinished, test, vi } from "vitest";
 import { deleteOldVersions } from "../../cli/install/old-versions.ts";
-import { printedBy } from "./folder-machine.ts";
+import { captureOutput } from "./folder-machine.ts";
 
 const [OLD, CURRENT] = ["troika-0.9.0-x64-0123abcd", "troika-0.10.0-x64-4567abcd"];
 const OLD_NODE = `/usr/local/lib/${OLD}/bin/node`;
@@ -20,7 +20,8 @@ function place(path: string): string {
 const write = (path: string, text = "") => writeFileSync(place(path), text);
 const link = (path: string, target: string) => symlinkSync(target, place(path));
 const versions = () => readdirSync(join(root, "usr/local/lib")).sort();
-const cleanUp = () => printedBy(async () => deleteOldVersions(root, join(root, "usr/local/lib", CURRENT)));
+const cleanUp = () =>
+  captureOutput(async () => deleteOldVersions(root, join(root, "usr/local/lib", CURRENT)));
 
 beforeEach(() => {
   root = mkdtempSync(join(tmpdir(), "troika-versions-"));

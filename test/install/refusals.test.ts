@@ -11,18 +11,18 @@ import { readSettings } from "../../cli/host-settings/settings.ts";
 import { updateRecord } from "../../cli/hosts/record.ts";
 import { installBackup } from "../../cli/install/backup.ts";
 import { installHost } from "../../cli/install/host.ts";
-import { lastingNode, requireInstallable } from "../../cli/install/machine.ts";
+import { stableNodePath, requireInstallable } from "../../cli/install/machine.ts";
 import type { InstallOptions } from "../../cli/install/options.ts";
 import { listeningAt } from "../../cli/server/host-process.ts";
 import { readCredentials } from "../../cli/tokens/credentials.ts";
 import { INSTALLATION } from "../../process/installation.ts";
 import { troika } from "../cli/in-process.ts";
 import { freePort } from "../support/ports.ts";
-import { contentsOf, type FolderMachine, folderMachine, printedBy } from "./folder-machine.ts";
+import { contentsOf, type FakeMachine, fakeMachine, captureOutput } from "./folder-machine.ts";
 
-let machine: FolderMachine;
+let machine: FakeMachine;
 beforeEach(() => {
-  machine = folderMachine();
+  machine = fakeMachine();
 });
 afterEach(() => machine.remove());
 
@@ -32,7 +32,7 @@ const at = (path: string) => join(machine.root, path);
 async function withoutChange(options: InstallOptions): Promise<string> {
   const before = contentsOf(machine.root);
   const all = { publicName: ["localhost"], publicPort: await freePort(1_000), ...options };
-  const said = await printedBy(() => installHost(machine, all)).catch(String);
+  const said = await captureOutput(() => installHost(machine, all)).catch(String);
   expect([contentsOf(machine.root), machine.visible]).toEqual([before, []]);
   return said;
 }
@@ -50,9 +50,9 @@ test("services use a Node path that survives Node upgrades", () => {
   mkdirSync(dirname(revision), { recursive: true });
   writeFileSync(revision, "");
   symlinkSync("101", at("snap/node/current"));
-  expect(lastingNode(revision)).toBe(at("snap/node/current/bin/node"));
-  expect(lastingNode("/opt/node-v24.5.0-linux-x64/bin/node")).toBe("/usr/local/lib/troika/bin/node");
-  expect(lastingNode("/usr/bin/node-24")).toBe("/usr/bin/node-24");
+  expect(stableNodePath(revision)).toBe(at("snap/node/current/bin/node"));
+  expect(stableNodePath("/opt/node-v24.5.0-linux-x64/bin/node")).toBe("/usr/local/lib/troika/bin/node");
+  expect(stableNodePath("/usr/bin/node-24")).toBe("/usr/bin/node-24");
 });
 
 test("a host's certificate stays within Apple's 825-day limit, counting its last second", async () => {
@@ -76,8 +76,8 @@ test("--backup-to requires a mounted disk and a safe directory", async () => {
     at("etc/fstab"),
     `# A comment\r\nUUID=1\t${at("srv").replaceAll(" ", "\\040")}/\text4 nofail\r\n`,
   );
-  for (const folder of ["mnt/other", "srv/troika"])
-    expect(await withoutChange({ backupTo: at(folder) })).toContain("is not mounted");
+  for (const directory of ["mnt/other", "srv/troika"])
+    expect(await withoutChange({ backupTo: at(directory) })).toContain("is not mounted");
   expect(await withoutChange({ backupTo: at("a\nb") })).toContain("control characters");
   expect(await withoutChange({ backupTo: at("var/lib/troika/backup") })).toContain(
     "the host's data directory",
@@ -187,7 +187,7 @@ test("under SELinux, the programs are labeled before a service starts", async ()
     if (command.startsWith("systemctl")) throw new Error("interrupted");
   };
   const options = { publicName: ["localhost"], publicPort: await freePort(1_000) };
-  await expect(printedBy(() => installHost(machine, options))).rejects.toThrow("interrupted");
+  await expect(captureOutput(() => installHost(machine, options))).rejects.toThrow("interrupted");
   expect(machine.visible).toContain(`restorecon -R ${INSTALLATION}`);
 });
 

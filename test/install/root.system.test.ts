@@ -25,7 +25,7 @@ import { afterEach, beforeEach, describe, expect, onTestFinished, test, vi } fro
 import { localClusters } from "../../cli/connection/running.ts";
 import { inviteHost } from "../../cli/install/invite.ts";
 import { LAUNCHER } from "../../process/installation.ts";
-import { takeLock } from "../../process/lock.ts";
+import { acquireLock } from "../../process/lock.ts";
 import { freePort } from "../support/ports.ts";
 
 const SERVICE = 987;
@@ -39,7 +39,7 @@ describe.runIf(process.getuid?.() === 0)("running as root", () => {
   beforeEach(() => {
     cwd = mkdtempSync(join(tmpdir(), "troika-root-"));
     chmodSync(cwd, 0o755);
-    for (const folder of ["service", "private"]) mkdirSync(at(folder), { mode: 0o700 });
+    for (const directory of ["service", "private"]) mkdirSync(at(directory), { mode: 0o700 });
     chownSync(at("service"), SERVICE, SERVICE);
   });
   afterEach(() => rmSync(cwd, { recursive: true }));
@@ -118,7 +118,7 @@ describe.runIf(process.getuid?.() === 0)("running as root", () => {
   test("ignores a local cluster whose state belongs to another user", () => {
     vi.stubEnv("SUDO_UID", "1234");
     onTestFinished(() => void vi.unstubAllEnvs());
-    takeLock(at("service/3"), { router_url: "http://127.0.0.1:1", members: [], log_directory: cwd });
+    acquireLock(at("service/3"), { router_url: "http://127.0.0.1:1", members: [], log_directory: cwd });
     const found = [SERVICE, 1235, 1234, 0].map((owner) => {
       chownSync(at("service"), owner, owner);
       return localClusters(at("service")).length;

@@ -13,22 +13,22 @@ import type { InstallOptions } from "../../cli/install/options.ts";
 import { installPool } from "../../cli/install/pool.ts";
 import { probe } from "../../cli/install/probe.ts";
 import { exportIn, reportBackup } from "../../cli/install/server-backup.ts";
-import { readCredentials, trustAuthority } from "../../cli/tokens/credentials.ts";
+import { readCredentials, trustCa } from "../../cli/tokens/credentials.ts";
 import { readTokens } from "../../cli/tokens/secrets-file.ts";
 import { type Client, createClient } from "../../src/client/index.ts";
 import { troika } from "../cli/in-process.ts";
 import { STEP_MS, step } from "../support/named-step.ts";
 import { freePort } from "../support/ports.ts";
-import { contentsOf, type FolderMachine, folderMachine, printedBy } from "./folder-machine.ts";
+import { contentsOf, type FakeMachine, fakeMachine, captureOutput } from "./folder-machine.ts";
 
-const machines = [folderMachine(), folderMachine(), folderMachine(), folderMachine()] as const;
+const machines = [fakeMachine(), fakeMachine(), fakeMachine(), fakeMachine()] as const;
 const [prover, server, successor, second] = machines;
 const authorities = getCACertificates("default");
 const publicPort = await freePort(1_000);
 const url = `https://localhost:${publicPort}`;
 const bytes = new Uint8Array(randomBytes(1_000));
 let client: Client;
-let file_id: string;
+let fileId: string;
 
 afterAll(async () => {
   setDefaultCACertificates(authorities);
@@ -36,11 +36,11 @@ afterAll(async () => {
 });
 
 const read = (...path: readonly string[]) => readFileSync(join(...path), "utf8");
-const install = (machine: FolderMachine, options: InstallOptions = {}) =>
-  printedBy(() => installHost(machine, options));
+const install = (machine: FakeMachine, options: InstallOptions = {}) =>
+  captureOutput(() => installHost(machine, options));
 const token = (...args: readonly string[]) => troika("token", "--file", server.paths.variables, ...args);
 
-function interrupt(machine: FolderMachine, start: string): void {
+function interrupt(machine: FakeMachine, start: string): void {
   machine.after = (command) => {
     if (!command.startsWith(start)) return;
     machine.after = () => {};
@@ -66,9 +66,9 @@ test("a server is installed, upgraded, restored and extended", { timeout: 12 * S
       expect(output).toContain(`${url}/dashboard`);
       expect(output).not.toContain("warning");
       const admin = readCredentials(server.paths.admin);
-      trustAuthority(admin);
+      trustCa(admin);
       client = createClient({ url, token: admin.token });
-      ({ file_id } = await client.files.upload(bytes));
+      ({ file_id: fileId } = await client.files.upload(bytes));
       expect((await token("--list")).output).toMatch(
         /^NAME.*\nadmin +operator.*\nnightly-backup +backup.*\n$/,
       );
@@ -107,29 +107,31 @@ test("a server is installed, upgraded, restored and extended", { timeout: 12 * S
   await step(
     "a pool is installed from the folder of `token --out`, and wrong credentials or flags do not replace it",
     async () => {
-      const [folder, wrong] = [join(prover.root, "gpu-1"), join(prover.root, "app")];
+      const [directory, wrong] = [join(prover.root, "gpu-1"), join(prover.root, "app")];
       await token("app", "submitter", "--out", wrong);
-      await token("gpu-1", "prover", "--out", folder);
-      const output = await printedBy(() =>
-        installPool(prover, folder, { CONCURRENCY: "1", LABELS: "gpu=a 100" }),
+      await token("gpu-1", "prover", "--out", directory);
+      const output = await captureOutput(() =>
+        installPool(prover, directory, { CONCURRENCY: "1", LABELS: "gpu=a 100" }),
       );
-      expect(output).toContain(`The pool can reach the cluster at ${read(folder, "url").trim()}`);
+      expect(output).toContain(`The pool can reach the cluster at ${read(directory, "url").trim()}`);
       expect(output).toContain("has accepted the pool gpu-1-");
       // The installer waits only five seconds for a connected pool to register.
       await expect
         .poll(async () => JSON.stringify(await client.workers.list()), { timeout: 60_000 })
         .toContain('"gpu":"a 100"');
       expect(await prove()).toBe("completed");
-      expect([output, ...prover.visible].join()).not.toContain(read(folder, "token"));
+      expect([output, ...prover.visible].join()).not.toContain(read(directory, "token"));
 
       const before = contentsOf(prover.paths.etc);
       await expect(installPool(prover, wrong, {})).rejects.toThrow("needs the role prover");
-      await expect(installPool(prover, folder, { CONCURRENCY: "many" })).rejects.toThrow("whole number");
-      await expect(installPool(prover, folder, { SPOOL_DIR: "/tmp/spool" })).rejects.toThrow("outside /tmp");
+      await expect(installPool(prover, directory, { CONCURRENCY: "many" })).rejects.toThrow("whole number");
+      await expect(installPool(prover, directory, { SPOOL_DIR: "/tmp/spool" })).rejects.toThrow(
+        "outside /tmp",
+      );
       expect(read(prover.root, "etc/systemd/system/troika-pool.service")).toContain("\nPrivateTmp=yes\n");
       // The pool may reach its cluster only at learned addresses, so the installer sends nothing itself.
       const sent = vi.spyOn(globalThis, "fetch");
-      await printedBy(() => installPool(prover, prover.paths.pool, {}));
+      await captureOutput(() => installPool(prover, prover.paths.pool, {}));
       expect(sent).not.toHaveBeenCalled();
       sent.mockRestore();
       expect(contentsOf(prover.paths.etc)).toEqual(before);
@@ -137,7 +139,7 @@ test("a server is installed, upgraded, restored and extended", { timeout: 12 * S
   );
 
   await step("a pool can be installed before its circuit is registered", async () => {
-    const output = await printedBy(() =>
+    const output = await captureOutput(() =>
       installPool(second, join(prover.root, "gpu-1"), { CIRCUITS: "later", CONCURRENCY: "1" }),
     );
     expect(output).toMatch(/no circuit to prove yet[\s\S]*has accepted the pool/);
@@ -167,7 +169,7 @@ test("a server is installed, upgraded, restored and extended", { timeout: 12 * S
     );
     expect(kept()).toEqual(before);
     expect((await probe(url)).shows(certificate)).toBe(false);
-    expect(await client.files.bytes(file_id)).toEqual(bytes);
+    expect(await client.files.bytes(fileId)).toEqual(bytes);
     await expect(install(server, { restore: server.disk })).rejects.toThrow("never replaces existing data");
   });
 
@@ -220,10 +222,10 @@ test("a server is installed, upgraded, restored and extended", { timeout: 12 * S
       await server.stop("troika.service");
       const { disk, paths } = successor;
       const backup = contentsOf(disk);
-      const file = join(disk, "files", file_id);
+      const file = join(disk, "files", fileId);
       rmSync(file, { recursive: true });
       const before = contentsOf(successor.root);
-      await expect(install(successor, { restore: disk })).rejects.toThrow(`${file_id} is missing`);
+      await expect(install(successor, { restore: disk })).rejects.toThrow(`${fileId} is missing`);
       expect(contentsOf(successor.root)).toEqual(before);
 
       // Only the cluster can tell that this line is invalid.
@@ -236,11 +238,11 @@ test("a server is installed, upgraded, restored and extended", { timeout: 12 * S
 
       const output = await install(successor, { restore: disk, acceptLoss: true });
       expect(output).toMatch(/revoked since the backup are valid again[\s\S]*there is no backup/);
-      await expect(client.files.bytes(file_id)).rejects.toMatchObject({ code: "file-lost" });
-      cpSync(join(server.disk, "files", file_id), file, { recursive: true });
+      await expect(client.files.bytes(fileId)).rejects.toMatchObject({ code: "file-lost" });
+      cpSync(join(server.disk, "files", fileId), file, { recursive: true });
       await install(successor, { restore: disk });
       expect(contentsOf(disk)).toEqual(backup);
-      expect(await client.files.bytes(file_id)).toEqual(bytes);
+      expect(await client.files.bytes(fileId)).toEqual(bytes);
       expect(await prove()).toBe("completed");
       expect(read(paths.variables)).not.toContain("S3_");
       expect(read(paths.authority, "cluster.key")).not.toBe(read(server.paths.authority, "cluster.key"));
@@ -260,8 +262,8 @@ test("a server is installed, upgraded, restored and extended", { timeout: 12 * S
       const out = (role: string) => join(successor.root, role);
       for (const role of ["viewer", "backup"])
         await troika("token", `out-${role}`, role, "--file", successor.paths.variables, "--out", out(role));
-      const installing = (machine: FolderMachine, role: string) =>
-        printedBy(() => installBackup(machine, machine.disk, out(role), 3));
+      const installing = (machine: FakeMachine, role: string) =>
+        captureOutput(() => installBackup(machine, machine.disk, out(role), 3));
       await expect(installing(prover, "viewer")).rejects.toThrow("needs the role backup");
       await expect(installing(successor, "backup")).rejects.toThrow("already has a backup job");
       expect(contentsOf(prover.paths.units)).not.toHaveProperty(["troika-backup.service"]);
@@ -281,7 +283,7 @@ test("a server is installed, upgraded, restored and extended", { timeout: 12 * S
 
   await step("the server grows by a host, which gets today's tokens", async () => {
     const { hosts, variables } = successor.paths;
-    await client.files.delete(file_id);
+    await client.files.delete(fileId);
     await troika("token", "newest", "viewer", "--file", variables);
     const [own, other] = [`https://127.0.0.1:${await freePort()}`, `https://127.0.0.2:${await freePort()}`];
     await troika(

@@ -6,13 +6,13 @@ import { expect, onTestFinished, test } from "vitest";
 import { installHost } from "../../cli/install/host.ts";
 import { AUTOMATIC_RULES } from "../../src/state-machine/rules.ts";
 import { freePort } from "../support/ports.ts";
-import { folderMachine, printedBy } from "./folder-machine.ts";
+import { fakeMachine, captureOutput } from "./folder-machine.ts";
 
 test("the installer reminds the operator to finalize an upgrade, but not a new cluster", async () => {
-  const server = folderMachine();
+  const server = fakeMachine();
   onTestFinished(() => server.remove());
   const options = { publicName: ["localhost"], publicPort: await freePort(1_000) };
-  expect(await printedBy(() => installHost(server, options))).not.toContain("finalize");
+  expect(await captureOutput(() => installHost(server, options))).not.toContain("finalize");
 
   await server.stop("troika.service");
   for (const file of globSync("**/*.sqlite", { cwd: server.paths.host })) {
@@ -22,5 +22,5 @@ test("the installer reminds the operator to finalize an upgrade, but not a new c
       `UPDATE state SET body = json_set(body, '$.rules', ${AUTOMATIC_RULES}) WHERE key = 'founding'`,
     );
   }
-  expect(await printedBy(() => installHost(server, {}))).toContain("troika cluster finalize");
+  expect(await captureOutput(() => installHost(server, {}))).toContain("troika cluster finalize");
 });

@@ -8,7 +8,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { BUNDLES } from "../support/bundles.ts";
-import { directoryEndsWithUs, groupEndsWithUs, killGroup } from "../support/children.ts";
+import { removeOnExit, killGroupOnExit, killGroup } from "../support/children.ts";
 import type { Killer, Mutation } from "./mutation.ts";
 
 export type Attempt =
@@ -50,26 +50,26 @@ const FAULT_LIMIT_MS = 180_000;
 const SOUND_LIMIT_MS = 1_800_000;
 
 /** Many tests mostly wait, so three runs keep two cores busy. */
-export const AT_ONCE = 3;
+export const CONCURRENCY = 3;
 /**
  * Each run has its own block of ports. Otherwise, a port conflict could fail a test and look like a detected
  * fault.
  */
 const freePortBlocks = Array.from(
-  { length: AT_ONCE },
+  { length: CONCURRENCY },
   (_, nth) => Number(process.env.FIRST_PORT_BLOCK ?? 0) + nth,
 );
 
 /** The runs share Node's compile cache and the unmutated Worker bundles. */
 const CACHES = {
   NODE_COMPILE_CACHE: join(ROOT, "node_modules/.cache/node"),
-  [BUNDLES]: directoryEndsWithUs(mkdtempSync(join(tmpdir(), "troika-bundles-"))),
+  [BUNDLES]: removeOnExit(mkdtempSync(join(tmpdir(), "troika-bundles-"))),
 };
 
 /** Runs Node in the project's root, and returns its exit code and output. Throws on a timeout. */
 function node(args: readonly string[], mutation?: string): Promise<Exit> {
   const block = freePortBlocks.pop();
-  if (block === undefined) throw new Error(`more than ${AT_ONCE} runs at once`);
+  if (block === undefined) throw new Error(`more than ${CONCURRENCY} runs at once`);
   const child = spawn(process.execPath, args, {
     cwd: ROOT,
     env: { ...CACHES, ...process.env, FIRST_PORT_BLOCK: `${block}`, MUTATION: mutation },
@@ -77,7 +77,7 @@ function node(args: readonly string[], mutation?: string): Promise<Exit> {
     // Use a separate process group, so that we can kill its workers too.
     detached: true,
   });
-  groupEndsWithUs(child);
+  killGroupOnExit(child);
   let output = "";
   for (const stream of [child.stdout, child.stderr]) {
     stream.setEncoding("utf8");
@@ -85,12 +85,12 @@ function node(args: readonly string[], mutation?: string): Promise<Exit> {
       output += text;
     });
   }
-  const limit_ms = mutation === undefined && !args.includes("--mutation") ? SOUND_LIMIT_MS : FAULT_LIMIT_MS;
+  const limitMs = mutation === undefined && !args.includes("--mutation") ? SOUND_LIMIT_MS : FAULT_LIMIT_MS;
   return new Promise<Exit>((resolve, reject) => {
     const limit = setTimeout(() => {
       killGroup(child);
-      reject(new Error(`no end within ${limit_ms / 1_000} s`));
-    }, limit_ms);
+      reject(new Error(`no end within ${limitMs / 1_000} s`));
+    }, limitMs);
     child.on("error", reject);
     child.on("close", (code) => {
       clearTimeout(limit);
@@ -136,10 +136,10 @@ export function patternOf(title: string): RegExp {
 }
 
 /** Checks that all killers succeed without a fault; returns the reasons for those that do not. */
-export async function unsound(killers: readonly Killer[]): Promise<readonly string[]> {
+export async function checkBaseline(killers: readonly Killer[]): Promise<readonly string[]> {
   const tests = killers.filter((killer) => killer.type === "test");
   const titles = new RegExp(tests.map(({ title }) => patternOf(title).source).join("|"));
-  const shares = Map.groupBy(new Set(tests.map(({ file }) => file)), (_, nth) => nth % AT_ONCE);
+  const shares = Map.groupBy(new Set(tests.map(({ file }) => file)), (_, nth) => nth % CONCURRENCY);
   const results = (await Promise.all(Array.from(shares.values(), (files) => vitest(files, titles)))).flat();
   const complaints: string[] = [];
   for (const { file, title } of tests) {
@@ -152,13 +152,13 @@ export async function unsound(killers: readonly Killer[]): Promise<readonly stri
     else if (found.some(({ status }) => status !== "passed")) complaints.push(`"${title}" fails by itself`);
   }
   const seeds = Math.max(0, ...killers.map((killer) => (killer.type === "simulator" ? killer.seeds : 0)));
-  const { seed, invariant } = await sought(seeds);
+  const { seed, invariant } = await runSimulator(seeds);
   if (seed !== undefined) complaints.push(`seed ${seed} by itself breaks "${invariant}"`);
   return complaints;
 }
 
 /** Runs the simulator with up to `seeds` seeds, and returns the first invariant violation, if any. */
-export async function sought(seeds: number, mutation?: Mutation): Promise<Finding> {
+export async function runSimulator(seeds: number, mutation?: Mutation): Promise<Finding> {
   if (seeds === 0) return {};
   const { code, output } = await node([
     "test/mutation/seek.ts",
@@ -169,10 +169,10 @@ export async function sought(seeds: number, mutation?: Mutation): Promise<Findin
   return JSON.parse(output) as Finding;
 }
 
-/** Like `sought`, but a crash or a timeout also counts as detecting the fault. */
+/** Like `runSimulator`, but a crash or a timeout also counts as detecting the fault. */
 export async function found(seeds: number, mutation: Mutation): Promise<Finding> {
   try {
-    return await sought(seeds, mutation);
+    return await runSimulator(seeds, mutation);
   } catch (error) {
     return { invariant: error instanceof Error ? error.message : String(error) };
   }
@@ -182,7 +182,7 @@ export async function attempt(mutation: Mutation): Promise<Attempt> {
   const { id, killer } = mutation;
   try {
     if (killer.type === "simulator") {
-      const { seed, invariant } = await sought(killer.seeds, mutation);
+      const { seed, invariant } = await runSimulator(killer.seeds, mutation);
       return seed === undefined ? { type: "survived" } : { type: "killed", by: `seed ${seed}: ${invariant}` };
     }
     const [suite] = await vitest([killer.file], patternOf(killer.title), id);

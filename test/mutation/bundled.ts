@@ -3,7 +3,7 @@ import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import type { Plugin } from "esbuild";
 import { mutationNamed } from "./faults/index.ts";
-import { mutated } from "./mutation.ts";
+import { applyMutation } from "./mutation.ts";
 
 export function faultPlugins(): readonly Plugin[] {
   const { MUTATION } = process.env;
@@ -11,7 +11,7 @@ export function faultPlugins(): readonly Plugin[] {
   const mutation = mutationNamed(MUTATION);
   if (!mutation.file.startsWith("src/")) return [];
   const file = join(import.meta.dirname, "../..", mutation.file);
-  const contents = mutated(readFileSync(file, "utf8"), mutation);
+  const contents = applyMutation(readFileSync(file, "utf8"), mutation);
   const setup: Plugin["setup"] = (building) =>
     building.onLoad({ filter: /\.ts$/ }, ({ path }) =>
       path === file ? { contents, loader: "ts" } : undefined,

@@ -4,7 +4,7 @@
  */
 import { registerHooks } from "node:module";
 import { mutationNamed } from "./faults/index.ts";
-import { mutated } from "./mutation.ts";
+import { applyMutation } from "./mutation.ts";
 
 const ROOT = new URL("../../", import.meta.url).href;
 
@@ -20,7 +20,7 @@ export function install(id: string): void {
       if (url !== `${ROOT}${mutation.file}` || loaded.source == null) return loaded;
       const source =
         typeof loaded.source === "string" ? loaded.source : new TextDecoder().decode(loaded.source);
-      return { ...loaded, source: mutated(source, mutation) };
+      return { ...loaded, source: applyMutation(source, mutation) };
     },
   });
 }

@@ -4,7 +4,7 @@
  * only.
  */
 import { parseArgs } from "node:util";
-import { AT_ONCE, attempt, found, unsound } from "./attempts.ts";
+import { CONCURRENCY, attempt, found, checkBaseline } from "./attempts.ts";
 import { mutationNamed, mutations } from "./faults/index.ts";
 import type { Mutation } from "./mutation.ts";
 import { lineOf, type Row } from "./table.ts";
@@ -22,7 +22,7 @@ if (!Number.isInteger(seeds) || seeds < 0) {
 }
 const chosen = values.only === undefined ? mutations : values.only.split(",").map(mutationNamed);
 
-const complaints = await unsound(chosen.map(({ killer }) => killer));
+const complaints = await checkBaseline(chosen.map(({ killer }) => killer));
 if (complaints.length > 0) {
   console.error(`The code without any fault:\n${complaints.join("\n")}`);
   process.exit(1);
@@ -46,7 +46,7 @@ async function work(): Promise<void> {
     console.log(lineOf(row));
   }
 }
-await Promise.all(Array.from({ length: AT_ONCE }, work));
+await Promise.all(Array.from({ length: CONCURRENCY }, work));
 
 const inOrder = chosen.flatMap((mutation) => rows.get(mutation) ?? []);
 const left = inOrder.filter(({ attempt: { type } }) => type !== "killed");

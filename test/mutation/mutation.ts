@@ -30,7 +30,7 @@ export function test(file: string, title: string): Killer {
 }
 
 /** Applies a mutation to `source`. Throws unless `before` occurs exactly once. */
-export function mutated(source: string, { id, file, before, after }: Mutation): string {
+export function applyMutation(source: string, { id, file, before, after }: Mutation): string {
   const parts = source.split(before);
   if (parts.length !== 2) {
     throw new Error(

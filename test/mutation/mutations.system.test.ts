@@ -5,7 +5,7 @@
 import { readFileSync } from "node:fs";
 import { expect, test } from "vitest";
 import { mutations } from "./faults/index.ts";
-import { mutated } from "./mutation.ts";
+import { applyMutation } from "./mutation.ts";
 
 const TRAPS = 47;
 /**
@@ -41,6 +41,6 @@ test("a fault whose text is missing or ambiguous is an error", () => {
   const [mutation] = mutations;
   if (mutation === undefined) throw new Error("there are no faults");
   for (const source of ["", mutation.before + mutation.before]) {
-    expect(() => mutated(source, mutation)).toThrow(`"${mutation.id}" must find its text exactly once`);
+    expect(() => applyMutation(source, mutation)).toThrow(`"${mutation.id}" must find its text exactly once`);
   }
 });

@@ -3,7 +3,7 @@ import { fileURLToPath } from "node:url";
 import type { Plugin } from "vitest/config";
 import { defineConfig } from "vitest/config";
 import { mutationNamed } from "./faults/index.ts";
-import { mutated } from "./mutation.ts";
+import { applyMutation } from "./mutation.ts";
 
 const ROOT = fileURLToPath(new URL("../../", import.meta.url));
 
@@ -14,7 +14,7 @@ const isFaulty = (file: string): boolean => mutation !== undefined && file === R
 const fault: Plugin = {
   name: "fault",
   enforce: "pre",
-  transform: (code, file) => (mutation && isFaulty(file) ? mutated(code, mutation) : undefined),
+  transform: (code, file) => (mutation && isFaulty(file) ? applyMutation(code, mutation) : undefined),
   // All runs share the transformed modules. The faulty one is neither read from that cache nor written to it.
   configureVitest: ({ defineCacheKeyGenerator }) =>
     defineCacheKeyGenerator(({ id }) => (isFaulty(id) ? false : undefined)),

@@ -19,28 +19,28 @@ import { BUNDLES } from "../support/bundles.ts";
  * Returns a shared directory, calling `fill` to populate it on first use in this run. If several processes
  * race, the first to finish wins.
  */
-export function sharedFolder(name: string, fill: (folder: string) => void): string {
+export function sharedDirectory(name: string, fill: (directory: string) => void): string {
   const run = process.env[BUNDLES];
   if (run === undefined) throw new Error(`${BUNDLES} is not set: run this file with Vitest.`);
-  const folder = join(run, name);
-  if (existsSync(folder)) return folder;
-  const scratch = mkdtempSync(`${folder}-`);
+  const directory = join(run, name);
+  if (existsSync(directory)) return directory;
+  const scratch = mkdtempSync(`${directory}-`);
   try {
     fill(scratch);
-    renameSync(scratch, folder);
+    renameSync(scratch, directory);
   } catch (error) {
     rmSync(scratch, { recursive: true, force: true });
-    if (!existsSync(folder)) throw error;
+    if (!existsSync(directory)) throw error;
   }
-  return folder;
+  return directory;
 }
 
-/** Copies the file that `npm run pack:pool` writes into `folder`. */
-export function copyPackedPool(folder: string): void {
-  const packed = sharedFolder("packed-pool", (scratch) =>
+/** Copies the file that `npm run pack:pool` writes into `directory`. */
+export function copyPackedPool(directory: string): void {
+  const packed = sharedDirectory("packed-pool", (scratch) =>
     execFileSync("npm", ["run", "--silent", "pack:pool", scratch], { cwd: ROOT }),
   );
-  for (const name of globSync("*.tgz", { cwd: packed })) cpSync(join(packed, name), join(folder, name));
+  for (const name of globSync("*.tgz", { cwd: packed })) cpSync(join(packed, name), join(directory, name));
 }
 
 /**

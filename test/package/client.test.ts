@@ -122,7 +122,7 @@ describe("troika-client/snarkjs", () => {
     ...(!IS_TRIAL && { own: "../nodes/node" }),
   };
   const program = user.folder("a snarkjs program");
-  const snarkjs_folder = join(program.path, "node_modules/snarkjs");
+  const snarkjsDirectory = join(program.path, "node_modules/snarkjs");
   const { wasm, zkey } = circuitFiles("mul");
   const command = examplesOf("proving-server").find(({ text }) => text.includes("--import"))?.text ?? "";
   const [HOOK = ""] = /--import \S+/.exec(command) ?? [];
@@ -206,8 +206,8 @@ describe("troika-client/snarkjs", () => {
           }
           expect(warnings).toEqual([]);
           for (const call of calls) {
-            const is_old = call.protocol !== "groth16" && /^0\.[456]/.test(call.version);
-            const outcome = is_old
+            const isOld = call.protocol !== "groth16" && /^0\.[456]/.test(call.version);
+            const outcome = isOld
               ? { error: expect.stringContaining("snarkjs 0.7") }
               : { publicSignals: ["6", "2"] };
             expect(call).toMatchObject(outcome);
@@ -261,7 +261,7 @@ describe("troika-client/snarkjs", () => {
 
     test("a bundle with only the PLONK prover is reported too", async () => {
       await build({
-        stdin: { contents: 'export { default } from "./src/plonk_prove.js";', resolveDir: snarkjs_folder },
+        stdin: { contents: 'export { default } from "./src/plonk_prove.js";', resolveDir: snarkjsDirectory },
         outfile: join(program.path, "plonk-only.cjs"),
         bundle: true,
         platform: "node",

@@ -6,7 +6,7 @@ import { execFileSync, spawnSync } from "node:child_process";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { INSTALLATION } from "../../process/installation.ts";
-import type { Folder, Started, Variables } from "./user.ts";
+import type { Directory, StartedProcess, Variables } from "./user.ts";
 
 export interface Service {
   readonly command: readonly string[];
@@ -33,7 +33,7 @@ interface Container {
 export const VALIDATORS = "dockerfile-utils@0.16.3 kubernetes-models@5.1.0 yaml@2.9.1";
 
 /** Extracts the `npm install` command from a Dockerfile. */
-export function installationOf(dockerfile: string): string {
+export function installCommandOf(dockerfile: string): string {
   return (
     /^RUN (npm install .*?) &&/m.exec(readFileSync(join(INSTALLATION, dockerfile), "utf8"))?.[1] ?? "false"
   );
@@ -46,7 +46,7 @@ export function composeMissing(): string | undefined {
 }
 
 /** Returns the services as validated and resolved by Compose. This doesn't need a container engine. */
-export function composeServices({ path }: Folder): Readonly<Record<string, Service>> {
+export function composeServices({ path }: Directory): Readonly<Record<string, Service>> {
   const options = { cwd: path, encoding: "utf8" } as const;
   return JSON.parse(execFileSync("docker-compose", ["config", "--format", "json"], options)).services;
 }
@@ -56,8 +56,8 @@ export function composeServices({ path }: Folder): Readonly<Record<string, Servi
  * For KEDA's objects, only the job spec is validated. `given` supplies the values of secret and field
  * references.
  */
-export async function podService(folder: Folder, given: Variables): Promise<Omit<Service, "volumes">> {
-  folder.write(
+export async function podService(directory: Directory, given: Variables): Promise<Omit<Service, "volumes">> {
+  directory.write(
     "validate.mjs",
     `import { readFileSync } from "node:fs";
     import { StatefulSet } from "kubernetes-models/apps/v1/StatefulSet";
@@ -75,7 +75,7 @@ export async function podService(folder: Folder, given: Variables): Promise<Omit
     for (const claim of [spool, volume]) new PersistentVolumeClaim(claim).validate();
     console.log(JSON.stringify(pools.spec.template.spec.containers[0]));`,
   );
-  const { env }: Container = JSON.parse(await folder.run("node validate.mjs"));
+  const { env }: Container = JSON.parse(await directory.run("node validate.mjs"));
   const values = env.map(({ name, value, valueFrom: from }) => [
     name,
     value ?? given[from?.secretKeyRef?.key ?? from?.fieldRef?.fieldPath ?? ""],
@@ -88,13 +88,13 @@ export function onLoopback(text: string, ports: Readonly<Record<string, number>>
 }
 
 export function startService(
-  folder: Folder,
+  directory: Directory,
   { program = "../node_modules/.bin/troika", command, environment = {}, volumes }: Service,
   ports: Readonly<Record<string, number>>,
-): Started {
+): StartedProcess {
   const here = (text: string): string =>
     volumes.find(({ target }) => target === text)?.source ?? String(ports[text] ?? onLoopback(text, ports));
   const variables = Object.entries(environment).map(([name, value]) => [name, here(value)]);
   const line = `exec ${program} ${command.map((word) => `'${here(word)}'`).join(" ")}`;
-  return folder.start(line, { METRICS_HOST: "127.0.0.1", ...Object.fromEntries(variables) });
+  return directory.start(line, { METRICS_HOST: "127.0.0.1", ...Object.fromEntries(variables) });
 }

@@ -6,7 +6,7 @@ import { spawnSync } from "node:child_process";
 import { join } from "node:path";
 import { afterAll, expect, test } from "vitest";
 import { INSTALLATION as ROOT } from "../../process/installation.ts";
-import { ownCluster } from "../cluster/harness.ts";
+import { startClusterForTest } from "../cluster/harness.ts";
 import { User } from "./user.ts";
 
 /** The generator isn't a project dependency, because it needs its own TypeScript version. */
@@ -52,7 +52,7 @@ const user = new User();
 afterAll(() => user.remove());
 
 test("a generated client submits, pulls and completes a task", { timeout: 200_000 }, async (context) => {
-  const cluster = await ownCluster(context, { variables: { REPLICAS: "1", BENCH: "on" } });
+  const cluster = await startClusterForTest(context, { variables: { REPLICAS: "1", BENCH: "on" } });
   const project = user.folder("generated");
   project.write("package.json", '{"type":"module"}');
   project.write("openapi.json", await (await cluster.fetch("/openapi.json")).text());

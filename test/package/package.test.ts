@@ -15,7 +15,7 @@ import { copyPackedPool } from "./caches.ts";
 import {
   composeMissing,
   composeServices,
-  installationOf,
+  installCommandOf,
   onLoopback,
   podService,
   startService,
@@ -53,13 +53,13 @@ async function clusterVariables() {
 
 describe("installed from the packed file", () => {
   const project = user.folder("my project");
-  const copy = (folder: string, ...names: readonly string[]): void => {
-    for (const name of names) project.write(name, readFileSync(join(ROOT, folder, name)));
+  const copy = (directory: string, ...names: readonly string[]): void => {
+    for (const name of names) project.write(name, readFileSync(join(ROOT, directory, name)));
   };
 
   beforeAll(async () => {
     execFileSync("npm", ["pack", "--silent", "--pack-destination", project.path], { cwd: ROOT });
-    await project.run(installationOf("deploy/Dockerfile"));
+    await project.run(installCommandOf("deploy/Dockerfile"));
     await project.run("touch installed");
   });
 
@@ -245,7 +245,7 @@ describe("installed from the packed file", () => {
       for (const host of serving) await host.prints(/serves clients/);
       const { TROIKA_URL: url = "", TROIKA_TOKEN: token = "" } = pool.environment;
       const pod = await podService(deploy, { url, token, "metadata.name": "troika-pool-1" });
-      await deploy.run(`cd pool && ${installationOf("deploy/pool/Dockerfile")}`);
+      await deploy.run(`cd pool && ${installCommandOf("deploy/pool/Dockerfile")}`);
       const program = "pool/node_modules/.bin/troika-pool";
       const asOperator = {
         TROIKA_URL: onLoopback(url, ports),

@@ -11,7 +11,7 @@ import { startCluster, type TestCluster } from "../../testing/index.ts";
 
 import { hashOfStored, sha256Of } from "../files/support.ts";
 import { copyPackedPool } from "./caches.ts";
-import { installationOf } from "./containers.ts";
+import { installCommandOf } from "./containers.ts";
 import { User } from "./user.ts";
 
 vi.setConfig({ testTimeout: 200_000, hookTimeout: 400_000 });
@@ -26,7 +26,7 @@ let cluster: TestCluster;
 
 beforeAll(async () => {
   copyPackedPool(machine.path);
-  await machine.run(installationOf("deploy/pool/Dockerfile"));
+  await machine.run(installCommandOf("deploy/pool/Dockerfile"));
   const node = user.folder("old node");
   expect(await node.run(`npm install --silent ${NODE_20} && node_modules/.bin/node --version`)).toBe(
     "v20.19.0\n",

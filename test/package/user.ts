@@ -17,18 +17,20 @@ import {
 import { tmpdir } from "node:os";
 import { delimiter, join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
-import { endGroup } from "../../process/guard.ts";
-import { copyLockedTarballs, sharedFolder } from "./caches.ts";
+import { terminateGroup } from "../../process/guard.ts";
+import { copyLockedTarballs, sharedDirectory } from "./caches.ts";
 
 const NOBODY = 65_534;
 const IDS = process.getuid?.() === 0 ? { uid: NOBODY, gid: NOBODY } : undefined;
 /** The environment variables that npm needs to reach its registry. */
 const INHERITED = /^(NODE_EXTRA_CA_CERTS|SSL_CERT_\w+|(https?|no)_proxy|npm_config_registry)$/i;
-const PATH = (process.env.PATH ?? "").split(delimiter).filter((folder) => !folder.includes("node_modules"));
+const PATH = (process.env.PATH ?? "")
+  .split(delimiter)
+  .filter((directory) => !directory.includes("node_modules"));
 
 export type Variables = Readonly<Record<string, string>>;
 
-export interface Started {
+export interface StartedProcess {
   readonly child: ChildProcess;
   /** Returns the combined stdout and stderr so far. */
   output(): string;
@@ -37,11 +39,11 @@ export interface Started {
   prints(text: RegExp): Promise<void>;
 }
 
-export interface Folder {
+export interface Directory {
   readonly path: string;
   write(name: string, content: string | Uint8Array): void;
   /** Starts a shell command in its own process group, as a terminal does. */
-  start(line: string, variables?: Variables): Started;
+  start(line: string, variables?: Variables): StartedProcess;
   run(line: string, variables?: Variables): Promise<string>;
 }
 
@@ -63,33 +65,33 @@ export class User {
   };
 
   constructor() {
-    own(this.home);
+    chownToUser(this.home);
     // All users of a run share npm's downloads. Everything else that npm keeps, such as the packages of `npm exec`, stays separate.
-    const downloads = sharedFolder("npm-downloads", (folder) => {
-      copyLockedTarballs(folder);
-      for (const path of [".", ...readdirSync(folder, { recursive: true, encoding: "utf8" })])
-        own(join(folder, path));
+    const downloads = sharedDirectory("npm-downloads", (directory) => {
+      copyLockedTarballs(directory);
+      for (const path of [".", ...readdirSync(directory, { recursive: true, encoding: "utf8" })])
+        chownToUser(join(directory, path));
     });
     symlinkSync(downloads, join(this.folder(".npm").path, "_cacache"));
   }
 
-  folder(name: string): Folder {
+  folder(name: string): Directory {
     const path = join(this.home, name);
     mkdirSync(path, { recursive: true });
-    own(path);
-    const start: Folder["start"] = (line, variables = {}) => this.#start(path, line, variables);
+    chownToUser(path);
+    const start: Directory["start"] = (line, variables = {}) => this.#start(path, line, variables);
     return {
       path,
       start,
       run: (line, variables) => start(line, variables).ended,
       write(file, content) {
         writeFileSync(join(path, file), content);
-        own(join(path, file));
+        chownToUser(join(path, file));
       },
     };
   }
 
-  #start(cwd: string, line: string, variables: Variables): Started {
+  #start(cwd: string, line: string, variables: Variables): StartedProcess {
     const env = { ...this.#env, ...variables };
     const child = spawn(line, {
       shell: true,
@@ -121,7 +123,7 @@ export class User {
   }
 
   async endPrograms(): Promise<void> {
-    await Promise.all([...this.#running].map((group) => endGroup(group, 15_000)));
+    await Promise.all([...this.#running].map((group) => terminateGroup(group, 15_000)));
   }
 
   async remove(): Promise<void> {
@@ -130,6 +132,6 @@ export class User {
   }
 }
 
-function own(path: string): void {
+function chownToUser(path: string): void {
   if (IDS !== undefined) chownSync(path, IDS.uid, IDS.gid);
 }

@@ -15,7 +15,7 @@ import { circuitFiles } from "../circuits/index.ts";
 import { troika } from "../cli/in-process.ts";
 import { eventually } from "../cluster/harness.ts";
 import { buildClockShift, hasCompiler } from "../hosts/clocked-host.ts";
-import { endsWithUs } from "../support/children.ts";
+import { killOnExit } from "../support/children.ts";
 import { freeClusterPort } from "../support/cluster-port.ts";
 
 const TROIKA = join(import.meta.dirname, "../../cli/troika.js");
@@ -30,7 +30,7 @@ function temporaryDirectory(): string {
 async function startCluster(state: string, env: NodeJS.ProcessEnv, ...flags: readonly string[]) {
   const port = await freeClusterPort();
   const args = [TROIKA, "start", "--state", state, "--port", String(port), ...flags];
-  const child = endsWithUs(spawn(process.execPath, args, { env }));
+  const child = killOnExit(spawn(process.execPath, args, { env }));
   const closed = once(child, "close");
   let output = "";
   for (const stream of [child.stdout, child.stderr]) stream.on("data", (text) => (output += text));

@@ -50,10 +50,10 @@ test("the patterns find forbidden calls", () => {
   expect(foreignImports('import "../../b.ts"; import "./../../b.ts";', "folder/file.ts")).toHaveLength(2);
 });
 
-describe.each(["raft", "state-machine"])("src/%s", (folder) => {
-  const entries = readdirSync(new URL(`${folder}/`, SOURCE), { recursive: true, encoding: "utf8" });
+describe.each(["raft", "state-machine"])("src/%s", (directory) => {
+  const entries = readdirSync(new URL(`${directory}/`, SOURCE), { recursive: true, encoding: "utf8" });
   const files = entries.filter((entry) => entry.endsWith(".ts"));
-  const sources = files.map((file) => readFileSync(new URL(`${folder}/${file}`, SOURCE), "utf8"));
+  const sources = files.map((file) => readFileSync(new URL(`${directory}/${file}`, SOURCE), "utf8"));
 
   test("contains several files, all TypeScript", () => {
     expect(files.length).toBeGreaterThan(1);
@@ -62,13 +62,13 @@ describe.each(["raft", "state-machine"])("src/%s", (folder) => {
 
   test("imports nothing from outside its directory", () => {
     for (const [place, source] of sources.entries()) {
-      expect(foreignImports(source, files[place] ?? ""), `${folder}/${files[place]}`).toEqual([]);
+      expect(foreignImports(source, files[place] ?? ""), `${directory}/${files[place]}`).toEqual([]);
     }
   });
 
   test("uses no clock, randomness, timers or promises", () => {
     for (const [place, source] of sources.entries()) {
-      expect(impurities(source), `${folder}/${files[place]}`).toEqual([]);
+      expect(impurities(source), `${directory}/${files[place]}`).toEqual([]);
     }
   });
 });

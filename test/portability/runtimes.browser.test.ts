@@ -21,8 +21,8 @@ test("workerd gives the same transcripts as Node", async () => {
   const contents = await bundle(RUNS, "esm");
   const miniflare = oneWorker("runs", contents);
   try {
-    const answer = await fetch(new URL(`?seeds=${SEEDS}`, await miniflare.ready));
-    expect(await answer.json()).toEqual(inNode);
+    const response = await fetch(new URL(`?seeds=${SEEDS}`, await miniflare.ready));
+    expect(await response.json()).toEqual(inNode);
   } finally {
     await miniflare.dispose();
   }

@@ -6,15 +6,15 @@ import { mclWasm } from "../../src/dashboard/build.ts";
 import { bn254 } from "../../src/proofs/curves/bn254.ts";
 import { bn254OnMcl } from "../../src/proofs/curves/bn254-mcl.ts";
 import type { Curve } from "../../src/proofs/curves/curve.ts";
-import { compiled } from "../../src/proofs/poseidon/poseidon.ts";
-import { atOnce, type Steps } from "../../src/proofs/steps.ts";
+import { compileModule } from "../../src/proofs/poseidon/poseidon.ts";
+import { runToCompletion, type Steps } from "../../src/proofs/steps.ts";
 import { type KeyVerifier, keyVerifier } from "../../src/proofs/systems/circom/protocol.ts";
 import { groth16 } from "../../src/proofs/systems/groth16/protocol.ts";
 import { g1Of, g1Text, g2Of, g2Text, outsideG2, type Point2 } from "./points.ts";
 import { type Random, seeded } from "./random.ts";
 import { type Trapdoor, trapdoor } from "./trapdoor.ts";
 
-export const mcl: Curve = bn254OnMcl(compiled(await mclWasm()));
+export const mcl: Curve = bn254OnMcl(compileModule(await mclWasm()));
 
 const { Fr, Fp } = noble.fields;
 /** The prime factors of G2's cofactor. The twist's order is their product times Fr.ORDER. */
@@ -33,7 +33,7 @@ export const TORSION: readonly Point2[] = COFACTOR_PRIMES.map((prime) => {
 
 export function preparedVerifier(key: object, curve: Curve): KeyVerifier {
   const verify = keyVerifier(groth16, key, curve);
-  atOnce(verify({}, []));
+  runToCompletion(verify({}, []));
   return verify;
 }
 
@@ -41,10 +41,10 @@ export function preparedVerifier(key: object, curve: Curve): KeyVerifier {
  * Runs verifications as the router does with concurrent requests: each takes its first step, and then they
  * finish one by one.
  */
-export function together<Result>(all: readonly Steps<Result>[]): Result[] {
+export function runConcurrently<Result>(all: readonly Steps<Result>[]): Result[] {
   return all
     .map((steps) => ({ steps, first: steps.next() }))
-    .map(({ steps, first }) => (first.done ? first.value : atOnce(steps)));
+    .map(({ steps, first }) => (first.done ? first.value : runToCompletion(steps)));
 }
 
 interface Case {
@@ -117,10 +117,10 @@ export function compareVerifiers(count: number, seed: number): Readonly<Record<s
         ...make().map((change) => ({ kind, proof, signals, ...change })),
       );
     }
-    const batched = together(cases.map(({ proof, signals }) => fast(proof, signals)));
+    const batched = runConcurrently(cases.map(({ proof, signals }) => fast(proof, signals)));
     for (const [i, { kind, proof, signals }] of cases.entries()) {
-      const expected = atOnce(oracle(proof, signals));
-      const verdicts = [expected, atOnce(fast(proof, signals)), batched[i]].map((verdict) =>
+      const expected = runToCompletion(oracle(proof, signals));
+      const verdicts = [expected, runToCompletion(fast(proof, signals)), batched[i]].map((verdict) =>
         JSON.stringify(verdict),
       );
       if (new Set(verdicts).size > 1 || expected.valid !== (kind === "valid")) {

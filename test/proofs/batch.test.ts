@@ -8,9 +8,16 @@ import { bls12381 } from "../../src/proofs/curves/bls12-381.ts";
 import { bn254 } from "../../src/proofs/curves/bn254.ts";
 import { type Curve, POINTS_PER_STEP } from "../../src/proofs/curves/curve.ts";
 import { parseG2 } from "../../src/proofs/curves/points.ts";
-import { atOnce, type Steps } from "../../src/proofs/steps.ts";
+import { runToCompletion, type Steps } from "../../src/proofs/steps.ts";
 import { groth16 } from "../../src/proofs/systems/groth16/protocol.ts";
-import { COFACTOR_PRIMES, compareVerifiers, mcl, preparedVerifier, TORSION, together } from "./agreement.ts";
+import {
+  COFACTOR_PRIMES,
+  compareVerifiers,
+  mcl,
+  preparedVerifier,
+  TORSION,
+  runConcurrently,
+} from "./agreement.ts";
 import { g1Of, g1Text, g2Of, g2Text } from "./points.ts";
 import { seeded } from "./random.ts";
 import { trapdoor } from "./trapdoor.ts";
@@ -35,7 +42,7 @@ test("verifies a proof whose public input terms sum to the point at infinity", (
   const signals = [String(bn254.Fr.neg(bn254.Fr.inv(2n)))];
   for (const curve of [bn254, mcl]) {
     const verify = preparedVerifier(key, curve);
-    expect([signals, ["1"]].map((proved) => atOnce(verify(prove(proved), signals)).valid)).toEqual([
+    expect([signals, ["1"]].map((proved) => runToCompletion(verify(prove(proved), signals)).valid)).toEqual([
       true,
       false,
     ]);
@@ -67,8 +74,10 @@ test("queued proofs share a pairing check up to the batch limit, even if one was
   const { work, counted } = counting(mcl);
   const verify = preparedVerifier(key, counted);
   verify(prove(["7"]), ["7"]).next();
-  const verdicts = together(Array.from({ length: 31 }, (_, n) => verify(prove([`${n}`]), [`${n}`])));
-  expect([...verdicts, atOnce(verify(prove(["7"]), ["7"]))]).toEqual(Array(32).fill({ valid: true }));
+  const verdicts = runConcurrently(Array.from({ length: 31 }, (_, n) => verify(prove([`${n}`]), [`${n}`])));
+  expect([...verdicts, runToCompletion(verify(prove(["7"]), ["7"]))]).toEqual(
+    Array(32).fill({ valid: true }),
+  );
   expect(work.pairs).toEqual([29 + 3, 3 + 3, 1 + 3]);
 });
 
@@ -85,7 +94,7 @@ test("a single proof or a full batch runs immediately, while a partial batch acc
   expect(afterThreeSteps(1).work.pairs).toEqual([1 + 3]);
   expect(afterThreeSteps(29).work.pairs).toEqual([29 + 3]);
   const { work, verify, running } = afterThreeSteps(2);
-  expect(together([...running, verify(proof, ["7"])])).toEqual(Array(3).fill({ valid: true }));
+  expect(runConcurrently([...running, verify(proof, ["7"])])).toEqual(Array(3).fill({ valid: true }));
   expect(work.pairs).toEqual([3 + 3]);
 });
 
@@ -95,7 +104,7 @@ test("a queued proof is reported as decided only if it needs no further pairing 
   const decidedBeside = (signal: string) => {
     const isDecided = verify(prove(["7"]), ["7"]).next().value as () => boolean;
     expect(isDecided()).toBe(false);
-    atOnce(verify(prove(["7"]), [signal]));
+    runToCompletion(verify(prove(["7"]), [signal]));
     return isDecided();
   };
   expect([decidedBeside("7"), decidedBeside("8")]).toEqual([true, false]);
@@ -107,7 +116,7 @@ test("a lone proof never waits, not even just after a batch", () => {
   const start = () => verify(prove(["7"]), ["7"]);
   const pauses = () => [...start()].length;
   expect([pauses(), pauses()]).toEqual([2, 2]);
-  together([start(), start()]);
+  runConcurrently([start(), start()]);
   expect(pauses()).toBe(2);
 });
 
@@ -120,7 +129,7 @@ test.each([
   const verify = preparedVerifier(key, counted);
   const proof = prove(["7"]);
   for (let n = 0; n < 300; n++) verify(proof, ["7"]).next();
-  expect(atOnce(verify(proof, ["7"]))).toEqual({ valid: true });
+  expect(runToCompletion(verify(proof, ["7"]))).toEqual({ valid: true });
   expect(work.pairs).toEqual([curve.proofsPerStep + 3]);
 });
 
@@ -183,7 +192,7 @@ test("batches shrink after a bad proof, and grow again", () => {
   const verify = preparedVerifier(key, counted);
   const proof = prove(["7"]);
   const valid = Array.from({ length: 29 + 14 + 15 }, (_, n) => n !== 3);
-  const verdicts = together(valid.map((good) => verify(proof, [good ? "7" : "8"])));
+  const verdicts = runConcurrently(valid.map((good) => verify(proof, [good ? "7" : "8"])));
   expect(verdicts.map((verdict) => verdict.valid)).toEqual(valid);
   expect(work.pairs.filter((pairs) => pairs > 1 + 3)).toEqual([29 + 3, 14 + 3, 15 + 3]);
 });
@@ -201,7 +210,7 @@ test.each([
       const proof = prove(["5"]);
       return verify({ ...proof, pi_c: g1Text(g1Of(proof.pi_c, points).add(error)) }, ["5"]);
     });
-    expect(together(all).map(({ valid }) => valid)).toEqual([false, false, true]);
+    expect(runConcurrently(all).map(({ valid }) => valid)).toEqual([false, false, true]);
   },
 );
 

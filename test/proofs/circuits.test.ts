@@ -8,8 +8,8 @@ import { validate } from "../../src/api/validation.ts";
 import { identityCommitment, SUBGROUP_ORDER } from "../../src/proofs/baby-jubjub.ts";
 import { taskContext } from "../../src/proofs/context.ts";
 import { FIELD_ORDER } from "../../src/proofs/field.ts";
-import { atOnce, type Circuit, circuits, newBlinding } from "../../src/proofs/index.ts";
-import { issued } from "./issuer.ts";
+import { runToCompletion, type Circuit, circuits, newBlinding } from "../../src/proofs/index.ts";
+import { issueCredential } from "./issuer.ts";
 import { type Input, sampleOf } from "./samples.ts";
 
 const TASK = "00000000-0000-4000-8000-000000000001";
@@ -20,10 +20,11 @@ function circuitOf(name: string): Circuit {
   return circuit;
 }
 
-function signalsOf(name: string, input: unknown, task_id = TASK): readonly string[] {
+function signalsOf(name: string, input: unknown, taskId = TASK): readonly string[] {
   const circuit = circuitOf(name);
   const canonical = circuit.input.parse(input);
-  return atOnce(circuit.statement({ task_id, input: canonical, blinding: newBlinding() })).public_inputs;
+  return runToCompletion(circuit.statement({ task_id: taskId, input: canonical, blinding: newBlinding() }))
+    .public_inputs;
 }
 
 /** Returns the validation messages for an input, or an empty list if it is valid. */
@@ -49,7 +50,7 @@ describe.each([...circuits.keys()])("%s", (name) => {
     expect(JSON.stringify(circuit.input.parse(canonical))).toBe(JSON.stringify(canonical));
     const reversed = Object.fromEntries(Object.entries(input).reverse());
     expect(JSON.stringify(circuit.input.parse({ ...reversed, priority: 3 }))).toBe(JSON.stringify(canonical));
-    expect(atOnce(circuit.contradiction(canonical))).toBeUndefined();
+    expect(runToCompletion(circuit.contradiction(canonical))).toBeUndefined();
   });
 
   test("produces the declared number of canonical signals, which differ between tasks", () => {
@@ -75,7 +76,7 @@ describe.each([...circuits.keys()])("%s", (name) => {
     const [example] = (circuit.input.meta()?.examples ?? []) as readonly unknown[];
     expect(example, `the input of ${name} needs .meta({ examples: [{ … }] })`).toBeDefined();
     expect(complaints(name, example)).toEqual([]);
-    expect(atOnce(circuit.contradiction(circuit.input.parse(example)))).toBeUndefined();
+    expect(runToCompletion(circuit.contradiction(circuit.input.parse(example)))).toBeUndefined();
     for (const signal of circuit.signals) expect(signal.meaning.length).toBeGreaterThan(10);
     expect(circuit.description).toMatch(/^[A-Z].*\.$/);
   });
@@ -186,7 +187,7 @@ test("preimage requires exactly two numbers", () => {
 function contradictionIn(name: string, input: Input): string | undefined {
   expect(complaints(name, input)).toEqual([]);
   const circuit = circuitOf(name);
-  const found = atOnce(circuit.contradiction(circuit.input.parse(input)));
+  const found = runToCompletion(circuit.contradiction(circuit.input.parse(input)));
   return found === undefined ? undefined : `${found.field} ${found.detail}`;
 }
 
@@ -201,7 +202,7 @@ describe("credential", () => {
     ["signature.r8.0", "1"],
     ["issuer", ""],
   ])("rejects an input whose %s was changed after signing", (place, value) => {
-    const other = issued({ key: 4712n, secret: 1n, attribute: 1n, value: 21n }).issuer;
+    const other = issueCredential({ key: 4712n, secret: 1n, attribute: 1n, value: 21n }).issuer;
     const wrong = changed(sample, place, place === "issuer" ? other : value);
     expect(contradictionIn("credential", wrong)).toBe(
       "signature is not the issuer's signature of this secret, attribute and value",
@@ -254,8 +255,10 @@ describe("semaphore", () => {
 
   test("accepts a group of one, whose root is the identity's commitment", () => {
     const secret = 12345n;
-    const merkle_proof = { root: String(identityCommitment(secret)), index: 0, siblings: [] };
-    expect(contradictionIn("semaphore", { ...sample, secret: String(secret), merkle_proof })).toBeUndefined();
+    const merkleProof = { root: String(identityCommitment(secret)), index: 0, siblings: [] };
+    expect(
+      contradictionIn("semaphore", { ...sample, secret: String(secret), merkle_proof: merkleProof }),
+    ).toBeUndefined();
   });
 
   test("refuses an index beyond the path, a path that is too deep, a secret of 0 and a long message", () => {

@@ -2,7 +2,7 @@
 // keys, run this file with Node to regenerate it.
 
 import { readFileSync, writeFileSync } from "node:fs";
-import { atOnce, circuits, newBlinding } from "../../src/proofs/index.ts";
+import { runToCompletion, circuits, newBlinding } from "../../src/proofs/index.ts";
 import { createProver } from "../../worker-sim/prover/thread-prover.ts";
 
 export interface SnarkjsProof {
@@ -31,22 +31,25 @@ export function merkleFixture(): Fixture {
 async function make(): Promise<void> {
   const circuit = circuits.get("merkle");
   if (circuit === undefined) throw new Error("no merkle circuit");
-  const task_id = "00000000-0000-4000-8000-000000000001";
+  const taskId = "00000000-0000-4000-8000-000000000001";
   const input = circuit.input.parse({
     leaves: ["0x01", "0xabcdef", "0x0001", `0x${"ff".repeat(32)}`],
     leaf_index: 2,
   });
   const blinding = newBlinding();
-  const statement = atOnce(circuit.statement({ task_id, input, blinding }));
+  const statement = runToCompletion(circuit.statement({ task_id: taskId, input, blinding }));
   const context = statement.public_inputs[2];
   const prover = createProver({ threads: 1 });
   const { proof } = await prover.prove({
     circuit: "merkle",
-    task_id,
+    task_id: taskId,
     input: { ...input, blinding, context },
   });
   await prover.close();
-  writeFileSync(file, `${JSON.stringify({ task_id, input, blinding, ...statement, proof }, null, 2)}\n`);
+  writeFileSync(
+    file,
+    `${JSON.stringify({ task_id: taskId, input, blinding, ...statement, proof }, null, 2)}\n`,
+  );
 }
 
 if (import.meta.main) await make();

@@ -17,12 +17,12 @@ export function randomProof(random: Random): unknown {
     return [x.toString(), y.toString(), "1"];
   };
   const { x, y } = bn254.G2.Point.BASE.multiply(1n + random.bigBelow(FIELD_ORDER - 1n)).toAffine();
-  const pi_b = [
+  const piB = [
     [x.c0.toString(), x.c1.toString()],
     [y.c0.toString(), y.c1.toString()],
     ["1", "0"],
   ];
-  return { pi_a: g1(), pi_b, pi_c: g1() };
+  return { pi_a: g1(), pi_b: piB, pi_c: g1() };
 }
 
 /** Returns tampered variants of a valid proof, all of which must be rejected. */

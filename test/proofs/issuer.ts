@@ -16,7 +16,7 @@ function sign(key: bigint, message: bigint): Signature {
   return { r8: [x, y], s: (nonce + 8n * challenge * key) % SUBGROUP_ORDER };
 }
 
-export function issued(credential: {
+export function issueCredential(credential: {
   readonly key: bigint;
   readonly secret: bigint;
   readonly attribute: bigint;

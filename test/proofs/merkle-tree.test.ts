@@ -6,12 +6,14 @@ import { poseidon2 } from "poseidon-lite/poseidon2";
 import { poseidon5 } from "poseidon-lite/poseidon5";
 import { describe, expect, test } from "vitest";
 import { FIELD_ORDER, newBlinding } from "../../src/proofs/field.ts";
-import { atOnce, circuits } from "../../src/proofs/index.ts";
+import { runToCompletion, circuits } from "../../src/proofs/index.ts";
 import { DEPTH, leafTag, leafValue, merklePath } from "../../src/proofs/merkle/tree.ts";
-import { compiled, installPoseidon } from "../../src/proofs/poseidon/poseidon.ts";
+import { compileModule, installPoseidon } from "../../src/proofs/poseidon/poseidon.ts";
 
 // Use the WebAssembly Poseidon, as the Worker does. The expected values come from poseidon-lite.
-installPoseidon(compiled(readFileSync(new URL("../../src/proofs/poseidon/poseidon.wasm", import.meta.url))));
+installPoseidon(
+  compileModule(readFileSync(new URL("../../src/proofs/poseidon/poseidon.wasm", import.meta.url))),
+);
 
 const merkle = circuits.get("merkle");
 if (merkle === undefined) throw new Error("no merkle circuit");
@@ -97,7 +99,7 @@ test("computing a statement for 1,000 leaves yields every 50 hashes, without cha
   // A hash for each leaf, and one for each of the inner nodes above them: 500 + 250 + 125 + 63 + ….
   expect(pauses).toBeGreaterThanOrEqual(39);
   expect(pauses).toBeLessThanOrEqual(42);
-  expect(step.value).toEqual(atOnce(merkle.statement(task)));
+  expect(step.value).toEqual(runToCompletion(merkle.statement(task)));
 });
 
 test("a statement for up to 20 leaves is computed in one step, and a larger one yields first", () => {
@@ -150,10 +152,10 @@ describe("trees", () => {
 describe("the statement of a task", () => {
   const input = merkle.input.parse({ leaves: ["0x07", "0x07", "0x08"], leaf_index: 0 });
   const task = { task_id: "a", input, blinding: "12345" };
-  const [root, tag, context] = atOnce(merkle.statement(task)).public_inputs;
+  const [root, tag, context] = runToCompletion(merkle.statement(task)).public_inputs;
 
   test("consists of the root, tag and context, plus the root in hex", () => {
-    const statement = atOnce(merkle.statement(task));
+    const statement = runToCompletion(merkle.statement(task));
     expect(statement.public_inputs).toHaveLength(3);
     expect(statement.merkle_root).toMatch(/^0x[0-9a-f]{64}$/);
     expect(BigInt(statement.merkle_root ?? "").toString()).toBe(root);
@@ -161,7 +163,7 @@ describe("the statement of a task", () => {
   });
 
   test("is deterministic, and derives its tag from the leaf, index, blinding and context", () => {
-    expect(atOnce(merkle.statement(task)).public_inputs).toEqual([root, tag, context]);
+    expect(runToCompletion(merkle.statement(task)).public_inputs).toEqual([root, tag, context]);
     expect(tag).toBe(
       leafTag({
         value: leafValue("0x07"),
@@ -173,17 +175,19 @@ describe("the statement of a task", () => {
   });
 
   test("has a different tag for an identical leaf at another index", () => {
-    const other = atOnce(merkle.statement({ ...task, input: { ...input, leaf_index: 1 } })).public_inputs;
+    const other = runToCompletion(
+      merkle.statement({ ...task, input: { ...input, leaf_index: 1 } }),
+    ).public_inputs;
     expect(other[0]).toBe(root);
     expect(other[1]).not.toBe(tag);
     expect(other[2]).toBe(context);
   });
 
   test("differs in tag and context for another task, and in the tag for another blinding", () => {
-    const otherTask = atOnce(merkle.statement({ ...task, task_id: "b" })).public_inputs;
+    const otherTask = runToCompletion(merkle.statement({ ...task, task_id: "b" })).public_inputs;
     expect(otherTask[1]).not.toBe(tag);
     expect(otherTask[2]).not.toBe(context);
-    const otherBlinding = atOnce(merkle.statement({ ...task, blinding: "12346" })).public_inputs;
+    const otherBlinding = runToCompletion(merkle.statement({ ...task, blinding: "12346" })).public_inputs;
     expect(otherBlinding).toEqual([root, expect.not.stringMatching(`^${tag}$`), context]);
   });
 });

@@ -3,7 +3,7 @@
 import type { BlsCurvePair } from "@noble/curves/abstract/bls.js";
 import { bn254 } from "@noble/curves/bn254.js";
 import type { Verdict } from "../../src/proofs/circuit.ts";
-import { atOnce } from "../../src/proofs/steps.ts";
+import { runToCompletion } from "../../src/proofs/steps.ts";
 import { keyVerifier } from "../../src/proofs/systems/circom/protocol.ts";
 import { groth16 } from "../../src/proofs/systems/groth16/protocol.ts";
 
@@ -31,7 +31,7 @@ export function g2Of([x = [], y = []]: readonly (readonly string[])[], curve: Bl
 
 export function groth16Verifier(key: object): (proof: unknown, signals: unknown) => Verdict {
   const verify = keyVerifier(groth16, key);
-  return (proof, signals) => atOnce(verify(proof, signals));
+  return (proof, signals) => runToCompletion(verify(proof, signals));
 }
 
 /**

@@ -6,14 +6,14 @@ import { poseidon2 } from "poseidon-lite/poseidon2";
 import { poseidon5 } from "poseidon-lite/poseidon5";
 import { expect, test } from "vitest";
 import { FIELD_ORDER } from "../../src/proofs/field.ts";
-import { atOnce, circuits } from "../../src/proofs/index.ts";
+import { runToCompletion, circuits } from "../../src/proofs/index.ts";
 import { assemble } from "../../src/proofs/poseidon/assemble.ts";
-import { compiled, hashesOf, installPoseidon, poseidon } from "../../src/proofs/poseidon/poseidon.ts";
+import { compileModule, hashesOf, installPoseidon, poseidon } from "../../src/proofs/poseidon/poseidon.ts";
 import fc from "../support/properties.ts";
 import { merkleFixture } from "./fixture.ts";
 
 const file = new URL("../../src/proofs/poseidon/poseidon.wasm", import.meta.url);
-const module = compiled(readFileSync(file));
+const module = compileModule(readFileSync(file));
 
 const element = fc.oneof(
   fc.bigInt({ min: 0n, max: FIELD_ORDER - 1n }),
@@ -46,7 +46,8 @@ test("the committed poseidon.wasm matches the assembler's output", () => {
 test("a statement is the same with and without the WebAssembly module", () => {
   const merkle = circuits.get("merkle");
   const { public_inputs, ...task } = merkleFixture();
-  const statement = () => (merkle === undefined ? undefined : atOnce(merkle.statement(task)).public_inputs);
+  const statement = () =>
+    merkle === undefined ? undefined : runToCompletion(merkle.statement(task)).public_inputs;
   expect(statement()).toEqual(public_inputs);
   installPoseidon(module);
   expect(statement()).toEqual(public_inputs);

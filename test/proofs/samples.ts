@@ -4,7 +4,7 @@
 import { poseidon2 } from "poseidon-lite/poseidon2";
 import { identityCommitment } from "../../src/proofs/baby-jubjub.ts";
 import { newBlinding } from "../../src/proofs/index.ts";
-import { issued } from "./issuer.ts";
+import { issueCredential } from "./issuer.ts";
 
 export type Input = Readonly<Record<string, unknown>>;
 
@@ -15,13 +15,17 @@ function semaphore(): Input {
   const [first = 0n, second = 0n, third = 0n] = siblings;
   const parent = poseidon2([first, identityCommitment(BigInt(secret))]);
   const root = poseidon2([third, poseidon2([parent, second])]);
-  const merkle_proof = { root: String(root), index: 5, siblings: siblings.map(String) };
-  return { secret, merkle_proof, message: "yes", scope: "42" };
+  const merkleProof = { root: String(root), index: 5, siblings: siblings.map(String) };
+  return { secret, merkle_proof: merkleProof, message: "yes", scope: "42" };
 }
 
 function credential(): Input {
   const secret = BigInt(newBlinding());
-  return { ...issued({ key: 4711n, secret, attribute: 1n, value: 21n }), threshold: "18", scope: "7" };
+  return {
+    ...issueCredential({ key: 4711n, secret, attribute: 1n, value: 21n }),
+    threshold: "18",
+    scope: "7",
+  };
 }
 
 const samples: Readonly<Record<string, () => Input>> = {

@@ -8,7 +8,7 @@ import {
   checkDefinition,
   circuitDefinition,
   registeredVerifier,
-  vkHash,
+  vkHashOf,
 } from "../../src/proofs/registered/index.ts";
 import { systemOf } from "../../src/proofs/systems/index.ts";
 import { CIRCUITS, type Recorded, recorded, SCHEMES } from "../circuits/index.ts";
@@ -29,8 +29,11 @@ function keyVerdict(made: Recorded, key: object): string {
 
 function judge(made: Recorded): (proof: unknown, signals?: unknown) => string {
   const verify = registeredVerifier(definitionOf(made));
-  return (proof, public_inputs = made.public_inputs) => {
-    const verdict = verify({ public_inputs: made.public_inputs.map(() => null) }, { proof, public_inputs });
+  return (proof, publicInputs = made.public_inputs) => {
+    const verdict = verify(
+      { public_inputs: made.public_inputs.map(() => null) },
+      { proof, public_inputs: publicInputs },
+    );
     return verdict.valid ? "accepted" : verdict.reason;
   };
 }
@@ -137,7 +140,7 @@ describe.each(SCHEMES)("$protocol on $curve", (scheme) => {
   test("the hash of a key covers each of its fields", () => {
     const { vk_alphabeta_12: _, ...key } = made.verifying_key;
     const changed = Object.keys(key).map((name) => ({ ...key, [name]: name === "nPublic" ? 7 : "7" }));
-    expect(new Set([key, ...changed].map((one) => vkHash(definitionOf(made, one)))).size).toBe(
+    expect(new Set([key, ...changed].map((one) => vkHashOf(definitionOf(made, one)))).size).toBe(
       changed.length + 1,
     );
   });
@@ -177,7 +180,10 @@ describe.each(SCHEMES.filter(({ protocol }) => protocol === "groth16"))(
     test("is parsed and stored in snarkjs format", () => {
       const definition = definitionOf(made, key);
       const { public_inputs } = made;
-      expect([keyVerdict(made, key), vkHash(definition)]).toEqual(["accepted", vkHash(definitionOf(made))]);
+      expect([keyVerdict(made, key), vkHashOf(definition)]).toEqual([
+        "accepted",
+        vkHashOf(definitionOf(made)),
+      ]);
       expect(registeredVerifier(definition)({ public_inputs }, { proof, public_inputs })).toEqual({
         valid: true,
         public_inputs,

@@ -4,7 +4,7 @@
 import { bn254 } from "@noble/curves/bn254.js";
 import { describe, expect, test } from "vitest";
 import { FIELD_ORDER } from "../../src/proofs/field.ts";
-import { atOnce, circuits } from "../../src/proofs/index.ts";
+import { runToCompletion, circuits } from "../../src/proofs/index.ts";
 import type { VerifyingKey } from "../../src/proofs/systems/groth16/key.ts";
 import { merkleFixture } from "./fixture.ts";
 import { randomProof } from "./forged.ts";
@@ -38,7 +38,7 @@ const replaced = <T>(list: readonly T[], index: number, value: unknown): unknown
 
 describe("acceptance", () => {
   test("a valid proof of the task's statement is accepted every time", () => {
-    expect(atOnce(merkle.statement(fixture)).public_inputs).toEqual(public_inputs);
+    expect(runToCompletion(merkle.statement(fixture)).public_inputs).toEqual(public_inputs);
     for (let i = 0; i < 3; i++)
       expect(merkle.verify(proof, public_inputs, public_inputs)).toEqual({ valid: true });
   });
@@ -51,7 +51,7 @@ describe("acceptance", () => {
 
 describe("a mismatched proof", () => {
   const otherStatement = (change: Partial<Parameters<typeof merkle.statement>[0]>) =>
-    atOnce(merkle.statement({ ...fixture, ...change })).public_inputs;
+    runToCompletion(merkle.statement({ ...fixture, ...change })).public_inputs;
 
   test.each([
     ["of another task", otherStatement({ task_id: "00000000-0000-4000-8000-000000000002" })],
@@ -169,7 +169,7 @@ describe("coordinates", () => {
   });
 
   test("a point with y = 0 is refused like any other that is off the curve", () => {
-    const pi_b = [
+    const piB = [
       ["5", "1"],
       ["0", "0"],
       ["1", "0"],
@@ -177,7 +177,7 @@ describe("coordinates", () => {
     expect(refusal(groth16({ ...proof, pi_a: ["5", "0", "1"] }, public_inputs))).toBe(
       "pi_a is not on the curve",
     );
-    expect(refusal(groth16({ ...proof, pi_b }, public_inputs))).toBe("pi_b is not on the curve");
+    expect(refusal(groth16({ ...proof, pi_b: piB }, public_inputs))).toBe("pi_b is not on the curve");
   });
 
   test("the point at infinity is rejected in every encoding", () => {
@@ -247,8 +247,8 @@ describe("coordinates", () => {
   test("a point of the twist outside the subgroup of prime order is refused", () => {
     const point = outsideSubgroup();
     const affine = point.toAffine();
-    const pi_b = [affine.x, affine.y, Fp2.ONE].map(({ c0, c1 }) => [c0.toString(), c1.toString()]);
-    expect(refusal(groth16({ ...proof, pi_b }, public_inputs))).toBe(
+    const piB = [affine.x, affine.y, Fp2.ONE].map(({ c0, c1 }) => [c0.toString(), c1.toString()]);
+    expect(refusal(groth16({ ...proof, pi_b: piB }, public_inputs))).toBe(
       "pi_b is on the curve, but not in its prime-order subgroup",
     );
   });

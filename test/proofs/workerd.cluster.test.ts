@@ -10,7 +10,7 @@ import { risc0Fixture, sp1Fixture } from "./registered/fixtures.ts";
 const fixture = merkleFixture();
 
 const worker = `
-  import { atOnce, circuits, newBlinding } from "./src/proofs/index.ts";
+  import { runToCompletion, circuits, newBlinding } from "./src/proofs/index.ts";
   import { circuitDefinition, registeredVerifier } from "./src/proofs/registered/index.ts";
   export default {
     async fetch(request) {
@@ -20,7 +20,7 @@ const worker = `
         return Response.json(verify({ public_inputs: [] }, { proof }));
       }
       const circuit = circuits.get("merkle");
-      const statement = atOnce(circuit.statement(task));
+      const statement = runToCompletion(circuit.statement(task));
       const verdict = circuit.verify(proof, public_inputs, statement.public_inputs);
       return Response.json({ statement, verdict, vk_hash: circuit.vk_hash, blinding: newBlinding() });
     },
@@ -45,9 +45,9 @@ beforeAll(async () => {
 
 afterAll(() => workerd.dispose());
 
-function ask(proof: unknown, public_inputs: readonly string[]) {
+function ask(proof: unknown, publicInputs: readonly string[]) {
   const { task_id, input, blinding } = fixture;
-  return post({ task: { task_id, input, blinding }, proof, public_inputs });
+  return post({ task: { task_id, input, blinding }, proof, public_inputs: publicInputs });
 }
 
 async function post(body: unknown): Promise<Record<string, unknown>> {
@@ -58,18 +58,18 @@ async function post(body: unknown): Promise<Record<string, unknown>> {
 }
 
 test("workerd computes the same statement and accepts the same proof", async () => {
-  const answer = await ask(fixture.proof, fixture.public_inputs);
-  expect(answer.statement).toEqual({
+  const response = await ask(fixture.proof, fixture.public_inputs);
+  expect(response.statement).toEqual({
     public_inputs: fixture.public_inputs,
     merkle_root: fixture.merkle_root,
   });
-  expect(answer.verdict).toEqual({ valid: true });
-  expect(answer.blinding).toMatch(/^[0-9]{60,75}$/);
+  expect(response.verdict).toEqual({ valid: true });
+  expect(response.blinding).toMatch(/^[0-9]{60,75}$/);
 });
 
 test("workerd refuses the proof with C in place of A", async () => {
-  const answer = await ask({ ...fixture.proof, pi_a: fixture.proof.pi_c }, fixture.public_inputs);
-  expect(answer.verdict).toEqual({ valid: false, reason: "the pairing equation does not hold" });
+  const response = await ask({ ...fixture.proof, pi_a: fixture.proof.pi_c }, fixture.public_inputs);
+  expect(response.verdict).toEqual({ valid: false, reason: "the pairing equation does not hold" });
 });
 
 test("a production build rejects zkVM proofs made with the tests' throwaway keys", async () => {

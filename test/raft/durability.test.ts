@@ -5,7 +5,7 @@
 import { describe, expect, test } from "vitest";
 import { createRaft, type Ready } from "../../src/raft/index.ts";
 import { Disk } from "./harness/disk.ts";
-import { append, at, heartbeat, matched, outcomes, vote, voteAnswer } from "./harness/messages.ts";
+import { append, at, heartbeat, matched, outcomes, vote, voteResponse } from "./harness/messages.ts";
 import { command, LIMITS, log, optionsFor, Replica, TIMING, voters } from "./harness/replica.ts";
 
 /** Takes the next batch without processing it. Throws if there is none. */
@@ -59,7 +59,7 @@ describe("a batch", () => {
     a.raft.tick(TIMING.electionTimeout[1]);
     const { sequence } = take(a);
     expect(a.status).toMatchObject({ role: "candidate", votes: new Map() });
-    a.raft.step(voteAnswer(["b", "a", 1], true));
+    a.raft.step(voteResponse(["b", "a", 1], true));
     expect(a.status).toMatchObject({ role: "candidate", votes: new Map([["b", true]]) });
     a.raft.advance({ persisted: sequence });
     expect(a.status.role).toBe("leader");

@@ -10,13 +10,13 @@ import {
   append,
   at,
   heartbeat,
-  heartbeatAnswer,
+  heartbeatResponse,
   matched,
   only,
   preVote,
-  preVoteAnswer,
+  preVoteResponse,
   vote,
-  voteAnswer,
+  voteResponse,
 } from "./harness/messages.ts";
 import { log, Replica, TIMING, voters } from "./harness/replica.ts";
 
@@ -85,9 +85,9 @@ describe("votes", () => {
 
     const a = new Replica("a", { configuration }, { preVote: false });
     expect(a.wake().map(({ to }) => to)).toEqual(["b", "c"]);
-    a.step(voteAnswer(["l", "a", 1], true));
+    a.step(voteResponse(["l", "a", 1], true));
     expect(a.status.role).toBe("candidate");
-    a.step(voteAnswer(["b", "a", 1], true));
+    a.step(voteResponse(["b", "a", 1], true));
     a.step(matched(["l", "a", 1], 1));
     expect(a.status).toMatchObject({ role: "leader", commit: 0 });
   });
@@ -108,16 +108,16 @@ describe("votes", () => {
   test("a candidate counts each voter once, and ignores votes from non-members", () => {
     const a = new Replica("a", { configuration: voters("a", "b", "c", "d", "e") }, { preVote: false });
     a.wake();
-    const answers = [
+    const responses = [
       ["b", true],
       ["b", true],
       ["x", true],
       ["c", false],
       ["d", false],
     ] as const;
-    for (const [from, granted] of answers) a.step(voteAnswer([from, "a", 1], granted));
+    for (const [from, granted] of responses) a.step(voteResponse([from, "a", 1], granted));
     expect(a.status).toMatchObject({ role: "candidate" });
-    a.step(voteAnswer(["e", "a", 1], true));
+    a.step(voteResponse(["e", "a", 1], true));
     expect(a.status.role).toBe("leader");
   });
 
@@ -125,9 +125,9 @@ describe("votes", () => {
     const a = new Replica("a", { configuration: voters("a", "b", "c", "d", "e") }, { preVote: false });
     a.wake();
     a.step(
-      voteAnswer(["b", "a", 1], true),
-      voteAnswer(["b", "a", 1], false),
-      voteAnswer(["c", "a", 1], true),
+      voteResponse(["b", "a", 1], true),
+      voteResponse(["b", "a", 1], false),
+      voteResponse(["c", "a", 1], true),
     );
     expect(a.status.role).toBe("leader");
   });
@@ -137,7 +137,7 @@ describe("votes", () => {
     a.wake();
     a.wake();
     expect(a.status.term).toBe(2);
-    a.step(voteAnswer(["b", "a", 1], true));
+    a.step(voteResponse(["b", "a", 1], true));
     expect(a.status.role).toBe("candidate");
   });
 
@@ -147,7 +147,7 @@ describe("votes", () => {
     a.step(heartbeat(["b", "a", 1]));
     expect(a.status).toMatchObject({ role: "follower", leader: "b", term: 1 });
     a.lead("c");
-    a.step(heartbeatAnswer(["c", "a", 9]));
+    a.step(heartbeatResponse(["c", "a", 9]));
     expect(a.status).toMatchObject({ role: "follower", term: 9 });
     expect(a.status.leader).toBeUndefined();
   });
@@ -276,7 +276,7 @@ describe("timers", () => {
         const due = a.raft.wakeAt ?? 0;
         a.wake();
         expect(a.raft.wakeAt).toBeGreaterThan(due);
-        if (wake < 3) a.step(heartbeatAnswer(["b", "a", 1]));
+        if (wake < 3) a.step(heartbeatResponse(["b", "a", 1]));
       }
     }
   });
@@ -294,7 +294,7 @@ describe("timers", () => {
     a.tick(1_000);
     a.lead("b");
     a.tick(1_030);
-    a.step(heartbeatAnswer(["c", "a", 1]));
+    a.step(heartbeatResponse(["c", "a", 1]));
     let due = 0;
     while (a.status.role === "leader") {
       due = a.raft.wakeAt ?? 0;
@@ -313,7 +313,7 @@ describe("timers", () => {
     expect(a.status.role).toBe("leader");
     expect(a.raft.propose("x")).toEqual({ type: "refused", refusal: { type: "no-quorum" } });
     expect(a.raft.readIndex("r")).toEqual({ type: "refused", refusal: { type: "no-quorum" } });
-    a.step(heartbeatAnswer(["c", "a", 1]));
+    a.step(heartbeatResponse(["c", "a", 1]));
     expect(a.raft.propose("x")).toMatchObject({ type: "appended" });
   });
 
@@ -354,7 +354,7 @@ describe("pre-votes", () => {
     expect(only(a.wake(), "pre-vote-request")).toMatchObject([{ term: 1 }, { term: 1 }]);
     expect(a.status).toMatchObject({ role: "pre-candidate", term: 0 });
     expect(a.disk.durable.hardState.term).toBe(0);
-    a.step(preVoteAnswer(["b", "a", 1], true));
+    a.step(preVoteResponse(["b", "a", 1], true));
     expect(a.status).toMatchObject({ role: "candidate", term: 1, vote: "a" });
   });
 
@@ -406,8 +406,8 @@ describe("pre-votes", () => {
     b.raft.campaign();
     c.raft.campaign();
     const questions = [...b.pump(), ...c.pump()];
-    const answers = questions.flatMap((question) => (question.to === "b" ? b : c).step(question));
-    expect(only(answers, "pre-vote-response").filter(({ granted }) => granted)).toHaveLength(2);
+    const responses = questions.flatMap((question) => (question.to === "b" ? b : c).step(question));
+    expect(only(responses, "pre-vote-response").filter(({ granted }) => granted)).toHaveLength(2);
   });
 
   test("when two replicas campaign simultaneously, one of them wins", () => {
@@ -479,18 +479,18 @@ describe("pre-votes", () => {
     const a = new Replica("a", { configuration: voters("a", "b", "c", "d", "e") });
     a.wake();
     a.wake();
-    a.step(preVoteAnswer(["b", "a", 1], true), preVoteAnswer(["c", "a", 1], true));
+    a.step(preVoteResponse(["b", "a", 1], true), preVoteResponse(["c", "a", 1], true));
     expect(a.status).toMatchObject({ role: "candidate", term: 1 });
-    a.step(preVoteAnswer(["d", "a", 1], true));
+    a.step(preVoteResponse(["d", "a", 1], true));
     expect(a.status).toMatchObject({ role: "candidate", term: 1 });
-    a.step(preVoteAnswer(["d", "a", 2], true), preVoteAnswer(["e", "a", 2], true));
+    a.step(preVoteResponse(["d", "a", 2], true), preVoteResponse(["e", "a", 2], true));
     expect(a.status).toMatchObject({ role: "candidate", term: 1 });
-    a.step(voteAnswer(["b", "a", 1], true), voteAnswer(["c", "a", 1], true));
-    a.step(preVoteAnswer(["d", "a", 1], true), preVoteAnswer(["e", "a", 2], true));
+    a.step(voteResponse(["b", "a", 1], true), voteResponse(["c", "a", 1], true));
+    a.step(preVoteResponse(["d", "a", 1], true), preVoteResponse(["e", "a", 2], true));
     expect(a.status).toMatchObject({ role: "leader", term: 1 });
     a.tick(a.now + TIMING.leaderStickiness);
     a.wake();
-    a.step(preVoteAnswer(["d", "a", 1], true), preVoteAnswer(["e", "a", 1], true));
+    a.step(preVoteResponse(["d", "a", 1], true), preVoteResponse(["e", "a", 1], true));
     expect(a.status).toMatchObject({ role: "pre-candidate", term: 1 });
   });
 });
@@ -519,9 +519,9 @@ describe("leader stickiness", () => {
     const leader = new Replica("b");
     const [hello] = only(leader.lead("c"), "append-request").filter(({ to }) => to === "a");
     if (hello === undefined) throw new Error();
-    const answers = stuck.step(hello, heartbeat(["b", "a", 1]));
-    expect(answers).toMatchObject([{ term: 7 }, { term: 7 }]);
-    leader.step(...answers);
+    const responses = stuck.step(hello, heartbeat(["b", "a", 1]));
+    expect(responses).toMatchObject([{ term: 7 }, { term: 7 }]);
+    leader.step(...responses);
     expect(leader.status).toMatchObject({ role: "follower", term: 7 });
   });
 

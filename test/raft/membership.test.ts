@@ -5,7 +5,7 @@
 import { describe, expect, test } from "vitest";
 import type { Configuration, MembershipChange, Outcome } from "../../src/raft/index.ts";
 import { Group } from "./harness/group.ts";
-import { append, at, heartbeatAnswer, matched, only, vote, voteAnswer } from "./harness/messages.ts";
+import { append, at, heartbeatResponse, matched, only, vote, voteResponse } from "./harness/messages.ts";
 import { command, LIMITS, log, Replica, TIMING, voters } from "./harness/replica.ts";
 
 const { leaderStickiness, heartbeatInterval } = TIMING;
@@ -176,7 +176,7 @@ describe("a membership change is rejected", () => {
       for (const from of ["c", "a"]) {
         second.step({ type: "pre-vote-response", from, to: "b", term: 2, granted: true });
       }
-      for (const from of ["c", "a"]) second.step(voteAnswer([from, "b", 2], true));
+      for (const from of ["c", "a"]) second.step(voteResponse([from, "b", 2], true));
       expect(refusal(second.raft.proposeMembership([remove("c")]))).toEqual({ type: "term-not-established" });
       for (const from of ["c", "a"]) second.step(matched([from, "b", 2], index + 1));
       expect(second.raft.proposeMembership([remove("c")])).toMatchObject({ type: "appended" });
@@ -239,7 +239,7 @@ describe("removing a voter", () => {
     a.raft.propose("x");
     const sent = a.pump();
     expect(sent.map(({ to }) => to)).toEqual(["b"]);
-    a.step(matched(["c", "a", 1], 3), heartbeatAnswer(["c", "a", 1]));
+    a.step(matched(["c", "a", 1], 3), heartbeatResponse(["c", "a", 1]));
     expect(a.status.commit).toBe(2);
     group.deliver(sent);
     expect(a.status.commit).toBe(3);
@@ -256,9 +256,9 @@ describe("removing a voter", () => {
     a.step(matched(["b", "a", 1], 3));
     expect(a.status).toMatchObject({ role: "leader", commit: 1 });
     a.read("r");
-    a.step(heartbeatAnswer(["b", "a", 1], 1));
+    a.step(heartbeatResponse(["b", "a", 1], 1));
     expect(a.reads).toEqual([]);
-    a.step(heartbeatAnswer(["c", "a", 1], 1));
+    a.step(heartbeatResponse(["c", "a", 1], 1));
     expect(a.reads).toMatchObject([{ type: "granted" }]);
     group.heal();
     group.deliver(lost);

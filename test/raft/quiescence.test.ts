@@ -10,11 +10,11 @@ import {
   append,
   at,
   heartbeat,
-  heartbeatAnswer,
+  heartbeatResponse,
   matched,
   only,
   preVote,
-  voteAnswer,
+  voteResponse,
 } from "./harness/messages.ts";
 import { command, log, Replica, TIMING, voters } from "./harness/replica.ts";
 
@@ -136,7 +136,7 @@ describe("a group", () => {
     a.step(matched(["b", "a", 1], 1));
     for (let now = 50; now <= 1_000; now += 50) {
       a.tick(now);
-      a.step(heartbeatAnswer(["b", "a", 1]), heartbeatAnswer(["c", "a", 1]));
+      a.step(heartbeatResponse(["b", "a", 1]), heartbeatResponse(["c", "a", 1]));
     }
     expect(heartbeatsOf(a).some(({ quiesce }) => quiesce)).toBe(false);
   });
@@ -148,7 +148,7 @@ describe("a group", () => {
     const run = (agreeing: readonly string[]) => {
       for (const end = a.now + 500; a.now < end && !a.status.quiesced; ) {
         for (const { to, round, quiesce } of only(a.tick(a.now + heartbeatInterval), "heartbeat")) {
-          a.step({ ...heartbeatAnswer([to, "a", 1], round), quiesced: quiesce && agreeing.includes(to) });
+          a.step({ ...heartbeatResponse([to, "a", 1], round), quiesced: quiesce && agreeing.includes(to) });
         }
       }
     };
@@ -167,7 +167,7 @@ describe("a group", () => {
     for (let now = 50; now <= 500; now += 50) {
       a.tick(now);
       // All responses belong to an earlier round.
-      a.step(heartbeatAnswer(["b", "a", 1]), heartbeatAnswer(["c", "a", 1]));
+      a.step(heartbeatResponse(["b", "a", 1]), heartbeatResponse(["c", "a", 1]));
     }
     expect(heartbeatsOf(a).some(({ quiesce }) => quiesce)).toBe(false);
   });
@@ -229,7 +229,7 @@ describe("a group", () => {
     group.pass(quiesceAfter + heartbeatInterval);
     const [proposal] = heartbeatsOf(a).filter(({ to, quiesce }) => to === "c" && quiesce);
     if (proposal === undefined) throw new Error("quiescence was not proposed");
-    a.raft.step({ ...heartbeatAnswer(["c", "a", 1], proposal.round), quiesced: true });
+    a.raft.step({ ...heartbeatResponse(["c", "a", 1], proposal.round), quiesced: true });
     a.raft.readIndex("r");
     group.heal();
     group.settle();
@@ -365,7 +365,7 @@ describe("waking from quiescence", () => {
 
   test("a leader that sees a newer term wakes and steps down", () => {
     const a = quiescentGroup().get("a");
-    a.step(voteAnswer(["c", "a", 9], false));
+    a.step(voteResponse(["c", "a", 9], false));
     expect(a.status).toMatchObject({ role: "follower", term: 9, quiesced: false });
     expect(a.raft.wakeAt).toBeDefined();
   });

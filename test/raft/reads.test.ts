@@ -1,6 +1,6 @@
 /** Tests linearizable reads: which responses confirm a read, and which messages the leader sends for one. */
 import { describe, expect, test } from "vitest";
-import { append, at, heartbeatAnswer, matched, only, voteAnswer } from "./harness/messages.ts";
+import { append, at, heartbeatResponse, matched, only, voteResponse } from "./harness/messages.ts";
 import { log, Replica, TIMING, voters } from "./harness/replica.ts";
 
 function establishedLeader(overrides = {}): Replica {
@@ -19,11 +19,11 @@ describe("a read", () => {
       { to: "c", round: 1, commit: 1 },
     ]);
     expect(a.reads).toEqual([]);
-    a.step(heartbeatAnswer(["b", "a", 1], 0));
+    a.step(heartbeatResponse(["b", "a", 1], 0));
     expect(a.reads).toEqual([]);
-    a.step(heartbeatAnswer(["b", "a", 1], 1));
+    a.step(heartbeatResponse(["b", "a", 1], 1));
     expect(a.reads).toEqual([{ type: "granted", id: "r", index: 1 }]);
-    a.step(heartbeatAnswer(["c", "a", 1], 1));
+    a.step(heartbeatResponse(["c", "a", 1], 1));
     expect(a.reads).toHaveLength(1);
   });
 
@@ -31,7 +31,7 @@ describe("a read", () => {
     const a = establishedLeader();
     for (const id of ["r1", "r2", "r3"]) a.raft.readIndex(id);
     expect(a.pump()).toHaveLength(2);
-    a.step(heartbeatAnswer(["c", "a", 1], 1));
+    a.step(heartbeatResponse(["c", "a", 1], 1));
     expect(a.reads.map(({ id }) => id)).toEqual(["r1", "r2", "r3"]);
   });
 
@@ -40,12 +40,12 @@ describe("a read", () => {
     a.read("r1");
     expect(a.read("r2")).toEqual([]);
     expect(a.read("r3")).toEqual([]);
-    const sent = a.step(heartbeatAnswer(["b", "a", 1], 1));
+    const sent = a.step(heartbeatResponse(["b", "a", 1], 1));
     expect(a.reads.map(({ id }) => id)).toEqual(["r1"]);
     expect([...sent, ...a.pump()]).toMatchObject([{ round: 2 }, { round: 2 }]);
-    a.step(heartbeatAnswer(["c", "a", 1], 1));
+    a.step(heartbeatResponse(["c", "a", 1], 1));
     expect(a.reads).toHaveLength(1);
-    a.step(heartbeatAnswer(["c", "a", 1], 2));
+    a.step(heartbeatResponse(["c", "a", 1], 2));
     expect(a.reads.map(({ id }) => id)).toEqual(["r1", "r2", "r3"]);
   });
 
@@ -65,7 +65,7 @@ describe("a read", () => {
     a.read("r");
     const again = a.tick(TIMING.heartbeatInterval);
     expect(only(again, "heartbeat")).toMatchObject([{ round: 1 }, { round: 1 }]);
-    a.step(heartbeatAnswer(["c", "a", 1], 1));
+    a.step(heartbeatResponse(["c", "a", 1], 1));
     expect(a.reads).toMatchObject([{ type: "granted", id: "r" }]);
   });
 
@@ -84,7 +84,7 @@ describe("a read", () => {
     const five = new Replica("a", { configuration: voters("a", "b", "c", "d", "e") }, { preVote: false });
     five.raft.campaign();
     five.pump();
-    five.step(voteAnswer(["b", "a", 1], true), voteAnswer(["c", "a", 1], true));
+    five.step(voteResponse(["b", "a", 1], true), voteResponse(["c", "a", 1], true));
     five.step(matched(["b", "a", 1], 1), matched(["c", "a", 1], 1));
     expect(five.status.commit).toBe(1);
     five.read("r", { replica: "c", term: 1, commit: 1 });
@@ -121,7 +121,7 @@ describe("a read", () => {
     // The previous leader may have committed entry 2 and answered the client. This leader does not know yet.
     expect(a.status.commit).toBe(0);
     a.read("r");
-    a.step(heartbeatAnswer(["b", "a", 2], 1), heartbeatAnswer(["c", "a", 2], 1));
+    a.step(heartbeatResponse(["b", "a", 2], 1), heartbeatResponse(["c", "a", 2], 1));
     expect(a.reads).toEqual([]);
     a.step(matched(["b", "a", 2], 3));
     expect(a.reads).toEqual([{ type: "granted", id: "r", index: 3 }]);
@@ -132,7 +132,7 @@ describe("a read", () => {
     isolated.lead("b");
     isolated.step(matched(["b", "a", 1], 1));
     isolated.read("r");
-    const late = [heartbeatAnswer(["b", "a", 1], 1), heartbeatAnswer(["c", "a", 1], 1)];
+    const late = [heartbeatResponse(["b", "a", 1], 1), heartbeatResponse(["c", "a", 1], 1)];
     isolated.step(...late);
     expect(isolated.reads).toHaveLength(1);
 
@@ -148,13 +148,13 @@ describe("a read", () => {
     isolated.read("r");
     isolated.step(...late, matched(["b", "a", 1], 1, 1), ...late);
     expect(isolated.reads).toHaveLength(1);
-    isolated.step(heartbeatAnswer(["b", "a", 2], 2));
+    isolated.step(heartbeatResponse(["b", "a", 2], 2));
     expect(isolated.reads.at(-1)).toEqual({ type: "aborted", id: "r", refusal: { type: "not-leader" } });
   });
 
   test("trap 17: is not confirmed by a round that this leader has not begun", () => {
     const a = establishedLeader();
-    a.step(heartbeatAnswer(["b", "a", 1], 5));
+    a.step(heartbeatResponse(["b", "a", 1], 5));
     a.read("r");
     expect(a.reads).toEqual([]);
   });
@@ -178,7 +178,7 @@ describe("a read", () => {
     a.lead("b");
     a.step(matched(["b", "a", 1], 1), matched(["l", "a", 1], 1));
     expect(a.read("r").map(({ to }) => to)).toEqual(["b", "c"]);
-    a.step(heartbeatAnswer(["l", "a", 1], 1));
+    a.step(heartbeatResponse(["l", "a", 1], 1));
     expect(a.reads).toEqual([]);
   });
 });

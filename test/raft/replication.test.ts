@@ -10,7 +10,7 @@ import {
   at,
   conflict,
   heartbeat,
-  heartbeatAnswer,
+  heartbeatResponse,
   matched,
   only,
   outcomes,
@@ -410,7 +410,7 @@ describe("replication to a follower", () => {
   test("trap 35: is unaffected by responses from an earlier term", () => {
     const a = new Replica("a", { entries: log(1, 1, 1), hardState: { term: 1, commit: 0 } });
     a.lead("b");
-    a.step(matched(["b", "a", 1], 4), matched(["c", "a", 1], 4), heartbeatAnswer(["c", "a", 1], 1));
+    a.step(matched(["b", "a", 1], 4), matched(["c", "a", 1], 4), heartbeatResponse(["c", "a", 1], 1));
     expect(a.status.commit).toBe(0);
     expect(a.leading.progress.get("b")).toMatchObject({ matched: 0 });
   });
@@ -437,9 +437,9 @@ describe("replication to a follower", () => {
     for (const lost of ["2", "3", "4"]) a.propose(lost);
     // This heartbeat may have been sent along with the appends, so its response doesn't prove that they were
     // lost.
-    expect(a.step(heartbeatAnswer(["b", "a", 1]))).toEqual([]);
+    expect(a.step(heartbeatResponse(["b", "a", 1]))).toEqual([]);
     expect(only(a.tick(heartbeatInterval), "heartbeat")).toHaveLength(2);
-    const [question] = appendsTo("b", a.step(heartbeatAnswer(["b", "a", 1])));
+    const [question] = appendsTo("b", a.step(heartbeatResponse(["b", "a", 1])));
     expect(question).toMatchObject({ previous: at(1, 3), entries: [] });
     const [again] = appendsTo("b", a.step(conflict(["b", "a", 1], 3, at(1, 1))));
     expect(again).toMatchObject({ previous: at(1, 1), entries: [{ index: 2 }, { index: 3 }, { index: 4 }] });
@@ -450,10 +450,10 @@ describe("replication to a follower", () => {
   test("trap 39: retries a lost probe at most once per heartbeat", () => {
     const a = new Replica("a", { entries: log(1) });
     a.lead("b");
-    expect(a.step(heartbeatAnswer(["c", "a", 2]))).toEqual([]);
+    expect(a.step(heartbeatResponse(["c", "a", 2]))).toEqual([]);
     a.tick(heartbeatInterval);
-    expect(appendsTo("c", a.step(heartbeatAnswer(["c", "a", 2])))).toHaveLength(1);
-    expect(a.step(heartbeatAnswer(["c", "a", 2]))).toEqual([]);
+    expect(appendsTo("c", a.step(heartbeatResponse(["c", "a", 2])))).toHaveLength(1);
+    expect(a.step(heartbeatResponse(["c", "a", 2]))).toEqual([]);
   });
 
   test("falls back to a single probe when the follower is reported unreachable", () => {
@@ -485,7 +485,7 @@ describe("replication to a follower", () => {
     const a = establishedLeader({ limits: { ...LIMITS, inFlightMessages: 2 } });
     for (const lost of ["2", "3", "4"]) a.propose(lost);
     a.tick(heartbeatInterval);
-    a.raft.step(heartbeatAnswer(["b", "a", 1]));
+    a.raft.step(heartbeatResponse(["b", "a", 1]));
     a.raft.reportUnreachable("b");
     expect(appendsTo("b", a.pump())).toMatchObject([{ previous: at(1, 1), entries: [{}, {}, {}] }]);
   });
@@ -502,11 +502,11 @@ describe("replication to a follower", () => {
     let roundTrips = 0;
     let sent = appendsTo("b", leader.tick(heartbeatInterval));
     leader.raft.reportUnreachable("b");
-    sent = appendsTo("b", leader.step(heartbeatAnswer(["b", "a", 8])));
+    sent = appendsTo("b", leader.step(heartbeatResponse(["b", "a", 8])));
     while (sent.length > 0 && roundTrips < 10) {
-      const answers = follower.step(...sent);
-      if (outcomes(answers).some(({ type }) => type === "conflict")) roundTrips += 1;
-      sent = appendsTo("b", leader.step(...answers));
+      const responses = follower.step(...sent);
+      if (outcomes(responses).some(({ type }) => type === "conflict")) roundTrips += 1;
+      sent = appendsTo("b", leader.step(...responses));
     }
     expect(follower.disk.entries.length).toBe(602);
     expect(roundTrips).toBeGreaterThan(0);

@@ -8,10 +8,10 @@ import { fileURLToPath } from "node:url";
 import { expect, test } from "vitest";
 import { run } from "./scenarios/script.ts";
 
-const FOLDER = new URL("scenarios/", import.meta.url);
-const NAMES = readdirSync(FOLDER).filter((name) => name.endsWith(".txt"));
+const DIRECTORY = new URL("scenarios/", import.meta.url);
+const NAMES = readdirSync(DIRECTORY).filter((name) => name.endsWith(".txt"));
 
 test.for(NAMES)("%s matches its recorded output", async (name) => {
-  const file = fileURLToPath(new URL(name, FOLDER));
+  const file = fileURLToPath(new URL(name, DIRECTORY));
   await expect(run(readFileSync(file, "utf8"), name)).toMatchFileSnapshot(file);
 });

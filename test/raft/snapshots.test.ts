@@ -11,13 +11,13 @@ import {
   at,
   conflict,
   heartbeat,
-  heartbeatAnswer,
+  heartbeatResponse,
   matched,
   offer,
   only,
   outcomes,
   vote,
-  voteAnswer,
+  voteResponse,
 } from "./harness/messages.ts";
 import { command, log, optionsFor, Replica, TIMING, voters } from "./harness/replica.ts";
 
@@ -116,7 +116,7 @@ describe("a leader", () => {
     expect(toC(a.pump())).toEqual([]);
     expect(only(a.tick(heartbeatInterval), "heartbeat").map(({ to }) => to)).toContain("c");
     const late = [matched(["c", "a", 2], 0), conflict(["c", "a", 2], 3, at(0, 0))];
-    expect(toC(a.step(heartbeatAnswer(["c", "a", 2]), ...late))).toEqual([]);
+    expect(toC(a.step(heartbeatResponse(["c", "a", 2]), ...late))).toEqual([]);
     expect(toC(a.step(conflict(["c", "a", 2], 2, at(0, 0))))).toEqual([]);
     expect(a.leading.progress.get("c")).toMatchObject({ type: "snapshot" });
   });
@@ -229,7 +229,7 @@ describe("a leader", () => {
     a.raft.reportSnapshot("c", "delivered");
     expect(toC(a.pump())).toEqual([]);
     a.tick(heartbeatInterval);
-    const question = toC(a.step(heartbeatAnswer(["c", "a", 2])));
+    const question = toC(a.step(heartbeatResponse(["c", "a", 2])));
     expect(question).toMatchObject([{ type: "append-request", previous: at(2, 4), entries: [] }]);
     a.step(matched(["c", "a", 2], 4));
     expect(a.leading.progress.get("c")).toMatchObject({ type: "replicate", matched: 4 });
@@ -240,23 +240,23 @@ describe("a leader", () => {
     for (let attempt = 1; attempt <= 3; attempt += 1) {
       a.raft.reportSnapshot("c", "failed");
       expect(toC(a.pump())).toEqual([]);
-      expect(toC(a.step(heartbeatAnswer(["c", "a", 2])))).toEqual([]);
+      expect(toC(a.step(heartbeatResponse(["c", "a", 2])))).toEqual([]);
       a.tick(attempt * heartbeatInterval);
-      expect(toC(a.step(heartbeatAnswer(["c", "a", 2])))).toMatchObject([{ type: "snapshot-offer" }]);
-      a.step(heartbeatAnswer(["b", "a", 2]));
+      expect(toC(a.step(heartbeatResponse(["c", "a", 2])))).toMatchObject([{ type: "snapshot-offer" }]);
+      a.step(heartbeatResponse(["b", "a", 2]));
     }
   });
 
   test("trap 33: offers a snapshot again after snapshotTimeout when the follower responds", () => {
     const a = leaderThatOffered({ timing: { ...TIMING, snapshotTimeout: 150 }, checkQuorum: false });
     a.tick(149);
-    expect(toC(a.step(heartbeatAnswer(["c", "a", 2])))).toEqual([]);
+    expect(toC(a.step(heartbeatResponse(["c", "a", 2])))).toEqual([]);
     expect(toC(a.tick(150))).toEqual([]);
-    expect(toC(a.step(heartbeatAnswer(["c", "a", 2])))).toMatchObject([{ type: "snapshot-offer" }]);
+    expect(toC(a.step(heartbeatResponse(["c", "a", 2])))).toMatchObject([{ type: "snapshot-offer" }]);
     // Without snapshotTimeout, the offer stays open until the host calls `reportSnapshot`.
     const patient = leaderThatOffered({ checkQuorum: false });
     patient.tick(100_000);
-    expect(toC(patient.step(heartbeatAnswer(["c", "a", 2])))).toEqual([]);
+    expect(toC(patient.step(heartbeatResponse(["c", "a", 2])))).toEqual([]);
   });
 
   test("trap 33: ignores reportSnapshot if no offer is pending", () => {
@@ -380,8 +380,8 @@ describe("a follower", () => {
     c.step(heartbeat(["b", "c", 4], { round: 7 }));
     const due = c.raft.wakeAt;
     c.tick(10);
-    const [answer] = only(c.step(offer(["a", "c", 3], at(2, 5), { round: 9 })), "append-response");
-    expect(answer).toMatchObject({ to: "a", term: 4, outcome: { type: "matched", through: 5 } });
+    const [response] = only(c.step(offer(["a", "c", 3], at(2, 5), { round: 9 })), "append-response");
+    expect(response).toMatchObject({ to: "a", term: 4, outcome: { type: "matched", through: 5 } });
     expect(c.status).toMatchObject({ term: 4, leader: "b", commit: 5 });
     expect(c.raft.wakeAt).toBe(due);
   });
@@ -416,7 +416,7 @@ describe("a follower", () => {
     c.wake();
     expect(c.status).toMatchObject({ role: "candidate", term: 4 });
     c.step(offer(["a", "c", 3], at(2, 5)));
-    c.step(voteAnswer(["b", "c", 4], true));
+    c.step(voteResponse(["b", "c", 4], true));
     expect(c.status).toMatchObject({ role: "follower", term: 4, lastLog: at(2, 5) });
   });
 });

@@ -5,7 +5,7 @@
 import { describe, expect, test } from "vitest";
 import { Random } from "./simulation/random.ts";
 import { Group } from "./harness/group.ts";
-import { append, at, heartbeat, matched, only, timeoutNow, voteAnswer } from "./harness/messages.ts";
+import { append, at, heartbeat, matched, only, timeoutNow, voteResponse } from "./harness/messages.ts";
 import { log, Replica, TIMING, voters } from "./harness/replica.ts";
 
 const { heartbeatInterval, leaderStickiness } = TIMING;
@@ -205,7 +205,7 @@ describe("a leadership transfer", () => {
     expect(only(questions, "pre-vote-request")).toHaveLength(2);
     const sent = c.step({ type: "pre-vote-response", from: "b", to: "c", term: 3, granted: true });
     expect(only(sent, "vote-request")).toMatchObject([{ term: 3, transfer: false }, { transfer: false }]);
-    c.step(voteAnswer(["b", "c", 3], true));
+    c.step(voteResponse(["b", "c", 3], true));
     expect(c.status.role).toBe("leader");
   });
 });

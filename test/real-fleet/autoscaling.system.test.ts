@@ -38,7 +38,7 @@ test("an autoscaled fleet grows from zero, survives preemptions, proves all task
 
   async function preempt(machine: Machine): Promise<void> {
     await until("the cluster knows that the machine proves", async () => {
-      const attempts = await Promise.all(task_ids.map((task_id) => fleet.client.tasks.attempts(task_id)));
+      const attempts = await Promise.all(taskIds.map((taskId) => fleet.client.tasks.attempts(taskId)));
       const own = attempts
         .flatMap(({ items }) => items)
         .filter(({ worker_id }) => worker_id.startsWith(`${machine.env.WORKER_ID}.`));
@@ -54,30 +54,30 @@ test("an autoscaled fleet grows from zero, survives preemptions, proves all task
     const slots = await wanted();
     while (running() < Math.min(slots, POOLS_MAX)) {
       // The first machines are preempted mid-proof. On the others, a proof takes longer than IDLE_EXIT_MS.
-      const is_spot = machines.length < PREEMPTED;
+      const isSpot = machines.length < PREEMPTED;
       const env = {
         WORKER_ID: `machine-${machines.length}`,
         IDLE_EXIT_MS: "2000",
-        DRAIN_MS: is_spot ? "600000" : "0",
+        DRAIN_MS: isSpot ? "600000" : "0",
       };
-      const machine = await fleet.machine(is_spot ? PROVE_SLOWLY : `sleep 2.5; ${PROVE}`, { env });
+      const machine = await fleet.machine(isSpot ? PROVE_SLOWLY : `sleep 2.5; ${PROVE}`, { env });
       machines.push(machine.start());
-      if (is_spot) preemptions.push(preempt(machine));
+      if (isSpot) preemptions.push(preempt(machine));
     }
     largest = Math.max(largest, running());
     return slots;
   }
 
   expect(await scale()).toBe(0);
-  const task_ids = await Promise.all(Array.from({ length: 6 }, () => fleet.submit({ max_attempts: 1 })));
+  const taskIds = await Promise.all(Array.from({ length: 6 }, () => fleet.submit({ max_attempts: 1 })));
   while ((await scale()) > 0 || running() > 0) await sleep(POLL_MS, undefined, { signal: context.signal });
   await Promise.all(preemptions);
 
   expect(largest).toBe(POOLS_MAX);
   const attempts = [];
-  for (const task_id of task_ids) {
-    expect(await fleet.client.tasks.get(task_id)).toMatchObject({ status: "completed", attempts_spent: 0 });
-    attempts.push(...(await fleet.outcomes(task_id)));
+  for (const taskId of taskIds) {
+    expect(await fleet.client.tasks.get(taskId)).toMatchObject({ status: "completed", attempts_spent: 0 });
+    attempts.push(...(await fleet.outcomes(taskId)));
   }
   // A lease expires as "missing" instead if the worker's socket stayed open after its last heartbeat.
   const lost = attempts.filter((outcome) => outcome === "worker-lost" || outcome === "missing");

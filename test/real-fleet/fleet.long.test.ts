@@ -55,7 +55,7 @@ test(`three pools prove 200 tasks despite disconnects, restarts, kills, bucket e
       victim.finish();
       await until("a proof is in the spool", () => victim.spooled.length > 0);
       await victim.stop("SIGKILL");
-      for (const task_id of victim.spooled) spooled.push([victim, task_id]);
+      for (const taskId of victim.spooled) spooled.push([victim, taskId]);
       victim.link.mend();
       victim.start();
     },
@@ -92,17 +92,17 @@ test(`three pools prove 200 tasks despite disconnects, restarts, kills, bucket e
     for (const machine of machines) await machine.proves();
     await incident(random.pick(machines), tasks);
     finishAll();
-    for (const task_id of tasks)
-      expect(await fleet.ended(task_id), incident.name).toMatchObject({ status: "completed" });
+    for (const taskId of tasks)
+      expect(await fleet.ended(taskId), incident.name).toMatchObject({ status: "completed" });
   }
 
   expect(new Set(all).size).toBe(200);
-  for (const task_id of all)
-    expect((await fleet.outcomes(task_id)).filter((one) => one === "completed")).toHaveLength(1);
+  for (const taskId of all)
+    expect((await fleet.outcomes(taskId)).filter((one) => one === "completed")).toHaveLength(1);
   expect(spooled.length).toBeGreaterThanOrEqual(2);
-  for (const [machine, task_id] of spooled) {
+  for (const [machine, taskId] of spooled) {
     await until("the spooled proof has its answer", () =>
-      RegExp(`(completed|not accepted) task_id=${task_id} .*spooled=yes`).test(machine.log),
+      RegExp(`(completed|not accepted) task_id=${taskId} .*spooled=yes`).test(machine.log),
     );
   }
   for (const machine of machines) {

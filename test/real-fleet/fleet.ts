@@ -11,7 +11,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import type { TestContext } from "vitest";
-import type { TaskAnswer } from "../../src/api/tasks.ts";
+import type { TaskResponse } from "../../src/api/tasks.ts";
 import { type Client, type ClientOptions, createClient } from "../../src/client/index.ts";
 import { eventually } from "../cluster/harness.ts";
 import { sp1Fixture } from "../proofs/registered/fixtures.ts";
@@ -137,8 +137,8 @@ export interface Fleet {
   /** Puts an input into the bucket. */
   file(content?: string): { readonly url: string; readonly sha256: string; readonly bytes: number };
   submit(body?: object, circuit?: string): Promise<string>;
-  ended(task_id: string): Promise<TaskAnswer>;
-  outcomes(task_id: string): Promise<readonly (string | undefined)[]>;
+  ended(taskId: string): Promise<TaskResponse>;
+  outcomes(taskId: string): Promise<readonly (string | undefined)[]>;
 }
 
 export async function startFleet(
@@ -193,7 +193,7 @@ export async function startFleet(
     },
     submit: async (body, name = circuit) =>
       (await client.tasks.submit(name, { input: { block: randomUUID() }, ...body })).task_id,
-    ended: (task_id) => client.tasks.wait(task_id, { timeout_ms: WAIT_MS }),
-    outcomes: async (task_id) => (await client.tasks.attempts(task_id)).items.map(({ outcome }) => outcome),
+    ended: (taskId) => client.tasks.wait(taskId, { timeout_ms: WAIT_MS }),
+    outcomes: async (taskId) => (await client.tasks.attempts(taskId)).items.map(({ outcome }) => outcome),
   };
 }

@@ -49,36 +49,36 @@ describe.concurrent("incidents don't lose work", () => {
 
   test("a pool that was offline resumes its attempt", async (context) => {
     const fleet = await startFleet(at, context);
-    const task_id = await fleet.submit();
+    const taskId = await fleet.submit();
     const machine = (await fleet.machine(PROVE_SLOWLY)).start();
     const becomes = (status: string) =>
-      until(status, async () => (await fleet.client.tasks.get(task_id)).status === status);
+      until(status, async () => (await fleet.client.tasks.get(taskId)).status === status);
     await machine.proves();
     machine.link.cut();
     await becomes("pending");
     machine.link.mend();
     await becomes("in_progress");
     machine.finish();
-    expect(await fleet.ended(task_id)).toMatchObject({ ...UNHARMED, losses: 0 });
-    expect(await fleet.outcomes(task_id)).toEqual(["completed"]);
+    expect(await fleet.ended(taskId)).toMatchObject({ ...UNHARMED, losses: 0 });
+    expect(await fleet.outcomes(taskId)).toEqual(["completed"]);
     expect(machine.starts).toHaveLength(1);
   });
 
   test("a proof survives kill -9, a new worker id and a new address", async (context) => {
     const fleet = await startFleet(at, context);
-    const task_id = await fleet.submit();
+    const taskId = await fleet.submit();
     const machine = (await fleet.machine(PROVE_SLOWLY)).start();
     await killAfterProof(machine);
     machine.env.TROIKA_URL = cluster.url;
     machine.start();
-    expect(await fleet.ended(task_id)).toMatchObject(UNHARMED);
+    expect(await fleet.ended(taskId)).toMatchObject(UNHARMED);
     expect(machine.starts).toHaveLength(1);
     await until("the spool is empty", () => machine.spooled.length === 0);
   });
 
   test("a proof made through the troika/pool library survives kill -9", async (context) => {
     const fleet = await startFleet(at, context);
-    const task_id = await fleet.submit();
+    const taskId = await fleet.submit();
     const program = `
       const { runPool } = await import(${JSON.stringify(pathToFileURL(join(CHECKOUT, "worker-sim/pool/library.ts")))});
       const prove = async () => ({ proof: JSON.parse((await util.promisify(child_process.exec)(process.env.SCRIPT)).stdout), public_inputs: [] });
@@ -86,8 +86,8 @@ describe.concurrent("incidents don't lose work", () => {
     const machine = (await fleet.machine("", { env: { SCRIPT: PROVE_SLOWLY } })).start(["-e", program]);
     await killAfterProof(machine);
     machine.start(["-e", program]);
-    await fleet.ended(task_id);
-    expect(await fleet.outcomes(task_id)).toEqual(["completed"]);
+    await fleet.ended(taskId);
+    expect(await fleet.outcomes(taskId)).toEqual(["completed"]);
   });
 
   test("rotating the token during a proof doesn't lose the proof", async (context) => {
@@ -112,7 +112,7 @@ describe.concurrent("incidents don't lose work", () => {
     const fleet = await startFleet({ url: front.url, token: operator }, context);
     const TROIKA_TOKEN_FILE = join(directory, "token");
     writeFileSync(TROIKA_TOKEN_FILE, `${TROIKA_TOKEN}\n`);
-    const task_id = await fleet.submit();
+    const taskId = await fleet.submit();
     const machine = (await fleet.machine(PROVE_SLOWLY, { env: { TROIKA_TOKEN, TROIKA_TOKEN_FILE } })).start();
     async function rotateAndFinish(...args: readonly string[]): Promise<string> {
       await machine.proves();
@@ -125,7 +125,7 @@ describe.concurrent("incidents don't lose work", () => {
     }
     // The old token remains valid during the overlap.
     await rotateAndFinish();
-    expect(await fleet.ended(task_id)).toMatchObject(UNHARMED);
+    expect(await fleet.ended(taskId)).toMatchObject(UNHARMED);
     expect(machine.starts).toHaveLength(1);
 
     machine.reset();
@@ -169,43 +169,43 @@ describe.concurrent("machine faults don't count against tasks", () => {
       .start()
       .logs("returned 403", 10);
     good.finish();
-    for (const task_id of tasks) expect(await fleet.ended(task_id)).toMatchObject(UNHARMED);
+    for (const taskId of tasks) expect(await fleet.ended(taskId)).toMatchObject(UNHARMED);
   });
 
   test("a download retries bucket errors within the same lease", async (context) => {
     const fleet = await startFleet(at, context);
     fleet.bucket.answer = (_, response) =>
       fleet.bucket.requests.length <= 4 && Boolean(response.writeHead(503).end());
-    const task_id = await fleet.submit({ input: fleet.file(), max_attempts: 1 });
+    const taskId = await fleet.submit({ input: fleet.file(), max_attempts: 1 });
     (await fleet.machine(PROVE)).start();
-    await fleet.ended(task_id);
-    expect(await fleet.outcomes(task_id)).toEqual(["completed"]);
+    await fleet.ended(taskId);
+    expect(await fleet.outcomes(taskId)).toEqual(["completed"]);
   });
 
   test("sending SIGTERM to both the pool and its prover releases the task", async (context) => {
     const fleet = await startFleet(at, context);
-    const task_id = await fleet.submit({ max_attempts: 1 });
+    const taskId = await fleet.submit({ max_attempts: 1 });
     const machine = (await fleet.machine(PROVE_SLOWLY, { env: { DRAIN_MS: "600000" } })).start();
     await machine.proves();
     for (const pid of machine.starts) process.kill(pid, "SIGTERM");
     await machine.stop("SIGTERM");
-    expect(await fleet.outcomes(task_id)).toEqual(["released"]);
+    expect(await fleet.outcomes(taskId)).toEqual(["released"]);
   });
 
   test("resubmitting an unfinished task updates its input URL", async (context) => {
     const fleet = await startFleet(at, context);
     const input = fleet.file();
-    const task_id = await fleet.submit({ input: { ...input, url: `${input.url}?expired` } });
-    expect(await fleet.submit({ input })).toBe(task_id);
+    const taskId = await fleet.submit({ input: { ...input, url: `${input.url}?expired` } });
+    expect(await fleet.submit({ input })).toBe(taskId);
     (await fleet.machine(PROVE)).start();
-    expect(await fleet.ended(task_id)).toMatchObject(UNHARMED);
+    expect(await fleet.ended(taskId)).toMatchObject(UNHARMED);
   });
 
   test("a task that crashes the only prover fails, and its error includes the last line of a long stderr", async (context) => {
     const fleet = await startFleet(at, context);
-    const task_id = await fleet.submit({ max_attempts: 1 });
+    const taskId = await fleet.submit({ max_attempts: 1 });
     (await fleet.machine("seq 5000 >&2; echo the cause >&2; kill -KILL $$")).start();
-    expect(await fleet.ended(task_id)).toMatchObject({
+    expect(await fleet.ended(taskId)).toMatchObject({
       status: "failed",
       error: expect.stringMatching(/^no-capable-worker: .* killed-SIGKILL: .*the cause$/s),
     });
@@ -227,10 +227,10 @@ describe.concurrent("machine faults don't count against tasks", () => {
         env: { CIRCUITS: "large", CONCURRENCY: "2", PROOF_CORES: "1", PREFETCH: "0", MEMORY_GB },
       })
     ).start();
-    for (const task_id of tasks) expect(await fleet.ended(task_id)).toMatchObject(UNHARMED);
+    for (const taskId of tasks) expect(await fleet.ended(taskId)).toMatchObject(UNHARMED);
     // With enough memory for both tasks, the pool would have leased them in a single pull.
     const attempts = await Promise.all(
-      tasks.map(async (task_id) => (await fleet.client.tasks.attempts(task_id)).items[0]),
+      tasks.map(async (taskId) => (await fleet.client.tasks.attempts(taskId)).items[0]),
     );
     const [first, second] = attempts
       .map((one) => ({ at: Date.parse(one?.granted_at ?? ""), ms: one?.proved_ms ?? 0 }))
@@ -243,7 +243,7 @@ describe.concurrent("operating a pool", () => {
   test("no file or log contains a private input after its attempt, even after kill -9", async (context) => {
     const fleet = await startFleet(at, context);
     const secret = "marked-secret-4711";
-    const task_id = await fleet.submit({ input: fleet.file(secret) });
+    const taskId = await fleet.submit({ input: fleet.file(secret) });
     const machine = (
       await fleet.machine(`if [ -e input.json ]; then cat input.json >&2; exit 65; fi; ${PROVE_SLOWLY}`)
     ).start();
@@ -255,7 +255,7 @@ describe.concurrent("operating a pool", () => {
     expect(modes).toEqual([0o600, 0o700]);
     await machine.stop("SIGKILL");
     machine.start().finish();
-    expect(await fleet.ended(task_id)).toMatchObject(UNHARMED);
+    expect(await fleet.ended(taskId)).toMatchObject(UNHARMED);
     expect((await fleet.ended(await fleet.submit({ input: { secret } }))).error).toBe(
       'invalid-input: {"secret":"[input]"}',
     );
@@ -288,7 +288,7 @@ describe.concurrent("operating a pool", () => {
 
   test("draining a pool by its ID also drains its command workers", async (context) => {
     const fleet = await startFleet(at, context);
-    const task_id = await fleet.submit();
+    const taskId = await fleet.submit();
     const machine = (await fleet.machine(PROVE_SLOWLY, { env: { WORKER_ID: "gpu.1" } })).start();
     await machine.proves();
     const next = await fleet.submit();
@@ -298,7 +298,7 @@ describe.concurrent("operating a pool", () => {
     );
     await fleet.client.workers.drain("gpu.1");
     machine.finish();
-    expect(await fleet.ended(task_id)).toMatchObject(UNHARMED);
+    expect(await fleet.ended(taskId)).toMatchObject(UNHARMED);
     await machine.logs(`told to stop task_id=${next}`);
     expect(await fleet.outcomes(next)).toEqual(["released"]);
     expect(machine.starts).toHaveLength(1);
@@ -331,6 +331,6 @@ describe.concurrent("operating a pool", () => {
       return starts.length === 1 && waits.filter((wait) => wait === "slot").length === tasks.length - 1;
     });
     for (const pool of pools) pool.finish();
-    for (const task_id of tasks) expect(await fleet.ended(task_id)).toMatchObject(UNHARMED);
+    for (const taskId of tasks) expect(await fleet.ended(taskId)).toMatchObject(UNHARMED);
   });
 });

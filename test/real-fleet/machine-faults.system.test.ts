@@ -48,7 +48,7 @@ describe.concurrent("machine faults", () => {
     (await fleet.machine(TOO_SMALL)).start();
     await haveFailed(fleet, tasks);
     (await fleet.machine(PROVE)).start();
-    for (const task_id of tasks) expect(await fleet.ended(task_id)).toMatchObject(UNHARMED);
+    for (const taskId of tasks) expect(await fleet.ended(taskId)).toMatchObject(UNHARMED);
   });
 
   test("a task that runs out of memory on small machines waits for the large one", async (context) => {
@@ -56,15 +56,15 @@ describe.concurrent("machine faults", () => {
     await fleet.submit();
     const large = (await fleet.machine(PROVE_SLOWLY)).start();
     await large.proves();
-    const task_id = await fleet.submit({ max_attempts: 2 });
+    const taskId = await fleet.submit({ max_attempts: 2 });
     for (const script of ["kill -KILL $$", "echo CUDA error: out of memory >&2; exit 101"]) {
       await (await fleet.machine(script)).start().logs(" failed task_id");
     }
     large.finish();
-    expect(await fleet.ended(task_id)).toMatchObject(UNHARMED);
+    expect(await fleet.ended(taskId)).toMatchObject(UNHARMED);
     // Ignore releases: the large machine prefetches the task, but yields it to an idle one that hasn't tried
     // it.
-    const tried = (await fleet.outcomes(task_id)).filter((outcome) => outcome !== "released");
+    const tried = (await fleet.outcomes(taskId)).filter((outcome) => outcome !== "released");
     expect(tried).toEqual(["failed", "failed", "completed"]);
   });
 
@@ -84,7 +84,7 @@ describe.concurrent("machine faults", () => {
     expect((await watching).output).toMatch(
       /a problem with that machine, so it doesn't count.*No space left/,
     );
-    for (const task_id of tasks) expect(await fleet.ended(task_id)).toMatchObject(UNHARMED);
+    for (const taskId of tasks) expect(await fleet.ended(taskId)).toMatchObject(UNHARMED);
   });
 
   test("a worker that recovers from a full disk retries its failed tasks while the other worker is busy", async (context) => {
@@ -97,27 +97,27 @@ describe.concurrent("machine faults", () => {
     machine.start();
     await haveFailed(fleet, tasks);
     rmSync(join(machine.home, "full"));
-    for (const task_id of [await fleet.submit(), ...tasks])
-      expect(await fleet.ended(task_id)).toMatchObject(UNHARMED);
+    for (const taskId of [await fleet.submit(), ...tasks])
+      expect(await fleet.ended(taskId)).toMatchObject(UNHARMED);
   });
 
   test("a late result from an offline pool completes a task that has failed elsewhere", async (context) => {
     const fleet = await startFleet(at, context);
-    const task_id = await fleet.submit({ max_attempts: 1 });
+    const taskId = await fleet.submit({ max_attempts: 1 });
     const away = (await fleet.machine(PROVE_SLOWLY)).start();
     await away.proves();
     away.link.cut();
     away.finish();
     (await fleet.machine("exit 1")).start();
-    expect(await fleet.ended(task_id)).toMatchObject({ status: "failed" });
+    expect(await fleet.ended(taskId)).toMatchObject({ status: "failed" });
     away.link.mend();
     await until("the spool is empty", () => away.spooled.length === 0);
-    expect(await fleet.client.tasks.get(task_id)).toMatchObject({ status: "completed" });
+    expect(await fleet.client.tasks.get(taskId)).toMatchObject({ status: "completed" });
   });
 
   test("a hung proof shows up in a gauge, and times out when a limit is added to its circuit", async (context) => {
     const fleet = await startFleet(at, context);
-    const task_id = await fleet.submit({ max_attempts: 1 });
+    const taskId = await fleet.submit({ max_attempts: 1 });
     await (await fleet.machine(PROVE_SLOWLY)).start().proves();
     const gauge = new RegExp(`^troika_circuit_oldest_running_seconds{circuit="${fleet.circuit}"} [1-9]`, "m");
     await until("the attempt is a second old", async () =>
@@ -130,7 +130,7 @@ describe.concurrent("machine faults", () => {
       versions: ["6.1"],
       max_runtime_ms: 500,
     });
-    expect((await fleet.ended(task_id)).error).toMatch(/^timed-out/);
+    expect((await fleet.ended(taskId)).error).toMatch(/^timed-out/);
   });
 });
 
@@ -154,7 +154,7 @@ test("a backlog survives while the only prover exits with 1, and the error is sh
   );
   rmSync(join(machine.home, "broken"));
   expect((await watching).output).toMatch(/Check the prover.*driver mismatch/);
-  for (const task_id of tasks) expect(await fleet.ended(task_id)).toMatchObject({ status: "completed" });
+  for (const taskId of tasks) expect(await fleet.ended(taskId)).toMatchObject({ status: "completed" });
 });
 
 test("submit --each reports that its tasks are waiting for a broken prover to be fixed", async (context) => {

@@ -13,10 +13,16 @@ import { deliverSpool } from "../../worker-sim/pool/delivery/delivery.ts";
 import { runPool } from "../../worker-sim/pool/library.ts";
 import { openSpool } from "../../worker-sim/pool/delivery/spool.ts";
 import { troika } from "../cli/in-process.ts";
-import { type Cluster, eventually, ownCluster, ready, startCluster } from "../cluster/harness.ts";
+import { type Cluster, eventually, startClusterForTest, ready, startCluster } from "../cluster/harness.ts";
 import { preimageBytes, registerPreimage, verifying_key } from "../worker-sim/registered.ts";
 import { startLink } from "./link.ts";
-import { openWorkshop, type RunningPool, resident, script, type Workshop } from "./workshop.ts";
+import {
+  openPoolHarness,
+  type RunningPool,
+  longRunningScript,
+  script,
+  type PoolHarness,
+} from "./workshop.ts";
 
 const variables = { LEASE_MS: "3000" };
 const UNHARMED = { status: "completed", attempts_spent: 0 };
@@ -39,15 +45,18 @@ const until = <Value>(what: string, condition: () => Value | Promise<Value>) =>
   eventually(what, async () => condition());
 const logs = ({ log }: RunningPool, text: string) =>
   until(`the pool logs "${text}"`, () => log.some((line) => line.includes(text)));
-const begins = (pool: RunningPool, task_id: string) =>
-  until(`the proof of ${task_id} has begun`, () => pool.lines("starts").includes(task_id));
+const begins = (pool: RunningPool, taskId: string) =>
+  until(`the proof of ${taskId} has begun`, () => pool.lines("starts").includes(taskId));
 
-async function open(context: TestContext, url = cluster.url): Promise<Workshop & { readonly name: string }> {
-  const shop = await openWorkshop(url);
+async function open(
+  context: TestContext,
+  url = cluster.url,
+): Promise<PoolHarness & { readonly name: string }> {
+  const shop = await openPoolHarness(url);
   context.onTestFinished(shop.close);
   const pools: RunningPool[] = [];
   context.onTestFailed(() => console.log(pools.flatMap(({ log }) => log.slice(-40)).join("\n")));
-  const pool: Workshop["pool"] = async (...settings) => {
+  const pool: PoolHarness["pool"] = async (...settings) => {
     const started = await shop.pool(...settings);
     pools.push(started);
     return started;
@@ -62,14 +71,14 @@ function directoryFor(context: TestContext): string {
 }
 
 /** Returns the output of `troika workers` for one pool. */
-async function shown({ client }: Workshop, pool: RunningPool): Promise<string> {
+async function shown({ client }: PoolHarness, pool: RunningPool): Promise<string> {
   const { items } = await client.workers.list();
   return workerTable(items.filter(({ worker_id }) => worker_id.startsWith(pool.worker_id)));
 }
 
-const shows = ({ client }: Workshop, task_id: string, text: string) =>
+const shows = ({ client }: PoolHarness, taskId: string, text: string) =>
   until(`the task shows "${text}"`, async () =>
-    JSON.stringify(await client.tasks.get(task_id)).includes(text),
+    JSON.stringify(await client.tasks.get(taskId)).includes(text),
   );
 
 describe.concurrent("a machine with a known problem doesn't take tasks", () => {
@@ -77,11 +86,11 @@ describe.concurrent("a machine with a known problem doesn't take tasks", () => {
     "a failure with %j on stderr doesn't use up an attempt",
     async (stderr, context) => {
       const shop = await open(context);
-      const task_id = await shop.submit(shop.name, { max_attempts: 1 });
+      const taskId = await shop.submit(shop.name, { max_attempts: 1 });
       await shop.pool({
         [shop.name]: script(`if mkdir ~/once; then echo ${stderr} >&2; exit 101; fi; ${PROVE}`),
       });
-      expect(await shop.ended(task_id)).toMatchObject(UNHARMED);
+      expect(await shop.ended(taskId)).toMatchObject(UNHARMED);
     },
   );
 
@@ -90,24 +99,24 @@ describe.concurrent("a machine with a known problem doesn't take tasks", () => {
     const { artifacts, signals } = registerPreimage(shop.bucket, "large");
     const body = JSON.stringify({ system: "groth16", verifying_key, signals, artifacts });
     expect((await cluster.json("/api/v1/circuits/large", { method: "PUT", body })).status).toBe(201);
-    const task_id = await shop.submit("large", { input: { preimage: ["1", "2"] } });
+    const taskId = await shop.submit("large", { input: { preimage: ["1", "2"] } });
     const MEMORY_GB = ((await preimageBytes()) / 2.4e9).toFixed(9);
     const pool = await shop.pool({}, { env: { CIRCUITS: "large", MEMORY_GB } });
     await until("the reason is shown", async () => /large: .*MEMORY_GB/.test(await shown(shop, pool)));
     expect((await shop.client.workers.get(pool.worker_id)).circuits).toEqual([]);
-    expect((await shop.client.tasks.attempts(task_id)).items).toEqual([]);
+    expect((await shop.client.tasks.attempts(taskId)).items).toEqual([]);
   });
 
   test("a program that cannot be started gets no task until it is repaired", async (context) => {
     const shop = await open(context);
     const program = join(directoryFor(context), "prove");
     writeFileSync(program, '#!/bin/sh\necho result > "$1"\n');
-    const task_id = await shop.submit(shop.name);
+    const taskId = await shop.submit(shop.name);
     const pool = await shop.pool({ [shop.name]: { run: [program, "{output}"] } });
     await until("the reason is shown", async () => (await shown(shop, pool)).includes("chmod +x"));
     chmodSync(program, 0o755);
-    expect(await shop.ended(task_id)).toMatchObject(UNHARMED);
-    expect((await shop.client.tasks.attempts(task_id)).items).toHaveLength(1);
+    expect(await shop.ended(taskId)).toMatchObject(UNHARMED);
+    expect((await shop.client.tasks.attempts(taskId)).items).toHaveLength(1);
     expect(await shown(shop, pool)).not.toContain("chmod");
   });
 
@@ -121,7 +130,7 @@ describe.concurrent("a machine with a known problem doesn't take tasks", () => {
     const tasks = await Promise.all([1, 2, 3].map(() => shop.submit(shop.name, { max_attempts: 1 })));
     await until("the reason is shown", async () => (await shown(shop, pool)).includes("isn't writable"));
     rmSync(ARTIFACTS_DIR);
-    for (const task_id of tasks) expect(await shop.ended(task_id)).toMatchObject(UNHARMED);
+    for (const taskId of tasks) expect(await shop.ended(taskId)).toMatchObject(UNHARMED);
     expect(pool.log.filter((line) => line.startsWith("failed"))).toHaveLength(1);
   });
 
@@ -132,10 +141,10 @@ describe.concurrent("a machine with a known problem doesn't take tasks", () => {
     "a long-running program that keeps reporting exit $exit after two proofs is restarted",
     async ({ exit, errors }, context) => {
       const shop = await open(context);
-      const answer = `n=$((n + 1)); if [ $n -gt 2 ]; then echo '{"error":"broken","exit":${exit}}'; else echo result > "$output"; echo {}; fi`;
+      const response = `n=$((n + 1)); if [ $n -gt 2 ]; then echo '{"error":"broken","exit":${exit}}'; else echo result > "$output"; echo {}; fi`;
       const tasks = await Promise.all([1, 2, 3, 4].map(() => shop.submit(shop.name, { max_attempts: 4 })));
-      const pool = await shop.pool({ [shop.name]: resident("echo >> ~/loads", answer) });
-      for (const task_id of tasks) expect(await shop.ended(task_id)).toMatchObject({ status: "completed" });
+      const pool = await shop.pool({ [shop.name]: longRunningScript("echo >> ~/loads", response) });
+      for (const taskId of tasks) expect(await shop.ended(taskId)).toMatchObject({ status: "completed" });
       expect(pool.log.filter((line) => line.startsWith("failed"))).toHaveLength(errors);
       expect(pool.lines("loads")).toHaveLength(2);
     },
@@ -143,17 +152,17 @@ describe.concurrent("a machine with a known problem doesn't take tasks", () => {
 
   test("an input that is larger than ARTIFACTS_GB is proved", async (context) => {
     const shop = await open(context);
-    const task_id = await shop.submit(shop.name, { files: { trace: shop.file("x".repeat(21_000)) } });
+    const taskId = await shop.submit(shop.name, { files: { trace: shop.file("x".repeat(21_000)) } });
     await shop.pool({ [shop.name]: script(PROVE) }, { configuration: { artifacts_gb: 20_000 / 1e9 } });
-    expect(await shop.ended(task_id)).toMatchObject(UNHARMED);
+    expect(await shop.ended(taskId)).toMatchObject(UNHARMED);
   });
 });
 
 describe.concurrent("a result is retained until it is delivered or no longer needed", () => {
   test("a pool retains its results and keeps proving during a restore", async (context) => {
     const [lost, founded] = await Promise.all([
-      ownCluster(context, { variables }),
-      ownCluster(context, { variables }),
+      startClusterForTest(context, { variables }),
+      startClusterForTest(context, { variables }),
     ]);
     const link = await startLink(lost.url);
     context.onTestFinished(link.close);
@@ -163,7 +172,7 @@ describe.concurrent("a result is retained until it is delivered or no longer nee
     // The backup has this task, but not its lease.
     const later = await shop.submit(shop.name, { delay_ms: 3_600_000 });
     const pool = await shop.pool({ [shop.name]: script(PROVE_SLOWLY, { slots: 3 }) }, { url: link.url });
-    for (const task_id of [finished, running]) await begins(pool, task_id);
+    for (const taskId of [finished, running]) await begins(pool, taskId);
     await troika("export", backup, "--url", lost.url);
     await shop.client.tasks.retry(later);
     await begins(pool, later);
@@ -176,7 +185,7 @@ describe.concurrent("a result is retained until it is delivered or no longer nee
       "the pool is at the empty cluster",
       async () => (await restored.workers.list()).items.length > 0,
     );
-    for (const task_id of [finished, later]) pool.touch(task_id);
+    for (const taskId of [finished, later]) pool.touch(taskId);
     await until(
       "both results are refused",
       () => pool.log.filter((line) => line.startsWith("proof ")).length === 2,
@@ -184,25 +193,25 @@ describe.concurrent("a result is retained until it is delivered or no longer nee
     await troika("import", backup, "--url", founded.url);
     await restored.tasks.retry(later);
     pool.touch(running);
-    for (const task_id of [finished, running, later])
-      expect(await restored.tasks.wait(task_id, { timeout_ms: 30_000 })).toMatchObject(UNHARMED);
+    for (const taskId of [finished, running, later])
+      expect(await restored.tasks.wait(taskId, { timeout_ms: 30_000 })).toMatchObject(UNHARMED);
     expect(pool.lines("starts")).toHaveLength(3);
     await until("the spool is empty", () => readdirSync(join(pool.home, "cache/spool")).length === 0);
   });
 
   test("canceling and deleting a task stops its proof", async (context) => {
     const shop = await open(context);
-    const task_id = await shop.submit(shop.name);
+    const taskId = await shop.submit(shop.name);
     const pool = await shop.pool({ [shop.name]: script(PROVE_SLOWLY) });
-    await begins(pool, task_id);
+    await begins(pool, taskId);
     // The pool learns the cluster's identity only from a heartbeat. Until then, it would treat an unknown
     // lease as a sign that the cluster is being restored.
     await until(
       "a heartbeat has listed the lease",
-      async () => (await shop.client.tasks.get(task_id)).status === "in_progress",
+      async () => (await shop.client.tasks.get(taskId)).status === "in_progress",
     );
-    await shop.client.tasks.cancel(task_id);
-    await shop.client.tasks.delete(task_id);
+    await shop.client.tasks.cancel(taskId);
+    await shop.client.tasks.delete(taskId);
     await logs(pool, "told to stop");
   });
 
@@ -218,14 +227,14 @@ describe.concurrent("a result is retained until it is delivered or no longer nee
       },
     );
     const [cancelled = "", ...others] = await Promise.all([1, 2, 3, 4].map(() => shop.submit(shop.name)));
-    for (const task_id of [cancelled, ...others]) await shows(shop, task_id, refusal.detail);
+    for (const taskId of [cancelled, ...others]) await shows(shop, taskId, refusal.detail);
     const spooled = () =>
       readdirSync(join(pool.home, "cache/spool")).filter((name) => name.endsWith(".output"));
     expect(spooled()).toHaveLength(4);
     await shop.client.tasks.cancel(cancelled);
     await until("one result is deleted", () => spooled().length === 3);
     refuses = false;
-    for (const task_id of others) expect(await shop.ended(task_id)).toMatchObject(UNHARMED);
+    for (const taskId of others) expect(await shop.ended(taskId)).toMatchObject(UNHARMED);
   });
 
   test("canceling a task also stops the delivery of a rejected result spooled by an earlier pool", async (context) => {
@@ -269,7 +278,7 @@ describe.concurrent("a result is retained until it is delivered or no longer nee
   test("a pool takes new tasks while the store rejects an earlier pool's result, and doesn't redo that proof", async (context) => {
     const shop = await open(context);
     const { client, name } = shop;
-    const task_id = await shop.submit(name);
+    const taskId = await shop.submit(name);
     const worker = { worker_id: `gone-${name}`, boot_id: "1" };
     await client.workers.register({
       ...worker,
@@ -281,25 +290,33 @@ describe.concurrent("a result is retained until it is delivered or no longer nee
     await client.workers.remove(worker.worker_id);
     const directory = directoryFor(context);
     const [output, SPOOL_DIR] = [join(directory, "result"), join(directory, "spool")];
-    writeFileSync(output, task_id);
-    const result = { ...worker, task_id, lease_id, proof: {}, public_inputs: [], duration_ms: 1, output };
+    writeFileSync(output, taskId);
+    const result = {
+      ...worker,
+      task_id: taskId,
+      lease_id,
+      proof: {},
+      public_inputs: [],
+      duration_ms: 1,
+      output,
+    };
     await openSpool(SPOOL_DIR, [cluster.url], () => {}).put(result);
     let refuses = true;
     const refusal = { code: "not-available", detail: "the store is over its quota", retryable: true };
     const refusing: typeof fetch = async (url, init) =>
       refuses && init?.method === "PUT" ? Response.json(refusal, { status: 503 }) : fetch(url, init);
     const pool = await shop.pool({ [name]: script(PROVE) }, { env: { SPOOL_DIR }, fetch: refusing });
-    await shows(shop, task_id, "The result of an earlier attempt");
+    await shows(shop, taskId, "The result of an earlier attempt");
     const others = [await shop.submit(name), await shop.submit(name)];
     const proved = () => pool.log.filter((line) => line.startsWith("proved "));
     await until("the other tasks are proved", () => proved().length === 2);
     refuses = false;
     for (const other of others) expect(await shop.ended(other)).toMatchObject(UNHARMED);
-    expect(await shop.ended(task_id)).toMatchObject({
+    expect(await shop.ended(taskId)).toMatchObject({
       status: "completed",
-      proof: { bytes: task_id.length },
+      proof: { bytes: taskId.length },
     });
-    expect(proved().join()).not.toContain(task_id);
+    expect(proved().join()).not.toContain(taskId);
     await until("the spool is empty", () => readdirSync(SPOOL_DIR).length === 0);
   });
 
@@ -324,17 +341,17 @@ describe.concurrent("transfers don't occupy a slot", () => {
     const first = await shop.submit(shop.name);
     const pool = await shop.pool({ [shop.name]: script(PROVE_SLOWLY) });
     await begins(pool, first);
-    const max_runtime_ms = 4_000;
+    const maxRuntimeMs = 4_000;
     const next = await shop.submit(shop.name, {
       files: { trace: shop.file() },
-      max_runtime_ms,
+      max_runtime_ms: maxRuntimeMs,
       max_attempts: 1,
     });
     await until("the input is fetched", () => shop.bucket.requests.length === 1);
-    const over_at = Date.now() + max_runtime_ms + 1_500;
-    await until("the time limit has passed", () => Date.now() > over_at);
+    const overAt = Date.now() + maxRuntimeMs + 1_500;
+    await until("the time limit has passed", () => Date.now() > overAt);
     expect(pool.lines("starts")).toEqual([first]);
-    for (const task_id of [next, first]) pool.touch(task_id);
+    for (const taskId of [next, first]) pool.touch(taskId);
     expect(await shop.ended(next)).toMatchObject(UNHARMED);
     expect(shop.bucket.requests).toHaveLength(1);
   });
@@ -363,8 +380,8 @@ describe.concurrent("transfers don't occupy a slot", () => {
       over.abort();
       return running;
     });
-    for (const task_id of tasks)
-      expect(await shop.ended(task_id)).toMatchObject({ ...UNHARMED, proof: { bytes: 1 } });
+    for (const taskId of tasks)
+      expect(await shop.ended(taskId)).toMatchObject({ ...UNHARMED, proof: { bytes: 1 } });
   });
 
   test("a prefetched task does not start after its circuit is paused, and goes to a worker that is idle", async (context) => {
@@ -398,7 +415,7 @@ describe.concurrent("transfers don't occupy a slot", () => {
     const good = await shop.submit(shop.name);
     await shop.pool({ [shop.name]: script(PROVE) });
     expect(await shop.client.tasks.wait(good, { timeout_ms: 30_000 })).toMatchObject(UNHARMED);
-    for (const task_id of dead) await shows(shop, task_id, "the connection failed");
+    for (const taskId of dead) await shows(shop, taskId, "the connection failed");
   });
 
   test("two circuits on one GPU never overlap, and each key is loaded once", async (context) => {
@@ -406,11 +423,11 @@ describe.concurrent("transfers don't occupy a slot", () => {
     const names = [shop.name, await shop.circuit()];
     const gpus = [`GPU-${randomUUID()}`];
     const prove = 'echo begin >> ~/gpu; sleep 0.05; echo end >> ~/gpu; echo result > "$output"; echo {}';
-    const entry = resident("echo >> ~/loads; sleep 2", prove, { gpus });
+    const entry = longRunningScript("echo >> ~/loads; sleep 2", prove, { gpus });
     const pool = await shop.pool(Object.fromEntries(names.map((name) => [name, entry])));
     await logs(pool, `"circuits":"${names.toSorted().join()}"`);
     const tasks = await Promise.all(Array.from({ length: 12 }, (_, n) => shop.submit(names[n % 2] ?? "")));
-    for (const task_id of tasks) expect(await shop.ended(task_id)).toMatchObject(UNHARMED);
+    for (const taskId of tasks) expect(await shop.ended(taskId)).toMatchObject(UNHARMED);
     expect(pool.lines("gpu")).toEqual(tasks.flatMap(() => ["begin", "end"]));
     expect(pool.lines("loads")).toHaveLength(2);
     expect(await shown(shop, pool)).toContain(`on GPU ${gpus[0]}`);

@@ -13,10 +13,10 @@ import { type ProofRequest, runPool } from "../../worker-sim/pool/library.ts";
 import { openSpool } from "../../worker-sim/pool/delivery/spool.ts";
 import { type Cluster, ready, startCluster } from "../cluster/harness.ts";
 import { until } from "./fleet.ts";
-import { openWorkshop, resident, script } from "./workshop.ts";
+import { openPoolHarness, longRunningScript, script } from "./workshop.ts";
 
 const UNHARMED = { status: "completed", attempts_spent: 0 };
-const has_python = spawnSync("python3", ["--version"]).status === 0;
+const hasPython = spawnSync("python3", ["--version"]).status === 0;
 
 let cluster: Cluster;
 beforeAll(async () => {
@@ -26,7 +26,7 @@ beforeAll(async () => {
 afterAll(() => cluster.stop());
 
 async function open(context: TestContext, url = cluster.url) {
-  const shop = await openWorkshop(url);
+  const shop = await openPoolHarness(url);
   context.onTestFinished(shop.close);
   return { ...shop, name: await shop.circuit() };
 }
@@ -36,16 +36,16 @@ describe.runIf(process.platform === "linux").concurrent("on a real machine", () 
     const shop = await open(context);
     const [other, gpus] = [await shop.circuit(), [`GPU-${randomUUID()}`]];
     const slow = 'echo >> ~/begun; until [ -e ~/finish ]; do sleep 0.05; done; echo a > "$output"; echo {}';
-    const first = await shop.pool({ [other]: resident(":", slow, { gpus }) });
+    const first = await shop.pool({ [other]: longRunningScript(":", slow, { gpus }) });
     await shop.submit(other);
     await until("the first pool proves", () => first.lines("begun").length > 0);
     await shop.pool({ [shop.name]: script('echo b > "$0"', { gpus }) });
-    const task_id = await shop.submit(shop.name);
+    const taskId = await shop.submit(shop.name);
     await until("the task names the GPU", async () =>
-      JSON.stringify(await shop.client.tasks.get(task_id)).includes(`waiting for GPU ${gpus[0]}`),
+      JSON.stringify(await shop.client.tasks.get(taskId)).includes(`waiting for GPU ${gpus[0]}`),
     );
     first.touch("finish");
-    expect(await shop.ended(task_id)).toMatchObject(UNHARMED);
+    expect(await shop.ended(taskId)).toMatchObject(UNHARMED);
   });
 
   test("a pool warns about GPUs outside CUDA_VISIBLE_DEVICES, and can prove on just the visible ones", async (context) => {
@@ -65,7 +65,7 @@ describe.runIf(process.platform === "linux").concurrent("on a real machine", () 
     expect([pool.lines("gpus").toSorted(), warnings(pool)]).toEqual([given.toSorted(), []]);
   });
 
-  test.skipIf(!has_python)(
+  test.skipIf(!hasPython)(
     "Python's multiprocessing works, and its temporary files are deleted after the attempt",
     async (context) => {
       const shop = await open(context);
@@ -104,8 +104,8 @@ describe.runIf(process.platform === "linux").concurrent("on a real machine", () 
       run: ["sh", "-c", 'cat "$0" > "$1"; (cat "$0"; echo) >> ~/seen', "{file:trace}", "{output}"],
     };
     const pool = await shop.pool({ [shop.name]: entry }, { fetch: damaging });
-    const task_id = await shop.submit(shop.name, { files: { trace } });
-    const task = await shop.ended(task_id);
+    const taskId = await shop.submit(shop.name, { files: { trace } });
+    const task = await shop.ended(taskId);
     expect([task.status, flips]).toEqual([status, []]);
     if (status === "failed") expect(task.error).toMatch(/^input-gone/);
     else expect([task.attempts_spent, pool.lines("seen")]).toEqual([0, [content]]);
@@ -123,7 +123,7 @@ describe.runIf(process.platform === "linux").concurrent("on a real machine", () 
       return items.filter(({ circuits }) => JSON.stringify(circuits).includes(shop.name)).length === 2;
     });
     const tasks = await Promise.all(Array.from({ length: 20 }, () => submit("trace")));
-    for (const task_id of tasks) expect(await shop.ended(task_id)).toMatchObject({ status: "completed" });
+    for (const taskId of tasks) expect(await shop.ended(taskId)).toMatchObject({ status: "completed" });
     expect(wrong.log.find((line) => line.startsWith("failed"))).toMatch(/file traces, .* has only trace\b/);
 
     const bad = await shop.ended(await submit("tarce", { requires: { file: "right" } }));
@@ -136,14 +136,14 @@ describe.runIf(process.platform === "linux").concurrent("on a real machine", () 
   test("a program that exits after every second job doesn't use up attempts", async (context) => {
     const shop = await open(context);
     const prove = 'echo $$ > "$output"; echo {}; n=$((n + 1)); [ $n = 1 ] || { read -r _; exit; }';
-    await shop.pool({ [shop.name]: resident("n=0", prove) });
+    await shop.pool({ [shop.name]: longRunningScript("n=0", prove) });
     for (let task = 0; task < 3; task++)
       expect(await shop.ended(await shop.submit(shop.name))).toMatchObject(UNHARMED);
   });
 
   test("the complete file is delivered even if a prover function returns before closing it", async (context) => {
     const shop = await open(context);
-    const [over, artifacts_dir] = [new AbortController(), mkdtempSync(join(tmpdir(), "troika-library-"))];
+    const [over, artifactsDir] = [new AbortController(), mkdtempSync(join(tmpdir(), "troika-library-"))];
     const events: string[] = [];
     const log = (message: string) => void events.push(message);
     async function prove({ output = "" }: ProofRequest): Promise<void> {
@@ -156,35 +156,41 @@ describe.runIf(process.platform === "linux").concurrent("on a real machine", () 
       }, 3_000);
     }
     const circuits = { [shop.name]: prove };
-    const running = runPool({ url: cluster.url, circuits, artifacts_dir, signal: over.signal, log });
+    const running = runPool({
+      url: cluster.url,
+      circuits,
+      artifacts_dir: artifactsDir,
+      signal: over.signal,
+      log,
+    });
     context.onTestFinished(async () => {
       over.abort();
       await running;
-      rmSync(artifacts_dir, { recursive: true });
+      rmSync(artifactsDir, { recursive: true });
     });
-    const task_id = await shop.submit(shop.name);
-    await shop.ended(task_id);
-    expect((await shop.client.files.result(task_id)).file?.bytes).toBe("whole".length);
+    const taskId = await shop.submit(shop.name);
+    await shop.ended(taskId);
+    expect((await shop.client.files.result(taskId)).file?.bytes).toBe("whole".length);
     expect(events.filter((event) => ["closed", "proved"].includes(event))).toEqual(["closed", "proved"]);
   });
 
   test("a result whose task was lost in a restore keeps an idle pool running until ten minutes after the import", async (context) => {
-    const [backed_up, restored] = [
+    const [backedUp, restored] = [
       await startCluster({ variables: { REPLICAS: "1" } }),
       await startCluster({ variables: { REPLICAS: "1" } }),
     ];
-    await Promise.all([ready(backed_up), ready(restored)]);
+    await Promise.all([ready(backedUp), ready(restored)]);
     const SPOOL_DIR = mkdtempSync(join(tmpdir(), "troika-spool-"));
     context.onTestFinished(async () => {
-      await Promise.all([backed_up.stop(), restored.stop()]);
+      await Promise.all([backedUp.stop(), restored.stop()]);
       rmSync(SPOOL_DIR, { recursive: true });
     });
     const shop = await open(context, restored.url);
-    const task_id = randomUUID();
+    const taskId = randomUUID();
     const result = {
       worker_id: "w",
-      task_id,
-      lease_id: `${task_id}.1.${"0".repeat(16)}`,
+      task_id: taskId,
+      lease_id: `${taskId}.1.${"0".repeat(16)}`,
       founding_id: "the old one",
     };
     await openSpool(SPOOL_DIR, [restored.url], () => {}).put({
@@ -194,13 +200,13 @@ describe.runIf(process.platform === "linux").concurrent("on a real machine", () 
       duration_ms: 1,
     });
 
-    /** Starts a pool as if `later_ms` had passed, and returns whether it keeps running when idle. */
-    async function stays(later_ms: number): Promise<boolean> {
+    /** Starts a pool as if `laterMs` had passed, and returns whether it keeps running when idle. */
+    async function stays(laterMs: number): Promise<boolean> {
       async function later(...request: Parameters<typeof fetch>): Promise<Response> {
         const response = await fetch(...request);
         if (response.status !== 404) return response;
         const text = await response.text();
-        const aged = text.replace(/(?<="import_age_ms":)\d+/, (age) => String(Number(age) + later_ms));
+        const aged = text.replace(/(?<="import_age_ms":)\d+/, (age) => String(Number(age) + laterMs));
         return new Response(aged, { status: 404, headers: { "content-type": "application/problem+json" } });
       }
       const env = { SPOOL_DIR, IDLE_EXIT_MS: "1000" };
@@ -209,7 +215,7 @@ describe.runIf(process.platform === "linux").concurrent("on a real machine", () 
       return String(decision).includes("will keep running");
     }
     expect(await stays(3_600_000)).toBe(true);
-    await shop.client.cluster.import(createClient({ url: backed_up.url }).cluster.export());
+    await shop.client.cluster.import(createClient({ url: backedUp.url }).cluster.export());
     expect([await stays(0), await stays(600_000)]).toEqual([true, false]);
     expect(readdirSync(SPOOL_DIR)).toHaveLength(1);
   });

@@ -8,12 +8,12 @@ import { fileURLToPath } from "node:url";
 import { promisify } from "node:util";
 import { startCluster } from "../../testing/index.ts";
 import { circuitFiles } from "../circuits/index.ts";
-import { directoryEndsWithUs, endsWithUs } from "../support/children.ts";
+import { removeOnExit, killOnExit } from "../support/children.ts";
 
 export async function checkInputLists(released: URL): Promise<void> {
   const cluster = await startCluster({ variables: { REPLICAS: "1" } });
   const { circuits, tasks } = cluster.client;
-  const home = directoryEndsWithUs(mkdtempSync(join(tmpdir(), "troika-released-cli-")));
+  const home = removeOnExit(mkdtempSync(join(tmpdir(), "troika-released-cli-")));
   const options = {
     cwd: home,
     env: { PATH: process.env.PATH, HOME: home, TMPDIR: home, TROIKA_URL: cluster.url },
@@ -36,7 +36,7 @@ export async function checkInputLists(released: URL): Promise<void> {
     const [exported = ""] = globSync("backup/**/*.jsonl", { cwd: home });
     assert.ok(readFileSync(join(home, exported), "utf8").includes(JSON.stringify(inputs)));
 
-    const pool = endsWithUs(
+    const pool = killOnExit(
       spawn(process.execPath, [main(released), "pool", "--concurrency", "1"], {
         ...options,
         stdio: "ignore",

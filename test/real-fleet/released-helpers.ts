@@ -13,9 +13,9 @@ import { type Client, createClient } from "../../src/client/index.ts";
 import { inCheckout } from "../clients/programs.ts";
 import { buildProvers, EXTENSIONS, LANGUAGES } from "../clients/provers/build.ts";
 import { eventually, ready, startCluster } from "../cluster/harness.ts";
-import { directoryEndsWithUs, endsWithUs } from "../support/children.ts";
+import { removeOnExit, killOnExit } from "../support/children.ts";
 
-const newFolder = () => directoryEndsWithUs(mkdtempSync(join(tmpdir(), "troika-helpers-")));
+const newDirectory = () => removeOnExit(mkdtempSync(join(tmpdir(), "troika-helpers-")));
 
 /** Starts the pool of a checkout with a circuit for each language, and checks each circuit. */
 async function underPool(
@@ -24,7 +24,7 @@ async function underPool(
   argument: string,
   check: (client: Client, circuit: string) => Promise<void>,
 ): Promise<void> {
-  const home = newFolder();
+  const home = newDirectory();
   // The pool of the last release may not know this field.
   const strict = checkout === inCheckout("") && { strict: true };
   const entries = LANGUAGES.map((name) => [
@@ -35,7 +35,7 @@ async function underPool(
   writeFileSync(PROVERS_FILE, JSON.stringify({ circuits: Object.fromEntries(entries) }));
   const cluster = await startCluster();
   const env = { PATH: process.env.PATH, HOME: home, MASTER_URL: cluster.url, CONCURRENCY: "1", PROVERS_FILE };
-  const pool = endsWithUs(
+  const pool = killOnExit(
     spawn(process.execPath, [join(checkout, "cli/main.ts"), "pool"], {
       env,
       stdio: ["ignore", "ignore", "inherit"],
@@ -71,7 +71,7 @@ async function assertEnd(client: Client, circuit: string, input: object, end: Re
 export async function checkHelpers(release: URL, note: (text: string) => void): Promise<void> {
   const [theirs, ours] = [fileURLToPath(release), inCheckout("")];
   // The examples in the release's READMEs represent the provers that its users have written.
-  const source = join(newFolder(), "released");
+  const source = join(newDirectory(), "released");
   for (const language of LANGUAGES) {
     const readme = readFileSync(join(theirs, "clients", language, "README.md"), "utf8");
     const [, program = ""] = new RegExp(`^\`\`\`${language}\n(.*?)^\`\`\``, "ms").exec(readme) ?? [];
@@ -81,7 +81,7 @@ export async function checkHelpers(release: URL, note: (text: string) => void): 
     [theirs, ours, "its helpers under this pool"],
     [ours, theirs, "these helpers under its pool"],
   ] as const) {
-    const commands = await buildProvers(newFolder(), join(helpers, "clients"), source);
+    const commands = await buildProvers(newDirectory(), join(helpers, "clients"), source);
     await underPool(pool, commands, "{key}", async (client, circuit) => {
       await assertEnd(client, circuit, { block: 1 }, /^completed/);
       await assertEnd(client, circuit, { block: 0 }, /^failed invalid-input/);
@@ -91,7 +91,7 @@ export async function checkHelpers(release: URL, note: (text: string) => void): 
   }
 
   const commands = await buildProvers(
-    newFolder(),
+    newDirectory(),
     inCheckout("clients"),
     inCheckout("test/clients/provers/prover"),
   );
@@ -101,10 +101,10 @@ export async function checkHelpers(release: URL, note: (text: string) => void): 
       [{ do: "other-program" }, "transient"],
       [{ do: "child", script: "kill -KILL $$" }, "machine"],
     ] as const) {
-      const task_id = await submit(client, circuit, input);
-      const failed = async () => (await client.tasks.attempts(task_id)).items.find(({ error }) => error);
+      const taskId = await submit(client, circuit, input);
+      const failed = async () => (await client.tasks.attempts(taskId)).items.find(({ error }) => error);
       assert.equal((await eventually("an attempt has failed", failed, 200_000)).cause, cause);
-      await client.tasks.cancel(task_id);
+      await client.tasks.cancel(taskId);
     }
     await assertEnd(client, circuit, { do: "condition" }, /^completed/);
   });

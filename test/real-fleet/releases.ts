@@ -20,22 +20,22 @@ import { eventually, ready, startCluster } from "../cluster/harness.ts";
 import { sp1Fixture, ZKVM_WORKER } from "../proofs/registered/fixtures.ts";
 import { COMMITS } from "../release/releases.ts";
 import { checkOut } from "../support/checkout.ts";
-import { directoryEndsWithUs, endsWithUs } from "../support/children.ts";
+import { removeOnExit, killOnExit } from "../support/children.ts";
 import { startWorkerd } from "../support/workerd.ts";
 import { checkInputLists } from "./released-cli.ts";
 import { checkHelpers } from "./released-helpers.ts";
 
 const { program_vkey, proof, public_values } = sp1Fixture("6.1");
 
-const newFolder = () => directoryEndsWithUs(mkdtempSync(join(tmpdir(), "troika-releases-")));
+const newDirectory = () => removeOnExit(mkdtempSync(join(tmpdir(), "troika-releases-")));
 /**
  * Returns whether a checkout's pool can run commands. The first release has no `cli` directory, and has only
  * the built-in prover.
  */
-const hasCommands = (checkout: URL) => existsSync(new URL("cli", checkout));
+const hasCli = (checkout: URL) => existsSync(new URL("cli", checkout));
 
 function startPool(checkout: URL, url: string, circuit: string, run: readonly string[]) {
-  const home = newFolder();
+  const home = newDirectory();
   writeFileSync(join(home, "provers.json"), JSON.stringify({ circuits: { [circuit]: { run } } }));
   const env = {
     PATH: process.env.PATH,
@@ -46,9 +46,9 @@ function startPool(checkout: URL, url: string, circuit: string, run: readonly st
     PROVERS_FILE: join(home, "provers.json"),
     PROOF: JSON.stringify({ proof, public_values }),
   };
-  const main = hasCommands(checkout) ? "cli/main.ts" : "worker-sim/main.ts";
+  const main = hasCli(checkout) ? "cli/main.ts" : "worker-sim/main.ts";
   const args = [fileURLToPath(new URL(main, checkout)), "pool"];
-  return endsWithUs(spawn(process.execPath, args, { env, stdio: ["ignore", "ignore", "inherit"] }));
+  return killOnExit(spawn(process.execPath, args, { env, stdio: ["ignore", "ignore", "inherit"] }));
 }
 
 /** Checks that the pool from `checkout` can prove tasks for a cluster that runs `worker`. */
@@ -59,22 +59,22 @@ async function proves(checkout: URL, worker: URL): Promise<void> {
     const client = createClient({ url: cluster.url });
     await client.circuits.put("block", { system: "sp1", program_vkey, versions: ["6.1"] });
     const run = ["/bin/sh", "-c", 'mkdir ~/failed && exit 3; sleep 1.5; echo "$PROOF"'];
-    const has_commands = hasCommands(checkout);
+    const hasCommands = hasCli(checkout);
     const pool = startPool(checkout, cluster.url, "block", run);
     const exited = once(pool, "exit");
-    const built_in = await cluster.post("/api/v1/tasks/preimage", { preimage: ["7", "8"] });
+    const builtIn = await cluster.post("/api/v1/tasks/preimage", { preimage: ["7", "8"] });
     const blocks = await Promise.all(
-      (has_commands ? [1, 2, 3] : []).map(() =>
+      (hasCommands ? [1, 2, 3] : []).map(() =>
         client.tasks.submit("block", { input: { block: randomUUID() } }),
       ),
     );
     let spent = 0;
-    for (const task_id of [String(built_in.body.task_id), ...blocks.map((task) => task.task_id)]) {
-      const task = await client.tasks.wait(task_id, { timeout_ms: 90_000 });
+    for (const taskId of [String(builtIn.body.task_id), ...blocks.map((task) => task.task_id)]) {
+      const task = await client.tasks.wait(taskId, { timeout_ms: 90_000 });
       assert.equal(task.status, "completed", task.error);
       spent += task.attempts_spent;
     }
-    assert.equal(spent, Number(has_commands), "only the one failure spends an attempt");
+    assert.equal(spent, Number(hasCommands), "only the one failure spends an attempt");
     pool.kill("SIGTERM");
     assert.deepEqual(await exited, [0, null]);
     assert.deepEqual((await client.workers.list()).items, []);
@@ -90,26 +90,26 @@ async function proves(checkout: URL, worker: URL): Promise<void> {
 async function finishesAfterUpgrade(checkouts: readonly URL[], worker: URL): Promise<void> {
   const cluster = await startWorkerd({}, [], worker);
   const client = createClient({ url: cluster.url });
-  const repaired = join(newFolder(), "repaired");
+  const repaired = join(newDirectory(), "repaired");
   const run = ["/bin/sh", "-c", `test -e '${repaired}' && echo "$PROOF"`];
-  const task_ids: string[] = [];
+  const taskIds: string[] = [];
   const pools = [];
   try {
     for (const [nth, checkout] of checkouts.entries()) {
       const circuit = `block-${nth}`;
       await client.circuits.put(circuit, { system: "sp1", program_vkey, versions: ["6.1"] });
       for (const block of [1, 2, 3, 4])
-        task_ids.push((await client.tasks.submit(circuit, { input: { block } })).task_id);
+        taskIds.push((await client.tasks.submit(circuit, { input: { block } })).task_id);
       pools.push(startPool(checkout, cluster.url, circuit, run));
     }
     const failAgain = async (times: number): Promise<void> => {
-      const failures = async (task_id: string) =>
-        (await client.tasks.attempts(task_id)).items.filter(({ outcome }) => outcome === "failed").length;
-      const before = await Promise.all(task_ids.map(failures));
-      for (const [nth, task_id] of task_ids.entries())
+      const failures = async (taskId: string) =>
+        (await client.tasks.attempts(taskId)).items.filter(({ outcome }) => outcome === "failed").length;
+      const before = await Promise.all(taskIds.map(failures));
+      for (const [nth, taskId] of taskIds.entries())
         await eventually(
-          `${task_id} fails`,
-          async () => (await failures(task_id)) >= (before[nth] ?? 0) + times,
+          `${taskId} fails`,
+          async () => (await failures(taskId)) >= (before[nth] ?? 0) + times,
           300_000,
         );
     };
@@ -125,8 +125,8 @@ async function finishesAfterUpgrade(checkouts: readonly URL[], worker: URL): Pro
     );
     await failAgain(1);
     writeFileSync(repaired, "");
-    for (const task_id of task_ids) {
-      const task = await client.tasks.wait(task_id, { timeout_ms: 300_000 });
+    for (const taskId of taskIds) {
+      const task = await client.tasks.wait(taskId, { timeout_ms: 300_000 });
       assert.equal(task.status, "completed", task.error);
     }
     assert.deepEqual(
@@ -155,7 +155,7 @@ for (const release of COMMITS) {
   await checkInputLists(checkout);
   console.log(`ok: the CLI and pool of ${release} with a circuit that has an input list`);
   await checkHelpers(checkout, console.log);
-  await finishesAfterUpgrade([...checkouts.filter(hasCommands), ours], worker);
+  await finishesAfterUpgrade([...checkouts.filter(hasCli), ours], worker);
   console.log(
     `ok: the cluster of ${release} is upgraded while these pools fail their tasks, and finishes them`,
   );

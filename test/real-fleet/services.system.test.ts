@@ -9,7 +9,7 @@ import { dirname, join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { fileURLToPath } from "node:url";
 import { afterAll, beforeAll, describe, expect, type TestContext, test } from "vitest";
-import { lives } from "../../process/proc.ts";
+import { isAlive } from "../../process/proc.ts";
 import { type Cluster, ready, startCluster } from "../cluster/harness.ts";
 import { ZKVM_WORKER } from "../proofs/registered/fixtures.ts";
 import { CHECKOUT, PROVE_SLOWLY, startFleet, until } from "./fleet.ts";
@@ -44,7 +44,7 @@ async function proving(
   env: NodeJS.ProcessEnv = { DRAIN_MS: "600000" },
 ) {
   const fleet = await startFleet({ url: cluster.url }, context);
-  const task_id = await fleet.submit({ max_attempts: 1 });
+  const taskId = await fleet.submit({ max_attempts: 1 });
   const machine = await fleet.machine(PROVE_SLOWLY, { env });
   const bin = join(machine.home, "node_modules/.bin");
   mkdirSync(bin, { recursive: true });
@@ -72,12 +72,12 @@ async function proving(
     const { items } = await fleet.client.workers.list();
     return Number(items.find(({ worker_id }) => worker_id.endsWith(circuit))?.labels?.pid);
   }).then(Number);
-  context.onTestFinished(() => void (lives(pid, undefined) && process.kill(pid, "SIGKILL")));
+  context.onTestFinished(() => void (isAlive(pid, undefined) && process.kill(pid, "SIGKILL")));
   await machine.proves();
   async function finishes(): Promise<void> {
     machine.finish();
-    await until("the pool has ended", () => !lives(pid, undefined));
-    expect(await fleet.outcomes(task_id)).toEqual(["completed"]);
+    await until("the pool has ended", () => !isAlive(pid, undefined));
+    expect(await fleet.outcomes(taskId)).toEqual(["completed"]);
   }
   return { fleet, machine, child, pid, exited, finishes };
 }

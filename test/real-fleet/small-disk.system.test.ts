@@ -6,7 +6,7 @@ import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, type TestContext, test } from "vitest";
 import { newIdentity, seal } from "../../src/client/sealed.ts";
 import { type Cluster, eventually, ready, startCluster } from "../cluster/harness.ts";
-import { openWorkshop, script } from "./workshop.ts";
+import { openPoolHarness, script } from "./workshop.ts";
 
 let cluster: Cluster;
 beforeAll(async () => {
@@ -16,7 +16,7 @@ beforeAll(async () => {
 afterAll(() => cluster.stop());
 
 async function open(context: TestContext) {
-  const shop = await openWorkshop(cluster.url);
+  const shop = await openPoolHarness(cluster.url);
   context.onTestFinished(shop.close);
   return { ...shop, name: await shop.circuit() };
 }
@@ -44,8 +44,8 @@ describe.concurrent("transfers don't starve provers of disk space or slots", () 
     const ARTIFACTS_DIR = smallDisk(context);
     const shop = await open(context);
     const file = shop.file("x".repeat(bytes));
-    const task_ids: string[] = [];
-    while (task_ids.length < 5) task_ids.push(await shop.submit(shop.name, { files: { trace: file } }));
+    const taskIds: string[] = [];
+    while (taskIds.length < 5) taskIds.push(await shop.submit(shop.name, { files: { trace: file } }));
     const pool = await shop.pool({ [shop.name]: script(prove) }, { env: { ARTIFACTS_DIR } });
     const count = (message: string) => pool.log.filter((line) => line.startsWith(message)).length;
     await eventually("all are proved", async () => count("completed") === 5 || count("failed") > 1, 90_000);
@@ -114,10 +114,10 @@ describe.concurrent("transfers don't starve provers of disk space or slots", () 
       eventually(`${count} have begun`, async () => pool.lines("starts")[count - 1]);
     for (const count of [1, 2]) await Promise.all([shop.submit(shop.name), starts(count)]);
     const files = { trace: shop.file("x".repeat(9e6)) };
-    for (const task_id of [await shop.submit(shop.name, { files }), await shop.submit(shop.name, { files })])
+    for (const taskId of [await shop.submit(shop.name, { files }), await shop.submit(shop.name, { files })])
       await eventually(
         "it is prefetched",
-        async () => (await shop.client.tasks.get(task_id)).waiting?.for === "slot",
+        async () => (await shop.client.tasks.get(taskId)).waiting?.for === "slot",
       );
     const urgent = await shop.submit(shop.name, {
       priority: 100,
@@ -137,8 +137,8 @@ describe.concurrent("transfers don't starve provers of disk space or slots", () 
     const [first = ""] = [await crawling(), await crawling()];
     await shop.pool({ [shop.name]: script('echo $TROIKA_TASK_ID > "$0"') });
     await eventually("both downloads have begun", async () => shop.bucket.requests.length === 2);
-    const task_id = await shop.submit(shop.name);
-    expect((await shop.client.tasks.wait(task_id, { timeout_ms: 60_000 })).status).toBe("completed");
+    const taskId = await shop.submit(shop.name);
+    expect((await shop.client.tasks.wait(taskId, { timeout_ms: 60_000 })).status).toBe("completed");
     await eventually("the task says why it waits", async () =>
       JSON.stringify(await shop.client.tasks.get(first)).includes("slower than 10 kB"),
     );

@@ -8,7 +8,7 @@ import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, type TestContext, test } from "vitest";
 import { runPool } from "../../worker-sim/pool/library.ts";
 import { type Cluster, eventually, ready, startCluster } from "../cluster/harness.ts";
-import { openWorkshop, type RunningPool, script } from "./workshop.ts";
+import { openPoolHarness, type RunningPool, script } from "./workshop.ts";
 
 /** A prover that blocks until the file `all` exists. */
 const PROVE = script(
@@ -23,17 +23,17 @@ beforeAll(async () => {
 afterAll(() => cluster.stop());
 
 async function open(context: TestContext) {
-  const shop = await openWorkshop(cluster.url);
+  const shop = await openPoolHarness(cluster.url);
   context.onTestFinished(shop.close);
   const name = await shop.circuit();
   async function submit(count: number, body: object = {}): Promise<string[]> {
-    const task_ids: string[] = [];
-    while (task_ids.length < count) task_ids.push(await shop.submit(name, body));
-    return task_ids;
+    const taskIds: string[] = [];
+    while (taskIds.length < count) taskIds.push(await shop.submit(name, body));
+    return taskIds;
   }
-  const prefetched = (task_id = "") =>
-    eventually(`${task_id} is prefetched`, async () => {
-      const { waiting } = await shop.client.tasks.get(task_id);
+  const prefetched = (taskId = "") =>
+    eventually(`${taskId} is prefetched`, async () => {
+      const { waiting } = await shop.client.tasks.get(taskId);
       return waiting?.for === "slot";
     });
   return { ...shop, name, submit, prefetched };
@@ -65,34 +65,34 @@ describe.concurrent("a free slot gets the most urgent task that hasn't started",
 
   test("even if it is queued and the pool has prefetched six others", async (context) => {
     const shop = await open(context);
-    const artifacts_dir = mkdtempSync(join(tmpdir(), "troika-urgent-"));
-    const [over, first_ends] = [new AbortController(), Promise.withResolvers<void>()];
+    const artifactsDir = mkdtempSync(join(tmpdir(), "troika-urgent-"));
+    const [over, firstEnds] = [new AbortController(), Promise.withResolvers<void>()];
     const starts: string[] = [];
-    const task_ids = await shop.submit(7, { files: { trace: shop.file() } });
+    const taskIds = await shop.submit(7, { files: { trace: shop.file() } });
     const pool = runPool({
       url: cluster.url,
       prefetch: 6,
-      artifacts_dir,
+      artifacts_dir: artifactsDir,
       signal: over.signal,
       log() {},
       circuits: {
         async [shop.name]({ task_id, output = "" }) {
           starts.push(task_id);
-          await first_ends.promise;
+          await firstEnds.promise;
           writeFileSync(output, task_id);
         },
       },
     });
     context.onTestFinished(async () => {
-      first_ends.resolve();
+      firstEnds.resolve();
       over.abort();
       await pool;
-      rmSync(artifacts_dir, { recursive: true });
+      rmSync(artifactsDir, { recursive: true });
     });
     await eventually("a proof has begun", async () => starts.length > 0);
-    for (const task_id of task_ids) if (task_id !== starts[0]) await shop.prefetched(task_id);
+    for (const taskId of taskIds) if (taskId !== starts[0]) await shop.prefetched(taskId);
     const [urgent = ""] = await shop.submit(1, { priority: 100, files: { trace: shop.file() } });
-    first_ends.resolve();
+    firstEnds.resolve();
     await eventually("all have begun", async () => starts.length === 8);
     expect(starts.indexOf(urgent)).toBe(1);
     // Only the task that was displaced is downloaded twice.

@@ -6,7 +6,7 @@ import { createHash, randomUUID } from "node:crypto";
 import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import type { TaskAnswer } from "../../src/api/tasks.ts";
+import type { TaskResponse } from "../../src/api/tasks.ts";
 import { type Client, createClient } from "../../src/client/index.ts";
 import type { PoolConfiguration } from "../../worker-sim/pool/configuration.ts";
 import { type FileServer, startFileServer } from "../worker-sim/artifacts/file-server.ts";
@@ -31,7 +31,7 @@ export interface RunningPool {
   touch(name: string): void;
 }
 
-export interface Workshop {
+export interface PoolHarness {
   readonly client: Client;
   readonly bucket: FileServer;
   /** Registers an external circuit. */
@@ -45,7 +45,7 @@ export interface Workshop {
   /** Puts a file into the bucket. */
   file(content?: string): { readonly url: string; readonly sha256: string; readonly bytes: number };
   submit(circuit: string, body?: object): Promise<string>;
-  ended(task_id: string): Promise<TaskAnswer>;
+  ended(taskId: string): Promise<TaskResponse>;
   close(): Promise<void>;
 }
 
@@ -58,7 +58,7 @@ export function script(text: string, more: object = {}): object {
  * Builds a provers file entry for a long-running program. It runs `load` once, and then `prove` for each job,
  * with the output path in `$output`.
  */
-export function resident(load: string, prove: string, more: object = {}): object {
+export function longRunningScript(load: string, prove: string, more: object = {}): object {
   const run = ["/bin/sh", "-c", `${load}; while read -r output; do ${prove}; done`];
   return { run, job: "{output}", grace_s: 1, ...more };
 }
@@ -68,7 +68,7 @@ export function resident(load: string, prove: string, more: object = {}): object
  *
  * @param checkout The checkout from which the pool's code is loaded.
  */
-export async function openWorkshop(url: string, checkout: URL = HERE): Promise<Workshop> {
+export async function openPoolHarness(url: string, checkout: URL = HERE): Promise<PoolHarness> {
   const load = (path: string) => import(new URL(path, checkout).href);
   // Up to 0.9.0, the module and its function had different names.
   const oldPath = "worker-sim/pool/pool-group.ts";
@@ -95,12 +95,12 @@ export async function openWorkshop(url: string, checkout: URL = HERE): Promise<W
     },
     async pool(commands, { env: more, configuration, url: TROIKA_URL = url, fetch } = {}) {
       const home = mkdtempSync(join(tmpdir(), "troika workshop "));
-      const worker_id = `pool-${randomUUID().slice(0, 8)}`;
+      const workerId = `pool-${randomUUID().slice(0, 8)}`;
       const env = {
         PATH: process.env.PATH,
         HOME: home,
         TROIKA_URL,
-        WORKER_ID: worker_id,
+        WORKER_ID: workerId,
         CONCURRENCY: "1",
         DRAIN_MS: "0",
         CIRCUITS: Object.keys(commands).join(),
@@ -126,7 +126,7 @@ export async function openWorkshop(url: string, checkout: URL = HERE): Promise<W
       });
       const path = (name: string) => join(home, name);
       return {
-        worker_id,
+        worker_id: workerId,
         home,
         log,
         lines: (name) =>
@@ -142,7 +142,7 @@ export async function openWorkshop(url: string, checkout: URL = HERE): Promise<W
     },
     submit: async (circuit, body) =>
       (await client.tasks.submit(circuit, { input: { n: randomUUID() }, ...body })).task_id,
-    ended: (task_id) => client.tasks.wait(task_id, { timeout_ms: 90_000 }),
+    ended: (taskId) => client.tasks.wait(taskId, { timeout_ms: 90_000 }),
     async close() {
       await Promise.all(closers.map((close) => close()));
       await bucket.close();

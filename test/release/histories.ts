@@ -10,7 +10,7 @@ import fc from "fast-check";
 import { UnknownCommand } from "../../src/state-machine/index.ts";
 import {
   fileOf,
-  type Happening,
+  type HistoryEntry,
   type History,
   replay,
   versionsOf,
@@ -33,11 +33,11 @@ export async function recordHistories(commit: string, source: string): Promise<v
     "../../src/state-machine/index.ts",
   );
 
-  const logs = new Map<string, readonly Happening[]>();
+  const logs = new Map<string, readonly HistoryEntry[]>();
   for (const [name, play] of Object.entries(SCENES)) {
-    for (const is_deploying of [false, true]) {
+    for (const isDeploying of [false, true]) {
       const machine = new Machine();
-      if (is_deploying) machine.v--;
+      if (isDeploying) machine.v--;
       try {
         logs.set(`${name}, by rules ${machine.v}`, play(machine) ?? machine.log);
       } catch (error) {
@@ -51,9 +51,9 @@ export async function recordHistories(commit: string, source: string): Promise<v
     const machine = new Machine();
     const newest = machine.v;
     // Every third history simulates an upgrade halfway through.
-    const upgrade_at = nth % 3 === 0 ? steps.length / 2 : 0;
+    const upgradeAt = nth % 3 === 0 ? steps.length / 2 : 0;
     for (const [at, step] of steps.entries()) {
-      machine.v = at < upgrade_at ? newest - 1 : newest;
+      machine.v = at < upgradeAt ? newest - 1 : newest;
       take(machine, step);
     }
     logs.set(`random ${nth}`, machine.log);

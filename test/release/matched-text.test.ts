@@ -9,7 +9,7 @@ import { readFileSync } from "node:fs";
 import { expect, test } from "vitest";
 import { filesUnavailable } from "../../src/api/refusals.ts";
 import { otherProgram } from "../../src/proofs/systems/sp1-compressed/other-program.ts";
-import { explainCertificate, refusedKey } from "../../src/protocol/host-mismatch.ts";
+import { explainCertificate, reportRejectedKey } from "../../src/protocol/host-mismatch.ts";
 import { circuitProblem } from "../../src/router/middleware/authorization.ts";
 import { withTimeoutCause } from "../../src/router/routes/timeout-cause.ts";
 
@@ -30,7 +30,7 @@ test("pools since 0.8.0 don't warn about circuits that their token excludes", ()
 test("CLIs and routers since 0.8.0 recognize a host with the wrong key or CA", () => {
   const remedy =
     "On a member, `sudo troika hosts invite NAME=URL --out FOLDER` writes the right files for the odd host, where `sudo troika hosts install FOLDER` installs them";
-  expect(refusedKey("coordinator-1", "coordinator-1", "coordinator-2").message).toContain(remedy);
+  expect(reportRejectedKey("coordinator-1", "coordinator-1", "coordinator-2").message).toContain(remedy);
   expect(certificateError("UnknownIssuer")).toContain(remedy);
 });
 

@@ -5,7 +5,7 @@
 import { fileURLToPath } from "node:url";
 import { expect, test } from "vitest";
 import { COMMITS, LISTED, recordedSurface } from "./releases.ts";
-import { brokenPromises, surfaceOf } from "./surface.ts";
+import { breakingChanges, surfaceOf } from "./surface.ts";
 
 const today = await surfaceOf(fileURLToPath(new URL("../..", import.meta.url)));
 
@@ -16,14 +16,14 @@ test("the last release is recorded", () => {
 test.each(LISTED)(
   "nothing from release %s has been removed, and no new feature uses its state machine version",
   (commit) => {
-    expect(brokenPromises(recordedSurface(commit), today)).toEqual([]);
+    expect(breakingChanges(recordedSurface(commit), today)).toEqual([]);
   },
 );
 
 test("the comparison detects a removed name, a changed rule version, and a new command with a released version", () => {
   const released = { rules: 10, since: { "rule old": 10 }, names: { flags: ["--a", "--b"] } };
   const since = { "rule old": 11, "command early": 10, "command fine": 11 };
-  expect(brokenPromises(released, { rules: 11, since, names: { flags: ["--a", "--c"] } })).toEqual([
+  expect(breakingChanges(released, { rules: 11, since, names: { flags: ["--a", "--c"] } })).toEqual([
     "flags: --b is gone",
     "rule old must exist from rules 10",
     "command early is new, but claims the released rules 10",

@@ -12,7 +12,7 @@ import { circuits } from "../../src/proofs/index.ts";
 import { createProver } from "../../worker-sim/prover/thread-prover.ts";
 import { eventually } from "../cluster/harness.ts";
 import { startWorkerd } from "../support/workerd.ts";
-import { EVENTS, type Held, keep, OPERATIONS, VARIABLES } from "../upgrade/recorded.ts";
+import { EVENTS, type HeldLease, saveFixture, OPERATIONS, VARIABLES } from "../upgrade/recorded.ts";
 
 /**
  * Records the upgrade fixtures for a release.
@@ -34,11 +34,11 @@ export async function recordStoredState(commit: string, source: string): Promise
     const storage = join(workerd.directory, "storage");
     for (const file of await readdir(storage, { recursive: true })) {
       if (/\.sqlite(-wal)?$/.test(file))
-        await keep(commit, join("storage", file), await readFile(join(storage, file)));
+        await saveFixture(commit, join("storage", file), await readFile(join(storage, file)));
     }
-    await keep(commit, "export.jsonl", Buffer.from(exported));
-    await keep(commit, "held.json", Buffer.from(JSON.stringify(held)));
-    await keep(commit, "replica.js", await replicaOf(source));
+    await saveFixture(commit, "export.jsonl", Buffer.from(exported));
+    await saveFixture(commit, "held.json", Buffer.from(JSON.stringify(held)));
+    await saveFixture(commit, "replica.js", await replicaOf(source));
   } finally {
     await workerd.close();
   }
@@ -63,19 +63,25 @@ async function replicaOf(tree: string): Promise<Uint8Array> {
  * Populates the cluster with every kind of record, some checkpointed and the rest only in the log. Returns a
  * lease that is still held, with its proof.
  */
-async function fill(url: string): Promise<Held> {
+async function fill(url: string): Promise<HeldLease> {
   const client = createClient({ url });
   const prover = createProver({ threads: 1 });
   const checkpoint = () => fetch(`${url}/api/v1/cluster/checkpoint`, { method: "POST" });
   const merkle = { name: "merkle", vk_hash: circuits.get("merkle")?.vk_hash ?? "" };
-  const [boot_id, worker_id] = ["boot", "prover"];
+  const [bootId, workerId] = ["boot", "prover"];
   const take = async () => {
-    const [lease] = await client.workers.pull(worker_id, { boot_id, max: 1, wait: 10 });
+    const [lease] = await client.workers.pull(workerId, { boot_id: bootId, max: 1, wait: 10 });
     if (lease === undefined) throw new Error("there was nothing to pull");
     return { lease, proved: await prover.prove(lease) };
   };
   try {
-    const worker = { worker_id, boot_id, max_concurrent_tasks: 2, circuits: [merkle], labels: { zone: "a" } };
+    const worker = {
+      worker_id: workerId,
+      boot_id: bootId,
+      max_concurrent_tasks: 2,
+      circuits: [merkle],
+      labels: { zone: "a" },
+    };
     await client.workers.register(worker);
     for (let nth = 0; nth < EVENTS; nth++) {
       if (nth === EVENTS / 2) await checkpoint();
@@ -89,9 +95,9 @@ async function fill(url: string): Promise<Held> {
       client.tasks.submitMerkle({ leaves: [String(nth), "abcd"], leaf_index: 0, ...more });
     await submit(1, { tags: ["proved"], priority: 5 });
     const first = await take();
-    await client.workers.complete(first.lease.lease_id, { worker_id, ...first.proved });
+    await client.workers.complete(first.lease.lease_id, { worker_id: workerId, ...first.proved });
     await submit(2, { tags: ["failed"], max_attempts: 1 });
-    const failure = { worker_id, error_code: "test-failure", message: "on purpose" };
+    const failure = { worker_id: workerId, error_code: "test-failure", message: "on purpose" };
     await client.workers.fail((await take()).lease.lease_id, failure);
     await checkpoint();
     const { task_id } = await submit(3, { tags: ["cancelled"] });
@@ -105,7 +111,7 @@ async function fill(url: string): Promise<Held> {
     await client.tasks.submitMerkle({ leaves, leaf_index: 7, tags: ["large input"] });
     const inputs = Array.from({ length: 5 }, (_, nth) => ({ leaves: [`f${nth}`], leaf_index: 0 }));
     await client.tasks.batch(inputs.map((input) => ({ circuit: "merkle", input })));
-    return { lease_id: lease.lease_id, worker_id, ...proved };
+    return { lease_id: lease.lease_id, worker_id: workerId, ...proved };
   } finally {
     await prover.close();
   }
@@ -117,23 +123,23 @@ async function fill(url: string): Promise<Held> {
  */
 async function fillByRules8(client: Client): Promise<void> {
   if (((await client.status()).versions?.rules ?? 1) < 8) return;
-  const [name, worker_id, boot_id] = ["job", "small", "boot"];
+  const [name, workerId, bootId] = ["job", "small", "boot"];
   const { vk_hash } = await client.circuits.put(name, {
     system: "sp1",
     program_vkey: `0x${"0".repeat(63)}1`,
     max_runtime_ms: 86_400_000,
   });
-  for (const id of ["large", worker_id])
+  for (const id of ["large", workerId])
     await client.workers.register({
       worker_id: id,
-      boot_id,
+      boot_id: bootId,
       max_concurrent_tasks: 1,
       circuits: [{ name, vk_hash }],
     });
   await client.tasks.submit(name, { input: { n: 1 }, tags: ["machine's fault"] });
-  const [lease] = await client.workers.pull(worker_id, { boot_id, wait: 10 });
+  const [lease] = await client.workers.pull(workerId, { boot_id: bootId, wait: 10 });
   await client.workers.fail(lease?.lease_id ?? "", {
-    worker_id,
+    worker_id: workerId,
     error_code: "out-of-memory",
     cause: "machine",
   });
@@ -147,16 +153,16 @@ async function fillByRules8(client: Client): Promise<void> {
  */
 async function fillByRules9(client: Client): Promise<void> {
   if (((await client.status()).versions?.rules ?? 1) < 9) return;
-  const [name, boot_id] = ["step", "boot"];
+  const [name, bootId] = ["step", "boot"];
   const { vk_hash } = await client.circuits.put(name, {
     system: "sp1",
     program_vkey: `0x${"0".repeat(63)}2`,
   });
   const circuits = [{ name, vk_hash }];
-  for (const worker_id of ["broken", "full", "prefetching"])
+  for (const workerId of ["broken", "full", "prefetching"])
     await client.workers.register({
-      worker_id,
-      boot_id,
+      worker_id: workerId,
+      boot_id: bootId,
       max_concurrent_tasks: 2,
       circuits,
       reads_parents: true,
@@ -165,17 +171,17 @@ async function fillByRules9(client: Client): Promise<void> {
     });
   const parent = await client.tasks.submit(name, { input: { n: 2n ** 64n + 1n }, tags: ["failing"] });
   await client.tasks.submit(name, { input: { n: 2 }, after: { first: parent.task_id } });
-  for (const worker_id of ["broken", "full"]) {
-    const [lease] = await client.workers.pull(worker_id, { boot_id, max: 1, wait: 10 });
-    const cause = worker_id === "full" ? "machine" : undefined;
+  for (const workerId of ["broken", "full"]) {
+    const [lease] = await client.workers.pull(workerId, { boot_id: bootId, max: 1, wait: 10 });
+    const cause = workerId === "full" ? "machine" : undefined;
     await client.workers.fail(lease?.lease_id ?? "", {
-      worker_id,
+      worker_id: workerId,
       error_code: "prover-failed",
       ...(cause && { cause }),
     });
   }
   await client.tasks.submit(name, { input: { n: 3 }, priority: 100, tags: ["prefetched"] });
-  await client.workers.pull("prefetching", { boot_id, max: 1, wait: 10 });
+  await client.workers.pull("prefetching", { boot_id: bootId, max: 1, wait: 10 });
   const { recipient } = await newIdentity();
   await client.tasks.submit(name, await seal(name, { input: { n: 4 } }, { recipient }));
   await client.circuits.pause(name);
@@ -187,21 +193,21 @@ async function fillByRules9(client: Client): Promise<void> {
  */
 async function fillByRules10(client: Client): Promise<void> {
   if (((await client.status()).versions?.rules ?? 1) < 10) return;
-  const [name, worker_id, boot_id] = ["outage", "bad-image", "boot"];
+  const [name, workerId, bootId] = ["outage", "bad-image", "boot"];
   const { vk_hash } = await client.circuits.put(name, {
     system: "sp1",
     program_vkey: `0x${"0".repeat(63)}3`,
   });
   await client.workers.register({
-    worker_id,
-    boot_id,
+    worker_id: workerId,
+    boot_id: bootId,
     max_concurrent_tasks: 1,
     circuits: [{ name, vk_hash }],
   });
   for (let n = 0; n < 5; n++) await client.tasks.submit(name, { input: { n } });
   for (let n = 0; n < 5; n++) {
-    const [lease] = await client.workers.pull(worker_id, { boot_id, max: 1, wait: 10 });
-    await client.workers.fail(lease?.lease_id ?? "", { worker_id, error_code: "prover-failed" });
+    const [lease] = await client.workers.pull(workerId, { boot_id: bootId, max: 1, wait: 10 });
+    await client.workers.fail(lease?.lease_id ?? "", { worker_id: workerId, error_code: "prover-failed" });
   }
   await client.circuits.pause(name);
 }

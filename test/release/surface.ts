@@ -68,7 +68,7 @@ export async function surfaceOf(root: string): Promise<Surface> {
 }
 
 /** Returns one message for each way in which `today` breaks compatibility with `released`. */
-export function brokenPromises(released: Surface, today: Surface): readonly string[] {
+export function breakingChanges(released: Surface, today: Surface): readonly string[] {
   const gone = Object.entries(released.names).flatMap(([kind, names]) =>
     names.filter((name) => !today.names[kind]?.includes(name)).map((name) => `${kind}: ${name} is gone`),
   );

@@ -9,19 +9,19 @@ import { respond } from "../../src/replica/peers/transport.ts";
 
 function transportTo(
   address: string,
-  answer: (url: string, init: RequestInit) => Promise<Response>,
+  response: (url: string, init: RequestInit) => Promise<Response>,
 ): AddressTransport {
   const hosts = { own: "coordinator-1", keyOf: () => "5".repeat(64) };
-  const access = { network: { fetch: answer }, hosts };
+  const access = { network: { fetch: response }, hosts };
   return new AddressTransport((name) => new RemoteReplica(access, name, address));
 }
 
 test.each(["https://10.0.0.2:9443", "https://peer-2.example:9443", "https://peer"])(
   "returns the response of a replica at %s",
   async (address) => {
-    const answer = '{"v":2}';
-    const transport = transportTo(address, async (url) => respond(new Request(url), answer));
-    expect(await transport.ask("coordinator-2", "/peer/hello", encode({}), 1_000)).toBe(answer);
+    const response = '{"v":2}';
+    const transport = transportTo(address, async (url) => respond(new Request(url), response));
+    expect(await transport.ask("coordinator-2", "/peer/hello", encode({}), 1_000)).toBe(response);
   },
 );
 
@@ -29,8 +29,8 @@ test.each([
   ["accepts no connection", true, () => Promise.reject(new Error("Network connection lost."))],
   ["refuses the request", false, async () => new Response(null, { status: 503 })],
   ["is silent", false, () => new Promise<Response>(() => {})],
-] as const)("a call fails if the host %s (NoConnection: %s)", async (_, isGone, answer) => {
-  const call = transportTo("https://peer", answer).ask("coordinator-2", "/peer/hello", encode({}), 10);
+] as const)("a call fails if the host %s (NoConnection: %s)", async (_, isGone, response) => {
+  const call = transportTo("https://peer", response).ask("coordinator-2", "/peer/hello", encode({}), 10);
   const error = await call.catch((thrown: unknown) => thrown);
   expect(error).toBeInstanceOf(Error);
   expect(error instanceof NoConnection).toBe(isGone);

@@ -1,6 +1,6 @@
 /** Tests that a replica processes another host's requests in the order in which they were sent. */
 import { afterEach, beforeEach, expect, test, vi } from "vitest";
-import { ArrivalOrder, Numbering, ORDER_HEADER } from "../../src/replica/peers/arrival-order.ts";
+import { ArrivalOrder, Sequencer, ORDER_HEADER } from "../../src/replica/peers/arrival-order.ts";
 
 beforeEach(() => void vi.useFakeTimers());
 afterEach(() => void vi.useRealTimers());
@@ -9,12 +9,12 @@ const GAP_TIMEOUT_MS = 100;
 
 /** A fake sender that numbers its requests, so that a test can deliver them in any order. */
 class Sender {
-  readonly #numbering = new Numbering();
+  readonly #numbering = new Sequencer();
   readonly #orders: string[] = [];
-  readonly #answers: (() => void)[] = [];
+  readonly #responses: (() => void)[] = [];
 
   send(): void {
-    const answered = new Promise<void>((resolve) => void this.#answers.push(resolve));
+    const answered = new Promise<void>((resolve) => void this.#responses.push(resolve));
     void this.#numbering.number((order) => {
       this.#orders.push(order);
       return answered;
@@ -23,7 +23,7 @@ class Sender {
 
   /** Makes the sender stop waiting for responses to these requests. */
   async giveUp(...requests: readonly number[]): Promise<void> {
-    for (const request of requests) this.#answers[request]?.();
+    for (const request of requests) this.#responses[request]?.();
     await vi.advanceTimersByTimeAsync(0);
   }
 

@@ -56,8 +56,8 @@ describe("bootstrap", () => {
 
   test("trap 43: a wiped replica reports lost storage instead of rejoining or bootstrapping again", () => {
     for (const name of NAMES) {
-      const answers = NAMES.filter((other) => other !== name).map((other) => holder(other, "x"));
-      const decision = bootstrapStep(self(name, "new"), NAMES, answers);
+      const responses = NAMES.filter((other) => other !== name).map((other) => holder(other, "x"));
+      const decision = bootstrapStep(self(name, "new"), NAMES, responses);
       expect(decision).toMatchObject({ type: "lost", founding_id: "f1" });
     }
   });

@@ -4,7 +4,7 @@
  */
 import { afterEach, beforeEach, expect, test } from "vitest";
 import type { Change } from "../../src/protocol/rpc.ts";
-import type { ChangeAnswer } from "../../src/replica/membership/leadership-transfer.ts";
+import type { ChangeResponse } from "../../src/replica/membership/leadership-transfer.ts";
 import { EVENT, Group } from "./harness.ts";
 
 let group: Group;
@@ -15,7 +15,7 @@ beforeEach(async () => {
 });
 afterEach(() => group.release());
 
-const ask = (change: Change) => group.call<ChangeAnswer>(group.leader, "/membership", change);
+const ask = (change: Change) => group.call<ChangeResponse>(group.leader, "/membership", change);
 
 test("a removal is rejected if another voter fails while the departing replica is draining", async () => {
   const { platform, time } = group;
@@ -25,8 +25,8 @@ test("a removal is rejected if another voter fails while the departing replica i
     hasFailed ||= path === "/peer/member";
     return hasFailed && to === failing ? "kept" : "arrives";
   };
-  const answer = await time.outcome(ask({ change: "remove", node_id: leaving }));
-  expect(answer).toMatchObject({ code: "removal-unsafe", detail: expect.stringContaining(failing) });
+  const response = await time.outcome(ask({ change: "remove", node_id: leaving }));
+  expect(response).toMatchObject({ code: "removal-unsafe", detail: expect.stringContaining(failing) });
   await group.apply(EVENT);
 });
 
@@ -36,18 +36,20 @@ test("a removal is rejected if it relies on a voter that responds to heartbeats 
   await group.apply(EVENT);
   await time.pass(500);
   platform.flushLate_ms = ({ name }) => (name === hanging ? 1e9 : 0);
-  const answer = await time.outcome(ask({ change: "remove", node_id: leaving }));
-  expect(answer).toMatchObject({ code: "removal-unsafe" });
+  const response = await time.outcome(ask({ change: "remove", node_id: leaving }));
+  expect(response).toMatchObject({ code: "removal-unsafe" });
   await group.apply(EVENT);
 });
 
 test("a learner that responds to /peer/hello but stores no entries is not promoted", async () => {
   const { platform, time } = group;
-  const node_id = "coordinator-4";
-  await time.outcome(ask({ change: "add", node_id }));
+  const nodeId = "coordinator-4";
+  await time.outcome(ask({ change: "add", node_id: nodeId }));
   await time.pass(60_000);
-  platform.fate = ({ to, path }) => (to === node_id && path !== "/peer/hello" ? "kept" : "arrives");
-  expect(await time.outcome(ask({ change: "promote", node_id }))).toMatchObject({ code: "learner-behind" });
+  platform.fate = ({ to, path }) => (to === nodeId && path !== "/peer/hello" ? "kept" : "arrives");
+  expect(await time.outcome(ask({ change: "promote", node_id: nodeId }))).toMatchObject({
+    code: "learner-behind",
+  });
 });
 
 test("a partitioned leader rejects a transfer to itself with not-leader", async () => {
@@ -96,9 +98,11 @@ test("a transfer fails if another replica is elected", async () => {
 test("a transfer without a target skips the voters to which earlier transfers failed", async () => {
   const { platform, time, leader, followers: mute } = group;
   const healthy = ["coordinator-4", "coordinator-5"];
-  for (const node_id of healthy) {
-    await time.outcome(ask({ change: "add", node_id }));
-    expect(await time.outcome(ask({ change: "promote", node_id }))).toMatchObject({ type: "changed" });
+  for (const nodeId of healthy) {
+    await time.outcome(ask({ change: "add", node_id: nodeId }));
+    expect(await time.outcome(ask({ change: "promote", node_id: nodeId }))).toMatchObject({
+      type: "changed",
+    });
   }
   platform.fate = (call) => {
     const isLost = mute.includes(call.from.name) || (mute.includes(call.to) && call.carries("timeout-now"));

@@ -9,7 +9,7 @@
  */
 import { expect, test } from "vitest";
 import { Group, NAMES } from "./harness.ts";
-import { Routed } from "./routed.ts";
+import { RoutingClient } from "./routed.ts";
 
 const FROM = Number(process.env.FROM ?? 1);
 const TO = Number(process.env.TO ?? FROM + 7);
@@ -25,16 +25,16 @@ const ROUNDS = 3;
 
 class Run {
   readonly #group: Group;
-  readonly #routed: Routed;
+  readonly #routed: RoutingClient;
   #lease: string | undefined;
   #tasks = 0;
   #lastTime = 0;
   /** The furthest that any entry's timestamp has been ahead of the true time. */
-  #ahead_ms = 0;
+  #aheadMs = 0;
 
   constructor(group: Group) {
     this.#group = group;
-    this.#routed = new Routed(group);
+    this.#routed = new RoutingClient(group);
     const { platform, time } = group;
     const { watch } = platform;
     platform.watch = (call) => {
@@ -42,7 +42,7 @@ class Run {
       if (!call.carries("append-request")) return;
       for (const message of call.messages)
         for (const entry of message.type === "append-request" ? message.entries : [])
-          this.#ahead_ms = Math.max(this.#ahead_ms, entry.time - time.now);
+          this.#aheadMs = Math.max(this.#aheadMs, entry.time - time.now);
     };
   }
 
@@ -58,11 +58,11 @@ class Run {
     for (let round = 0; round < ROUNDS; round++) await this.#round();
     if (this.#lease !== undefined) expect(await routed.heartbeat(this.#lease)).toBe("continue");
     if (random.next() < 0.3) {
-      const back_ms = this.#pick(STEPS_MS);
-      for (const name of NAMES) time.step(name, -back_ms);
+      const backMs = this.#pick(STEPS_MS);
+      for (const name of NAMES) time.step(name, -backMs);
       await this.#write();
     }
-    expect(this.#ahead_ms).toBeLessThan(ERROR_MS_MAX);
+    expect(this.#aheadMs).toBeLessThan(ERROR_MS_MAX);
     expect(await routed.task("proved")).toMatchObject({ status: "completed" });
     expect(await routed.task("waiting")).toMatchObject({ status: "pending" });
   }
@@ -81,21 +81,21 @@ class Run {
       await this.#group.passQuickly(this.#pick([3_000, 60_000, HOUR_MS]));
     }
     const wrong = this.#pick([group.seen.leader ?? NAMES[0], ...NAMES]);
-    const step_ms = this.#pick(STEPS_MS) * this.#pick([1, -1]);
-    time.step(wrong, step_ms);
+    const stepMs = this.#pick(STEPS_MS) * this.#pick([1, -1]);
+    time.step(wrong, stepMs);
     await time.pass(this.#pick([0, 1, 100, 1_200]));
     const trouble = this.#pick(["none", "none", "restart", "missing"]);
     const victim = this.#pick([group.seen.leader ?? NAMES[0], ...NAMES]);
     if (trouble === "restart") group.platform.instance(victim).destroy();
     if (trouble === "missing") await group.fault(victim, "stop").catch(() => group.fault(victim, "stop"));
-    const late_ms = await this.#write();
+    const lateMs = await this.#write();
     if (trouble === "missing") await group.fault(victim, "start");
     else {
-      expect(late_ms).toBeLessThan(ERROR_MS_MAX);
+      expect(lateMs).toBeLessThan(ERROR_MS_MAX);
       if (random.next() < 0.3) await this.#timesOut();
     }
     if (this.#lease !== undefined) expect(await routed.heartbeat(this.#lease)).toBe("continue");
-    time.step(wrong, -step_ms);
+    time.step(wrong, -stepMs);
     await time.pass(this.#pick([0, 1, 100, 1_200]));
     await this.#write();
     // Clock readings stay valid for two seconds. Let them expire, or the next round would see two wrong
@@ -106,22 +106,22 @@ class Run {
 
   /** Submits a task, and returns how far its timestamp lags behind the true time. */
   async #write(): Promise<number> {
-    const task_id = `task-${++this.#tasks}`;
+    const taskId = `task-${++this.#tasks}`;
     const began = this.#group.time.now;
-    await this.#routed.submit(task_id, { circuit: "other" });
-    const created_at = (await this.#routed.task(task_id))?.created_at ?? Number.NaN;
-    expect(created_at).toBeGreaterThanOrEqual(this.#lastTime);
-    this.#lastTime = created_at;
-    return began - created_at;
+    await this.#routed.submit(taskId, { circuit: "other" });
+    const createdAt = (await this.#routed.task(taskId))?.created_at ?? Number.NaN;
+    expect(createdAt).toBeGreaterThanOrEqual(this.#lastTime);
+    this.#lastTime = createdAt;
+    return began - createdAt;
   }
 
   async #timesOut(): Promise<void> {
-    const task_id = `delayed-${++this.#tasks}`;
-    await this.#routed.submit(task_id, { circuit: "other", delay_ms: 500 });
+    const taskId = `delayed-${++this.#tasks}`;
+    await this.#routed.submit(taskId, { circuit: "other", delay_ms: 500 });
     await this.#group.time.pass(1_200);
-    await this.#routed.task(task_id);
+    await this.#routed.task(taskId);
     await this.#group.time.pass(300);
-    expect(await this.#routed.task(task_id)).toMatchObject({ status: "pending" });
+    expect(await this.#routed.task(taskId)).toMatchObject({ status: "pending" });
   }
 }
 

@@ -1,20 +1,20 @@
 /** Tests how wrong or jumping replica clocks affect clients, workers and operators. */
 import { afterEach, expect, test } from "vitest";
-import type { ProposeAnswer } from "../../src/replica/consensus/proposal-queue.ts";
+import type { ProposeResponse } from "../../src/replica/consensus/proposal-queue.ts";
 import { EVENT, Group, type GroupOptions, NAMES } from "./harness.ts";
-import { Routed } from "./routed.ts";
+import { RoutingClient } from "./routed.ts";
 
 const MINUTE_MS = 60_000;
 const HOUR_MS = 3_600_000;
 const DAY_MS = 24 * HOUR_MS;
 
 let group: Group;
-let routed: Routed;
+let routed: RoutingClient;
 afterEach(() => group.release());
 
 async function found(options: GroupOptions = {}): Promise<void> {
   group = await Group.founded({ onHosts: true, ...options });
-  routed = new Routed(group);
+  routed = new RoutingClient(group);
 }
 
 async function warnings(): Promise<readonly string[]> {
@@ -27,9 +27,9 @@ async function gauge(name: string): Promise<number> {
 }
 
 /** Submits a task, and returns how far its timestamp is ahead of the true time. */
-async function errorOfEntry(task_id: string): Promise<number> {
-  await routed.submit(task_id, { circuit: "other" });
-  return ((await routed.task(task_id))?.created_at ?? Number.NaN) - group.time.now;
+async function errorOfEntry(taskId: string): Promise<number> {
+  await routed.submit(taskId, { circuit: "other" });
+  return ((await routed.task(taskId))?.created_at ?? Number.NaN) - group.time.now;
 }
 
 test.each([0, 1] as const)(
@@ -67,9 +67,9 @@ test("writes continue under load after all three clocks jump back", async () => 
 
 test.each([0, MINUTE_MS])(
   "a write succeeds despite lost calls when all clocks jump back after %d ms of idle time",
-  async (idle_ms) => {
+  async (idleMs) => {
     await found();
-    await group.time.pass(idle_ms);
+    await group.time.pass(idleMs);
     for (const name of NAMES) await routed.observe(name, "health");
     for (const name of NAMES) group.time.step(name, -10 * MINUTE_MS);
     const until = group.time.now + 20;
@@ -105,13 +105,13 @@ test("the first entry after an idle day has the right timestamp, even if the fas
 
 test.each([8 * DAY_MS, -10 * MINUTE_MS])(
   "after the leader's clock jumps by %d ms, a lease expires only once its worker's heartbeats stop",
-  async (step_ms) => {
+  async (stepMs) => {
     await found({ variables: { LEASE_MS: "2000" } });
-    const lease_id = await routed.lease("long", { max_runtime_ms: MINUTE_MS });
-    group.time.step(group.leader, step_ms);
+    const leaseId = await routed.lease("long", { max_runtime_ms: MINUTE_MS });
+    group.time.step(group.leader, stepMs);
     for (let beat = 0; beat < 6; beat++) {
       await group.time.pass(700);
-      expect(await routed.heartbeat(lease_id)).toBe("continue");
+      expect(await routed.heartbeat(leaseId)).toBe("continue");
     }
     await group.time.pass(4_500);
     expect(await routed.task("long")).toMatchObject({ status: "pending" });
@@ -143,10 +143,10 @@ test("a delayed task becomes pending on time in an idle cluster whose leader's c
 
 test("a lease survives all clocks jumping forward", async () => {
   await found();
-  const lease_id = await routed.lease("long");
+  const leaseId = await routed.lease("long");
   for (const name of NAMES) group.time.step(name, 10 * MINUTE_MS);
   await group.time.pass(1_000);
-  expect(await routed.heartbeat(lease_id)).toBe("continue");
+  expect(await routed.heartbeat(leaseId)).toBe("continue");
   expect(await routed.task("long")).toMatchObject({ status: "in_progress", grants: 1, losses: 0 });
   expect(await errorOfEntry("a")).toBeGreaterThan(9 * MINUTE_MS);
 });
@@ -156,16 +156,16 @@ test.each([
   [-5_000, "5 s behind"],
 ])(
   "a leader whose clock is off by %d ms warns about it, and still timestamps entries correctly",
-  async (ahead_ms, words) => {
+  async (aheadMs, words) => {
     await found();
     const [wrong] = group.followers;
-    group.time.step(wrong, ahead_ms);
+    group.time.step(wrong, aheadMs);
     await group.time.pass(1_000);
     expect(await warnings()).toEqual([expect.stringContaining(`clock of ${wrong} is ${words}`)]);
     await group.time.outcome(group.call(group.leader, "/membership", { change: "transfer", to: wrong }));
     await group.time.pass(1_000);
     expect(await warnings()).toEqual([expect.stringContaining(`clock of ${wrong} is ${words}`)]);
-    expect(await gauge("raft_clock_ahead_seconds")).toBeCloseTo(ahead_ms / 1_000, 1);
+    expect(await gauge("raft_clock_ahead_seconds")).toBeCloseTo(aheadMs / 1_000, 1);
     expect(group.logs.filter((line) => line.includes("clock: ahead_of_majority_ms="))).toHaveLength(1);
     expect(Math.abs(await errorOfEntry("a"))).toBeLessThan(100);
     // The leader's alarm also fires at the correct time.
@@ -185,7 +185,7 @@ test("slow responses are not mistaken for clock skew", async () => {
 
 test("when log time is ahead of all clocks, the leader warns and keeps timers running until the clocks catch up", async () => {
   await found({ variables: { PROFILE: "cloudflare" } });
-  const lease_id = await routed.lease("a");
+  const leaseId = await routed.lease("a");
   for (const name of NAMES) group.time.step(name, -MINUTE_MS);
   await routed.write(EVENT);
   await group.time.pass(500);
@@ -194,11 +194,11 @@ test("when log time is ahead of all clocks, the leader warns and keeps timers ru
   ]);
   expect(await gauge("raft_log_ahead_seconds")).toBeGreaterThan(50);
 
-  const pull = (wait_ms: number): Promise<ProposeAnswer> =>
-    group.time.outcome(group.pull({ worker_id: "w", boot_id: "b", max: 1, wait_ms }), 5_100);
+  const pull = (waitMs: number): Promise<ProposeResponse> =>
+    group.time.outcome(group.pull({ worker_id: "w", boot_id: "b", max: 1, wait_ms: waitMs }), 5_100);
   expect(await pull(5_000)).toMatchObject({ outcome: { leases: [] } });
   const failure = { error_code: "e", message: "", retryable: true };
-  await routed.write({ type: "fail-lease", lease_id, worker_id: "w", ...failure });
+  await routed.write({ type: "fail-lease", lease_id: leaseId, worker_id: "w", ...failure });
   expect(await pull(20_000)).toMatchObject({ outcome: { leases: [{ task_id: "a", attempt: 2 }] } });
 
   await group.time.pass(2 * MINUTE_MS);
@@ -208,7 +208,7 @@ test("when log time is ahead of all clocks, the leader warns and keeps timers ru
 
 test("a delayed task becomes pending on a single replica whose log time is ahead of its clock", async () => {
   group = new Group({ variables: { REPLICAS: "1" } });
-  routed = new Routed(group);
+  routed = new RoutingClient(group);
   const [only] = NAMES;
   group.seen.leader = only;
   await routed.write(EVENT);
@@ -222,7 +222,7 @@ test("a delayed task becomes pending on a single replica whose log time is ahead
 
 test("a single replica serves its first requests without waiting for an election timeout", async () => {
   group = new Group({ variables: { REPLICAS: "1", PROFILE: "geo" } });
-  routed = new Routed(group);
+  routed = new RoutingClient(group);
   const began = group.time.now;
   await routed.observe(NAMES[0], "health");
   await group.time.pass(50);

@@ -4,8 +4,8 @@
  */
 import { afterEach, describe, expect, test } from "vitest";
 import type { PeerMessage } from "../../src/protocol/codec.ts";
-import type { ProposeAnswer } from "../../src/replica/consensus/proposal-queue.ts";
-import { versioned } from "../../src/replica/leader/admission.ts";
+import type { ProposeResponse } from "../../src/replica/consensus/proposal-queue.ts";
+import { withVersion } from "../../src/replica/leader/admission.ts";
 import { type Command, RULES_VERSION } from "../../src/state-machine/index.ts";
 import { EVENT, Group, NAMES, rowsOf } from "./harness.ts";
 
@@ -23,9 +23,9 @@ describe("an unsupported command", () => {
     test(`${what} is rejected with advice to upgrade, and nothing is appended`, async () => {
       group = await Group.founded();
       const before = NAMES.map((name) => rowsOf(group.platform.instance(name).disk));
-      const answer = await group.time.outcome(group.propose(body));
-      expect(answer).toMatchObject({ type: "unavailable", code: "version-unknown" });
-      expect(answer.type === "unavailable" && answer.detail).toMatch(/upgrade/);
+      const response = await group.time.outcome(group.propose(body));
+      expect(response).toMatchObject({ type: "unavailable", code: "version-unknown" });
+      expect(response.type === "unavailable" && response.detail).toMatch(/upgrade/);
       await group.time.pass(1000);
       expect(NAMES.map((name) => rowsOf(group.platform.instance(name).disk))).toEqual(before);
       expect(await group.apply(EVENT)).toMatchObject({ type: "applied" });
@@ -38,15 +38,15 @@ describe("during a rolling upgrade", () => {
   const FORGET_OF_4: Command = { v: 4, id: "b", type: "forget-events", retain: 1 };
 
   test("commands are appended with the newest state machine version that all replicas support", () => {
-    expect(versioned(EVENT_OF_1, 1, 3)).toBe(EVENT_OF_1);
-    expect(versioned(EVENT_OF_1, 4, 3)).toEqual({ ...EVENT_OF_1, v: 4 });
+    expect(withVersion(EVENT_OF_1, 1, 3)).toBe(EVENT_OF_1);
+    expect(withVersion(EVENT_OF_1, 4, 3)).toEqual({ ...EVENT_OF_1, v: 4 });
   });
 
   test("a new command type is rejected until all replicas support its version or that version is already in use", () => {
-    const answer = versioned(FORGET_OF_4, 3, 3);
-    expect(answer).toMatchObject({ type: "unavailable", code: "version-unknown" });
-    expect(versioned(FORGET_OF_4, 4, 3)).toBe(FORGET_OF_4);
-    expect(versioned(FORGET_OF_4, 1, 4)).toBe(FORGET_OF_4);
+    const response = withVersion(FORGET_OF_4, 3, 3);
+    expect(response).toMatchObject({ type: "unavailable", code: "version-unknown" });
+    expect(withVersion(FORGET_OF_4, 4, 3)).toBe(FORGET_OF_4);
+    expect(withVersion(FORGET_OF_4, 1, 4)).toBe(FORGET_OF_4);
   });
 });
 
@@ -127,8 +127,8 @@ test("a failed flush terminates the leader's instance and fails its pending comm
 test("the leader drops a queued command whose client has timed out, but keeps the commands behind it", async () => {
   group = await Group.founded({ flush_ms: 50 });
   const { leader, time } = group;
-  const propose = (id: string, expires_in_ms?: number): Promise<ProposeAnswer> =>
-    group.call(leader, "/propose", { command: { v: 1, id, ...EVENT }, expires_in_ms });
+  const propose = (id: string, expiresInMs?: number): Promise<ProposeResponse> =>
+    group.call(leader, "/propose", { command: { v: 1, id, ...EVENT }, expires_in_ms: expiresInMs });
   const first = propose("first");
   await time.pass(10);
   const impatient = propose("impatient", 20);

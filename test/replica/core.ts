@@ -9,7 +9,7 @@ import type { Command } from "../../src/state-machine/commands.ts";
 import { Disk, storageOn } from "./platform.ts";
 
 /** Starts the core of a single-replica group, without electing it. */
-export function startedCore(): { readonly raft: Raft<Command>; readonly store: Store } {
+export function createCore(): { readonly raft: Raft<Command>; readonly store: Store } {
   const store = new Store(storageOn(new Disk()));
   const configuration = parseConfiguration({ CLUSTER_ID: "troika", REPLICAS: "3" });
   const founded = { type: "stable", voters: ["a"], learners: [] } as const;
@@ -27,8 +27,8 @@ export function startedCore(): { readonly raft: Raft<Command>; readonly store: S
   };
 }
 
-export function leadingCore(): { readonly raft: Raft<Command>; readonly store: Store } {
-  const core = startedCore();
+export function createLeaderCore(): { readonly raft: Raft<Command>; readonly store: Store } {
+  const core = createCore();
   const { raft, store } = core;
   raft.campaign();
   for (let ready = raft.takeReady(); ready; ready = raft.takeReady()) {

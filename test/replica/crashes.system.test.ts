@@ -6,7 +6,7 @@
  */
 import { afterEach, describe, expect, test } from "vitest";
 import { differences, recordsOf } from "../support/records.ts";
-import { MATTERS, Strike } from "../support/steps.ts";
+import { CRASH_STEP_PATTERN, CrashTrigger } from "../support/steps.ts";
 import { type Body, Group, type GroupOptions, NAMES, submission } from "./harness.ts";
 import type { Platform } from "./platform.ts";
 
@@ -52,9 +52,9 @@ async function write(): Promise<void> {
   const number = ++written;
   const id = `write-${number}`;
   for (let attempt = 1; attempt <= 2_000; attempt++) {
-    const answer = await group.propose({ ...body(number), id }).catch(() => undefined);
-    if (answer?.type === "applied") {
-      const { outcome } = answer;
+    const response = await group.propose({ ...body(number), id }).catch(() => undefined);
+    if (response?.type === "applied") {
+      const { outcome } = response;
       if (outcome.type === "event-appended") seqs.set(id, outcome.seq);
       else expect(outcome.type).toBe("submitted");
       return;
@@ -105,9 +105,9 @@ async function expectEqualRecords(): Promise<void> {
 }
 
 /** Crashes `name` at the `at`-th relevant step, and again during its start. */
-function strikeDown(name: string, at: number, end: End): Strike {
-  const strike = new Strike(at, (step) => MATTERS.test(step), TIMES);
-  const again = new Strike(1 + (at % 11), () => true);
+function strikeDown(name: string, at: number, end: End): CrashTrigger {
+  const strike = new CrashTrigger(at, (step) => CRASH_STEP_PATTERN.test(step), TIMES);
+  const again = new CrashTrigger(1 + (at % 11), () => true);
   group.platform.strike = (instance, step) => {
     if (instance.name !== name) return undefined;
     if (!strike.done) return strike.hits(step) ? end : undefined;
@@ -120,7 +120,7 @@ function strikeDown(name: string, at: number, end: End): Strike {
  * Crashes at the first step, then the second, and so on, until a round has fewer steps. Returns all steps that were
  * reached.
  */
-async function everyStep(round: (at: number) => Promise<Strike>): Promise<ReadonlySet<string>> {
+async function everyStep(round: (at: number) => Promise<CrashTrigger>): Promise<ReadonlySet<string>> {
   const passed = new Set<string>();
   for (let at = 1; ; at++) {
     const strike = await round(at);

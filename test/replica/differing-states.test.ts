@@ -4,10 +4,10 @@
  * in which they apply an entry, and the leader is always first.
  */
 import { afterEach, beforeEach, describe, expect, test, vi } from "vitest";
-import type { ProposeAnswer } from "../../src/replica/consensus/proposal-queue.ts";
+import type { ProposeResponse } from "../../src/replica/consensus/proposal-queue.ts";
 import type { Outcome } from "../../src/state-machine/index.ts";
 import { differences, recordsOf } from "../support/records.ts";
-import { Strike } from "../support/steps.ts";
+import { CrashTrigger } from "../support/steps.ts";
 import { EVENT, Group, NAMES } from "./harness.ts";
 
 const defect = vi.hoisted(() => ({ outcome: (real: unknown, _nth: number): unknown => real }));
@@ -50,8 +50,8 @@ async function expectEqualRecords(): Promise<void> {
   await group.time.pass(2_000);
   const taken = [];
   for (const name of NAMES) {
-    const answer = group.call<{ result: { checkpoint_index: number } }>(name, "/checkpoint", {});
-    taken.push((await group.time.outcome(answer)).result.checkpoint_index);
+    const response = group.call<{ result: { checkpoint_index: number } }>(name, "/checkpoint", {});
+    taken.push((await group.time.outcome(response)).result.checkpoint_index);
   }
   expect(new Set(taken).size, String(taken)).toBe(1);
   const [first, ...others] = NAMES.map((name) => recordsOf((query) => diskOf(name).exec(query, []).rows));
@@ -108,8 +108,8 @@ describe("a follower whose state differs from the majority's", () => {
   test("repairs its state under load without any write being rejected", async () => {
     const variables = { CHECKPOINT_ENTRIES: "40", LOG_TAIL_ENTRIES: "10", MAX_BATCH_ENTRIES: "4" };
     group = await Group.founded({ variables, statesDiffer: true });
-    const refused: ProposeAnswer[] = [];
-    const stop = group.load(4, (answer) => answer.type !== "applied" && refused.push(answer));
+    const refused: ProposeResponse[] = [];
+    const stop = group.load(4, (response) => response.type !== "applied" && refused.push(response));
     await group.time.pass(500);
     failAt(3);
     await group.apply(ODD);
@@ -183,15 +183,15 @@ test("a diverged replica converges even if it crashes at any step of the repair"
   await group.apply(EVENT);
   const passed = new Set<string>();
   for (let at = 1; ; at++) {
-    const answersAgain = () => logged("serving requests again").length;
-    const strike = new Strike(at, (step) => /CREATE|DROP|state (?:checkpoint|differs)/.test(step), 1);
+    const respondsAgain = () => logged("serving requests again").length;
+    const strike = new CrashTrigger(at, (step) => /CREATE|DROP|state (?:checkpoint|differs)/.test(step), 1);
     await group.apply(ODD);
     await time.until("it is noticed", 5_000, () => logged("state: differs from").length === at);
     const wrong = NAMES.find((name) => logged("state: differs from")[at - 1]?.includes(`replica=${name}`));
     platform.strike = ({ name }, step) =>
       name === wrong && strike.hits(step) ? ends[at % ends.length] : undefined;
     // Keep sending requests, because a killed process restarts only when it receives one.
-    while (answersAgain() < at) {
+    while (respondsAgain() < at) {
       void group.propose(EVENT).catch(() => {});
       await time.pass(500);
     }

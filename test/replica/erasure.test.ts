@@ -27,12 +27,11 @@ function tablesWith(text: string): readonly string[] {
   return [...new Set(found)].sort();
 }
 
-function submission(
-  task_id: string,
-  secret: string,
-  input_bytes = 10,
-): Extract<Body, { type: "submit-task" }> {
-  return { type: "submit-task", task: taskOf({ task_id, input: { secret }, blinding: secret, input_bytes }) };
+function submission(taskId: string, secret: string, inputBytes = 10): Extract<Body, { type: "submit-task" }> {
+  return {
+    type: "submit-task",
+    task: taskOf({ task_id: taskId, input: { secret }, blinding: secret, input_bytes: inputBytes }),
+  };
 }
 
 async function checkpoint(): Promise<void> {
@@ -62,8 +61,14 @@ async function leaseSecrets(): Promise<void> {
 }
 
 async function complete(): Promise<void> {
-  for (const lease_id of ["small.1", "large.1"])
-    await group.apply({ type: "complete-lease", lease_id, worker_id: "w", proof: {}, proof_digest: "d" });
+  for (const leaseId of ["small.1", "large.1"])
+    await group.apply({
+      type: "complete-lease",
+      lease_id: leaseId,
+      worker_id: "w",
+      proof: {},
+      proof_digest: "d",
+    });
 }
 
 test.each([
@@ -73,14 +78,14 @@ test.each([
   ["has free rows in its log", { CHECKPOINT_ENTRIES: "10", LOG_TAIL_ENTRIES: "0" }, 0],
 ])(
   "a cluster that %s purges the inputs of completed tasks, but not those of unfinished ones",
-  async (_, variables, killed_ms) => {
+  async (_, variables, killedMs) => {
     group = await Group.founded({ variables });
     group.platform.alarmLate_ms = 60_000;
     await leaseSecrets();
     await complete();
-    await group.time.pass(killed_ms);
-    if (killed_ms > 0) group.platform.kill();
-    await group.time.pass(TEN_MINUTES - killed_ms);
+    await group.time.pass(killedMs);
+    if (killedMs > 0) group.platform.kill();
+    await group.time.pass(TEN_MINUTES - killedMs);
     expect(tablesWith("MARKED")).toEqual([]);
     group.platform.kill();
     await group.apply({ type: "register-worker", worker: WORKER });
@@ -129,10 +134,10 @@ test("rows left by an interrupted snapshot download survive a restart, but not a
 
 test("without INPUT_RETENTION, an input is purged when its task is deleted or ages out, and no alarm remains", async () => {
   group = await Group.founded({ variables: { RETENTION_MS: String(2 * TEN_MINUTES) } });
-  for (const task_id of ["deleted", "old"]) {
-    await group.apply(submission(task_id, `MARKED ${task_id}`));
+  for (const taskId of ["deleted", "old"]) {
+    await group.apply(submission(taskId, `MARKED ${taskId}`));
     await checkpoint();
-    await group.apply({ type: "cancel-task", task_id });
+    await group.apply({ type: "cancel-task", task_id: taskId });
   }
   await group.apply({ type: "delete-task", task_id: "deleted" });
   await group.time.pass(TEN_MINUTES);

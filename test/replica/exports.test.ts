@@ -2,10 +2,10 @@
 import { afterEach, expect, test } from "vitest";
 import type { ExportLine } from "../../src/state-machine/index.ts";
 import { Group } from "./harness.ts";
-import { Routed } from "./routed.ts";
+import { RoutingClient } from "./routed.ts";
 
 let group: Group;
-let routed: Routed;
+let routed: RoutingClient;
 afterEach(() => group.release());
 
 const inputOf = (nth: number) => ({ text: `${nth}😀`.padEnd(500_000, "é") });
@@ -13,7 +13,7 @@ const inputOf = (nth: number) => ({ text: `${nth}😀`.padEnd(500_000, "é") });
 /** Starts an export of the given number of large tasks, and completes them all before the export is read. */
 async function exportBehind(tasks: number, variables = {}): Promise<Response> {
   group = await Group.founded({ variables: { MEMORY_MB: "1000", ...variables } });
-  routed = new Routed(group);
+  routed = new RoutingClient(group);
   for (let nth = 0; nth < tasks; nth++) {
     const task = { input: inputOf(nth), input_bytes: 1_000_000 };
     await routed.submit(`t${nth}`, task, { input_retention: "until-proved" });
@@ -68,9 +68,9 @@ test.each([
 
 test("inputs retained for an export do not count toward the storage limit for new tasks", async () => {
   await exportBehind(15, { STORAGE_MB: "80" });
-  const limit_bytes = 36_000_000;
+  const limitBytes = 36_000_000;
   const { disk } = group.platform.instance(group.leader);
-  for (let nth = 0; disk.bytes < limit_bytes; nth++) {
+  for (let nth = 0; disk.bytes < limitBytes; nth++) {
     await routed.submit(`more${nth}`, { input: inputOf(nth), input_bytes: 1_000_000 });
     await group.time.outcome(group.call(group.leader, "/checkpoint", {}));
   }

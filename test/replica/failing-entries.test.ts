@@ -5,7 +5,7 @@
 import { afterEach, beforeEach, describe, expect, test, vi } from "vitest";
 import type { LogEntry } from "../../src/protocol/codec.ts";
 import { Applier } from "../../src/replica/consensus/apply.ts";
-import type { ProposeAnswer } from "../../src/replica/consensus/proposal-queue.ts";
+import type { ProposeResponse } from "../../src/replica/consensus/proposal-queue.ts";
 import { Store } from "../../src/replica/storage/store.ts";
 import { type Command, UnknownCommand } from "../../src/state-machine/index.ts";
 import { differences, recordsOf } from "../support/records.ts";
@@ -52,8 +52,8 @@ async function expectEqualRecords(): Promise<void> {
   await group.time.pass(2_000);
   const taken = [];
   for (const name of NAMES) {
-    const answer = group.call<{ result: { checkpoint_index: number } }>(name, "/checkpoint", {});
-    taken.push((await group.time.outcome(answer)).result.checkpoint_index);
+    const response = group.call<{ result: { checkpoint_index: number } }>(name, "/checkpoint", {});
+    taken.push((await group.time.outcome(response)).result.checkpoint_index);
   }
   expect(new Set(taken).size, String(taken)).toBe(1);
   const [first, ...others] = NAMES.map((name) => recordsOf((query) => diskOf(name).exec(query, []).rows));
@@ -61,9 +61,9 @@ async function expectEqualRecords(): Promise<void> {
   for (const other of others) expect(differences(first, other)).toEqual([]);
 }
 
-function expectFailed(answer: ProposeAnswer): void {
-  if (answer.type !== "applied") throw new Error(JSON.stringify(answer));
-  const { index, outcome } = answer;
+function expectFailed(response: ProposeResponse): void {
+  if (response.type !== "applied") throw new Error(JSON.stringify(response));
+  const { index, outcome } = response;
   expect(outcome).toMatchObject({ type: "refused", code: "command-failed", log_index: index });
 }
 
@@ -84,10 +84,10 @@ describe("a command that the state machine fails to apply", () => {
   test("does not affect the other commands in its batch", async () => {
     group = await Group.founded();
     const bodies = Array.from({ length: 40 }, (_, nth) => (nth % 7 === 3 ? FAULTY : EVENT));
-    const answers = await group.time.outcome(Promise.all(bodies.map((body) => group.propose(body))));
-    const seqs = answers.flatMap((answer, nth) => {
-      if (bodies[nth] === FAULTY) expectFailed(answer);
-      const outcome = answer.type === "applied" ? answer.outcome : undefined;
+    const responses = await group.time.outcome(Promise.all(bodies.map((body) => group.propose(body))));
+    const seqs = responses.flatMap((response, nth) => {
+      if (bodies[nth] === FAULTY) expectFailed(response);
+      const outcome = response.type === "applied" ? response.outcome : undefined;
       return outcome?.type === "event-appended" ? outcome.seq : [];
     });
     expect(seqs).toEqual(Array.from({ length: 34 }, (_, nth) => nth + 1));
@@ -96,15 +96,15 @@ describe("a command that the state machine fails to apply", () => {
 
   test("is rate-limited if clients keep retrying it", async () => {
     group = await Group.founded();
-    const answers: ProposeAnswer[] = [];
+    const responses: ProposeResponse[] = [];
     for (let nth = 0; nth < 300; nth++) {
-      answers.push(await group.time.outcome(group.propose(FAULTY)));
+      responses.push(await group.time.outcome(group.propose(FAULTY)));
       await group.time.pass(100);
     }
-    const failures = answers.filter(({ type }) => type === "applied").length;
+    const failures = responses.filter(({ type }) => type === "applied").length;
     expect(failures).toBeGreaterThan(4);
     expect(failures).toBeLessThan(8);
-    expect(answers.at(-1)).toMatchObject({ type: "unavailable", code: "overloaded" });
+    expect(responses.at(-1)).toMatchObject({ type: "unavailable", code: "overloaded" });
     const other = await group.apply({ type: "cancel-task", task_id: "none" });
     expect(other.outcome).toMatchObject({ code: "task-not-found" });
   });
@@ -130,10 +130,10 @@ describe("a command that the state machine fails to apply", () => {
     void group.propose(FAULTY).catch(() => {});
     await group.time.until("all were killed", 5_000, () => killed > 0);
     const next = { ...EVENT, id: "next" };
-    const outcomes: ProposeAnswer[] = [];
+    const outcomes: ProposeResponse[] = [];
     while (!outcomes.some(({ type }) => type === "applied")) {
       void group.propose(next).then(
-        (answer) => outcomes.push(answer),
+        (response) => outcomes.push(response),
         () => {},
       );
       await group.time.pass(500);

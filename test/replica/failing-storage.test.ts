@@ -32,13 +32,13 @@ function limit(name: string, rows: number): () => void {
 }
 
 async function applyMany(count: number): Promise<void> {
-  const answers = Array.from({ length: count }, () => group.propose(EVENT));
-  for (const { type } of await group.time.outcome(Promise.all(answers))) expect(type).toBe("applied");
+  const responses = Array.from({ length: count }, () => group.propose(EVENT));
+  for (const { type } of await group.time.outcome(Promise.all(responses))) expect(type).toBe("applied");
 }
 
 async function checkpoint(name: string): Promise<number> {
-  const answer = group.call<{ result: { checkpoint_index: number } }>(name, "/checkpoint", {});
-  return (await group.time.outcome(answer)).result.checkpoint_index;
+  const response = group.call<{ result: { checkpoint_index: number } }>(name, "/checkpoint", {});
+  return (await group.time.outcome(response)).result.checkpoint_index;
 }
 
 async function expectEqualRecords(): Promise<void> {

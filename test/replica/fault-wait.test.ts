@@ -9,7 +9,7 @@ import { Machine } from "../state-machine/machine.ts";
 import { Group, NAMES, submission } from "./harness.ts";
 
 const WAIT_MS = 2_000;
-const boot_id = "boot-1";
+const bootId = "boot-1";
 
 test("a task survives a transient failure late in its last round, but fails if such failures continue", async () => {
   const group = await Group.founded({ variables: { LEASE_MS: "300000", SLEEP_AFTER_MS: "0" } });
@@ -25,20 +25,32 @@ test("a task survives a transient failure late in its last round, but fails if s
   }
   await group.time.pass(1_500);
   const apply = (body: Parameters<Group["apply"]>[0]) => group.apply(Object.assign({ v: 12 }, body));
-  for (const worker_id of ["small-1", "small-2", "large"]) {
-    const worker = { worker_id, boot_id, max_concurrent_tasks: 1, circuits: ["merkle"], labels: {} };
+  for (const workerId of ["small-1", "small-2", "large"]) {
+    const worker = {
+      worker_id: workerId,
+      boot_id: bootId,
+      max_concurrent_tasks: 1,
+      circuits: ["merkle"],
+      labels: {},
+    };
     await apply({ type: "register-worker", worker });
   }
   await apply(submission(1));
 
   /** Waits `ms`, has the worker lease and fail the task, and returns the task's new state. */
-  async function failAfter(ms: number, worker_id: string, cause: "machine" | "transient") {
+  async function failAfter(ms: number, workerId: string, cause: "machine" | "transient") {
     await group.time.pass(ms);
-    const { outcome } = await apply({ type: "grant-leases", worker_id, boot_id, max: 1, nonce: "" });
-    const lease_id = outcome.type === "granted" ? outcome.leases[0]?.lease_id : undefined;
-    if (lease_id === undefined) throw new Error(`${worker_id} got no task`);
+    const { outcome } = await apply({
+      type: "grant-leases",
+      worker_id: workerId,
+      boot_id: bootId,
+      max: 1,
+      nonce: "",
+    });
+    const leaseId = outcome.type === "granted" ? outcome.leases[0]?.lease_id : undefined;
+    if (leaseId === undefined) throw new Error(`${workerId} got no task`);
     const report = { error_code: "prover", message: "failed", retryable: true, fault_wait_ms: WAIT_MS };
-    await apply({ type: "fail-lease", lease_id, worker_id, cause, ...report });
+    await apply({ type: "fail-lease", lease_id: leaseId, worker_id: workerId, cause, ...report });
     const read = { query: { type: "task", task_id: "task-1" }, consistency: "linearizable" };
     return group.time.outcome(group.call(group.leader, "/read", read));
   }
@@ -61,18 +73,18 @@ const DAY = 24 * HOUR;
  * Creates a task whose last round has just started, with a `fault_wait_ms` of one day. Only the worker
  * `large` could prove it. Returns a function that fails the task again.
  */
-function lastRound(small: number, deadline_ms?: number, cause: "machine" | "transient" = "machine") {
+function lastRound(small: number, deadlineMs?: number, cause: "machine" | "transient" = "machine") {
   const machine = new Machine();
   machine.v = 12;
   machine.register("large");
   for (let nth = 0; nth < small; nth++) machine.register(`small-${nth}`);
-  machine.submit({ task_id: "t", ...(deadline_ms && { deadline: machine.time + deadline_ms }) });
-  function failAfter(ms: number, worker_id: string, cause: "machine" | "transient") {
+  machine.submit({ task_id: "t", ...(deadlineMs && { deadline: machine.time + deadlineMs }) });
+  function failAfter(ms: number, workerId: string, cause: "machine" | "transient") {
     machine.pass(ms);
-    const [lease_id] = machine.grant(worker_id, 1);
-    if (lease_id === undefined) throw new Error(`${worker_id} got no task`);
+    const [leaseId] = machine.grant(workerId, 1);
+    if (leaseId === undefined) throw new Error(`${workerId} got no task`);
     const report = { error_code: "prover", message: "failed", retryable: true, fault_wait_ms: DAY };
-    const failure = { type: "fail-lease", lease_id, worker_id, cause, ...report } as const;
+    const failure = { type: "fail-lease", lease_id: leaseId, worker_id: workerId, cause, ...report } as const;
     machine.apply(withExtendedWait(failure, machine.coordinator));
     return machine.task("t").status;
   }
@@ -96,17 +108,17 @@ test.each([2, 12, 50])(
 
 test("since state machine version 13, the leader logs fault_wait_ms without extending it", () => {
   const machine = new Machine();
-  for (const worker_id of ["small", "large"]) machine.register(worker_id);
+  for (const workerId of ["small", "large"]) machine.register(workerId);
   machine.submit({ task_id: "t" });
   const report = { error_code: "prover", message: "failed", retryable: true, fault_wait_ms: MINUTE };
   for (let nth = 0; nth < 2; nth++) {
-    const [lease_id = ""] = machine.grant("small", 1);
-    machine.apply({ type: "fail-lease", lease_id, worker_id: "small", cause: "machine", ...report });
+    const [leaseId = ""] = machine.grant("small", 1);
+    machine.apply({ type: "fail-lease", lease_id: leaseId, worker_id: "small", cause: "machine", ...report });
     machine.pass(HOUR);
   }
   expect(machine.task("t").failing?.overdue_at).toBeDefined();
-  const [lease_id = ""] = machine.grant("large", 1);
-  const failure = { lease_id, cause: "transient", fault_wait_ms: MINUTE } as const;
+  const [leaseId = ""] = machine.grant("large", 1);
+  const failure = { lease_id: leaseId, cause: "transient", fault_wait_ms: MINUTE } as const;
   expect(withExtendedWait(failure, machine.coordinator)).toEqual(failure);
 });
 

@@ -3,7 +3,7 @@
  * unless the cluster was bootstrapped with it. `test/upgrade` runs actual older releases.
  */
 import { afterEach, expect, test } from "vitest";
-import type { ChangeAnswer } from "../../src/replica/membership/leadership-transfer.ts";
+import type { ChangeResponse } from "../../src/replica/membership/leadership-transfer.ts";
 import { AUTOMATIC_RULES, RULES_VERSION } from "../../src/state-machine/rules.ts";
 import { RELEASES } from "../release/releases.ts";
 import { EVENT, Group, NAMES } from "./harness.ts";
@@ -11,10 +11,10 @@ import { EVENT, Group, NAMES } from "./harness.ts";
 let group: Group;
 afterEach(() => group?.release());
 
-const ask = <Answer>(path: string, body: object) =>
-  group.time.outcome(group.call<Answer>(group.leader, path, body));
+const ask = <Reply>(path: string, body: object) =>
+  group.time.outcome(group.call<Reply>(group.leader, path, body));
 const write = (v: number) => ask("/propose", { command: { ...EVENT, v, id: crypto.randomUUID() } });
-const finalize = () => ask<ChangeAnswer>("/membership", { change: "finalize" });
+const finalize = () => ask<ChangeResponse>("/membership", { change: "finalize" });
 const inForce = async () =>
   (await ask<{ result: { versions: { rules: number } } }>("/observe", { what: "status" })).result.versions
     .rules;

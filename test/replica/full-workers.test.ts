@@ -6,16 +6,16 @@ import { Machine } from "../state-machine/machine.ts";
 test.each([
   ["was not notified", false],
   ["was notified while its grant was under way", true],
-])("the notifier skips a fully occupied worker that %s, until it has a free slot", (_, is_notified) => {
+])("the notifier skips a fully occupied worker that %s, until it has a free slot", (_, isNotified) => {
   const machine = new Machine();
   const notifier = new WorkNotifier(() => undefined);
   const notify = () => notifier.notify(machine.coordinator, machine.time);
   const send = vi.fn();
   machine.register("w", { slots: 1 });
-  for (const task_id of ["a", "b"]) machine.submit({ task_id });
+  for (const taskId of ["a", "b"]) machine.submit({ task_id: taskId });
   notifier.connected({ worker_id: "w", boot_id: "boot-1" }, { send, close: vi.fn() });
   notifier.pulled("w", { merkle: 0 });
-  if (is_notified) notify();
+  if (isNotified) notify();
   machine.apply({ type: "start-leases", lease_ids: machine.grant("w", 1) });
   notify();
   const looks = vi.spyOn(machine.coordinator, "workerRecord");

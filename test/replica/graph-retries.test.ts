@@ -31,8 +31,8 @@ test.each([
   }
   await group.apply({ type: "retry-task", task_id: `t${CHAIN - 1}` });
   await group.time.pass(2_000);
-  const shown = async (task_id: string) => {
-    const query = { query: { type: "task", task_id }, consistency: "stale" };
+  const shown = async (taskId: string) => {
+    const query = { query: { type: "task", task_id: taskId }, consistency: "stale" };
     return (await group.time.outcome(group.call<{ result: object }>(group.leader, "/read", query))).result;
   };
   expect(await shown(`t${CHAIN - 1}`)).toMatchObject(expected);

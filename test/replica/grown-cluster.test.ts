@@ -3,7 +3,7 @@
  * is still handling a request.
  */
 import { expect, onTestFinished, test } from "vitest";
-import { answer } from "../router/answer.ts";
+import { sendRequest } from "../router/answer.ts";
 import { applied, fakeGroup } from "../router/fake-group.ts";
 import { Group } from "./harness.ts";
 
@@ -25,7 +25,7 @@ async function proposalOf(store: Record<string, string>) {
     ...store,
   };
   const request = { method: "PUT", body: '{"system":"external"}' };
-  expect(await answer(fake, "/api/v1/circuits/stark", request, host)).toMatchObject({ status: 201 });
+  expect(await sendRequest(fake, "/api/v1/circuits/stark", request, host)).toMatchObject({ status: 201 });
   return fake.calls.at(-1)?.body as object;
 }
 

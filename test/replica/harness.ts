@@ -10,8 +10,8 @@
  */
 import { vi } from "vitest";
 import type { PeerMessage } from "../../src/protocol/codec.ts";
-import type { Answer, Declined, Fault, Pull } from "../../src/protocol/rpc.ts";
-import type { ProposeAnswer } from "../../src/replica/consensus/proposal-queue.ts";
+import type { ReplicaResponse, Declined, Fault, Pull } from "../../src/protocol/rpc.ts";
+import type { ProposeResponse } from "../../src/replica/consensus/proposal-queue.ts";
 import type { Command } from "../../src/state-machine/commands.ts";
 import { RULES_VERSION } from "../../src/state-machine/rules.ts";
 import { Random } from "../raft/simulation/random.ts";
@@ -180,7 +180,7 @@ export class Group {
     return { v: RULES_VERSION, id, ...body };
   }
 
-  async propose(body: Body | Record<string, unknown>): Promise<ProposeAnswer> {
+  async propose(body: Body | Record<string, unknown>): Promise<ProposeResponse> {
     const command = this.commandOf(body, `command-${++this.#commands}`);
     return this.call(this.leader, "/propose", { command });
   }
@@ -188,22 +188,22 @@ export class Group {
   /**
    * Proposes a command, and advances time until the response arrives. Throws unless the command was applied.
    */
-  async apply(body: Body): Promise<Extract<ProposeAnswer, { type: "applied" }>> {
-    const answer = await this.time.outcome(this.propose(body));
-    if (answer.type !== "applied") throw new Error(`${body.type}: ${JSON.stringify(answer)}`);
-    return answer;
+  async apply(body: Body): Promise<Extract<ProposeResponse, { type: "applied" }>> {
+    const response = await this.time.outcome(this.propose(body));
+    if (response.type !== "applied") throw new Error(`${body.type}: ${JSON.stringify(response)}`);
+    return response;
   }
 
-  pull(pull: Omit<Pull, "command_id">): Promise<ProposeAnswer> {
+  pull(pull: Omit<Pull, "command_id">): Promise<ProposeResponse> {
     return this.call(this.leader, "/pull", { command_id: `pull-${++this.#commands}`, ...pull });
   }
 
   /** Performs a linearizable read at a replica. The response's `applied_index` shows which state it saw. */
-  read(name: string): Promise<Answer | Declined> {
+  read(name: string): Promise<ReplicaResponse | Declined> {
     return this.call(name, "/read", { query: { type: "workers", limit: 1 }, consistency: "linearizable" });
   }
 
-  fault(name: string, action: Fault["action"], degree: Omit<Fault, "action"> = {}): Promise<Answer> {
+  fault(name: string, action: Fault["action"], degree: Omit<Fault, "action"> = {}): Promise<ReplicaResponse> {
     return this.time.outcome(this.call(name, "/fault", { action, ...degree }));
   }
 
@@ -229,18 +229,18 @@ export class Group {
    * Starts `clients` concurrent clients that each propose one command after another. Returns a function that
    * stops them.
    */
-  load(clients: number, answered: (answer: ProposeAnswer) => void = () => {}): () => void {
+  load(clients: number, answered: (response: ProposeResponse) => void = () => {}): () => void {
     let going = true;
     const client = async () => {
       while (going) {
         // Time out as the router does, because a destroyed instance never responds.
-        const answer = await Promise.race([
-          this.propose(EVENT).catch((): ProposeAnswer => ({ type: "stopped" })),
-          new Promise<ProposeAnswer>((resolve) => setTimeout(() => resolve({ type: "stopped" }), 1_000)),
+        const response = await Promise.race([
+          this.propose(EVENT).catch((): ProposeResponse => ({ type: "stopped" })),
+          new Promise<ProposeResponse>((resolve) => setTimeout(() => resolve({ type: "stopped" }), 1_000)),
         ]);
-        answered(answer);
+        answered(response);
         // Like the router, retry after a delay, possibly at another replica.
-        if (answer.type !== "applied") await new Promise((resolve) => setTimeout(resolve, 5));
+        if (response.type !== "applied") await new Promise((resolve) => setTimeout(resolve, 5));
       }
     };
     for (let at = 0; at < clients; at++) setTimeout(() => void client(), at % 10);

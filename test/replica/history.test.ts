@@ -3,8 +3,8 @@
  * change.
  */
 import { afterEach, expect, test } from "vitest";
-import type { Answer, Declined } from "../../src/protocol/rpc.ts";
-import type { QueryAnswers } from "../../src/state-machine/index.ts";
+import type { ReplicaResponse, Declined } from "../../src/protocol/rpc.ts";
+import type { QueryResults } from "../../src/state-machine/index.ts";
 import { taskOf } from "../state-machine/machine.ts";
 import { Group, NAMES } from "./harness.ts";
 
@@ -15,14 +15,14 @@ const MINUTE = 60_000;
 const TASKS = 40;
 const WORKER = { worker_id: "w", boot_id: "boot-1" } as const;
 
-async function historyAt(name: string, to: number): Promise<QueryAnswers["history"]> {
+async function historyAt(name: string, to: number): Promise<QueryResults["history"]> {
   const query = { type: "history", step: "minute", to } as const;
   const asked = { query, consistency: "linearizable" };
-  const answer = await group.time.outcome(
-    group.call<Answer<QueryAnswers["history"]> | Declined>(name, "/read", asked),
+  const response = await group.time.outcome(
+    group.call<ReplicaResponse<QueryResults["history"]> | Declined>(name, "/read", asked),
   );
-  if (answer.type !== "answer") throw new Error(`${name}: ${JSON.stringify(answer)}`);
-  return answer.result;
+  if (response.type !== "answer") throw new Error(`${name}: ${JSON.stringify(response)}`);
+  return response.result;
 }
 
 /** Submits and leases TASKS tasks in sequence, completing each after 700 ms. */
@@ -35,12 +35,12 @@ async function prove(from: number): Promise<void> {
     if (outcome.type !== "granted") throw new Error(JSON.stringify(outcome));
     await group.time.pass(700);
     const proof = { worker_id: "w", proof: {}, proof_digest: String(nth) };
-    const lease_id = outcome.leases[0]?.lease_id ?? "";
-    await group.apply({ type: "complete-lease", lease_id, ...proof });
+    const leaseId = outcome.leases[0]?.lease_id ?? "";
+    await group.apply({ type: "complete-lease", lease_id: leaseId, ...proof });
   }
 }
 
-function totals({ circuits }: QueryAnswers["history"]) {
+function totals({ circuits }: QueryResults["history"]) {
   const sum = (column: readonly number[] = []) => column.reduce((all, one) => all + one, 0);
   const [merkle] = circuits;
   return {

@@ -99,15 +99,15 @@ test("a cluster under load never clears a timer, because workerd would leak it",
 
 describe("a leader without requests runs its timer only for heartbeats", () => {
   const WORKER = { worker_id: "worker", boot_id: "boot" };
-  const task = (task_id: string): Body => ({
+  const task = (taskId: string): Body => ({
     type: "submit-task",
     task: {
-      task_id,
+      task_id: taskId,
       circuit: "noop",
       circuit_type: "noop",
       input: {},
       blinding: "0",
-      content_hash: task_id,
+      content_hash: taskId,
       public_inputs: [],
       priority: 0,
       max_attempts: 4,
@@ -123,10 +123,12 @@ describe("a leader without requests runs its timer only for heartbeats", () => {
   }
 
   async function granted(): Promise<string> {
-    const answer = await group.time.outcome(group.pull({ ...WORKER, max: 1, wait_ms: 0 }));
+    const response = await group.time.outcome(group.pull({ ...WORKER, max: 1, wait_ms: 0 }));
     const lease =
-      answer.type === "applied" && answer.outcome.type === "granted" ? answer.outcome.leases[0] : undefined;
-    if (!lease) throw new Error(`nothing was granted: ${JSON.stringify(answer)}`);
+      response.type === "applied" && response.outcome.type === "granted"
+        ? response.outcome.leases[0]
+        : undefined;
+    if (!lease) throw new Error(`nothing was granted: ${JSON.stringify(response)}`);
     return lease.lease_id;
   }
 
@@ -151,11 +153,13 @@ describe("a leader without requests runs its timer only for heartbeats", () => {
       retryable: true,
     });
     await group.apply(task("01HZZZZZZZZZZZZZZZZZZZZZZ2"));
-    const lease_id = await granted();
-    await group.time.outcome(group.call(group.leader, "/heartbeat", { ...WORKER, leases: [{ lease_id }] }));
+    const leaseId = await granted();
+    await group.time.outcome(
+      group.call(group.leader, "/heartbeat", { ...WORKER, leases: [{ lease_id: leaseId }] }),
+    );
     const waiting = group.pull({ ...WORKER, max: 1, wait_ms: 20_000 });
     for (let second = 0; second < 10; second++) expect(await timersPerSecond()).toBeLessThan(40);
-    const answer = await group.time.outcome(waiting, 15_000);
-    expect(answer).toMatchObject({ type: "applied", outcome: { type: "granted", leases: [] } });
+    const response = await group.time.outcome(waiting, 15_000);
+    expect(response).toMatchObject({ type: "applied", outcome: { type: "granted", leases: [] } });
   });
 });

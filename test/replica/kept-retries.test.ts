@@ -19,9 +19,9 @@ test("the leader checks each waiting worker only once per event", () => {
   machine.grant("busy", 1);
   const workers = ["a", "b", "c"];
   machine.submit({ task_id: "kept", max_attempts: 4 });
-  for (const worker_id of workers) {
-    machine.register(worker_id);
-    for (const lease_id of machine.grant(worker_id, 1)) machine.fail(lease_id, worker_id);
+  for (const workerId of workers) {
+    machine.register(workerId);
+    for (const leaseId of machine.grant(workerId, 1)) machine.fail(leaseId, workerId);
     machine.time = machine.task("kept").not_before ?? 0;
   }
   machine.time += 20_000;
@@ -33,8 +33,11 @@ test("the leader checks each waiting worker only once per event", () => {
     propose: () => Promise.reject(new Error("there is nothing to grant")),
     wake: () => {},
   });
-  for (const worker_id of workers)
-    void pulls.pull({ command_id: worker_id, worker_id, boot_id: "boot-1", max: 1, wait_ms: 60_000 }, 0);
+  for (const workerId of workers)
+    void pulls.pull(
+      { command_id: workerId, worker_id: workerId, boot_id: "boot-1", max: 1, wait_ms: 60_000 },
+      0,
+    );
   pulls.offerAll(0);
   considered.mockClear();
   pulls.offerAll(1);
@@ -44,8 +47,14 @@ test("the leader checks each waiting worker only once per event", () => {
 test("the cluster stays awake until a retry reserved for an absent worker can go to a connected one", async () => {
   group = await Group.founded({ variables: { SLEEP_AFTER_MS: "5000" } });
   const present = { worker_id: "present", boot_id: "b" };
-  for (const worker_id of ["present", "absent"]) {
-    const worker = { ...present, worker_id, max_concurrent_tasks: 1, circuits: ["merkle"], labels: {} };
+  for (const workerId of ["present", "absent"]) {
+    const worker = {
+      ...present,
+      worker_id: workerId,
+      max_concurrent_tasks: 1,
+      circuits: ["merkle"],
+      labels: {},
+    };
     await group.apply({ type: "register-worker", worker });
   }
   const told: string[] = [];

@@ -9,18 +9,18 @@ test("many waiting workers all get large inputs, a few at a time", async () => {
   const group = await Group.founded();
   onTestFinished(() => group.release());
   const ids = ["a", "b", "c", "d", "e", "f"];
-  for (const worker_id of ids)
-    await group.apply({ type: "register-worker", worker: { ...WORKER, worker_id } });
+  for (const workerId of ids)
+    await group.apply({ type: "register-worker", worker: { ...WORKER, worker_id: workerId } });
   const pulls = Promise.all(
-    ids.map((worker_id) => group.pull({ worker_id, boot_id: "b", max: 4, wait_ms: 5_000 })),
+    ids.map((workerId) => group.pull({ worker_id: workerId, boot_id: "b", max: 4, wait_ms: 5_000 })),
   );
   const items = Array.from({ length: 24 }, (_, index) => ({
     index,
     task: taskOf({ task_id: `t${index}`, input_bytes: 1_000_000 }),
   }));
   const { index } = await group.apply({ type: "submit-batch", items });
-  for (const answer of await group.time.outcome(pulls))
-    expect(answer).toHaveProperty("outcome.leases.length", 4);
+  for (const response of await group.time.outcome(pulls))
+    expect(response).toHaveProperty("outcome.leases.length", 4);
   const { disk } = group.platform.instance(group.leader);
   expect(disk.exec("SELECT 1 FROM log WHERE first > ?", [index]).rows).toHaveLength(ids.length);
 });
@@ -36,8 +36,8 @@ test("concurrent completions are all accepted, but return next tasks only as mem
   const proof = { worker_id: "a", proof: {}, proof_digest: "d", next: { max: 4, boot_id: "b", nonce: "" } };
   const complete = (nth: number) =>
     group.propose({ type: "complete-lease", lease_id: `t${nth}.1`, ...proof });
-  const answers = await group.time.outcome(Promise.all([0, 1, 2].map(complete)));
-  answers.push(await group.time.outcome(complete(3)));
+  const responses = await group.time.outcome(Promise.all([0, 1, 2].map(complete)));
+  responses.push(await group.time.outcome(complete(3)));
   for (const [nth, leases] of [4, 0, 0, 4].entries())
-    expect(answers[nth]).toHaveProperty("outcome.leases.length", leases);
+    expect(responses[nth]).toHaveProperty("outcome.leases.length", leases);
 });

@@ -14,12 +14,12 @@ test.each([
   [10, 2_500],
   [2_500, 10],
   [500, 495],
-])("a timer set for %i ms and then reset to %i ms fires once, at the new deadline", (first_ms, second_ms) => {
-  timer.set(first_ms);
+])("a timer set for %i ms and then reset to %i ms fires once, at the new deadline", (firstMs, secondMs) => {
+  timer.set(firstMs);
   vi.advanceTimersByTime(5);
-  timer.set(second_ms);
+  timer.set(secondMs);
   vi.runAllTimers();
-  expect([fired, timer.isSet]).toEqual([[5 + second_ms], false]);
+  expect([fired, timer.isSet]).toEqual([[5 + secondMs], false]);
 });
 
 test("a stopped timer does not fire, and leaves no runtime timer after SLICE_MS", () => {
@@ -40,9 +40,9 @@ test("alternating short and long deadlines do not accumulate runtime timers", ()
 
 test.each([3_600_000, -3_600_000])(
   "a clock jump of %i ms shifts a deadline by at most SLICE_MS",
-  (step_ms) => {
+  (stepMs) => {
     timer.set(30_000);
-    vi.setSystemTime(step_ms);
+    vi.setSystemTime(stepMs);
     vi.runAllTimers();
     expect(fired).toHaveLength(1);
     expect(Math.abs((fired[0] ?? 0) - 30_000)).toBeLessThanOrEqual(SLICE_MS);

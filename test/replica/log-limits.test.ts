@@ -3,7 +3,7 @@
  * writes must be rejected while it is full.
  */
 import { afterEach, describe, expect, test, vi } from "vitest";
-import type { ProposeAnswer } from "../../src/replica/consensus/proposal-queue.ts";
+import type { ProposeResponse } from "../../src/replica/consensus/proposal-queue.ts";
 import { EVENT, Group, NAMES, rowsOf } from "./harness.ts";
 import type { Call } from "./platform.ts";
 
@@ -33,21 +33,21 @@ test("writes are rejected as overloaded while the log is full, and accepted agai
   // Drop the responses to appends, but not to heartbeats, so that the leader stays but can't commit.
   platform.fateOfAnswer = (call) =>
     call.from.name === leader && call.carries("append-request") ? "lost" : "arrives";
-  const answers: ProposeAnswer[] = [];
+  const responses: ProposeResponse[] = [];
   for (let count = 0; count < 60; count++) {
-    void group.propose(EVENT).then((answer) => answers.push(answer));
+    void group.propose(EVENT).then((response) => responses.push(response));
     await time.pass(5);
   }
   const full = { type: "unavailable", code: "overloaded", retry_after_ms: 1000 };
-  expect(answers.length).toBeGreaterThan(5);
-  for (const answer of answers) expect(answer).toMatchObject(full);
+  expect(responses.length).toBeGreaterThan(5);
+  for (const response of responses) expect(response).toMatchObject(full);
   const appended = (logOf(leader).at(-1)?.last ?? 0) - before;
   expect(appended).toBeGreaterThan(25);
   expect((logOf(leader).at(-1)?.last ?? 0) - checkpointOf(leader)).toBe(40);
   platform.fateOfAnswer = () => "arrives";
-  await time.until("all that was accepted is committed", 10_000, () => answers.length === 60);
-  expect(answers.filter(({ type }) => type === "applied")).toHaveLength(appended);
-  expect(answers.filter(({ type }) => type === "unavailable")).toHaveLength(60 - appended);
+  await time.until("all that was accepted is committed", 10_000, () => responses.length === 60);
+  expect(responses.filter(({ type }) => type === "applied")).toHaveLength(appended);
+  expect(responses.filter(({ type }) => type === "unavailable")).toHaveLength(60 - appended);
   expect((await group.apply(EVENT)).type).toBe("applied");
 });
 
@@ -56,8 +56,8 @@ test("a log with many entries in each row stays below its limit", async () => {
   group = await Group.founded({ variables });
   for (let round = 0; round < 12; round++) {
     const batch = Array.from({ length: 40 }, () => group.propose(EVENT));
-    const answers = await group.time.outcome(Promise.all(batch));
-    expect(answers.filter(({ type }) => type !== "applied")).toEqual([]);
+    const responses = await group.time.outcome(Promise.all(batch));
+    expect(responses.filter(({ type }) => type !== "applied")).toEqual([]);
     for (const name of NAMES) {
       const rows = logOf(name);
       const entries = (rows.at(-1)?.last ?? 0) - (rows[0]?.first ?? 0) + 1;
@@ -103,14 +103,14 @@ describe("large events", () => {
     });
     const isAppend = (call: Call) => call.from.name === leader && call.carries("append-request");
     platform.fateOfAnswer = (call) => (isAppend(call) ? "lost" : "arrives");
-    const answers: Promise<ProposeAnswer>[] = [];
+    const responses: Promise<ProposeResponse>[] = [];
     for (let count = 0; count < 28; count++) {
-      answers.push(group.propose(LARGE));
+      responses.push(group.propose(LARGE));
       await group.time.pass(10);
     }
     expect(checkpoints).toEqual([]);
     platform.fateOfAnswer = () => "arrives";
-    const applied = await group.time.outcome(Promise.all(answers));
+    const applied = await group.time.outcome(Promise.all(responses));
     expect(applied.map(({ type }) => type)).toEqual(applied.map(() => "applied"));
     for (const [nth, index] of checkpoints.entries())
       expect(index - (checkpoints[nth - 1] ?? 0)).toBeLessThanOrEqual(14);

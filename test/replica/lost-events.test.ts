@@ -1,7 +1,7 @@
 /** Tests that a stream never delivers an event that the cluster could still lose if the leader crashed. */
 import { afterEach, expect, test } from "vitest";
 import { serverSentEvents } from "../../src/client/server-sent-events.ts";
-import type { ProposeAnswer } from "../../src/replica/consensus/proposal-queue.ts";
+import type { ProposeResponse } from "../../src/replica/consensus/proposal-queue.ts";
 import { EVENT, Group } from "./harness.ts";
 
 let group: Group;
@@ -38,9 +38,9 @@ test("a stream does not show an event that only one follower has stored, which t
   // The event reaches one follower; the leader's own disk is slow.
   platform.flushLate_ms = ({ name }) => (name === leader ? 200 : 0);
   platform.fate = (call) => (call.from.name === leader && call.to === other ? "lost" : "arrives");
-  const answers: ProposeAnswer[] = [];
+  const responses: ProposeResponse[] = [];
   void group.propose({ ...EVENT, body: '"lost"' }).then(
-    (answer) => answers.push(answer),
+    (response) => responses.push(response),
     () => undefined,
   );
   await time.pass(100);
@@ -54,7 +54,7 @@ test("a stream does not show an event that only one follower has stored, which t
   await time.until("the two others go on", 10_000, () => group.seen.term > term && group.seen.commit > 0);
   await group.apply({ ...EVENT, body: '"next"' });
 
-  expect(answers).toEqual([]);
+  expect(responses).toEqual([]);
   expect(await eventsAt(group.leader)).toEqual(["kept", "next"]);
   expect(shown).toEqual(['"kept"']);
 });

@@ -3,7 +3,7 @@
  * tables, survive a restart, and cost few row writes and reads.
  */
 import { expect, test } from "vitest";
-import type { QueryAnswers } from "../../src/protocol/rpc.ts";
+import type { QueryResults } from "../../src/protocol/rpc.ts";
 import { Store } from "../../src/replica/storage/store.ts";
 import type { FeedReader } from "../../src/state-machine/index.ts";
 import type { Table } from "../../src/state-machine/record-store.ts";
@@ -113,7 +113,7 @@ test("all records are in tables after a checkpoint, and readable in order after 
   const listed: string[] = [];
   for (let after = 0, more = true; more; ) {
     const query = { type: "operations", after, limit: 500 } as const;
-    const { items, next_cursor } = coordinator.query(query) as QueryAnswers["operations"];
+    const { items, next_cursor } = coordinator.query(query) as QueryResults["operations"];
     listed.push(...items.map(({ operation_id }) => operation_id));
     more = next_cursor !== undefined;
     after = Number(next_cursor);

@@ -4,7 +4,7 @@
  */
 import { afterEach, beforeEach, describe, expect, test } from "vitest";
 import type { Change } from "../../src/protocol/rpc.ts";
-import type { ChangeAnswer } from "../../src/replica/membership/leadership-transfer.ts";
+import type { ChangeResponse } from "../../src/replica/membership/leadership-transfer.ts";
 import { Group, NAMES } from "./harness.ts";
 import { ELSEWHERE } from "./platform.ts";
 
@@ -15,22 +15,22 @@ const HARDLY_MS = 50;
 
 let group: Group;
 let stop: () => void;
-let longest_ms: number;
+let longestMs: number;
 let last: number;
 let acknowledged: number[];
 beforeEach(async () => {
   group = await Group.founded({ variables: SHORT_LOG });
   acknowledged = [];
-  longest_ms = 0;
+  longestMs = 0;
   last = group.time.now;
-  stop = group.load(3, (answer) => {
-    if (answer.type !== "applied" || answer.outcome.type !== "event-appended") return;
-    acknowledged.push(answer.outcome.seq);
-    longest_ms = Math.max(longest_ms, group.time.now - last);
+  stop = group.load(3, (response) => {
+    if (response.type !== "applied" || response.outcome.type !== "event-appended") return;
+    acknowledged.push(response.outcome.seq);
+    longestMs = Math.max(longestMs, group.time.now - last);
     last = group.time.now;
   });
   await group.time.pass(500);
-  longest_ms = 0;
+  longestMs = 0;
 });
 afterEach(() => {
   stop();
@@ -41,28 +41,28 @@ afterEach(() => {
  * Sends the command as the router does: follows the hint to the leader, and repeats a promotion until the learner has
  * caught up.
  */
-async function change(wanted: Change): Promise<ChangeAnswer> {
+async function change(wanted: Change): Promise<ChangeResponse> {
   const { time } = group;
   for (const until = time.now + 20_000; ; await time.pass(20)) {
-    const asked = group.call<ChangeAnswer>(group.leader, "/membership", wanted);
-    const answer = await time.outcome(asked.catch((): ChangeAnswer => ({ type: "stopped" })));
+    const asked = group.call<ChangeResponse>(group.leader, "/membership", wanted);
+    const response = await time.outcome(asked.catch((): ChangeResponse => ({ type: "stopped" })));
     const again =
-      answer.type === "not-leader" ||
-      answer.type === "outcome-unknown" ||
-      answer.type === "stopped" ||
-      (answer.type === "change-refused" && answer.code === "learner-behind");
-    if (!again || time.now > until) return answer;
+      response.type === "not-leader" ||
+      response.type === "outcome-unknown" ||
+      response.type === "stopped" ||
+      (response.type === "change-refused" && response.code === "learner-behind");
+    if (!again || time.now > until) return response;
   }
 }
 
 /** Runs `work`, waits for writes to resume, and returns the longest gap between acknowledged writes. */
 async function gap(work: () => Promise<unknown>): Promise<number> {
-  longest_ms = 0;
+  longestMs = 0;
   last = group.time.now;
   await work();
   const before = acknowledged.length;
   await group.time.until("writes go on", 5_000, () => acknowledged.length > before + 10);
-  return longest_ms;
+  return longestMs;
 }
 
 async function grow(name: string): Promise<void> {
@@ -111,7 +111,7 @@ test("a promotion waits for the learner to install a snapshot", async () => {
   expect(added).toMatchObject({ type: "changed" });
   const promote = { change: "promote", node_id: "coordinator-4" } as const;
   const began = time.now;
-  const asked = group.call<ChangeAnswer>(leader, "/membership", promote);
+  const asked = group.call<ChangeResponse>(leader, "/membership", promote);
   expect(await time.outcome(asked)).toMatchObject({ type: "changed", node_id: "coordinator-4" });
   expect(time.now - began).toBeGreaterThan(600);
 });
@@ -121,8 +121,8 @@ describe("writes resume without waiting for an election timeout", () => {
     const { leader, seen } = group;
     const { term } = seen;
     const waited = await gap(async () => {
-      const answer = await change({ change: "transfer" });
-      expect(answer).toMatchObject({ type: "transferred", term: term + 1 });
+      const response = await change({ change: "transfer" });
+      expect(response).toMatchObject({ type: "transferred", term: term + 1 });
     });
     expect(waited).toBeLessThan(2 * HARDLY_MS);
     expect(group.leader).not.toBe(leader);
@@ -133,7 +133,7 @@ describe("writes resume without waiting for an election timeout", () => {
     const [successor] = group.followers;
     group.platform.fate = ({ to }) => (to === successor ? "lost" : "arrives");
     await group.time.pass(200);
-    const asked = group.call<ChangeAnswer>(group.leader, "/membership", {
+    const asked = group.call<ChangeResponse>(group.leader, "/membership", {
       change: "transfer",
       to: successor,
     });
@@ -160,19 +160,19 @@ describe("writes resume without waiting for an election timeout", () => {
 });
 
 test("a newly added replica is promoted on the first attempt, even if it replaces the leader", async () => {
-  for (const [node_id, address] of [
+  for (const [nodeId, address] of [
     ["coordinator-4", "REPLICA"],
     [group.leader, "REPLICA_2"],
   ] as const) {
-    expect(await change({ change: "add", node_id, address })).toMatchObject({ type: "changed" });
+    expect(await change({ change: "add", node_id: nodeId, address })).toMatchObject({ type: "changed" });
     const promote = () =>
       group.time.outcome(
-        group.call<ChangeAnswer>(group.leader, "/membership", { change: "promote", node_id }),
+        group.call<ChangeResponse>(group.leader, "/membership", { change: "promote", node_id: nodeId }),
       );
-    let answer = await promote();
+    let response = await promote();
     // A leader that is being replaced transfers leadership first, so retry at the new leader.
-    if (answer.type === "not-leader") answer = await promote();
-    expect(answer).toMatchObject({ type: "changed", node_id });
+    if (response.type === "not-leader") response = await promote();
+    expect(response).toMatchObject({ type: "changed", node_id: nodeId });
   }
 });
 
@@ -186,10 +186,10 @@ describe("a leader that is being replaced serves requests again after transferri
     // Only the old leader can reach the replacement, so the new leader rejects the promotion.
     platform.fate = ({ from, to }) => (to === replacement && from.name !== leader ? "lost" : "arrives");
     const promote = { change: "promote", node_id: leader } as const;
-    const asked = group.call<ChangeAnswer>(leader, "/membership", promote);
+    const asked = group.call<ChangeResponse>(leader, "/membership", promote);
     expect(await time.outcome(asked)).toMatchObject({ type: "not-leader" });
     await time.until("another leader", 1_000, () => group.leader !== leader);
-    const repeated = group.call<ChangeAnswer>(group.leader, "/membership", promote);
+    const repeated = group.call<ChangeResponse>(group.leader, "/membership", promote);
     expect(await time.outcome(repeated)).toMatchObject({ type: "change-refused", code: "learner-behind" });
     expect(await time.outcome(group.read(leader))).toMatchObject({ type: "answer" });
   });

@@ -12,7 +12,7 @@
 import { mkdirSync, writeFileSync } from "node:fs";
 import { dirname } from "node:path";
 import { afterEach, expect, test } from "vitest";
-import type { Answer } from "../../src/protocol/rpc.ts";
+import type { ReplicaResponse } from "../../src/protocol/rpc.ts";
 import { LOG_TAIL_BYTES_MAX, POSTPONED_BYTES_MAX, ROW_BYTES_MAX } from "../../src/replica/limits.ts";
 import { taskOf } from "../state-machine/machine.ts";
 import { svgOf } from "../support/plot.ts";
@@ -42,10 +42,10 @@ afterEach(() => group.release());
 
 async function usageOf(name: string): Promise<Usage> {
   const { result } = await group.time.outcome(
-    group.call<Answer & { readonly result: string }>(name, "/observe", { what: "metrics" }),
+    group.call<ReplicaResponse & { readonly result: string }>(name, "/observe", { what: "metrics" }),
   );
-  const metric = (metric_name: string): number =>
-    Number(new RegExp(`^${metric_name}\\{.*?\\} (.*)$`, "m").exec(result)?.[1]);
+  const metric = (metricName: string): number =>
+    Number(new RegExp(`^${metricName}\\{.*?\\} (.*)$`, "m").exec(result)?.[1]);
   return {
     memory: metric("coordinator_state_bytes"),
     memory_max: metric("coordinator_state_bytes_max"),
@@ -56,13 +56,22 @@ async function usageOf(name: string): Promise<Usage> {
 }
 
 /** Has a worker pull once, and finishes each lease with the command that `end` returns. */
-async function work(worker_id: string, end: (lease_id: string) => Body): Promise<void> {
-  const boot_id = `${worker_id}'s boot`;
-  const worker = { worker_id, boot_id, max_concurrent_tasks: 4, circuits: ["merkle"], labels: {} };
+async function work(workerId: string, end: (leaseId: string) => Body): Promise<void> {
+  const bootId = `${workerId}'s boot`;
+  const worker = {
+    worker_id: workerId,
+    boot_id: bootId,
+    max_concurrent_tasks: 4,
+    circuits: ["merkle"],
+    labels: {},
+  };
   await group.apply({ type: "register-worker", worker });
-  const answer = await group.time.outcome(group.pull({ worker_id, boot_id, max: 4, wait_ms: 0 }));
-  if (answer.type !== "applied" || answer.outcome.type !== "granted") throw new Error(JSON.stringify(answer));
-  for (const { lease_id } of answer.outcome.leases) await group.apply(end(lease_id));
+  const response = await group.time.outcome(
+    group.pull({ worker_id: workerId, boot_id: bootId, max: 4, wait_ms: 0 }),
+  );
+  if (response.type !== "applied" || response.outcome.type !== "granted")
+    throw new Error(JSON.stringify(response));
+  for (const { lease_id } of response.outcome.leases) await group.apply(end(lease_id));
 }
 
 async function round(nth: number): Promise<void> {
@@ -70,37 +79,44 @@ async function round(nth: number): Promise<void> {
   await group.apply({ type: "retry-task", task_id: "hopeless" });
   for (const one of ["a", "b", "c"]) {
     const task = taskOf({ task_id: `${id("task")}${one}`, input: { leaves: [id(one)], leaf_index: 0 } });
-    const client_key = { scope: "t POST /tasks", key: id(one), digest: id(one) };
-    await group.apply({ type: "submit-task", task, client_key });
+    const clientKey = { scope: "t POST /tasks", key: id(one), digest: id(one) };
+    await group.apply({ type: "submit-task", task, client_key: clientKey });
   }
   const message = STACK_TRACE;
-  await work("broken", (lease_id) => {
+  await work("broken", (leaseId) => {
     // Make the hopeless task's failure non-retryable. Otherwise, it would be blamed on this broken worker and
     // wouldn't count as an attempt.
-    const failure = { error_code: "prover", message, retryable: !lease_id.startsWith("hopeless.") };
-    return { type: "fail-lease", lease_id, worker_id: "broken", ...failure };
+    const failure = { error_code: "prover", message, retryable: !leaseId.startsWith("hopeless.") };
+    return { type: "fail-lease", lease_id: leaseId, worker_id: "broken", ...failure };
   });
   // Switch to a new prover every three hours.
   const prover = `prover-${Math.floor(nth / 36)}`;
-  await work(prover, (lease_id) =>
-    lease_id.startsWith("hopeless.")
-      ? { type: "fail-lease", lease_id, worker_id: prover, error_code: "witness", message, retryable: false }
+  await work(prover, (leaseId) =>
+    leaseId.startsWith("hopeless.")
+      ? {
+          type: "fail-lease",
+          lease_id: leaseId,
+          worker_id: prover,
+          error_code: "witness",
+          message,
+          retryable: false,
+        }
       : {
           type: "complete-lease",
-          lease_id,
+          lease_id: leaseId,
           worker_id: prover,
-          proof: { of: lease_id },
-          proof_digest: lease_id,
+          proof: { of: leaseId },
+          proof_digest: leaseId,
         },
   );
-  for (const [at, ttl_ms] of [
+  for (const [at, ttlMs] of [
     ...LIFETIMES_MS,
     ...(nth % DAY_ROUNDS === 0 ? [315_360_000_000] : []),
   ].entries()) {
     const payload = JSON.stringify("x".repeat(5_000));
     const operation = { operation_id: `${id("operation")}.${at}`, type: "noted", payload, schema_version: 1 };
     const measured = { ...operation, payload_bytes: payload.length, digest: id("digest") };
-    const { outcome } = await group.apply({ type: "put-operation", operation: measured, ttl_ms });
+    const { outcome } = await group.apply({ type: "put-operation", operation: measured, ttl_ms: ttlMs });
     expect(outcome).toMatchObject({ state: "COMMITTED" });
   }
   await group.apply({
@@ -115,10 +131,10 @@ test(`${DAYS * 24} hours of normal use stay within the limits of memory, log and
   group = await Group.founded({ variables: { ...LIMITS, ...RETENTION } });
   await group.apply({ type: "submit-task", task: taskOf({ task_id: "hopeless", max_attempts: 1 }) });
   const seen: (readonly [day: number, usage: Usage])[] = [];
-  const rounds_between_looks = Math.max(24, Math.floor(ROUNDS / 200));
+  const roundsBetweenLooks = Math.max(24, Math.floor(ROUNDS / 200));
   for (let nth = 0; nth < ROUNDS; nth++) {
     await round(nth);
-    if (nth % rounds_between_looks === 0) {
+    if (nth % roundsBetweenLooks === 0) {
       for (const name of NAMES) {
         const usage = await usageOf(name);
         expect(usage.memory).toBeLessThan(usage.memory_max);
@@ -130,7 +146,7 @@ test(`${DAYS * 24} hours of normal use stay within the limits of memory, log and
     await group.time.pass(EVERY_MS);
   }
   const task = await group.time.outcome(
-    group.call<Answer>(group.leader, "/read", {
+    group.call<ReplicaResponse>(group.leader, "/read", {
       query: { type: "task", task_id: "hopeless" },
       consistency: "stale",
     }),

@@ -11,13 +11,13 @@ afterEach(() => group.release());
 
 test("the overview lists at most 200 circuits, and reports how many it omitted", async () => {
   group = await Group.founded();
-  for (const worker_id of ["a", "b", "c"]) {
-    const circuits = Array.from({ length: 100 }, (_, nth) => `${worker_id}${nth}-${"x".repeat(120)}`);
-    const worker = { worker_id, boot_id: "b", max_concurrent_tasks: 2, circuits, labels: {} };
+  for (const workerId of ["a", "b", "c"]) {
+    const circuits = Array.from({ length: 100 }, (_, nth) => `${workerId}${nth}-${"x".repeat(120)}`);
+    const worker = { worker_id: workerId, boot_id: "b", max_concurrent_tasks: 2, circuits, labels: {} };
     await group.apply({ type: "register-worker", worker });
   }
-  const observe = <Answer>(what: string) =>
-    group.time.outcome(group.call<Answer>(group.leader, "/observe", { what }));
+  const observe = <Reply>(what: string) =>
+    group.time.outcome(group.call<Reply>(group.leader, "/observe", { what }));
   const { result } = await observe<{ result: ReplicaReport }>("overview");
   const { circuits = {}, circuits_omitted } = result.cluster;
   expect([Object.keys(circuits).length, circuits_omitted]).toEqual([200, 100]);

@@ -7,7 +7,7 @@ import assert from "node:assert/strict";
 import { type PeerTransport, respond } from "../../src/replica/peers/transport.ts";
 
 /** Tells the receiving peer how to handle a request. */
-type Order =
+type Instruction =
   | { readonly do: "echo"; readonly text: string; readonly after_ms?: number }
   | { readonly do: "note"; readonly nth: number; readonly text: string }
   /** Responds with the numbers that `note` has recorded, in order of arrival. */
@@ -29,7 +29,7 @@ export class TestPeer {
   }
 
   async ask(path: string, text: string): Promise<string | undefined> {
-    if (path !== "/run") return this.#answer(JSON.parse(text) as Order);
+    if (path !== "/run") return this.#handle(JSON.parse(text) as Instruction);
     const run = CASES[text];
     if (run === undefined) throw new Error(`there is no case "${text}"`);
     return run(new Caller(this.#transport)).then(
@@ -42,7 +42,7 @@ export class TestPeer {
     return respond(request, await this.ask(new URL(request.url).pathname, await request.text()));
   }
 
-  async #answer(order: Order): Promise<string | undefined> {
+  async #handle(order: Instruction): Promise<string | undefined> {
     switch (order.do) {
       case "echo":
         if (order.after_ms !== undefined) await pause(order.after_ms);
@@ -77,8 +77,8 @@ class Caller {
   /**
    * Sends a test payload in place of a real message, which works because transports don't inspect the body.
    */
-  send(order: Order, to = PEER, timeout_ms = 30_000): Promise<string> {
-    return this.#transport.ask(to, "/peer/hello", JSON.stringify(order) as never, timeout_ms);
+  send(order: Instruction, to = PEER, timeoutMs = 30_000): Promise<string> {
+    return this.#transport.ask(to, "/peer/hello", JSON.stringify(order) as never, timeoutMs);
   }
 }
 
@@ -91,16 +91,16 @@ const LARGEST = "€".repeat(4 * 1_048_576);
 
 export const CASES: Readonly<Record<string, (caller: Caller) => Promise<void>>> = {
   async "delivers each request to the target replica"(caller) {
-    const answers = await Promise.all([
+    const responses = await Promise.all([
       caller.send({ do: "echo", text: "one" }, PEER),
       caller.send({ do: "echo", text: "two" }, OTHER),
     ]);
-    assert.deepEqual(answers, [`${PEER}: one`, `${OTHER}: two`]);
+    assert.deepEqual(responses, [`${PEER}: one`, `${OTHER}: two`]);
   },
 
   async "delivers a maximum-size request and its response intact"(caller) {
-    const answer = await caller.send({ do: "echo", text: LARGEST });
-    assert.ok(answer === `${PEER}: ${LARGEST}`, `${answer.length} characters came back`);
+    const response = await caller.send({ do: "echo", text: LARGEST });
+    assert.ok(response === `${PEER}: ${LARGEST}`, `${response.length} characters came back`);
   },
 
   async "delivers short responses with arbitrary characters unchanged"(caller) {
@@ -111,11 +111,11 @@ export const CASES: Readonly<Record<string, (caller: Caller) => Promise<void>>> 
 
   async "gives every call its own response, in any order"(caller) {
     const delays = [40, 10, 30, 20];
-    const answers = await Promise.all(
-      delays.map((after_ms) => caller.send({ do: "echo", text: String(after_ms), after_ms })),
+    const responses = await Promise.all(
+      delays.map((afterMs) => caller.send({ do: "echo", text: String(afterMs), after_ms: afterMs })),
     );
     assert.deepEqual(
-      answers,
+      responses,
       ["40", "10", "30", "20"].map((text) => `${PEER}: ${text}`),
     );
   },

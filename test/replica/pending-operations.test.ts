@@ -1,8 +1,8 @@
 /** Tests the state that a replica reports for operations that are in its log but haven't been applied yet. */
 import { describe, expect, test } from "vitest";
-import type { QueryAnswers } from "../../src/protocol/rpc.ts";
+import type { QueryResults } from "../../src/protocol/rpc.ts";
 import type { Configuration, Status } from "../../src/raft/index.ts";
-import { answerWithPending, PendingOperations } from "../../src/replica/events/pending-operations.ts";
+import { queryWithPending, PendingOperations } from "../../src/replica/events/pending-operations.ts";
 import { Store } from "../../src/replica/storage/store.ts";
 import type { Command } from "../../src/state-machine/commands.ts";
 import { createStateMachine } from "../../src/state-machine/index.ts";
@@ -31,8 +31,8 @@ function leading(
 function holding(status: Status) {
   const coordinator = createStateMachine({ records: createMemoryRecords() });
   const store = new Store(storageOn(new Disk()));
-  const entries = ["o1", "o2", "o3", "o2"].map((operation_id, at) => {
-    const command: Command = { v: 1, id: `c${at}`, ...putOperation(operation_id, { payload: `[${at}]` }) };
+  const entries = ["o1", "o2", "o3", "o2"].map((operationId, at) => {
+    const command: Command = { v: 1, id: `c${at}`, ...putOperation(operationId, { payload: `[${at}]` }) };
     return { type: "command", index: at + 1, term: 3, time: 1, command } as const;
   });
   store.write({ entries, mustSync: true });
@@ -40,14 +40,17 @@ function holding(status: Status) {
   const tail = new PendingOperations({ id: "a", store, raft: { status }, applied: () => 1 });
   const list = (state?: "PENDING" | "REPLICATED" | "COMMITTED", after = 0, limit = 10) => {
     const query = { type: "operations", after, limit, ...(state === undefined ? {} : { state }) } as const;
-    return answerWithPending(coordinator, tail, query) as QueryAnswers["operations"];
+    return queryWithPending(coordinator, tail, query) as QueryResults["operations"];
   };
-  const get = (operation_id: string) =>
-    answerWithPending(coordinator, tail, { type: "operation", operation_id }) as QueryAnswers["operation"];
+  const get = (operationId: string) =>
+    queryWithPending(coordinator, tail, {
+      type: "operation",
+      operation_id: operationId,
+    }) as QueryResults["operation"];
   return { list, get };
 }
 
-const states = ({ items }: QueryAnswers["operations"]) =>
+const states = ({ items }: QueryResults["operations"]) =>
   items.map(({ operation_id, state, log_index }) => `${log_index} ${operation_id} ${state}`);
 
 describe("on the leader, an unapplied operation is", () => {

@@ -1,7 +1,7 @@
 /** Tests how a replica's name is resolved to a binding or URL. */
 import { describe, expect, test } from "vitest";
 import { parseConfiguration } from "../../src/config/configuration.ts";
-import { placesOf } from "../../src/protocol/stubs.ts";
+import { createEndpointResolver } from "../../src/protocol/stubs.ts";
 
 const namespace = (name: string) => ({ name, idFromName: () => name, get: () => ({}) }) as never;
 const WORKER = { REPLICA: namespace("REPLICA"), REPLICA_2: namespace("REPLICA_2") };
@@ -21,7 +21,7 @@ function placeOf(
   recorded?: string,
   given?: string,
 ): unknown {
-  return placesOf(env, parseConfiguration({ ...variables }), () => recorded)(member, given);
+  return createEndpointResolver(env, parseConfiguration({ ...variables }), () => recorded)(member, given);
 }
 
 describe("replica address resolution", () => {

@@ -18,8 +18,8 @@
  */
 import { AsyncLocalStorage } from "node:async_hooks";
 import { DatabaseSync, type StatementSync } from "node:sqlite";
-import type { PeerAnswer, PeerBody, PeerMessage } from "../../src/protocol/codec.ts";
-import { ANSWER_HEADER } from "../../src/replica/peers/transport.ts";
+import type { PeerResponse, PeerBody, PeerMessage } from "../../src/protocol/codec.ts";
+import { RESPONSE_HEADER } from "../../src/replica/peers/transport.ts";
 import {
   abortable,
   CALL_DEPTH_MAX,
@@ -29,7 +29,7 @@ import {
   HIBERNATE_AFTER_MS,
   overloadedError,
 } from "../support/production-rules.ts";
-import { stepping } from "../support/steps.ts";
+import { withStepHook } from "../support/steps.ts";
 import { VirtualTime } from "./time.ts";
 
 export interface Durable {
@@ -206,14 +206,14 @@ export class Instance {
     this.#object ??= this.#platform.create(
       {
         id: { name: `${this.#platform.cluster}/${this.name.replace(/@.*/, "")}` },
-        storage: stepping(
+        storage: withStepHook(
           {
-            ...storageOn(this.disk, (write) => this.#touched(write)),
+            ...storageOn(this.disk, (write) => this.#onStorageAccess(write)),
             sync: () => this.flushed,
             setAlarm: async (at) => this.#setAlarm(at),
             deleteAlarm: async () => this.#setAlarm(undefined),
           },
-          (step) => this.#reached(step),
+          (step) => this.#maybeCrash(step),
         ),
         abort: () => this.destroy(),
         getWebSockets: () => [...this.#platform.sockets, ...(this.#platform.accepted.get(this.name) ?? [])],
@@ -237,22 +237,22 @@ export class Instance {
   }
 
   #setAlarm(at: number | undefined): void {
-    this.#touched(true);
+    this.#onStorageAccess(true);
     const { disk, name } = this;
     const { time, flush_ms, alarmLate_ms } = this.#platform;
     disk.alarm = at;
     if (at === undefined) return;
-    const left_ms = (): number => at - time.now - (time.ahead.get(name) ?? 0);
+    const leftMs = (): number => at - time.now - (time.ahead.get(name) ?? 0);
     const ring = (): void => {
       if (disk.alarm !== at) return;
       // If the clock has been set back since the alarm was scheduled, wait for the remaining time.
-      if (left_ms() > 0) time.arrive(left_ms(), name, ring);
+      if (leftMs() > 0) time.arrive(leftMs(), name, ring);
       else {
         disk.alarm = undefined;
         void this.#platform.alarm(name);
       }
     };
-    time.arrive(Math.max(flush_ms, left_ms()) + alarmLate_ms, name, ring);
+    time.arrive(Math.max(flush_ms, leftMs()) + alarmLate_ms, name, ring);
   }
 
   get flushed(): Promise<void> {
@@ -263,7 +263,7 @@ export class Instance {
     this.destroyed = true;
   }
 
-  #reached(step: string): void {
+  #maybeCrash(step: string): void {
     const end = this.destroyed || this.superseded ? undefined : this.#platform.strike(this, step);
     if (end === undefined) return;
     if (end === "killed") this.#platform.kill();
@@ -272,16 +272,16 @@ export class Instance {
     throw new Error(`${this.name}: ${end} at: ${step}`);
   }
 
-  #touched(write: boolean): void {
+  #onStorageAccess(write: boolean): void {
     if (this.destroyed || this.superseded) {
       this.destroy();
       throw new Error(`${this.name}: another instance has taken over`);
     }
     this.touches++;
-    if (write) this.#written();
+    if (write) this.#scheduleFlush();
   }
 
-  #written(): void {
+  #scheduleFlush(): void {
     const { time, flush_ms } = this.#platform;
     if (this.#flush?.writtenAt === time.now) return;
     const done = new Promise<void>((resolve, reject) => {
@@ -314,7 +314,7 @@ export class Call {
   readonly #platform: Platform;
   readonly #receive: () => Promise<string | undefined>;
   readonly #answered = Promise.withResolvers<string | undefined>();
-  #answer: Promise<string | undefined> | undefined;
+  #response: Promise<string | undefined> | undefined;
 
   /** @param receive Delivers the call to its target, and returns the response. */
   constructor(
@@ -350,19 +350,19 @@ export class Call {
 
   /** Delivers the call now. Resolves with the response's Raft messages, once it is ready to be sent. */
   async deliver(): Promise<readonly PeerMessage[]> {
-    this.#answer ??= this.#receive();
-    const text = await this.#answer;
+    this.#response ??= this.#receive();
+    const text = await this.#response;
     if (this.path !== "/peer" || !text?.startsWith("{")) return [];
-    const answer = JSON.parse(text) as PeerAnswer;
-    return answer.type === "messages" ? answer.messages : [];
+    const response = JSON.parse(text) as PeerResponse;
+    return response.type === "messages" ? response.messages : [];
   }
 
   /** Delivers the response to the caller now. */
   answer(): void {
-    if (!this.#answer) throw new Error(`${this.path} to ${this.to} was answered before it arrived`);
+    if (!this.#response) throw new Error(`${this.path} to ${this.to} was answered before it arrived`);
     const garbled = (text: string | undefined): string | undefined =>
       text === undefined || this.path === "/peer" ? text : this.#platform.garble(this, text);
-    this.#answer.then(garbled).then(this.#answered.resolve, this.#answered.reject);
+    this.#response.then(garbled).then(this.#answered.resolve, this.#answered.reject);
   }
 
   /** Delivers `text` to the caller in place of the real response. */
@@ -495,7 +495,7 @@ export class Platform {
   async alarm(name: string): Promise<void> {
     const instance = this.instance(name);
     const invocation: Invocation = { instance, path: "alarm", depth: 0, subrequests: 0 };
-    this.#entered(invocation);
+    this.#recordInvocation(invocation);
     await this.#current.run(invocation, () => instance.object.alarm?.());
   }
 
@@ -521,7 +521,7 @@ export class Platform {
     return this.#event(name, "close", 0, async (object) => object.webSocketClose?.(socket));
   }
 
-  #entered(invocation: Invocation): void {
+  #recordInvocation(invocation: Invocation): void {
     this.invocations.push(invocation);
     invocation.instance.newest = invocation;
     invocation.instance.activeAt = this.time.now;
@@ -535,14 +535,14 @@ export class Platform {
   ): Promise<Result> {
     const instance = this.instance(name);
     const invocation: Invocation = { instance, path, depth, subrequests: 0 };
-    this.#entered(invocation);
+    this.#recordInvocation(invocation);
     instance.pending++;
-    const answer = await this.#current
+    const response = await this.#current
       .run(invocation, () => deliver(instance.object))
       .finally(() => instance.pending--);
     await instance.flushed;
     if (instance.destroyed) throw new Error(`${name} was destroyed before it answered`);
-    return answer;
+    return response;
   }
 
   /**
@@ -611,7 +611,7 @@ export class Platform {
               !this.countsDepth ? `${origin}${pathname}?1` : this.namesDepth(from) ? url : origin + pathname,
             );
             status = response.status;
-            return response.headers.get(ANSWER_HEADER) ?? response.text();
+            return response.headers.get(RESPONSE_HEADER) ?? response.text();
           },
           signal,
         );
@@ -625,10 +625,10 @@ export class Platform {
     if (fate === "kept") this.kept.push(call);
     else if (fate === "overloaded") this.time.arrive(ms, call.from.name, () => call.lose(overloadedError()));
     else if (fate === "lost") this.time.arrive(ms, call.from.name, () => call.lose());
-    else this.time.arrive(ms, call.to, () => void this.#bringBack(call));
+    else this.time.arrive(ms, call.to, () => void this.#deliverAndRespond(call));
   }
 
-  async #bringBack(call: Call): Promise<void> {
+  async #deliverAndRespond(call: Call): Promise<void> {
     try {
       const messages = await call.deliver();
       const fate = this.fateOfAnswer(call);

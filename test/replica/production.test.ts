@@ -3,7 +3,7 @@
  * same on workerd.
  */
 import { afterEach, describe, expect, test } from "vitest";
-import type { ProposeAnswer } from "../../src/replica/consensus/proposal-queue.ts";
+import type { ProposeResponse } from "../../src/replica/consensus/proposal-queue.ts";
 import { DEPTH_RULES } from "../support/production-rules.ts";
 import { EVENT, Group, type GroupOptions, NAMES } from "./harness.ts";
 
@@ -20,7 +20,7 @@ async function write(first = 0): Promise<number> {
   const began = time.now;
   const command = { v: 1, id: `write-${began}`, ...EVENT };
   for (let turn = first; time.now - began < 60_000; turn++) {
-    const asked = group.call<ProposeAnswer>(NAMES[turn % 3] ?? "", "/propose", { command });
+    const asked = group.call<ProposeResponse>(NAMES[turn % 3] ?? "", "/propose", { command });
     if ((await time.outcome(asked, 60_000)).type === "applied") break;
     await time.pass(50);
   }
@@ -47,8 +47,8 @@ describe("a cluster with slow storage or links", () => {
     ["balanced", 500, 30],
   ] as const)(
     "wakes within 15 s and keeps its leader (%s profile, %d ms round trips, %d ms writes)",
-    async (PROFILE, round_trip_ms, flush_ms) => {
-      await found({ round_trip_ms, flush_ms, variables: { PROFILE } });
+    async (PROFILE, roundTripMs, flushMs) => {
+      await found({ round_trip_ms: roundTripMs, flush_ms: flushMs, variables: { PROFILE } });
       for (const first of [0, 1, 2]) {
         const before = NAMES.map((name) => group.platform.instance(name));
         await group.time.pass(40_000);
@@ -89,11 +89,11 @@ describe("a cluster with slow storage or links", () => {
 });
 
 describe.each(DEPTH_RULES)("calls stay below the depth limit (depth rule: %s)", (rule) => {
-  test.each([0, 3_000])("during a snapshot without clients, with alarms %d ms late", async (late_ms) => {
+  test.each([0, 3_000])("during a snapshot without clients, with alarms %d ms late", async (lateMs) => {
     await found({ round_trip_ms: 70, variables: { CHECKPOINT_ENTRIES: "10", LOG_TAIL_ENTRIES: "0" } });
     const { platform, time, seen, logs } = group;
     platform.depthRule = rule;
-    platform.alarmLate_ms = late_ms;
+    platform.alarmLate_ms = lateMs;
     const [behind] = group.followers;
     await group.fault(behind, "stop");
     for (let nth = 0; nth < 40; nth++) await group.apply({ ...EVENT, body: `"${"x".repeat(200_000)}"` });
@@ -190,10 +190,10 @@ describe("with Cloudflare's clock, which never advances past the next timer", ()
 
   test.each([0, 20, 40, 60])(
     "a stall after %d ms is not mistaken for clock skew, and writes continue",
-    async (after_ms) => {
+    async (afterMs) => {
       await found({ variables: { PROFILE: "geo", HEARTBEAT_MS: "75" } });
       for (const held of [[group.leader], group.followers, NAMES]) {
-        await group.time.pass(after_ms);
+        await group.time.pass(afterMs);
         group.time.stall(1_300, ...held);
         await keepsLeader(3_000);
       }

@@ -3,7 +3,7 @@ import { expect, test } from "vitest";
 import { ProposalQueue } from "../../src/replica/consensus/proposal-queue.ts";
 import { QUEUE_BYTES_MAX } from "../../src/replica/limits.ts";
 import type { Command } from "../../src/state-machine/commands.ts";
-import { leadingCore } from "./core.ts";
+import { createLeaderCore } from "./core.ts";
 
 function fail(error?: unknown): never {
   throw new Error("the queue is not to ask for this", { cause: error });
@@ -11,7 +11,7 @@ function fail(error?: unknown): never {
 
 test("the proposal queue rejects commands above its byte limit, and accepts more as it drains", async () => {
   const proposals = new ProposalQueue({
-    ...leadingCore(),
+    ...createLeaderCore(),
     max_batch_entries: 1,
     awaitsTime: () => false,
     versioned: (command) => command,

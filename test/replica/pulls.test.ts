@@ -1,6 +1,6 @@
 /** Tests which long-polling pulls the leader checks after an event, and which ones it responds to. */
 import { expect, test, vi } from "vitest";
-import type { ProposeAnswer } from "../../src/replica/consensus/proposal-queue.ts";
+import type { ProposeResponse } from "../../src/replica/consensus/proposal-queue.ts";
 import { Pulls } from "../../src/replica/leader/pulls.ts";
 import { Machine } from "../state-machine/machine.ts";
 
@@ -44,19 +44,19 @@ class Leader {
   }
 
   /** Starts a pull. When it finishes, `granted` on the returned object is set to the number of leases. */
-  pull(worker_id: string, change_ms?: Record<string, number>): { granted: number | undefined } {
-    const command_id = `pull-${++this.#count}`;
+  pull(workerId: string, changeMs?: Record<string, number>): { granted: number | undefined } {
+    const commandId = `pull-${++this.#count}`;
     const answered = { granted: undefined as number | undefined };
     const pull = {
-      command_id,
-      worker_id,
+      command_id: commandId,
+      worker_id: workerId,
       boot_id: "boot-1",
       max: 1,
       wait_ms: WAIT_MS,
-      ...(change_ms && { change_ms }),
+      ...(changeMs && { change_ms: changeMs }),
     };
-    void this.pulls.pull(pull, this.machine.time).then((answer) => {
-      answered.granted = leasesIn(answer);
+    void this.pulls.pull(pull, this.machine.time).then((response) => {
+      answered.granted = leasesIn(response);
     });
     return answered;
   }
@@ -70,9 +70,10 @@ class Leader {
   }
 }
 
-function leasesIn(answer: ProposeAnswer): number {
-  if (answer.type !== "applied" || answer.outcome.type !== "granted") throw new Error(JSON.stringify(answer));
-  return answer.outcome.leases.length;
+function leasesIn(response: ProposeResponse): number {
+  if (response.type !== "applied" || response.outcome.type !== "granted")
+    throw new Error(JSON.stringify(response));
+  return response.outcome.leases.length;
 }
 
 test("a submission does not check waiting pulls that could not receive its task", async () => {

@@ -107,8 +107,8 @@ describe("an idle group", () => {
     evict(...NAMES);
     await group.time.pass(HOUR);
     const command = { v: 1, id: "asked-at-a-follower", ...EVENT };
-    const answer = await group.time.outcome(group.call(followers[0], "/propose", { command }), 40);
-    expect(answer).toMatchObject({ type: "not-leader", leader });
+    const response = await group.time.outcome(group.call(followers[0], "/propose", { command }), 40);
+    expect(response).toMatchObject({ type: "not-leader", leader });
     await group.apply(EVENT);
     expect(group.leader).toBe(leader);
   });
@@ -121,8 +121,8 @@ describe("an idle group", () => {
     await group.time.pass(HOUR);
     const [one] = followers;
     const command = { v: 1, id: "without-its-leader", ...EVENT };
-    const answer = await group.time.outcome(group.call(one, "/propose", { command }), 200);
-    expect(answer).toMatchObject({ type: "applied" });
+    const response = await group.time.outcome(group.call(one, "/propose", { command }), 200);
+    expect(response).toMatchObject({ type: "applied" });
     expect(group.leader).toBe(one);
   });
 
@@ -264,7 +264,7 @@ describe("workers", () => {
     /**
      * Registers a pool with an open socket, lets the cluster go idle, and evicts the replicas from memory.
      */
-    async function startWithSocket(pinged_at: () => Date): Promise<void> {
+    async function startWithSocket(pingedAt: () => Date): Promise<void> {
       await startGroup();
       await group.apply(pool);
       const socket = {
@@ -273,7 +273,7 @@ describe("workers", () => {
         send: () => {},
         close: () => {},
         get pinged_at() {
-          return pinged_at();
+          return pingedAt();
         },
       };
       group.platform.sockets = [socket as unknown as WebSocket];
@@ -299,9 +299,9 @@ describe("workers", () => {
       ["open no socket at the next leader", () => []],
       ["have vanished without closing their socket", () => group.platform.sockets],
     ])("are declared dead if they %s, after which the cluster goes idle", async (_, sockets) => {
-      let last_ping: Date | undefined;
-      await startWithSocket(() => last_ping ?? new Date(Date.now()));
-      last_ping = new Date(Date.now());
+      let lastPing: Date | undefined;
+      await startWithSocket(() => lastPing ?? new Date(Date.now()));
+      lastPing = new Date(Date.now());
       group.platform.sockets = sockets();
       await group.time.pass(HOUR);
       await group.apply(EVENT);

@@ -5,7 +5,7 @@
  */
 import { afterEach, expect, test } from "vitest";
 import type { Change } from "../../src/protocol/rpc.ts";
-import type { ChangeAnswer } from "../../src/replica/membership/leadership-transfer.ts";
+import type { ChangeResponse } from "../../src/replica/membership/leadership-transfer.ts";
 import { EVENT, Group } from "./harness.ts";
 
 const SHORT_LOG = { CHECKPOINT_ENTRIES: "40", LOG_TAIL_ENTRIES: "10", MAX_BATCH_ENTRIES: "4" };
@@ -14,7 +14,7 @@ const CHANGES = 10;
 /** Calls need a timeout, because a replica that is destroyed during a call never responds. */
 const TIMEOUT_MS = 2_500;
 const ATTEMPTS_MAX = 40;
-const ANSWERED: ReadonlySet<ChangeAnswer["type"]> = new Set(["changed", "transferred", "change-refused"]);
+const ANSWERED: ReadonlySet<ChangeResponse["type"]> = new Set(["changed", "transferred", "change-refused"]);
 
 let group: Group;
 afterEach(() => group.release());
@@ -24,26 +24,26 @@ function randomOf(): string {
 }
 
 function randomChange(): Change {
-  const node_id = randomOf();
+  const nodeId = randomOf();
   switch (group.random.between(0, 3)) {
     case 0:
-      return { change: "add", node_id };
+      return { change: "add", node_id: nodeId };
     case 1:
-      return { change: "promote", node_id };
+      return { change: "promote", node_id: nodeId };
     case 2:
-      return { change: "remove", node_id };
+      return { change: "remove", node_id: nodeId };
     default:
-      return { change: "transfer", to: node_id };
+      return { change: "transfer", to: nodeId };
   }
 }
 
 /** Retries a membership change until a leader accepts or rejects it. */
-async function make(change: Change): Promise<ChangeAnswer> {
+async function make(change: Change): Promise<ChangeResponse> {
   for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt++) {
     const timeout = new Promise<undefined>((resolve) => setTimeout(() => resolve(undefined), TIMEOUT_MS));
-    const asked = async () => group.call<ChangeAnswer>(group.leader, "/membership", change);
-    const answer = await Promise.race([asked().catch(() => undefined), timeout]);
-    if (answer !== undefined && ANSWERED.has(answer.type)) return answer;
+    const asked = async () => group.call<ChangeResponse>(group.leader, "/membership", change);
+    const response = await Promise.race([asked().catch(() => undefined), timeout]);
+    if (response !== undefined && ANSWERED.has(response.type)) return response;
     await new Promise((resolve) => setTimeout(resolve, 100));
   }
   throw new Error(`${JSON.stringify(change)} was never answered`);
@@ -65,10 +65,10 @@ for (const seed of [1, 10]) {
     group = await Group.founded({ seed, variables: SHORT_LOG });
     const { random, platform, time } = group;
     const acknowledged = new Set<number>();
-    const stop = group.load(1, (answer) => {
-      if (answer.type !== "applied" || answer.outcome.type !== "event-appended") return;
-      expect(acknowledged.has(answer.outcome.seq)).toBe(false);
-      acknowledged.add(answer.outcome.seq);
+    const stop = group.load(1, (response) => {
+      if (response.type !== "applied" || response.outcome.type !== "event-appended") return;
+      expect(acknowledged.has(response.outcome.seq)).toBe(false);
+      acknowledged.add(response.outcome.seq);
     });
     platform.fate = ({ path }) => (path.startsWith("/peer") && random.next() < 0.03 ? "lost" : "arrives");
     let changed = 0;

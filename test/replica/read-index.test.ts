@@ -1,10 +1,10 @@
 /** Tests when a replica may serve a linearizable read, and the limit on how many reads can be waiting. */
 import { afterEach, describe, expect, test } from "vitest";
-import { encodeAnswer, type PeerMessage } from "../../src/protocol/codec.ts";
+import { encodeResponse, type PeerMessage } from "../../src/protocol/codec.ts";
 import { type Grant, ReadIndex } from "../../src/replica/consensus/read-index.ts";
-import { startedCore } from "./core.ts";
+import { createCore } from "./core.ts";
 import { EVENT, Group } from "./harness.ts";
-import { turn } from "./time.ts";
+import { flushPromises } from "./time.ts";
 
 describe("a linearizable read", () => {
   let group: Group;
@@ -80,13 +80,13 @@ describe("a linearizable read", () => {
         if (from.name === leader && to === superseded) heartbeats = messages;
       };
       const read = group.read(leader);
-      await turn();
+      await flushPromises();
       // Stall the leader until its next heartbeat is due, and then deliver the pre-vote request.
       time.skip(80);
       const request = platform.kept.at(-1);
       const carried = (await request?.deliver()) ?? [];
       if (version === "this version") request?.answer();
-      else request?.answerWith(encodeAnswer([...carried, ...heartbeats], { listening: false }));
+      else request?.answerWith(encodeResponse([...carried, ...heartbeats], { listening: false }));
       const outcome = await time.outcome(read);
 
       if (outcome.type === "answer") expect(outcome.applied_index).toBeGreaterThanOrEqual(index);
@@ -103,7 +103,7 @@ describe("a linearizable read", () => {
 /** Creates a follower's `ReadIndex`, with `askLeader` standing in for its call to the leader. */
 function readsOf(askLeader: () => Promise<Grant>): ReadIndex {
   return new ReadIndex({
-    ...startedCore(),
+    ...createCore(),
     event: (input) => input(),
     askLeader,
     notLeader: () => ({ type: "not-leader", term: 0 }),
@@ -112,8 +112,8 @@ function readsOf(askLeader: () => Promise<Grant>): ReadIndex {
 
 test("a read at a follower does not share an earlier request to the leader, which could miss an acknowledged write", async () => {
   const first = Promise.withResolvers<Grant>();
-  const answers = [first.promise, Promise.resolve<Grant>({ type: "granted", index: 8 })];
-  const reads = readsOf(() => answers.shift() ?? Promise.reject(new Error("a third question")));
+  const responses = [first.promise, Promise.resolve<Grant>({ type: "granted", index: 8 })];
+  const reads = readsOf(() => responses.shift() ?? Promise.reject(new Error("a third question")));
   const before = reads.grant();
   // Suppose that entry 8 is acknowledged here, after the leader granted the first read. The second read must
   // see it.
@@ -134,7 +134,7 @@ describe("reads that wait", () => {
   async function settled(promises: readonly Promise<unknown>[]): Promise<number> {
     let count = 0;
     for (const promise of promises) void promise.then(() => count++);
-    await turn();
+    await flushPromises();
     return count;
   }
 

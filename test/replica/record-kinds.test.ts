@@ -9,7 +9,7 @@ import { Store } from "../../src/replica/storage/store.ts";
 import type { Table } from "../../src/state-machine/record-store.ts";
 import { Group } from "./harness.ts";
 import { storageOn } from "./platform.ts";
-import { ReplicaStorage, sameRecords, stagedRecords, transfer } from "./storage-pair.ts";
+import { ReplicaStorage, expectSameRecords, stagedRecords, transfer } from "./storage-pair.ts";
 
 const QUOTAS = "quotas" as StoredTable;
 const addKind = () => void Object.assign(RECORD_KINDS, { [QUOTAS]: "text" });
@@ -37,7 +37,7 @@ describe("a new kind of record", () => {
     from.store.openRecords();
     const into = new ReplicaStorage();
     expect((await transfer(from, into)).outcome.type).toBe("complete");
-    sameRecords(from, into);
+    expectSameRecords(from, into);
     expect(stagedRecords(into)).toContain('quotas range {"v":1,"name":"range"}');
   });
 
@@ -80,10 +80,10 @@ describe("an older replica that receives a snapshot with an unknown record kind"
         const stop = group.load(4);
         await time.pass(2_000);
         stop();
-        platform.garble = ({ path, text }, answer) =>
+        platform.garble = ({ path, text }, response) =>
           path === "/peer/transfer" && text.includes(`"type":"${step}"`)
-            ? answer.replace('"rows":[', `"rows":[${JSON.stringify(row)},`)
-            : answer;
+            ? response.replace('"rows":[', `"rows":[${JSON.stringify(row)},`)
+            : response;
         await group.fault(away, "start");
         const refusal = /snapshot: .* not installed: .* records of kind quotas: upgrade this replica/;
         await time.until("it says so", 20_000, () => logs.some((line) => refusal.test(line)));

@@ -98,12 +98,12 @@ test("the state machine gives the same results with tables as in memory, with an
   fc.assert(
     fc.property(histories(150), plans, (steps, plan) => {
       const inMemory = new Machine();
-      const answers = steps.map((step) => JSON.stringify(take(inMemory, step)));
+      const responses = steps.map((step) => JSON.stringify(take(inMemory, step)));
       inMemory.coordinator.takeChanges();
       const stored = new Stored();
       let machine = new Machine(stored.store.records);
       const others = inMemory.log.map(({ command, place }, at) => {
-        const answer = JSON.stringify(machine.coordinator.apply(command, place));
+        const response = JSON.stringify(machine.coordinator.apply(command, place));
         const next = plan[at % plan.length];
         if (next !== "go on") {
           stored.checkpoint(place.index, place.time, machine.coordinator.takeChanges());
@@ -113,10 +113,10 @@ test("the state machine gives the same results with tables as in memory, with an
           stored.restart();
           machine = new Machine(stored.store.records);
         }
-        return answer;
+        return response;
       });
       machine.coordinator.takeChanges();
-      expect(others).toEqual(answers);
+      expect(others).toEqual(responses);
       for (const table of TABLES) {
         for (const [key, record] of inMemory.records.live(table)) {
           expect(stored.store.records.get(table, key)).toEqual(record);
@@ -148,10 +148,10 @@ test("results of earlier commands are found after checkpoints and restarts", () 
   const events = Array.from({ length: 150 }, (_, nth) => body(nth)).filter(
     ({ type }) => type === "append-event",
   ).length;
-  const answers = Array.from({ length: 150 }, (_, nth) => {
-    const answer = machine.apply(body(nth), `command-${nth}`);
+  const responses = Array.from({ length: 150 }, (_, nth) => {
+    const response = machine.apply(body(nth), `command-${nth}`);
     if (nth % 20 === 19) stored.checkpoint(nth + 1, machine.time, machine.coordinator.takeChanges());
-    return answer;
+    return response;
   });
   for (const restarts of [false, true]) {
     if (restarts) {
@@ -162,10 +162,10 @@ test("results of earlier commands are found after checkpoints and restarts", () 
       machine.log.push(...log);
       machine.time = time;
     }
-    for (const [nth, answer] of answers.entries())
-      expect(machine.apply(body(nth), `command-${nth}`)).toEqual(answer);
+    for (const [nth, response] of responses.entries())
+      expect(machine.apply(body(nth), `command-${nth}`)).toEqual(response);
     expect(machine.coordinator.eventCount).toBe(events);
-    expect(tasksOf(stored.store.records)).toHaveLength((answers.length - events) * 20);
+    expect(tasksOf(stored.store.records)).toHaveLength((responses.length - events) * 20);
   }
 });
 
@@ -187,9 +187,9 @@ describe("a waiting task", () => {
     max_runtime_ms: 3,
     tags: ["a"],
   };
-  const failed = (worker_id: string): AttemptRecord => ({
+  const failed = (workerId: string): AttemptRecord => ({
     lease_id: "task-2.1",
-    worker_id,
+    worker_id: workerId,
     boot_id: "b",
     granted_at: 1,
     ended_at: 2,
@@ -260,10 +260,10 @@ test("a worker record that is larger than a row survives checkpoints and restart
 });
 
 function task(number: number, status: TaskRecord["status"]): TaskRecord {
-  const task_id = `task-${number}`;
+  const taskId = `task-${number}`;
   return {
     v: 1,
-    ...taskOf({ task_id }),
+    ...taskOf({ task_id: taskId }),
     sequence: number,
     status,
     created_at: 0,

@@ -1,6 +1,6 @@
 /** Tests replica removals that overlap with a leader change, in virtual time. */
 import { afterEach, expect, test } from "vitest";
-import type { ChangeAnswer } from "../../src/replica/membership/leadership-transfer.ts";
+import type { ChangeResponse } from "../../src/replica/membership/leadership-transfer.ts";
 import { EVENT, Group, submission } from "./harness.ts";
 
 let group: Group;
@@ -25,22 +25,22 @@ test("a removal finishes within the router's timeout, even if the leader changes
   // Twenty seconds into waiting for the old leader to drain, the new leader is partitioned for two seconds.
   setTimeout(() => isolate(group.leader), 20_000);
   setTimeout(() => Object.assign(platform, { fate: () => "arrives" }), 22_000);
-  let answer: ChangeAnswer | undefined;
+  let response: ChangeResponse | undefined;
   const asked = new Set<string>();
   // Like the router, call each new leader and pass it the remaining time.
-  while (answer?.type !== "changed" && time.now < began + 90_000) {
+  while (response?.type !== "changed" && time.now < began + 90_000) {
     const { leader } = group.seen;
     if (leader !== undefined && !asked.has(leader)) {
       asked.add(leader);
       const change = { change: "remove", node_id: leaving, wait_ms: Math.max(0, began + 35_000 - time.now) };
-      void group.call<ChangeAnswer>(leader, "/membership", change).then((given) => {
-        if (answer?.type !== "changed") answer = given;
+      void group.call<ChangeResponse>(leader, "/membership", change).then((given) => {
+        if (response?.type !== "changed") response = given;
         asked.delete(leader);
       });
     }
     await time.pass(100);
   }
-  expect(answer?.type).toBe("changed");
+  expect(response?.type).toBe("changed");
   expect(time.now - began).toBeLessThan(40_000);
 });
 

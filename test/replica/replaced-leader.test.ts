@@ -11,10 +11,16 @@ import { Group } from "./harness.ts";
 type Heard = { readonly type: "answer"; readonly result: HeartbeatResult } | Refused | Declined;
 
 const SUSPENDED_MS = 2_000;
-const register = (worker_id: string, boot_id: string) =>
+const register = (workerId: string, bootId: string) =>
   ({
     type: "register-worker",
-    worker: { worker_id, boot_id, max_concurrent_tasks: 1, circuits: ["merkle"], labels: {} },
+    worker: {
+      worker_id: workerId,
+      boot_id: bootId,
+      max_concurrent_tasks: 1,
+      circuits: ["merkle"],
+      labels: {},
+    },
   }) as const;
 
 let group: Group;
@@ -30,9 +36,11 @@ beforeEach(async () => {
 });
 afterEach(() => group.release());
 
-function beat(worker_id: string, boot_id: string, ...lease_ids: readonly string[]): Promise<Heard> {
-  const leases = lease_ids.map((lease_id) => ({ lease_id }));
-  return group.time.outcome(group.call<Heard>(replaced, "/heartbeat", { worker_id, boot_id, leases }));
+function beat(workerId: string, bootId: string, ...leaseIds: readonly string[]): Promise<Heard> {
+  const leases = leaseIds.map((leaseId) => ({ lease_id: leaseId }));
+  return group.time.outcome(
+    group.call<Heard>(replaced, "/heartbeat", { worker_id: workerId, boot_id: bootId, leases }),
+  );
 }
 
 test("a deposed leader does not tell a newly registered worker that it is unknown", async () => {

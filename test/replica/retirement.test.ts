@@ -7,7 +7,7 @@ import { parseConfiguration } from "../../src/config/configuration.ts";
 import { stubsOf } from "../../src/protocol/stubs.ts";
 import { recordLimits } from "../../src/replica/limits.ts";
 import { Group, NAMES } from "./harness.ts";
-import { Routed } from "./routed.ts";
+import { RoutingClient } from "./routed.ts";
 
 describe("after a deployment", () => {
   let group: Group;
@@ -25,7 +25,7 @@ describe("after a deployment", () => {
 
   /** Returns the health that a router would see for the replicas in this jurisdiction. */
   async function healthIn(jurisdiction: string): Promise<{ status: string; reason?: string }> {
-    const routed = new Routed(group);
+    const routed = new RoutingClient(group);
     const names = namesIn(jurisdiction);
     for (const name of names) await routed.observe(name, "leadership");
     await group.time.pass(2_000);
@@ -35,7 +35,7 @@ describe("after a deployment", () => {
   test("that changes CLUSTER_ID, the old replicas make no calls and set no alarms until it is changed back", async () => {
     variables = {};
     group = await Group.founded({ variables });
-    await new Routed(group).submit("later", { delay_ms: 60_000 });
+    await new RoutingClient(group).submit("later", { delay_ms: 60_000 });
     await group.time.pass(10_000);
     deploy({ CLUSTER_ID: "restored" });
     const calls: string[] = [];
@@ -50,7 +50,7 @@ describe("after a deployment", () => {
     ]);
     group.platform.watch = watch;
     deploy({ CLUSTER_ID: "troika" });
-    expect(await new Routed(group).task("later")).toMatchObject({ task_id: "later" });
+    expect(await new RoutingClient(group).task("later")).toMatchObject({ task_id: "later" });
   });
 
   test.each([

@@ -2,8 +2,8 @@
  * Client and worker operations for a cluster in virtual time. Each call finds the leader and retries, as the
  * router does.
  */
-import type { Answer, Declined, TaskView } from "../../src/protocol/rpc.ts";
-import type { ProposeAnswer } from "../../src/replica/consensus/proposal-queue.ts";
+import type { ReplicaResponse, Declined, TaskView } from "../../src/protocol/rpc.ts";
+import type { ProposeResponse } from "../../src/replica/consensus/proposal-queue.ts";
 import type { SubmitTask } from "../../src/state-machine/commands.ts";
 import { taskOf } from "../state-machine/machine.ts";
 import { type Body, type Group, NAMES } from "./harness.ts";
@@ -13,9 +13,9 @@ const FORWARD_MS = 5_000;
 const ATTEMPT_MS = 1_500;
 const WORKER = { worker_id: "w", boot_id: "b" } as const;
 
-type Applied = Extract<ProposeAnswer, { type: "applied" }>;
+type Applied = Extract<ProposeResponse, { type: "applied" }>;
 
-export class Routed {
+export class RoutingClient {
   readonly #group: Group;
   #commands = 0;
 
@@ -33,11 +33,11 @@ export class Routed {
     let last: unknown;
     for (let turn = 0; time.now < until; turn++) {
       const name = (turn % 2 === 0 ? seen.leader : undefined) ?? NAMES[turn % NAMES.length] ?? "";
-      const asked = this.#group.call<Applied | Answer | Declined>(name, path, body);
-      const answer = await time.outcome(asked, ATTEMPT_MS).catch(() => undefined);
-      if (answer?.type === "applied" || answer?.type === "answer") return answer as Result;
-      last = answer;
-      if (answer?.type === "unavailable" && answer.code === "overloaded") break;
+      const asked = this.#group.call<Applied | ReplicaResponse | Declined>(name, path, body);
+      const response = await time.outcome(asked, ATTEMPT_MS).catch(() => undefined);
+      if (response?.type === "applied" || response?.type === "answer") return response as Result;
+      last = response;
+      if (response?.type === "unavailable" && response.code === "overloaded") break;
       await time.pass(50);
     }
     throw new Error(`${path} ${JSON.stringify(body).slice(0, 80)} got no answer: ${JSON.stringify(last)}`);
@@ -48,18 +48,18 @@ export class Routed {
     return (await this.#forward<Applied>("/propose", { command })).outcome;
   }
 
-  async submit(task_id: string, fields: Partial<SubmitTask["task"]> = {}, more = {}): Promise<void> {
-    await this.write({ type: "submit-task", task: taskOf({ task_id, ...fields }), ...more });
+  async submit(taskId: string, fields: Partial<SubmitTask["task"]> = {}, more = {}): Promise<void> {
+    await this.write({ type: "submit-task", task: taskOf({ task_id: taskId, ...fields }), ...more });
   }
 
-  async task(task_id: string): Promise<TaskView | null> {
-    const read = { query: { type: "task", task_id }, consistency: "linearizable" };
-    return (await this.#forward<Answer<TaskView | null>>("/read", read)).result;
+  async task(taskId: string): Promise<TaskView | null> {
+    const read = { query: { type: "task", task_id: taskId }, consistency: "linearizable" };
+    return (await this.#forward<ReplicaResponse<TaskView | null>>("/read", read)).result;
   }
 
   /** Submits a task, and returns the lease that the worker gets for it. No other task may be pending. */
-  async lease(task_id: string, fields: Partial<SubmitTask["task"]> = {}): Promise<string> {
-    await this.submit(task_id, fields);
+  async lease(taskId: string, fields: Partial<SubmitTask["task"]> = {}): Promise<string> {
+    await this.submit(taskId, fields);
     return this.pull();
   }
 
@@ -69,24 +69,33 @@ export class Routed {
     await this.write({ type: "register-worker", worker });
     const pull = { ...WORKER, max: 1, wait_ms: 0, command_id: `routed-${++this.#commands}` };
     const { outcome } = await this.#forward<Applied>("/pull", pull);
-    const lease_id = outcome.type === "granted" ? outcome.leases[0]?.lease_id : undefined;
-    if (lease_id === undefined) throw new Error(`no lease: ${JSON.stringify(outcome)}`);
-    return lease_id;
+    const leaseId = outcome.type === "granted" ? outcome.leases[0]?.lease_id : undefined;
+    if (leaseId === undefined) throw new Error(`no lease: ${JSON.stringify(outcome)}`);
+    return leaseId;
   }
 
   /** Sends a heartbeat for a lease, and returns the leader's directive. */
-  async heartbeat(lease_id: string): Promise<string | undefined> {
-    type Beat = Answer<{ leases: { directive: string }[] }>;
-    const { result } = await this.#forward<Beat>("/heartbeat", { ...WORKER, leases: [{ lease_id }] });
+  async heartbeat(leaseId: string): Promise<string | undefined> {
+    type Beat = ReplicaResponse<{ leases: { directive: string }[] }>;
+    const { result } = await this.#forward<Beat>("/heartbeat", {
+      ...WORKER,
+      leases: [{ lease_id: leaseId }],
+    });
     return result.leases[0]?.directive;
   }
 
-  async complete(lease_id: string): Promise<void> {
-    await this.write({ type: "complete-lease", lease_id, worker_id: "w", proof: {}, proof_digest: "d" });
+  async complete(leaseId: string): Promise<void> {
+    await this.write({
+      type: "complete-lease",
+      lease_id: leaseId,
+      worker_id: "w",
+      proof: {},
+      proof_digest: "d",
+    });
   }
 
   async observe<Result>(name: string, what: string): Promise<Result> {
     const { time } = this.#group;
-    return (await time.outcome(this.#group.call<Answer<Result>>(name, "/observe", { what }))).result;
+    return (await time.outcome(this.#group.call<ReplicaResponse<Result>>(name, "/observe", { what }))).result;
   }
 }

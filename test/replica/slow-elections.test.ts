@@ -16,11 +16,11 @@ test.each([
   ["cloudflare", 1_200],
   ["cloudflare", 2_400],
   ["geo", 3_400],
-])("a failed leader is replaced (%s profile, %s ms round trips)", async (PROFILE, round_trip_ms) => {
+])("a failed leader is replaced (%s profile, %s ms round trips)", async (PROFILE, roundTripMs) => {
   group = await Group.founded({ variables: { PROFILE, SLEEP_AFTER_MS: "0" } });
   const { time, seen, platform } = group;
   const [old, began, { commit }] = [group.leader, time.now, seen];
-  platform.latency = () => round_trip_ms / 2;
+  platform.latency = () => roundTripMs / 2;
   isolate(old);
   await time.until("a leader that commits", 60_000, () => seen.leader !== old && seen.commit > commit);
   expect(time.now - began).toBeLessThan(45_000);

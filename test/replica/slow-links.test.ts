@@ -13,7 +13,7 @@ import { routerTransport } from "../../src/router/cluster-client/transport.ts";
 import { route } from "../../src/router/router.ts";
 import { EVENT, Group, NAMES } from "./harness.ts";
 import type { Call } from "./platform.ts";
-import { Routed } from "./routed.ts";
+import { RoutingClient } from "./routed.ts";
 
 const LARGE = { input: { data: "x".repeat(1_000_000) } };
 const isLarge = (text: string): boolean => text.length > 100_000;
@@ -36,17 +36,17 @@ async function hosts(PROFILE: string, variables = {}): Promise<void> {
 }
 
 /**
- * Simulates a low-bandwidth link, on which a large call takes `transfer_ms` and is dropped if the caller
+ * Simulates a low-bandwidth link, on which a large call takes `transferMs` and is dropped if the caller
  * aborts first. Returns an array that collects the large calls.
  */
-function thinLine(transfer_ms: number, round_trip_ms = 20): readonly Call[] {
+function thinLine(transferMs: number, roundTripMs = 20): readonly Call[] {
   const { platform, time } = group;
   const large: Call[] = [];
-  platform.latency = () => round_trip_ms / 2;
+  platform.latency = () => roundTripMs / 2;
   platform.fate = (call) => {
     if (!isLarge(call.text)) return "arrives";
     large.push(call);
-    time.arrive(transfer_ms, call.to, () => {
+    time.arrive(transferMs, call.to, () => {
       if (!call.signal?.aborted) void call.deliver().then(() => call.answer());
     });
     return "kept";
@@ -56,15 +56,15 @@ function thinLine(transfer_ms: number, round_trip_ms = 20): readonly Call[] {
 
 /**
  * Creates a client, without retries, for this host's router. Large responses from other hosts take
- * `answer_ms` to arrive.
+ * `responseMs` to arrive.
  */
-function clientAt(host: string, answer_ms = 0) {
+function clientAt(host: string, responseMs = 0) {
   const network = {
     async fetch(url: string, { body }: { readonly body?: string }): Promise<Response> {
       const { hostname, pathname } = new URL(url);
       const text = (await group.platform.ask(hostname, pathname.replace("/ask", ""), body ?? "")) ?? "";
       const response = new Response(null, { headers: { "content-length": String(text.length) } });
-      return Object.assign(response, { text: () => sleep(isLarge(text) ? answer_ms : 0).then(() => text) });
+      return Object.assign(response, { text: () => sleep(isLarge(text) ? responseMs : 0).then(() => text) });
     },
   };
   const access = { network, hosts: { own: host, keyOf: () => "key" } };
@@ -96,16 +96,16 @@ describe("on a low-bandwidth link", () => {
     ["balanced", 20, 4_000],
   ])(
     "a large task is sent only once and accepted (%s profile, %s ms round trips, %s ms transfer)",
-    async (profile, round_trip_ms, transfer_ms) => {
+    async (profile, roundTripMs, transferMs) => {
       await hosts(profile);
       await register();
       const { leader, seen, time } = group;
       const { term } = seen;
-      const large = thinLine(transfer_ms, round_trip_ms);
+      const large = thinLine(transferMs, roundTripMs);
       const accepted = clientAt(leader).tasks.submit("large", LARGE);
       await time.until("the transfer", 1_000, () => large.length > 0);
       const other = group.propose(EVENT);
-      const [task, event] = await within(transfer_ms + 3 * round_trip_ms, Promise.all([accepted, other]));
+      const [task, event] = await within(transferMs + 3 * roundTripMs, Promise.all([accepted, other]));
       expect([task.status, event.type]).toEqual(["pending", "applied"]);
       expect(large.map(({ to }) => to).sort()).toEqual(group.followers);
       expect(seen.term).toBe(term);
@@ -119,7 +119,7 @@ describe("on a low-bandwidth link", () => {
     void clientAt(group.leader).tasks.submit("large", LARGE);
     await group.time.pass(7_000);
     for (const name of NAMES)
-      expect(await new Routed(group).observe(name, "health")).toMatchObject({ status: "healthy" });
+      expect(await new RoutingClient(group).observe(name, "health")).toMatchObject({ status: "healthy" });
     await group.time.pass(2_000);
   });
 
@@ -132,7 +132,7 @@ describe("on a low-bandwidth link", () => {
       .catch(() => {});
     await group.time.pass(30_000);
     for (const name of NAMES)
-      expect(await new Routed(group).observe(name, "health")).not.toMatchObject({ status: "healthy" });
+      expect(await new RoutingClient(group).observe(name, "health")).not.toMatchObject({ status: "healthy" });
   });
 
   test("a follower gets each heartbeat twice during a transfer, and once after it", async () => {
@@ -229,8 +229,8 @@ describe("on a low-bandwidth link", () => {
 });
 
 describe("hosts that are far apart", () => {
-  async function warningsAt(round_trip_ms: number): Promise<ClusterView["warnings"]> {
-    group.platform.latency = () => round_trip_ms / 2;
+  async function warningsAt(roundTripMs: number): Promise<ClusterView["warnings"]> {
+    group.platform.latency = () => roundTripMs / 2;
     await group.time.pass(40_000);
     const { warnings } = await within(5_000, clientAt(NAMES[0]).cluster.get());
     return warnings.filter((warning) => warning.includes("round trip"));

@@ -8,16 +8,16 @@ import { RecordStore } from "../../src/replica/storage/record-store.ts";
 import type { TaskRecord } from "../../src/state-machine/records.ts";
 import { taskOf } from "../state-machine/machine.ts";
 import fc from "../support/properties.ts";
-import { idsThatShare } from "../support/shared-places.ts";
+import { collidingTaskIds } from "../support/shared-places.ts";
 import { storageOn } from "./platform.ts";
-import { ReplicaStorage, sameRecords, stagedRecords, transfer } from "./storage-pair.ts";
+import { ReplicaStorage, expectSameRecords, stagedRecords, transfer } from "./storage-pair.ts";
 
-function openTask(task_id: string): TaskRecord {
+function openTask(taskId: string): TaskRecord {
   const counts = { attempts_spent: 0, losses: 0, grants: 0 };
-  const sequence = Number(task_id.replace("task-", ""));
+  const sequence = Number(taskId.replace("task-", ""));
   return {
     v: 1,
-    ...taskOf({ task_id }),
+    ...taskOf({ task_id: taskId }),
     sequence,
     status: "pending",
     created_at: 0,
@@ -48,7 +48,7 @@ describe("a snapshot transfer", () => {
     });
     expect(outcome).toMatchObject({ type: "complete", snapshot: { last: { index: 6_030 } } });
     expect(answers.length).toBeGreaterThan(8);
-    sameRecords(from, into);
+    expectSameRecords(from, into);
   });
 
   test("copies every record, even if responses to every type of request are lost", async () => {
@@ -68,7 +68,7 @@ describe("a snapshot transfer", () => {
     expect(new Set([...lost].map((name) => name.split(" ")[0]))).toEqual(
       new Set(["records", "pin", "live", "arrivals"]),
     );
-    sameRecords(from, into);
+    expectSameRecords(from, into);
   });
 
   test("restarts after more changes than the sender remembers, and does not send unchanged records again", async () => {
@@ -94,7 +94,7 @@ describe("a snapshot transfer", () => {
     const [, rows, kept] = /rows=(\d+) kept=(\d+)/.exec(again.pull.summary) ?? [];
     expect(Number(kept)).toBeGreaterThan(18_000);
     expect(Number(kept) + Number(rows)).toBe(30_000);
-    sameRecords(from, into);
+    expectSameRecords(from, into);
   });
 
   test("deletes records of an earlier attempt that the sender does not have", async () => {
@@ -104,7 +104,7 @@ describe("a snapshot transfer", () => {
     await transfer(other, into);
     expect(stagedRecords(into)).toHaveLength(5_000);
     expect((await transfer(from, into)).outcome.type).toBe("complete");
-    sameRecords(from, into);
+    expectSameRecords(from, into);
   });
 
   test("fails if a record is corrupted in transit", async () => {
@@ -116,11 +116,11 @@ describe("a snapshot transfer", () => {
 
   test("keeps only the new leader's records after a snapshot of another leader was interrupted", async () => {
     const [other, from, into] = [new ReplicaStorage(), new ReplicaStorage(), new ReplicaStorage()];
-    const open = (side: ReplicaStorage, task_id: string): void => {
-      side.store.records.put("tasks", task_id, openTask(task_id));
-      side.checkpoint([], [{ table: "tasks", key: task_id }]);
+    const open = (side: ReplicaStorage, taskId: string): void => {
+      side.store.records.put("tasks", taskId, openTask(taskId));
+      side.checkpoint([], [{ table: "tasks", key: taskId }]);
     };
-    for (const task_id of ["task-1", "task-2", "task-3"]) open(other, task_id);
+    for (const taskId of ["task-1", "task-2", "task-3"]) open(other, taskId);
     open(from, "task-4");
     await transfer(other, into);
     expect((await transfer(from, into)).outcome.type).toBe("complete");
@@ -143,11 +143,11 @@ describe("a snapshot transfer", () => {
       return undefined;
     });
     expect(outcome.type).toBe("complete");
-    sameRecords(from, into);
+    expectSameRecords(from, into);
   });
 
   test("copies records of all kinds despite row key collisions, leftover data and concurrent changes", async () => {
-    const shared = idsThatShare(20).flat();
+    const shared = collidingTaskIds(20).flat();
     const step = fc.record({
       table: fc.constantFrom("inputs", "keys", "content"),
       nth: fc.nat(shared.length - 1),
@@ -184,7 +184,7 @@ describe("a snapshot transfer", () => {
           return undefined;
         });
         expect(outcome.type).toBe("complete");
-        sameRecords(from, into);
+        expectSameRecords(from, into);
       }),
       { numRuns: 60 },
     );

@@ -3,7 +3,7 @@
  * records, despite load, checkpoints on both sides, lost messages and restarts.
  */
 import { afterEach, describe, expect, test } from "vitest";
-import type { ProposeAnswer } from "../../src/replica/consensus/proposal-queue.ts";
+import type { ProposeResponse } from "../../src/replica/consensus/proposal-queue.ts";
 import { differences, recordsOf } from "../support/records.ts";
 import { type Body, Group, NAMES, rowsOf, submission } from "./harness.ts";
 
@@ -30,8 +30,8 @@ function body(number: number): Body {
 async function applyMany(from: number, count: number): Promise<void> {
   for (let at = from; at < from + count; at += 50) {
     const batch = Array.from({ length: Math.min(50, from + count - at) }, (_, offset) => body(at + offset));
-    const answers = await group.time.outcome(Promise.all(batch.map((one) => group.propose(one))));
-    expect(answers.filter(({ type }) => type !== "applied")).toEqual([]);
+    const responses = await group.time.outcome(Promise.all(batch.map((one) => group.propose(one))));
+    expect(responses.filter(({ type }) => type !== "applied")).toEqual([]);
   }
 }
 
@@ -64,8 +64,8 @@ describe("a replica that was stopped during three log compactions", () => {
     await group.fault(away, "stop");
     await applyMany(200, 600);
     expect(rowsOf(diskOf(group.leader))[0]?.first).toBeGreaterThan(before + 1);
-    const refused: ProposeAnswer[] = [];
-    const stop = group.load(4, (answer) => answer.type !== "applied" && refused.push(answer));
+    const refused: ProposeResponse[] = [];
+    const stop = group.load(4, (response) => response.type !== "applied" && refused.push(response));
     await group.fault(away, "start");
     await group.time.until("a snapshot was taken in", 20_000, () =>
       group.logs.some((line) => line.includes("snapshot: installed")),
@@ -192,10 +192,10 @@ describe("random replica crashes during a snapshot transfer", () => {
       await group.fault(away, "stop");
       await applyMany(100, 300);
       const acknowledged = new Set<number>();
-      const stop = group.load(3, (answer) => {
-        if (answer.type === "applied" && answer.outcome.type === "event-appended") {
-          expect(acknowledged.has(answer.outcome.seq)).toBe(false);
-          acknowledged.add(answer.outcome.seq);
+      const stop = group.load(3, (response) => {
+        if (response.type === "applied" && response.outcome.type === "event-appended") {
+          expect(acknowledged.has(response.outcome.seq)).toBe(false);
+          acknowledged.add(response.outcome.seq);
         }
       });
       platform.fate = (call) => {

@@ -3,7 +3,7 @@ import { expect } from "vitest";
 import { type DownloadOutcome, SnapshotDownload } from "../../src/replica/snapshot/snapshot-download.ts";
 import {
   SnapshotSender,
-  type TransferAnswer,
+  type TransferResponse,
   type TransferRequest,
 } from "../../src/replica/snapshot/snapshot-sender.ts";
 import { Store } from "../../src/replica/storage/store.ts";
@@ -51,7 +51,7 @@ export class ReplicaStorage {
 interface Transfer {
   readonly outcome: DownloadOutcome;
   readonly pull: SnapshotDownload;
-  readonly answers: readonly TransferAnswer[];
+  readonly answers: readonly TransferResponse[];
 }
 
 /**
@@ -66,24 +66,24 @@ export async function transfer(
   garble: (text: string) => string = (text) => text,
 ): Promise<Transfer> {
   const generation = into.store.stageTables();
-  const answers: TransferAnswer[] = [];
+  const responses: TransferResponse[] = [];
   const pull = new SnapshotDownload({
     tables: generation,
     fill: (work) => into.store.fillStaged(generation, work),
     ask: async (request) => {
       for (;;) {
-        const fate = before(request, answers.length);
+        const fate = before(request, responses.length);
         // Serialize the response, as the real transport does.
         const text = JSON.stringify(from.sending.answer(OTHER, request, 0));
-        const answer = JSON.parse(garble(text)) as TransferAnswer;
+        const response = JSON.parse(garble(text)) as TransferResponse;
         if (fate === "lost") continue;
-        answers.push(answer);
-        return answer;
+        responses.push(response);
+        return response;
       }
     },
     tell: (request) => void from.sending.answer(OTHER, request, 0),
   });
-  return { outcome: await pull.run(), pull, answers };
+  return { outcome: await pull.run(), pull, answers: responses };
 }
 
 /** Returns the records of a table set as sorted strings. The default is the set that a download fills. */
@@ -93,6 +93,6 @@ export function stagedRecords(into: ReplicaStorage, number = 1): readonly string
     .sort();
 }
 
-export function sameRecords(from: ReplicaStorage, into: ReplicaStorage): void {
+export function expectSameRecords(from: ReplicaStorage, into: ReplicaStorage): void {
   expect(stagedRecords(into)).toEqual(stagedRecords(from, 0));
 }

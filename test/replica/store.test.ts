@@ -386,10 +386,10 @@ describe("a row of the log stays below the platform's limit", () => {
         kind: "noted",
         body: JSON.stringify({ text: "語".repeat(units) }),
       });
-      const answers = [event(300_000), event(300_000), event(300_000), event(700_000)].map((body) =>
+      const responses = [event(300_000), event(300_000), event(300_000), event(700_000)].map((body) =>
         group.propose(body),
       );
-      const given = await group.time.outcome(Promise.all(answers));
+      const given = await group.time.outcome(Promise.all(responses));
       expect(given.map(({ type }) => type)).toEqual(["applied", "applied", "applied", "unavailable"]);
       expect(given[3]).toMatchObject({ code: "too-large" });
       await group.time.pass(500);
@@ -421,10 +421,10 @@ describe("an active group", () => {
     }
     const write = async (count: number): Promise<void> => {
       for (let nth = 0; nth < count; nth++) {
-        const answer = await group.time.outcome(
+        const response = await group.time.outcome(
           group.propose({ type: "append-event", kind: "noted", body: `"${nth}"`, id: crypto.randomUUID() }),
         );
-        expect(answer.type).toBe("applied");
+        expect(response.type).toBe("applied");
       }
     };
     await write(100);

@@ -8,10 +8,10 @@ import { isTaskAfter, rowKey } from "../../src/replica/storage/row-keys.ts";
 import { FIRST_POSITION, isAfter, positionOf, TableSet } from "../../src/replica/storage/table-set.ts";
 import fc from "../support/properties.ts";
 import { storedRecords } from "../support/records.ts";
-import { idsThatShare } from "../support/shared-places.ts";
+import { collidingTaskIds } from "../support/shared-places.ts";
 import { Disk, storageOn } from "./platform.ts";
 
-const ids = idsThatShare(4).flat();
+const ids = collidingTaskIds(4).flat();
 const foreign = ["c0ffee00-0000-4000-8000-00000000beef", "FFFFFFFF-FFFF-4FFF-8FFF-FFFFFFFFFFFF", "task-1"];
 const KEYS: { readonly [Name in StoredTable]?: readonly string[] } = {
   tasks: [...ids, ...foreign],
@@ -152,7 +152,7 @@ describe("records in a table set", () => {
   test("whose row keys collide are stored in separate rows, however large they are", () => {
     const disk = new Disk();
     const generation = generationOn(disk);
-    const [sharing = []] = idsThatShare(1);
+    const [sharing = []] = collidingTaskIds(1);
     const body = '"'.repeat(900_000);
     for (const id of sharing) generation.put(["records", "inputs", id, body]);
     for (const id of sharing) expect(generation.record("inputs", id)).toBe(body);

@@ -3,7 +3,7 @@
  * finishes.
  */
 import { afterEach, beforeEach, expect, test } from "vitest";
-import type { Answer, Declined, TaskView } from "../../src/protocol/rpc.ts";
+import type { ReplicaResponse, Declined, TaskView } from "../../src/protocol/rpc.ts";
 import { CLIENT_SLOTS_MAX } from "../../src/replica/events/client-slots.ts";
 import { WATCHED_IDS_MAX } from "../../src/replica/events/task-waits.ts";
 import { taskOf } from "../state-machine/machine.ts";
@@ -18,39 +18,45 @@ afterEach(() => group.release());
 let tasks = 0;
 
 async function submit(): Promise<string> {
-  const task_id = `task-${++tasks}`;
-  await group.apply({ type: "submit-task", task: taskOf({ task_id }) });
-  return task_id;
+  const taskId = `task-${++tasks}`;
+  await group.apply({ type: "submit-task", task: taskOf({ task_id: taskId }) });
+  return taskId;
 }
 
 interface Waiting {
   readonly since: number;
   /** The response and how long it took, once it has arrived. */
-  answered?: { readonly after_ms: number; readonly answer: Answer<TaskView> | Declined };
+  answered?: { readonly after_ms: number; readonly answer: ReplicaResponse<TaskView> | Declined };
 }
 
-function wait(name: string, task_id: string, wait_ms: number, more: object = {}): Waiting {
+function wait(name: string, taskId: string, waitMs: number, more: object = {}): Waiting {
   const waiting: Waiting = { since: group.time.now };
-  const query = { type: "task", task_id, ...more };
+  const query = { type: "task", task_id: taskId, ...more };
   void group
-    .call<Answer<TaskView> | Declined>(name, "/read", { query, consistency: "linearizable", wait_ms })
-    .then((answer) => {
-      waiting.answered = { after_ms: group.time.now - waiting.since, answer };
+    .call<ReplicaResponse<TaskView> | Declined>(name, "/read", {
+      query,
+      consistency: "linearizable",
+      wait_ms: waitMs,
+    })
+    .then((response) => {
+      waiting.answered = { after_ms: group.time.now - waiting.since, answer: response };
     });
   return waiting;
 }
 
 test("a long poll on the leader or a follower returns when its task finishes, while other polls keep waiting", async () => {
-  const [task_id, other] = [await submit(), await submit()];
+  const [taskId, other] = [await submit(), await submit()];
   const [follower] = group.followers;
-  const waiting = [wait(group.leader, task_id, 25_000), wait(follower, task_id, 25_000)];
+  const waiting = [wait(group.leader, taskId, 25_000), wait(follower, taskId, 25_000)];
   const others = [wait(group.leader, other, 25_000), wait(follower, other, 25_000)];
   await group.time.pass(10_000);
   expect([...waiting, ...others].map(({ answered }) => answered)).toEqual(Array(4).fill(undefined));
-  await group.apply({ type: "cancel-task", task_id });
+  await group.apply({ type: "cancel-task", task_id: taskId });
   await group.time.pass(200);
   for (const { answered } of waiting) {
-    expect(answered).toMatchObject({ answer: { type: "answer", result: { task_id, status: "cancelled" } } });
+    expect(answered).toMatchObject({
+      answer: { type: "answer", result: { task_id: taskId, status: "cancelled" } },
+    });
     expect(answered?.after_ms).toBeLessThan(10_100);
   }
   for (const { answered } of others) expect(answered).toBeUndefined();
@@ -72,8 +78,8 @@ test("a long poll on a partitioned leader is redirected well before it times out
 });
 
 test("the number of concurrent long polls is limited", async () => {
-  const task_id = await submit();
-  const waiting = Array.from({ length: CLIENT_SLOTS_MAX + 1 }, () => wait(group.leader, task_id, 5_000));
+  const taskId = await submit();
+  const waiting = Array.from({ length: CLIENT_SLOTS_MAX + 1 }, () => wait(group.leader, taskId, 5_000));
   await group.time.pass(100);
   const refused = waiting.filter(({ answered }) => answered !== undefined);
   expect(refused).toMatchObject([{ answered: { answer: { type: "unavailable", code: "overloaded" } } }]);
@@ -82,8 +88,8 @@ test("the number of concurrent long polls is limited", async () => {
 });
 
 test("a multi-task long poll waits for the first task, but immediately reports another tenant's as not found", async () => {
-  const task_ids = [await submit(), await submit()];
-  const many = { type: "ended-tasks", task_ids, limit: 9 };
+  const taskIds = [await submit(), await submit()];
+  const many = { type: "ended-tasks", task_ids: taskIds, limit: 9 };
   const waiting = wait(group.followers[0], "", 25_000, many);
   await group.apply({ type: "submit-task", task: taskOf({ task_id: "anns" }), by: { owner: "ann" } });
   const stranger = wait(group.leader, "", 25_000, {
@@ -94,16 +100,16 @@ test("a multi-task long poll waits for the first task, but immediately reports a
   await group.time.pass(1_000);
   expect(stranger.answered?.answer).toMatchObject({ result: { ended: [], not_found: ["anns"] } });
   expect(waiting.answered).toBeUndefined();
-  await group.apply({ type: "cancel-task", task_id: task_ids[1] ?? "" });
+  await group.apply({ type: "cancel-task", task_id: taskIds[1] ?? "" });
   await group.time.pass(200);
-  expect(waiting.answered?.answer).toMatchObject({ result: { ended: [{ task_id: task_ids[1] }] } });
+  expect(waiting.answered?.answer).toMatchObject({ result: { ended: [{ task_id: taskIds[1] }] } });
 });
 
 test("above WATCHED_IDS_MAX, a multi-task long poll returns after a second, but a single-task one keeps waiting", async () => {
-  const task_id = await submit();
-  const many = { type: "ended-tasks", task_ids: Array(WATCHED_IDS_MAX).fill(task_id), limit: 9 };
+  const taskId = await submit();
+  const many = { type: "ended-tasks", task_ids: Array(WATCHED_IDS_MAX).fill(taskId), limit: 9 };
   const waiting = [wait(group.leader, "", 5_000, many), wait(group.leader, "", 5_000, many)];
-  waiting.push(wait(group.leader, task_id, 5_000));
+  waiting.push(wait(group.leader, taskId, 5_000));
   await group.time.pass(1_200);
   expect(waiting.map(({ answered }) => answered?.answer.type)).toEqual([undefined, "answer", undefined]);
 });

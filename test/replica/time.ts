@@ -13,7 +13,7 @@ const realNow = Date.now;
 
 type Kind = "timer" | "arrival";
 
-interface Due {
+interface ScheduledEvent {
   at: number;
   /** The original value of {@link at}, before any stall delayed it. */
   readonly planned: number;
@@ -34,10 +34,10 @@ export class VirtualTime {
   timersCleared = 0;
   readonly #ownerOfTimers: () => string | undefined;
   /** Pending events in time order. Timers come before arrivals at the same instant. */
-  readonly #due: Due[] = [];
+  readonly #due: ScheduledEvent[] = [];
   readonly #stalled = new Map<string, number>();
   readonly #capped: boolean;
-  #running: Due | undefined;
+  #running: ScheduledEvent | undefined;
   #order = 0;
   #steps = 0;
 
@@ -66,7 +66,7 @@ export class VirtualTime {
         run();
       });
     });
-    vi.stubGlobal("clearTimeout", (timer: Due | undefined) => {
+    vi.stubGlobal("clearTimeout", (timer: ScheduledEvent | undefined) => {
       this.timersCleared++;
       this.#cancel(timer);
     });
@@ -120,7 +120,7 @@ export class VirtualTime {
   }
 
   /** Reschedules a timer to account for its owner's clock jumps. */
-  #follow(timer: Due, notBefore = this.now): void {
+  #follow(timer: ScheduledEvent, notBefore = this.now): void {
     this.#cancel(timer);
     timer.at = Math.max(notBefore, timer.at - timer.shift_ms);
     timer.shift_ms = 0;
@@ -149,7 +149,7 @@ export class VirtualTime {
    */
   async until(what: string, within: number, holds: () => boolean): Promise<number> {
     const begun = this.now;
-    await turn();
+    await flushPromises();
     while (!holds()) {
       if (!(await this.#step(begun + within))) throw new Error(`not within ${within} ms: ${what}`);
     }
@@ -170,7 +170,7 @@ export class VirtualTime {
     return promise;
   }
 
-  #add(ms: number, kind: Kind, owner: string | undefined, run: () => void): Due {
+  #add(ms: number, kind: Kind, owner: string | undefined, run: () => void): ScheduledEvent {
     const due = {
       at: this.now + Math.max(0, ms),
       planned: this.now + ms,
@@ -184,12 +184,12 @@ export class VirtualTime {
     return due;
   }
 
-  #cancel(timer: Due | undefined): void {
+  #cancel(timer: ScheduledEvent | undefined): void {
     const at = timer === undefined ? -1 : this.#due.indexOf(timer);
     if (at >= 0) this.#due.splice(at, 1);
   }
 
-  #insert(due: Due): void {
+  #insert(due: ScheduledEvent): void {
     let low = 0;
     let high = this.#due.length;
     while (low < high) {
@@ -220,18 +220,18 @@ export class VirtualTime {
     this.#running = next;
     next.run();
     this.#running = undefined;
-    await turn();
+    await flushPromises();
     return true;
   }
 }
 
-function isBefore(one: Due, other: Due): boolean {
+function isBefore(one: ScheduledEvent, other: ScheduledEvent): boolean {
   if (one.at !== other.at) return one.at < other.at;
   if (one.kind !== other.kind) return one.kind === "timer";
   return one.order < other.order;
 }
 
 /** Waits one turn of the real event loop, so that all pending promise callbacks run. */
-export function turn(): Promise<void> {
+export function flushPromises(): Promise<void> {
   return new Promise((resolve) => setImmediate(resolve));
 }

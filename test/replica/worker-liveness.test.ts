@@ -23,9 +23,9 @@ function lead(now: number): void {
   liveness = new WorkerLiveness(machine.coordinator, LEASE_MS, now);
 }
 
-function beat(now: number, leases: readonly string[] = [], boot_id = "boot-1") {
+function beat(now: number, leases: readonly string[] = [], bootId = "boot-1") {
   const heard = liveness.heartbeat(
-    { worker_id: "w", boot_id, leases: leases.map((lease_id) => ({ lease_id })) },
+    { worker_id: "w", boot_id: bootId, leases: leases.map((leaseId) => ({ lease_id: leaseId })) },
     now,
   );
   if ("type" in heard) throw new Error(heard.code);
@@ -40,8 +40,8 @@ function apply(bodies: readonly CommandBody[], now: number): readonly CommandBod
 
 const state = (name: "active" | "suspect" | "dead") =>
   ({ type: "set-worker-state", worker_id: "w", boot_id: "boot-1", state: name }) as const;
-const expire = (lease_id: string, reason: "missing" | "timed-out") =>
-  ({ type: "expire-lease", lease_id, reason }) as const;
+const expire = (leaseId: string, reason: "missing" | "timed-out") =>
+  ({ type: "expire-lease", lease_id: leaseId, reason }) as const;
 
 describe("a worker without heartbeats", () => {
   test("becomes suspect after exactly one lease period, and dead after two", () => {
@@ -124,13 +124,13 @@ describe("a worker without heartbeats", () => {
 
 describe("a heartbeat", () => {
   beforeEach(() => {
-    for (const task_id of ["a", "b", "c", "d"]) machine.submit({ task_id });
+    for (const taskId of ["a", "b", "c", "d"]) machine.submit({ task_id: taskId });
     machine.grant("w", 3);
   });
 
   test("from an unknown worker or a superseded process is rejected", () => {
-    const heartbeat = (worker_id: string, boot_id: string) =>
-      liveness.heartbeat({ worker_id, boot_id, leases: [] }, START);
+    const heartbeat = (workerId: string, bootId: string) =>
+      liveness.heartbeat({ worker_id: workerId, boot_id: bootId, leases: [] }, START);
     expect(heartbeat("stranger", "boot-1")).toMatchObject({ type: "refused", code: "worker-unknown" });
     expect(heartbeat("w", "boot-0")).toMatchObject({ type: "refused", code: "boot-superseded" });
   });
@@ -138,11 +138,11 @@ describe("a heartbeat", () => {
   test("extends the leases that it lists, starts new ones, and returns those that it does not list", () => {
     const now = START + 7;
     const { result, propose } = beat(now, ["a.1", "b.1", "a.1"]);
-    const expires_at = new Date(now + 2 * LEASE_MS).toISOString();
+    const expiresAt = new Date(now + 2 * LEASE_MS).toISOString();
     expect(result).toEqual({
       leases: [
-        { lease_id: "a.1", directive: "continue", expires_at },
-        { lease_id: "b.1", directive: "continue", expires_at },
+        { lease_id: "a.1", directive: "continue", expires_at: expiresAt },
+        { lease_id: "b.1", directive: "continue", expires_at: expiresAt },
       ],
       missing: ["c.1"],
     });
@@ -158,7 +158,7 @@ describe("a heartbeat", () => {
     const say = (now: number, leases: readonly { readonly lease_id: string; readonly progress?: number }[]) =>
       liveness.heartbeat({ worker_id: "w", boot_id: "boot-1", leases }, now);
     say(START + 1, [{ lease_id: "a.1", progress: 0.25 }, { lease_id: "b.1" }]);
-    expect(["a.1", "b.1", "c.1", "nonsense"].map((lease_id) => liveness.progressOf(lease_id))).toEqual([
+    expect(["a.1", "b.1", "c.1", "nonsense"].map((leaseId) => liveness.progressOf(leaseId))).toEqual([
       0.25,
       undefined,
       undefined,
@@ -359,8 +359,8 @@ describe("a lease", () => {
         apply(beat(now, listed).propose, now);
         apply(liveness.due(now), now);
       }
-      const ended_at = START + THIRD + (outcome === "missing" ? LEASE_MS : 0);
-      expect(machine.task("b")).toMatchObject({ status, attempts: [{ outcome, ended_at }] });
+      const endedAt = START + THIRD + (outcome === "missing" ? LEASE_MS : 0);
+      expect(machine.task("b")).toMatchObject({ status, attempts: [{ outcome, ended_at: endedAt }] });
     },
   );
 

@@ -8,7 +8,7 @@ import { afterAll, afterEach, beforeAll, expect, test, vi } from "vitest";
 import { LIMITED_ROLES, ROLES } from "../../src/config/tokens.ts";
 import { route } from "../../src/router/router.ts";
 import { routes } from "../../src/router/routes/index.ts";
-import { entryOf } from "../support/tokens.ts";
+import { tokenEntryOf } from "../support/tokens.ts";
 import { fakeGroup, NAMES } from "./fake-group.ts";
 
 const OPEN = [
@@ -137,8 +137,8 @@ const MANUAL = new Map(
 );
 
 const TROIKA_TOKENS = JSON.stringify([
-  ...ROLES.map((role) => entryOf(role, role)),
-  ...LIMITED_ROLES.map((role) => entryOf(`limited-${role}`, role, ["x*"])),
+  ...ROLES.map((role) => tokenEntryOf(role, role)),
+  ...LIMITED_ROLES.map((role) => tokenEntryOf(`limited-${role}`, role, ["x*"])),
 ]);
 const ENVS = { shared: { TROIKA_TOKENS }, separate: { TROIKA_TOKENS, TENANTS: "separate" } };
 const nameOf = ({ method, path }: (typeof routes)[number]) => `${method} ${path}`;
@@ -206,8 +206,8 @@ test.each(routes.map((each) => [nameOf(each), each] as const))(
 
 test("rejects a token whose entry had a circuit limit added or removed, or that is sent with the hash's prefix", async () => {
   vi.spyOn(console, "log").mockImplementation(() => undefined);
-  const { circuits: _, ...lost } = entryOf("lost", "prover", ["a"]);
-  const gained = { ...entryOf("gained", "prover"), circuits: ["a"] };
+  const { circuits: _, ...lost } = tokenEntryOf("lost", "prover", ["a"]);
+  const gained = { ...tokenEntryOf("gained", "prover"), circuits: ["a"] };
   const env = { TROIKA_TOKENS: JSON.stringify([lost, gained]) };
   for (const token of ["lost", "gained", "restricted lost"])
     expect(await outcomeOf("GET /status", token, env)).toBe(401);

@@ -1,6 +1,6 @@
 /** Tests the router of a host that joined the cluster after it was bootstrapped. */
 import { expect, test } from "vitest";
-import { answer } from "./answer.ts";
+import { sendRequest } from "./answer.ts";
 import { broken, fakeGroup } from "./fake-group.ts";
 
 test("the router finds its own replica after all the original members have left", async () => {
@@ -14,5 +14,5 @@ test("the router finds its own replica after all the original members have left"
     HOST_URL: "https://127.0.0.2:8443",
     PEERS: "coordinator-1=https://127.0.0.1:9443,coordinator-2=https://127.0.0.2:9443",
   };
-  expect((await answer(fake, "/api/v1/circuits", {}, host)).status).toBe(200);
+  expect((await sendRequest(fake, "/api/v1/circuits", {}, host)).status).toBe(200);
 });

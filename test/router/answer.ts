@@ -2,7 +2,7 @@
 import { type RouterOptions, route } from "../../src/router/router.ts";
 import type { FakeGroup } from "./fake-group.ts";
 
-export async function answer(
+export async function sendRequest(
   fake: FakeGroup,
   path: string,
   init: RequestInit = {},

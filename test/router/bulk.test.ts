@@ -8,7 +8,7 @@ import type { BulkDone, BulkRequest } from "../../src/api/tasks.ts";
 import { type Client, ClientError } from "../../src/client/index.ts";
 import { changeExactly, countMatches } from "../../src/dashboard/model/tasks/bulk.ts";
 import { BulkPace } from "../../src/router/routes/bulk-pace.ts";
-import { answer } from "./answer.ts";
+import { sendRequest } from "./answer.ts";
 import { fakeGroup, NAMES } from "./fake-group.ts";
 
 beforeEach(() => void vi.useFakeTimers({ toFake: ["setTimeout", "clearTimeout", "Date"] }));
@@ -24,15 +24,15 @@ interface Call {
 
 /**
  * Fakes a leader with `length` tasks, of which every `step`th matches the filter. Each page read and each
- * write takes `call_ms`.
+ * write takes `callMs`.
  */
-function history(length: number, step: number, call_ms: number) {
+function history(length: number, step: number, callMs: number) {
   const left = new Set(Array.from({ length: length / step }, (_, at) => String(at * step)));
   const fake = fakeGroup();
   const respond = ({ query, command }: Call): object => {
     if (query === undefined) {
       const { task_ids = [] } = command ?? {};
-      const changed = task_ids.filter((task_id) => left.delete(task_id)).length;
+      const changed = task_ids.filter((taskId) => left.delete(taskId)).length;
       return {
         type: "applied",
         outcome: { type: "tasks-changed", changed, skipped: task_ids.length - changed },
@@ -47,13 +47,13 @@ function history(length: number, step: number, call_ms: number) {
   };
   for (const name of NAMES) {
     fake.behave(name, ({ body }) => {
-      vi.setSystemTime(Date.now() + call_ms);
+      vi.setSystemTime(Date.now() + callMs);
       return respond(body as Call);
     });
     fake.observed(name, { term: 1, leader: NAMES[0], leads: name === NAMES[0], ready: name === NAMES[0] });
   }
   const send = (request: BulkRequest) =>
-    answer(fake, "/api/v1/tasks/bulk", { method: "POST", body: JSON.stringify(request) });
+    sendRequest(fake, "/api/v1/tasks/bulk", { method: "POST", body: JSON.stringify(request) });
   const bulk = async (request: BulkRequest): Promise<BulkDone> => {
     const began = Date.now();
     let settled = false;

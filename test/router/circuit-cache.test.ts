@@ -8,8 +8,8 @@ test.each([
 ])(
   "loading ten keys padded by %i bytes, then the first one again, takes %i reads",
   async (bytes, expected) => {
-    const verifying_key = { ...recorded("nopub").verifying_key, comment: "x".repeat(bytes) };
-    const definition = { system: "groth16", verifying_key, signals: [] };
+    const verifyingKey = { ...recorded("nopub").verifying_key, comment: "x".repeat(bytes) };
+    const definition = { system: "groth16", verifying_key: verifyingKey, signals: [] };
     let reads = 0;
     const read = async ({ name }: { name: string }) => {
       reads++;
@@ -22,8 +22,8 @@ test.each([
 );
 
 test("a batch limits the total size of its verifying keys, and rejects the items over the limit", async () => {
-  const verifying_key = { ...recorded("nopub").verifying_key, comment: "x".repeat(900_000) };
-  const definition = { system: "groth16", verifying_key, signals: [] };
+  const verifyingKey = { ...recorded("nopub").verifying_key, comment: "x".repeat(900_000) };
+  const definition = { system: "groth16", verifying_key: verifyingKey, signals: [] };
   const names = Array.from({ length: 30 }, (_, i) => `batch-${i}`);
   const hashes = Object.fromEntries(names.map((name) => [name, "hash"]));
   const read = async ({ name }: { name?: string }) => ({

@@ -26,8 +26,8 @@ const placeOf = (at: number) => ({
  */
 function urlsFor(role: Role, told: readonly (readonly string[] | undefined)[], variables: object = HOST) {
   const members = told.map((_, at) => placeOf(at)) as ClusterView["members"];
-  const reported = told.map((client_urls, at) => ({
-    seen: { ok: true, value: { replica: placeOf(at), client_urls } },
+  const reported = told.map((clientUrls, at) => ({
+    seen: { ok: true, value: { replica: placeOf(at), client_urls: clientUrls } },
   }));
   const context = { configuration: parseConfiguration({ ...variables }), role };
   return withClientUrls(members, reported as Reported[], context).map(({ client_url }) => client_url);
@@ -58,21 +58,21 @@ test.each([
   ["https://0.0.0.0:8443", ["203.0.113.7", "b"], ["https://203.0.113.7:8443", "https://10.0.0.1:8443"]],
   ["https://[::]:443", ["localhost", "2001:db8::7"], ["https://[2001:db8::7]", "https://10.0.0.1"]],
   ["https://192.168.0.1:8443", [], ["https://192.168.0.1:8443"]],
-])("a host that listens on %s with the names %j advertises %j", (url, public_names, told) => {
+])("a host that listens on %s with the names %j advertises %j", (url, publicNames, told) => {
   const peers = { "coordinator-1": "https://10.0.0.1:9443" };
   const settings = { v: 1, replica: "coordinator-1", cluster_id: "c", peers, keys: {} } as const;
-  expect(ownClientUrls({ ...settings, public: url, public_names })).toEqual(told);
+  expect(ownClientUrls({ ...settings, public: url, public_names: publicNames })).toEqual(told);
 });
 
 test("a host with a public certificate reports only the names that it covers", async () => {
-  const public_names = ["a.example.com", "b.example.net", "c.example.net"];
+  const publicNames = ["a.example.com", "b.example.net", "c.example.net"];
   const peers = { "coordinator-2": "https://10.0.0.2:9443" };
   const settings = {
     v: 1,
     replica: "coordinator-2",
     cluster_id: "troika",
     public: "https://a.example.com",
-    public_names,
+    public_names: publicNames,
     peers,
     keys: {},
   } as const;

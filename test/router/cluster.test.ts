@@ -4,7 +4,7 @@
 import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
 import { parseConfiguration } from "../../src/config/configuration.ts";
 import { Cluster } from "../../src/router/cluster-client/cluster-client.ts";
-import { applied, type FakeGroup, fakeGroup, later, NAMES, notLeader, timed } from "./fake-group.ts";
+import { applied, type FakeGroup, fakeGroup, respondAfter, NAMES, notLeader, timed } from "./fake-group.ts";
 
 beforeEach(() => {
   vi.useFakeTimers({ toFake: ["setTimeout", "clearTimeout", "Date"] });
@@ -36,7 +36,7 @@ const lease = { type: "lease", lease_id: "t.1" } as const;
 describe("the calls to replicas for one request", () => {
   it("share one deadline", async () => {
     const fake = fakeGroup();
-    const known = later(2_000, { type: "answer", applied_index: 1, result: null });
+    const known = respondAfter(2_000, { type: "answer", applied_index: 1, result: null });
     for (const name of NAMES) fake.behave(name, known);
     const cluster = clusterOf(fake);
     const { result, ms } = await timed(

@@ -3,7 +3,7 @@
  * interrupted requests.
  */
 import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
-import { inItsOwnTurn, type Steps } from "../../src/proofs/index.ts";
+import { afterYield, type Steps } from "../../src/proofs/index.ts";
 import { ConcurrencyLimiter } from "../../src/router/compute/concurrency-limiter.ts";
 import { timed } from "./fake-group.ts";
 
@@ -74,7 +74,7 @@ describe("the concurrency limiter", () => {
     tick();
     const runs = Array.from({ length: 20 }, () =>
       limiter.run(
-        inItsOwnTurn(() => turns.push(turn)),
+        afterYield(() => turns.push(turn)),
         soon(20_000),
       ),
     );
@@ -164,7 +164,7 @@ describe("the concurrency limiter", () => {
 
   it("frees the slot of a computation that throws", async () => {
     const limiter = new ConcurrencyLimiter(1);
-    const broken = inItsOwnTurn(() => {
+    const broken = afterYield(() => {
       throw new Error("on purpose");
     });
     const failed = limiter.run(broken, soon()).catch((error: Error) => error.message);

@@ -2,7 +2,7 @@
 import { expect, test } from "vitest";
 import { createStateMachine } from "../../src/state-machine/index.ts";
 import { createMemoryRecords } from "../support/memory-records.ts";
-import { answer } from "./answer.ts";
+import { sendRequest } from "./answer.ts";
 import { fakeGroup } from "./fake-group.ts";
 
 test.each([
@@ -13,7 +13,7 @@ test.each([
   const place = { index: 77, term: 1, time: 1 };
   const skipped = createStateMachine({ records: createMemoryRecords() }).skip(place);
   fake.behave("coordinator-1", () => ({ type: "applied", ...place, ...skipped }));
-  const answered = await answer(fake, path, { method, body: JSON.stringify(body) });
+  const answered = await sendRequest(fake, path, { method, body: JSON.stringify(body) });
   expect(answered).toMatchObject({
     status: 500,
     body: { code: "command-failed", log_index: 77, retryable: false },

@@ -12,7 +12,7 @@ import { type ForwardCall, type Forwarded, forward } from "../../src/router/clus
 import { ObservationCache } from "../../src/router/cluster-client/observation-cache.ts";
 import type { LogEvent } from "../../src/telemetry/log.ts";
 
-export type Behaviour = (call: {
+export type Behavior = (call: {
   readonly path: string;
   readonly body: unknown;
   /** Set for streams. Aborted when the caller no longer needs the stream. */
@@ -28,7 +28,7 @@ export interface FakeGroup {
   readonly calls: { readonly at: number; readonly replica: string; readonly body: unknown }[];
   readonly observations: { readonly at: number; readonly replica: string }[];
   readonly logs: Omit<LogEvent, "replica">[];
-  behave(replica: string, behaviour: Behaviour): void;
+  behave(replica: string, behaviour: Behavior): void;
   observed(replica: Name, leadership: Partial<Leadership>): void;
   /** Forwards {@link PROPOSE}. The fields of `call` override the defaults. */
   forward(
@@ -77,15 +77,15 @@ export const noLeader: Declined = {
 };
 
 /** Never responds, until the caller aborts. */
-export const hang: Behaviour = ({ signal }) =>
+export const hang: Behavior = ({ signal }) =>
   new Promise((_resolve, reject) =>
     signal?.addEventListener("abort", () => reject(signal.reason), { once: true }),
   );
 
-export const broken: Behaviour = () => Promise.reject(new Error("the stub is broken"));
+export const broken: Behavior = () => Promise.reject(new Error("the stub is broken"));
 
-export function later(ms: number, answer: unknown): Behaviour {
-  return () => new Promise((resolve) => setTimeout(() => resolve(answer), ms));
+export function respondAfter(ms: number, response: unknown): Behavior {
+  return () => new Promise((resolve) => setTimeout(() => resolve(response), ms));
 }
 
 /**
@@ -94,7 +94,7 @@ export function later(ms: number, answer: unknown): Behaviour {
  */
 export function fakeGroup(leader?: Name): FakeGroup {
   const started = Date.now();
-  const behaviours = new Map<string, Behaviour>(NAMES.map((name) => [name, () => noLeader]));
+  const behaviours = new Map<string, Behavior>(NAMES.map((name) => [name, () => noLeader]));
   const leaderships = new Map<string, Partial<Leadership>>();
   const calls: FakeGroup["calls"] = [];
   const observations: FakeGroup["observations"] = [];
@@ -123,8 +123,8 @@ export function fakeGroup(leader?: Name): FakeGroup {
           return encode({ type: "answer", applied_index: 0, result }) as never;
         }
         calls.push({ at, replica, body });
-        const answer = await behaviours.get(replica)?.({ path, body });
-        return (typeof answer === "string" ? answer : encode(answer)) as never;
+        const response = await behaviours.get(replica)?.({ path, body });
+        return (typeof response === "string" ? response : encode(response)) as never;
       },
       async stream(replica, path, text, signal) {
         const body: unknown = JSON.parse(text);

@@ -11,7 +11,7 @@ import {
   broken,
   fakeGroup,
   hang,
-  later,
+  respondAfter,
   NAMES,
   type Name,
   noLeader,
@@ -106,7 +106,7 @@ describe("finding the leader", () => {
 
   it("cuts a backoff short when the same leader is reelected", async () => {
     vi.spyOn(Math, "random").mockReturnValue(0.99);
-    for (const elected_ms of [150, 200, 250, 300, 350, 400]) {
+    for (const electedMs of [150, 200, 250, 300, 350, 400]) {
       const fake = fakeGroup("coordinator-1");
       fake.behave("coordinator-1", broken);
       for (const name of ["coordinator-2", "coordinator-3"] as const) {
@@ -116,10 +116,10 @@ describe("finding the leader", () => {
       setTimeout(() => {
         fake.behave("coordinator-1", () => applied(9));
         fake.observed("coordinator-1", { term: 5, leads: true, ready: true });
-      }, elected_ms);
+      }, electedMs);
       const { result, ms } = await fake.forward();
       expect(result).toMatchObject({ type: "answer", replica: "coordinator-1" });
-      expect(ms - elected_ms).toBeLessThanOrEqual(75);
+      expect(ms - electedMs).toBeLessThanOrEqual(75);
     }
   });
 
@@ -249,7 +249,7 @@ describe("an overdue response", () => {
 
   it("is awaited while the same leader reports that it can commit, with less and less frequent queries", async () => {
     const fake = fakeGroup("coordinator-1");
-    fake.behave("coordinator-1", later(4_000, applied(3)));
+    fake.behave("coordinator-1", respondAfter(4_000, applied(3)));
     for (const name of NAMES) {
       fake.observed(name, {
         term: 2,
@@ -276,7 +276,7 @@ describe("an overdue response", () => {
 
   it("is still used if it arrives before the new leader's response", async () => {
     const fake = fakeGroup("coordinator-1");
-    fake.behave("coordinator-1", later(450, applied(6)));
+    fake.behave("coordinator-1", respondAfter(450, applied(6)));
     fake.behave("coordinator-2", hang);
     fake.observed("coordinator-2", { term: 5, leads: true, ready: true });
     fake.observed("coordinator-3", { term: 5, leader: "coordinator-2" });
@@ -338,7 +338,7 @@ describe("the result of a write without a definite response", () => {
 
   it("is not 'overloaded' while another attempt is pending", async () => {
     const fake = fakeGroup("coordinator-1");
-    fake.behave("coordinator-1", later(2_000, applied(8)));
+    fake.behave("coordinator-1", respondAfter(2_000, applied(8)));
     fake.behave("coordinator-2", () => ({
       type: "unavailable",
       code: "overloaded",
@@ -373,7 +373,7 @@ describe("the result of a write without a definite response", () => {
 
   it("is awaited for a long poll's wait time in addition to the usual deadline", async () => {
     const fake = fakeGroup("coordinator-1");
-    fake.behave("coordinator-1", later(20_000, applied(1)));
+    fake.behave("coordinator-1", respondAfter(20_000, applied(1)));
     for (const name of NAMES)
       fake.observed(name, { term: 2, leads: name === "coordinator-1", ready: true, leader: "coordinator-1" });
     const { result, ms } = await fake.forward({ wait_ms: 20_000 });
@@ -384,7 +384,7 @@ describe("the result of a write without a definite response", () => {
   it("takes no more probes for long-polling pulls than for long-polling reads", async () => {
     async function probes(writes: boolean): Promise<number> {
       const fake = fakeGroup("coordinator-1");
-      fake.behave("coordinator-1", later(4_000, applied(1)));
+      fake.behave("coordinator-1", respondAfter(4_000, applied(1)));
       for (const name of NAMES)
         fake.observed(name, {
           term: 2,
@@ -416,11 +416,11 @@ describe("the result of a write without a definite response", () => {
 
   it("comes from the next leader within a long poll's remaining wait time", async () => {
     const fake = fakeGroup("coordinator-1");
-    const poll = (replica: "coordinator-1" | "coordinator-2", answers: boolean) =>
+    const poll = (replica: "coordinator-1" | "coordinator-2", responses: boolean) =>
       fake.behave(replica, ({ body }) =>
-        later(
-          answers ? (body as { wait_ms: number }).wait_ms : 8_000,
-          answers ? applied(1) : notLeader("coordinator-2"),
+        respondAfter(
+          responses ? (body as { wait_ms: number }).wait_ms : 8_000,
+          responses ? applied(1) : notLeader("coordinator-2"),
         )({ path: "", body }),
       );
     poll("coordinator-1", false);
@@ -585,7 +585,7 @@ describe("a replica that the platform reports as overloaded", () => {
 
 it("reports no-leader instead of outcome-unknown if high-latency replicas decline every attempt of a write", async () => {
   const fake = fakeGroup();
-  for (const name of NAMES) fake.behave(name, later(350, noLeader));
+  for (const name of NAMES) fake.behave(name, respondAfter(350, noLeader));
   expect((await fake.forward()).result).toEqual(noLeader);
   expect(fake.calls.at(-1)?.at).toBeLessThan(FORWARD_MS - 350);
 });

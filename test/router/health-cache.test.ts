@@ -1,7 +1,7 @@
 /** Public health and readiness checks: how often they query the replicas, and how old a response may be. */
 import { createHash } from "node:crypto";
 import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
-import { answer } from "./answer.ts";
+import { sendRequest } from "./answer.ts";
 import { type FakeGroup, fakeGroup, NAMES, timed } from "./fake-group.ts";
 
 beforeEach(() => {
@@ -20,12 +20,12 @@ let groups = 0;
 /** Creates fake replicas and a `get` function that calls a router with tokens configured. */
 function deployed(): {
   readonly fake: FakeGroup;
-  get(path: string, headers?: Readonly<Record<string, string>>): ReturnType<typeof answer>;
+  get(path: string, headers?: Readonly<Record<string, string>>): ReturnType<typeof sendRequest>;
 } {
   const fake = fakeGroup();
   groups += 1;
   const env = { CLUSTER_ID: `looked-at-${groups}`, TROIKA_TOKENS: TOKENS };
-  return { fake, get: (path, headers = {}) => answer(fake, path, { headers }, env) };
+  return { fake, get: (path, headers = {}) => sendRequest(fake, path, { headers }, env) };
 }
 
 function leads(fake: FakeGroup, leader: string | undefined, term: number): void {
@@ -90,7 +90,7 @@ it("in a local cluster without tokens each request queries the replicas", async 
   const fake = fakeGroup();
   for (const leader of ["coordinator-1", "coordinator-2"]) {
     leads(fake, leader, 1 + fake.observations.length);
-    const { result } = await timed(answer(fake, "/readyz", {}, { CLUSTER_ID: "looked-at-locally" }));
+    const { result } = await timed(sendRequest(fake, "/readyz", {}, { CLUSTER_ID: "looked-at-locally" }));
     expect(result.body.leader).toBe(leader);
   }
 });

@@ -3,7 +3,7 @@
  * stores. The router must therefore reject overlong or malformed identifiers before calling a replica.
  */
 import { expect, test, vi } from "vitest";
-import { answer } from "./answer.ts";
+import { sendRequest } from "./answer.ts";
 import { fakeGroup } from "./fake-group.ts";
 
 const TASK = "0193a5b0-7d2c-7000-8000-0123456789ab";
@@ -20,7 +20,7 @@ test.each(["complete", "fail", "release"])(
   async (end) => {
     const fake = fakeGroup();
     for (const id of asPath) {
-      const { status, body } = await answer(fake, `/api/v1/leases/${id}/${end}`, {
+      const { status, body } = await sendRequest(fake, `/api/v1/leases/${id}/${end}`, {
         method: "POST",
         body: JSON.stringify(lease),
       });
@@ -51,7 +51,7 @@ test.each([
     const fake = fakeGroup();
     for (const id of [CONTROLS, LONG]) {
       const init = { method, headers, ...(body === undefined ? {} : { body: JSON.stringify(body) }) };
-      const { status } = await answer(fake, path.replace("ID", id), init);
+      const { status } = await sendRequest(fake, path.replace("ID", id), init);
       expect([400, 404]).toContain(status);
     }
     expect(fake.calls).toEqual([]);
@@ -62,7 +62,7 @@ test("the request log shows a lease's task, but not the secret that would let ot
   const lines: string[] = [];
   vi.spyOn(console, "log").mockImplementation((line: string) => void lines.push(line));
   const path = "/api/v1/leases/0190b0a0-0000-7000-8000-000000000000.2.0123456789abcdef/release";
-  await answer(fakeGroup(), path, { method: "POST", body: "[]" });
+  await sendRequest(fakeGroup(), path, { method: "POST", body: "[]" });
   vi.restoreAllMocks();
   expect(lines).toEqual([expect.stringContaining("/leases/0190b0a0-0000-7000-8000-000000000000.2/release")]);
 });

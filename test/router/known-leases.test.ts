@@ -3,11 +3,11 @@ import { expect, test } from "vitest";
 import { KnownLeases } from "../../src/router/cluster-client/known-leases.ts";
 import type { LeaseGrant } from "../../src/state-machine/outcomes.ts";
 
-function grantOf(lease_id: string): LeaseGrant {
+function grantOf(leaseId: string): LeaseGrant {
   return {
     ...{
-      lease_id,
-      task_id: `task of ${lease_id}`,
+      lease_id: leaseId,
+      task_id: `task of ${leaseId}`,
       attempt: 1,
       circuit: "merkle",
       input: { leaves: ["0x1"] },

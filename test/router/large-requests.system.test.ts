@@ -3,7 +3,7 @@
  * in this test.
  */
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
-import { acknowledged, allHealthy, type Cluster, ready, startCluster } from "../cluster/harness.ts";
+import { postUntilAcknowledged, allHealthy, type Cluster, ready, startCluster } from "../cluster/harness.ts";
 import { LONG_LEASES, submitTask, TestProver } from "../cluster/provers.ts";
 
 let cluster: Cluster;
@@ -30,7 +30,7 @@ describe("concurrent submissions with 1,000 leaves each", () => {
     // deadline.
     const replies = await Promise.all(
       Array.from({ length: 6 }, (_, nth) =>
-        acknowledged(cluster, "/api/v1/tasks/merkle", { leaves: leaves(1_000) }, `large-${nth}`),
+        postUntilAcknowledged(cluster, "/api/v1/tasks/merkle", { leaves: leaves(1_000) }, `large-${nth}`),
       ),
     );
     expect(replies.map(({ status }) => status)).toEqual(replies.map(() => "pending"));

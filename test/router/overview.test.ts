@@ -2,10 +2,10 @@
 import { createHash } from "node:crypto";
 import { afterEach, beforeEach, expect, test, vi } from "vitest";
 import type { CircuitOverview, Overview } from "../../src/api/overview.ts";
-import type { Answer, ReplicaReport } from "../../src/protocol/rpc.ts";
+import type { ReplicaResponse, ReplicaReport } from "../../src/protocol/rpc.ts";
 import { routerTransport } from "../../src/router/cluster-client/transport.ts";
 import { route } from "../../src/router/router.ts";
-import { answer } from "./answer.ts";
+import { sendRequest } from "./answer.ts";
 import { fakeGroup, NAMES, timed } from "./fake-group.ts";
 
 beforeEach(() => void vi.spyOn(console, "log").mockImplementation(() => undefined));
@@ -23,9 +23,9 @@ const CERTIFICATES: Readonly<Record<string, string>> = {
   "coordinator-2": new Date(Date.now() + 15 * DAY_MS).toISOString(),
 };
 
-function answerOf(name: string, term: number, tokens_digest?: string): Answer<ReplicaReport> {
+function responseOf(name: string, term: number, tokensDigest?: string): ReplicaResponse<ReplicaReport> {
   const result: ReplicaReport = {
-    tokens_digest,
+    tokens_digest: tokensDigest,
     leadership: { name, term, leads: true, ready: true, leader: name },
     replica: {
       node_id: name,
@@ -83,7 +83,7 @@ async function overview(role: string, digests: Readonly<Record<string, string>> 
         ask: async () =>
           name === "coordinator-3"
             ? new Promise(() => undefined)
-            : JSON.stringify(answerOf(name, name === "coordinator-2" ? 5 : 4, digests[name])),
+            : JSON.stringify(responseOf(name, name === "coordinator-2" ? 5 : 4, digests[name])),
         fetch: () => Promise.reject(new Error("the overview needs no stream")),
       })),
   });
@@ -133,7 +133,7 @@ async function limitedView(circuits: Record<string, CircuitOverview>): Promise<O
     transport: () =>
       routerTransport((name) => ({
         async ask() {
-          const report = answerOf(name, 1);
+          const report = responseOf(name, 1);
           Object.assign(Object(report).result.cluster, { circuits, circuits_omitted: 77 });
           return JSON.stringify(report);
         },
@@ -174,7 +174,7 @@ test.each(ROLES)("the %s role can read the history only if it may see other tena
   }
   const headers = { authorization: `Bearer ${role}` };
   const read = (env: Record<string, string>) =>
-    answer(fake, "/api/v1/history?consistency=stale", { headers }, { TROIKA_TOKENS, ...env });
+    sendRequest(fake, "/api/v1/history?consistency=stale", { headers }, { TROIKA_TOKENS, ...env });
   expect((await read({ TENANTS: "shared" })).status).toBe(200);
   const { status, body } = await read({ TENANTS: "separate" });
   expect([status, body.code]).toEqual(role === "operator" ? [200, undefined] : [403, "role-not-allowed"]);

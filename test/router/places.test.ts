@@ -1,5 +1,5 @@
 import { afterEach, beforeEach, expect, test, vi } from "vitest";
-import { Places } from "../../src/router/compute/places.ts";
+import { BufferSemaphore } from "../../src/router/compute/places.ts";
 
 const HOUR_MS = 3_600_000;
 const stalled = () => new Promise<never>(() => {});
@@ -8,7 +8,7 @@ beforeEach(() => void vi.useFakeTimers());
 afterEach(() => void vi.useRealTimers());
 
 test("work keeps its permit for as long as it runs, and releases it when it fails", async () => {
-  const places = new Places(1);
+  const places = new BufferSemaphore(1);
   const { promise, reject } = Promise.withResolvers();
   const first = places.run(() => promise);
   await vi.advanceTimersByTimeAsync(HOUR_MS);
@@ -19,7 +19,7 @@ test("work keeps its permit for as long as it runs, and releases it when it fail
 });
 
 test("a permit is reclaimed if the runtime drops the request and its timers", async () => {
-  const places = new Places(1);
+  const places = new BufferSemaphore(1);
   void places.run(stalled);
   vi.clearAllTimers();
   await vi.advanceTimersByTimeAsync(60_000);

@@ -4,7 +4,7 @@
  */
 import { afterEach, beforeEach, expect, it, vi } from "vitest";
 import { proofChecks } from "../../src/router/compute/concurrency-limiter.ts";
-import { answer } from "./answer.ts";
+import { sendRequest } from "./answer.ts";
 import { applied, fakeGroup, timed } from "./fake-group.ts";
 
 beforeEach(() => {
@@ -36,7 +36,7 @@ it("while POST /api/v1/proofs/verify is busy, other checks wait and completions 
   );
   const busy = proofChecks.run(endless(), Date.now() + 10_000);
   const post = (path: string, body: object) =>
-    timed(answer(fake, path, { method: "POST", body: JSON.stringify(body) }));
+    timed(sendRequest(fake, path, { method: "POST", body: JSON.stringify(body) }));
   const proof = { proof: {}, public_inputs: ["1"] };
 
   const check = await post("/api/v1/proofs/verify", { circuit: "merkle", ...proof });
@@ -61,7 +61,7 @@ it("never reports a negative verification time if the clock jumps back, so that 
   vi.spyOn(Date, "now").mockImplementation(() => now--);
   const body = JSON.stringify({ worker_id: "w", proof: {}, public_inputs: ["1"] });
   const path = `/api/v1/leases/${TASK}.1/complete`;
-  const { status } = await answer(fake, path, { method: "POST", body }, { BENCH: "on" });
+  const { status } = await sendRequest(fake, path, { method: "POST", body }, { BENCH: "on" });
   expect(status).toBe(200);
   expect(fake.calls.at(-1)?.body).toMatchObject({ command: { type: "complete-lease", verified_ms: 0 } });
 });

@@ -17,7 +17,7 @@ interface Call {
   readonly ids: readonly string[];
   /** Responds with success to every proposal, using its numeric ID as the log index. */
   answer(): void;
-  answerWith(answer: object): void;
+  answerWith(response: object): void;
   fail(error?: Error): void;
 }
 
@@ -34,21 +34,21 @@ function leader() {
       const proposals = "proposals" in body ? body.proposals : [body];
       const ids = proposals.map(({ command }) => command.id);
       const { promise, resolve, reject } = Promise.withResolvers<string>();
-      const answers = ids.map((id) => applied(Number(id)));
-      const all = "proposals" in body ? { type: "answers", answers } : answers[0];
+      const responses = ids.map((id) => applied(Number(id)));
+      const all = "proposals" in body ? { type: "answers", answers: responses } : responses[0];
       calls.push({
         path,
         ids,
         answer: () => resolve(JSON.stringify(all)),
-        answerWith: (answer) => resolve(JSON.stringify(answer)),
+        answerWith: (response) => resolve(JSON.stringify(response)),
         fail: (error = new Error("the stub is broken")) => reject(error),
       });
       return promise;
     },
   } as unknown as Transport;
   const propose = (id: number, { wait_ms = 0, client, characters = 0 }: Options = {}) => {
-    const worker_id = "w".repeat(characters + 1);
-    const command = { v: 1, id: String(id), type: "remove-worker", worker_id } as const;
+    const workerId = "w".repeat(characters + 1);
+    const command = { v: 1, id: String(id), type: "remove-worker", worker_id: workerId } as const;
     const proposal = { request: encode<Propose>({ command }), wait_ms, client };
     const own: Promise<unknown>[] = [];
     kept.set(id, own);
@@ -67,21 +67,21 @@ interface Options {
 describe("a proposal", () => {
   it("is sent immediately if no call is in flight", async () => {
     const { calls, propose } = leader();
-    const answer = propose(1);
+    const response = propose(1);
     expect(calls).toMatchObject([{ path: "/propose", ids: ["1"] }]);
     calls[0]?.answer();
-    expect(await answer).toMatchObject({ index: 1 });
+    expect(await response).toMatchObject({ index: 1 });
   });
 
   it("waits for the call in flight, and is then batched with the other queued proposals", async () => {
     const { calls, propose } = leader();
-    const answers = [1, 2, 3, 4].map((id) => propose(id));
+    const responses = [1, 2, 3, 4].map((id) => propose(id));
     expect(calls).toHaveLength(1);
     calls[0]?.answer();
     await turn();
     expect(calls[1]).toMatchObject({ path: "/proposals", ids: ["2", "3", "4"] });
     calls[1]?.answer();
-    expect(await Promise.all(answers)).toMatchObject([
+    expect(await Promise.all(responses)).toMatchObject([
       { index: 1 },
       { index: 2 },
       { index: 3 },
@@ -106,23 +106,23 @@ describe("a proposal", () => {
   it("succeeds even if another proposal in its batch is rejected", async () => {
     const { calls, propose } = leader();
     void propose(1);
-    const answers = [propose(2), propose(3)];
+    const responses = [propose(2), propose(3)];
     calls[0]?.answer();
     await turn();
     const refused = { type: "unavailable", code: "too-large", detail: "", retry_after_ms: 0 };
     calls[1]?.answerWith({ type: "answers", answers: [refused, applied(3)] });
-    expect(await Promise.all(answers)).toMatchObject([refused, { index: 3 }]);
+    expect(await Promise.all(responses)).toMatchObject([refused, { index: 3 }]);
   });
 
   it("receives the not-leader response to its batch", async () => {
     const { calls, propose } = leader();
     void propose(1);
-    const answers = [propose(2), propose(3)];
+    const responses = [propose(2), propose(3)];
     calls[0]?.answer();
     await turn();
     const notLeader = { type: "not-leader", term: 2 };
     calls[1]?.answerWith(notLeader);
-    expect(await Promise.all(answers)).toEqual([notLeader, notLeader]);
+    expect(await Promise.all(responses)).toEqual([notLeader, notLeader]);
   });
 
   it("is batched only with proposals that have the same wait_ms", async () => {
@@ -138,7 +138,7 @@ test("keeps queues for only the last 100 wait_ms values, and still sends an evic
   const { calls, propose } = leader();
   void propose(1);
   const waiting = propose(2);
-  for (let wait_ms = 1; wait_ms <= 100; wait_ms++) void propose(2 + wait_ms, { wait_ms });
+  for (let waitMs = 1; waitMs <= 100; waitMs++) void propose(2 + waitMs, { wait_ms: waitMs });
   void propose(200);
   expect(calls.at(-1)?.ids).toEqual(["200"]);
   calls[0]?.answer();
@@ -169,7 +169,7 @@ describe("a batched call", () => {
     const { calls, kept, propose } = leader();
     void propose(1);
     const client = new AbortController();
-    const answers = [propose(2, { client: client.signal }), propose(3)];
+    const responses = [propose(2, { client: client.signal }), propose(3)];
     calls[0]?.answer();
     await turn();
     expect(calls[1]?.ids).toEqual(["2", "3"]);
@@ -181,7 +181,7 @@ describe("a batched call", () => {
     await turn();
     expect(ended).toBe(false);
     calls[1]?.answer();
-    expect(await Promise.all(answers)).toMatchObject([{ index: 2 }, { index: 3 }]);
+    expect(await Promise.all(responses)).toMatchObject([{ index: 2 }, { index: 3 }]);
     await end;
   });
 
@@ -210,7 +210,9 @@ describe("a batched call", () => {
   it("that fails rejects all its proposals and disables batching for ten seconds, in case the replica is older", async () => {
     const { calls, propose } = leader();
     void propose(1);
-    const failing = [propose(2), propose(3)].map((answer) => answer.catch(({ message }: Error) => message));
+    const failing = [propose(2), propose(3)].map((response) =>
+      response.catch(({ message }: Error) => message),
+    );
     calls[0]?.answer();
     await turn();
     const waiting = [propose(4), propose(5), propose(6)];

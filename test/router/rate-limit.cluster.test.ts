@@ -69,7 +69,7 @@ describe("a Worker with a limit", () => {
   afterAll(() => cluster.stop());
 
   it("rejects a token that exceeds it with 429 and Retry-After, and still serves other tokens", async () => {
-    const answers = await Promise.all(
+    const responses = await Promise.all(
       Array.from({ length: 40 }, (_, i) =>
         // Use a different address for each request, so that only the per-token limit applies.
         cluster.post("/events", event("Many", { i }), {
@@ -78,8 +78,8 @@ describe("a Worker with a limit", () => {
         }),
       ),
     );
-    const limited = answers.filter(({ status }) => status === 429);
-    const done = answers.filter(({ status }) => status === 200);
+    const limited = responses.filter(({ status }) => status === 429);
+    const done = responses.filter(({ status }) => status === 200);
     expect(limited.length + done.length).toBe(40);
     // Expect the burst, plus whatever was refilled while the requests were being sent.
     expect(done.length).toBeGreaterThanOrEqual(20);
@@ -98,8 +98,8 @@ describe("a Worker with a limit", () => {
   it("rate-limits an address that sends invalid tokens, without affecting other addresses", async () => {
     const guess = (address: string) =>
       cluster.json("/status", { headers: { ...bearer("guess"), "cf-connecting-ip": address } });
-    const answers = await Promise.all(Array.from({ length: 40 }, () => guess("203.0.113.7")));
-    const statuses = answers.map(({ status }) => status);
+    const responses = await Promise.all(Array.from({ length: 40 }, () => guess("203.0.113.7")));
+    const statuses = responses.map(({ status }) => status);
     expect(new Set(statuses)).toEqual(new Set([401, 429]));
     expect(statuses.filter((status) => status === 401).length).toBeLessThan(30);
     expect((await guess("203.0.113.8")).status).toBe(401);

@@ -1,6 +1,6 @@
 /** Tests how much of a request body the router reads when the response doesn't depend on it. */
 import { expect, it } from "vitest";
-import { answer } from "./answer.ts";
+import { sendRequest } from "./answer.ts";
 import { fakeGroup } from "./fake-group.ts";
 
 const TOKENS = JSON.stringify([{ name: "o", role: "operator", sha256: "0".repeat(64) }]);
@@ -21,7 +21,9 @@ it("without a token, the router reads 1 MiB of a large body, cancels the rest an
     },
   });
   const init = { method: "POST", body, duplex: "half" } as RequestInit;
-  const { status } = await answer(fakeGroup(), "/api/v1/cluster/import", init, { TROIKA_TOKENS: TOKENS });
+  const { status } = await sendRequest(fakeGroup(), "/api/v1/cluster/import", init, {
+    TROIKA_TOKENS: TOKENS,
+  });
   expect([status, cancelled]).toEqual([401, true]);
   expect(sent).toBeLessThan(2 * MIB);
 });
@@ -32,6 +34,6 @@ it("when tokens aren't required, the router drains a rejected file part so that 
     pull: (controller) => (left-- > 0 ? controller.enqueue(new Uint8Array(MIB)) : controller.close()),
   });
   const init = { method: "PUT", body, duplex: "half" } as RequestInit;
-  expect((await answer(fakeGroup(), "/api/v1/files/none/parts/0", init)).status).toBeGreaterThan(400);
+  expect((await sendRequest(fakeGroup(), "/api/v1/files/none/parts/0", init)).status).toBeGreaterThan(400);
   expect(left).toBe(-1);
 });

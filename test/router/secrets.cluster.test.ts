@@ -33,8 +33,8 @@ describe("a completion replayed by a client that doesn't hold the lease", () => 
     const body = { worker_id: seen.worker_id, proof: seen.proof, public_inputs: seen.public_inputs };
     for (const next of [{ max: 1_000 }, { max: 1_000, boot_id: "guessed" }]) {
       const path = `/api/v1/leases/${lease.lease_id}/complete`;
-      const { status, body: answer } = await cluster.post(path, { ...body, next });
-      expect([status, answer.duplicate, answer.leases]).toEqual([200, true, []]);
+      const { status, body: response } = await cluster.post(path, { ...body, next });
+      expect([status, response.duplicate, response.leases]).toEqual([200, true, []]);
     }
     expect((await taskOf(cluster, waiting)).status).toBe("pending");
     expect((await worker.view()).body.leases).toHaveLength(1);
@@ -171,11 +171,11 @@ describe.each([...circuits.keys()])("the private input of %s", (circuit) => {
       priority: 100,
     });
     expect(status, text).toBe(202);
-    const task_id = String(body.task_id);
+    const taskId = String(body.task_id);
     const worker = new TestProver(cluster, `for-${circuit}`);
     await worker.register({ circuits: prover.circuits.filter(({ name }) => name === circuit) });
     const lease = await worker.takeOne();
-    expect(lease.task_id).toBe(task_id);
+    expect(lease.task_id).toBe(taskId);
     // The last field is invalid. The error must not contain the values.
     const wrong = {
       ...input,
@@ -192,8 +192,8 @@ describe.each([...circuits.keys()])("the private input of %s", (circuit) => {
 
     const shown = await Promise.all(
       [
-        `/api/v1/tasks/${task_id}`,
-        `/api/v1/tasks/${task_id}/attempts`,
+        `/api/v1/tasks/${taskId}`,
+        `/api/v1/tasks/${taskId}/attempts`,
         "/api/v1/tasks?limit=500",
         "/events?include=system",
         "/metrics",
@@ -201,7 +201,7 @@ describe.each([...circuits.keys()])("the private input of %s", (circuit) => {
       ].map(async (path) => (await cluster.fetch(path)).text()),
     );
     const seen = [...shown, refused.text, failed.text, ...cluster.logs].join("\n");
-    expect(seen).toContain(task_id);
+    expect(seen).toContain(taskId);
     const known = new Set(lease.public_inputs);
     const secrets = [String(lease.input.blinding), ...longParts(input)].filter((part) => !known.has(part));
     expect(secrets.length).toBeGreaterThan(0);

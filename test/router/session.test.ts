@@ -6,7 +6,7 @@ import { createHash } from "node:crypto";
 import { afterEach, beforeEach, expect, test, vi } from "vitest";
 import { VERSION } from "../../src/config/version.ts";
 import { type RouterOptions, route } from "../../src/router/router.ts";
-import { answer } from "./answer.ts";
+import { sendRequest } from "./answer.ts";
 import { fakeGroup, NAMES } from "./fake-group.ts";
 
 beforeEach(() => void vi.spyOn(console, "log").mockImplementation(() => undefined));
@@ -24,7 +24,7 @@ const TROIKA_TOKENS = JSON.stringify(
 async function session(env: RouterOptions["env"], headers: Record<string, string> = {}): Promise<unknown> {
   const fake = fakeGroup();
   for (const name of NAMES) fake.observed(name, { term: 1, voters: NAMES });
-  const { status, body } = await answer(fake, "/api/v1/session", { headers }, env);
+  const { status, body } = await sendRequest(fake, "/api/v1/session", { headers }, env);
   const { request_id, ...rest } = body;
   expect([status, typeof request_id]).toEqual([200, "string"]);
   return rest;
@@ -73,7 +73,7 @@ test.each([
 test.each(["constructor", "toString", "page.html", "__proto__"])(
   "/dashboard/%s returns 404",
   async (file) => {
-    const { status, body } = await answer(fakeGroup(), `/dashboard/${file}`);
+    const { status, body } = await sendRequest(fakeGroup(), `/dashboard/${file}`);
     expect([status, body.code]).toEqual([404, "not-found"]);
   },
 );

@@ -1,8 +1,8 @@
 /** Tests how the router handles long polls of `GET /api/v1/tasks/{id}?wait=`. */
 import { afterEach, beforeEach, expect, it, vi } from "vitest";
 import type { Read } from "../../src/protocol/rpc.ts";
-import { answer } from "./answer.ts";
-import { type Behaviour, fakeGroup, NAMES, notLeader, timed } from "./fake-group.ts";
+import { sendRequest } from "./answer.ts";
+import { type Behavior, fakeGroup, NAMES, notLeader, timed } from "./fake-group.ts";
 
 beforeEach(() => {
   vi.useFakeTimers({ toFake: ["setTimeout", "clearTimeout", "Date"] });
@@ -19,21 +19,21 @@ function taskThat(status: string) {
 }
 
 /**
- * Scripts a replica that holds a long poll until the task completes, `ends_ms` from now, or until the poll
+ * Scripts a replica that holds a long poll until the task completes, `endsMs` from now, or until the poll
  * times out.
  */
-function holding(ends_ms: number): Behaviour {
-  const ends_at = Date.now() + ends_ms;
+function holding(endsMs: number): Behavior {
+  const endsAt = Date.now() + endsMs;
   return async ({ body }) => {
     const { wait_ms = 0 } = body as Read;
-    await new Promise((resolve) => setTimeout(resolve, Math.min(wait_ms, Math.max(0, ends_at - Date.now()))));
-    return taskThat(Date.now() >= ends_at ? "completed" : "pending");
+    await new Promise((resolve) => setTimeout(resolve, Math.min(wait_ms, Math.max(0, endsAt - Date.now()))));
+    return taskThat(Date.now() >= endsAt ? "completed" : "pending");
   };
 }
 
 let groups = 0;
 const get = (fake: ReturnType<typeof fakeGroup>, wait: number) =>
-  timed(answer(fake, `/api/v1/tasks/${TASK}?wait=${wait}`, {}, { CLUSTER_ID: `waiting-${++groups}` }));
+  timed(sendRequest(fake, `/api/v1/tasks/${TASK}?wait=${wait}`, {}, { CLUSTER_ID: `waiting-${++groups}` }));
 
 it("a waiting client causes two reads at the leader in total", async () => {
   const fake = fakeGroup();

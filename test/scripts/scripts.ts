@@ -16,7 +16,7 @@ import type { Deployed, ReadDeployed } from "../../cli/deploy/deployed.ts";
 import { type LocalProxy, openLocalProxy } from "../../cli/local-cluster/local-proxy.ts";
 import type { ReplicaStub } from "../../src/protocol/rpc.ts";
 import { bundleWorker } from "../support/bundle.ts";
-import { directoryEndsWithUs } from "../support/children.ts";
+import { removeOnExit } from "../support/children.ts";
 import { deployedAs } from "../support/deployed.ts";
 
 const ROOT = join(import.meta.dirname, "..", "..");
@@ -52,7 +52,7 @@ export class Scripts {
    * `npm run deploy` would reject.
    */
   static async open(variables: Readonly<Record<string, string>> = {}): Promise<Scripts> {
-    const root = directoryEndsWithUs(await mkdtemp(join(tmpdir(), "troika-scripts-")));
+    const root = removeOnExit(await mkdtemp(join(tmpdir(), "troika-scripts-")));
     const routerPorts = [1];
     const proxy = await openLocalProxy({ port: 0, runtimePorts: routerPorts, secret: "unused" });
     await writeFile(join(root, "wrangler.toml"), await readFile(join(ROOT, "wrangler.toml"), "utf8"));

@@ -33,9 +33,9 @@ export class Timer {
 }
 
 /** Resolves when all promise callbacks that are ready have run. */
-export const settled = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
+export const flushMicrotasks = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
 
-export class Agenda {
+export class VirtualClock {
   now = START;
   readonly #planned = new Heap<Timer>((a, b) => (a.at === b.at ? a.nth < b.nth : a.at < b.at));
   #count = 0;

@@ -28,10 +28,10 @@ import {
 } from "../../src/state-machine/index.ts";
 import type { OpenTask } from "../../src/state-machine/record-store.ts";
 import { FRESH_MS } from "../../worker-sim/pool/decisions.ts";
-import { type Agenda, START } from "./agenda.ts";
+import { type VirtualClock, START } from "./agenda.ts";
 import type { Cluster } from "./cluster.ts";
-import type { Machine, Witness } from "./machine.ts";
-import { type Choice, movesOf, passedOver } from "./order.ts";
+import type { Machine, MachineObserver } from "./machine.ts";
+import { type Choice, movesOf, findSkippedTask } from "./order.ts";
 import { PoolChecks } from "./pool-checks.ts";
 import type { Attempt } from "./prover.ts";
 import type { Cause, Scenario, TaskPlan } from "./scenario.ts";
@@ -54,7 +54,7 @@ export interface Violation {
 }
 
 /** Task counts by final outcome. `wronged` counts tasks that failed even though they were provable. */
-export type Ends = Record<
+export type OutcomeCounts = Record<
   "completed" | "unprovable" | "wronged" | "expired" | "lost-workers" | "failed-parent" | "open",
   number
 >;
@@ -85,7 +85,7 @@ function breakagesOf({ machines }: Scenario, circuit: string): number {
   return faults.filter((fault) => fault.cause === "unknown" && (fault.circuit ?? circuit) === circuit).length;
 }
 
-export class Checks implements Witness {
+export class Checks implements MachineObserver {
   readonly violations: Violation[] = [];
   /** The total time spent on successful proofs, excluding key loading. */
   useful_ms = 0;
@@ -93,18 +93,18 @@ export class Checks implements Witness {
   readonly paused = new Map<string, number>();
   machines: readonly Machine[] = [];
   readonly #scenario: Scenario;
-  readonly #agenda: Agenda;
+  readonly #agenda: VirtualClock;
   readonly #cluster: Cluster;
   readonly #failures = new Map<string, Failures>();
   /** The IDs of leases whose machine or cluster was lost. */
   readonly #interrupted = new Set<string>();
-  readonly #idle_since = new Map<Machine, number>();
+  readonly #idleSince = new Map<Machine, number>();
   /** The workers whose last report to the cluster was an accepted proof, and not a failure. */
   readonly #repaired = new Set<string>();
   readonly #pools: PoolChecks;
   readonly #waste: WasteChecks;
 
-  constructor(scenario: Scenario, agenda: Agenda, cluster: Cluster) {
+  constructor(scenario: Scenario, agenda: VirtualClock, cluster: Cluster) {
     this.#scenario = scenario;
     this.#agenda = agenda;
     this.#cluster = cluster;
@@ -156,26 +156,32 @@ export class Checks implements Witness {
     };
   }
 
-  #chosen(worker_id: string, task_id: string, by: Choice["by"], change_ms: Choice["change_ms"]): void {
+  #chosen(workerId: string, taskId: string, by: Choice["by"], changeMs: Choice["change_ms"]): void {
     const { now } = this.#agenda;
-    const machine = this.machines.find((one) => one.worker_id === worker_id);
-    const asked_at = now - this.#scenario.network.latency_ms;
-    const urgent = machine && passedOver(this.#cluster, machine, { task_id, by, change_ms, asked_at }, now);
-    if (urgent !== undefined)
-      this.#violated("order", `${task_id} got a slot of ${worker_id} before ${urgent}`);
+    const machine = this.machines.find((one) => one.worker_id === workerId);
+    const askedAt = now - this.#scenario.network.latency_ms;
+    const urgent =
+      machine &&
+      findSkippedTask(
+        this.#cluster,
+        machine,
+        { task_id: taskId, by, change_ms: changeMs, asked_at: askedAt },
+        now,
+      );
+    if (urgent !== undefined) this.#violated("order", `${taskId} got a slot of ${workerId} before ${urgent}`);
   }
 
   received(machine: Machine): void {
-    this.#idle_since.delete(machine);
+    this.#idleSince.delete(machine);
   }
 
   began(machine: Machine, attempt: Attempt): void {
     const { task_id, plan, worker_id, founding } = attempt;
     const { now } = this.#agenda;
-    const is_known = founding === this.#cluster.founding;
+    const isKnown = founding === this.#cluster.founding;
     // A response that allows the task to start may already be in flight when the circuit is paused.
-    const heard_at = (this.paused.get(plan.circuit) ?? now) + this.#scenario.network.latency_ms;
-    if (machine.plan.phases && is_known && now > heard_at + FRESH_MS)
+    const heardAt = (this.paused.get(plan.circuit) ?? now) + this.#scenario.network.latency_ms;
+    if (machine.plan.phases && isKnown && now > heardAt + FRESH_MS)
       this.#violated("prefetches", `${task_id} began on ${worker_id} while its circuit was paused`);
     this.#pools.began(machine, attempt);
     this.#waste.tried(task_id);
@@ -211,7 +217,7 @@ export class Checks implements Witness {
       forgetWaste();
       this.#repaired.clear();
       this.#failures.clear();
-      for (const [task_id, failures] of known) this.#failures.set(task_id, failures);
+      for (const [taskId, failures] of known) this.#failures.set(taskId, failures);
     };
   }
 
@@ -230,11 +236,11 @@ export class Checks implements Witness {
     this.useful_ms += plan.proof_ms * machine.plan.slowness;
   }
 
-  removed({ worker_id }: Machine, task_id: string): void {
+  removed({ worker_id }: Machine, taskId: string): void {
     // An unknown task is a violation too, because a cluster that is being restored may still import it.
-    const status = this.#cluster.state.task(task_id)?.status ?? "unknown";
+    const status = this.#cluster.state.task(taskId)?.status ?? "unknown";
     if (status !== "completed" && status !== "expired")
-      this.#violated("keeps-results", `${worker_id} dropped its result for ${task_id}, which is ${status}`);
+      this.#violated("keeps-results", `${worker_id} dropped its result for ${taskId}, which is ${status}`);
   }
 
   /** Runs the periodic checks. Called once per heartbeat interval. */
@@ -244,26 +250,26 @@ export class Checks implements Witness {
     const { lease_ms } = this.#scenario;
     for (const pool of this.machines) {
       this.#pools.watch(pool);
-      const is_idle = pool.isConnected && pool.attempts.length < pool.plan.slots;
-      const task = is_idle ? this.#taskFor(pool) : undefined;
+      const isIdle = pool.isConnected && pool.attempts.length < pool.plan.slots;
+      const task = isIdle ? this.#taskFor(pool) : undefined;
       if (task === undefined) {
-        this.#idle_since.delete(pool);
+        this.#idleSince.delete(pool);
         continue;
       }
-      const since = this.#idle_since.get(pool) ?? now;
-      this.#idle_since.set(pool, since);
+      const since = this.#idleSince.get(pool) ?? now;
+      this.#idleSince.set(pool, since);
       // Allow extra time, because leases that the pool doesn't know about use up its capacity until they
       // expire.
       if (now - since <= PAUSE_MAX_MS + 3 * lease_ms + this.#sparedLoadMs(pool, task)) continue;
       const invariant = task.status === "pending" ? "works" : "prefetches";
       this.#violated(invariant, `${pool.worker_id} idles for ${now - since} ms beside ${task.task_id}`);
-      this.#idle_since.delete(pool);
+      this.#idleSince.delete(pool);
     }
     let checked = 0;
     for (const { task_id } of records.openTasks()) {
       const { waiting } = state.query({ type: "task", task_id }) as TaskView;
-      const needs_time = waiting?.for === "retry" || waiting?.for === "paused-worker";
-      if (waiting === undefined || (needs_time && (waiting.until ?? 0) <= state.time))
+      const needsTime = waiting?.for === "retry" || waiting?.for === "paused-worker";
+      if (waiting === undefined || (needsTime && (waiting.until ?? 0) <= state.time))
         this.#violated("works", `${task_id} has the reason ${JSON.stringify(waiting)}`);
       if (++checked === REASONS_CHECKED) break;
     }
@@ -293,9 +299,9 @@ export class Checks implements Witness {
    * repaired worker does so, unless it ran out of memory, only one attempt remains, or the task has moved too
    * often.
    */
-  #takesBack(task: TaskRecord, worker_id: string): boolean {
-    if (this.#cluster.state.rules < 13 || !this.#repaired.has(worker_id)) return false;
-    if (this.#failures.get(task.task_id)?.lacking_memory.has(worker_id)) return false;
+  #takesBack(task: TaskRecord, workerId: string): boolean {
+    if (this.#cluster.state.rules < 13 || !this.#repaired.has(workerId)) return false;
+    if (this.#failures.get(task.task_id)?.lacking_memory.has(workerId)) return false;
     return task.attempts_spent + 1 < task.max_attempts && movesOf(task) < REPAIR_MOVES_MAX;
   }
 
@@ -316,28 +322,28 @@ export class Checks implements Witness {
    * the last attempt, after running out of memory, and during the last round, but only until halfway to the
    * task's deadline.
    */
-  #mayLeave(task: TaskRecord, worker_id: string): boolean {
+  #mayLeave(task: TaskRecord, workerId: string): boolean {
     const { now } = this.#agenda;
     const failures = this.#failures.get(task.task_id);
-    const own = failures?.workers.get(worker_id);
+    const own = failures?.workers.get(workerId);
     if (failures === undefined || own === undefined) return false;
     const { deadline = Number.POSITIVE_INFINITY, attempts, circuit } = task;
     if (now > ((attempts.at(-1)?.ended_at ?? now) + deadline) / 2) return false;
-    const needs_better =
-      task.attempts_spent + 1 === task.max_attempts || failures.lacking_memory.has(worker_id);
-    const is_overdue = now >= failures.first_at + this.#scenario.fault_wait_ms;
+    const needsBetter =
+      task.attempts_spent + 1 === task.max_attempts || failures.lacking_memory.has(workerId);
+    const isOverdue = now >= failures.first_at + this.#scenario.fault_wait_ms;
     const couldDoBetter = (other: string): boolean =>
-      (needs_better && !failures.unable.has(other)) ||
-      (is_overdue && (failures.workers.get(other)?.broke_at ?? 0) < own.at);
+      (needsBetter && !failures.unable.has(other)) ||
+      (isOverdue && (failures.workers.get(other)?.broke_at ?? 0) < own.at);
     const isRival = (other: WorkerRecord): boolean =>
-      other.worker_id !== worker_id && other.state !== "dead" && other.circuits.includes(circuit);
+      other.worker_id !== workerId && other.state !== "dead" && other.circuits.includes(circuit);
     const rivals = [...this.#cluster.state.workerRecords()].filter(isRival);
     return rivals.some((other) => couldDoBetter(other.worker_id));
   }
 
   /** Runs the final checks at the end of a run, and counts the tasks by outcome. */
-  conclude(tasks: Iterable<readonly [plan: TaskPlan, task: TaskRecord]>): Ends {
-    const ends: Ends = {
+  conclude(tasks: Iterable<readonly [plan: TaskPlan, task: TaskRecord]>): OutcomeCounts {
+    const ends: OutcomeCounts = {
       completed: 0,
       unprovable: 0,
       wronged: 0,
@@ -368,7 +374,7 @@ export class Checks implements Witness {
     return ends;
   }
 
-  #endOf(plan: TaskPlan, task: TaskRecord): keyof Ends {
+  #endOf(plan: TaskPlan, task: TaskRecord): keyof OutcomeCounts {
     const { task_id, status, attempts, error, deadline, completed_at = 0 } = task;
     // Every task without a flaw is provable, because the first machine is large and is repaired within
     // `fault_wait_ms`.

@@ -3,7 +3,7 @@
  * polls and work hints. There is no Raft, so commands are applied immediately.
  */
 import type { Pull, WorkerHeartbeat } from "../../src/protocol/rpc.ts";
-import type { ProposeAnswer } from "../../src/replica/consensus/proposal-queue.ts";
+import type { ProposeResponse } from "../../src/replica/consensus/proposal-queue.ts";
 import { Pulls } from "../../src/replica/leader/pulls.ts";
 import { type WorkerSocket, WorkNotifier } from "../../src/replica/leader/work-notifications.ts";
 import { WorkerLiveness } from "../../src/replica/leader/worker-liveness.ts";
@@ -18,7 +18,7 @@ import {
   type StateMachine,
 } from "../../src/state-machine/index.ts";
 import { createMemoryRecords } from "../support/memory-records.ts";
-import type { Agenda, Timer } from "./agenda.ts";
+import type { VirtualClock, Timer } from "./agenda.ts";
 import { Follower } from "./follower.ts";
 
 export interface PingedSocket extends WorkerSocket {
@@ -45,14 +45,14 @@ export class Cluster {
   #follower: Follower | undefined;
   #index = 0;
   #timer: Timer | undefined;
-  readonly #agenda: Agenda;
+  readonly #agenda: VirtualClock;
 
-  constructor(agenda: Agenda, lease_ms: number, rules: number, followed: boolean) {
+  constructor(agenda: VirtualClock, leaseMs: number, rules: number, followed: boolean) {
     this.#follower = followed ? new Follower() : undefined;
     this.#agenda = agenda;
-    this.lease_ms = lease_ms;
+    this.lease_ms = leaseMs;
     this.rules = rules;
-    this.#liveness = new WorkerLiveness(this.state, lease_ms, agenda.now);
+    this.#liveness = new WorkerLiveness(this.state, leaseMs, agenda.now);
     this.#pulls = this.#newPulls();
   }
 
@@ -87,7 +87,7 @@ export class Cluster {
     this.#liveness.pulled(worker_id, boot_id, this.#agenda.now, change_ms);
   }
 
-  pull(pull: Pull): Promise<ProposeAnswer> {
+  pull(pull: Pull): Promise<ProposeResponse> {
     this.notifier.pulled(pull.worker_id, pull.change_ms, pull.max);
     this.asked(pull);
     this.wake();
@@ -97,11 +97,11 @@ export class Cluster {
   heartbeat(heartbeat: WorkerHeartbeat): HeartbeatResult | Refused {
     const starts = this.#liveness.starts(heartbeat);
     if (starts !== undefined) this.apply(starts);
-    const answer = this.#liveness.heartbeat(heartbeat, this.#agenda.now);
-    if ("type" in answer) return answer;
-    for (const body of answer.propose) this.apply(body);
+    const response = this.#liveness.heartbeat(heartbeat, this.#agenda.now);
+    if ("type" in response) return response;
+    for (const body of response.propose) this.apply(body);
     this.wake();
-    return answer.result;
+    return response.result;
   }
 
   /** Schedules the leader's next tick for no later than `at`. */
@@ -138,9 +138,9 @@ export class Cluster {
   /**
    * Simulates a failover. The new leader rebuilds its state from the records, and hasn't seen any heartbeats.
    */
-  changeLeader(outage_ms: number): void {
+  changeLeader(outageMs: number): void {
     this.state.takeChanges();
-    this.#open(outage_ms);
+    this.#open(outageMs);
   }
 
   export(): readonly ExportLine[] {
@@ -170,11 +170,11 @@ export class Cluster {
     }
   }
 
-  #open(outage_ms: number): void {
+  #open(outageMs: number): void {
     this.#pulls.close({ type: "not-leader", term: 1 });
     this.notifier.closeAll("the leader has changed");
     this.state = createStateMachine({ records: this.records });
-    this.down_until = Math.max(this.down_until, this.#agenda.now + outage_ms);
+    this.down_until = Math.max(this.down_until, this.#agenda.now + outageMs);
     this.#liveness = new WorkerLiveness(this.state, this.lease_ms, this.down_until);
     this.#pulls = this.#newPulls();
     this.wake();

@@ -2,13 +2,13 @@
  * An in-memory simulation of a machine's spool. It survives pool restarts, and can't persist results while
  * the disk is full.
  */
-import type { Finished, Spool } from "../../worker-sim/pool/delivery/spool.ts";
+import type { FinishedProof, Spool } from "../../worker-sim/pool/delivery/spool.ts";
 
 export class Disk {
   /** The results on the disk, by lease. */
-  readonly results = new Map<string, Finished>();
+  readonly results = new Map<string, FinishedProof>();
   /** The results that the running pool could not write yet. */
-  #unwritten = new Map<string, Finished>();
+  #unwritten = new Map<string, FinishedProof>();
   #fillers = 0;
 
   get isFull(): boolean {
@@ -21,13 +21,13 @@ export class Disk {
 
   free(): void {
     if (--this.#fillers > 0) return;
-    for (const [lease_id, result] of this.#unwritten) this.results.set(lease_id, result);
+    for (const [leaseId, result] of this.#unwritten) this.results.set(leaseId, result);
     this.#unwritten.clear();
   }
 
   /** Opens the spool for a new pool process. Aborting `signal` simulates that process exiting. */
-  spool(signal: AbortSignal, onRemove: (result: Finished) => void): Spool {
-    const unwritten = new Map<string, Finished>();
+  spool(signal: AbortSignal, onRemove: (result: FinishedProof) => void): Spool {
+    const unwritten = new Map<string, FinishedProof>();
     const { results } = this;
     this.#unwritten = unwritten;
     signal.addEventListener("abort", () => unwritten.clear());

@@ -6,7 +6,7 @@ import { isDeepStrictEqual } from "node:util";
 import {
   type Command,
   createStateMachine,
-  type EntryPlace,
+  type EntryPosition,
   type Outcome,
 } from "../../src/state-machine/index.ts";
 import { createMemoryRecords } from "../support/memory-records.ts";
@@ -18,13 +18,13 @@ export class Follower {
   #state = createStateMachine({ records: this.#records });
 
   /** Applies a command, and throws if the outcome differs from the leader's. */
-  apply(command: Command, place: EntryPlace, of_leader: Outcome): void {
+  apply(command: Command, place: EntryPosition, ofLeader: Outcome): void {
     if (place.index % RESTART_EVERY === 0) {
       this.#state.takeChanges();
       this.#state = createStateMachine({ records: this.#records });
     }
     const { outcome } = this.#state.apply(command, place);
-    if (!isDeepStrictEqual(outcome, of_leader))
-      throw new Error(`the replicas diverge: ${JSON.stringify({ command, of_leader, outcome })}`);
+    if (!isDeepStrictEqual(outcome, ofLeader))
+      throw new Error(`the replicas diverge: ${JSON.stringify({ command, of_leader: ofLeader, outcome })}`);
   }
 }

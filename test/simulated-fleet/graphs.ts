@@ -26,14 +26,14 @@ export class GraphChecks {
   /** Runs the periodic checks. Called once per heartbeat interval. */
   watch(): void {
     const { state, records } = this.#cluster;
-    const is_settled = (state.nextAdvance ?? Number.POSITIVE_INFINITY) > state.time;
+    const isSettled = (state.nextAdvance ?? Number.POSITIVE_INFINITY) > state.time;
     const children = [...(records.openTasks() as Iterable<TaskRecord>)].filter(({ after }) => after);
     for (const { task_id, status, after = {} } of children) {
       const parents = Object.values(after).map((id) => state.task(id)?.status);
-      const is_ready = parents.every((one) => one === "completed");
-      if (status !== "blocked" && !is_ready)
+      const isReady = parents.every((one) => one === "completed");
+      if (status !== "blocked" && !isReady)
         this.#violated(`${task_id} ${isLeased(status) ? "runs" : "is queued"} before its parents`);
-      if (status === "blocked" && is_settled && (is_ready || parents.includes("failed")))
+      if (status === "blocked" && isSettled && (isReady || parents.includes("failed")))
         this.#violated(`${task_id} stays blocked, and its parents are ${parents.join()}`);
     }
     if (children.length === 0 || this.#rounds > ROUNDS_PER_TRIAL * TRIALS_MAX) return;
@@ -43,18 +43,18 @@ export class GraphChecks {
   /** Runs the final checks. Call it last, because it deletes the tasks. */
   conclude(): void {
     const { state, records } = this.#cluster;
-    for (const [task_id, { failed_parent, attempts }] of records.live("tasks")) {
+    for (const [taskId, { failed_parent, attempts }] of records.live("tasks")) {
       if (failed_parent === undefined) continue;
       // A late result may have completed the failed parent in the meantime.
       const { status, attempts: tried = [] } = state.task(failed_parent) ?? {};
-      const has_failed =
+      const hasFailed =
         status === "failed" || status === "expired" || tried.some(({ earlier_outcome }) => earlier_outcome);
-      if (!has_failed || attempts.length > 0) this.#violated(`${task_id} has failed without a cause`);
+      if (!hasFailed || attempts.length > 0) this.#violated(`${taskId} has failed without a cause`);
     }
     if (state.counts.backlog.tasks > 0) return;
-    const ended_before = Number.MAX_SAFE_INTEGER;
+    const endedBefore = Number.MAX_SAFE_INTEGER;
     while (state.firstEnded !== undefined)
-      this.#cluster.apply({ type: "forget-tasks", ended_before, limit: 500 });
+      this.#cluster.apply({ type: "forget-tasks", ended_before: endedBefore, limit: 500 });
     for (const table of ["tasks", "children"] as const)
       for (const [key] of records.live(table)) this.#violated(`${key} stays in ${table} for ever`);
   }
@@ -84,8 +84,8 @@ export class GraphChecks {
         if (copy.task(id) === undefined) this.#violated(`${id} is deleted, although ${task_id} needs it`);
     for (const { task_id } of children) apply({ type: "cancel-task", task_id });
     forget();
-    for (const [task_id, { status }] of records.live("tasks"))
-      if (hasEnded(status)) this.#violated(`${task_id} is kept, although no child needs it`);
+    for (const [taskId, { status }] of records.live("tasks"))
+      if (hasEnded(status)) this.#violated(`${taskId} is kept, although no child needs it`);
   }
 
   #violated(text: string): void {

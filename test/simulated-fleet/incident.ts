@@ -40,7 +40,7 @@ function figuresOf({ tasks, commands }: Result): Figures {
 }
 
 /** Builds short tasks that are submitted the given numbers of hours into the run. */
-export const later = (...hours: number[]) =>
+export const tasksAtHours = (...hours: number[]) =>
   hours.map((hour) => ({ at: hour * HOUR, proof_ms: 10 * SECOND }));
 
 /**

@@ -1,5 +1,5 @@
 /** Incidents with many tasks or machines. `large-incidents.ts` repeats some at a larger size. */
-import { incident, later } from "./incident.ts";
+import { incident, tasksAtHours } from "./incident.ts";
 import { fault, HOUR, MINUTE, many, NEVER, SECOND } from "./stories.ts";
 
 incident("a bad rollout reaches five of ten machines", {
@@ -37,20 +37,20 @@ incident("five of ten previously healthy machines break", {
 
 incident("the URLs of 2,000 tasks have expired, and the only worker loses a connection later", {
   machines: [fault(6 * HOUR, 6 * HOUR + 99, "transient")],
-  tasks: [...many(2_000, { proof_ms: SECOND, flaw: "machine" as const }), ...later(0, 1, 6, 12)],
+  tasks: [...many(2_000, { proof_ms: SECOND, flaw: "machine" as const }), ...tasksAtHours(0, 1, 6, 12)],
   until: 13 * HOUR,
   bounds: { waited: 4 * MINUTE, commands: 25_000 },
 });
 
 incident("the URLs of 200 tasks have expired, on five workers", {
   machines: many(5, {}),
-  tasks: [...many(200, { proof_ms: SECOND, flaw: "machine" as const }), ...later(0, 1, 6, 12)],
+  tasks: [...many(200, { proof_ms: SECOND, flaw: "machine" as const }), ...tasksAtHours(0, 1, 6, 12)],
   bounds: { waited: MINUTE, bad_ended_at: 30 * HOUR, commands: 40_000 },
 });
 
 incident("the cluster is upgraded while expired URLs pause its workers", {
   machines: many(2, {}),
-  tasks: [...many(30, { proof_ms: SECOND, flaw: "machine" as const }), ...later(4, 5)],
+  tasks: [...many(30, { proof_ms: SECOND, flaw: "machine" as const }), ...tasksAtHours(4, 5)],
   incidents: [{ type: "upgrade", from: 9, at: 3 * HOUR, ms: 0 }],
   bounds: { waited: SECOND, bad_ended_at: 29 * HOUR, commands: 18_000 },
 });

@@ -1,5 +1,5 @@
 /** Incidents in small fleets. `incidents.long.test.ts` has the large ones. */
-import { incident, later } from "./incident.ts";
+import { incident, tasksAtHours } from "./incident.ts";
 import { fault, HOUR, LARGE, MINUTE, many, NEVER, SECOND } from "./stories.ts";
 
 const SMALL = { memory: 1 };
@@ -228,7 +228,7 @@ incident("the cluster is upgraded while a two-hour proof is in cooldown after tw
 
 incident("the URLs of 300 tasks have expired, ahead of good tasks", {
   machines: [{}],
-  tasks: [...many(300, { proof_ms: SECOND, flaw: "machine" as const }), ...later(0, 1, 2)],
+  tasks: [...many(300, { proof_ms: SECOND, flaw: "machine" as const }), ...tasksAtHours(0, 1, 2)],
   until: 3 * HOUR,
   bounds: { waited: 40 * SECOND, commands: 5_700 },
 });

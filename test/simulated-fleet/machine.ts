@@ -1,7 +1,7 @@
 /** A machine that runs the real pool. Only its prover, its disk and its network are simulated. */
 import { deliverSpool } from "../../worker-sim/pool/delivery/delivery.ts";
 import { createPoolWorker, type PoolWorker } from "../../worker-sim/pool/worker/worker.ts";
-import type { Agenda } from "./agenda.ts";
+import type { VirtualClock } from "./agenda.ts";
 import type { Cluster } from "./cluster.ts";
 import { Disk } from "./disk.ts";
 import { Link } from "./network.ts";
@@ -10,13 +10,13 @@ import { Router } from "./router.ts";
 import type { Cause, MachinePlan, Scenario, TaskPlan } from "./scenario.ts";
 
 /** The events that a machine reports to the invariant checks. */
-export interface Witness {
+export interface MachineObserver {
   received(machine: Machine): void;
   began(machine: Machine, attempt: Attempt): void;
   failed(attempt: Attempt, cause: Cause): void;
   proved(machine: Machine, attempt: Attempt): void;
   /** The pool has removed its result for this task from the spool. */
-  removed(machine: Machine, task_id: string): void;
+  removed(machine: Machine, taskId: string): void;
   /** The machine has crashed, or cannot reach the cluster. */
   vanished(machine: Machine): void;
   /** The pool has exited, either with an error or cleanly after draining. */
@@ -25,11 +25,11 @@ export interface Witness {
 
 export interface World {
   readonly scenario: Scenario;
-  readonly agenda: Agenda;
+  readonly agenda: VirtualClock;
   readonly cluster: Cluster;
-  readonly witness: Witness;
-  readonly log: (worker_id: string, event: string, fields: object) => void;
-  planOf(task_id: string): TaskPlan;
+  readonly witness: MachineObserver;
+  readonly log: (workerId: string, event: string, fields: object) => void;
+  planOf(taskId: string): TaskPlan;
   /** Returns whether this attempt should fail with a lost connection. */
   hiccups(task: TaskPlan): boolean;
   /** Crashes the machine, which restarts soon. */
@@ -68,8 +68,8 @@ export class Machine {
   }
 
   /** Whether the pool with these ids is still running. */
-  runs(worker_id: string, boot_id: string): boolean {
-    return this.#process !== undefined && this.worker_id === worker_id && boot_id === `boot-${this.#boots}`;
+  runs(workerId: string, bootId: string): boolean {
+    return this.#process !== undefined && this.worker_id === workerId && bootId === `boot-${this.#boots}`;
   }
 
   /** Whether the pool is running, isn't draining, and can reach a leader. */
@@ -80,7 +80,7 @@ export class Machine {
   /** Whether the pool is running and holds a lease, or a result that the cluster could accept. */
   get isBusy(): boolean {
     if (this.#process === undefined) return false;
-    const isKnown = (lease_id: string) => this.#world.cluster.state.lease(lease_id) !== undefined;
+    const isKnown = (leaseId: string) => this.#world.cluster.state.lease(leaseId) !== undefined;
     return this.#process.pool.held > 0 || [...this.disk.results.keys()].some(isKnown);
   }
 
@@ -134,10 +134,10 @@ export class Machine {
     if (this.#stops > 0 || this.#process !== undefined) return;
     const { agenda, cluster, scenario, witness } = this.#world;
     const { plan } = this;
-    const boot_id = `boot-${++this.#boots}`;
-    const worker_id = plan.spot ? `${plan.name}-${this.#boots}` : plan.name;
-    this.worker_id = worker_id;
-    const log = (event: string, fields: object = {}) => this.#world.log(worker_id, event, fields);
+    const bootId = `boot-${++this.#boots}`;
+    const workerId = plan.spot ? `${plan.name}-${this.#boots}` : plan.name;
+    this.worker_id = workerId;
+    const log = (event: string, fields: object = {}) => this.#world.log(workerId, event, fields);
     const over = new AbortController();
     const link = new Link({
       ...{ agenda, cluster, plan: scenario.network, has_sockets: plan.sockets },
@@ -149,7 +149,16 @@ export class Machine {
     const prover = new SimulatedProver(this.#world, this);
     // Use the same options as a real worker that runs commands.
     const pool = createPoolWorker({
-      ...{ client, prover, spool, worker_id, boot_id, log, labels: {}, capabilities: ["files"] },
+      ...{
+        client,
+        prover,
+        spool,
+        worker_id: workerId,
+        boot_id: bootId,
+        log,
+        labels: {},
+        capabilities: ["files"],
+      },
       recovered: deliverSpool({ client, log, signal: over.signal }, spool),
       threads: plan.slots,
       prefetch: plan.slots,

@@ -8,7 +8,7 @@ import { pause, RETRY_FOR_MS } from "../../src/client/channel.ts";
 import { deferred } from "../../src/client/deferred.ts";
 import { type CallOptions, type Client, ClientError } from "../../src/client/index.ts";
 import { type Listener, listenerRefusal, OVER } from "../../src/replica/leader/work-notifications.ts";
-import type { Agenda } from "./agenda.ts";
+import type { VirtualClock } from "./agenda.ts";
 import type { Cluster, PingedSocket } from "./cluster.ts";
 import type { Router } from "./router.ts";
 import type { NetworkPlan } from "./scenario.ts";
@@ -22,8 +22,8 @@ const SILENT_SOCKET_MS = 70_000;
 const HEAD_START_MS = 500;
 const RECONNECTS = { first_ms: 500, max_ms: 30_000 };
 
-export interface Ends {
-  readonly agenda: Agenda;
+export interface LinkOptions {
+  readonly agenda: VirtualClock;
   readonly cluster: Cluster;
   readonly router: Router;
   readonly plan: NetworkPlan;
@@ -33,11 +33,11 @@ export interface Ends {
 
 export class Link {
   readonly client: Client;
-  readonly #ends: Ends;
+  readonly #ends: LinkOptions;
   #hints: Hints | undefined;
   #ended = false;
 
-  constructor(ends: Ends) {
+  constructor(ends: LinkOptions) {
     this.#ends = ends;
     const { router } = ends;
     const workers: Record<string, (...given: never[]) => unknown> = {
@@ -50,8 +50,13 @@ export class Link {
       release: (id, release, options) => this.#call(options, () => router.release(id, release)),
       drain: (id, options) => this.#call(options, () => router.drain(id)),
       remove: (id, options) => this.#call(options, () => router.remove(id)),
-      hints: (worker_id, boot_id, signal) => {
-        this.#hints = new Hints(ends, (arrive) => this.#send(arrive), { worker_id, boot_id }, signal);
+      hints: (workerId, bootId, signal) => {
+        this.#hints = new Hints(
+          ends,
+          (arrive) => this.#send(arrive),
+          { worker_id: workerId, boot_id: bootId },
+          signal,
+        );
         return this.#hints;
       },
     };
@@ -73,47 +78,47 @@ export class Link {
     if (!isCut()) agenda.after(plan.latency_ms * Math.random() ** 4, arrive);
   }
 
-  async #call<Answer>(options: CallOptions, handle: () => Answer, wait_ms = 0): Promise<Awaited<Answer>> {
+  async #call<Reply>(options: CallOptions, handle: () => Reply, waitMs = 0): Promise<Awaited<Reply>> {
     const { signal, retry_for_ms = RETRY_FOR_MS } = options;
     // Retry as the real client does. The router gives each retry a new command ID.
     let deadline: number | undefined;
     for (let failures = 0; ; failures++) {
       signal?.throwIfAborted();
-      const answer = await this.#exchange(handle, wait_ms, signal);
-      if (!(answer instanceof ClientError)) return answer;
+      const response = await this.#exchange(handle, waitMs, signal);
+      if (!(response instanceof ClientError)) return response;
       deadline ??= Date.now() + retry_for_ms;
-      const pause_ms = backoff(failures);
-      if (!answer.retryable || Date.now() + pause_ms > deadline) throw answer;
-      await pause(pause_ms, signal);
+      const pauseMs = backoff(failures);
+      if (!response.retryable || Date.now() + pauseMs > deadline) throw response;
+      await pause(pauseMs, signal);
     }
   }
 
-  #exchange<Answer>(
-    handle: () => Answer,
-    wait_ms: number,
+  #exchange<Reply>(
+    handle: () => Reply,
+    waitMs: number,
     signal: AbortSignal | undefined,
-  ): Promise<Awaited<Answer> | ClientError> {
+  ): Promise<Awaited<Reply> | ClientError> {
     const { agenda, cluster, plan } = this.#ends;
     return new Promise((resolve, reject) => {
       const abort = () => reject(signal?.reason);
-      const end = (answer: Awaited<Answer> | ClientError) => {
+      const end = (response: Awaited<Reply> | ClientError) => {
         timeout.cancel();
         signal?.removeEventListener("abort", abort);
-        resolve(answer);
+        resolve(response);
       };
-      const timeout = agenda.after(wait_ms + TIMEOUT_MS, () => end(UNANSWERED));
+      const timeout = agenda.after(waitMs + TIMEOUT_MS, () => end(UNANSWERED));
       signal?.addEventListener("abort", abort);
       const arrive = async (): Promise<void> => {
         // The router holds a request until there is a leader again.
         if (!cluster.isUp) return void agenda.after(cluster.down_until - agenda.now, arrive);
-        let answer: Awaited<Answer> | ClientError;
+        let response: Awaited<Reply> | ClientError;
         try {
-          answer = await handle();
+          response = await handle();
         } catch (error) {
           if (!(error instanceof ClientError)) return agenda.fail(error);
-          answer = error;
+          response = error;
         }
-        if (Math.random() >= plan.lost_share) this.#send(() => end(answer));
+        if (Math.random() >= plan.lost_share) this.#send(() => end(response));
       };
       if (!this.#ended) this.#send(() => void arrive());
     });
@@ -127,7 +132,7 @@ const UNANSWERED = new ClientError({ code: "unreachable", status: 0, message: "n
  */
 class Hints {
   connections = 0;
-  readonly #ends: Ends;
+  readonly #ends: LinkOptions;
   readonly #send: (arrive: () => void) => void;
   readonly #listener: Listener;
   readonly #signal: AbortSignal;
@@ -135,7 +140,12 @@ class Hints {
   #news = false;
   #next = deferred<void>();
 
-  constructor(ends: Ends, send: (arrive: () => void) => void, listener: Listener, signal: AbortSignal) {
+  constructor(
+    ends: LinkOptions,
+    send: (arrive: () => void) => void,
+    listener: Listener,
+    signal: AbortSignal,
+  ) {
     this.#ends = ends;
     this.#send = send;
     this.#listener = listener;

@@ -3,7 +3,7 @@
  * waiting, whether queued or prefetched. This doesn't apply if the urgent task has failed twice, or has
  * failed on this machine.
  */
-import type { ChangeCosts, TaskRecord } from "../../src/state-machine/index.ts";
+import type { KeyLoadCosts, TaskRecord } from "../../src/state-machine/index.ts";
 import type { Cluster } from "./cluster.ts";
 import type { Machine } from "./machine.ts";
 
@@ -27,13 +27,13 @@ export interface Choice {
   readonly task_id: string;
   readonly by: "grant" | "consent";
   /** The key load times that the worker reported. */
-  readonly change_ms: ChangeCosts | undefined;
+  readonly change_ms: KeyLoadCosts | undefined;
   /** The earliest time at which the pool could have sent its request. */
   readonly asked_at: number;
 }
 
 /** Returns the ID of a more urgent task that should have gotten the slot, if there is one. */
-export function passedOver(
+export function findSkippedTask(
   { state, records }: Cluster,
   machine: Machine,
   choice: Choice,
@@ -60,9 +60,9 @@ export function passedOver(
       continue;
     }
     const held = machine.attempts.find((attempt) => attempt.task_id === task_id);
-    const was_ready = held?.state === "ready" && held.since < choice.asked_at;
+    const wasReady = held?.state === "ready" && held.since < choice.asked_at;
     // A pool keeps the order in which it got its tasks, also if a priority is raised later.
-    if (choice.by === "consent" && was_ready && held.plan.priority === other.priority) return task_id;
+    if (choice.by === "consent" && wasReady && held.plan.priority === other.priority) return task_id;
   }
   return undefined;
 }

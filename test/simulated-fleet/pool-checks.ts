@@ -8,7 +8,7 @@
  * - It exits only when it is told to.
  */
 import { hasEnded } from "../../src/state-machine/index.ts";
-import type { Agenda } from "./agenda.ts";
+import type { VirtualClock } from "./agenda.ts";
 import type { Cluster } from "./cluster.ts";
 import type { Machine } from "./machine.ts";
 import type { Attempt } from "./prover.ts";
@@ -22,13 +22,13 @@ const KEPT_PAUSE_MS = 400_000;
 
 export class PoolChecks {
   readonly #scenario: Scenario;
-  readonly #agenda: Agenda;
+  readonly #agenda: VirtualClock;
   readonly #cluster: Cluster;
   readonly #violated: (text: string) => void;
   /** For each machine, its current symptoms of a stuck pool, and when each one first appeared. */
   readonly #signs = new Map<Machine, ReadonlyMap<string, number>>();
 
-  constructor(scenario: Scenario, agenda: Agenda, cluster: Cluster, violated: (text: string) => void) {
+  constructor(scenario: Scenario, agenda: VirtualClock, cluster: Cluster, violated: (text: string) => void) {
     this.#scenario = scenario;
     this.#agenda = agenda;
     this.#cluster = cluster;
@@ -56,9 +56,9 @@ export class PoolChecks {
     const { now } = this.#agenda;
     const before = this.#signs.get(machine);
     const signs = new Map<string, number>();
-    for (const [sign, allowed_ms] of machine.isConnected ? this.#signsOf(machine) : []) {
+    for (const [sign, allowedMs] of machine.isConnected ? this.#signsOf(machine) : []) {
       const since = before?.get(sign) ?? now;
-      if (now - since <= allowed_ms) signs.set(sign, since);
+      if (now - since <= allowedMs) signs.set(sign, since);
       else this.#violated(`${machine.worker_id} ${sign} for ${now - since} ms`);
     }
     this.#signs.set(machine, signs);
@@ -70,27 +70,27 @@ export class PoolChecks {
    */
   *#signsOf({ attempts, plan, disk, worker_id }: Machine): Iterable<readonly [string, number]> {
     const { state, founding } = this.#cluster;
-    const allowed_ms = 2 * this.#scenario.lease_ms;
-    const has_free_slot = attempts.filter((attempt) => attempt.state === "proving").length < plan.slots;
+    const allowedMs = 2 * this.#scenario.lease_ms;
+    const hasFreeSlot = attempts.filter((attempt) => attempt.state === "proving").length < plan.slots;
     // An urgent task keeps a slot free during its download.
     const downloads = attempts.some((attempt) => attempt.state === "downloading");
     for (const attempt of attempts) {
       const { task_id, since } = attempt;
-      if (attempt.state === "ready" && has_free_slot && !downloads)
-        yield [`leaves a slot free beside ${task_id}, which is ready since ${since},`, allowed_ms];
+      if (attempt.state === "ready" && hasFreeSlot && !downloads)
+        yield [`leaves a slot free beside ${task_id}, which is ready since ${since},`, allowedMs];
       const status = state.task(task_id)?.status;
       if (attempt.founding === founding && status !== undefined && hasEnded(status))
-        yield [`works on ${task_id}, which has ended,`, allowed_ms];
+        yield [`works on ${task_id}, which has ended,`, allowedMs];
     }
     for (const { lease_id, founding_id } of disk.results.values()) {
-      const is_known = state.lease(lease_id) !== undefined;
-      const is_restored = founding_id !== `founding-${founding}`;
-      if (is_known)
-        yield [`holds back the result of ${lease_id}`, allowed_ms + (is_restored ? KEPT_PAUSE_MS : 0)];
+      const isKnown = state.lease(lease_id) !== undefined;
+      const isRestored = founding_id !== `founding-${founding}`;
+      if (isKnown)
+        yield [`holds back the result of ${lease_id}`, allowedMs + (isRestored ? KEPT_PAUSE_MS : 0)];
     }
     for (const { task, attempt } of state.leasesOf(worker_id)) {
       if (attempt.imported_at === undefined && !attempts.some(({ task_id }) => task_id === task.task_id))
-        yield [`holds ${attempt.lease_id} without working on it`, allowed_ms];
+        yield [`holds ${attempt.lease_id} without working on it`, allowedMs];
     }
   }
 }

@@ -84,15 +84,15 @@ export class SimulatedProver implements Prover {
       await turn?.slot();
       const { circuit } = plan;
       const loads = !this.#loaded.includes(circuit);
-      const load_ms = loads ? (scenario.circuits.find(({ name }) => name === circuit)?.load_ms ?? 0) : 0;
-      await turn?.begin(load_ms > 0 ? load_ms : undefined);
+      const loadMs = loads ? (scenario.circuits.find(({ name }) => name === circuit)?.load_ms ?? 0) : 0;
+      await turn?.begin(loadMs > 0 ? loadMs : undefined);
       enter("proving");
       witness.began(machine, attempt);
 
-      const proof_ms = plan.proof_ms * machine.plan.slowness;
+      const proofMs = plan.proof_ms * machine.plan.slowness;
       const failure = this.#failureOf(plan);
       if (failure !== undefined) {
-        const ms = Math.max(FAILURE_MS, failure.share * proof_ms);
+        const ms = Math.max(FAILURE_MS, failure.share * proofMs);
         if (failure.cause !== "kills") await fail(ms, failure.cause);
         await pause(ms, signal);
         this.#world.kill(machine);
@@ -101,15 +101,15 @@ export class SimulatedProver implements Prover {
       this.#loaded = [...this.#loaded.filter((other) => other !== circuit), circuit].slice(
         -machine.plan.slots,
       );
-      const duration_ms = Math.round(load_ms + proof_ms);
-      await pause(duration_ms, signal);
+      const durationMs = Math.round(loadMs + proofMs);
+      await pause(durationMs, signal);
       if (machine.disk.isFull) await fail(0, "disk");
       this.#timings.set(circuit, {
         ...this.#timings.get(circuit),
-        [loads ? "first_ms" : "later_ms"]: duration_ms,
+        [loads ? "first_ms" : "later_ms"]: durationMs,
       });
       witness.proved(machine, attempt);
-      return { proof: { lease_id }, public_inputs: [], duration_ms };
+      return { proof: { lease_id }, public_inputs: [], duration_ms: durationMs };
     } finally {
       this.attempts.delete(attempt);
     }

@@ -140,7 +140,7 @@ function withParents(tasks: readonly TaskPlan[], random: Random): readonly TaskP
  * Modifies a scenario so that the cluster starts on an older state machine version, and finalizes its upgrade
  * mid-run.
  */
-export function withFinalising(scenario: Scenario): Scenario {
+export function withMidRunUpgrade(scenario: Scenario): Scenario {
   const { seed, incidents, fault_wait_ms } = scenario;
   const random = new Random(seed ^ 0x5a5a5a5a);
   // Aim for the interesting periods: most tasks are proved early, and last rounds start after
@@ -154,7 +154,7 @@ export function withFinalising(scenario: Scenario): Scenario {
   };
 }
 
-export function scenarioOf(seed: number, has_graphs = seed % 3 === 0): Scenario {
+export function scenarioOf(seed: number, hasGraphs = seed % 3 === 0): Scenario {
   const random = new Random(seed);
   const ofPools = new Random(~seed);
   const spread = (low: number, high: number): number => Math.round(low * (high / low) ** random.next());
@@ -165,22 +165,22 @@ export function scenarioOf(seed: number, has_graphs = seed % 3 === 0): Scenario 
   const size = seed % 1_000 === 0 ? 10_000 : spread(3, seed % 50 === 0 ? 1_000 : 60);
   const fleet = Math.max(spread(1, random.chance(0.1) ? 50 : 6), Math.ceil(size / 400));
   // A failing fleet writes log entries every minute, so only small fleets get proofs that take hours.
-  const usual_ms = spread(2_000, (3 * 3_600_000) / Math.max(fleet, size / 20) ** 2 + 20_000);
+  const usualMs = spread(2_000, (3 * 3_600_000) / Math.max(fleet, size / 20) ** 2 + 20_000);
   // Scale the lease, because hours of heartbeats at the default interval would dominate the run time.
-  const lease_ms = Math.max(30_000, Math.round(usual_ms / 4));
-  const storm_ms = Math.max(20 * lease_ms, 8 * usual_ms);
+  const leaseMs = Math.max(30_000, Math.round(usualMs / 4));
+  const stormMs = Math.max(20 * leaseMs, 8 * usualMs);
 
   const circuits = several(random.between(1, 5), (nth) => ({
     name: `c${nth}`,
-    proof_ms: spread(usual_ms / 4, usual_ms),
-    load_ms: random.chance(0.5) ? 0 : spread(usual_ms / 10, usual_ms),
+    proof_ms: spread(usualMs / 4, usualMs),
+    load_ms: random.chance(0.5) ? 0 : spread(usualMs / 10, usualMs),
   }));
   const names = circuits.map(({ name }) => name);
-  const fault = (is_repaired: boolean): Fault => {
-    const from = random.pick([0, random.between(0, storm_ms)]) ?? 0;
+  const fault = (isRepaired: boolean): Fault => {
+    const from = random.pick([0, random.between(0, stormMs)]) ?? 0;
     return {
       from,
-      to: is_repaired || random.chance(0.7) ? from + spread(lease_ms / 2, storm_ms / 2) : NEVER,
+      to: isRepaired || random.chance(0.7) ? from + spread(leaseMs / 2, stormMs / 2) : NEVER,
       cause: random.chance(0.7) ? "unknown" : "machine",
       share: random.chance(0.7) ? 0 : random.next(),
       ...(random.chance(0.3) && { circuit: random.pick(names) as string }),
@@ -190,8 +190,8 @@ export function scenarioOf(seed: number, has_graphs = seed % 3 === 0): Scenario 
     const served = names.filter(() => nth === 0 || random.chance(0.8));
     return {
       name: `m${nth}`,
-      from: random.chance(0.8) ? 0 : random.between(0, storm_ms),
-      to: nth === 0 || random.chance(0.8) ? NEVER : random.between(storm_ms, 4 * storm_ms),
+      from: random.chance(0.8) ? 0 : random.between(0, stormMs),
+      to: nth === 0 || random.chance(0.8) ? NEVER : random.between(stormMs, 4 * stormMs),
       memory: nth === 0 ? LARGE : random.pick(MEMORIES),
       disk: nth === 0 || random.chance(0.7) ? LARGE : 1,
       slowness: 1 + (SLOWNESS_MAX - 1) * random.next(),
@@ -200,35 +200,35 @@ export function scenarioOf(seed: number, has_graphs = seed % 3 === 0): Scenario 
       phases: random.chance(0.7),
       prefetch_adapts: ofPools.chance(0.5),
       // Always use sockets in long scenarios, because hours of long polls would dominate the run time.
-      sockets: lease_ms > 60_000 || ofPools.chance(0.8),
-      drain_ms: ofPools.pick([0, lease_ms]),
+      sockets: leaseMs > 60_000 || ofPools.chance(0.8),
+      drain_ms: ofPools.pick([0, leaseMs]),
       spot: random.chance(0.3),
       faults: several(random.chance(0.7) ? 0 : random.between(1, 2), () => fault(nth === 0)),
     };
   });
-  const bad_share = Math.min(random.pick([0, 0, 0.05, 0.05, 0.5]) ?? 0, 30 / size);
-  const hiccup_share = random.pick([0, 0.02, 0.2]) ?? 0;
-  const urgent_share = random.pick([0, 0.2]) ?? 0;
-  const large_share = random.pick(size > 2_000 ? [0, 0.1] : [0, 0.2, 0.6]);
+  const badShare = Math.min(random.pick([0, 0, 0.05, 0.05, 0.5]) ?? 0, 30 / size);
+  const hiccupShare = random.pick([0, 0.02, 0.2]) ?? 0;
+  const urgentShare = random.pick([0, 0.2]) ?? 0;
+  const largeShare = random.pick(size > 2_000 ? [0, 0.1] : [0, 0.2, 0.6]);
   const tasks = several(size, (nth): TaskPlan => {
     const { name, proof_ms } = random.pick(circuits) as CircuitPlan;
     return {
       name: `t${nth}`,
-      at: random.chance(0.6) ? 0 : random.between(0, storm_ms),
+      at: random.chance(0.6) ? 0 : random.between(0, stormMs),
       circuit: name,
-      memory: random.chance(large_share) ? LARGE : 1,
-      disk: random.chance(large_share / 2) ? LARGE : 1,
+      memory: random.chance(largeShare) ? LARGE : 1,
+      disk: random.chance(largeShare / 2) ? LARGE : 1,
       proof_ms: spread(proof_ms / SPREAD_MAX, proof_ms * SPREAD_MAX),
       download_ms: random.chance(0.5) ? 0 : spread(proof_ms / 20, proof_ms),
-      priority: random.chance(urgent_share) ? random.between(-100, 100) : 0,
-      deadline_ms: random.chance(urgent_share / 2) ? spread(proof_ms, 4 * storm_ms) : undefined,
-      hiccups: random.chance(hiccup_share) ? random.between(1, 3) : 0,
+      priority: random.chance(urgentShare) ? random.between(-100, 100) : 0,
+      deadline_ms: random.chance(urgentShare / 2) ? spread(proof_ms, 4 * stormMs) : undefined,
+      hiccups: random.chance(hiccupShare) ? random.between(1, 3) : 0,
       share: random.chance(0.6) ? 0 : random.next(),
-      flaw: random.chance(bad_share) ? random.pick(FLAWS) : undefined,
+      flaw: random.chance(badShare) ? random.pick(FLAWS) : undefined,
     };
   });
 
-  const when = () => ({ at: random.between(0, storm_ms), ms: spread(lease_ms / 2, storm_ms / 2) });
+  const when = () => ({ at: random.between(0, stormMs), ms: spread(leaseMs / 2, stormMs / 2) });
   const incidents = several(random.between(1, 5 + fleet), (): Incident => {
     const type = random.pick(["crash", "stop", "offline", "offline", "disk-full"] as const);
     return { ...when(), type, machine: random.chance(0.4) ? 0 : random.between(0, fleet - 1) };
@@ -237,13 +237,13 @@ export function scenarioOf(seed: number, has_graphs = seed % 3 === 0): Scenario 
   if (random.chance(0.2)) incidents.push({ ...when(), type: "pause", circuit: "c0" });
   if (random.chance(0.25)) incidents.push({ ...when(), type: "restore" });
   while (random.chance(0.4)) incidents.push({ at: when().at, ms: spread(300, 5_000), type: "new-leader" });
-  const drawn = has_graphs ? withParents(tasks, random) : tasks;
+  const drawn = hasGraphs ? withParents(tasks, random) : tasks;
   const network = { latency_ms: ofPools.pick([0, 20, 400]), lost_share: ofPools.pick([0, 0, 0.02]) };
   return {
     seed,
     network,
-    lease_ms,
-    fault_wait_ms: 2 * storm_ms,
+    lease_ms: leaseMs,
+    fault_wait_ms: 2 * stormMs,
     circuits,
     machines,
     tasks: drawn,

@@ -8,7 +8,7 @@
  */
 import { parseArgs } from "node:util";
 import { RULES_VERSION } from "../../src/state-machine/index.ts";
-import { scenarioOf, withFinalising } from "./scenario.ts";
+import { scenarioOf, withMidRunUpgrade } from "./scenario.ts";
 import { simulate } from "./simulation.ts";
 import { plainScenarioOf } from "./stories.ts";
 
@@ -41,7 +41,7 @@ let entries = 0;
 const totals = new Map<string, number>();
 for (let seed = first; seed <= last; seed++) {
   const drawn = values.plain ? plainScenarioOf(seed) : scenarioOf(seed);
-  const scenario = values.finalize ? withFinalising(drawn) : drawn;
+  const scenario = values.finalize ? withMidRunUpgrade(drawn) : drawn;
   const { machines, tasks, incidents } = scenario;
   const name = `seed ${seed} (${machines.length} machines, ${tasks.length} tasks, ${incidents.length} incidents)`;
   try {

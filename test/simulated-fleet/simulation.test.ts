@@ -1,6 +1,6 @@
 /** A few dozen seeds of the fleet simulator. `npm run trial -- fleet` runs more. */
 import { expect, test } from "vitest";
-import { OLDER_SCHEDULING_RULES, scenarioOf, withFinalising } from "./scenario.ts";
+import { OLDER_SCHEDULING_RULES, scenarioOf, withMidRunUpgrade } from "./scenario.ts";
 import { simulate } from "./simulation.ts";
 import { fault, HOUR, LARGE, MINUTE, many, NEVER, scenarioFrom } from "./stories.ts";
 
@@ -32,7 +32,7 @@ test.each(SEEDS.slice(0, 10))(
 test.each(SEEDS.slice(10, 20))(
   "the invariants hold for seed %s when the upgrade is finalized mid-run",
   async (seed) => {
-    expect((await simulate(withFinalising(scenarioOf(seed)), { followed: true })).violations).toEqual([]);
+    expect((await simulate(withMidRunUpgrade(scenarioOf(seed)), { followed: true })).violations).toEqual([]);
   },
 );
 

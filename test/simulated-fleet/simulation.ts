@@ -8,8 +8,8 @@ import { RULES_VERSION, type TaskRecord } from "../../src/state-machine/index.ts
 import { AUTOMATIC_RULES } from "../../src/state-machine/rules.ts";
 import { Random } from "../raft/simulation/random.ts";
 import { putCircuit, taskOf } from "../state-machine/machine.ts";
-import { Agenda, START, settled } from "./agenda.ts";
-import { Checks, type Ends, type Violation } from "./checks.ts";
+import { VirtualClock, START, flushMicrotasks } from "./agenda.ts";
+import { Checks, type OutcomeCounts, type Violation } from "./checks.ts";
 import { Cluster } from "./cluster.ts";
 import { GraphChecks } from "./graphs.ts";
 import { Machine, type World } from "./machine.ts";
@@ -17,7 +17,7 @@ import { type Incident, type Scenario, SLOWNESS_MAX, SPREAD_MAX, type TaskPlan }
 
 export interface Result {
   readonly violations: readonly Violation[];
-  readonly ends: Ends;
+  readonly ends: OutcomeCounts;
   readonly tasks: readonly (readonly [plan: TaskPlan, record: TaskRecord])[];
   readonly commands: number;
   readonly virtual_ms: number;
@@ -39,13 +39,13 @@ export interface Options {
  * clocks.
  */
 export function simulate(scenario: Scenario, options: Options = {}): Promise<Result> {
-  const agenda = new Agenda();
+  const agenda = new VirtualClock();
   return agenda.drive(new Random(scenario.seed), () => run(scenario, agenda, options));
 }
 
 async function run(
   scenario: Scenario,
-  agenda: Agenda,
+  agenda: VirtualClock,
   { rules = RULES_VERSION, followed = false, transcript }: Options,
 ): Promise<Result> {
   const { lease_ms, circuits, tasks, incidents, commands_max = Number.POSITIVE_INFINITY } = scenario;
@@ -68,7 +68,7 @@ async function run(
     agenda,
     cluster,
     witness: checks,
-    planOf: (task_id) => plans.get(task_id) as TaskPlan,
+    planOf: (taskId) => plans.get(taskId) as TaskPlan,
     hiccups(task) {
       const left = hiccups.get(task) ?? 0;
       hiccups.set(task, left - 1);
@@ -106,16 +106,16 @@ async function run(
     const { parents = [] } = task;
     for (const name of parents) submit(named.get(name) as TaskPlan);
     const after = Object.fromEntries(parents.map((name, nth) => [`p${nth}`, ids.get(name) ?? ""]));
-    const task_id = `${task.name}-${cluster.founding}`;
-    const { circuit, priority, deadline_ms, name: content_hash } = task;
-    plans.set(task_id, task);
-    ids.set(task.name, task_id);
+    const taskId = `${task.name}-${cluster.founding}`;
+    const { circuit, priority, deadline_ms, name: contentHash } = task;
+    plans.set(taskId, task);
+    ids.set(task.name, taskId);
     cluster.apply({
       type: "submit-task",
       task: taskOf({
-        task_id,
+        task_id: taskId,
         circuit,
-        content_hash,
+        content_hash: contentHash,
         priority,
         ...(deadline_ms !== undefined && { deadline: agenda.now + deadline_ms }),
         registered: true,
@@ -204,9 +204,12 @@ async function run(
     const { circuit, ...command } = putCircuit(name);
     // The limit covers one proof, plus the download for pools that don't report phases. It deliberately
     // excludes time spent waiting for a slot.
-    const max_runtime_ms = Math.ceil(load_ms + proof_ms * (1 + SPREAD_MAX * SLOWNESS_MAX)) + 2 * lease_ms;
-    const is_cut_off = incidents.some(({ type }) => type === "offline" || type === "restore");
-    cluster.apply({ ...command, circuit: { ...circuit, ...(!is_cut_off && { max_runtime_ms }) } });
+    const maxRuntimeMs = Math.ceil(load_ms + proof_ms * (1 + SPREAD_MAX * SLOWNESS_MAX)) + 2 * lease_ms;
+    const isCutOff = incidents.some(({ type }) => type === "offline" || type === "restore");
+    cluster.apply({
+      ...command,
+      circuit: { ...circuit, ...(!isCutOff && { max_runtime_ms: maxRuntimeMs }) },
+    });
   }
   for (const task of tasks) plan(task.at, () => whenUp(() => submit(task)));
   for (const incident of incidents) plan(incident.at, () => happen(incident));
@@ -223,11 +226,11 @@ async function run(
   try {
     while (!isOver() && agenda.now < end && cluster.index <= commands_max) {
       agenda.step();
-      await settled();
+      await flushMicrotasks();
     }
   } finally {
     for (const machine of machines) machine.stop(false);
-    await settled();
+    await flushMicrotasks();
   }
   const ended = tasks.flatMap((task) => {
     const record = cluster.state.task(ids.get(task.name) ?? "");
@@ -245,15 +248,15 @@ async function run(
  * tasks to fail.
  */
 function horizonOf({ tasks, circuits, fault_wait_ms }: Scenario): number {
-  const load_ms = Math.max(...circuits.map((circuit) => circuit.load_ms));
-  const work_ms = tasks.reduce(
-    (sum, task) => sum + SLOWNESS_MAX * task.proof_ms + task.download_ms + load_ms,
+  const loadMs = Math.max(...circuits.map((circuit) => circuit.load_ms));
+  const workMs = tasks.reduce(
+    (sum, task) => sum + SLOWNESS_MAX * task.proof_ms + task.download_ms + loadMs,
     0,
   );
   // Failing a task takes up to twenty intervals between its failures, and a machine retries only one
   // twice-failed task per minute.
   const flawed = tasks.filter(({ flaw }) => flaw !== undefined);
-  const round_ms = flawed.reduce((sum, task) => sum + PAUSE_MAX_MS + SLOWNESS_MAX * task.proof_ms, 0);
-  const last_ms = tasks.reduce((last, task) => Math.max(last, task.at), 0);
-  return last_ms + 2 * work_ms + 10 * fault_wait_ms + 30 * round_ms;
+  const roundMs = flawed.reduce((sum, task) => sum + PAUSE_MAX_MS + SLOWNESS_MAX * task.proof_ms, 0);
+  const lastMs = tasks.reduce((last, task) => Math.max(last, task.at), 0);
+  return lastMs + 2 * workMs + 10 * fault_wait_ms + 30 * roundMs;
 }

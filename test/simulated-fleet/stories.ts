@@ -43,7 +43,7 @@ export function scenarioFrom(
   { machines, tasks, incidents = [], until, lease_ms = HOUR }: Story,
   phases = false,
 ): Scenario {
-  const proof_ms = Math.max(...tasks.map((task) => task.proof_ms));
+  const proofMs = Math.max(...tasks.map((task) => task.proof_ms));
   const machine = {
     from: 0,
     to: NEVER,
@@ -77,7 +77,7 @@ export function scenarioFrom(
     network: { latency_ms: 0, lost_share: 0 },
     lease_ms,
     fault_wait_ms: 24 * HOUR,
-    circuits: Array.from(names, (name) => ({ name, proof_ms, load_ms: 0 })),
+    circuits: Array.from(names, (name) => ({ name, proof_ms: proofMs, load_ms: 0 })),
     machines: machines.map((own, nth) => ({ ...machine, name: `m${nth}`, ...own })),
     tasks: tasks.map((own, nth) => ({ ...task, name: `t${nth}`, ...own })),
     incidents,

@@ -28,10 +28,10 @@ export class WasteChecks {
   /** Updates the prefetched leases after a command, and records any that it wasted. */
   applied(command: CommandBody): void {
     const { state } = this.#cluster;
-    for (const lease_id of this.#prefetched) {
-      const lease = state.lease(lease_id);
+    for (const leaseId of this.#prefetched) {
+      const lease = state.lease(leaseId);
       if (lease?.current && lease.attempt.phase === "waiting") continue;
-      this.#prefetched.delete(lease_id);
+      this.#prefetched.delete(leaseId);
       if (lease?.attempt.outcome === "released" && FILLS_SLOTS.includes(command.type))
         this.#waste(lease.task);
     }
@@ -58,15 +58,15 @@ export class WasteChecks {
   }
 
   /** Records that a machine has started proving this task, or has failed to download its input. */
-  tried(task_id: string): void {
+  tried(taskId: string): void {
     const { state } = this.#cluster;
-    const tried = state.task(task_id);
-    for (const owing_id of this.#owing) {
-      const owing = state.task(owing_id);
-      const is_more_urgent =
+    const tried = state.task(taskId);
+    for (const owingId of this.#owing) {
+      const owing = state.task(owingId);
+      const isMoreUrgent =
         tried?.circuit === owing?.circuit && (tried?.priority ?? 0) > (owing?.priority ?? 0);
-      if (owing_id === task_id || is_more_urgent || (owing?.failing?.failures ?? 0) >= 2)
-        this.#owing.delete(owing_id);
+      if (owingId === taskId || isMoreUrgent || (owing?.failing?.failures ?? 0) >= 2)
+        this.#owing.delete(owingId);
     }
   }
 }

@@ -16,18 +16,24 @@ function fleet(v = RULES_VERSION) {
     worker: { ...worker, max_concurrent_tasks: 1, capabilities: ["phases"] },
   });
   const leader = new WorkerLiveness(machine.coordinator, 3_600_000, START);
-  function heartbeat(lease_id: string, load_allowance_ms?: number) {
-    const leases = [{ lease_id, phase: "proving" as const, ...(load_allowance_ms && { load_allowance_ms }) }];
-    const answer = leader.heartbeat({ ...worker, leases }, machine.time);
-    const proposed = "propose" in answer ? answer.propose : [];
+  function heartbeat(leaseId: string, loadAllowanceMs?: number) {
+    const leases = [
+      {
+        lease_id: leaseId,
+        phase: "proving" as const,
+        ...(loadAllowanceMs && { load_allowance_ms: loadAllowanceMs }),
+      },
+    ];
+    const response = leader.heartbeat({ ...worker, leases }, machine.time);
+    const proposed = "propose" in response ? response.propose : [];
     for (const command of proposed) machine.apply(command);
     return proposed;
   }
-  function begin(task_id: string, load_allowance_ms?: number) {
-    machine.submit({ task_id, max_runtime_ms: 5_000 });
-    const [lease_id = ""] = machine.grant("w", 1);
-    heartbeat(lease_id, load_allowance_ms);
-    return { lease_id, worker_id: "w" };
+  function begin(taskId: string, loadAllowanceMs?: number) {
+    machine.submit({ task_id: taskId, max_runtime_ms: 5_000 });
+    const [leaseId = ""] = machine.grant("w", 1);
+    heartbeat(leaseId, loadAllowanceMs);
+    return { lease_id: leaseId, worker_id: "w" };
   }
   const usual = () => machine.coordinator.leases.running()("merkle").usual_ms;
   return { machine, begin, heartbeat, usual };

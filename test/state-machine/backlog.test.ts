@@ -14,12 +14,18 @@ beforeEach(() => {
 });
 
 function submission(
-  task_id: string,
+  taskId: string,
   more: Partial<SubmitTask["task"]> = {},
-  client_key?: ClientKey,
+  clientKey?: ClientKey,
 ): SubmitTask {
-  const task = taskOf({ task_id, input_bytes: 100, ...more });
-  return { v: 1, id: `submit ${task_id}`, type: "submit-task", task, ...(client_key ? { client_key } : {}) };
+  const task = taskOf({ task_id: taskId, input_bytes: 100, ...more });
+  return {
+    v: 1,
+    id: `submit ${taskId}`,
+    type: "submit-task",
+    task,
+    ...(clientKey ? { client_key: clientKey } : {}),
+  };
 }
 
 function submit(command: SubmitTask): void {
@@ -32,7 +38,7 @@ const noRoom = (command: SubmitTask, limits: { tasks?: number; bytes?: number; f
 
 describe("the backlog", () => {
   test("counts tasks until they end, whether they wait or are being proved", () => {
-    for (const task_id of ["a", "b", "c"]) submit(submission(task_id));
+    for (const taskId of ["a", "b", "c"]) submit(submission(taskId));
     const [first = ""] = machine.grant("w", 2);
     expect(machine.coordinator.counts.backlog).toEqual({ tasks: 3, bytes: 300 });
     machine.complete(first, "w");

@@ -1,6 +1,6 @@
 /** Tests how queries report workers that fail one task after another. */
 import { describe, expect, test } from "vitest";
-import type { QueryAnswers } from "../../src/state-machine/index.ts";
+import type { QueryResults } from "../../src/state-machine/index.ts";
 import { Machine } from "./machine.ts";
 
 class Fleet extends Machine {
@@ -10,13 +10,13 @@ class Fleet extends Machine {
   }
 
   /** Runs `count` one-second attempts on the worker, one at a time, each with the outcome `end`. */
-  work(worker_id: string, count: number, end: "proof" | "failure" | "final error"): this {
+  work(workerId: string, count: number, end: "proof" | "failure" | "final error"): this {
     for (let nth = 0; nth < count; nth++) {
-      const [lease_id = ""] = this.grant(worker_id, 1);
-      expect(lease_id).not.toBe("");
+      const [leaseId = ""] = this.grant(workerId, 1);
+      expect(leaseId).not.toBe("");
       this.pass(1_000);
-      if (end === "proof") this.complete(lease_id, worker_id);
-      else this.fail(lease_id, worker_id, end === "failure");
+      if (end === "proof") this.complete(leaseId, workerId);
+      else this.fail(leaseId, workerId, end === "failure");
     }
     return this;
   }
@@ -25,15 +25,15 @@ class Fleet extends Machine {
     return this.coordinator.workloads(this.time, 60_000).get(circuit);
   }
 
-  worker(worker_id: string) {
-    return this.coordinator.query({ type: "worker", worker_id }) as QueryAnswers["worker"];
+  worker(workerId: string) {
+    return this.coordinator.query({ type: "worker", worker_id: workerId }) as QueryResults["worker"];
   }
 }
 
-function fleetOf(...worker_ids: readonly string[]): Fleet {
+function fleetOf(...workerIds: readonly string[]): Fleet {
   const fleet = new Fleet().add(50);
-  for (const worker_id of worker_ids) fleet.register(worker_id, { slots: 1, circuits: ["merkle", "range"] });
-  return fleet.work(worker_ids[0] ?? "", 1, "proof");
+  for (const workerId of workerIds) fleet.register(workerId, { slots: 1, circuits: ["merkle", "range"] });
+  return fleet.work(workerIds[0] ?? "", 1, "proof");
 }
 
 describe("a circuit", () => {
@@ -75,19 +75,19 @@ test("ten consecutive non-retryable errors flag a worker until its next proof, b
 test("filtering by a pool's name matches only its own workers' tasks, even after they are removed", () => {
   const fleet = new Fleet().add(4);
   const ids = ["gpu", "gpu.merkle", "gpu.example.com", "gpu-2"];
-  for (const worker_id of ids) {
-    fleet.register(worker_id);
-    fleet.work(worker_id, 1, "final error");
+  for (const workerId of ids) {
+    fleet.register(workerId);
+    fleet.work(workerId, 1, "final error");
   }
   const selected = () => {
     const filter = { worker_id: "gpu", limit: 10 };
-    const listed = fleet.coordinator.query({ type: "tasks", ...filter }) as QueryAnswers["tasks"];
+    const listed = fleet.coordinator.query({ type: "tasks", ...filter }) as QueryResults["tasks"];
     const asked = { type: "changeable", action: "retry", cursor: "e4", ...filter } as const;
-    const { items } = fleet.coordinator.query(asked) as QueryAnswers["changeable"];
+    const { items } = fleet.coordinator.query(asked) as QueryResults["changeable"];
     expect(items).toEqual(listed.items.map(({ task_id }) => task_id));
     return listed.items.map(({ worker_id, worker_outcome }) => `${worker_id} ${worker_outcome}`);
   };
   expect(selected()).toEqual(["gpu.merkle failed", "gpu failed"]);
-  for (const worker_id of ids) fleet.apply({ type: "remove-worker", worker_id });
+  for (const workerId of ids) fleet.apply({ type: "remove-worker", worker_id: workerId });
   expect(selected()).toEqual(["gpu.merkle failed", "gpu failed"]);
 });

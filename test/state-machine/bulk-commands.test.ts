@@ -11,10 +11,10 @@ const batch = (machine: Machine, tasks: readonly Task[], key?: string): Outcome 
     items: tasks.map((task, index) => ({ index, task: taskOf(task) })),
     ...(key === undefined ? {} : { client_key: { scope: "s", key, digest: "d" } }),
   }).outcome;
-const change = (machine: Machine, action: "cancel" | "retry", task_ids: readonly string[]): Outcome =>
-  machine.apply({ type: "change-tasks", action, task_ids }).outcome;
-const forget = (machine: Machine, ended_before: number, limit = 100): Outcome =>
-  machine.apply({ type: "forget-tasks", ended_before, limit }).outcome;
+const change = (machine: Machine, action: "cancel" | "retry", taskIds: readonly string[]): Outcome =>
+  machine.apply({ type: "change-tasks", action, task_ids: taskIds }).outcome;
+const forget = (machine: Machine, endedBefore: number, limit = 100): Outcome =>
+  machine.apply({ type: "forget-tasks", ended_before: endedBefore, limit }).outcome;
 
 describe("a batch", () => {
   test("submits its tasks in order and returns a result for each", () => {
@@ -50,7 +50,7 @@ describe("a batch", () => {
     again.log.push(...machine.log);
     again.submit({ task_id: "last" });
     const order = ["before", "t0", "t1", "t2", "t3", "t4", "after", "last"];
-    const sequences = order.map((task_id) => again.task(task_id).sequence);
+    const sequences = order.map((taskId) => again.task(taskId).sequence);
     expect(sequences).toEqual([...new Set(sequences)].sort((a, b) => a - b));
     expect(
       again
@@ -71,8 +71,8 @@ describe("a batch", () => {
     const machine = new Machine();
     machine.submit({ task_id: "a", input_bytes: 10 });
     const items = ["a", "b", "c", "c again"].map((name, index) => {
-      const content_hash = `content of ${name.slice(0, 1)}`;
-      return { index, task: taskOf({ task_id: name, content_hash, input_bytes: 10 }) };
+      const contentHash = `content of ${name.slice(0, 1)}`;
+      return { index, task: taskOf({ task_id: name, content_hash: contentHash, input_bytes: 10 }) };
     });
     const command = { v: 1, id: "b", type: "submit-batch", items } as const;
     const { coordinator } = machine;
@@ -88,11 +88,11 @@ describe("a bulk change", () => {
   function mixed(): Machine {
     const machine = new Machine();
     machine.register("w", { slots: 2 });
-    for (const [task_id, tags] of [
+    for (const [taskId, tags] of [
       ["completed", []],
       ["failed", ["x"]],
     ] as const)
-      machine.submit({ task_id, tags });
+      machine.submit({ task_id: taskId, tags });
     machine.grant("w", 2);
     machine.complete("completed.1", "w");
     machine.fail("failed.1", "w", false);
@@ -149,19 +149,19 @@ describe("a finished task past its retention period", () => {
     for (let at = 0; at < 150; at++) machine.submit({ task_id: `t${at}` });
     machine.submit({ task_id: "open" });
     const leases = machine.grant("w", 150);
-    for (const lease_id of leases) {
+    for (const leaseId of leases) {
       machine.time += 1;
-      machine.complete(lease_id, "w");
+      machine.complete(leaseId, "w");
     }
-    const hour_later = machine.time + 3_600_000;
+    const hourLater = machine.time + 3_600_000;
     expect(machine.coordinator.firstEnded).toBe(machine.time - 149);
     forget(machine, machine.time - 49);
     expect(machine.tasks()).toHaveLength(51);
     expect(machine.coordinator.task("t99")).toBeUndefined();
     expect(machine.task("t100").status).toBe("completed");
-    forget(machine, hour_later, 49);
+    forget(machine, hourLater, 49);
     expect(machine.tasks()).toHaveLength(2);
-    forget(machine, hour_later);
+    forget(machine, hourLater);
     expect(machine.tasks().map(({ task_id }) => task_id)).toEqual(["open"]);
     expect(machine.coordinator.firstEnded).toBeUndefined();
     expect(Array.from(machine.records.live("ended"))).toHaveLength(1);

@@ -106,10 +106,10 @@ describe("a task", () => {
     }).outcome;
     if (granted.type !== "granted") throw new Error(JSON.stringify(granted));
     expect(granted.leases).toMatchObject([{ public_inputs: ["5", null], context: "77" }]);
-    const [lease_id = ""] = leaseIds(granted.leases);
+    const [leaseId = ""] = leaseIds(granted.leases);
     machine.apply({
       type: "complete-lease",
-      lease_id,
+      lease_id: leaseId,
       worker_id: "w",
       proof: {},
       proof_digest: "d",
@@ -121,7 +121,7 @@ describe("a task", () => {
 
   test("can still be proved after its circuit is retired, but can't be retried", () => {
     const machine = machineWithCircuit();
-    for (const task_id of ["a", "b"]) machine.submit({ task_id, ...REGISTERED, max_attempts: 1 });
+    for (const taskId of ["a", "b"]) machine.submit({ task_id: taskId, ...REGISTERED, max_attempts: 1 });
     machine.apply({ type: "retire-circuit", name: "age" });
     expect(shown(machine)).toMatchObject({ retired: true, definition: { url: "u" } });
     const [first = "", second = ""] = machine.grant("w", 2);
@@ -137,11 +137,11 @@ describe("a task", () => {
 describe("the witness calculators of accepted proofs", () => {
   function prove(machine: Machine, calculator: string): void {
     machine.submit({ ...REGISTERED, task_id: `t${machine.log.length}` });
-    const [lease_id = ""] = machine.grant("w", 1);
+    const [leaseId = ""] = machine.grant("w", 1);
     const proof = { proof: {}, proof_digest: "d", public_inputs: ["5", "6"] };
     const { outcome } = machine.apply({
       type: "complete-lease",
-      lease_id,
+      lease_id: leaseId,
       worker_id: "w",
       ...proof,
       calculator,
@@ -220,14 +220,26 @@ describe("the circuit list", () => {
 
 test("importing a circuit is rejected before state machine version 4, as it is on older replicas", () => {
   const machine = new Machine();
-  const export_id = "2f1c1f0e-6f0a-4b43-9f2e-0c4a0a8c8f01";
-  const place = { export_id, cluster_id: "c", applied_index: 1, applied_time: 1, events_forgotten: 0 };
+  const exportId = "2f1c1f0e-6f0a-4b43-9f2e-0c4a0a8c8f01";
+  const place = {
+    export_id: exportId,
+    cluster_id: "c",
+    applied_index: 1,
+    applied_time: 1,
+    events_forgotten: 0,
+  };
   const { circuit, definition } = putCircuit("age");
   const record = { v: 1, ...circuit, definition } as const;
   const importCircuit = () =>
-    machine.apply({ type: "import-line", export_id, line: 2, item: { type: "circuit", record } }).outcome;
+    machine.apply({ type: "import-line", export_id: exportId, line: 2, item: { type: "circuit", record } })
+      .outcome;
   machine.v = 3;
-  machine.apply({ type: "import-line", export_id, line: 1, item: { type: "export", v: 1, ...place } });
+  machine.apply({
+    type: "import-line",
+    export_id: exportId,
+    line: 1,
+    item: { type: "export", v: 1, ...place },
+  });
   expect(codeOf(importCircuit())).toBe("import-invalid");
   expect(shown(machine)).toBeNull();
   machine.v = 4;

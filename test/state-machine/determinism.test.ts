@@ -46,15 +46,15 @@ function checkpoint(machine: Machine, tables: Records): void {
 function replay(log: readonly Entry[], plan: readonly ("go on" | "checkpoint" | "restart")[]) {
   const tables = createMemoryRecords();
   let machine = new Machine();
-  const answers = log.map(({ command, place }, at) => {
-    const answer = copy(machine.coordinator.apply(command, place));
+  const responses = log.map(({ command, place }, at) => {
+    const response = copy(machine.coordinator.apply(command, place));
     const next = plan[at % plan.length];
     if (next !== "go on") checkpoint(machine, tables);
     if (next === "restart") machine = new Machine(asStored(tables));
-    return answer;
+    return response;
   });
   checkpoint(machine, tables);
-  return { answers, tables, machine };
+  return { answers: responses, tables, machine };
 }
 
 const plans = fc.array(fc.constantFrom("go on", "go on", "checkpoint", "restart"), {
@@ -67,7 +67,7 @@ test("the same commands give the same state, with any checkpoints and restarts i
   fc.assert(
     fc.property(fleetHistories(120), plans, (steps, plan) => {
       const machine = new Machine();
-      const answers = steps.map((step) => copy(take(machine, step)));
+      const responses = steps.map((step) => copy(take(machine, step)));
       machine.coordinator.takeChanges();
       for (const { attempts, failing } of machine.tasks()) {
         for (const { phase, outcome } of attempts) met.add(`${phase} ${outcome}`);
@@ -75,7 +75,7 @@ test("the same commands give the same state, with any checkpoints and restarts i
       }
       const other = replay(machine.log, plan);
       expect(other.machine.coordinator.queueBytes).toBe(machine.coordinator.queueBytes);
-      expect(other.answers).toEqual(answers);
+      expect(other.answers).toEqual(responses);
       expect(contents(other.tables)).toBe(contents(machine.records));
       expect(other.machine.coordinator.counts.tasks).toEqual(machine.coordinator.counts.tasks);
       expect(other.machine.coordinator.counts.workers).toEqual(machine.coordinator.counts.workers);
@@ -101,7 +101,7 @@ test("queries do not change the state", () => {
   fc.assert(
     fc.property(fleetHistories(80), fc.integer({ min: -5_000, max: 90_000 }), (steps, ahead) => {
       const machine = new Machine();
-      const answers = steps.map((step) => copy(take(machine, step)));
+      const responses = steps.map((step) => copy(take(machine, step)));
       const asked = new Machine();
       const others = machine.log.map(({ command, place }) => {
         const { coordinator } = asked;
@@ -113,7 +113,7 @@ test("queries do not change the state", () => {
         coordinator.leases.deadlines.overdue(place.time + ahead);
         return copy(coordinator.apply(command, place));
       });
-      expect(others).toEqual(answers);
+      expect(others).toEqual(responses);
       machine.coordinator.takeChanges();
       asked.coordinator.takeChanges();
       expect(contents(asked.records)).toBe(contents(machine.records));

@@ -19,8 +19,8 @@ class Floor {
 
   constructor(workers: Readonly<Record<string, readonly string[]>>) {
     this.#workers = Object.keys(workers);
-    for (const [worker_id, circuits] of Object.entries(workers))
-      this.machine.register(worker_id, { slots: 1, circuits });
+    for (const [workerId, circuits] of Object.entries(workers))
+      this.machine.register(workerId, { slots: 1, circuits });
   }
 
   submit(circuit: string, count = 1, priority = 0): string {
@@ -34,28 +34,28 @@ class Floor {
     const { machine } = this;
     const began = machine.time;
     while (machine.time < began + ms) {
-      for (const worker_id of this.#workers) if (!this.#busy.has(worker_id)) this.#pull(worker_id);
+      for (const workerId of this.#workers) if (!this.#busy.has(workerId)) this.#pull(workerId);
       if (holds()) break;
       const [first] = [...this.#busy].sort(([, a], [, b]) => a.until - b.until);
       if (first === undefined) return machine.time - began;
-      const [worker_id, { until, lease_id }] = first;
+      const [workerId, { until, lease_id }] = first;
       machine.time = until;
-      machine.complete(lease_id, worker_id);
-      this.#busy.delete(worker_id);
+      machine.complete(lease_id, workerId);
+      this.#busy.delete(workerId);
     }
     return machine.time - began;
   }
 
-  has(task_id: string, status: "begun" | "waits"): boolean {
-    return (this.machine.task(task_id).status === "pending") === (status === "waits");
+  has(taskId: string, status: "begun" | "waits"): boolean {
+    return (this.machine.task(taskId).status === "pending") === (status === "waits");
   }
 
-  #pull(worker_id: string): void {
-    const [lease_id = ""] = this.machine.grant(worker_id, 1);
-    if (lease_id === "") return;
-    const [circuit = ""] = lease_id.split("-");
+  #pull(workerId: string): void {
+    const [leaseId = ""] = this.machine.grant(workerId, 1);
+    if (leaseId === "") return;
+    const [circuit = ""] = leaseId.split("-");
     const ms = RUN_MS[circuit] ?? 0;
-    this.#busy.set(worker_id, { until: this.machine.time + ms, lease_id });
+    this.#busy.set(workerId, { until: this.machine.time + ms, lease_id: leaseId });
     this.given[circuit] = (this.given[circuit] ?? 0) + ms;
   }
 }
@@ -104,14 +104,14 @@ describe("a circuit's credit", () => {
     );
     floor.machine.register("late", { slots: 1, circuits: ["credential", "range"] });
     const late: string[] = [];
-    while (late.filter((lease_id) => lease_id.startsWith("range")).length < 2) {
-      const [lease_id = ""] = floor.machine.grant("late", 1);
-      late.push(lease_id);
-      const [circuit = ""] = lease_id.split("-");
+    while (late.filter((leaseId) => leaseId.startsWith("range")).length < 2) {
+      const [leaseId = ""] = floor.machine.grant("late", 1);
+      late.push(leaseId);
+      const [circuit = ""] = leaseId.split("-");
       floor.machine.time += RUN_MS[circuit] ?? 0;
-      floor.machine.complete(lease_id, "late");
+      floor.machine.complete(leaseId, "late");
     }
-    const credential = late.filter((lease_id) => lease_id.startsWith("credential")).length;
+    const credential = late.filter((leaseId) => leaseId.startsWith("credential")).length;
     expect(credential * (RUN_MS.credential ?? 0)).toBeLessThanOrEqual(
       CREDIT_MS_MAX + 2 * (RUN_MS.credential ?? 0),
     );

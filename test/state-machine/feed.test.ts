@@ -43,9 +43,9 @@ test("changes of tasks, workers, operations and members are reported without sec
   machine.coordinator.configure([{ replica_id: "a.1", node_id: "a", role: "voter" }], 0);
   machine.register("w");
   machine.submit({ task_id: "t", input: "secret input", blinding: "secret blinding" });
-  const [lease_id = ""] = machine.grant("w", 1, "boot-1", "0123456789abcdef");
-  machine.apply({ type: "start-leases", lease_ids: [lease_id] });
-  machine.complete(lease_id, "w");
+  const [leaseId = ""] = machine.grant("w", 1, "boot-1", "0123456789abcdef");
+  machine.apply({ type: "start-leases", lease_ids: [leaseId] });
+  machine.complete(leaseId, "w");
   machine.apply({ type: "set-worker-state", worker_id: "w", boot_id: "boot-1", state: "dead" });
   machine.apply(putOperation("o", { payload: '{"big":9007199254740993}' }));
   machine.apply({ type: "remove-worker", worker_id: "w" });

@@ -1,13 +1,13 @@
 /** Tests pipelines, in which tasks depend on other tasks. */
 import { expect, test } from "vitest";
 import type { TaskView } from "../../src/state-machine/index.ts";
-import { Graphs, settle } from "./graphs.ts";
+import { PipelineMachine, settle } from "./graphs.ts";
 import { contentsOf } from "./machine.ts";
 
 const DAY_MS = 86_400_000;
 
 test("a child is blocked until all its parents complete, lists the remaining ones, and doesn't count as demand", () => {
-  const m = Graphs.begun();
+  const m = PipelineMachine.begun();
   m.add("a");
   m.add("b");
   expect(m.add("child", ["a", "b"])).toMatchObject({ status: "blocked" });
@@ -26,7 +26,7 @@ test("a child is blocked until all its parents complete, lists the remaining one
 });
 
 test("an unblocked child is leased before later tasks, and only to a worker that can fetch its parents' results", () => {
-  const m = Graphs.begun();
+  const m = PipelineMachine.begun();
   m.add("a");
   m.add("child", ["a"]);
   m.pass(1_000);
@@ -39,7 +39,7 @@ test("an unblocked child is leased before later tasks, and only to a worker that
 });
 
 test("a blocked task keeps its delay and its deadline", () => {
-  const m = Graphs.begun();
+  const m = PipelineMachine.begun();
   m.add("a");
   m.add("delayed", ["a"], { delay_ms: 5_000 });
   m.add("urgent", ["a"], { deadline: m.time + 100 });
@@ -49,15 +49,15 @@ test("a blocked task keeps its delay and its deadline", () => {
 });
 
 test("a parent owned by another token is reported as not found, even to an operator", () => {
-  const m = Graphs.begun();
+  const m = PipelineMachine.begun();
   m.add("a", [], {}, { owner: "ann" });
-  const answer = m.add("child", ["a"], {}, { owner: "root", operator: true });
-  expect(answer).toMatchObject({ code: "task-not-found" });
-  expect(Graphs.begun().add("child", ["a"], {}, { owner: "root" })).toEqual(answer);
+  const response = m.add("child", ["a"], {}, { owner: "root", operator: true });
+  expect(response).toMatchObject({ code: "task-not-found" });
+  expect(PipelineMachine.begun().add("child", ["a"], {}, { owner: "root" })).toEqual(response);
 });
 
 test("a prover can read a parent's result only while it holds the child's lease", () => {
-  const m = Graphs.begun();
+  const m = PipelineMachine.begun();
   const [ann, by] = [{ owner: "ann" }, { owner: "gpu" }];
   m.add("a", [], {}, ann);
   m.add("child", ["a"], {}, ann);
@@ -65,19 +65,19 @@ test("a prover can read a parent's result only while it holds the child's lease"
   m.join("gpu", ["after"], by);
   const read = (prover = true) => m.coordinator.query({ type: "result", task_id: "a", prover, by });
   expect(read()).toBeNull();
-  const [lease_id = ""] = m.grant("gpu", 1);
+  const [leaseId = ""] = m.grant("gpu", 1);
   expect(read()).toMatchObject({
     task_id: "a",
     proof: { of: "proof of a.1" },
     public_inputs: ["1", "2", "3"],
   });
   expect(read(false)).toBeNull();
-  m.complete(lease_id, "gpu");
+  m.complete(leaseId, "gpu");
   expect(read()).toBeNull();
 });
 
 test("descendants fail with the root cause, unrelated tasks continue, and a retry includes the ancestors", () => {
-  const m = Graphs.begun();
+  const m = PipelineMachine.begun();
   m.chain(3);
   m.add("sibling", ["t0"]);
   m.add("other");
@@ -95,7 +95,7 @@ test("descendants fail with the root cause, unrelated tasks continue, and a retr
 });
 
 test.each(["deleted", "submitted again"])("a retry changes nothing if an ancestor was %s", (what) => {
-  const m = Graphs.begun();
+  const m = PipelineMachine.begun();
   m.chain(3);
   m.change("cancel-task", "t0");
   m.pass(1);
@@ -107,7 +107,7 @@ test.each(["deleted", "submitted again"])("a retry changes nothing if an ancesto
 });
 
 test("a retried task fails again if a distant ancestor was deleted", () => {
-  const m = Graphs.begun();
+  const m = PipelineMachine.begun();
   m.chain(500);
   m.change("cancel-task", "t0");
   m.pass(1);
@@ -122,7 +122,7 @@ test("a retried task fails again if a distant ancestor was deleted", () => {
 });
 
 test("a retry terminates if many parents fail again because their shared ancestor was deleted", () => {
-  const m = Graphs.begun();
+  const m = PipelineMachine.begun();
   const parents = Array.from({ length: 256 }, (_, nth) => `p${nth}`);
   m.add("setup");
   for (const parent of parents) {
@@ -141,7 +141,7 @@ test("a retry terminates if many parents fail again because their shared ancesto
 });
 
 test("a retry that spans several entries reaches all parents, but doesn't undo a later cancellation", () => {
-  const m = Graphs.begun();
+  const m = PipelineMachine.begun();
   const parents = Array.from({ length: 256 }, (_, nth) => `p${nth}`);
   for (const parent of parents) m.add(parent);
   m.add("root", parents);
@@ -160,20 +160,20 @@ test("a retry that spans several entries reaches all parents, but doesn't undo a
 });
 
 test("a parent's late result doesn't revive its failed descendants", () => {
-  const m = Graphs.begun();
+  const m = PipelineMachine.begun();
   m.add("a", [], { max_attempts: 1 });
   m.add("child", ["a"]);
-  const [lease_id = ""] = m.grant("w", 1);
-  m.fail(lease_id, "w");
+  const [leaseId = ""] = m.grant("w", 1);
+  m.fail(leaseId, "w");
   m.pass(1);
-  m.complete(lease_id, "w");
+  m.complete(leaseId, "w");
   m.pass(1);
   expect(m.statuses("a", "child")).toEqual(["completed", "failed"]);
   expect(m.change("retry-task", "child")).toMatchObject({ status: "pending" });
 });
 
 test("an unfinished child protects its parent from deletion, and retention later removes both together", () => {
-  const m = Graphs.begun();
+  const m = PipelineMachine.begun();
   m.chain(2);
   m.prove();
   m.pass(2 * DAY_MS);
@@ -199,10 +199,10 @@ test("an unfinished child protects its parent from deletion, and retention later
 });
 
 test("an import retains old parents for their children, and resumes the pipeline's pending steps", () => {
-  const m = Graphs.begun();
+  const m = PipelineMachine.begun();
   m.chain(3);
   m.complete(m.grant("w", 1)[0] ?? "", "w");
-  const copy = new Graphs();
+  const copy = new PipelineMachine();
   copy.time += 2 * DAY_MS;
   for (const line of m.exported()) {
     expect(copy.apply(line).outcome.type).toBe("imported");
@@ -214,10 +214,10 @@ test("an import retains old parents for their children, and resumes the pipeline
 });
 
 test("an import is abandoned once it has stalled for the retention period", () => {
-  const m = Graphs.begun();
+  const m = PipelineMachine.begun();
   m.add("secret");
   m.change("cancel-task", "secret");
-  const copy = new Graphs();
+  const copy = new PipelineMachine();
   const lines = m.exported();
   for (const line of lines.slice(0, -1)) copy.apply(line);
   copy.time += DAY_MS;
@@ -231,10 +231,10 @@ test("an import is abandoned once it has stalled for the retention period", () =
 });
 
 test("no parent can be deleted while its children are still to be imported", () => {
-  const m = Graphs.begun();
+  const m = PipelineMachine.begun();
   m.chain(2);
   m.prove();
-  const copy = new Graphs();
+  const copy = new PipelineMachine();
   for (const line of m.exported()) {
     expect(copy.apply(line).outcome.type).toBe("imported");
     copy.change("delete-task", "t0");
@@ -244,10 +244,10 @@ test("no parent can be deleted while its children are still to be imported", () 
 });
 
 /** Exports `m` and imports it into a new state machine, overriding `fields` in one task's record. */
-function importedWith(m: Graphs, task_id: string, fields: object): Graphs {
-  const copy = new Graphs();
+function importedWith(m: PipelineMachine, taskId: string, fields: object): PipelineMachine {
+  const copy = new PipelineMachine();
   for (const line of m.exported()) {
-    if (line.type === "import-line" && line.item.type === "task" && line.item.record.task_id === task_id)
+    if (line.type === "import-line" && line.item.type === "task" && line.item.record.task_id === taskId)
       Object.assign(line.item.record, fields);
     expect(copy.apply(line).outcome.type).toBe("imported");
   }
@@ -258,7 +258,7 @@ function importedWith(m: Graphs, task_id: string, fields: object): Graphs {
 test.each([[[]], [["a"]]])(
   "an imported child waits for all its parents, even if its record lists only %j",
   (awaits) => {
-    const m = Graphs.begun();
+    const m = PipelineMachine.begun();
     m.add("a");
     m.add("b");
     m.add("child", ["a", "b"]);
@@ -269,7 +269,7 @@ test.each([[[]], [["a"]]])(
 );
 
 test("an imported task whose parent is newer than itself can't be retried", () => {
-  const m = Graphs.begun();
+  const m = PipelineMachine.begun();
   m.add("child");
   m.add("younger");
   m.change("cancel-task", "child");
@@ -278,13 +278,13 @@ test("an imported task whose parent is newer than itself can't be retried", () =
 });
 
 test("wide and deep pipelines are updated in bounded steps, even across restarts", () => {
-  let m = Graphs.begun();
+  let m = PipelineMachine.begun();
   m.chain(1_000);
   for (let nth = 0; nth < 1_000; nth++) m.add(`c${nth}`, ["t0"]);
-  const slices = (type: "cancel-task" | "retry-task", task_id: string) => {
-    m.apply({ type, task_id }, `${type} ${task_id}`);
+  const slices = (type: "cancel-task" | "retry-task", taskId: string) => {
+    m.apply({ type, task_id: taskId }, `${type} ${taskId}`);
     expect(settle(m)).toBeLessThan(1_500);
-    m = new Graphs(m.records);
+    m = new PipelineMachine(m.records);
     return m.coordinator.counts.tasks;
   };
   expect(slices("cancel-task", "t0")).toMatchObject({ blocked: 0, failed: 1_999 });

@@ -3,9 +3,9 @@ import type { CommandBody, ExportLine, Outcome } from "../../src/state-machine/i
 import type { Caller } from "../../src/state-machine/owners.ts";
 import { Machine, putCircuit, taskOf } from "./machine.ts";
 
-export class Graphs extends Machine {
-  static begun(): Graphs {
-    const machine = new Graphs();
+export class PipelineMachine extends Machine {
+  static begun(): PipelineMachine {
+    const machine = new PipelineMachine();
     machine.begin();
     return machine;
   }
@@ -15,14 +15,20 @@ export class Graphs extends Machine {
     this.join("w", ["after"]);
   }
 
-  join(worker_id: string, capabilities: readonly string[], by?: Caller): void {
-    const worker = { worker_id, boot_id: "boot-1", max_concurrent_tasks: 500, circuits: ["c"], labels: {} };
+  join(workerId: string, capabilities: readonly string[], by?: Caller): void {
+    const worker = {
+      worker_id: workerId,
+      boot_id: "boot-1",
+      max_concurrent_tasks: 500,
+      circuits: ["c"],
+      labels: {},
+    };
     this.apply({ type: "register-worker", worker: { ...worker, capabilities }, ...(by && { by }) });
   }
 
-  add(task_id: string, parents: readonly string[] = [], more: object = {}, by?: Caller): Outcome {
+  add(taskId: string, parents: readonly string[] = [], more: object = {}, by?: Caller): Outcome {
     const after = parents.length > 0 && { after: Object.fromEntries(parents.map((id) => [`of-${id}`, id])) };
-    const task = taskOf({ task_id, circuit: "c", registered: true, ...after, ...more });
+    const task = taskOf({ task_id: taskId, circuit: "c", registered: true, ...after, ...more });
     return this.apply({ type: "submit-task", task, ...(by && { by }) }).outcome;
   }
 
@@ -33,23 +39,23 @@ export class Graphs extends Machine {
   /** Completes the next tasks of the queue, and returns their ids. */
   prove(max = 1): readonly string[] {
     const leases = this.grant("w", max);
-    for (const lease_id of leases) this.complete(lease_id, "w");
+    for (const leaseId of leases) this.complete(leaseId, "w");
     this.pass(1);
-    return leases.map((lease_id) => lease_id.split(".")[0] ?? "");
+    return leases.map((leaseId) => leaseId.split(".")[0] ?? "");
   }
 
-  change(type: "cancel-task" | "retry-task" | "delete-task", task_id: string): Outcome {
-    return this.apply({ type, task_id }).outcome;
+  change(type: "cancel-task" | "retry-task" | "delete-task", taskId: string): Outcome {
+    return this.apply({ type, task_id: taskId }).outcome;
   }
 
-  forget(age_ms: number): void {
-    const ended_before = this.time - age_ms;
-    while ((this.coordinator.firstEnded ?? ended_before) < ended_before)
-      this.apply({ type: "forget-tasks", ended_before, limit: 200 });
+  forget(ageMs: number): void {
+    const endedBefore = this.time - ageMs;
+    while ((this.coordinator.firstEnded ?? endedBefore) < endedBefore)
+      this.apply({ type: "forget-tasks", ended_before: endedBefore, limit: 200 });
   }
 
   statuses(...ids: readonly string[]): readonly (string | undefined)[] {
-    return ids.map((task_id) => this.coordinator.task(task_id)?.status);
+    return ids.map((taskId) => this.coordinator.task(taskId)?.status);
   }
 
   exported(): readonly CommandBody[] {
@@ -67,7 +73,7 @@ export class Graphs extends Machine {
  * Runs all pending pipeline steps, rebuilding the state machine from its records before each entry. Returns
  * the maximum number of records that a single entry changed.
  */
-export function settle(m: Graphs): number {
+export function settle(m: PipelineMachine): number {
   let most = 0;
   m.coordinator.takeChanges();
   for (let index = m.log.length + 1; ; index++) {

@@ -186,7 +186,7 @@ const step = fc.oneof(
  * Generates histories that start by registering the workers, so that most later steps have something to act
  * on.
  */
-export function histories(steps_max: number): fc.Arbitrary<readonly Step[]> {
+export function histories(stepsMax: number): fc.Arbitrary<readonly Step[]> {
   const opening: Step[] = WORKERS.map((_name, at) => ({
     do: "register",
     pause: 0,
@@ -196,7 +196,7 @@ export function histories(steps_max: number): fc.Arbitrary<readonly Step[]> {
     circuits: 2,
   }));
   return fc
-    .array(step, { minLength: 1, maxLength: steps_max, size: "max" })
+    .array(step, { minLength: 1, maxLength: stepsMax, size: "max" })
     .map((steps) => [...opening, ...steps]);
 }
 
@@ -204,11 +204,11 @@ export function histories(steps_max: number): fc.Arbitrary<readonly Step[]> {
  * Like `histories`, but the workers also prefetch and report phases, circuit switching costs and memory
  * shortages.
  */
-export function fleetHistories(steps_max: number): fc.Arbitrary<readonly Step[]> {
+export function fleetHistories(stepsMax: number): fc.Arbitrary<readonly Step[]> {
   const report = make("report", { lease, phase: fc.nat(LEASE_PHASES.length + 1) });
   const more = fc.record({ fleet: fc.nat(11), report: fc.option(report, { freq: 2 }) });
   return fc
-    .tuple(histories(steps_max), fc.array(more, { minLength: 20, maxLength: 20 }))
+    .tuple(histories(stepsMax), fc.array(more, { minLength: 20, maxLength: 20 }))
     .map(([steps, drawn]) =>
       steps.flatMap((one, at): Step[] => {
         const { fleet = 0, report } = drawn[at % drawn.length] ?? {};
@@ -219,7 +219,7 @@ export function fleetHistories(steps_max: number): fc.Arbitrary<readonly Step[]>
 
 function withFleetFields(body: CommandBody, pick: number | undefined): CommandBody {
   if (pick === undefined) return body;
-  const change_ms = { [pick % 2 ? "merkle" : "range"]: 500.5 * pick };
+  const changeMs = { [pick % 2 ? "merkle" : "range"]: 500.5 * pick };
   switch (body.type) {
     case "register-worker": {
       const prefetch = Math.min(pick % 3, body.worker.max_concurrent_tasks - 1);
@@ -227,10 +227,10 @@ function withFleetFields(body: CommandBody, pick: number | undefined): CommandBo
       return pick === 0 ? body : { ...body, worker: { ...body.worker, ...places } };
     }
     case "grant-leases":
-      return { ...body, change_ms };
+      return { ...body, change_ms: changeMs };
     case "complete-lease":
       return body.next
-        ? { ...body, next: { ...body.next, change_ms } }
+        ? { ...body, next: { ...body.next, change_ms: changeMs } }
         : { ...body, calculator: String(pick).padStart(16, "0") };
     case "fail-lease":
       return { ...body, fault_wait_ms: DELAYS_MS[pick % 4] ?? 0, ...(pick % 3 === 0 && { lacks: "memory" }) };
@@ -258,16 +258,16 @@ function bodyOf(machine: Machine, one: Exclude<Step, { readonly do: "repeat" }>)
     case "submit": {
       const { task_id, content_hash } = { task_id: `t${one.task}`, content_hash: `c${one.content}` };
       const limit = one.limit ? { max_runtime_ms: 3_000 } : {};
-      const built_in = { circuit: one.range ? "range" : "merkle" };
+      const builtIn = { circuit: one.range ? "range" : "merkle" };
       const circuit =
         one.registered === undefined
-          ? built_in
+          ? builtIn
           : { circuit: `r${one.registered}`, registered: true as const, public_inputs: ["1", null] };
       const time = {
         ...(one.delay === undefined ? {} : { delay_ms: DELAYS_MS[one.delay] ?? 0 }),
         ...(one.deadline === undefined ? {} : { deadline: machine.time + (DEADLINES_MS[one.deadline] ?? 0) }),
       };
-      const { priority, attempts: max_attempts } = one;
+      const { priority, attempts: maxAttempts } = one;
       // Make every other input too large to be stored inline in its task's record.
       const large = one.content % 2 === 0 ? {} : { input_bytes: INLINE_INPUT_BYTES_MAX + 1 };
       const key =
@@ -279,7 +279,7 @@ function bodyOf(machine: Machine, one: Exclude<Step, { readonly do: "repeat" }>)
           content_hash,
           ...circuit,
           priority,
-          max_attempts,
+          max_attempts: maxAttempts,
           ...limit,
           ...time,
           ...large,
@@ -310,12 +310,12 @@ function bodyOf(machine: Machine, one: Exclude<Step, { readonly do: "repeat" }>)
       };
     }
     case "change": {
-      const task_ids = one.tasks.map((at) => `t${at}`);
-      return { type: "change-tasks", action: one.action, task_ids };
+      const taskIds = one.tasks.map((at) => `t${at}`);
+      return { type: "change-tasks", action: one.action, task_ids: taskIds };
     }
     case "forget": {
-      const ended_before = machine.time - (DEADLINES_MS[one.age] ?? 0);
-      return { type: "forget-tasks", ended_before, limit: one.limit };
+      const endedBefore = machine.time - (DEADLINES_MS[one.age] ?? 0);
+      return { type: "forget-tasks", ended_before: endedBefore, limit: one.limit };
     }
     case "delete":
       return { type: "delete-task", task_id: `t${one.task}` };
@@ -342,9 +342,15 @@ function bodyOf(machine: Machine, one: Exclude<Step, { readonly do: "repeat" }>)
       return { type: "register-worker", worker: { worker_id: workerAt(one.worker), ...worker } };
     }
     case "grant": {
-      const worker_id = workerAt(one.worker);
-      const boot_id = machine.coordinator.workerRecord(worker_id)?.boot_id ?? "none";
-      return { type: "grant-leases", worker_id, boot_id, max: one.max, nonce: nonceOf(machine) };
+      const workerId = workerAt(one.worker);
+      const bootId = machine.coordinator.workerRecord(workerId)?.boot_id ?? "none";
+      return {
+        type: "grant-leases",
+        worker_id: workerId,
+        boot_id: bootId,
+        max: one.max,
+        nonce: nonceOf(machine),
+      };
     }
     case "start":
       return { type: "start-leases", lease_ids: [leaseAt(machine, one.lease).lease_id] };
@@ -360,9 +366,12 @@ function bodyOf(machine: Machine, one: Exclude<Step, { readonly do: "repeat" }>)
     }
     case "renew": {
       const known = machine.coordinator.lease(leaseAt(machine, one.lease).lease_id)?.task;
-      const [content_hash = "c0"] = known?.content_hash.split(" ") ?? [];
+      const [contentHash = "c0"] = known?.content_hash.split(" ") ?? [];
       const url = { input: { url: `u${one.lease}` }, input_bytes: INLINE_INPUT_BYTES_MAX + (one.lease % 2) };
-      return { type: "submit-task", task: taskOf({ task_id: `n${one.lease}`, content_hash, ...url }) };
+      return {
+        type: "submit-task",
+        task: taskOf({ task_id: `n${one.lease}`, content_hash: contentHash, ...url }),
+      };
     }
     case "complete": {
       const next =
@@ -416,9 +425,9 @@ function bodyOf(machine: Machine, one: Exclude<Step, { readonly do: "repeat" }>)
     case "retire":
       return { type: "retire-circuit", name: `r${one.circuit}` };
     case "operate": {
-      const ttl_ms = TTLS_MS[one.ttl] ?? 0;
+      const ttlMs = TTLS_MS[one.ttl] ?? 0;
       const late = one.late ? { not_after: machine.time - one.payload } : {};
-      return putOperation(`o${one.operation}`, { payload: `{"n":${one.payload}}`, ttl_ms, ...late });
+      return putOperation(`o${one.operation}`, { payload: `{"n":${one.payload}}`, ttl_ms: ttlMs, ...late });
     }
   }
 }

@@ -3,7 +3,7 @@
  * the tasks.
  */
 import { describe, expect, test } from "vitest";
-import type { QueryAnswers, TaskRecord } from "../../src/state-machine/index.ts";
+import type { QueryResults, TaskRecord } from "../../src/state-machine/index.ts";
 import { COLUMNS_CIRCUITS_MAX } from "../../src/state-machine/queries/history.ts";
 import type { HistoryRecord } from "../../src/state-machine/records.ts";
 import {
@@ -29,9 +29,9 @@ interface Noted {
   readonly ms?: number;
 }
 
-function historyOf(machine: Machine, step: Step, from?: number): QueryAnswers["history"] {
+function historyOf(machine: Machine, step: Step, from?: number): QueryResults["history"] {
   const asked = { type: "history", step, to: machine.time, ...(from === undefined ? {} : { from }) } as const;
-  return machine.coordinator.query(asked) as QueryAnswers["history"];
+  return machine.coordinator.query(asked) as QueryResults["history"];
 }
 
 /** Derives the countable events from a task's records before and after a command. */
@@ -57,7 +57,7 @@ function changes(before: TaskRecord | undefined, task: TaskRecord, time: number)
 }
 
 /** Flattens the history into sorted `<time> <circuit> <what> <bound>` lines, one per counted event. */
-function shown(view: QueryAnswers["history"]): readonly string[] {
+function shown(view: QueryResults["history"]): readonly string[] {
   const lines: string[] = [];
   const add = (circuit: string, what: string, column: readonly number[]): void => {
     for (const [nth, count] of column.entries())
@@ -174,18 +174,18 @@ describe("the history", () => {
    * Completes a task six seconds after its grant, as if it had waited behind another proof, and reports a
    * proving time of `proved_ms`.
    */
-  function prove(machine: Machine, proved_ms: number, circuit = "merkle"): void {
+  function prove(machine: Machine, provedMs: number, circuit = "merkle"): void {
     machine.submit({ task_id: `t${machine.log.length}`, circuit });
     machine.register("w", { circuits: [circuit] });
-    const [lease_id = ""] = machine.grant("w", 1);
+    const [leaseId = ""] = machine.grant("w", 1);
     machine.time += 6_000;
     machine.apply({
       type: "complete-lease",
-      lease_id,
+      lease_id: leaseId,
       worker_id: "w",
       proof: {},
       proof_digest: "d",
-      proved_ms,
+      proved_ms: provedMs,
     });
   }
 

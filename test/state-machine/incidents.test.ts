@@ -10,13 +10,13 @@ import { Machine } from "./machine.ts";
 const AFTER_BACKOFF_MS = 100_000;
 
 /** Has the worker lease a task and fail it, then waits out the backoff. Returns false if it got no task. */
-function failsOn(machine: Machine, worker_id: string, cause: FailureCause, message = ""): boolean {
-  const [lease_id] = machine.grant(worker_id, 1);
-  if (lease_id === undefined) return false;
+function failsOn(machine: Machine, workerId: string, cause: FailureCause, message = ""): boolean {
+  const [leaseId] = machine.grant(workerId, 1);
+  if (leaseId === undefined) return false;
   machine.apply({
     type: "fail-lease",
-    lease_id,
-    worker_id,
+    lease_id: leaseId,
+    worker_id: workerId,
     error_code: "e",
     message,
     retryable: true,
@@ -30,7 +30,7 @@ describe("a lost lease", () => {
   function lost(v = RULES_VERSION): Machine {
     const machine = Object.assign(new Machine(), { v });
     machine.submit({ task_id: "t", max_runtime_ms: 5_000 });
-    for (const worker_id of ["a", "b"]) machine.register(worker_id, { slots: 1 });
+    for (const workerId of ["a", "b"]) machine.register(workerId, { slots: 1 });
     machine.grant("a", 1);
     machine.apply({ type: "expire-lease", lease_id: "t.1", reason: "missing" });
     return machine;
@@ -90,9 +90,9 @@ describe("a failure", () => {
   test("uses no attempt if the client renewed the URL during that attempt", () => {
     const machine = withBusyLarge();
     for (let round = 0; round < 10; round++) {
-      const [lease_id = ""] = machine.grant("small", 1);
+      const [leaseId = ""] = machine.grant("small", 1);
       machine.submit({ task_id: "u", content_hash: "content of t", input: { url: `u${round}` } });
-      machine.fail(lease_id, "small");
+      machine.fail(leaseId, "small");
       machine.pass(AFTER_BACKOFF_MS);
     }
     expect(machine.task("t")).toMatchObject({ status: "pending", grants: 10 });
@@ -140,10 +140,16 @@ test.each([
 
 test("draining a pool includes its workers that register later, but not pools with a similar ID", () => {
   const machine = new Machine();
-  const join = (worker_id: string, pool_id: string, boot_id = pool_id) =>
+  const join = (workerId: string, poolId: string, bootId = poolId) =>
     machine.apply({
       type: "register-worker",
-      worker: { worker_id, boot_id, max_concurrent_tasks: 1, circuits: [], labels: { pool_id } },
+      worker: {
+        worker_id: workerId,
+        boot_id: bootId,
+        max_concurrent_tasks: 1,
+        circuits: [],
+        labels: { pool_id: poolId },
+      },
     });
   join("gpu", "gpu");
   join("gpu.2", "gpu.2");

@@ -3,7 +3,7 @@ import { expect, test } from "vitest";
 import { renderTask } from "../../src/api/render.ts";
 import type { LeasePhase, TaskView } from "../../src/state-machine/index.ts";
 import { taskVersion } from "../../src/state-machine/versions.ts";
-import { Graphs } from "./graphs.ts";
+import { PipelineMachine } from "./graphs.ts";
 import { Machine } from "./machine.ts";
 
 interface Stop {
@@ -15,19 +15,23 @@ const DRAINED: Stop = { phase: "proving", end: "released" };
 
 /** Has a new pool lease the next task and then shut down. Returns that task's ID. */
 function interrupt(machine: Machine, { phase, end, drains }: Stop = DRAINED): string {
-  const [worker_id, boot_id] = [`w${machine.log.length}`, "boot-1"];
+  const [workerId, bootId] = [`w${machine.log.length}`, "boot-1"];
   const offer = { circuits: ["merkle"], labels: {}, capabilities: phase ? ["phases"] : [] };
   machine.apply({
     type: "register-worker",
-    worker: { worker_id, boot_id, max_concurrent_tasks: 1, ...offer },
+    worker: { worker_id: workerId, boot_id: bootId, max_concurrent_tasks: 1, ...offer },
   });
-  const [lease_id = ""] = machine.grant(worker_id, 1);
-  machine.apply({ type: "start-leases", lease_ids: [lease_id], reports: phase ? [{ lease_id, phase }] : [] });
+  const [leaseId = ""] = machine.grant(workerId, 1);
+  machine.apply({
+    type: "start-leases",
+    lease_ids: [leaseId],
+    reports: phase ? [{ lease_id: leaseId, phase }] : [],
+  });
   machine.pass(1_000);
-  if (drains !== false) machine.apply({ type: "drain-worker", worker_id });
-  if (end === "released") machine.apply({ type: "release-lease", lease_id, worker_id });
-  machine.apply({ type: "set-worker-state", worker_id, boot_id, state: "dead" });
-  return lease_id.split(".")[0] ?? "";
+  if (drains !== false) machine.apply({ type: "drain-worker", worker_id: workerId });
+  if (end === "released") machine.apply({ type: "release-lease", lease_id: leaseId, worker_id: workerId });
+  machine.apply({ type: "set-worker-state", worker_id: workerId, boot_id: bootId, state: "dead" });
+  return leaseId.split(".")[0] ?? "";
 }
 
 function withBacklog<Kind extends Machine>(machine: Kind, priority = 0): Kind {
@@ -96,8 +100,8 @@ test("state machine version 12 doesn't record interruptions, and an interrupted 
 });
 
 test("an interrupted task stays at the back of the queue after a restore", () => {
-  const machine = afterTen(withBacklog(new Graphs()));
-  const copy = new Graphs();
+  const machine = afterTen(withBacklog(new PipelineMachine()));
+  const copy = new PipelineMachine();
   copy.time = machine.time;
   for (const line of machine.exported()) copy.apply(line);
   expect(interrupt(copy)).toBe("next");

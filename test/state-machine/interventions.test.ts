@@ -7,10 +7,10 @@ import type { Outcome } from "../../src/state-machine/index.ts";
 import { backoff } from "../../src/state-machine/state/task-lifecycle.ts";
 import { Machine, START, taskOf } from "./machine.ts";
 
-const cancel = (machine: Machine, task_id: string): Outcome =>
-  machine.apply({ type: "cancel-task", task_id }).outcome;
-const retry = (machine: Machine, task_id: string): Outcome =>
-  machine.apply({ type: "retry-task", task_id }).outcome;
+const cancel = (machine: Machine, taskId: string): Outcome =>
+  machine.apply({ type: "cancel-task", task_id: taskId }).outcome;
+const retry = (machine: Machine, taskId: string): Outcome =>
+  machine.apply({ type: "retry-task", task_id: taskId }).outcome;
 const advance = (machine: Machine, limit = 100): Outcome =>
   machine.apply({ type: "advance-tasks", limit }).outcome;
 
@@ -76,8 +76,8 @@ describe("a deadline", () => {
     expect([machine.task("a").status, machine.task("b").status]).toEqual(["pending", "assigned"]);
     machine.time += 1;
     advance(machine);
-    for (const task_id of ["a", "b"]) {
-      expect(machine.task(task_id)).toMatchObject({
+    for (const taskId of ["a", "b"]) {
+      expect(machine.task(taskId)).toMatchObject({
         status: "expired",
         completed_at: START + 1_000,
         error: "expired: no proof before 2026-01-01T00:00:01.000Z",
@@ -108,12 +108,12 @@ describe("a deadline", () => {
 
   test("is applied to the earliest tasks first, in bounded steps", () => {
     const machine = new Machine();
-    for (const [task_id, ms] of [
+    for (const [taskId, ms] of [
       ["late", 30],
       ["early", 10],
       ["middle", 20],
     ] as const)
-      machine.submit({ task_id, deadline: START + ms });
+      machine.submit({ task_id: taskId, deadline: START + ms });
     machine.time += 1_000;
     advance(machine, 2);
     expect(machine.coordinator.counts.tasks).toMatchObject({ expired: 2, pending: 1 });
@@ -144,8 +144,8 @@ describe("cancellation", () => {
     machine.register("w");
     machine.submit({ task_id: "a" });
     machine.submit({ task_id: "b", delay_ms: 1_000 });
-    for (const task_id of ["a", "b", "a"]) {
-      expect(cancel(machine, task_id)).toEqual({ type: "task-changed", task_id, status: "cancelled" });
+    for (const taskId of ["a", "b", "a"]) {
+      expect(cancel(machine, taskId)).toEqual({ type: "task-changed", task_id: taskId, status: "cancelled" });
     }
     machine.time += 60_000;
     expect(machine.task("a").completed_at).toBe(START);
@@ -189,10 +189,10 @@ describe("cancellation", () => {
 });
 
 describe("a manual retry", () => {
-  function failed(max_attempts = 1): Machine {
+  function failed(maxAttempts = 1): Machine {
     const machine = new Machine();
     machine.register("w");
-    machine.submit({ task_id: "a", max_attempts, content_hash: "same" });
+    machine.submit({ task_id: "a", max_attempts: maxAttempts, content_hash: "same" });
     machine.grant("w", 1);
     machine.fail("a.1", "w", false);
     expect(machine.task("a").status).toBe("failed");
@@ -246,9 +246,9 @@ describe("a manual retry", () => {
     cancel(machine, "b");
     machine.time += 10;
     advance(machine);
-    for (const task_id of ["a", "b"]) {
-      retry(machine, task_id);
-      expect(machine.task(task_id).status).toBe("pending");
+    for (const taskId of ["a", "b"]) {
+      retry(machine, taskId);
+      expect(machine.task(taskId).status).toBe("pending");
     }
     expect(machine.task("a")).not.toHaveProperty("deadline");
     expect(machine.coordinator.nextAdvance).toBe(START + 60_000);

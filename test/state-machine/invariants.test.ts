@@ -103,7 +103,7 @@ function checkIndexes(machine: Machine): void {
   const { coordinator, records } = machine;
   const tasks = all(machine);
   const apart = tasks.filter(({ input }) => input === undefined).map(({ task_id }) => task_id);
-  expect(Array.from(records.live("inputs"), ([task_id]) => task_id).sort()).toEqual(apart.sort());
+  expect(Array.from(records.live("inputs"), ([taskId]) => taskId).sort()).toEqual(apart.sort());
   for (const [, { task_id }] of records.live("content"))
     expect(machine.task(task_id).status).toBe("completed");
   const workers = [...coordinator.workerRecords()].filter(
@@ -165,8 +165,8 @@ function rank({ created_at, failing, priority }: TaskRecord): number {
  */
 function expectedGrant(machine: Machine, worker: WorkerRecord, max: number, now: number): readonly string[] {
   const { coordinator } = machine;
-  const leases = (worker_id: string) =>
-    all(machine).filter((task) => holds(task) && task.worker_id === worker_id).length;
+  const leases = (workerId: string) =>
+    all(machine).filter((task) => holds(task) && task.worker_id === workerId).length;
   const held = leases(worker.worker_id);
   const free = Math.max(0, worker.max_concurrent_tasks - held);
   const keptForOthers = (task: TaskRecord): boolean => {
@@ -182,8 +182,8 @@ function expectedGrant(machine: Machine, worker: WorkerRecord, max: number, now:
         !other.draining &&
         canTake(other, task),
     );
-    const is_last = task.attempts_spent + 1 === task.max_attempts;
-    if (own.spent && is_last && online.some((other) => !entryOf(other)?.spent)) return true;
+    const isLast = task.attempts_spent + 1 === task.max_attempts;
+    if (own.spent && isLast && online.some((other) => !entryOf(other)?.spent)) return true;
     const isAwaited = (other: WorkerRecord) => entryOf(other) === undefined || entryOf(other)?.awaited;
     return !own.awaited && (own.lacks_memory || overdue_at !== undefined) && online.some(isAwaited);
   };
@@ -268,12 +268,12 @@ test("no worker ever exceeds its capacity, attempt counts add up, and finished t
           const again = replayed || step.do === "repeat";
           if (!again || machine.coordinator.task(task_id) !== undefined) submitted.add(task_id);
         }
-        for (const [task_id, { status }] of seen) {
-          if (machine.coordinator.task(task_id) !== undefined) continue;
+        for (const [taskId, { status }] of seen) {
+          if (machine.coordinator.task(taskId) !== undefined) continue;
           expect(["forget-tasks", "delete-task", "change-tasks"]).toContain(applied);
           expect(ENDED).toContain(status);
-          seen.delete(task_id);
-          submitted.delete(task_id);
+          seen.delete(taskId);
+          submitted.delete(taskId);
         }
         for (const { worker_id, leases, max_concurrent_tasks } of machine.coordinator.workers()) {
           expect(leases.length).toBeLessThanOrEqual(
@@ -309,7 +309,7 @@ test("no worker ever exceeds its capacity, attempt counts add up, and finished t
 });
 
 test("a grant leases exactly the tasks that the model predicts, and grantable agrees with it", () => {
-  let handed_out = 0;
+  let handedOut = 0;
   fc.assert(
     fc.property(histories(120), (steps) => {
       const machine = new Machine();
@@ -327,17 +327,17 @@ test("a grant leases exactly the tasks that the model predicts, and grantable ag
           worker && worker.state !== "dead" ? expectedGrant(machine, worker, step.max, now) : [];
         const { outcome } = take(machine, { ...step, pause: 0 });
         const granted = outcome.type === "granted" ? leaseIds(outcome.leases).map(leaseName) : [];
-        expect(granted.filter((lease_id) => !entered.has(lease_id))).toEqual(expected);
-        for (const lease_id of granted) expect(machine.leases(`w${step.worker}`)).toContain(lease_id);
+        expect(granted.filter((leaseId) => !entered.has(leaseId))).toEqual(expected);
+        for (const leaseId of granted) expect(machine.leases(`w${step.worker}`)).toContain(leaseId);
         if (foretold === "yes" || foretold === "again") expect(granted.length).toBeGreaterThan(0);
         else if (foretold === "no-task" || foretold === "no-slot") expect(granted).toEqual([]);
         else expect(outcome.type).toBe("refused");
-        handed_out += granted.length;
+        handedOut += granted.length;
       }
     }),
     { numRuns: 300 },
   );
-  expect(handed_out).toBeGreaterThan(200);
+  expect(handedOut).toBeGreaterThan(200);
 });
 
 /** Advances the clock, and returns the state machine's own time afterward. */
@@ -355,9 +355,9 @@ test("when all workers disappear every lease ends, and one new worker can comple
       machine.time = tick(machine, 0);
       machine.apply({ type: "advance-tasks", limit: 500 });
       const liveness = new WorkerLiveness(coordinator, LEASE_MS, machine.time);
-      const silent_until = machine.time + 2 * LEASE_MS;
+      const silentUntil = machine.time + 2 * LEASE_MS;
       for (let due = liveness.nextDue; due !== undefined; due = liveness.nextDue) {
-        expect(due).toBeLessThanOrEqual(silent_until);
+        expect(due).toBeLessThanOrEqual(silentUntil);
         machine.time = Math.max(machine.time, due);
         for (const body of liveness.due(machine.time)) machine.apply(body);
       }
@@ -381,8 +381,8 @@ test("when all workers disappear every lease ends, and one new worker can comple
           machine.apply({ type: "advance-tasks", limit: 500 });
           next = machine.grant("good", 3);
         }
-        next = next.flatMap((lease_id) => {
-          const outcome = machine.complete(lease_id, "good", { next_max: 1 });
+        next = next.flatMap((leaseId) => {
+          const outcome = machine.complete(leaseId, "good", { next_max: 1 });
           if (outcome.type !== "completed") throw new Error(JSON.stringify(outcome));
           return leaseIds(outcome.leases);
         });
@@ -407,15 +407,15 @@ test("resending a command ID within a minute returns the original result and cha
       const first = new Map<string, { readonly answer: Applied; readonly time: number }>();
       let now = 0;
       for (const step of steps) {
-        const answer = take(machine, step);
+        const response = take(machine, step);
         const { command, place } = machine.log.at(-1) ?? {};
         if (command === undefined || place === undefined) throw new Error("nothing was applied");
         now = Math.max(now, place.time);
         const known = first.get(command.id);
-        const leader_only = LEADER_ONLY.includes(command.type);
+        const leaderOnly = LEADER_ONLY.includes(command.type);
         if (known === undefined || now - known.time > COMMAND_MS)
-          first.set(command.id, { answer, time: now });
-        else if (!leader_only) expect(answer).toEqual(withoutErased(machine, known.answer));
+          first.set(command.id, { answer: response, time: now });
+        else if (!leaderOnly) expect(response).toEqual(withoutErased(machine, known.answer));
       }
     }),
     { numRuns: 100 },

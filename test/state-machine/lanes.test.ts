@@ -12,12 +12,12 @@ const LARGE = { size: "large" };
 
 function register(
   machine: Machine,
-  worker_id: string,
+  workerId: string,
   labels: Record<string, string>,
   capabilities: string[] = [],
 ): void {
   const worker = {
-    worker_id,
+    worker_id: workerId,
     boot_id: "boot-1",
     max_concurrent_tasks: 100,
     circuits: ["merkle"],
@@ -30,10 +30,14 @@ function register(
 function submitAs(
   machine: Machine,
   owner: string,
-  task_id: string,
+  taskId: string,
   more: Partial<SubmitTask["task"]> = {},
 ): void {
-  machine.apply({ type: "submit-task", task: taskOf({ task_id, ...more }), by: { owner, separate: true } });
+  machine.apply({
+    type: "submit-task",
+    task: taskOf({ task_id: taskId, ...more }),
+    by: { owner, separate: true },
+  });
 }
 
 test("a worker finds its task behind thousands that it can't take, without scanning their lanes", () => {
@@ -132,17 +136,17 @@ test.each([
 test("tasks with thousands of signals are leased and changed in small batches, without blocking other circuits", () => {
   const machine = new Machine();
   machine.register("w", { slots: 500, circuits: ["merkle", "range"] });
-  const task_ids = Array.from({ length: 100 }, (_, at) => `t${at}`);
+  const taskIds = Array.from({ length: 100 }, (_, at) => `t${at}`);
   const wide = {
     public_inputs: Array(4_000).fill("1".repeat(76)),
     input_bytes: 400_000,
     deadline: machine.time + 1,
   };
-  for (const task_id of task_ids) machine.submit({ task_id, ...wide });
+  for (const taskId of taskIds) machine.submit({ task_id: taskId, ...wide });
   expect([1, 2, 3].map(() => machine.grant("w", 100).length)).toEqual([10, 10, 0]);
   machine.submit({ task_id: "small", circuit: "range" });
   expect(machine.grant("w", 100)).toEqual(["small.1"]);
-  expect(machine.apply({ type: "change-tasks", action: "cancel", task_ids }).outcome).toMatchObject({
+  expect(machine.apply({ type: "change-tasks", action: "cancel", task_ids: taskIds }).outcome).toMatchObject({
     changed: 10,
     skipped: 0,
   });

@@ -14,21 +14,21 @@ const WAIT_MS = 10 * MINUTE;
 function machineOf(rules: number, ...workers: string[]): Machine {
   const machine = new Machine();
   machine.v = rules;
-  for (const worker_id of workers) machine.register(worker_id);
+  for (const workerId of workers) machine.register(workerId);
   return machine;
 }
 
-function fail(machine: Machine, lease_id: string, worker_id: string, cause: FailureCause): void {
+function fail(machine: Machine, leaseId: string, workerId: string, cause: FailureCause): void {
   const report = { error_code: "exit-1", message: "m", retryable: true, fault_wait_ms: WAIT_MS };
-  machine.apply({ type: "fail-lease", lease_id, worker_id, cause, ...report });
+  machine.apply({ type: "fail-lease", lease_id: leaseId, worker_id: workerId, cause, ...report });
 }
 
 /** Has the worker lease a task and fail it, then waits out the backoff. Returns false if it got no task. */
-function fails(machine: Machine, worker_id: string, cause: FailureCause = "machine"): boolean {
-  const [lease_id] = machine.grant(worker_id, 1);
-  if (lease_id !== undefined) fail(machine, lease_id, worker_id, cause);
+function fails(machine: Machine, workerId: string, cause: FailureCause = "machine"): boolean {
+  const [leaseId] = machine.grant(workerId, 1);
+  if (leaseId !== undefined) fail(machine, leaseId, workerId, cause);
   machine.pass(MINUTE);
-  return lease_id !== undefined;
+  return leaseId !== undefined;
 }
 
 /**
@@ -36,14 +36,14 @@ function fails(machine: Machine, worker_id: string, cause: FailureCause = "machi
  * means that only a few tasks are needed.
  */
 function fillMemory(machine: Machine): void {
-  const worker_id = "w".repeat(30_000);
-  machine.register(worker_id, { circuits: ["other"] });
+  const workerId = "w".repeat(30_000);
+  machine.register(workerId, { circuits: ["other"] });
   machine.register("busy", { circuits: ["other"] });
   for (let nth = 0; machine.coordinator.queueBytes < 1.05 * AVOIDANCE_BYTES_MAX; nth++) {
     machine.submit({ task_id: `other-${nth}`, circuit: "other" });
-    const [lease_id = ""] = machine.grant(worker_id, 1);
+    const [leaseId = ""] = machine.grant(workerId, 1);
     const report = { error_code: "out-of-memory", message: "m", retryable: true, cause: "machine" } as const;
-    machine.apply({ type: "fail-lease", lease_id, worker_id, ...report });
+    machine.apply({ type: "fail-lease", lease_id: leaseId, worker_id: workerId, ...report });
     machine.pass(MINUTE);
   }
 }
@@ -57,7 +57,7 @@ test.each([
     const small = Array.from({ length: 30 }, (_, nth) => `small-${nth}`);
     const machine = machineOf(rules, "large", ...small);
     machine.submit({ task_id: "t" });
-    for (const worker_id of small) while (fails(machine, worker_id));
+    for (const workerId of small) while (fails(machine, workerId));
     expect(taskVersion(machine.task("t"))).toBeLessThan(13);
     machine.v = 13;
     for (let minute = 1; minute < 10; minute++) fails(machine, "large", "transient");
@@ -122,10 +122,10 @@ test.each([
  */
 function triesOfRound(machine: Machine, workers: number): number {
   const small = Array.from({ length: workers }, (_, nth) => `small-${nth}`);
-  for (const worker_id of small) machine.register(worker_id);
+  for (const workerId of small) machine.register(workerId);
   machine.submit({ task_id: "t" });
   while (fails(machine, "x"));
-  return small.filter((worker_id) => fails(machine, worker_id)).length;
+  return small.filter((workerId) => fails(machine, workerId)).length;
 }
 
 test("the last round waits for the only capable worker in a fleet of 400", () => {
@@ -162,23 +162,23 @@ test("a failing backlog uses bounded memory, and its tasks fail only after the b
   const machine = machineOf(13, "busy", ...broken);
   const tasks = 300;
   for (let nth = 0; nth < tasks; nth++) machine.submit({ task_id: `t${nth}` });
-  let most_bytes = 0;
+  let mostBytes = 0;
   /**
    * Has each worker fail one task. They hold their leases concurrently, so that several tasks in their last
    * round leave the queue and return.
    */
   function allFail(workers: readonly string[]): void {
-    const leases = workers.map((worker_id) => [machine.grant(worker_id, 1)[0], worker_id] as const);
-    for (const [lease_id, worker_id] of leases) if (lease_id) fail(machine, lease_id, worker_id, "machine");
+    const leases = workers.map((workerId) => [machine.grant(workerId, 1)[0], workerId] as const);
+    for (const [leaseId, workerId] of leases) if (leaseId) fail(machine, leaseId, workerId, "machine");
     machine.pass(MINUTE);
-    most_bytes = Math.max(most_bytes, machine.coordinator.queueBytes);
+    mostBytes = Math.max(mostBytes, machine.coordinator.queueBytes);
   }
   for (let nth = 0; nth < 6 * tasks; nth++) allFail(broken);
   const { counts } = machine.coordinator;
   expect(counts.tasks.pending).toBe(tasks);
-  expect(most_bytes).toBeGreaterThan(AVOIDANCE_BYTES_MAX / 2);
+  expect(mostBytes).toBeGreaterThan(AVOIDANCE_BYTES_MAX / 2);
   for (let nth = 0; nth < 10 * tasks && machine.coordinator.counts.tasks.pending > 0; nth++)
     allFail(["busy", ...broken]);
   expect(machine.coordinator.counts.tasks.failed).toBe(tasks);
-  expect(most_bytes).toBeLessThan(1.25 * AVOIDANCE_BYTES_MAX);
+  expect(mostBytes).toBeLessThan(1.25 * AVOIDANCE_BYTES_MAX);
 });

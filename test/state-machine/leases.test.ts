@@ -15,10 +15,10 @@ beforeEach(() => {
   machine.grant("w", 1);
 });
 
-const reject = (lease_id: string, worker_id: string) =>
-  machine.apply({ type: "reject-proof", lease_id, worker_id, reason: "wrong" }).outcome;
-const release = (lease_id: string, worker_id: string) =>
-  machine.apply({ type: "release-lease", lease_id, worker_id }).outcome;
+const reject = (leaseId: string, workerId: string) =>
+  machine.apply({ type: "reject-proof", lease_id: leaseId, worker_id: workerId, reason: "wrong" }).outcome;
+const release = (leaseId: string, workerId: string) =>
+  machine.apply({ type: "release-lease", lease_id: leaseId, worker_id: workerId }).outcome;
 
 /** Releases the first lease, and leases the task to the other worker. */
 function passOn(): void {
@@ -111,9 +111,9 @@ describe("a lease", () => {
     "a.99999999999999999999",
     "__proto__.1",
     ".1",
-  ])("with the ID %j is rejected as unknown", (lease_id) => {
-    expect(machine.coordinator.lease(lease_id)).toBeUndefined();
-    expect(machine.complete(lease_id, "w")).toMatchObject({ type: "refused", code: "lease-unknown" });
+  ])("with the ID %j is rejected as unknown", (leaseId) => {
+    expect(machine.coordinator.lease(leaseId)).toBeUndefined();
+    expect(machine.complete(leaseId, "w")).toMatchObject({ type: "refused", code: "lease-unknown" });
   });
 });
 
@@ -128,12 +128,12 @@ describe("the id of a lease", () => {
 
   test("ends with the secret of its grant, and is invalid without it", () => {
     const before = machine.task("b");
-    for (const lease_id of ["b.1", guessed, "b.1.", `${secret}0`, `b.2.${nonce}`]) {
+    for (const leaseId of ["b.1", guessed, "b.1.", `${secret}0`, `b.2.${nonce}`]) {
       for (const refused of [
-        machine.complete(lease_id, "v"),
-        machine.fail(lease_id, "v", false),
-        reject(lease_id, "v"),
-        release(lease_id, "v"),
+        machine.complete(leaseId, "v"),
+        machine.fail(leaseId, "v", false),
+        reject(leaseId, "v"),
+        release(leaseId, "v"),
       ]) {
         expect(refused).toMatchObject({ type: "refused", code: "lease-unknown" });
       }
@@ -264,8 +264,8 @@ describe("a completion", () => {
     machine.submit({ task_id: "b" });
     machine.grant("w", 1);
     machine.submit({ task_id: "c" });
-    for (const next_boot_id of ["boot-0", ""]) {
-      const stranger = { next_max: 5, next_boot_id };
+    for (const nextBootId of ["boot-0", ""]) {
+      const stranger = { next_max: 5, next_boot_id: nextBootId };
       expect(machine.complete("a.1", "w", stranger)).toMatchObject({ type: "completed", leases: [] });
     }
     expect(machine.leases("w")).toEqual(["b.1"]);

@@ -6,7 +6,7 @@ import {
   type Command,
   type CommandBody,
   createStateMachine,
-  type EntryPlace,
+  type EntryPosition,
   type LeaseGrant,
   type Outcome,
   type Records,
@@ -49,7 +49,7 @@ export const START = Date.UTC(2026, 0, 1);
 
 export interface Entry {
   readonly command: Command;
-  readonly place: EntryPlace;
+  readonly place: EntryPosition;
 }
 
 export class Machine {
@@ -77,7 +77,7 @@ export class Machine {
   }
 
   register(
-    worker_id: string,
+    workerId: string,
     options: {
       boot_id?: string;
       slots?: number;
@@ -86,33 +86,51 @@ export class Machine {
     } = {},
   ): Outcome {
     const { boot_id = "boot-1", slots = 2, circuits = ["merkle"], labels = {} } = options;
-    const worker = { worker_id, boot_id, max_concurrent_tasks: slots, circuits, labels };
+    const worker = { worker_id: workerId, boot_id, max_concurrent_tasks: slots, circuits, labels };
     return this.apply({ type: "register-worker", worker }).outcome;
   }
 
   /** Requests up to `max` leases for the worker, and returns their IDs. */
-  grant(worker_id: string, max: number, boot_id = "boot-1", nonce = ""): readonly string[] {
-    const { outcome } = this.apply({ type: "grant-leases", worker_id, boot_id, max, nonce });
+  grant(workerId: string, max: number, bootId = "boot-1", nonce = ""): readonly string[] {
+    const { outcome } = this.apply({
+      type: "grant-leases",
+      worker_id: workerId,
+      boot_id: bootId,
+      max,
+      nonce,
+    });
     if (outcome.type !== "granted") throw new Error(`not granted: ${JSON.stringify(outcome)}`);
     return leaseIds(outcome.leases);
   }
 
   complete(
-    lease_id: string,
-    worker_id: string,
+    leaseId: string,
+    workerId: string,
     options: { digest?: string; next_max?: number; next_boot_id?: string } = {},
   ): Outcome {
-    const { digest = `proof of ${lease_id}`, next_max, next_boot_id = "boot-1" } = options;
+    const { digest = `proof of ${leaseId}`, next_max, next_boot_id = "boot-1" } = options;
     const next = next_max === undefined ? {} : { next: { max: next_max, boot_id: next_boot_id, nonce: "" } };
     const proof = { of: digest };
-    return this.apply({ type: "complete-lease", lease_id, worker_id, proof, proof_digest: digest, ...next })
-      .outcome;
+    return this.apply({
+      type: "complete-lease",
+      lease_id: leaseId,
+      worker_id: workerId,
+      proof,
+      proof_digest: digest,
+      ...next,
+    }).outcome;
   }
 
-  fail(lease_id: string, worker_id: string, retryable = true): Outcome {
+  fail(leaseId: string, workerId: string, retryable = true): Outcome {
     const message = "out of memory";
-    return this.apply({ type: "fail-lease", lease_id, worker_id, error_code: "prover", message, retryable })
-      .outcome;
+    return this.apply({
+      type: "fail-lease",
+      lease_id: leaseId,
+      worker_id: workerId,
+      error_code: "prover",
+      message,
+      retryable,
+    }).outcome;
   }
 
   /** Advances the clock, and applies any `advance-tasks` commands that become due, as the leader would. */
@@ -122,9 +140,9 @@ export class Machine {
       this.apply({ type: "advance-tasks", limit: 500 });
   }
 
-  task(task_id: string): TaskRecord {
-    const task = this.coordinator.task(task_id);
-    if (task === undefined) throw new Error(`no task ${task_id}`);
+  task(taskId: string): TaskRecord {
+    const task = this.coordinator.task(taskId);
+    if (task === undefined) throw new Error(`no task ${taskId}`);
     return task;
   }
 
@@ -133,8 +151,8 @@ export class Machine {
     return tasksOf(this.records);
   }
 
-  leases(worker_id: string): readonly string[] {
-    return this.coordinator.worker(worker_id)?.leases ?? [];
+  leases(workerId: string): readonly string[] {
+    return this.coordinator.worker(workerId)?.leases ?? [];
   }
 }
 
@@ -146,7 +164,7 @@ export class MachineOfRules9 extends Machine {
 /** Returns all tasks, newest first. */
 export function tasksOf(records: Records): readonly TaskRecord[] {
   const ids = Array.from(records.newestTasks()).flatMap(({ task }) => task?.task_id ?? []);
-  return ids.map((task_id) => records.get("tasks", task_id)).filter((task) => task !== undefined);
+  return ids.map((taskId) => records.get("tasks", taskId)).filter((task) => task !== undefined);
 }
 
 export function taskOf(task: Partial<SubmitTask["task"]> & { readonly task_id: string }): SubmitTask["task"] {
@@ -164,14 +182,14 @@ export function taskOf(task: Partial<SubmitTask["task"]> & { readonly task_id: s
 }
 
 export function putOperation(
-  operation_id: string,
+  operationId: string,
   options: { payload?: string; type?: string; ttl_ms?: number; not_after?: number } = {},
 ): PutOperationBody {
   const { payload = "{}", type = "noted", ttl_ms = 60_000, not_after } = options;
   return {
     type: "put-operation",
     operation: {
-      operation_id,
+      operation_id: operationId,
       type,
       payload,
       payload_bytes: payload.length,
@@ -199,8 +217,8 @@ export function leaseIds(leases: readonly LeaseGrant[]): readonly string[] {
 }
 
 /** Strips the secret suffix from a lease ID. */
-export function leaseName(lease_id: string): string {
-  return lease_id.replace(/\.[0-9a-f]{16}$/, "");
+export function leaseName(leaseId: string): string {
+  return leaseId.replace(/\.[0-9a-f]{16}$/, "");
 }
 
 /** Serializes all records as canonical text for comparison. */

@@ -3,11 +3,11 @@ import { describe, expect, test } from "vitest";
 import { createStateMachine, type MemberRole } from "../../src/state-machine/index.ts";
 import { createMemoryRecords } from "../support/memory-records.ts";
 
-function voter(node_id: string, incarnation = "1"): MemberRole {
-  return { node_id, replica_id: `${node_id}.${incarnation}`, role: "voter" };
+function voter(nodeId: string, incarnation = "1"): MemberRole {
+  return { node_id: nodeId, replica_id: `${nodeId}.${incarnation}`, role: "voter" };
 }
-function learner(node_id: string, incarnation = "1"): MemberRole {
-  return { ...voter(node_id, incarnation), role: "learner" };
+function learner(nodeId: string, incarnation = "1"): MemberRole {
+  return { ...voter(nodeId, incarnation), role: "learner" };
 }
 
 describe("cluster members", () => {

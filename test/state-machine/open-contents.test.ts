@@ -3,10 +3,10 @@
  * tasks with the same content.
  */
 import { expect, test } from "vitest";
-import { OpenContents } from "../../src/state-machine/state/open-contents.ts";
+import { DuplicateIndex } from "../../src/state-machine/state/open-contents.ts";
 
 test("maps a content hash to its task until it is released", () => {
-  const contents = new OpenContents();
+  const contents = new DuplicateIndex();
   contents.add("content", "a");
   expect([contents.holder("content"), contents.holder("other")]).toEqual(["a", undefined]);
   contents.release("content", "a");
@@ -16,8 +16,8 @@ test("maps a content hash to its task until it is released", () => {
 test.each([{ order: ["a", "b", "c"] }, { order: ["c", "a", "b"] }, { order: ["b", "c", "a"] }])(
   "maps shared content to the lowest task ID, regardless of insertion order: $order",
   ({ order }) => {
-    const contents = new OpenContents();
-    for (const task_id of order) contents.add("content", task_id);
+    const contents = new DuplicateIndex();
+    for (const taskId of order) contents.add("content", taskId);
     expect(contents.holder("content")).toBe("a");
     contents.release("content", "a");
     expect(contents.holder("content")).toBe("b");

@@ -4,7 +4,7 @@
  */
 import { describe, expect, test } from "vitest";
 import { FAILURE_MS, OPERATION_BYTES_MAX } from "../../src/state-machine/apply/operations.ts";
-import { type Outcome, type QueryAnswers, RULES_VERSION } from "../../src/state-machine/index.ts";
+import { type Outcome, type QueryResults, RULES_VERSION } from "../../src/state-machine/index.ts";
 import { PAGE_BYTES_MAX } from "../../src/state-machine/page-builder.ts";
 import fc from "../support/properties.ts";
 import { histories, type Step, take } from "./histories.ts";
@@ -16,12 +16,15 @@ function put(machine: Machine, ...what: Parameters<typeof putOperation>): Outcom
   return machine.apply(putOperation(...what)).outcome;
 }
 
-function lookUp(machine: Machine, operation_id: string): QueryAnswers["operation"] {
-  return machine.coordinator.query({ type: "operation", operation_id }) as QueryAnswers["operation"];
+function lookUp(machine: Machine, operationId: string): QueryResults["operation"] {
+  return machine.coordinator.query({
+    type: "operation",
+    operation_id: operationId,
+  }) as QueryResults["operation"];
 }
 
-function list(machine: Machine, after = 0, limit = 500): QueryAnswers["operations"] {
-  return machine.coordinator.query({ type: "operations", after, limit }) as QueryAnswers["operations"];
+function list(machine: Machine, after = 0, limit = 500): QueryResults["operations"] {
+  return machine.coordinator.query({ type: "operations", after, limit }) as QueryResults["operations"];
 }
 
 const kept = (machine: Machine) => Array.from(machine.records.live("operations"));
@@ -112,10 +115,12 @@ describe("an operation", () => {
   test("fails if there is no space, and succeeds once others are deleted", () => {
     const machine = new Machine();
     const half = { ...putOperation("a"), ttl_ms: 1_000 };
-    const payload_bytes = OPERATION_BYTES_MAX / 2;
-    const sized = (operation_id: string, bytes = payload_bytes) =>
-      machine.apply({ ...half, operation: { ...half.operation, operation_id, payload_bytes: bytes } })
-        .outcome;
+    const payloadBytes = OPERATION_BYTES_MAX / 2;
+    const sized = (operationId: string, bytes = payloadBytes) =>
+      machine.apply({
+        ...half,
+        operation: { ...half.operation, operation_id: operationId, payload_bytes: bytes },
+      }).outcome;
     expect([sized("a"), sized("b")]).toMatchObject([{ state: "COMMITTED" }, { state: "COMMITTED" }]);
     expect(sized("c", 1)).toMatchObject({ state: "FAILED", error: expect.stringMatching(/payloads kept/) });
     machine.time += 1_001;
@@ -132,8 +137,9 @@ describe("one operation that is kept for ten years", () => {
   function round(machine: Machine, nth: number): readonly Outcome[] {
     const outcomes = Array.from({ length: PER_ROUND }, (_, at) => {
       const body = putOperation(`o${nth}.${at}`, { ttl_ms: 1_000 });
-      const payload_bytes = OPERATION_BYTES_MAX / 4 / PER_ROUND;
-      return machine.apply({ ...body, operation: { ...body.operation, payload_bytes } }).outcome;
+      const payloadBytes = OPERATION_BYTES_MAX / 4 / PER_ROUND;
+      return machine.apply({ ...body, operation: { ...body.operation, payload_bytes: payloadBytes } })
+        .outcome;
     });
     machine.time += 2_000;
     return outcomes;
@@ -191,7 +197,7 @@ describe("the list of operations", () => {
     }
     expect(seen).toEqual(Array.from({ length: 200 }, (_, at) => at + 1));
     const query = { type: "operations", state: "FAILED", after: 100, limit: 5 } as const;
-    const failed = machine.coordinator.query(query) as QueryAnswers["operations"];
+    const failed = machine.coordinator.query(query) as QueryResults["operations"];
     expect(failed.items.map(({ operation_id }) => operation_id)).toEqual([
       "o102",
       "o105",
@@ -251,13 +257,13 @@ function reported(machine: Machine): unknown[] {
 
 test("in any history, each operation ID has one result until it expires, is reported once, and is listed", () => {
   fc.assert(
-    fc.property(histories(150), fc.nat(150), (steps, upgraded_after) => {
+    fc.property(histories(150), fc.nat(150), (steps, upgradedAfter) => {
       const machine = new Machine();
       const model = new Model();
       let now = 0;
       // Duplicate command IDs are covered by repeated-commands.test.ts.
       for (const step of steps.filter((one) => one.do !== "repeat")) {
-        machine.v = machine.log.length < upgraded_after ? 3 : RULES_VERSION;
+        machine.v = machine.log.length < upgradedAfter ? 3 : RULES_VERSION;
         // Drop the caller, because the model ignores tenants. owners.test.ts covers them.
         const { by: _, ...anonymous } = step;
         const { outcome } = take(machine, anonymous);
@@ -269,10 +275,10 @@ test("in any history, each operation ID has one result until it expires, is repo
       expect(reported(machine)).toEqual(model.commits.map((commit) => expect.objectContaining(commit)));
       const due = Array.from(model.committed)
         .filter(([, { expires_at }]) => expires_at > now)
-        .map(([operation_id, { log_index }]) => ({ operation_id, log_index }))
+        .map(([operationId, { log_index }]) => ({ operation_id: operationId, log_index }))
         .sort((a, b) => a.log_index - b.log_index);
       const query = { type: "operations", state: "COMMITTED", after: 0, limit: 500 } as const;
-      const { items } = machine.coordinator.query(query) as QueryAnswers["operations"];
+      const { items } = machine.coordinator.query(query) as QueryResults["operations"];
       expect(items.map(({ operation_id, log_index }) => ({ operation_id, log_index }))).toEqual(due);
     }),
     { numRuns: 200 },

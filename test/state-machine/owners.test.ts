@@ -8,7 +8,7 @@ import type {
   CommandBody,
   Outcome,
   Query,
-  QueryAnswers,
+  QueryResults,
   SubmitTask,
 } from "../../src/state-machine/index.ts";
 import { Machine, putOperation, taskOf } from "./machine.ts";
@@ -31,8 +31,14 @@ function submit(
   return as(machine, by, { type: "submit-task", task: taskOf(task) });
 }
 
-function register(machine: Machine, by: Caller | undefined, boot_id: string): Outcome {
-  const worker = { worker_id: "gpu", boot_id, max_concurrent_tasks: 2, circuits: ["merkle"], labels: {} };
+function register(machine: Machine, by: Caller | undefined, bootId: string): Outcome {
+  const worker = {
+    worker_id: "gpu",
+    boot_id: bootId,
+    max_concurrent_tasks: 2,
+    circuits: ["merkle"],
+    labels: {},
+  };
   return as(machine, by, { type: "register-worker", worker });
 }
 
@@ -78,8 +84,8 @@ describe("a task", () => {
     submit(machine, BEN, { task_id: "b" });
     submit(machine, ANN, { task_id: "a2" });
     submit(machine, NO_OWNER, { task_id: "old" });
-    const task_ids = ["a1", "b", "a2", "old"];
-    expect(as(machine, BEN, { type: "change-tasks", action: "cancel", task_ids })).toEqual({
+    const taskIds = ["a1", "b", "a2", "old"];
+    expect(as(machine, BEN, { type: "change-tasks", action: "cancel", task_ids: taskIds })).toEqual({
       type: "tasks-changed",
       changed: 2,
       skipped: 2,
@@ -111,7 +117,7 @@ describe("a task", () => {
           by: BEN,
           ...(cursor === undefined ? {} : { cursor }),
         };
-        const page = machine.coordinator.query(query) as QueryAnswers["changeable"];
+        const page = machine.coordinator.query(query) as QueryResults["changeable"];
         found.push(...page.items);
         others += page.others ?? 0;
         cursor = page.next_cursor;
@@ -197,8 +203,8 @@ describe("a worker", () => {
       const one = machine.coordinator.query({ type: "worker", worker_id: "gpu", ...asked });
       const all = machine.coordinator.query({ type: "workers", limit: 10, ...asked });
       expect([one, all]).toMatchObject([{ worker_id: "gpu" }, { items: [{ worker_id: "gpu" }] }]);
-      expect((one as QueryAnswers["worker"])?.labels).toEqual(shown);
-      expect((all as QueryAnswers["workers"]).items[0]?.labels).toEqual(shown);
+      expect((one as QueryResults["worker"])?.labels).toEqual(shown);
+      expect((all as QueryResults["workers"]).items[0]?.labels).toEqual(shown);
     }
   });
 
@@ -312,8 +318,8 @@ describe("with TENANTS=separate", () => {
 
   test("records of other owners are reported as unknown", () => {
     const machine = filled();
-    const nothing = (type: "cancel-task" | "retry-task", task_id: string) =>
-      as(machine, SEPARATE_BEN, { type, task_id });
+    const nothing = (type: "cancel-task" | "retry-task", taskId: string) =>
+      as(machine, SEPARATE_BEN, { type, task_id: taskId });
     expect(nothing("cancel-task", "task-ann")).toEqual(nothing("cancel-task", "no-task"));
     expect(nothing("retry-task", "task-ann")).toEqual(nothing("retry-task", "no-task"));
     for (const type of ["drain-worker", "remove-worker"] as const)

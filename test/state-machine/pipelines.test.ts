@@ -3,15 +3,15 @@ import { expect, test, vi } from "vitest";
 import type { RequestContext } from "../../src/router/route.ts";
 import { warnOfDependents } from "../../src/router/routes/cancel-warning.ts";
 import type { Pipeline, Query } from "../../src/state-machine/views.ts";
-import { Graphs, settle } from "./graphs.ts";
+import { PipelineMachine, settle } from "./graphs.ts";
 import { taskOf } from "./machine.ts";
 
-const again = (m: Graphs, task_id: string, more: object, by?: { owner: string }) =>
-  m.add(`again-${m.log.length}`, [], { content_hash: `content of ${task_id}`, ...more }, by);
-const priorities = (m: Graphs, ...ids: string[]) => ids.map((id) => m.task(id).priority);
+const again = (m: PipelineMachine, taskId: string, more: object, by?: { owner: string }) =>
+  m.add(`again-${m.log.length}`, [], { content_hash: `content of ${taskId}`, ...more }, by);
+const priorities = (m: PipelineMachine, ...ids: string[]) => ids.map((id) => m.task(id).priority);
 
 test("an urgent duplicate immediately raises the priority of the task and its unfinished ancestors, and nothing lowers it", () => {
-  const m = Graphs.begun();
+  const m = PipelineMachine.begun();
   m.add("done");
   m.prove();
   m.add("other");
@@ -26,7 +26,7 @@ test("an urgent duplicate immediately raises the priority of the task and its un
 });
 
 test("an urgent child raises its ancestors' priority, including running ones and those that its retry reopens", () => {
-  const m = Graphs.begun();
+  const m = PipelineMachine.begun();
   m.chain(2);
   m.grant("w", 1);
   m.add("urgent", ["t1"], { priority: 20 });
@@ -39,21 +39,21 @@ test("an urgent child raises its ancestors' priority, including running ones and
 });
 
 test("another token's identical submission doesn't raise the priority", () => {
-  const m = Graphs.begun();
+  const m = PipelineMachine.begun();
   m.add("a", [], {}, { owner: "ann" });
   again(m, "a", { priority: 100 }, { owner: "bob" });
   expect(priorities(m, "a")).toEqual([0]);
 });
 
 test("priority propagates through deep and wide pipelines in bounded steps, across restarts and exports", () => {
-  const m = Graphs.begun();
+  const m = PipelineMachine.begun();
   const leaves = Array.from({ length: 256 }, (_, nth) => `p${nth}`);
   for (const leaf of leaves) m.add(leaf);
   for (let nth = 0; nth < 1_000; nth++) m.add(`t${nth}`, nth === 0 ? leaves : [`t${nth - 1}`]);
   m.coordinator.takeChanges();
   again(m, "t999", { priority: 7 });
   expect(m.coordinator.changes).toBeLessThan(300);
-  const copy = new Graphs();
+  const copy = new PipelineMachine();
   for (const line of m.exported()) copy.apply(line);
   copy.pass(1);
   expect(settle(m)).toBeLessThan(300);
@@ -62,16 +62,18 @@ test("priority propagates through deep and wide pipelines in bounded steps, acro
 });
 
 test("a duplicate doesn't change the deadline, and both duplicates and children are told about an earlier one", () => {
-  const m = Graphs.begun();
+  const m = PipelineMachine.begun();
   const deadline = m.time + 1_000;
   m.add("shared", [], { deadline });
   m.add("free");
-  const earlier_deadline = deadline;
-  expect(again(m, "shared", {})).toMatchObject({ earlier_deadline });
-  expect(m.add("child", ["free", "shared"], { deadline: deadline + 1 })).toMatchObject({ earlier_deadline });
+  const earlierDeadline = deadline;
+  expect(again(m, "shared", {})).toMatchObject({ earlier_deadline: earlierDeadline });
+  expect(m.add("child", ["free", "shared"], { deadline: deadline + 1 })).toMatchObject({
+    earlier_deadline: earlierDeadline,
+  });
   const task = taskOf({ task_id: "item", content_hash: "content of shared", deadline: deadline + 1 });
   expect(m.apply({ type: "submit-batch", items: [{ index: 0, task }] }).outcome).toMatchObject({
-    items: [{ earlier_deadline }],
+    items: [{ earlier_deadline: earlierDeadline }],
   });
   for (const outcome of [again(m, "shared", { deadline }), again(m, "free", { deadline })])
     expect(outcome).not.toHaveProperty("earlier_deadline");
@@ -82,7 +84,7 @@ test("a duplicate doesn't change the deadline, and both duplicates and children 
 });
 
 test("retrying a step immediately reopens the descendants that it failed, but not canceled ones", () => {
-  const m = Graphs.begun();
+  const m = PipelineMachine.begun();
   m.add("a");
   m.add("left", ["a"]);
   m.add("right", ["a"], { delay_ms: 60_000 });
@@ -105,7 +107,7 @@ test("retrying a step immediately reopens the descendants that it failed, but no
 });
 
 test("a descendant with a second failed ancestor stays failed, reports that ancestor, and is still deleted by retention", () => {
-  const m = Graphs.begun();
+  const m = PipelineMachine.begun();
   m.add("a");
   m.add("b");
   m.add("join", ["a", "b"]);
@@ -114,7 +116,7 @@ test("a descendant with a second failed ancestor stays failed, reports that ance
   m.pass(1);
   m.change("retry-task", "a");
   expect(m.task("last")).toMatchObject({ status: "failed", failed_parent: "b" });
-  const copy = new Graphs();
+  const copy = new PipelineMachine();
   for (const line of m.exported()) copy.apply(line);
   copy.change("retry-task", "b");
   expect(copy.statuses("join", "last")).toEqual(["blocked", "blocked"]);
@@ -129,8 +131,8 @@ test.each([
   ["newest", 50, 1],
 ])(
   "retrying a chain's expired leaves takes only a few writes each: %s first, in batches of %s",
-  (order, at_once, slices) => {
-    const m = Graphs.begun();
+  (order, atOnce, slices) => {
+    const m = PipelineMachine.begun();
     const leaves = Array.from({ length: 1_000 }, (_, nth) => `leaf${nth}`);
     for (const [nth, leaf] of leaves.entries()) {
       m.add(leaf, [], { deadline: m.time + 1_000 + (999 - nth) });
@@ -141,7 +143,7 @@ test.each([
     const retried = leaves.filter((leaf) => leaf !== "leaf700");
     if (order === "newest") retried.reverse();
     while (retried.length > 0) {
-      m.apply({ type: "change-tasks", action: "retry", task_ids: retried.splice(0, at_once) });
+      m.apply({ type: "change-tasks", action: "retry", task_ids: retried.splice(0, atOnce) });
       for (let slice = 0; slice < slices && m.coordinator.nextAdvance !== undefined; slice++)
         m.apply({ type: "advance-tasks", limit: 200 });
     }
@@ -154,7 +156,7 @@ test.each([
 );
 
 test("a descendant that can't be reopened reports the reason", () => {
-  const m = Graphs.begun();
+  const m = PipelineMachine.begun();
   m.add("done");
   m.prove();
   m.add("a");
@@ -175,17 +177,17 @@ test("a descendant that can't be reopened reports the reason", () => {
 });
 
 test("a retry overtakes a failure that is still propagating through the descendants", () => {
-  const m = Graphs.begun();
+  const m = PipelineMachine.begun();
   m.chain(600);
   m.change("cancel-task", "t0");
   m.apply({ type: "advance-tasks", limit: 200 });
   m.change("retry-task", "t0");
   expect(settle(m)).toBeLessThan(1_500);
-  expect(new Graphs(m.records).coordinator.counts.tasks).toMatchObject({ pending: 1, blocked: 599 });
+  expect(new PipelineMachine(m.records).coordinator.counts.tasks).toMatchObject({ pending: 1, blocked: 599 });
 });
 
 test("a backup taken while descendants are being reopened resumes that work, and reopens nothing else", () => {
-  const m = new Graphs();
+  const m = new PipelineMachine();
   m.v = 9;
   m.begin();
   m.add("old");
@@ -200,7 +202,7 @@ test("a backup taken while descendants are being reopened resumes that work, and
   m.pass(1);
   m.change("retry-task", "t0");
   expect(m.statuses("c0", "c299", "t299")).toEqual(["blocked", "failed", "failed"]);
-  const copy = new Graphs();
+  const copy = new PipelineMachine();
   for (const line of m.exported()) {
     copy.apply(line);
     copy.pass(1);
@@ -210,14 +212,14 @@ test("a backup taken while descendants are being reopened resumes that work, and
 });
 
 test("retrying a completed task returns an error that explains how to replace its result", () => {
-  const m = Graphs.begun();
+  const m = PipelineMachine.begun();
   m.add("a");
   m.prove();
   expect(m.change("retry-task", "a")).toMatchObject({ detail: expect.stringMatching(/delete .* resubmit/) });
 });
 
 test("state machine version 9 doesn't raise priorities, report earlier deadlines or reopen descendants", () => {
-  const m = new Graphs();
+  const m = new PipelineMachine();
   m.v = 9;
   m.begin();
   m.add("t0", [], { deadline: m.time + 1_000 });
@@ -233,16 +235,16 @@ test("state machine version 9 doesn't raise priorities, report earlier deadlines
   ]);
 });
 
-const pipelineOf = (m: Graphs, task_id: string) =>
-  m.coordinator.query({ type: "pipeline", task_id }) as Pipeline;
+const pipelineOf = (m: PipelineMachine, taskId: string) =>
+  m.coordinator.query({ type: "pipeline", task_id: taskId }) as Pipeline;
 
 test("the pipeline view includes all connected tasks and the cause of the requested task's failure", () => {
-  const m = Graphs.begun();
+  const m = PipelineMachine.begun();
   for (const leaf of ["a", "b", "unrelated"]) m.add(leaf);
   m.add("join", ["b", "a"]);
   m.add("of-b", ["b"]);
-  for (const lease_id of m.grant("w", 2)) {
-    m.fail(lease_id, "w", false);
+  for (const leaseId of m.grant("w", 2)) {
+    m.fail(leaseId, "w", false);
     m.pass(1);
   }
   const { steps, truncated, first_cause } = pipelineOf(m, "of-b");
@@ -252,7 +254,7 @@ test("the pipeline view includes all connected tasks and the cause of the reques
 });
 
 test("a large pipeline's view is truncated, but keeps the ancestors", () => {
-  const m = Graphs.begun();
+  const m = PipelineMachine.begun();
   m.chain(3);
   for (let nth = 0; nth < 2_100; nth++) m.add(`c${nth}`, ["t2"]);
   const { steps, truncated } = pipelineOf(m, "c2099");
@@ -265,7 +267,7 @@ test("a large pipeline's view is truncated, but keeps the ancestors", () => {
 });
 
 test("canceling by tag counts each affected dependent task once, across multiple reads", async () => {
-  const m = Graphs.begun();
+  const m = PipelineMachine.begun();
   m.add("shared", [], { tags: ["old", "new"] });
   m.add("old", ["shared"], { tags: ["old"] });
   for (let nth = 0; nth < 2_200; nth++) m.add(`c${nth}`, ["shared"], { tags: ["new"] });

@@ -1,7 +1,7 @@
 /** Checks the search trees of prefetched tasks against a linear scan. */
 import { expect, test } from "vitest";
 import type { TaskRecord } from "../../src/state-machine/index.ts";
-import { type Best, earlier, Prefetched } from "../../src/state-machine/scheduling/prefetched.ts";
+import { type SubtreeSummary, earlier, Prefetched } from "../../src/state-machine/scheduling/prefetched.ts";
 import { Random } from "../raft/simulation/random.ts";
 
 const taskOf = (sequence: number, fields: Partial<TaskRecord> = {}) =>
@@ -13,18 +13,19 @@ const taskOf = (sequence: number, fields: Partial<TaskRecord> = {}) =>
 test("a search finds the first task that meets its condition, while tasks come and go", () => {
   const random = new Random(1);
   const prefetched = new Prefetched();
-  const held: Best[] = [];
+  const held: SubtreeSummary[] = [];
   let found = 0;
   for (let sequence = 0; sequence < 1_000; sequence++) {
-    const [priority, granted_at, deadline] = [random.between(-3, 3), random.next(), random.next()];
+    const [priority, grantedAt, deadline] = [random.between(-3, 3), random.next(), random.next()];
     const task = taskOf(sequence, { priority, deadline, requires: { gpu: random.pick(["a", "b"]) } });
-    held.push({ task, priority, granted_at, deadline });
-    prefetched.add(task, granted_at);
+    held.push({ task, priority, granted_at: grantedAt, deadline });
+    prefetched.add(task, grantedAt);
     if (random.chance(0.7))
       for (const gone of held.splice(random.between(0, held.length - 1), 1)) prefetched.remove(gone.task);
     const [least, before] = [random.between(-3, 3), random.next() / 10];
     const search = {
-      suffices: (one: Best) => one.priority >= least && Math.min(one.granted_at, one.deadline) < before,
+      suffices: (one: SubtreeSummary) =>
+        one.priority >= least && Math.min(one.granted_at, one.deadline) < before,
       accepts: (one: TaskRecord) => one.sequence % 3 > 0,
     };
     const meeting = held.filter((one) => search.suffices(one) && search.accepts(one.task));
@@ -39,7 +40,7 @@ test("a search among 6,000 tasks looks at fewer than a hundred", () => {
   const prefetched = new Prefetched();
   for (let sequence = 0; sequence < 6_000; sequence++) prefetched.add(taskOf(sequence), 6_000 - sequence);
   let looks = 0;
-  const suffices = ({ granted_at }: Best): boolean => ++looks > 0 && granted_at <= 1_000;
+  const suffices = ({ granted_at }: SubtreeSummary): boolean => ++looks > 0 && granted_at <= 1_000;
   expect(prefetched.first("c", { suffices, accepts: () => true })?.sequence).toBe(5_000);
   expect(looks).toBeLessThan(100);
 });

@@ -7,19 +7,19 @@ import type { LeasePhase, TaskView } from "../../src/state-machine/index.ts";
 import { LEAD_FACTOR } from "../../src/state-machine/scheduling/fair-share.ts";
 import { Machine, putCircuit } from "./machine.ts";
 
-function join(machine: Machine, worker_id: string, circuits = ["merkle"]): void {
+function join(machine: Machine, workerId: string, circuits = ["merkle"]): void {
   const places = { max_concurrent_tasks: 2, prefetch: 1, capabilities: ["phases"] };
   machine.apply({
     type: "register-worker",
-    worker: { worker_id, boot_id: "boot-1", circuits, labels: {}, ...places },
+    worker: { worker_id: workerId, boot_id: "boot-1", circuits, labels: {}, ...places },
   });
 }
 
-function report(machine: Machine, lease_id: string, phase: LeasePhase, note?: string): void {
+function report(machine: Machine, leaseId: string, phase: LeasePhase, note?: string): void {
   machine.apply({
     type: "start-leases",
-    lease_ids: [lease_id],
-    reports: [{ lease_id, phase, ...(note && { note }) }],
+    lease_ids: [leaseId],
+    reports: [{ lease_id: leaseId, phase, ...(note && { note }) }],
   });
 }
 
@@ -27,15 +27,15 @@ function report(machine: Machine, lease_id: string, phase: LeasePhase, note?: st
 function prefetched(): Machine {
   const machine = new Machine();
   join(machine, "w");
-  for (const task_id of ["a", "b"]) machine.submit({ task_id, max_runtime_ms: 33_000 });
+  for (const taskId of ["a", "b"]) machine.submit({ task_id: taskId, max_runtime_ms: 33_000 });
   machine.grant("w", 2);
   report(machine, "a.1", "proving");
   report(machine, "b.1", "waiting");
   return machine;
 }
 
-const shown = (machine: Machine, task_id: string) =>
-  machine.coordinator.query({ type: "task", task_id }) as TaskView;
+const shown = (machine: Machine, taskId: string) =>
+  machine.coordinator.query({ type: "task", task_id: taskId }) as TaskView;
 
 test("the time limit applies only while a task is being proved", () => {
   const machine = prefetched();
@@ -73,7 +73,7 @@ test("a task isn't passed around forever between workers that never start it", (
   join(machine, "other");
   machine.complete("a.1", "w");
   for (let nth = 0; nth < 100; nth++)
-    for (const lease_id of machine.grant(nth % 2 ? "w" : "other", 2)) report(machine, lease_id, "waiting");
+    for (const leaseId of machine.grant(nth % 2 ? "w" : "other", 2)) report(machine, leaseId, "waiting");
   expect(machine.task("b").grants).toBe(16);
 });
 
@@ -81,27 +81,27 @@ test("time spent waiting for a slot doesn't lengthen the backoff after a failure
   const machine = new Machine();
   join(machine, "w");
   machine.submit({ task_id: "t" });
-  for (const lease_id of ["t.1", "t.2", "t.3"]) {
-    expect(machine.grant("w", 1)).toEqual([lease_id]);
-    report(machine, lease_id, "waiting");
+  for (const leaseId of ["t.1", "t.2", "t.3"]) {
+    expect(machine.grant("w", 1)).toEqual([leaseId]);
+    report(machine, leaseId, "waiting");
     machine.pass(3_600_000);
     const failure = { error_code: "download", message: "m", retryable: true, cause: "transient" } as const;
-    machine.apply({ type: "fail-lease", lease_id, worker_id: "w", ...failure });
+    machine.apply({ type: "fail-lease", lease_id: leaseId, worker_id: "w", ...failure });
     machine.pass(60_000);
   }
 });
 
 test("a worker prefetches only if enough tasks remain for idle workers", () => {
   const machine = new Machine();
-  for (const worker_id of ["u", "v", "w"]) join(machine, worker_id);
-  for (const task_id of ["a", "b", "c", "d"]) machine.submit({ task_id });
-  expect(["u", "v", "w"].map((worker_id) => machine.grant(worker_id, 2).length)).toEqual([2, 1, 1]);
+  for (const workerId of ["u", "v", "w"]) join(machine, workerId);
+  for (const taskId of ["a", "b", "c", "d"]) machine.submit({ task_id: taskId });
+  expect(["u", "v", "w"].map((workerId) => machine.grant(workerId, 2).length)).toEqual([2, 1, 1]);
 });
 
 test("pausing a circuit reclaims its leased tasks that haven't started", () => {
   const machine = prefetched();
   machine.apply({ type: "pause-circuit", name: "merkle", registered: false, paused: true });
-  expect(["a", "b"].map((task_id) => shown(machine, task_id).waiting?.for)).toEqual(["proof", "resume"]);
+  expect(["a", "b"].map((taskId) => shown(machine, taskId).waiting?.for)).toEqual(["proof", "resume"]);
 });
 
 test("draining a worker reclaims its unstarted tasks, including those that it reports later", () => {
@@ -112,8 +112,8 @@ test("draining a worker reclaims its unstarted tasks, including those that it re
   machine.apply({ type: "drain-worker", worker_id: "w" });
   report(machine, "c.1", "waiting");
   expect(machine.task("a").status).toBe("in_progress");
-  for (const task_id of ["b", "c"])
-    expect(machine.task(task_id)).toMatchObject({ status: "pending", attempts_spent: 0, losses: 0 });
+  for (const taskId of ["b", "c"])
+    expect(machine.task(taskId)).toMatchObject({ status: "pending", attempts_spent: 0, losses: 0 });
 });
 
 test("a proof that began right after its download is resumed when its worker returns", () => {
@@ -127,14 +127,14 @@ test("a proof that began right after its download is resumed when its worker ret
 test("a lost worker counts against the task that it was proving, but not a prefetched one", () => {
   const machine = prefetched();
   machine.apply({ type: "set-worker-state", worker_id: "w", boot_id: "boot-1", state: "dead" });
-  expect(["a", "b"].map((task_id) => machine.task(task_id).losses)).toEqual([1, 0]);
+  expect(["a", "b"].map((taskId) => machine.task(taskId).losses)).toEqual([1, 0]);
 });
 
 test("a task without its own time limit uses its circuit's, even if that changes while it runs", () => {
   const machine = new Machine();
-  const limit = (max_runtime_ms: number) => {
+  const limit = (maxRuntimeMs: number) => {
     const command = putCircuit("r");
-    machine.apply({ ...command, circuit: { ...command.circuit, max_runtime_ms } });
+    machine.apply({ ...command, circuit: { ...command.circuit, max_runtime_ms: maxRuntimeMs } });
   };
   limit(1_000);
   machine.register("w", { circuits: ["r"] });
@@ -148,27 +148,27 @@ test("a task without its own time limit uses its circuit's, even if that changes
 
 test.each([2_000, 120_000])(
   "a worker that takes %i ms to switch circuits switches rarely, without starving either one",
-  (cost_ms) => {
+  (costMs) => {
     const machine = new Machine();
-    const proof_ms = cost_ms / 10;
+    const proofMs = costMs / 10;
     machine.register("w", { slots: 1, circuits: ["a", "b"] });
     for (let nth = 0; nth < 1_000; nth++)
       machine.submit({ task_id: `t${nth}`, circuit: nth % 2 ? "a" : "b" });
     const runs: { circuit: string; ms: number }[] = [];
     for (let nth = 0; nth < 700; nth++) {
       const other = runs.at(-1)?.circuit === "a" ? "b" : "a";
-      const asked = { worker_id: "w", boot_id: "boot-1", max: 1, nonce: "", change_ms: { [other]: cost_ms } };
+      const asked = { worker_id: "w", boot_id: "boot-1", max: 1, nonce: "", change_ms: { [other]: costMs } };
       const { outcome } = machine.apply({ type: "grant-leases", ...asked });
       const [{ lease_id = "", circuit = "" } = {}] = "leases" in outcome ? outcome.leases : [];
-      machine.pass(proof_ms);
+      machine.pass(proofMs);
       machine.complete(lease_id, "w");
       if (runs.at(-1)?.circuit !== circuit) runs.push({ circuit, ms: 0 });
-      (runs.at(-1) as (typeof runs)[number]).ms += proof_ms;
+      (runs.at(-1) as (typeof runs)[number]).ms += proofMs;
     }
     expect(runs.length).toBeGreaterThan(2);
     expect(runs.length).toBeLessThan(8);
     expect(Math.max(...runs.map(({ ms }) => ms))).toBeLessThanOrEqual(
-      2 * LEAD_FACTOR * cost_ms + 10 * proof_ms,
+      2 * LEAD_FACTOR * costMs + 10 * proofMs,
     );
   },
 );

@@ -77,7 +77,7 @@ function counted() {
 function end(machine: Machine, count: number, more: object = {}): void {
   for (let at = 0; at < count; at++) machine.submit({ task_id: `ended-${at}`, ...more });
   for (let left = count; left > 0; left -= 500) {
-    for (const lease_id of machine.grant("w", 500)) machine.complete(lease_id, "w");
+    for (const leaseId of machine.grant("w", 500)) machine.complete(leaseId, "w");
   }
 }
 
@@ -110,15 +110,15 @@ describe("a list of tasks", () => {
 
   test("filtered by worker includes the outcome of that worker's last attempt", () => {
     const machine = new Machine();
-    for (const worker_id of ["broken", "good"]) machine.register(worker_id);
+    for (const workerId of ["broken", "good"]) machine.register(workerId);
     machine.submit({ task_id: "t1" });
     const outcome = (filter: object) => list(machine, { limit: 9, ...filter }).items[0]?.worker_outcome;
-    for (const lease_id of machine.grant("broken", 1)) {
+    for (const leaseId of machine.grant("broken", 1)) {
       expect(outcome({ worker_id: "broken" })).toBeUndefined();
-      machine.fail(lease_id, "broken");
+      machine.fail(leaseId, "broken");
     }
     machine.time += 60_000;
-    for (const lease_id of machine.grant("good", 1)) machine.complete(lease_id, "good");
+    for (const leaseId of machine.grant("good", 1)) machine.complete(leaseId, "good");
     expect(machine.task("t1").status).toBe("completed");
     expect(outcome({ worker_id: "broken" })).toBe("failed");
     expect(outcome({ worker_id: "good" })).toBe("completed");
@@ -150,7 +150,8 @@ describe("a list of tasks", () => {
   test("filtered to unfinished statuses reads no finished tasks", () => {
     const { machine, read } = counted();
     machine.register("w", { slots: 500 });
-    for (const task_id of ["a", "b", "c", "d"]) machine.submit({ task_id, circuit: "range", tags: ["x"] });
+    for (const taskId of ["a", "b", "c", "d"])
+      machine.submit({ task_id: taskId, circuit: "range", tags: ["x"] });
     end(machine, 5_000);
     machine.submit({ task_id: "e", circuit: "range" });
     const first = read(() => list(machine, { statuses: ["pending", "scheduled"], limit: 2 }));
@@ -168,7 +169,7 @@ describe("a list of tasks", () => {
   test("that can be retried reads no completed tasks", () => {
     const { machine, read } = counted();
     machine.register("w", { slots: 500 });
-    for (const task_id of ["a", "b", "c"]) machine.submit({ task_id, circuit: "range" });
+    for (const taskId of ["a", "b", "c"]) machine.submit({ task_id: taskId, circuit: "range" });
     machine.apply({ type: "change-tasks", action: "cancel", task_ids: ["a", "b"] });
     end(machine, 5_000);
     machine.apply({ type: "cancel-task", task_id: "c" });
@@ -203,7 +204,7 @@ describe("a list of tasks", () => {
     machine.register("w", { slots: 500 });
     const leaves = Array.from({ length: 1_000 }, (_, at) => at.toString(16).padStart(64, "0"));
     for (let at = 0; at < 500; at++) machine.submit({ task_id: `t${at}`, input: { leaves, leaf_index: 0 } });
-    for (const lease_id of machine.grant("w", 500)) machine.complete(lease_id, "w");
+    for (const leaseId of machine.grant("w", 500)) machine.complete(leaseId, "w");
     expect(walk(machine, { limit: 500 }).pages).toBe(1);
   });
 });
@@ -214,8 +215,8 @@ describe("a list of workers", () => {
     const labels = Object.fromEntries(Array.from({ length: 32 }, (_, at) => [`k${at}`, "x".repeat(256)]));
     const worker = { boot_id: "b", max_concurrent_tasks: 1, circuits: [], labels };
     const names = Array.from({ length: 120 }, (_, at) => `w${String(at).padStart(3, "0")}`);
-    for (const worker_id of names.toReversed())
-      machine.apply({ type: "register-worker", worker: { worker_id, ...worker } });
+    for (const workerId of names.toReversed())
+      machine.apply({ type: "register-worker", worker: { worker_id: workerId, ...worker } });
     const seen: string[] = [];
     const sizes: number[] = [];
     let cursor: string | undefined;
@@ -238,9 +239,9 @@ describe("a lease's secret data", () => {
   test("never appears in a query result, whether or not the task has finished", () => {
     const machine = new Machine();
     machine.register("w", { slots: 2 });
-    for (const task_id of ["a", "b"]) {
+    for (const taskId of ["a", "b"]) {
       const input = { leaves: ["0x5ec4e7"] };
-      machine.submit({ task_id, input, blinding: "424242", content_hash: `c0ffee ${task_id}` });
+      machine.submit({ task_id: taskId, input, blinding: "424242", content_hash: `c0ffee ${taskId}` });
     }
     const leases = machine.grant("w", 2, "boot-1", "00000000000000a1");
     machine.complete(leases[0] ?? "", "w", { digest: "d16e57" });
@@ -252,8 +253,8 @@ describe("a lease's secret data", () => {
       { type: "workers", limit: 5 },
     ];
     for (const query of queries) {
-      const { proof: _, ...answer } = { proof: 0, ...machine.coordinator.query(query) };
-      const text = JSON.stringify(answer);
+      const { proof: _, ...response } = { proof: 0, ...machine.coordinator.query(query) };
+      const text = JSON.stringify(response);
       expect(text.length).toBeGreaterThan(50);
       for (const secret of secrets) expect([query, text.includes(secret)]).toEqual([query, false]);
     }
@@ -333,7 +334,7 @@ test("workers are filtered by state and circuit, and the circuits are counted", 
   expect(found({ circuit: "range" })).toEqual(["a", "b"]);
   expect(found({ circuit: "range", states: ["active"] })).toEqual(["a"]);
 
-  for (const task_id of ["one", "two", "three"]) machine.submit({ task_id });
+  for (const taskId of ["one", "two", "three"]) machine.submit({ task_id: taskId });
   machine.submit({ task_id: "four", circuit: "preimage" });
   machine.grant("a", 1);
   machine.apply({ type: "drain-worker", worker_id: "c" });

@@ -4,9 +4,9 @@ import type { Arrival, Records, TaskRecord } from "../../src/state-machine/index
 import { taskOf } from "./machine.ts";
 
 export function recordsSuite(create: () => Records): void {
-  const task = (task_id: string, sequence: number): TaskRecord => ({
+  const task = (taskId: string, sequence: number): TaskRecord => ({
     v: 1,
-    ...taskOf({ task_id }),
+    ...taskOf({ task_id: taskId }),
     sequence,
     status: "pending",
     created_at: 0,
@@ -76,10 +76,10 @@ export function recordsSuite(create: () => Records): void {
   test("the sequence numbers of all tasks are read oldest first, in limited chunks", () => {
     const records = create();
     for (let sequence = 1; sequence <= 1_199; sequence += 2) {
-      const task_id = `t${sequence}`;
-      records.put("tasks", task_id, task(task_id, sequence));
+      const taskId = `t${sequence}`;
+      records.put("tasks", taskId, task(taskId, sequence));
       if (sequence % 3 === 0)
-        records.put("tasks", task_id, { ...task(task_id, sequence), status: "completed" });
+        records.put("tasks", taskId, { ...task(taskId, sequence), status: "completed" });
     }
     const all = records.arrivals(0, 1_000);
     expect(all).toHaveLength(600);

@@ -20,8 +20,8 @@ test("the reported lifetime of idempotency keys drops below a day when the key l
   const entries = [{ key: "s\nk", index: 1 }];
   records.put("key_order", "0", { v: 1, time: START, entries });
   const kept = (keys: number) => {
-    const key_order = { oldest: 0, next: keys };
-    records.put("meta", "meta", { ...FRESH, applied_time: START + 5_600_000, key_order });
+    const keyOrder = { oldest: 0, next: keys };
+    records.put("meta", "meta", { ...FRESH, applied_time: START + 5_600_000, key_order: keyOrder });
     return new Machine(records).coordinator.idempotencyKeyMs;
   };
   expect([kept(KEYS_MAX / 2), kept(KEYS_MAX)]).toEqual([KEY_MS, 5_600_000]);
@@ -116,8 +116,10 @@ describe("an idempotency key", () => {
   test("is valid only in its scope", () => {
     const machine = new Machine();
     machine.apply(event("one", "key"));
-    const client_key = { scope: "token tasks", key: "key", digest: "other" };
-    expect(machine.apply({ type: "submit-task", task: taskOf({ task_id: "a" }), client_key })).toMatchObject({
+    const clientKey = { scope: "token tasks", key: "key", digest: "other" };
+    expect(
+      machine.apply({ type: "submit-task", task: taskOf({ task_id: "a" }), client_key: clientKey }),
+    ).toMatchObject({
       outcome: { type: "submitted", cached: false },
       replayed: false,
     });
@@ -238,8 +240,8 @@ describe("events", () => {
 test("rejections that quote the client's input fit in their record, however long the input is", () => {
   const machine = new Machine();
   for (let at = 0; at < BUCKET_ENTRIES; at++) {
-    const lease_id = "\u0001".repeat(16_000);
-    const { outcome } = machine.apply({ type: "release-lease", lease_id, worker_id: "w" });
+    const leaseId = "\u0001".repeat(16_000);
+    const { outcome } = machine.apply({ type: "release-lease", lease_id: leaseId, worker_id: "w" });
     expect(outcome).toMatchObject({ type: "refused", code: "lease-unknown" });
   }
   const [[, bucket] = []] = machine.records.live("commands");

@@ -41,7 +41,7 @@ describe("a grant", () => {
   test("resends leases that no heartbeat has listed, because the worker may not have received them", () => {
     const machine = new Machine();
     machine.register("w", { slots: 3 });
-    for (const task_id of ["a", "b", "c", "d"]) machine.submit({ task_id });
+    for (const taskId of ["a", "b", "c", "d"]) machine.submit({ task_id: taskId });
     machine.grant("w", 1);
     machine.apply({ type: "start-leases", lease_ids: ["a.1"] });
     machine.time += 1;
@@ -55,8 +55,8 @@ describe("a grant", () => {
   test("resends the newest unacknowledged leases, because the worker is probably proving the others", () => {
     const machine = new Machine();
     machine.register("w", { slots: 3 });
-    for (const task_id of ["a", "b", "c"]) {
-      machine.submit({ task_id });
+    for (const taskId of ["a", "b", "c"]) {
+      machine.submit({ task_id: taskId });
       machine.grant("w", 1);
       machine.time += 1;
     }
@@ -170,14 +170,14 @@ test("the number of records that a command touches does not grow with tasks, lea
     return result;
   };
   const workers = Array.from({ length: 500 }, (_, at) => `w${at}`);
-  for (const worker_id of workers) limited(() => machine.register(worker_id));
+  for (const workerId of workers) limited(() => machine.register(workerId));
   for (let at = 0; at < 5_000; at++) limited(() => machine.submit({ task_id: `t${at}` }));
-  for (const worker_id of workers) {
-    const [lease_id = ""] = limited(() => machine.grant(worker_id, 1));
-    limited(() => machine.apply({ type: "start-leases", lease_ids: [lease_id] }));
-    if (Number(worker_id.slice(1)) % 2 === 0) limited(() => machine.fail(lease_id, worker_id));
-    else limited(() => machine.complete(lease_id, worker_id, { next_max: 1 }));
-    limited(() => machine.coordinator.grantable(worker_id, "boot-1", 1, machine.time));
+  for (const workerId of workers) {
+    const [leaseId = ""] = limited(() => machine.grant(workerId, 1));
+    limited(() => machine.apply({ type: "start-leases", lease_ids: [leaseId] }));
+    if (Number(workerId.slice(1)) % 2 === 0) limited(() => machine.fail(leaseId, workerId));
+    else limited(() => machine.complete(leaseId, workerId, { next_max: 1 }));
+    limited(() => machine.coordinator.grantable(workerId, "boot-1", 1, machine.time));
   }
   machine.register("full", { slots: 1_000 });
   machine.apply({
@@ -219,8 +219,8 @@ describe("waiting time compensates for priority", () => {
     for (let at = 0; machine.task("lowest").status === "pending"; at++) {
       machine.submit({ task_id: `a${at}`, priority: 100 });
       machine.submit({ task_id: `b${at}`, priority: 100 });
-      const [lease_id = ""] = machine.grant("w", 1);
-      machine.complete(lease_id, "w");
+      const [leaseId = ""] = machine.grant("w", 1);
+      machine.complete(leaseId, "w");
       machine.time += 10 * PRIORITY_STEP_MS;
       if (machine.time - began > 10 ** 9) throw new Error("it starves");
     }

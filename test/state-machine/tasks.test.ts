@@ -94,7 +94,7 @@ describe("retries", () => {
       expect(pause).toBeGreaterThanOrEqual(base * 0.8);
       expect(pause).toBeLessThanOrEqual(base * 1.2);
     });
-    expect(new Set(["a", "b", "c", "d"].map((task_id) => backoff(task_id, 1))).size).toBe(4);
+    expect(new Set(["a", "b", "c", "d"].map((taskId) => backoff(taskId, 1))).size).toBe(4);
 
     const machine = new Machine();
     machine.register("w");
@@ -196,8 +196,8 @@ describe("retries", () => {
 });
 
 describe("pruning finished tasks", () => {
-  const forget = (machine: Machine, ended_before: number) =>
-    machine.apply({ type: "forget-tasks", ended_before, limit: 10 });
+  const forget = (machine: Machine, endedBefore: number) =>
+    machine.apply({ type: "forget-tasks", ended_before: endedBefore, limit: 10 });
 
   test("keeps a task until its retention period is over", () => {
     const machine = new Machine();
@@ -211,13 +211,13 @@ describe("pruning finished tasks", () => {
 
   test("measures a retried task's retention from when it last finished", () => {
     const machine = new Machine();
-    const first_end = machine.time;
+    const firstEnd = machine.time;
     machine.submit({ task_id: "a" });
     machine.apply({ type: "cancel-task", task_id: "a" });
     machine.time += 60_000;
     machine.apply({ type: "retry-task", task_id: "a" });
     machine.apply({ type: "cancel-task", task_id: "a" });
-    forget(machine, first_end + 1);
+    forget(machine, firstEnd + 1);
     expect(machine.task("a").status).toBe("cancelled");
     forget(machine, machine.time + 1);
     expect(machine.coordinator.task("a")).toBeUndefined();

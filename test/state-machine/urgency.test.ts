@@ -5,7 +5,7 @@
 import { expect, test, vi } from "vitest";
 import { WorkerLiveness } from "../../src/replica/leader/worker-liveness.ts";
 import type { FailLease } from "../../src/state-machine/commands.ts";
-import type { ChangeCosts, LeasePhase } from "../../src/state-machine/index.ts";
+import type { KeyLoadCosts, LeasePhase } from "../../src/state-machine/index.ts";
 import type { FailureCause } from "../../src/state-machine/records.ts";
 import { Machine } from "./machine.ts";
 
@@ -14,24 +14,30 @@ type Task = Omit<Parameters<Machine["submit"]>[0], "task_id">;
 class Fleet extends Machine {
   readonly #liveness = new WorkerLiveness(this.coordinator, 30_000, this.time);
 
-  join(worker_id: string, prefetch = 1, circuits = ["merkle", "range"]): void {
+  join(workerId: string, prefetch = 1, circuits = ["merkle", "range"]): void {
     const places = { max_concurrent_tasks: 1 + prefetch, prefetch, capabilities: ["phases"] };
-    const worker = { worker_id, boot_id: "boot-1", circuits, labels: {}, ...places };
+    const worker = { worker_id: workerId, boot_id: "boot-1", circuits, labels: {}, ...places };
     this.apply({ type: "register-worker", worker });
   }
 
-  add(task_ids: string, task: Task = {}): void {
-    for (const task_id of task_ids.split(" ")) this.submit({ task_id, ...task });
+  add(taskIds: string, task: Task = {}): void {
+    for (const taskId of taskIds.split(" ")) this.submit({ task_id: taskId, ...task });
   }
 
-  pull(worker_id: string, max: number, change_ms?: ChangeCosts): readonly string[] {
-    return this.offers(worker_id, max, change_ms).map(({ lease_id }) => lease_id);
+  pull(workerId: string, max: number, changeMs?: KeyLoadCosts): readonly string[] {
+    return this.offers(workerId, max, changeMs).map(({ lease_id }) => lease_id);
   }
 
-  offers(worker_id: string, max: number, change_ms?: ChangeCosts) {
-    const asked = { worker_id, boot_id: "boot-1", max, nonce: "", ...(change_ms && { change_ms }) };
-    const preview = this.coordinator.grantable(worker_id, "boot-1", max, this.time, change_ms);
-    this.#liveness.pulled?.(worker_id, "boot-1", this.time, change_ms);
+  offers(workerId: string, max: number, changeMs?: KeyLoadCosts) {
+    const asked = {
+      worker_id: workerId,
+      boot_id: "boot-1",
+      max,
+      nonce: "",
+      ...(changeMs && { change_ms: changeMs }),
+    };
+    const preview = this.coordinator.grantable(workerId, "boot-1", max, this.time, changeMs);
+    this.#liveness.pulled?.(workerId, "boot-1", this.time, changeMs);
     const { outcome } = this.apply({ type: "grant-leases", ...asked });
     const granted = "leases" in outcome ? this.coordinator.leases.advised(outcome.leases) : [];
     expect(preview === "yes").toBe(granted.length > 0);
@@ -39,41 +45,41 @@ class Fleet extends Machine {
   }
 
   /** Sends a heartbeat with the given lease phases, and returns the directive for the first lease. */
-  beat(worker_id: string, phases: Record<string, LeasePhase>): string | undefined {
-    return this.answers(worker_id, phases)[0]?.directive;
+  beat(workerId: string, phases: Record<string, LeasePhase>): string | undefined {
+    return this.answers(workerId, phases)[0]?.directive;
   }
 
-  answers(worker_id: string, phases: Record<string, LeasePhase>) {
-    const leases = Object.entries(phases).map(([lease_id, phase]) => ({ lease_id, phase }));
-    const heartbeat = { worker_id, boot_id: "boot-1", leases };
+  answers(workerId: string, phases: Record<string, LeasePhase>) {
+    const leases = Object.entries(phases).map(([leaseId, phase]) => ({ lease_id: leaseId, phase }));
+    const heartbeat = { worker_id: workerId, boot_id: "boot-1", leases };
     const starts = this.#liveness.starts(heartbeat);
     if (starts !== undefined) this.apply(starts);
-    const answer = this.#liveness.heartbeat(heartbeat, this.time);
-    if ("type" in answer) throw new Error(answer.code);
-    for (const command of answer.propose) this.apply(command);
-    return answer.result.leases;
+    const response = this.#liveness.heartbeat(heartbeat, this.time);
+    if ("type" in response) throw new Error(response.code);
+    for (const command of response.propose) this.apply(command);
+    return response.result.leases;
   }
 
   /** Adds a worker that is proving one task and has prefetched another. */
-  busy(worker_id: string, running: string, prefetched: string, task: Task = {}): void {
-    this.join(worker_id);
+  busy(workerId: string, running: string, prefetched: string, task: Task = {}): void {
+    this.join(workerId);
     this.add(running, { circuit: task.circuit ?? "merkle" });
-    this.beat(worker_id, { [this.pull(worker_id, 1)[0] ?? ""]: "proving" });
+    this.beat(workerId, { [this.pull(workerId, 1)[0] ?? ""]: "proving" });
     this.add(prefetched, task);
-    this.beat(worker_id, { [this.pull(worker_id, 1)[0] ?? ""]: "waiting" });
+    this.beat(workerId, { [this.pull(workerId, 1)[0] ?? ""]: "waiting" });
   }
 
   /**
    * Adds a worker and gets it paused by having it fail six bad tasks twice each. Those tasks are then
    * canceled.
    */
-  paused(worker_id: string): void {
+  paused(workerId: string): void {
     const bad = "1 2 3 4 5 6";
-    this.register(worker_id, { slots: 1 });
+    this.register(workerId, { slots: 1 });
     this.add(bad);
     for (let failures = 0; failures < 12; failures++) {
       this.pass(60_000);
-      this.fail(this.grant(worker_id, 1)[0] ?? "", worker_id);
+      this.fail(this.grant(workerId, 1)[0] ?? "", workerId);
     }
     this.apply({ type: "change-tasks", action: "cancel", task_ids: bad.split(" ") });
     expect(this.coordinator.failingWorkers).toBe(1);
@@ -83,9 +89,9 @@ class Fleet extends Machine {
   measure(circuit: string, ms: number): void {
     this.register("once", { circuits: [circuit] });
     this.add(`first-${circuit}`, { circuit });
-    const [lease_id = ""] = this.grant("once", 1);
+    const [leaseId = ""] = this.grant("once", 1);
     this.pass(ms);
-    this.complete(lease_id, "once");
+    this.complete(leaseId, "once");
     this.apply({ type: "remove-worker", worker_id: "once" });
   }
 }
@@ -218,7 +224,7 @@ test.each([
   [13, "urgent.1"],
 ])(
   "in state machine version %i, the slot that an overdue task wins for its circuit goes to %s",
-  (rules, lease_id) => {
+  (rules, leaseId) => {
     const fleet = new Fleet();
     fleet.v = rules;
     fleet.measure("merkle", 1_000);
@@ -228,7 +234,7 @@ test.each([
     fleet.add("urgent", { priority: 1 });
     fleet.join("free", 0);
     // The worker has the key of the rival's circuit, so that circuit is next.
-    expect(fleet.pull("free", 1, { merkle: 1_000 })).toEqual([lease_id]);
+    expect(fleet.pull("free", 1, { merkle: 1_000 })).toEqual([leaseId]);
   },
 );
 
@@ -343,7 +349,7 @@ test.each([
   ({ failed_by, takes }) => {
     const fleet = new Fleet();
     fleet.measure("merkle", 2_000);
-    for (const worker_id of ["loaded", "idle"]) fleet.join(worker_id, 0);
+    for (const workerId of ["loaded", "idle"]) fleet.join(workerId, 0);
     fleet.add("failed");
     fleet.fail(fleet.pull(failed_by, 1)[0] ?? "", failed_by);
     fleet.add("a b", { priority: 5 });
@@ -365,9 +371,9 @@ test.each([
     fleet.join("w");
     fleet.add("bad", { circuit: "range", max_attempts: 9 });
     for (let tries = 0; tries < 3; tries++) {
-      const [lease_id = ""] = fleet.pull("w", 1);
+      const [leaseId = ""] = fleet.pull("w", 1);
       fleet.pass(60_000);
-      fleet.fail(lease_id, "w");
+      fleet.fail(leaseId, "w");
       fleet.pass(60_000);
     }
     if (is_busy) {
@@ -427,33 +433,33 @@ test.each([
   const fleet = new Fleet();
   fleet.paused("healthy");
   fleet.busy("slow", "long", "urgent", { priority: 100 });
-  for (const task_id of queued) fleet.add(task_id);
+  for (const taskId of queued) fleet.add(taskId);
   expect(fleet.pull("healthy", 1)).toEqual(["urgent.2"]);
 });
 
 /**
  * Submits the tasks, has each worker in `failures` fail them, and then has the worker `slow` prefetch them.
  */
-function prefetchedAfter(fleet: Fleet, task_ids: string, failures: Record<string, FailureCause>): void {
+function prefetchedAfter(fleet: Fleet, taskIds: string, failures: Record<string, FailureCause>): void {
   fleet.join("slow", 2);
   fleet.add("long");
   fleet.beat("slow", { [fleet.pull("slow", 1)[0] ?? ""]: "proving" });
-  fleet.add(task_ids);
-  for (const [worker_id, cause] of Object.entries(failures)) {
-    fleet.register(worker_id);
-    for (const lease_id of fleet.grant(worker_id, 2))
+  fleet.add(taskIds);
+  for (const [workerId, cause] of Object.entries(failures)) {
+    fleet.register(workerId);
+    for (const leaseId of fleet.grant(workerId, 2))
       fleet.apply({
         type: "fail-lease",
-        lease_id,
-        worker_id,
+        lease_id: leaseId,
+        worker_id: workerId,
         cause,
         error_code: "e",
         message: "",
         retryable: true,
       });
-    fleet.apply({ type: "remove-worker", worker_id });
+    fleet.apply({ type: "remove-worker", worker_id: workerId });
   }
-  for (const lease_id of fleet.pull("slow", 2)) fleet.beat("slow", { [lease_id]: "waiting" });
+  for (const leaseId of fleet.pull("slow", 2)) fleet.beat("slow", { [leaseId]: "waiting" });
 }
 
 test("a paused worker takes over only one twice-failed task per cooldown", () => {
@@ -480,9 +486,9 @@ test.each([
 
 type Failure = Partial<Pick<FailLease, "cause" | "lacks">>;
 
-function fail(fleet: Fleet, lease_id: string, failure: Failure): void {
+function fail(fleet: Fleet, leaseId: string, failure: Failure): void {
   const report = { worker_id: "idle", error_code: "e", message: "", retryable: true };
-  fleet.apply({ type: "fail-lease", lease_id, ...report, ...failure });
+  fleet.apply({ type: "fail-lease", lease_id: leaseId, ...report, ...failure });
 }
 
 /** The worker `idle` fails the task `a`, and `slow` then prefetches it behind a long proof. */
@@ -542,9 +548,9 @@ test("a worker that proves other tasks takes back a task that it cannot prove at
   failedAndPrefetched(fleet, { cause: "machine" });
   const taken = [1, 2, 3, 4, 5].map(() => {
     proveAnother(fleet);
-    const [lease_id] = fleet.pull("idle", 1);
-    if (lease_id === undefined) return false;
-    fail(fleet, lease_id, { cause: "machine" });
+    const [leaseId] = fleet.pull("idle", 1);
+    if (leaseId === undefined) return false;
+    fail(fleet, leaseId, { cause: "machine" });
     prefetchBehindLong(fleet);
     return true;
   });

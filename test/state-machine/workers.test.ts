@@ -11,8 +11,8 @@ function withLease(): Machine {
   return machine;
 }
 
-const setState = (machine: Machine, state: "active" | "suspect" | "dead", boot_id = "boot-1") =>
-  machine.apply({ type: "set-worker-state", worker_id: "w", boot_id, state });
+const setState = (machine: Machine, state: "active" | "suspect" | "dead", bootId = "boot-1") =>
+  machine.apply({ type: "set-worker-state", worker_id: "w", boot_id: bootId, state });
 
 describe("registering", () => {
   test("again with the same boot id updates the worker and returns its leases", () => {
@@ -52,7 +52,7 @@ describe("registering", () => {
   test("with fewer slots than leases keeps these leases, and grants none until a slot is free", () => {
     const machine = new Machine();
     machine.register("w", { slots: 3 });
-    for (const task_id of ["a", "b", "c", "d"]) machine.submit({ task_id });
+    for (const taskId of ["a", "b", "c", "d"]) machine.submit({ task_id: taskId });
     machine.grant("w", 3);
     machine.register("w", { slots: 1 });
     expect(machine.leases("w")).toHaveLength(3);
@@ -145,12 +145,12 @@ test("records stay small with 10,000 long-named workers, and further registratio
   for (const table of TABLES)
     for (const [, record] of machine.records.live(table))
       expect(JSON.stringify(record).length).toBeLessThan(50_000);
-  const registration = (worker_id: string) =>
+  const registration = (workerId: string) =>
     ({
       v: RULES_VERSION,
-      id: worker_id,
+      id: workerId,
       type: "register-worker",
-      worker: { worker_id, boot_id: "b", max_concurrent_tasks: 1, circuits: [], labels: {} },
+      worker: { worker_id: workerId, boot_id: "b", max_concurrent_tasks: 1, circuits: [], labels: {} },
     }) as const;
   const unlimited = { tasks: 1e9, bytes: 1e9 };
   expect(machine.coordinator.backlogRefusal(registration("one more"), unlimited)).toMatch(/10000 workers/);
@@ -166,7 +166,7 @@ describe("a worker's lease counters", () => {
   test("track completed and failed leases, including those lost when it restarts or dies", () => {
     const machine = new Machine();
     machine.register("w", { slots: 5 });
-    for (const task_id of ["a", "b", "c", "d", "e"]) machine.submit({ task_id });
+    for (const taskId of ["a", "b", "c", "d", "e"]) machine.submit({ task_id: taskId });
     const [a = "", b = "", c = ""] = machine.grant("w", 4);
     machine.complete(a, "w");
     machine.complete(a, "w");
@@ -195,7 +195,7 @@ describe("a worker's lease counters", () => {
     const machine = new Machine();
     machine.v = 6;
     machine.register("w");
-    for (const task_id of ["a", "b", "c", "d"]) machine.submit({ task_id });
+    for (const taskId of ["a", "b", "c", "d"]) machine.submit({ task_id: taskId });
     machine.grant("w", 2);
     machine.complete("a.1", "w");
     machine.fail("b.1", "w");
@@ -256,10 +256,10 @@ describe("a worker that is lost while it drains", () => {
   function preempt(machine: Machine): string {
     machine.register("w", { boot_id: "boot-2" });
     machine.register("w");
-    const [lease_id = ""] = machine.grant("w", 1);
+    const [leaseId = ""] = machine.grant("w", 1);
     machine.apply({ type: "drain-worker", worker_id: "w" });
     setState(machine, "dead");
-    return lease_id;
+    return leaseId;
   }
 
   function crash(machine: Machine): void {
@@ -294,9 +294,9 @@ describe("a worker that is lost while it drains", () => {
   test("resumes its lease if it returns", () => {
     const machine = new Machine();
     machine.submit({ task_id: "a" });
-    const lease_id = preempt(machine);
+    const leaseId = preempt(machine);
     machine.register("w");
-    machine.apply({ type: "start-leases", lease_ids: [lease_id] });
+    machine.apply({ type: "start-leases", lease_ids: [leaseId] });
     expect(machine.task("a")).toMatchObject({ status: "in_progress", losses: 0 });
   });
 });

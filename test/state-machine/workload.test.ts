@@ -17,9 +17,9 @@ class Fleet extends Machine {
   /** Sets the usual proving time by completing one task in `ms` on a temporary worker. */
   usually(ms: number): this {
     this.add(1).register("first");
-    const [lease_id = ""] = this.grant("first", 1);
+    const [leaseId = ""] = this.grant("first", 1);
     this.pass(ms);
-    this.complete(lease_id, "first");
+    this.complete(leaseId, "first");
     this.apply({ type: "remove-worker", worker_id: "first" });
     return this;
   }
@@ -97,16 +97,16 @@ test("without a worker, tasks that every pool can take count in full", () => {
 
 test("twice-failed tasks count as one slot in total, and add none while workers are retrying them", () => {
   const fleet = new Fleet().add(20, { max_attempts: 10 });
-  for (const [worker_id, wanted] of [
+  for (const [workerId, wanted] of [
     ["a", 20],
     ["b", 1],
   ] as const) {
-    fleet.register(worker_id, { slots: 20 });
-    const leases = fleet.grant(worker_id, 20);
+    fleet.register(workerId, { slots: 20 });
+    const leases = fleet.grant(workerId, 20);
     expect(leases).toHaveLength(20);
     fleet.pass(TARGET_MS);
-    for (const lease_id of leases) fleet.fail(lease_id, worker_id);
-    fleet.apply({ type: "remove-worker", worker_id });
+    for (const leaseId of leases) fleet.fail(leaseId, workerId);
+    fleet.apply({ type: "remove-worker", worker_id: workerId });
     fleet.pass(600 * MINUTE);
     expect(fleet.wanted).toBe(wanted);
   }
@@ -122,10 +122,10 @@ test("twice-failed tasks count as one slot in total, and add none while workers 
  */
 function afterBadImage(): Fleet {
   const fleet = new Fleet().usually(5 * MINUTE).add(60);
-  for (const worker_id of ["a", "b"]) {
-    fleet.register(worker_id, { slots: 60 });
-    for (const lease_id of fleet.grant(worker_id, 60)) fleet.fail(lease_id, worker_id);
-    fleet.apply({ type: "remove-worker", worker_id });
+  for (const workerId of ["a", "b"]) {
+    fleet.register(workerId, { slots: 60 });
+    for (const leaseId of fleet.grant(workerId, 60)) fleet.fail(leaseId, workerId);
+    fleet.apply({ type: "remove-worker", worker_id: workerId });
     fleet.pass(MINUTE);
   }
   fleet.register("repaired", { slots: 1 });
@@ -135,9 +135,9 @@ function afterBadImage(): Fleet {
 /** Returns the wanted slots after each proof. */
 function prove(fleet: Fleet, proofs: number): number[] {
   return Array.from({ length: proofs }, () => {
-    const [lease_id = ""] = fleet.grant("repaired", 1);
+    const [leaseId = ""] = fleet.grant("repaired", 1);
     fleet.pass(5 * MINUTE);
-    fleet.complete(lease_id, "repaired");
+    fleet.complete(leaseId, "repaired");
     return fleet.wanted;
   });
 }

@@ -6,7 +6,7 @@ import { join } from "node:path";
 import { fileURLToPath, pathToFileURL } from "node:url";
 import { promisify } from "node:util";
 import { buildDashboard } from "../../src/dashboard/build.ts";
-import { directoryEndsWithUs } from "./children.ts";
+import { removeOnExit } from "./children.ts";
 
 const ROOT = fileURLToPath(new URL("../..", import.meta.url));
 const LOCK = "package-lock.json";
@@ -40,7 +40,7 @@ export async function checkOut(
   programs = false,
 ): Promise<Version> {
   const commit = await commitOf(ref);
-  const directory = directoryEndsWithUs(await mkdtemp(join(tmpdir(), "troika-against-")));
+  const directory = removeOnExit(await mkdtemp(join(tmpdir(), "troika-against-")));
   const archive = join(directory, "sources.tar");
   await run("git", ["archive", "--output", archive, commit], { cwd: ROOT });
   await run("tar", ["-xf", archive, "-C", directory]);

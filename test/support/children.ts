@@ -17,13 +17,13 @@ const children = new Map<ChildProcess, NodeJS.Signals>();
 /** Process group leaders, whose entire groups are killed on exit. */
 const leaders = new Set<ChildProcess>();
 const directories = new Set<string>();
-const undoing = new Set<() => void>();
+const cleanups = new Set<() => void>();
 
 process.on("exit", () => {
   for (const [child, signal] of children) child.kill(signal);
   for (const leader of leaders) killGroup(leader);
   for (const directory of directories) rmSync(directory, { recursive: true, force: true });
-  for (const undo of undoing) undo();
+  for (const undo of cleanups) undo();
 });
 for (const signal of ["SIGINT", "SIGTERM"] as const) process.once(signal, () => process.exit(1));
 
@@ -38,29 +38,29 @@ export function killGroup({ pid }: ChildProcess): void {
 }
 
 /** Removes `directory` when this process exits, if it still exists. */
-export function directoryEndsWithUs(directory: string): string {
+export function removeOnExit(directory: string): string {
   directories.add(directory);
   return directory;
 }
 
 /** Runs `undo` when this process exits. Call the returned function to run it earlier instead. */
-export function undoneWithUs(undo: () => void): () => void {
-  undoing.add(undo);
+export function runOnExit(undo: () => void): () => void {
+  cleanups.add(undo);
   return () => {
-    if (undoing.delete(undo)) undo();
+    if (cleanups.delete(undo)) undo();
   };
 }
 
 /**
  * Kills the child's process group when this process exits. The child must have been spawned with `detached`.
  */
-export function groupEndsWithUs<Child extends ChildProcess>(leader: Child): Child {
+export function killGroupOnExit<Child extends ChildProcess>(leader: Child): Child {
   leaders.add(leader);
   leader.once("exit", () => leaders.delete(leader));
   return leader;
 }
 
-export function endsWithUs<Child extends ChildProcess>(
+export function killOnExit<Child extends ChildProcess>(
   child: Child,
   signal: NodeJS.Signals = "SIGKILL",
 ): Child {

@@ -7,7 +7,7 @@
  * test kills the process.
  */
 import worker, { Replica as Deployed } from "../../src/worker.ts";
-import { MATTERS, type Order, Strike, stepping } from "./steps.ts";
+import { CRASH_STEP_PATTERN, type CrashPlan, CrashTrigger, withStepHook } from "./steps.ts";
 
 const HOLD_MS = 20_000;
 
@@ -20,15 +20,15 @@ interface Env {
  * The armed crashes, keyed by replica name. All replicas share one isolate here, so this map survives a
  * replica's restart, but not the process's.
  */
-const orders = new Map<string, { readonly how: Order["how"]; readonly strike: Strike }>();
+const orders = new Map<string, { readonly how: CrashPlan["how"]; readonly strike: CrashTrigger }>();
 
 function nameOf({ id }: DurableObjectState): string {
   return id.name?.split("/").at(-1) ?? "";
 }
 
-function strikable(context: DurableObjectState): DurableObjectState {
+function withCrashInjection(context: DurableObjectState): DurableObjectState {
   const name = nameOf(context);
-  const storage = stepping(context.storage, (step) => {
+  const storage = withStepHook(context.storage, (step) => {
     const order = orders.get(name);
     if (!order?.strike.hits(step)) return;
     orders.delete(name);
@@ -45,13 +45,16 @@ function strikable(context: DurableObjectState): DurableObjectState {
 
 export class Replica extends Deployed {
   constructor(context: DurableObjectState, env: Env) {
-    super(strikable(context), env);
+    super(withCrashInjection(context), env);
   }
 
   override async fetch(request: Request): Promise<Response> {
     if (new URL(request.url).pathname !== "/strike") return super.fetch(request);
-    const { at, how } = (await request.json()) as Order;
-    orders.set(nameOf(this.ctx), { how, strike: new Strike(at, (step) => MATTERS.test(step)) });
+    const { at, how } = (await request.json()) as CrashPlan;
+    orders.set(nameOf(this.ctx), {
+      how,
+      strike: new CrashTrigger(at, (step) => CRASH_STEP_PATTERN.test(step)),
+    });
     return new Response("armed");
   }
 }

@@ -30,7 +30,7 @@ export async function drive(
   { connections, seconds, warmup_seconds = 1 }: Load,
 ): Promise<Measured> {
   const begins = performance.now() + warmup_seconds * 1000;
-  const counted = new Counted(begins, begins + seconds * 1000);
+  const counted = new LatencyRecorder(begins, begins + seconds * 1000);
   const loop = async (connection: number): Promise<void> => {
     for (;;) {
       const sent = performance.now();
@@ -71,14 +71,14 @@ export async function paced(
 ): Promise<Measured> {
   const started = performance.now();
   const begins = started + warmup_seconds * 1000;
-  const counted = new Counted(begins, begins + seconds * 1000);
+  const counted = new LatencyRecorder(begins, begins + seconds * 1000);
   let next = 0;
   const loop = async (connection: number): Promise<void> => {
     for (;;) {
       const due = started + (next++ * 1000) / per_second;
       if (due >= counted.ends || performance.now() >= counted.ends) return;
-      const early_ms = due - performance.now();
-      if (early_ms > 0) await new Promise((resolve) => setTimeout(resolve, early_ms));
+      const earlyMs = due - performance.now();
+      if (earlyMs > 0) await new Promise((resolve) => setTimeout(resolve, earlyMs));
       await send(connection);
       counted.answered(due, performance.now());
     }
@@ -88,7 +88,7 @@ export async function paced(
 }
 
 /** Records the latencies of requests that were both sent and acknowledged within the measurement window. */
-class Counted {
+class LatencyRecorder {
   readonly ends: number;
   readonly #begins: number;
   readonly #histogram = createHistogram();

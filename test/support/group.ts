@@ -13,7 +13,7 @@ export interface Fault {
   readonly drop_rate?: number;
 }
 
-export class Group {
+export class ClusterController {
   readonly url: string;
   readonly client: Client;
 

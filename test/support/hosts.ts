@@ -14,13 +14,13 @@ import { join } from "node:path";
 import { setImmediate } from "node:timers/promises";
 import { type HostSettings, readSettings } from "../../cli/host-settings/settings.ts";
 import { initHosts } from "../../cli/hosts/init.ts";
-import { handOver } from "../../cli/server/hand-over.ts";
+import { transferLeadership } from "../../cli/server/hand-over.ts";
 import { writeConfiguration } from "../../cli/server/host-process.ts";
 import { GRACE_MS } from "../../cli/server/serve.ts";
 import { HOST_WORKER } from "../../cli/worker/build-worker.ts";
 import { bundleWorker } from "./bundle.ts";
-import { directoryEndsWithUs, endsWithUs, OWN_SESSION } from "./children.ts";
-import { Group, REPLICAS } from "./group.ts";
+import { removeOnExit, killOnExit, OWN_SESSION } from "./children.ts";
+import { ClusterController, REPLICAS } from "./group.ts";
 import { createLinks, type Links } from "./links.ts";
 import { machineOf } from "./machines.ts";
 import { freePort } from "./ports.ts";
@@ -62,7 +62,7 @@ export interface Host {
 export const ENTRY = "coordinator-1";
 
 export interface Hosts {
-  readonly group: Group;
+  readonly group: ClusterController;
   /** Returns the leader's host, first transferring leadership away from {@link ENTRY} if necessary. */
   victim(): Promise<Host>;
   /** The hosts, keyed by replica name. */
@@ -95,7 +95,7 @@ export async function buildHostWorker(directory: string): Promise<BuiltWorker> {
 }
 
 export async function startHosts(options: HostsOptions = {}): Promise<Hosts> {
-  const root = directoryEndsWithUs(await mkdtemp(join(tmpdir(), "troika-hosts-")));
+  const root = removeOnExit(await mkdtemp(join(tmpdir(), "troika-hosts-")));
   const links = options.links === true ? createLinks(REPLICAS) : undefined;
   const logs: string[] = [];
   const addresses = REPLICAS.map(async (name, at) => {
@@ -116,7 +116,7 @@ export async function startHosts(options: HostsOptions = {}): Promise<Hosts> {
     hosts.set(name, new HostProcess({ directory, settings, variables: given, env, worker, links, logs }));
   }
   await Promise.all(Array.from(hosts.values(), (host) => host.start()));
-  const group = new Group(hosts.get(ENTRY)?.url ?? "");
+  const group = new ClusterController(hosts.get(ENTRY)?.url ?? "");
   await group.ready();
   return {
     hosts,
@@ -186,7 +186,7 @@ class HostProcess implements Host {
     });
     const args = ["serve", "--socket-addr", `peers=${hostname}:${port}`];
     const links = this.#links;
-    const child = endsWithUs(
+    const child = killOnExit(
       links === undefined
         ? spawn(WORKERD, [...args, file], {
             ...OWN_SESSION,
@@ -218,7 +218,7 @@ class HostProcess implements Host {
   }
 
   async stop(): Promise<void> {
-    await handOver(this, (line) => this.#logs.push(line));
+    await transferLeadership(this, (line) => this.#logs.push(line));
     const cutOff = setTimeout(() => void this.kill(), GRACE_MS);
     await this.#end("SIGTERM");
     clearTimeout(cutOff);

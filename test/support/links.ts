@@ -8,7 +8,7 @@ import { existsSync, mkdtempSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
-import { directoryEndsWithUs, endsWithUs, undoneWithUs } from "./children.ts";
+import { removeOnExit, killOnExit, runOnExit } from "./children.ts";
 
 const NETWORK = "10.99.0";
 
@@ -24,9 +24,9 @@ export interface Links {
    * Adds latency to all links. It can be called only once, and requires Debian's vde-switch and
    * vde-wirefilter.
    */
-  delay(round_trip_ms: number): Promise<void>;
-  /** Limits what each host sends and receives. A packet that would wait for longer than `queue_ms` is dropped. */
-  throttle(mbit_per_s: number, queue_ms: number): void;
+  delay(roundTripMs: number): Promise<void>;
+  /** Limits what each host sends and receives. A packet that would wait for longer than `queueMs` is dropped. */
+  throttle(mbitPerS: number, queueMs: number): void;
   close(): void;
 }
 
@@ -78,11 +78,11 @@ async function delayLink(
   started: ChildProcess[],
 ): Promise<void> {
   const [near, far, bridge] = [`near${nth}`, `far${nth}`, `bridge${nth}`];
-  const sockets = join(directoryEndsWithUs(mkdtempSync(join(tmpdir(), "troika-link-"))), "hub");
+  const sockets = join(removeOnExit(mkdtempSync(join(tmpdir(), "troika-link-"))), "hub");
   // Keep stdin open, because both programs exit when it closes.
   const start = (...command: readonly string[]): void => {
     const inside = [`--net=/run/netns/${hub}`, ...command];
-    started.push(endsWithUs(spawn("nsenter", inside, { stdio: ["pipe", "ignore", "ignore"] })));
+    started.push(killOnExit(spawn("nsenter", inside, { stdio: ["pipe", "ignore", "ignore"] })));
   };
   ip("-n", hub, "link", "add", bridge, "up", "type", "bridge");
   for (const [tap, master] of [
@@ -106,7 +106,7 @@ export function createLinks(hosts: readonly string[]): Links {
   const created: string[] = [];
   const filters: ChildProcess[] = [];
   /** Deleting the namespaces also removes the links between them. */
-  const remove = undoneWithUs(() => {
+  const remove = runOnExit(() => {
     for (const filter of filters) filter.kill("SIGKILL");
     for (const name of created.splice(0)) ip("netns", "del", name);
   });
@@ -132,13 +132,13 @@ export function createLinks(hosts: readonly string[]): Links {
     inside: (host, command) => ["nsenter", `--net=/run/netns/${namespaceOf(host)}`, ...command],
     cut: (host) => ip("-n", hub, "link", "set", host, "down"),
     restore: (host) => ip("-n", hub, "link", "set", host, "up"),
-    async delay(round_trip_ms) {
+    async delay(roundTripMs) {
       // A round trip passes the links of both hosts twice.
-      const delayed = hosts.map((host, at) => delayLink(hub, host, at, round_trip_ms / 4, filters));
+      const delayed = hosts.map((host, at) => delayLink(hub, host, at, roundTripMs / 4, filters));
       await Promise.all(delayed);
     },
-    throttle(mbit_per_s, queue_ms) {
-      const limit = ["root", "tbf", "rate", `${mbit_per_s}mbit`, "burst", "16kb", "latency", `${queue_ms}ms`];
+    throttle(mbitPerS, queueMs) {
+      const limit = ["root", "tbf", "rate", `${mbitPerS}mbit`, "burst", "16kb", "latency", `${queueMs}ms`];
       for (const host of hosts) {
         execFileSync("tc", ["-n", namespaceOf(host), "qdisc", "replace", "dev", "uplink", ...limit]);
         execFileSync("tc", ["-n", hub, "qdisc", "replace", "dev", host, ...limit]);

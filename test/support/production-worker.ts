@@ -56,18 +56,18 @@ class Caller {
    * in the router. The router's streams and sockets have no request ID, so we don't count them, but a request
    * opens at most one per replica.
    */
-  async connect<Answer>(
-    request_id: string | undefined,
-    call: () => Promise<Answer>,
+  async connect<Reply>(
+    requestId: string | undefined,
+    call: () => Promise<Reply>,
     signal?: AbortSignal | null,
-  ): Promise<Answer> {
-    if (this.#isRouter && request_id === undefined) return call();
-    const connections = this.#connections.get(request_id) ?? new Connections();
-    this.#connections.set(request_id, connections);
+  ): Promise<Reply> {
+    if (this.#isRouter && requestId === undefined) return call();
+    const connections = this.#connections.get(requestId) ?? new Connections();
+    this.#connections.set(requestId, connections);
     try {
       return await connections.use(call, signal);
     } finally {
-      if (connections.open === 0) this.#connections.delete(request_id);
+      if (connections.open === 0) this.#connections.delete(requestId);
     }
   }
 
@@ -77,15 +77,15 @@ class Caller {
   }
 }
 
-function distant(stub: DurableObjectStub<Deployed>, name: string, caller: Caller): object {
+function simulateRemoteStub(stub: DurableObjectStub<Deployed>, name: string, caller: Caller): object {
   let firstDepth: number | undefined;
   let lastLeft: Promise<unknown> | undefined;
   let lastArrived: Promise<unknown> | undefined;
-  const send = async <Answer>(
-    deliver: (depth: number) => Promise<Answer>,
+  const send = async <Reply>(
+    deliver: (depth: number) => Promise<Reply>,
     signal?: AbortSignal | null,
-    request_id?: string,
-  ): Promise<Answer> => {
+    requestId?: string,
+  ): Promise<Reply> => {
     firstDepth ??= caller.depth;
     const depth = (conditions.depth_rule === "newest" ? caller.depth : firstDepth) + 1;
     observed.deepest = Math.max(observed.deepest, depth);
@@ -93,7 +93,7 @@ function distant(stub: DurableObjectStub<Deployed>, name: string, caller: Caller
       observed.depth_errors++;
       throw depthError();
     }
-    const travel = async (): Promise<Answer> => {
+    const travel = async (): Promise<Reply> => {
       lastArrived = Promise.all([lastArrived, pause(conditions.round_trip_ms / 2)]).then(() => {});
       await lastArrived;
       try {
@@ -105,11 +105,11 @@ function distant(stub: DurableObjectStub<Deployed>, name: string, caller: Caller
     };
     lastLeft = Promise.all([lastLeft, caller.gate()]).then(() => {});
     await lastLeft;
-    return caller.connect(request_id, travel, signal);
+    return caller.connect(requestId, travel, signal);
   };
   return {
-    ask: (path: string, text: string, request_id?: string) =>
-      send(async () => stub.ask(path, text, request_id), undefined, request_id),
+    ask: (path: string, text: string, requestId?: string) =>
+      send(async () => stub.ask(path, text, requestId), undefined, requestId),
     fetch: (url: string, init: RequestInit) =>
       send(
         (depth) => stub.fetch(url, { ...init, headers: { ...init.headers, [DEPTH]: String(depth) } }),
@@ -125,7 +125,8 @@ function envOf(env: Env, caller: Caller): Env {
     // The prefix keeps a replica from finding its peers in the same isolate, which would enable its shortcuts
     // for a shared thread.
     idFromName: (name: string) => env.REPLICA.idFromName(`production/${name}`),
-    get: (id: DurableObjectId) => distant(env.REPLICA.get(id), id.name?.split("/").at(-1) ?? "", caller),
+    get: (id: DurableObjectId) =>
+      simulateRemoteStub(env.REPLICA.get(id), id.name?.split("/").at(-1) ?? "", caller),
   };
   return { ...env, REPLICA } as unknown as Env;
 }
@@ -165,15 +166,15 @@ export class Replica extends Deployed {
     observed.instances++;
   }
 
-  async #event<Answer>(depth: number, handle: () => Promise<Answer>): Promise<Answer> {
+  async #event<Reply>(depth: number, handle: () => Promise<Reply>): Promise<Reply> {
     this.#caller.depth = depth;
-    const answer = await handle();
+    const response = await handle();
     await this.#caller.gate();
-    return answer;
+    return response;
   }
 
-  override ask(path: string, text: string, request_id?: string): Promise<string | undefined> {
-    return this.#event(FIRST + 1, () => super.ask(path, text, request_id));
+  override ask(path: string, text: string, requestId?: string): Promise<string | undefined> {
+    return this.#event(FIRST + 1, () => super.ask(path, text, requestId));
   }
 
   override fetch(request: Request): Promise<Response> {

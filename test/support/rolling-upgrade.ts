@@ -29,6 +29,6 @@ export async function rollingUpgrade(
     await group.ready();
     await pause(BETWEEN_MS);
   }
-  const gap_ms = longestGap(load.acknowledged);
-  return { ...(await load.stop()), gap_ms };
+  const gapMs = longestGap(load.acknowledged);
+  return { ...(await load.stop()), gap_ms: gapMs };
 }

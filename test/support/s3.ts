@@ -9,7 +9,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { AwsClient } from "aws4fetch";
 import { eventually } from "../cluster/harness.ts";
-import { directoryEndsWithUs, endsWithUs } from "./children.ts";
+import { removeOnExit, killOnExit } from "./children.ts";
 import { freePort } from "./ports.ts";
 
 const WEED = process.env.WEED ?? "weed";
@@ -32,7 +32,7 @@ export interface S3Server {
 }
 
 export async function startS3(): Promise<S3Server> {
-  const directory = directoryEndsWithUs(await mkdtemp(join(tmpdir(), "troika-s3-")));
+  const directory = removeOnExit(await mkdtemp(join(tmpdir(), "troika-s3-")));
   const [accessKey, secretKey] = ["troika-test", crypto.randomUUID()];
   const identities = [
     { name: "test", credentials: [{ accessKey, secretKey }], actions: ["Admin", "Read", "Write", "List"] },
@@ -57,7 +57,7 @@ export async function startS3(): Promise<S3Server> {
   ];
   // Allocate one volume per bucket instead of the default seven.
   const env = { ...process.env, WEED_MASTER_VOLUME_GROWTH_COPY_1: "1" };
-  const child = endsWithUs(
+  const child = killOnExit(
     spawn(WEED, ["-logtostderr", "server", ...flags], { cwd: directory, env, stdio: "ignore" }),
   );
   await once(child, "spawn");

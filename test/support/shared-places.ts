@@ -2,7 +2,7 @@
 import { rowKey } from "../../src/replica/storage/row-keys.ts";
 
 /** Returns `groups` triples of IDs that each share a row key. All the IDs have the same timestamp. */
-export function idsThatShare(groups: number): readonly (readonly [string, string, string])[] {
+export function collidingTaskIds(groups: number): readonly (readonly [string, string, string])[] {
   const byPlace = new Map<string, string[]>();
   const found: (readonly [string, string, string])[] = [];
   for (let nth = 0; found.length < groups; nth++) {

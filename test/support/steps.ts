@@ -38,10 +38,10 @@ function nameOf(query: string, bindings: readonly unknown[]): string {
  * Matches the steps of checkpoints, log compaction and snapshots. The remaining steps write the log and the
  * vote.
  */
-export const MATTERS = /records|sharing|live|arrivals|state checkpoint|log_start|DELETE log/;
+export const CRASH_STEP_PATTERN = /records|sharing|live|arrivals|state checkpoint|log_start|DELETE log/;
 
 /** Wraps `storage` so that it calls `step` before each step. To simulate a crash, `step` throws. */
-export function stepping<Storage extends SteppedStorage>(
+export function withStepHook<Storage extends SteppedStorage>(
   storage: Storage,
   step: (name: string) => void,
 ): Storage {
@@ -84,8 +84,8 @@ export function stepping<Storage extends SteppedStorage>(
 }
 
 /** Specifies when and how to crash a replica on workerd. */
-export interface Order {
-  /** The step to crash at, starting from 1 and counting only steps that match `MATTERS`. */
+export interface CrashPlan {
+  /** The step to crash at, starting from 1 and counting only steps that match `CRASH_STEP_PATTERN`. */
   readonly at: number;
   readonly how: "abort" | "hold";
 }
@@ -94,7 +94,7 @@ export interface Order {
  * Triggers one crash, at matching step number `at`. A step that recurs, such as once per chunk, is counted up
  * to `times` times.
  */
-export class Strike {
+export class CrashTrigger {
   readonly at: number;
   readonly #matters: (step: string) => boolean;
   readonly #times: number;

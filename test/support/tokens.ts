@@ -6,7 +6,7 @@ import { createHash } from "node:crypto";
  *
  * @param token The secret. Defaults to the name.
  */
-export function entryOf(name: string, role: string, circuits?: readonly string[], token = name) {
+export function tokenEntryOf(name: string, role: string, circuits?: readonly string[], token = name) {
   const text = role === "backup" || circuits !== undefined ? `restricted ${token}` : token;
   return {
     name,

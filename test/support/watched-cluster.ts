@@ -6,7 +6,7 @@ import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { LAUNCHER } from "../../process/installation.ts";
 import { type CircuitName, circuitFiles } from "../circuits/index.ts";
-import { endsWithUs } from "./children.ts";
+import { killOnExit } from "./children.ts";
 import { freeClusterPort } from "./cluster-port.ts";
 
 const PRINT_MS = 240_000;
@@ -26,7 +26,7 @@ export async function launch(
 ): Promise<Launched> {
   const port = await freeClusterPort();
   const args = [...LAUNCHER, "start", "--state", state, "--port", `${port}`, "--threads", "1", ...flags];
-  const child = endsWithUs(spawn(process.execPath, args, { env: { ...process.env, ...env } }));
+  const child = killOnExit(spawn(process.execPath, args, { env: { ...process.env, ...env } }));
   const closed = once(child, "close");
   let output = "";
   for (const stream of [child.stdout, child.stderr]) stream.on("data", (chunk) => (output += chunk));

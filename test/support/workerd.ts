@@ -10,7 +10,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { workerdConfiguration } from "../../cli/server/workerd-configuration.ts";
 import { bundleWorker } from "./bundle.ts";
-import { directoryEndsWithUs, endsWithUs, OWN_SESSION } from "./children.ts";
+import { removeOnExit, killOnExit, OWN_SESSION } from "./children.ts";
 import { freePort } from "./ports.ts";
 
 /** The native binary. We bypass its wrapper script, so that killing the child kills workerd itself. */
@@ -44,7 +44,7 @@ export async function startWorkerd(
   entry?: URL,
   v8Flags: readonly string[] = [],
 ): Promise<Workerd> {
-  const directory = directoryEndsWithUs(await mkdtemp(join(tmpdir(), "troika-bench-")));
+  const directory = removeOnExit(await mkdtemp(join(tmpdir(), "troika-bench-")));
   const storage = join(directory, "storage");
   await mkdir(storage);
   const port = await freePort();
@@ -71,7 +71,7 @@ export async function startWorkerd(
   let child: ChildProcess | undefined;
 
   const start = async (): Promise<void> => {
-    const started = endsWithUs(
+    const started = killOnExit(
       spawn(WORKERD, ["serve", ...serving, join(directory, "config.capnp")], {
         stdio: ["ignore", "pipe", "pipe"],
         ...OWN_SESSION,

@@ -7,8 +7,8 @@ import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import type { ProblemBody } from "../../src/api/problem.ts";
 import { mayCall } from "../../src/router/middleware/authorization.ts";
 import { routes } from "../../src/router/routes/index.ts";
-import { type Cluster, event, eventually, healthyAnswer, ready, startCluster } from "../cluster/harness.ts";
-import { raw } from "../cluster/raw-request.ts";
+import { type Cluster, event, eventually, healthyResponse, ready, startCluster } from "../cluster/harness.ts";
+import { rawRequest } from "../cluster/raw-request.ts";
 
 const TOKENS = { submitter: "token-of-ada", prover: "token-of-bob", operator: "token-of-cid" } as const;
 const TROIKA_TOKENS = JSON.stringify(
@@ -54,7 +54,7 @@ describe("with tokens", () => {
 
   test("health checks need no token", async () => {
     for (const path of prefixes.flatMap((prefix) => open.map((each) => prefix + each))) {
-      await healthyAnswer(cluster, path);
+      await healthyResponse(cluster, path);
     }
   });
 
@@ -156,8 +156,8 @@ describe("with tokens", () => {
 
   test("a token is accepted on any host name", async () => {
     const headers = { host: "troika.example.com", ...bearer(TOKENS.operator) };
-    expect((await raw(cluster, "/status", { headers })).status).toBe(200);
-    expect((await raw(cluster, "/status", { headers: { host: headers.host } })).status).toBe(401);
+    expect((await rawRequest(cluster, "/status", { headers })).status).toBe(200);
+    expect((await rawRequest(cluster, "/status", { headers: { host: headers.host } })).status).toBe(401);
   });
 
   test("a page of any origin may send requests with a token", async () => {
@@ -200,7 +200,7 @@ describe("without tokens", () => {
   test.each(["localhost", "localhost:8080", "127.0.0.1", "127.1.2.3:80", "[::1]:8080", "troika.localhost"])(
     "requests to the loopback host %s are allowed",
     async (host) => {
-      expect((await raw(cluster, "/status", { headers: { host } })).status).toBe(200);
+      expect((await rawRequest(cluster, "/status", { headers: { host } })).status).toBe(200);
     },
   );
 
@@ -216,14 +216,14 @@ describe("without tokens", () => {
       closed.map(([each, route]) => [each, prefix + route] as const),
     )) {
       const body = method === "POST" ? "{}" : undefined;
-      const reply = await raw(cluster, path, { method, headers: { host }, ...(body && { body }) });
+      const reply = await rawRequest(cluster, path, { method, headers: { host }, ...(body && { body }) });
       expect(reply.status, `${method} ${path}`).toBe(503);
       const problem = JSON.parse(reply.text) as ProblemBody;
       expect([problem.code, problem.retryable]).toEqual(["not-configured", false]);
       expect(problem.detail).toContain("TROIKA_TOKENS");
     }
     for (const path of open) {
-      const isOpen = async () => (await raw(cluster, path, { headers: { host } })).status === 200;
+      const isOpen = async () => (await rawRequest(cluster, path, { headers: { host } })).status === 200;
       await eventually(`${path} is open`, isOpen);
     }
   });
@@ -234,7 +234,7 @@ describe("without tokens", () => {
       "x-forwarded-host": "localhost",
       origin: "http://localhost",
     };
-    expect((await raw(cluster, "/status", { headers })).status).toBe(503);
+    expect((await rawRequest(cluster, "/status", { headers })).status).toBe(503);
   });
 
   const FOREIGN = [

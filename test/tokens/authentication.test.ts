@@ -4,7 +4,7 @@
  */
 import { describe, expect, it, onTestFinished, vi } from "vitest";
 import { isLoopback } from "../../src/api/loopback.ts";
-import { answer } from "../router/answer.ts";
+import { sendRequest } from "../router/answer.ts";
 import { type FakeGroup, fakeGroup, NAMES, timed } from "../router/fake-group.ts";
 
 function answeringGroup(): FakeGroup {
@@ -34,12 +34,12 @@ describe("a loopback host", () => {
 
 describe("a local cluster without tokens", () => {
   const get = (headers: Record<string, string>, env = {}) =>
-    answer(answeringGroup(), "/api/v1/circuits/merkle", { headers }, env);
+    sendRequest(answeringGroup(), "/api/v1/circuits/merkle", { headers }, env);
 
   it("serves a built-in circuit even if no replica is available", async () => {
     vi.useFakeTimers({ toFake: ["setTimeout", "clearTimeout", "Date"] });
     onTestFinished(() => void vi.useRealTimers());
-    const { result } = await timed(answer(fakeGroup(), "/api/v1/circuits/merkle"));
+    const { result } = await timed(sendRequest(fakeGroup(), "/api/v1/circuits/merkle"));
     expect(result).toMatchObject({ status: 200, body: { name: "merkle" } });
   });
 
@@ -65,7 +65,7 @@ describe("a local cluster without tokens", () => {
 
 describe("a self-hosted server without tokens", () => {
   const get = (url: string, HOST_URL = url) =>
-    answer(
+    sendRequest(
       answeringGroup(),
       "/api/v1/circuits/merkle",
       {},

@@ -20,7 +20,7 @@ import { readTokens } from "../../cli/tokens/secrets-file.ts";
 import type { ClusterView } from "../../src/api/members.ts";
 import { createClient } from "../../src/client/index.ts";
 import { troika } from "../cli/in-process.ts";
-import { type Cluster, ownCluster, ready, startCluster } from "../cluster/harness.ts";
+import { type Cluster, startClusterForTest, ready, startCluster } from "../cluster/harness.ts";
 
 const directory = mkdtempSync(join(tmpdir(), "troika tokens "));
 const at = (...names: readonly string[]) => join(directory, ...names);
@@ -190,7 +190,7 @@ test("rotating the last operator in TROIKA_TOKENS warns that operator access now
 test("without a cluster, and on one without tokens, the command points to --file", async (context) => {
   vi.stubEnv("TROIKA_URL", "");
   await expect(token("a", "operator", "--state", at("none"))).rejects.toThrow("use --file");
-  const open = await ownCluster(context, { variables: { REPLICAS: "1" } });
+  const open = await startClusterForTest(context, { variables: { REPLICAS: "1" } });
   await expect(token("a", "operator", "--url", open.url)).rejects.toThrow("has no TROIKA_TOKENS");
 });
 

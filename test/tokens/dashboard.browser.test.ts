@@ -7,15 +7,15 @@ import type { Request } from "playwright-core";
 import { afterAll, afterEach, beforeAll, describe, expect, test } from "vitest";
 import { createClient } from "../../src/client/index.ts";
 import { browserMissing, type Visit, visit } from "../browser/browser.ts";
-import { offeredChanges } from "../browser/offers.ts";
+import { enabledActions } from "../browser/offers.ts";
 import { openStage, type Stage } from "../browser/stage.ts";
 import { eventually } from "../cluster/harness.ts";
-import { entryOf } from "../support/tokens.ts";
+import { tokenEntryOf } from "../support/tokens.ts";
 
 const TOKENS = { viewer: "token-of-eve", submitter: "token-of-ada", operator: "token-of-cid" } as const;
 type Role = keyof typeof TOKENS;
 const TROIKA_TOKENS = JSON.stringify([
-  entryOf("limited", "viewer", ["range"]),
+  tokenEntryOf("limited", "viewer", ["range"]),
   ...Object.entries(TOKENS).map(([role, token]) => ({
     name: `${role}-1`,
     role,
@@ -73,7 +73,7 @@ describe.skipIf(browserMissing() !== undefined)("the dashboard of a cluster with
     await page.locator("tbody a").first().click();
     await page.getByText("use a token with the role").first().waitFor();
     const task = page.url().split("#/")[1] ?? "";
-    expect(await offeredChanges(page, task)).toEqual([]);
+    expect(await enabledActions(page, task)).toEqual([]);
     const { status } = await stage.cluster.post(
       "/api/v1/tasks/merkle",
       { leaves: ["0x01"] },

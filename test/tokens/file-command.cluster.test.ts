@@ -8,7 +8,7 @@ import { createClient } from "../../src/client/index.ts";
 import { tokenFile } from "../../worker-sim/pool/connection/token-file.ts";
 import { troika } from "../cli/in-process.ts";
 import { type Cluster, ready, startCluster } from "../cluster/harness.ts";
-import { entryOf } from "../support/tokens.ts";
+import { tokenEntryOf } from "../support/tokens.ts";
 
 let directory: string;
 let file: string;
@@ -110,9 +110,9 @@ test("a secret that is too large is not deployed, and one that has become empty 
 test("--circuits limits a token, a rotation keeps the limit, and '*' lifts it", async () => {
   const limited = await token("gpu", "prover", "--circuits", "range-*, merkle", "--circuits", "a:b");
   const circuits = ["range-*", "merkle", "a:b"];
-  expect(readTokens(file)).toEqual([entryOf("gpu", "prover", circuits, limited)]);
+  expect(readTokens(file)).toEqual([tokenEntryOf("gpu", "prover", circuits, limited)]);
   const rotated = await token("gpu", "--rotate", "--overlap", "0");
-  expect(readTokens(file)).toEqual([entryOf("gpu", "prover", circuits, rotated)]);
+  expect(readTokens(file)).toEqual([tokenEntryOf("gpu", "prover", circuits, rotated)]);
   await expect(token("gpu", "operator", "--rotate")).rejects.toThrow("cannot be limited");
   await expect(token("night", "backup", "--circuits", "a")).rejects.toThrow("cannot be limited");
   for (const wrong of ["", "a,", "a b", "range-?"])
@@ -121,8 +121,8 @@ test("--circuits limits a token, a rotation keeps the limit, and '*' lifts it", 
   await token("night", "backup");
   const backup = await token("night", "--rotate", "--overlap", "0");
   expect(readTokens(file)).toEqual([
-    entryOf("gpu", "prover", undefined, lifted),
-    entryOf("night", "backup", undefined, backup),
+    tokenEntryOf("gpu", "prover", undefined, lifted),
+    tokenEntryOf("night", "backup", undefined, backup),
   ]);
 });
 

@@ -12,9 +12,9 @@ import { ready, startCluster } from "../cluster/harness.ts";
 import { PROVE_SLOWLY, startFleet } from "../real-fleet/fleet.ts";
 import { startLink } from "../real-fleet/link.ts";
 import { ZKVM_WORKER } from "../proofs/registered/fixtures.ts";
-import { entryOf } from "../support/tokens.ts";
+import { tokenEntryOf } from "../support/tokens.ts";
 
-const variables = { TROIKA_TOKENS: JSON.stringify([entryOf("ops", "operator")]) };
+const variables = { TROIKA_TOKENS: JSON.stringify([tokenEntryOf("ops", "operator")]) };
 
 test("a pool keeps its proofs through a rotation, a revocation, an outage and a restore", {
   timeout: 240_000,
@@ -44,7 +44,7 @@ test("a pool keeps its proofs through a rotation, a revocation, an outage and a 
    */
   async function proveDuring(incident: () => Promise<() => unknown>): Promise<string> {
     machine.reset();
-    const task_id = await fleet.submit();
+    const taskId = await fleet.submit();
     await machine.proves();
     const remedy = await incident();
     machine.log = "";
@@ -52,7 +52,7 @@ test("a pool keeps its proofs through a rotation, a revocation, an outage and a 
     await machine.logs("a completion hasn't been acknowledged");
     const { log } = machine;
     await remedy();
-    expect(await fleet.ended(task_id)).toMatchObject({ status: "completed", attempts_spent: 0 });
+    expect(await fleet.ended(taskId)).toMatchObject({ status: "completed", attempts_spent: 0 });
     expect([machine.starts.length, machine.runs]).toEqual([1, true]);
     return log;
   }

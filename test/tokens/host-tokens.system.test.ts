@@ -10,7 +10,7 @@ import { readTokens, tokenEntry, writeTokens } from "../../cli/tokens/secrets-fi
 import { troika } from "../cli/in-process.ts";
 import { InstalledHosts } from "../hosts/installed-hosts.ts";
 import { buildForOperator, ONE, Operator, statusAt, THREE, TWO } from "../hosts/operator.ts";
-import { type FolderMachine, printedBy } from "../install/folder-machine.ts";
+import { type FakeMachine, captureOutput } from "../install/folder-machine.ts";
 import type { BuiltWorker } from "../support/hosts.ts";
 
 const ALL = [ONE, TWO, THREE];
@@ -50,7 +50,7 @@ function losingResponse<Result>(
   return command().finally(() => vi.unstubAllGlobals());
 }
 
-async function sudo({ paths }: FolderMachine, ...args: readonly string[]): Promise<string> {
+async function sudo({ paths }: FakeMachine, ...args: readonly string[]): Promise<string> {
   vi.stubEnv("TROIKA_URL", readCredentials(paths.admin).url);
   vi.stubEnv("TROIKA_TOKEN_FILE", join(paths.admin, "token"));
   const { output, errors } = await troika(...args).finally(() => vi.unstubAllEnvs());
@@ -64,7 +64,7 @@ async function installedServer(context: TestContext) {
   operator.token = readCredentials(hosts.machine(ONE).paths.admin).token;
   const join = async (from: string, name: string, address?: string) => {
     const invitation = await hosts.invite(from, name, address);
-    return printedBy(() => hosts.accept(invitation, hosts.newMachine()));
+    return captureOutput(() => hosts.accept(invitation, hosts.newMachine()));
   };
   return { operator, hosts, join };
 }
@@ -280,7 +280,7 @@ test("after a restore, cluster --check fails while a host of the old cluster is 
   cpSync(saved.disk, machine.disk, { recursive: true });
   // Set the public name explicitly. Every loopback address also belongs to the new machine, so it would
   // otherwise keep the old hosts' addresses as public names.
-  const output = await printedBy(() =>
+  const output = await captureOutput(() =>
     hosts.install(machine, { restore: machine.disk, publicName: ["localhost"] }),
   );
   expect.soft(output.match(/TROIKA_URL=/g)).toHaveLength(1);

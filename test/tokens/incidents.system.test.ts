@@ -23,10 +23,10 @@ test.skipIf(!hasPromtool)(
     vi.stubEnv("TROIKA_URL", url).stubEnv("TROIKA_TOKEN", read("troika-admin/token"));
     const admin = createClient({ url, token: read("troika-admin/token") });
     const [deployed, { current_term }] = [calls.length, await admin.status()];
-    async function token(folder: string, ...args: readonly string[]): Promise<string> {
-      await troika("token", ...args, "--out", join(root, folder));
-      expect(readCredentials(join(root, folder)).url).toBe(url);
-      return read(`${folder}/token`);
+    async function token(directory: string, ...args: readonly string[]): Promise<string> {
+      await troika("token", ...args, "--out", join(root, directory));
+      expect(readCredentials(join(root, directory)).url).toBe(url);
+      return read(`${directory}/token`);
     }
     const ask = (secret: string, path = "/api/v1/tasks", headers = {}) =>
       fetch(url + path, { headers: { authorization: `Bearer ${secret}`, ...headers } });

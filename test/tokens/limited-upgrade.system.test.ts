@@ -5,11 +5,14 @@
 import { expect, onTestFinished, test } from "vitest";
 import { createClient } from "../../src/client/index.ts";
 import { REPLICAS } from "../support/group.ts";
-import { entryOf } from "../support/tokens.ts";
+import { tokenEntryOf } from "../support/tokens.ts";
 import { startOlder } from "../upgrade/older-replicas.ts";
 
 test("a circuit-limited token is rejected while replicas run the old release, and works once all are upgraded", async () => {
-  const TROIKA_TOKENS = JSON.stringify([entryOf("root", "operator"), entryOf("ann", "submitter", ["noop"])]);
+  const TROIKA_TOKENS = JSON.stringify([
+    tokenEntryOf("root", "operator"),
+    tokenEntryOf("ann", "submitter", ["noop"]),
+  ]);
   const workerd = await startOlder("5eeb8dfa", { TROIKA_TOKENS });
   onTestFinished(() => workerd.close());
   const { url } = workerd;

@@ -14,21 +14,21 @@ import { PoolMetrics } from "../../worker-sim/pool/metrics.ts";
 import { createPool } from "../../worker-sim/pool/pool.ts";
 import { troika } from "../cli/in-process.ts";
 import { type Cluster, ready, startCluster } from "../cluster/harness.ts";
-import { bytesOf, hashOfStored } from "../files/support.ts";
-import { entryOf } from "../support/tokens.ts";
+import { seededBytes, hashOfStored } from "../files/support.ts";
+import { tokenEntryOf } from "../support/tokens.ts";
 
 const MINE = ["open-*", "preimage"];
 const TROIKA_TOKENS = JSON.stringify([
-  entryOf("root", "operator"),
-  entryOf("night", "backup"),
-  entryOf("ann", "submitter"),
-  entryOf("ann", "submitter", MINE, "ann-limited"),
-  entryOf("bob", "submitter"),
-  entryOf("gpu", "prover"),
-  entryOf("gpu", "prover", MINE, "gpu-limited"),
-  entryOf("rig", "prover"),
-  entryOf("own", "prover", ["own-*"]),
-  entryOf("eye", "viewer", MINE),
+  tokenEntryOf("root", "operator"),
+  tokenEntryOf("night", "backup"),
+  tokenEntryOf("ann", "submitter"),
+  tokenEntryOf("ann", "submitter", MINE, "ann-limited"),
+  tokenEntryOf("bob", "submitter"),
+  tokenEntryOf("gpu", "prover"),
+  tokenEntryOf("gpu", "prover", MINE, "gpu-limited"),
+  tokenEntryOf("rig", "prover"),
+  tokenEntryOf("own", "prover", ["own-*"]),
+  tokenEntryOf("eye", "viewer", MINE),
 ]);
 
 let cluster: Cluster;
@@ -40,7 +40,7 @@ afterAll(() => cluster.stop());
 
 const as = (token: string): Client => createClient({ url: cluster.url, token, retry_for_ms: 5_000 });
 const bearer = (token: string) => ({ authorization: `Bearer ${token}` });
-const upload = (token: string, seed: string) => as(token).files.upload(bytesOf(seed, 100));
+const upload = (token: string, seed: string) => as(token).files.upload(seededBytes(seed, 100));
 const refusal = (call: Promise<unknown>) =>
   call.then(
     () => "accepted",
@@ -56,15 +56,21 @@ async function circuitsFor(name: string): Promise<readonly [string, string]> {
   return names;
 }
 
-async function register(token: string, worker_id: string, names: readonly string[]) {
+async function register(token: string, workerId: string, names: readonly string[]) {
   const circuits = [];
   for (const name of names) circuits.push({ name, vk_hash: (await as("root").circuits.get(name)).vk_hash });
   const able = { capabilities: ["files"], reads_parents: true };
-  return as(token).workers.register({ worker_id, boot_id: "b", max_concurrent_tasks: 9, circuits, ...able });
+  return as(token).workers.register({
+    worker_id: workerId,
+    boot_id: "b",
+    max_concurrent_tasks: 9,
+    circuits,
+    ...able,
+  });
 }
 
-const pull = (token: string, worker_id: string) =>
-  as(token).workers.pull(worker_id, { boot_id: "b", max: 1, wait: 0 });
+const pull = (token: string, workerId: string) =>
+  as(token).workers.pull(workerId, { boot_id: "b", max: 1, wait: 0 });
 
 /** Completes the next task of the circuit, and returns its result file. */
 async function prove(circuit: string) {
@@ -253,9 +259,9 @@ test("a limited prover gets only its circuits, and the parents' results of the t
 test("a worker whose token becomes limited registers again, gets no more of the other circuit, and can deliver its proof", async () => {
   const [open, secret] = await circuitsFor("rotation");
   const input = await upload("ann", "leased input");
-  const task_id = await submit("ann", secret, { files: { input } });
+  const taskId = await submit("ann", secret, { files: { input } });
   await register("gpu", "rotation", [open, secret]);
-  const lease_id = String((await pull("gpu", "rotation"))[0]?.lease_id);
+  const leaseId = String((await pull("gpu", "rotation"))[0]?.lease_id);
   await submit("ann", secret);
   const limited = as("gpu-limited");
 
@@ -264,14 +270,14 @@ test("a worker whose token becomes limited registers again, gets no more of the 
   expect((await register("gpu-limited", "rotation", [open, secret])).leases).toEqual([]);
   // A pull for more than the free slots would normally resend the leases that no heartbeat has listed.
   expect(await limited.workers.pull("rotation", { boot_id: "b", max: 9, wait: 0 })).toEqual([]);
-  const leases = [{ lease_id, progress: 0.5 }];
+  const leases = [{ lease_id: leaseId, progress: 0.5 }];
   const beat = await limited.workers.heartbeat("rotation", { boot_id: "b", leases });
   expect(JSON.stringify(await as("gpu").workers.get("rotation"))).toContain("0.5");
-  expect(JSON.stringify(await limited.workers.get("rotation"))).not.toContain(task_id);
+  expect(JSON.stringify(await limited.workers.get("rotation"))).not.toContain(taskId);
   expect(beat.leases).toMatchObject([{ directive: "continue" }]);
   const proof = { file_id: (await upload("gpu-limited", "late result")).file_id };
-  await limited.workers.complete(lease_id, { worker_id: "rotation", proof });
-  expect((await as("ann").tasks.get(task_id)).status).toBe("completed");
+  await limited.workers.complete(leaseId, { worker_id: "rotation", proof });
+  expect((await as("ann").tasks.get(taskId)).status).toBe("completed");
 });
 
 test("another prover's token that knows the boot_id can deliver a result, but gets no task", async () => {
@@ -279,7 +285,7 @@ test("another prover's token that knows the boot_id can deliver a result, but ge
   await submit("ann", open);
   await submit("ann", open);
   await register("gpu", "own", [open]);
-  const lease_id = String((await pull("gpu", "own"))[0]?.lease_id);
+  const leaseId = String((await pull("gpu", "own"))[0]?.lease_id);
   const { workers } = as("rig");
 
   expect(await refusal(pull("rig", "own"))).toBe("not-owner");
@@ -297,21 +303,26 @@ test("another prover's token that knows the boot_id can deliver a result, but ge
   expect([await opens("rig"), await opens("gpu")]).toEqual([false, true]);
   const proof = { file_id: (await upload("rig", "spooled result")).file_id };
   const completion = { worker_id: "own", proof, next: { boot_id: "b", max: 1 } };
-  expect(await workers.complete(lease_id, completion)).toMatchObject({ status: "completed", leases: [] });
-  expect((await as("gpu").workers.complete(lease_id, completion)).leases).toHaveLength(1);
+  expect(await workers.complete(leaseId, completion)).toMatchObject({ status: "completed", leases: [] });
+  expect((await as("gpu").workers.complete(leaseId, completion)).leases).toHaveLength(1);
 });
 
 /** Runs a pool with the token until the test finishes, and returns its mock log function. */
 async function startPool(token: string, variables: Readonly<Record<string, string>>) {
-  const folder = mkdtempSync(join(tmpdir(), "troika-limited-"));
-  const env = { CONCURRENCY: "1", ARTIFACTS_DIR: folder, SPOOL_DIR: join(folder, "spool"), ...variables };
+  const directory = mkdtempSync(join(tmpdir(), "troika-limited-"));
+  const env = {
+    CONCURRENCY: "1",
+    ARTIFACTS_DIR: directory,
+    SPOOL_DIR: join(directory, "spool"),
+    ...variables,
+  };
   const [log, configuration, client] = [vi.fn(), readPoolConfiguration(env), as(token)];
   const pool = await createPool({ configuration, client, metrics: new PoolMetrics(), log, env });
   const running = pool.run();
   onTestFinished(async () => {
     pool.drain();
     await running;
-    rmSync(folder, { recursive: true });
+    rmSync(directory, { recursive: true });
   });
   return log;
 }
@@ -357,33 +368,33 @@ test("a pool does not warn of built-in circuits that its token excludes", async 
 test("a backup token can read the export and every file, and only it and operators see a task's owner", async () => {
   const [open] = await circuitsFor("backup");
   const input = await upload("ann", "backed up");
-  const task_id = await submit("ann", open, { files: { input } });
+  const taskId = await submit("ann", open, { files: { input } });
   const exported = await cluster.fetch("/api/v1/cluster/export", { headers: bearer("night") });
-  expect(await exported.text()).toContain(task_id);
+  expect(await exported.text()).toContain(taskId);
   expect(await hashOfStored(as("night"), input.file_id)).toBe(input.sha256);
   expect(await refusal(as("night").files.delete(input.file_id))).toBe("role-not-allowed");
 
   for (const [token, owner] of [["root", "ann"], ["night", "ann"], ["bob"], ["eye"]]) {
     const { tasks } = as(String(token));
-    expect((await tasks.get(task_id)).owner).toBe(owner);
+    expect((await tasks.get(taskId)).owner).toBe(owner);
     expect((await tasks.list({ circuit: open })).items.map((task) => task.owner)).toEqual([owner]);
   }
   vi.stubEnv("TROIKA_URL", cluster.url).stubEnv("TROIKA_TOKEN", "root");
   onTestFinished(() => void vi.unstubAllEnvs());
   expect((await troika("tasks", "--circuit", open)).output).toMatch(/CIRCUIT +OWNER.*\n.* open-backup +ann /);
-  expect((await troika("tasks", task_id)).output).toMatch(/^owner +ann$/m);
+  expect((await troika("tasks", taskId)).output).toMatch(/^owner +ann$/m);
 });
 
 test("each administrative action logs one audit line with the token's name, and routine requests log none", async () => {
   const from = cluster.logs.length;
   const [open] = await circuitsFor("log");
-  const task_id = await submit("ann", open, { tags: ["log"] });
+  const taskId = await submit("ann", open, { tags: ["log"] });
   await register("gpu", "log", [open]);
-  await as("ann").tasks.cancel(task_id);
-  await as("root").tasks.retry(task_id);
+  await as("ann").tasks.cancel(taskId);
+  await as("root").tasks.retry(taskId);
   await pull("gpu", "log");
   await as("ann").tasks.bulk({ action: "cancel", filter: { tag: "log" } });
-  await as("ann").tasks.delete(task_id);
+  await as("ann").tasks.delete(taskId);
   await as("root").circuits.pause(open);
   await as("gpu").workers.drain("log");
   await as("root").workers.remove("log");
@@ -398,6 +409,6 @@ test("each administrative action logs one audit line with the token's name, and 
       ...["ann changeTasks", "ann deleteTask", "root pauseCircuit", "gpu drainWorker", "root removeWorker"],
       ...["night exportGroup", "root transferLeadership"],
     ]);
-  expect(lines()[2]).toContain(task_id);
+  expect(lines()[2]).toContain(taskId);
   expect(lines()[4]).toMatch(/action=cancel filter=.*log.* changed=1/);
 });

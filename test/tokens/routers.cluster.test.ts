@@ -5,8 +5,8 @@
 import { afterEach, beforeEach, expect, test } from "vitest";
 import type { ServerSocket } from "../failover/sockets.ts";
 import { NAMES } from "../replica/harness.ts";
-import { entryOf } from "../support/tokens.ts";
-import { EVENT, hashOf, Site, VARIABLE } from "./site.ts";
+import { tokenEntryOf } from "../support/tokens.ts";
+import { EVENT, hashOf, Site, CONFIGURED_TOKENS } from "./site.ts";
 
 const BOUND_MS = 40_000;
 const STALE = "GET /api/v1/tasks?consistency=stale";
@@ -72,7 +72,7 @@ test("a token that was revoked while a host was off stays revoked when that host
 });
 
 test("a limited token keeps its limit when moved from TROIKA_TOKENS into the cluster, and can then be revoked", async () => {
-  const { sha256, circuits } = VARIABLE[3] ?? {};
+  const { sha256, circuits } = CONFIGURED_TOKENS[3] ?? {};
   await create("limited", "submitter", { sha256, circuits, moved: true });
   expect(await statusOf(TWO, "limited", "GET /api/v1/circuits/merkle")).toBe(200);
   expect(await statusOf(TWO, "limited", "GET /api/v1/circuits/range")).toBe(403);
@@ -191,8 +191,8 @@ test("authenticating a scrape of an idle cluster takes no extra calls and doesn'
   await pass(20_000);
   const before = wakes();
   const counts: number[] = [];
-  for (const period_ms of [15_000, 29_000, 60_000, 300_000]) {
-    await pass(period_ms);
+  for (const periodMs of [15_000, 29_000, 60_000, 300_000]) {
+    await pass(periodMs);
     site.calls.length = 0;
     expect(await statusOf(TWO, "prometheus", "GET /metrics")).toBe(200);
     counts.push(site.calls.filter(({ text }) => text.includes("leadership")).length);
@@ -206,12 +206,12 @@ test("unknown tokens don't wake an idle cluster, and trigger at most one refresh
   await pass(60_000);
   const before = wakes();
   site.calls.length = 0;
-  const answers = [];
+  const responses = [];
   for (let nth = 0; nth < 200; nth++) {
-    answers.push(site.send(TWO, `guess-${nth}`, "POST /events", EVENT));
+    responses.push(site.send(TWO, `guess-${nth}`, "POST /events", EVENT));
     await pass(25);
   }
-  const statuses = (await site.group.time.outcome(Promise.all(answers))).map(({ status }) => status);
+  const statuses = (await site.group.time.outcome(Promise.all(responses))).map(({ status }) => status);
   expect([new Set(statuses), wakes()]).toEqual([new Set([401]), before]);
   expect(site.calls.length).toBeLessThanOrEqual(3 * 7);
   site.calls.length = 0;
@@ -289,8 +289,10 @@ test("concurrent requests share one download of the token table", async () => {
   await create("ben");
   await write(TWO, "ann");
   site.calls.length = 0;
-  const answers = Promise.all(Array.from({ length: 50 }, () => site.send(TWO, "ann", "POST /events", EVENT)));
-  expect(new Set((await site.group.time.outcome(answers)).map(({ status }) => status))).toEqual(
+  const responses = Promise.all(
+    Array.from({ length: 50 }, () => site.send(TWO, "ann", "POST /events", EVENT)),
+  );
+  expect(new Set((await site.group.time.outcome(responses)).map(({ status }) => status))).toEqual(
     new Set([200]),
   );
   expect(site.calls.filter(({ text }) => text.includes('"what":"tokens"'))).toHaveLength(1);
@@ -299,8 +301,8 @@ test("concurrent requests share one download of the token table", async () => {
 test("a hint socket closes after its TROIKA_TOKENS entry expires", async () => {
   const { time } = site.group;
   site.variable = [
-    ...VARIABLE,
-    { ...entryOf("gpu", "prover"), expires: new Date(Date.now() + 20_000).toISOString() },
+    ...CONFIGURED_TOKENS,
+    { ...tokenEntryOf("gpu", "prover"), expires: new Date(Date.now() + 20_000).toISOString() },
   ];
   const worker = { worker_id: "gpu", boot_id: "b", max_concurrent_tasks: 1, circuits: [] };
   expect(await statusOf(TWO, "gpu", "POST /api/v1/workers", worker)).toBe(201);
@@ -435,8 +437,8 @@ test("invalid token requests are rejected with a reason, and change nothing", as
     ["a", { sha256, role: "prover", expires: "2020-01-01T00:00:00Z" }, "must be in the future"],
     ["a", { sha256 }, "needs a role"],
   ] as const) {
-    const answer = await site.ask(ONE, "root", `PUT /api/v1/tokens/${name}`, body);
-    expect([answer.status, answer.body.detail]).toEqual([400, expect.stringContaining(reason)]);
+    const response = await site.ask(ONE, "root", `PUT /api/v1/tokens/${name}`, body);
+    expect([response.status, response.body.detail]).toEqual([400, expect.stringContaining(reason)]);
   }
   expect(await write(ONE, "x")).toBe(401);
 });

@@ -94,9 +94,9 @@ async function simulate(seed: number): Promise<{ broken: string[]; seen: Map<str
     for (let tries = 1; tries < 20; tries++) {
       noteCuts();
       if (tries % 4 === 0) site.heal();
-      const answer = await site.ask(pick(NAMES), "root", request, body);
-      if (answer.status === 200) return answer.body;
-      if (answer.status < 500) throw new Error(`${request}: ${JSON.stringify(answer)}`);
+      const response = await site.ask(pick(NAMES), "root", request, body);
+      if (response.status === 200) return response.body;
+      if (response.status < 500) throw new Error(`${request}: ${JSON.stringify(response)}`);
     }
     throw new Error(`${request} gets no answer`);
   }
@@ -110,22 +110,22 @@ async function simulate(seed: number): Promise<{ broken: string[]; seen: Map<str
     name: string,
     request: string,
     body: object | undefined,
-    after_ms: number,
+    afterMs: number,
   ): Promise<void> {
     const old = [...secrets.values()].filter((secret) => secret.name === name && secret.valid_from < NEVER);
-    for (const secret of old) secret.valid_until = Math.min(secret.valid_until, time.now + after_ms);
+    for (const secret of old) secret.valid_until = Math.min(secret.valid_until, time.now + afterMs);
     await operate(request, body);
-    for (const secret of old) secret.ended_by = Math.min(secret.ended_by, time.now + after_ms);
+    for (const secret of old) secret.ended_by = Math.min(secret.ended_by, time.now + afterMs);
   }
 
-  async function put(name: string, text: string, overlap_ms?: number): Promise<void> {
+  async function put(name: string, text: string, overlapMs?: number): Promise<void> {
     const secret = { name, is_stored: true, ...lasting, valid_from: NEVER };
     secrets.set(text, secret);
     await change(
       name,
       `PUT /api/v1/tokens/${name}`,
-      { sha256: hashOf(text), role: "submitter", overlap_ms },
-      overlap_ms ?? 0,
+      { sha256: hashOf(text), role: "submitter", overlap_ms: overlapMs },
+      overlapMs ?? 0,
     );
     secret.valid_from = time.now;
   }

@@ -3,23 +3,23 @@ import { createHash } from "node:crypto";
 import { type RouterOptions, route } from "../../src/router/router.ts";
 import "../failover/sockets.ts";
 import { Group, NAMES } from "../replica/harness.ts";
-import { entryOf } from "../support/tokens.ts";
+import { tokenEntryOf } from "../support/tokens.ts";
 
 type Transport = ReturnType<RouterOptions["transport"]>;
 
 export const hashOf = (secret: string): string => createHash("sha256").update(secret).digest("hex");
 /** The default entries of TROIKA_TOKENS. Each token's secret is the same as its name. */
-export const VARIABLE = [
-  entryOf("root", "operator"),
-  entryOf("alone", "submitter"),
-  entryOf("moved", "submitter"),
-  entryOf("limited", "submitter", ["merkle"]),
+export const CONFIGURED_TOKENS = [
+  tokenEntryOf("root", "operator"),
+  tokenEntryOf("alone", "submitter"),
+  tokenEntryOf("moved", "submitter"),
+  tokenEntryOf("limited", "submitter", ["merkle"]),
 ];
 export const EVENT = { event: { Critical: { Noted: {} } } };
-const FOR_GOOD_MS = 1e9;
+const FOREVER_MS = 1e9;
 let routers = 0;
 
-export interface Answer {
+export interface ParsedResponse {
   readonly status: number;
   readonly body: Record<string, unknown>;
 }
@@ -32,7 +32,7 @@ export class Site {
   blocks: (router: string, replica: string) => boolean = () => false;
   /** The one-way latency between a router and a replica. */
   latency_ms = 1;
-  variable: readonly object[] = VARIABLE;
+  variable: readonly object[] = CONFIGURED_TOKENS;
   /** Whether newly started routers act as self-hosted, and so query the other hosts' TROIKA_TOKENS. */
   isSelfHosted = false;
   readonly #isolated = new Set<string>();
@@ -44,7 +44,7 @@ export class Site {
     const { platform } = group;
     platform.fate = ({ from, to }) =>
       this.links(from.name, to) ? "arrives" : this.#off.has(to) ? "lost" : "kept";
-    platform.latencyOfAnswer = (call) => (this.links(call.from.name, call.to) ? 1 : FOR_GOOD_MS);
+    platform.latencyOfAnswer = (call) => (this.links(call.from.name, call.to) ? 1 : FOREVER_MS);
   }
 
   static async start(seed = 1, variables: Record<string, string> = {}): Promise<Site> {
@@ -121,7 +121,7 @@ export class Site {
    *
    * @param request The method and path, such as "GET /status".
    */
-  async send(host: string, secret: string, request: string, body?: unknown): Promise<Answer> {
+  async send(host: string, secret: string, request: string, body?: unknown): Promise<ParsedResponse> {
     const [method = "", path = ""] = request.split(" ");
     const sent = body === undefined ? {} : { body: typeof body === "string" ? body : JSON.stringify(body) };
     const response = await this.fetch(host, secret, path, { method, ...sent });
@@ -136,7 +136,7 @@ export class Site {
   }
 
   /** Like `send`, but advances virtual time until the response arrives. */
-  ask(...request: Parameters<Site["send"]>): Promise<Answer> {
+  ask(...request: Parameters<Site["send"]>): Promise<ParsedResponse> {
     return this.group.time.outcome(this.send(...request), 60_000);
   }
 

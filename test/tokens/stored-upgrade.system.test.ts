@@ -4,11 +4,11 @@ import { createClient } from "../../src/client/index.ts";
 import { troika } from "../cli/in-process.ts";
 import { BEFORE_STORED_TOKENS } from "../release/releases.ts";
 import { REPLICAS } from "../support/group.ts";
-import { entryOf } from "../support/tokens.ts";
+import { tokenEntryOf } from "../support/tokens.ts";
 import { startOlder, switchCode } from "../upgrade/older-replicas.ts";
 
 test("troika token explains how to finalize the upgrade, and works once it is finalized", async () => {
-  const TROIKA_TOKENS = JSON.stringify([entryOf("ops", "operator")]);
+  const TROIKA_TOKENS = JSON.stringify([tokenEntryOf("ops", "operator")]);
   const { url, close } = await startOlder(
     BEFORE_STORED_TOKENS,
     { TROIKA_TOKENS, PROFILE: "geo" },

@@ -4,13 +4,13 @@
  */
 import { expect, test } from "vitest";
 import type { Leadership } from "../../src/protocol/rpc.ts";
-import { TokenCopy } from "../../src/router/cluster-client/token-copy.ts";
+import { TokenCache } from "../../src/router/cluster-client/token-copy.ts";
 
 const OLD = ["r1.a", "r2.a", "r3.a"];
 const NEW = ["r1.a", "r2.a", "r3.b"];
 const nameOf = (id: string) => id.slice(0, 2);
 
-function answer(id: string, voters: readonly string[], more: Partial<Leadership> = {}): Leadership {
+function respond(id: string, voters: readonly string[], more: Partial<Leadership> = {}): Leadership {
   const tokens = { founding_id: "f", index: 7, logged: 7, id, voters };
   return {
     name: nameOf(id),
@@ -24,27 +24,27 @@ function answer(id: string, voters: readonly string[], more: Partial<Leadership>
   };
 }
 
-function confirms(...answers: readonly Leadership[]): boolean {
-  const [copy, now] = [new TokenCopy(), Date.now()];
+function confirms(...responses: readonly Leadership[]): boolean {
+  const [copy, now] = [new TokenCache(), Date.now()];
   copy.load({ founding_id: "f", index: 7, records: [] });
-  for (const one of answers) copy.heard(one, now);
+  for (const one of responses) copy.heard(one, now);
   return copy.isConfirmedSince(now);
 }
 
 test("a quorum of voters confirms the token cache, and a learner doesn't count", () => {
-  expect(confirms(answer("r2.a", OLD), answer("r3.a", OLD))).toBe(true);
-  expect(confirms(answer("r2.a", OLD), answer("r4.a", OLD))).toBe(false);
+  expect(confirms(respond("r2.a", OLD), respond("r3.a", OLD))).toBe(true);
+  expect(confirms(respond("r2.a", OLD), respond("r4.a", OLD))).toBe(false);
 });
 
 test("a replaced replica that boots from its old disk doesn't count in place of its successor", () => {
-  const lagging = [answer("r2.a", NEW, { members_index: 2 }), answer("r2.a", [...OLD, "r3.b"])];
+  const lagging = [respond("r2.a", NEW, { members_index: 2 }), respond("r2.a", [...OLD, "r3.b"])];
   for (const one of lagging) {
-    expect(confirms(answer("r3.a", OLD), one)).toBe(false);
-    expect(confirms(one, answer("r3.a", OLD))).toBe(false);
+    expect(confirms(respond("r3.a", OLD), one)).toBe(false);
+    expect(confirms(one, respond("r3.a", OLD))).toBe(false);
   }
 });
 
 test("a replica on an older release can't confirm a non-empty token table", () => {
-  const { tokens: _, ...older } = answer("r3.a", OLD);
-  expect(confirms(answer("r2.a", OLD), older)).toBe(false);
+  const { tokens: _, ...older } = respond("r3.a", OLD);
+  expect(confirms(respond("r2.a", OLD), older)).toBe(false);
 });

@@ -3,10 +3,10 @@ import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
 import { CIRCUITS_MAX } from "../../src/state-machine/apply/circuits.ts";
-import { exportIn, newFolder } from "../backup/support.ts";
+import { exportIn, newDirectory } from "../backup/support.ts";
 import { troika } from "../cli/in-process.ts";
 import { BEFORE_STORED_TOKENS } from "../release/releases.ts";
-import { Group, REPLICAS } from "../support/group.ts";
+import { ClusterController, REPLICAS } from "../support/group.ts";
 import { startMemoryBucket } from "../support/memory-bucket.ts";
 import { startOlder, switchCode } from "./older-replicas.ts";
 
@@ -14,7 +14,7 @@ async function upgraded() {
   const bucket = await startMemoryBucket();
   const workerd = await startOlder(BEFORE_STORED_TOKENS, bucket.variables, "8025ed9a");
   onTestFinished(() => workerd.close().finally(() => bucket.close()));
-  const group = new Group(workerd.url);
+  const group = new ClusterController(workerd.url);
   await group.ready();
   for (const name of REPLICAS) {
     await fetch(`${workerd.url}/upgrade/${name}`, { method: "POST" });
@@ -27,19 +27,19 @@ async function upgraded() {
 
 test("new features are rejected until the upgrade is finalized, but backups work", async () => {
   const { workerd, group } = await upgraded();
-  const [{ circuits, cluster }, folder] = [group.client, newFolder()];
+  const [{ circuits, cluster }, directory] = [group.client, newDirectory()];
   const cli = (...args: readonly string[]) => troika(...args, "--url", workerd.url);
-  expect((await cli("backup", folder)).errors).toBe("");
+  expect((await cli("backup", directory)).errors).toBe("");
   const register = () => circuits.put("blocks", { system: "risc0", image_id: `0x${"11".repeat(32)}` });
   await register();
   await circuits.retire("blocks");
   await expect(register()).rejects.toMatchObject({ code: "upgrade-pending" });
 
-  const file = join(folder, "with-token.jsonl");
+  const file = join(directory, "with-token.jsonl");
   const token = { type: "token", record: { v: 1, name: "a", role: "prover", sha256: "a".repeat(64) } };
   writeFileSync(
     file,
-    [exportIn(folder).split("\n")[0], JSON.stringify(token), '{"type":"end","lines":3}'].join("\n"),
+    [exportIn(directory).split("\n")[0], JSON.stringify(token), '{"type":"end","lines":3}'].join("\n"),
   );
   await expect(cli("import", file)).rejects.toThrow(
     "Run `troika cluster finalize`, and then rerun the import",
@@ -49,7 +49,7 @@ test("new features are rejected until the upgrade is finalized, but backups work
   await cluster.finalize();
   expect((await cli("import", file)).output).toContain("Imported all 3 lines");
   await register();
-  for (const _ of [1, 2]) expect((await cli("backup", folder)).errors).toBe("");
+  for (const _ of [1, 2]) expect((await cli("backup", directory)).errors).toBe("");
 });
 
 test("re-registering a retired circuit suggests finalizing only if that would make it succeed", async () => {

@@ -9,7 +9,7 @@ import { RULES_VERSION } from "../../src/state-machine/index.ts";
 import { AUTOMATIC_RULES, RULE } from "../../src/state-machine/rules.ts";
 import { recordsIn } from "../cluster/storage.ts";
 import { COMMITS, RELEASES } from "../release/releases.ts";
-import { Group, REPLICAS } from "../support/group.ts";
+import { ClusterController, REPLICAS } from "../support/group.ts";
 import { pause } from "../support/load/clients.ts";
 import { startLoad } from "../support/load/load.ts";
 import { differences } from "../support/records.ts";
@@ -30,7 +30,7 @@ async function checkpointsAt(url: string): Promise<readonly number[]> {
 test.each(COMMITS)("replicas of commit %s are upgraded one by one while clients write", async (commit) => {
   const workerd = await startOlder(commit);
   try {
-    const group = new Group(workerd.url);
+    const group = new ClusterController(workerd.url);
     await group.ready();
     const { url } = workerd;
     if (commit === "30744aa")
@@ -58,10 +58,10 @@ test.each(COMMITS)("replicas of commit %s are upgraded one by one while clients 
       const { task_id } = await group.client.tasks.submit("noop", { data: name, name });
       return (await group.client.tasks.get(task_id)).name;
     };
-    const knows_names = RELEASES.some((one) => one.commit === commit && one.rules >= RULE.namesTasks);
+    const knowsNames = RELEASES.some((one) => one.commit === commit && one.rules >= RULE.namesTasks);
     for (const name of REPLICAS) {
       // Until all replicas support task names, the task is accepted but its name is dropped.
-      expect(await named(name)).toBe(knows_names ? name : undefined);
+      expect(await named(name)).toBe(knowsNames ? name : undefined);
       if (commit === "b79d78a") {
         // After a reset, an election or a stall, the router can't know the outcome. The 202 below confirms
         // that the submission had no effect.

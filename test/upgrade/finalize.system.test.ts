@@ -3,19 +3,19 @@
  * machine version.
  */
 import { afterAll, beforeAll, expect, test, vi } from "vitest";
-import { remindOfFinalizing } from "../../cli/cluster/finalize-reminder.ts";
+import { remindToFinalize } from "../../cli/cluster/finalize-reminder.ts";
 import { AUTOMATIC_RULES, RULES_VERSION } from "../../src/state-machine/rules.ts";
 import { BEFORE_FINALIZING } from "../release/releases.ts";
-import { Group, REPLICAS } from "../support/group.ts";
+import { ClusterController, REPLICAS } from "../support/group.ts";
 import type { Workerd } from "../support/workerd.ts";
 import { startOlder, switchCode } from "./older-replicas.ts";
 
 let workerd: Workerd;
-let group: Group;
+let group: ClusterController;
 
 beforeAll(async () => {
   workerd = await startOlder(BEFORE_FINALIZING);
-  group = new Group(workerd.url);
+  group = new ClusterController(workerd.url);
   await group.ready();
 });
 afterAll(() => workerd.close());
@@ -34,7 +34,7 @@ async function rulesAfterWrite(): Promise<number> {
 
 async function reminder(): Promise<string> {
   const log = vi.spyOn(console, "log").mockImplementation(() => {});
-  await remindOfFinalizing(group.client.health());
+  await remindToFinalize(group.client.health());
   const printed = log.mock.calls.join();
   log.mockRestore();
   return printed;

@@ -7,7 +7,7 @@ import { fileURLToPath } from "node:url";
 import { build, type Plugin } from "esbuild";
 import { bundling } from "../../cli/worker/build-worker.ts";
 import { checkOut } from "../support/checkout.ts";
-import { keep } from "./recorded.ts";
+import { saveFixture } from "./recorded.ts";
 
 const [commit = ""] = process.argv.slice(2);
 if (!/^[0-9a-f]{7,40}$/.test(commit)) throw new Error("which commit? Give its hash.");
@@ -35,4 +35,4 @@ const { outputFiles } = await build({
   minify: true,
   write: false,
 });
-for (const { path, contents } of outputFiles) await keep(commit, `host-worker${path}`, contents);
+for (const { path, contents } of outputFiles) await saveFixture(commit, `host-worker${path}`, contents);

@@ -18,13 +18,13 @@ export const EVENTS = 40;
 export const OPERATIONS = 10;
 
 /** A lease that its worker holds, and the proof for it. */
-export interface Held extends CompletionRequest {
+export interface HeldLease extends CompletionRequest {
   readonly lease_id: string;
 }
 
 const directoryOf = (commit: string) => fileURLToPath(new URL(commit, import.meta.url));
 
-export async function keep(commit: string, file: string, contents: Uint8Array): Promise<void> {
+export async function saveFixture(commit: string, file: string, contents: Uint8Array): Promise<void> {
   const path = join(directoryOf(commit), `${file}.br`);
   await mkdir(dirname(path), { recursive: true });
   const params = { [constants.BROTLI_PARAM_LGWIN]: constants.BROTLI_MAX_WINDOW_BITS };

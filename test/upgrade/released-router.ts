@@ -12,15 +12,15 @@ import { fileURLToPath, pathToFileURL } from "node:url";
 import type { Route } from "../../src/router/route.ts";
 import { ready, startCluster } from "../cluster/harness.ts";
 import { checkOut } from "../support/checkout.ts";
-import { directoryEndsWithUs } from "../support/children.ts";
-import { entryOf } from "../support/tokens.ts";
+import { removeOnExit } from "../support/children.ts";
+import { tokenEntryOf } from "../support/tokens.ts";
 
 const [, , given] = process.argv;
 const released = given
   ? pathToFileURL(join(given, "src/worker.ts"))
   : (await checkOut("5eeb8dfa", console.log)).entry;
 const current = new URL("../../src/worker.ts", import.meta.url);
-const file = join(directoryEndsWithUs(mkdtempSync(join(tmpdir(), "troika-tokens-"))), "tokens.json");
+const file = join(removeOnExit(mkdtempSync(join(tmpdir(), "troika-tokens-"))), "tokens.json");
 
 function token(worker: URL, ...args: readonly string[]): string {
   const program = fileURLToPath(new URL("../cli/main.ts", worker));
@@ -35,7 +35,7 @@ async function refusals(worker: URL, TENANTS: string): Promise<readonly string[]
     new URL("router/routes/index.ts", released).href
   );
   const roles = ["submitter", "prover", "viewer", "operator"];
-  const TROIKA_TOKENS = JSON.stringify(roles.map((role) => entryOf(role, role)));
+  const TROIKA_TOKENS = JSON.stringify(roles.map((role) => tokenEntryOf(role, role)));
   const cluster = await startCluster({ variables: { REPLICAS: "1", TROIKA_TOKENS, TENANTS } }, worker);
   try {
     await ready(cluster);

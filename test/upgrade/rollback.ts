@@ -14,10 +14,10 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { fileURLToPath } from "node:url";
 import { createClient, type StoredFile } from "../../src/client/index.ts";
 import { eventually } from "../cluster/harness.ts";
-import { bytesOf, hashOfStored, TROIKA_TOKENS } from "../files/support.ts";
+import { seededBytes, hashOfStored, TROIKA_TOKENS } from "../files/support.ts";
 import { COMMITS } from "../release/releases.ts";
 import { checkOut } from "../support/checkout.ts";
-import { directoryEndsWithUs, endsWithUs } from "../support/children.ts";
+import { removeOnExit, killOnExit } from "../support/children.ts";
 import { REPLICAS } from "../support/group.ts";
 import { freePort } from "../support/ports.ts";
 import { startS3 } from "../support/s3.ts";
@@ -31,7 +31,7 @@ const older = fileURLToPath(new URL("..", (await checkOut(COMMITS.at(-1) ?? "", 
 const newer = fileURLToPath(new URL("../..", import.meta.url));
 const versionOf = (checkout: string): string =>
   JSON.parse(readFileSync(join(checkout, "package.json"), "utf8")).version;
-const root = directoryEndsWithUs(mkdtempSync(join(tmpdir(), "troika-rollback-")));
+const root = removeOnExit(mkdtempSync(join(tmpdir(), "troika-rollback-")));
 const running = new Map<string, ChildProcess>();
 let logs = "";
 
@@ -51,7 +51,7 @@ async function restart(
   await stop(name);
   const cwd = join(root, name);
   const env = { PATH: process.env.PATH, HOME: cwd, ...variables };
-  const child = endsWithUs(spawn(process.execPath, [join(checkout, "cli/main.ts"), ...args], { cwd, env }));
+  const child = killOnExit(spawn(process.execPath, [join(checkout, "cli/main.ts"), ...args], { cwd, env }));
   for (const output of [child.stdout, child.stderr])
     output.on("data", (text) => {
       logs += `${name}: ${text}`;
@@ -110,7 +110,7 @@ const completed = new Map<string, string | undefined>();
 
 async function proveOne(): Promise<void> {
   const nth = ++submitted;
-  const data = nth % 2 === 0 ? await client.files.upload(bytesOf(`${nth}`, 50_000)) : undefined;
+  const data = nth % 2 === 0 ? await client.files.upload(seededBytes(`${nth}`, 50_000)) : undefined;
   const { task_id } = await (data
     ? client.tasks.submit("copy", { input: { nth }, files: { data } })
     : client.tasks.submit("preimage", { preimage: ["7", `${nth}`] }));
@@ -142,8 +142,8 @@ async function requireSameData(): Promise<void> {
       assert.equal(lines.filter((line) => JSON.parse(line).type === type).length, submitted, `${type}s`);
   }
   assert.doesNotMatch(logs, /state: .*differ|stopping this instance/);
-  for (const [task_id, sha256] of completed) {
-    const { status, proof } = await client.tasks.get(task_id);
+  for (const [taskId, sha256] of completed) {
+    const { status, proof } = await client.tasks.get(taskId);
     assert.equal(status, "completed");
     if (sha256) assert.equal(await hashOfStored(client, (proof as StoredFile).file_id), sha256);
   }

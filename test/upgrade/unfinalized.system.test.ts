@@ -3,13 +3,13 @@ import { appendFileSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, onTestFinished, test, vi } from "vitest";
 import { deploy } from "../../cli/commands/deploy.ts";
-import { newFolder } from "../backup/support.ts";
+import { newDirectory } from "../backup/support.ts";
 import { browserMissing, launchBrowser } from "../browser/browser.ts";
 import { circuitFiles } from "../circuits/index.ts";
 import { troika } from "../cli/in-process.ts";
-import { printedBy } from "../install/folder-machine.ts";
+import { captureOutput } from "../install/folder-machine.ts";
 import { BEFORE_FINALIZING } from "../release/releases.ts";
-import { Group, REPLICAS } from "../support/group.ts";
+import { ClusterController, REPLICAS } from "../support/group.ts";
 import type { Workerd } from "../support/workerd.ts";
 import { startFileServer } from "../worker-sim/artifacts/file-server.ts";
 import { startOlder, switchCode } from "./older-replicas.ts";
@@ -20,7 +20,7 @@ const startRelease = () => startOlder(BEFORE_FINALIZING, { PROFILE: "geo", LEASE
 /** Starts the older release and upgrades each replica. The caller closes the cluster. */
 async function startUpgraded(): Promise<Workerd> {
   const workerd = await startRelease();
-  const group = new Group(workerd.url);
+  const group = new ClusterController(workerd.url);
   await group.ready();
   for (const name of REPLICAS) {
     await switchCode(workerd.url, group.client, name);
@@ -44,7 +44,7 @@ function deployment(url: string): Promise<string> {
   const root = join(import.meta.dirname, "../..");
   const deployed = async (script: string) =>
     script === "troika" ? { replicas: ["REPLICA"], vars: {}, secrets: ["TROIKA_TOKENS"] } : undefined;
-  return printedBy(() => deploy({ root, args: [], wrangler: async () => [], deployed })).finally(() =>
+  return captureOutput(() => deploy({ root, args: [], wrangler: async () => [], deployed })).finally(() =>
     vi.unstubAllEnvs(),
   );
 }
@@ -58,19 +58,19 @@ test("`deploy` reminds the operator", async () => {
 });
 
 test("the older release imports an export with an interrupted task", async () => {
-  const { circuits, tasks, workers, cluster } = new Group(workerd.url).client;
+  const { circuits, tasks, workers, cluster } = new ClusterController(workerd.url).client;
   const { task_id } = await tasks.submit("noop", { data: "interrupted" });
   const worker = { worker_id: "spot", boot_id: "boot", max_concurrent_tasks: 1 };
   await workers.register({ ...worker, circuits: [await circuits.get("noop")] });
   const [lease] = await workers.pull("spot", { boot_id: "boot", max: 1, wait: 0 });
   await workers.drain("spot");
   await workers.release(lease?.lease_id ?? "", { worker_id: "spot" });
-  const file = `${newFolder()}.jsonl`;
+  const file = `${newDirectory()}.jsonl`;
   for await (const line of cluster.export()) appendFileSync(file, `${line}\n`);
 
   const release = await startRelease();
   onTestFinished(() => release.close());
-  const older = new Group(release.url);
+  const older = new ClusterController(release.url);
   await older.ready();
   await troika("import", file, "--url", release.url);
   expect(await older.client.tasks.get(task_id)).toMatchObject({ status: "pending" });
@@ -96,7 +96,7 @@ test("`cluster finalize` warns that rollback is no longer possible, is idempoten
 test("a circuit that is registered before finalizing has no input list, and survives a rollback", async () => {
   const [{ url, close }, server] = await Promise.all([startUpgraded(), startFileServer()]);
   onTestFinished(() => close().finally(server.close));
-  const { client } = new Group(url);
+  const { client } = new ClusterController(url);
   const { wasm, zkey, sym } = circuitFiles("mul");
   server.files.set("/wasm", readFileSync(wasm)).set("/zkey", readFileSync(zkey));
   const add = () =>

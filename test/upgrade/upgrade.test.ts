@@ -8,22 +8,22 @@ import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { Store } from "../../src/replica/storage/store.ts";
 import { createStateMachine } from "../../src/state-machine/index.ts";
-import type { AnswerRecord } from "../../src/state-machine/records.ts";
+import type { IdempotencyRecord } from "../../src/state-machine/records.ts";
 import { databaseOf, recordsIn } from "../cluster/storage.ts";
 import { COMMITS } from "../release/releases.ts";
 import { Disk, storageOn } from "../replica/platform.ts";
-import { Group, REPLICAS } from "../support/group.ts";
+import { ClusterController, REPLICAS } from "../support/group.ts";
 import { differences } from "../support/records.ts";
 import { startWorkerd, type Workerd } from "../support/workerd.ts";
-import { EVENTS, type Held, recorded, unpackStorage, VARIABLES } from "./recorded.ts";
+import { EVENTS, type HeldLease, recorded, unpackStorage, VARIABLES } from "./recorded.ts";
 
 describe.each(COMMITS)("the state of commit %s", (commit) => {
   let workerd: Workerd;
-  let group: Group;
+  let group: ClusterController;
 
   beforeAll(async () => {
     workerd = await startWorkerd(VARIABLES);
-    group = new Group(workerd.url);
+    group = new ClusterController(workerd.url);
     await workerd.kill();
     await unpackStorage(commit, join(workerd.directory, "storage"));
     await workerd.start();
@@ -40,7 +40,7 @@ describe.each(COMMITS)("the state of commit %s", (commit) => {
     // Newer code may add fields.
     expect(lasting(await everything())).toMatchObject(lasting(before));
 
-    const { lease_id, ...completion } = JSON.parse(String(await recorded(commit, "held.json"))) as Held;
+    const { lease_id, ...completion } = JSON.parse(String(await recorded(commit, "held.json"))) as HeldLease;
     const completed = await group.client.workers.complete(lease_id, completion);
     expect(completed).toMatchObject({ status: "completed" });
     await group.client.events.append({ Critical: { Noted: { after: "the upgrade" } } });
@@ -73,7 +73,7 @@ describe.each(COMMITS)("the state of commit %s", (commit) => {
       expect(rows.length).toBeGreaterThanOrEqual(EVENTS);
       for (const [nth, row] of (rows as { readonly place: string; readonly body: string }[]).entries()) {
         const [scope = "", key = ""] = row.place.split("\n");
-        const { digest } = JSON.parse(row.body) as AnswerRecord;
+        const { digest } = JSON.parse(row.body) as IdempotencyRecord;
         const event = { v: 1, id: `repeat-${nth}`, type: "append-event", kind: "Noted", body: "{}" } as const;
         const command = { ...event, client_key: { scope, key, digest } };
         expect(machine.apply(command, { ...last, index: last.index + nth + 1 }).replayed).toBe(true);

@@ -4,16 +4,16 @@ import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { fileURLToPath } from "node:url";
 import { expect, onTestFinished, test } from "vitest";
-import { atOnce, circuits } from "../../src/proofs/index.ts";
+import { runToCompletion, circuits } from "../../src/proofs/index.ts";
 import { startCoordinator } from "./coordinator.ts";
-import { folder } from "./groth16/changed-keys.ts";
+import { directory } from "./groth16/changed-keys.ts";
 
 const TROIKA = fileURLToPath(new URL("../../cli/troika.js", import.meta.url));
 const preimage = circuits.get("preimage") ?? expect.unreachable();
 
 async function startPool(gib: number, settings: NodeJS.ProcessEnv) {
   const coordinator = await startCoordinator();
-  const env = { HOME: folder, TROIKA_URL: coordinator.url, ...settings };
+  const env = { HOME: directory, TROIKA_URL: coordinator.url, ...settings };
   const script = `ulimit -v ${gib * 2 ** 20} && exec "$@"`;
   const pool = spawn("/bin/sh", ["-c", script, "sh", process.execPath, TROIKA, "pool"], { env });
   const closed = once(pool, "close");
@@ -33,10 +33,12 @@ test.runIf(process.platform === "linux").each([64, 8])(
     const { coordinator, log } = await startPool(gib, { CONCURRENCY: "2", PROOF_CORES: "2" });
     const TASKS = 20;
     for (let nth = 0; nth < TASKS; nth++) {
-      const [task_id, input] = [`task-${nth}`, preimage.input.parse({ preimage: ["1", "2"] })];
-      const { public_inputs } = atOnce(preimage.statement({ task_id, input, blinding: "1" }));
+      const [taskId, input] = [`task-${nth}`, preimage.input.parse({ preimage: ["1", "2"] })];
+      const { public_inputs } = runToCompletion(
+        preimage.statement({ task_id: taskId, input, blinding: "1" }),
+      );
       const secrets = { blinding: "1", context: public_inputs.at(-1) };
-      coordinator.queue.push({ circuit: "preimage", task_id, input: { ...input, ...secrets } });
+      coordinator.queue.push({ circuit: "preimage", task_id: taskId, input: { ...input, ...secrets } });
     }
     const ended = () => coordinator.completed.size === TASKS || coordinator.failed.size > 0;
     await expect.poll(ended, { timeout: 110_000 }).toBe(true);

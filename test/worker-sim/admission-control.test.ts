@@ -32,8 +32,8 @@ test("a proof that cannot fit is left to another machine", async () => {
   });
 });
 
-function builtIn(zkey: string, key_gb: number, own_gb: number, fallback_gb = 4 * key_gb): Demand {
-  return { bytes: own_gb * GB, built_in: { zkey, key_bytes: key_gb * GB, fallback_bytes: fallback_gb * GB } };
+function builtIn(zkey: string, keyGb: number, ownGb: number, fallbackGb = 4 * keyGb): Demand {
+  return { bytes: ownGb * GB, built_in: { zkey, key_bytes: keyGb * GB, fallback_bytes: fallbackGb * GB } };
 }
 
 const isWaiting = (promise: Promise<unknown>) =>
@@ -144,8 +144,8 @@ test("a fallback that can never fit fails its attempt as no-proof", async () => 
 });
 
 test("a proof that needs more address space than ulimit -v allows is rejected", () => {
-  for (const memory_gb of [2, 8]) {
-    const machine = new Machine({ memory_gb, address_bytes: 2 * GB }, 0.5 * GB);
+  for (const memoryGb of [2, 8]) {
+    const machine = new Machine({ memory_gb: memoryGb, address_bytes: 2 * GB }, 0.5 * GB);
     machine.assertFits(builtIn("a", 1, 0.4));
     for (const demand of [builtIn("a", 2, 1), { bytes: 3 * GB }])
       expect(() => machine.assertFits(demand)).toThrow(

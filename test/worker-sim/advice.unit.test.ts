@@ -3,7 +3,7 @@
  * The races involved are too rare to be covered reliably by a seed of the fleet simulator.
  */
 import { expect, onTestFinished, test } from "vitest";
-import type { HeartbeatAnswer, LeaseOffer } from "../../src/api/workers.ts";
+import type { HeartbeatResponse, LeaseOffer } from "../../src/api/workers.ts";
 import { CircuitPauses } from "../../worker-sim/pool/jobs/circuit-pauses.ts";
 import { createJobRunner, type JobRunnerOptions } from "../../worker-sim/pool/jobs/job-runner.ts";
 import { Jobs } from "../../worker-sim/pool/jobs/jobs.ts";
@@ -23,7 +23,7 @@ function recordedRunner() {
   const ended = new AbortController();
   onTestFinished(() => ended.abort());
   const workers = {
-    release: async (lease_id: string) => released.push(lease_id),
+    release: async (leaseId: string) => released.push(leaseId),
     complete: async () => ({ leases: [] }),
   };
   const runner = createJobRunner({
@@ -65,7 +65,7 @@ test("an urgent task goes first although the lease that it should overtake is go
   const { runner, proved } = recordedRunner();
   runner.take([leaseOf("running"), leaseOf("usual"), leaseOf("urgent", { ahead_of: "gone" })]);
   const leases = [{ lease_id: "urgent", directive: "continue", ahead_of: "usual" }];
-  runner.follow({ leases, missing: [] } as unknown as HeartbeatAnswer, runner.listing());
+  runner.follow({ leases, missing: [] } as unknown as HeartbeatResponse, runner.listing());
   await runner.finished();
   expect(proved).toEqual(["running", "urgent", "usual"]);
 });

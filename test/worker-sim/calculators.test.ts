@@ -17,8 +17,8 @@ import { troika } from "../cli/in-process.ts";
 import { eventually } from "../cluster/harness.ts";
 import { startPool } from "./own-pool.ts";
 
-const folder = mkdtempSync(join(tmpdir(), "troika calculators "));
-const at = (name: string) => join(folder, name);
+const directory = mkdtempSync(join(tmpdir(), "troika calculators "));
+const at = (name: string) => join(directory, name);
 const mul = circuitFiles("mul");
 const REJECT = 'echo "Failed assert in template/function T line 2."; exit 134';
 const script = (text: string) => ({ witness: ["sh", "-c", text, "{input}", "{witness}", "{folder}"] });
@@ -43,7 +43,7 @@ let recipient: string;
 
 beforeAll(async () => {
   cluster = await startCluster({ variables: { REPLICAS: "1" } });
-  vi.stubEnv("TROIKA_URL", cluster.url).stubEnv("ARTIFACTS_DIR", at("cache")).stubEnv("TMPDIR", folder);
+  vi.stubEnv("TROIKA_URL", cluster.url).stubEnv("ARTIFACTS_DIR", at("cache")).stubEnv("TMPDIR", directory);
   recipient = (await troika("key", at("pool.key"))).output.trim();
   for (const name of ["mul", "ordered"] as const) {
     const calculator = await loadCalculator(readFileSync(circuitFiles(name).wasm));
@@ -57,7 +57,7 @@ beforeAll(async () => {
 afterAll(async () => {
   vi.unstubAllEnvs();
   await cluster.close();
-  rmSync(folder, { recursive: true });
+  rmSync(directory, { recursive: true });
 });
 
 function proversFile(name: string, circuits: object): string {
@@ -335,8 +335,8 @@ test("pool --try reruns a failed task's input, including its files and sealed en
     await seal("failing", { input: { p: 2, s: 77 } }, { recipient, public: ["p"] }),
   );
   await expect(tryTask(sealed.task_id)).rejects.toThrow("--identity");
-  const short_id = `${sealed.task_id.slice(0, 8)}…${sealed.task_id.slice(-4)}`;
-  expect((await tryTask(short_id, "--identity", at("pool.key"))).output).toContain('"s":"77"');
+  const shortId = `${sealed.task_id.slice(0, 8)}…${sealed.task_id.slice(-4)}`;
+  expect((await tryTask(shortId, "--identity", at("pool.key"))).output).toContain('"s":"77"');
 });
 
 test("pool --try works without a provers file if the task's circuit has a wasm", async () => {

@@ -29,16 +29,18 @@ export interface Coordinator {
 export async function startCoordinator(): Promise<Coordinator> {
   const announced = new Map<string, readonly { readonly name: string }[]>();
 
-  function pull(worker_id: string): Body[] {
-    const names = new Set(announced.get(worker_id)?.map(({ name }) => name));
+  function pull(workerId: string): Body[] {
+    const names = new Set(announced.get(workerId)?.map(({ name }) => name));
     const index = coordinator.queue.findIndex(({ circuit }) => names.has(circuit));
     const [job] = index < 0 ? [] : coordinator.queue.splice(index, 1);
     if (job === undefined) return [];
-    const lease_id = `${job.task_id}.1`;
-    return [{ lease_id, attempt: 1, public_inputs: [null], expires_at: new Date().toISOString(), ...job }];
+    const leaseId = `${job.task_id}.1`;
+    return [
+      { lease_id: leaseId, attempt: 1, public_inputs: [null], expires_at: new Date().toISOString(), ...job },
+    ];
   }
 
-  function answer(path: string, body: Body): unknown {
+  function respond(path: string, body: Body): unknown {
     const [, , , kind = "", id = "", action = ""] = path.split("/");
     // Return one circuit per page.
     if (kind.startsWith("circuits")) {
@@ -65,10 +67,10 @@ export async function startCoordinator(): Promise<Coordinator> {
       };
     }
     if (kind === "leases") {
-      const task_id = id.slice(0, -2);
-      if (action === "complete") coordinator.completed.set(task_id, body);
-      if (action === "fail") coordinator.failed.set(task_id, body);
-      return { status: "completed", task_id, leases: [] };
+      const taskId = id.slice(0, -2);
+      if (action === "complete") coordinator.completed.set(taskId, body);
+      if (action === "fail") coordinator.failed.set(taskId, body);
+      return { status: "completed", task_id: taskId, leases: [] };
     }
     return { draining: true };
   }
@@ -77,7 +79,7 @@ export async function startCoordinator(): Promise<Coordinator> {
     let text = "";
     for await (const chunk of request) text += chunk;
     if (request.method === "DELETE") return void response.writeHead(204, { "x-request-id": "r" }).end();
-    const reply = answer(request.url ?? "", JSON.parse(text || "{}"));
+    const reply = respond(request.url ?? "", JSON.parse(text || "{}"));
     // A real pull is a long poll. Here we respond after a short delay, and the pool simply pulls again.
     if (request.url?.endsWith("/pull")) await new Promise((resolve) => setTimeout(resolve, 50));
     response.writeHead(200, { "content-type": "application/json" }).end(JSON.stringify(reply));

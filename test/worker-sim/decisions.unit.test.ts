@@ -7,7 +7,7 @@ import {
   afterRefusal,
   leasesToPull,
   prefetchDepth,
-  startsUnasked,
+  canStartUnconfirmed,
 } from "../../worker-sim/pool/decisions.ts";
 import { ProverError } from "../../worker-sim/failures/prover-error.ts";
 
@@ -57,7 +57,12 @@ test("the pool believes that a lease is unknown or lost only from the cluster th
 test("a lease that the cluster may have revoked doesn't start without permission", () => {
   const fresh = { phases: true, held_ms: 10, reported_waiting: false };
   const changes = [{}, { held_ms: 1_000 }, { reported_waiting: true }, { held_ms: 1_000, phases: false }];
-  expect(changes.map((change) => startsUnasked({ ...fresh, ...change }))).toEqual([true, false, false, true]);
+  expect(changes.map((change) => canStartUnconfirmed({ ...fresh, ...change }))).toEqual([
+    true,
+    false,
+    false,
+    true,
+  ]);
 });
 
 test("a pull is limited by lease capacity, machine capacity and the maximum heartbeat size", () => {
@@ -84,8 +89,8 @@ test.each([
   ["proofs of 100 ms", 1, 0, 100, 6],
   ["proofs that have become a little longer", 6, 0, 400, 6],
   ["proofs that have become much longer", 6, 0, 5_000, 1],
-])("the prefetch depth adapts to %s", (_, before, fetch_ms, proof_ms, depth) => {
-  expect(prefetchDepth(before, fetch_ms, proof_ms)).toBe(depth);
+])("the prefetch depth adapts to %s", (_, before, fetchMs, proofMs, depth) => {
+  expect(prefetchDepth(before, fetchMs, proofMs)).toBe(depth);
 });
 
 test("the prover's output can blame the machine, but the pool's own wording can't", () => {

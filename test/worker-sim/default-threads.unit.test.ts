@@ -6,7 +6,7 @@ import { syncBuiltinESMExports } from "node:module";
 import os from "node:os";
 import { afterEach, expect, test, vi } from "vitest";
 import { readPoolConfiguration } from "../../worker-sim/pool/configuration.ts";
-import { allowedMemory, Machine, presentMemory } from "../../worker-sim/machine/admission-control.ts";
+import { allowedMemory, Machine, installedMemory } from "../../worker-sim/machine/admission-control.ts";
 import { affordableCores, fixedBytes } from "../../worker-sim/prover/memory-estimate.ts";
 
 afterEach(() => {
@@ -110,5 +110,5 @@ test.for([
   ["a lower v2 quota on the parent", v2("400000", "800000"), 4],
   ["v2 without a quota", v2("max", "max"), 96],
 ] as const)("a pool on a 96-core host finds its cores and memory under %s", ([, files, cores]) => {
-  expect([poolOn(96, 0, {}, files).threads, presentMemory()]).toEqual([cores, 64e9]);
+  expect([poolOn(96, 0, {}, files).threads, installedMemory()]).toEqual([cores, 64e9]);
 });

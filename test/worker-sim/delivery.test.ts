@@ -1,7 +1,7 @@
 /** Tests when the pool keeps retrying a result that the cluster hasn't accepted yet. */
 import { expect, test } from "vitest";
 import { ClientError } from "../../src/client/index.ts";
-import { untilDefinite } from "../../worker-sim/pool/delivery/delivery.ts";
+import { retryUntilFinal } from "../../worker-sim/pool/delivery/delivery.ts";
 
 const { signal } = new AbortController();
 
@@ -13,17 +13,17 @@ test("finished proofs are delivered when an outage is over", async () => {
   const outage = [failing("no-leader", true)];
   const logged: string[] = [];
   const log = (message: string) => void logged.push(message);
-  const answer = await untilDefinite("a completion", log, signal, async () => {
+  const response = await retryUntilFinal("a completion", log, signal, async () => {
     const error = outage.shift();
     if (error !== undefined) throw error;
     return "accepted";
   });
-  expect([answer, logged]).toEqual(["accepted", ["a completion hasn't been acknowledged yet"]]);
+  expect([response, logged]).toEqual(["accepted", ["a completion hasn't been acknowledged yet"]]);
 });
 
 test.each(["lease-superseded", "proof-invalid"] as const)("%s is final and not retried", async (code) => {
   let attempts = 0;
-  const delivered = untilDefinite(
+  const delivered = retryUntilFinal(
     "a completion",
     () => undefined,
     signal,

@@ -9,7 +9,7 @@ import { gzipSync } from "node:zlib";
 import { afterAll, beforeAll, expect, onTestFinished, test, vi } from "vitest";
 import { tryEntry } from "../../cli/commands/pool-try.ts";
 import { seal } from "../../src/client/sealed.ts";
-import { FAILING_FROM } from "../../src/state-machine/records.ts";
+import { FAILING_THRESHOLD } from "../../src/state-machine/records.ts";
 import { startCluster, type TestCluster } from "../../testing/index.ts";
 import { CIRCUITS, circuitFiles } from "../circuits/index.ts";
 import { troika } from "../cli/in-process.ts";
@@ -108,7 +108,10 @@ test("a failed constraint points to pool --try, which prints log() and saves onl
 
 test("tasks fail as wasm-mismatch if an old wasm is paired with a new zkey, even when sealed", async () => {
   const sealed = await seal("stale", { input: { p: 2, s: 3 } }, { recipient, public: ["p"] });
-  const bodies = [sealed, ...Array.from({ length: FAILING_FROM }, (_, n) => ({ input: { p: 2, s: n + 4 } }))];
+  const bodies = [
+    sealed,
+    ...Array.from({ length: FAILING_THRESHOLD }, (_, n) => ({ input: { p: 2, s: n + 4 } })),
+  ];
   for (const task of await Promise.all(bodies.map((body) => finished("stale", body))))
     expect(task).toMatchObject({
       status: "failed",
@@ -123,18 +126,18 @@ test("tasks fail as wasm-mismatch if an old wasm is paired with a new zkey, even
 
 test("after an unexplained no-proof failure, the waiting reason points to the witness and the registered files", async () => {
   const { circuits, tasks, workers } = cluster.client;
-  const [labels, worker_id, boot_id] = [{ prover: "own" }, "own", "boot"];
+  const [labels, workerId, bootId] = [{ prover: "own" }, "own", "boot"];
   await workers.register({
-    worker_id,
-    boot_id,
+    worker_id: workerId,
+    boot_id: bootId,
     labels,
     max_concurrent_tasks: 1,
     circuits: [await circuits.get("mul")],
   });
   const { task_id } = await tasks.submit("mul", { input: { p: 7, s: 7 }, requires: labels });
-  const [lease] = await workers.pull(worker_id, { boot_id, max: 1, wait: 10 });
+  const [lease] = await workers.pull(workerId, { boot_id: bootId, max: 1, wait: 10 });
   await workers.fail(lease?.lease_id ?? "", {
-    worker_id,
+    worker_id: workerId,
     error_code: "no-proof",
     message: "none",
     retryable: true,

@@ -5,10 +5,10 @@
 import { readFileSync, writeFileSync } from "node:fs";
 import { Piscina } from "piscina";
 import { onTestFinished, vi } from "vitest";
-import type { ThreadOrder } from "../../worker-sim/prover/thread-job.ts";
+import type { ThreadRequest } from "../../worker-sim/prover/thread-job.ts";
 
 /** Applies `change` to every job sent to a proving thread, until the test ends. */
-export function changeOrders(change: (order: ThreadOrder) => ThreadOrder): void {
+export function interceptThreadJobs(change: (order: ThreadRequest) => ThreadRequest): void {
   const { run } = Piscina.prototype;
   const spy = vi.spyOn(Piscina.prototype, "run").mockImplementation(function (this: Piscina, order, options) {
     return run.call(this, change(order), options);
@@ -30,7 +30,7 @@ export function withFlippedBit(witness: Uint8Array, bit: number): Buffer {
  */
 export function corruptProofs(count: number): void {
   let corrupted = 0;
-  changeOrders((order) => {
+  interceptThreadJobs((order) => {
     const path = order.task_files?.witness;
     if (path === undefined || order.load_key || corrupted === count) return order;
     const witness = `${path}.${corrupted}`;

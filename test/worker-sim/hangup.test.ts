@@ -28,8 +28,8 @@ async function proving(shell: string) {
     signals: [],
     artifacts: {},
   });
-  for (const task_id of ["first", "second"])
-    coordinator.queue.push({ circuit: "c", task_id, input: { secret: 1 } });
+  for (const taskId of ["first", "second"])
+    coordinator.queue.push({ circuit: "c", task_id: taskId, input: { secret: 1 } });
   const PROVERS_FILE = join(HOME, "provers.json");
   writeFileSync(PROVERS_FILE, JSON.stringify({ circuits: { c: { run: ["/bin/sh", "-c", PROVE] } } }));
   const { PATH, NODE_COMPILE_CACHE } = process.env;

@@ -19,12 +19,12 @@ const result = {
 
 async function looksUntilDrained(
   isBusy: (look: number, metrics: PoolMetrics, spool: Spooled) => boolean,
-  first_pull = 0,
+  firstPull = 0,
 ) {
   const metrics = new PoolMetrics();
   const spool: Spooled = { kept: new Map(), redeliveries: new Map() };
   let looks = 0;
-  let drained_at: number | undefined;
+  let drainedAt: number | undefined;
   await drainWhenIdle(
     {
       idle_exit_ms: 300,
@@ -32,14 +32,14 @@ async function looksUntilDrained(
       metrics,
       spool,
       drain: () => {
-        drained_at = looks;
+        drainedAt = looks;
       },
       log: () => {},
-      hasPulled: () => looks >= first_pull,
+      hasPulled: () => looks >= firstPull,
     },
     new AbortController().signal,
   );
-  return drained_at;
+  return drainedAt;
 }
 
 test.concurrent.each([

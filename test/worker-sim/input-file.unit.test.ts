@@ -9,9 +9,9 @@ import { withInputFile } from "../../worker-sim/prover/files/input-file.ts";
 const LARGE = "340282366920938463463374607431768211457";
 
 test("large numbers in an input file stay exact for gnark, and are rejected rather than rounded for circom", async () => {
-  const folder = mkdtempSync(join(tmpdir(), "troika-input-"));
-  onTestFinished(() => rmSync(folder, { recursive: true }));
-  const path = join(folder, "input.json");
+  const directory = mkdtempSync(join(tmpdir(), "troika-input-"));
+  onTestFinished(() => rmSync(directory, { recursive: true }));
+  const path = join(directory, "input.json");
   writeFileSync(path, `{"Root":"${LARGE}","Key":${LARGE}}`);
   const joined = await withInputFile({ Root: new ExactNumber(LARGE) }, path, true);
   expect(writeExactJson(joined)).toBe(`{"Root":${LARGE},"Key":${LARGE}}`);

@@ -4,11 +4,11 @@ import { expect, test } from "vitest";
 import type { LeaseOffer } from "../../src/api/workers.ts";
 import { type Job, Jobs } from "../../worker-sim/pool/jobs/jobs.ts";
 
-function lease(lease_id: string): LeaseOffer {
+function lease(leaseId: string): LeaseOffer {
   const input = { leaves: ["00"], leaf_index: 0 };
   return {
-    lease_id,
-    task_id: lease_id,
+    lease_id: leaseId,
+    task_id: leaseId,
     attempt: 1,
     circuit: "merkle",
     input,
@@ -68,7 +68,7 @@ test("a proof continues under a new lease for its task, unless it has failed, be
   expect(after(() => {})).toBe(true);
   expect(after((job) => Object.assign(job, { state: "reporting" }))).toBe(false);
   expect(after((job) => job.abort.abort())).toBe(false);
-  const began = (ago_ms: number) => (job: Job) =>
-    Object.assign(job, { state: "proving", proving_since: performance.now() - ago_ms });
+  const began = (agoMs: number) => (job: Job) =>
+    Object.assign(job, { state: "proving", proving_since: performance.now() - agoMs });
   expect([after(began(0)), after(began(60_000))]).toEqual([true, false]);
 });

@@ -65,18 +65,18 @@ async function startHost() {
     const { founding_id, state, members, url, name } = host;
     if (state === "down") return void request.socket.destroy();
     note(request);
-    const answer = (status: number, body: object) =>
+    const respond = (status: number, body: object) =>
       void response.writeHead(status).end(JSON.stringify(body));
     if (request.url === "/health")
-      return answer(200, {
+      return respond(200, {
         status: state === "cut-off" ? "unhealthy" : "healthy",
         raft: { founding_id },
         host: name,
       });
-    if (state === "cut-off") return answer(503, { code: "no-leader", retryable: true });
-    if (state === "lacks-token") return answer(401, { code: "unauthorized", retryable: false });
-    if (state === "refuses") return answer(404, { code: "worker-unknown", retryable: false });
-    answer(200, { request_id: url, members, leases: [], founding_id });
+    if (state === "cut-off") return respond(503, { code: "no-leader", retryable: true });
+    if (state === "lacks-token") return respond(401, { code: "unauthorized", retryable: false });
+    if (state === "refuses") return respond(404, { code: "worker-unknown", retryable: false });
+    respond(200, { request_id: url, members, leases: [], founding_id });
   });
   server.on("upgrade", (request, socket) => {
     if (host.state !== "down") note(request);
@@ -144,8 +144,8 @@ test("a 401 is final only from a configured host; after one from a learned host,
   first.members = hosts.map(({ url }, at) => member(at + 1, { client_urls: [url] }));
   const pool = await startPool(first.url);
   await pool.logged("learned addresses");
-  const beat = (retry_for_ms: number) =>
-    pool.client.workers.heartbeat("w", { boot_id: "b", leases: [] }, { retry_for_ms });
+  const beat = (retryForMs: number) =>
+    pool.client.workers.heartbeat("w", { boot_id: "b", leases: [] }, { retry_for_ms: retryForMs });
   for (const host of hosts) host.state = "lacks-token";
   await expect(beat(0)).rejects.toMatchObject({ code: "unauthorized", retryable: false });
   first.state = "down";
@@ -344,7 +344,7 @@ test("a member that is down keeps its addresses, and one that has moved or was r
 });
 
 test("a pool ignores addresses with a different scheme, a remote host's loopback addresses, and non-origin URLs", async () => {
-  const client_urls = [
+  const clientUrls = [
     "http://b",
     "https://localhost:8443",
     "https://user:word@b",
@@ -352,7 +352,7 @@ test("a pool ignores addresses with a different scheme, a remote host's loopback
     "b",
     "https://c",
   ];
-  expect(await bookFor("https://a")(member(2, { client_urls }))).toEqual(["https://c"]);
+  expect(await bookFor("https://a")(member(2, { client_urls: clientUrls }))).toEqual(["https://c"]);
 });
 
 test("LEARN_ADDRESSES accepts only on or off", () => {

@@ -16,11 +16,11 @@ const KEY_BYTES = 10_000;
 const names = (count: number) => Array.from({ length: count }, (_, n) => `c-${n}`);
 
 /**
- * Starts a cluster with `count` circuits, and a pool with disk space for `room_for` keys. With `tokens`,
+ * Starts a cluster with `count` circuits, and a pool with disk space for `roomFor` keys. With `tokens`,
  * tenants are separate and the pool uses a prover token.
  */
-async function setting(count: number, room_for: number, { tokens = false, has_keys = true } = {}) {
-  const folder = mkdtempSync(join(tmpdir(), "troika circuits "));
+async function setting(count: number, roomFor: number, { tokens = false, has_keys = true } = {}) {
+  const directory = mkdtempSync(join(tmpdir(), "troika circuits "));
   const entries = ["operator", "prover"].map((role) => ({
     name: role,
     role,
@@ -40,23 +40,26 @@ async function setting(count: number, room_for: number, { tokens = false, has_ke
     });
   }
   const run = has_keys ? ["cp", "{key}", "{output}"] : ["cp", "{input}", "{output}"];
-  writeFileSync(join(folder, "provers.json"), JSON.stringify({ circuits: { "c-*": { run, strict: true } } }));
+  writeFileSync(
+    join(directory, "provers.json"),
+    JSON.stringify({ circuits: { "c-*": { run, strict: true } } }),
+  );
   const pool = await startPool(
     cluster.url,
     {
-      PROVERS_FILE: join(folder, "provers.json"),
-      ARTIFACTS_DIR: folder,
+      PROVERS_FILE: join(directory, "provers.json"),
+      ARTIFACTS_DIR: directory,
       ...(tokens && { TROIKA_TOKEN: "prover" }),
     },
-    (room_for + 0.5) * KEY_BYTES,
+    (roomFor + 0.5) * KEY_BYTES,
   );
   onTestFinished(async () => {
     await pool.stop();
     await cluster.close();
-    rmSync(folder, { recursive: true });
+    rmSync(directory, { recursive: true });
   });
   const loads = () => pool.log.filter((line) => line.startsWith("circuit ready")).length;
-  await eventually("the pool is full", async () => loads() >= Math.min(count, room_for, 100));
+  await eventually("the pool is full", async () => loads() >= Math.min(count, roomFor, 100));
   let serial = 0;
   async function prove(circuit: string) {
     const { task_id } = await client.tasks.submit(circuit, { input: { n: serial++ } });
@@ -67,7 +70,7 @@ async function setting(count: number, room_for: number, { tokens = false, has_ke
       attempts_spent: 0,
     });
   }
-  return { client, pool, loads, prove, stored: () => readdirSync(join(folder, "files")).length };
+  return { client, pool, loads, prove, stored: () => readdirSync(join(directory, "files")).length };
 }
 
 test("a pool evicts unused keys for a circuit that has a task, even with separate tenants", async () => {
@@ -88,7 +91,7 @@ test("a circuit that is in use keeps its key, while others come and go", async (
 
 test("two busy circuits alternate without thrashing when only one key fits", async () => {
   const { prove, loads } = await setting(2, 1);
-  const began_ms = performance.now();
+  const beganMs = performance.now();
   const proofs = [0, 0];
   // Each circuit has tasks until both have had 12 proofs, so neither gets its turn because the other has run out.
   const keepBusy = async (n: number) => {
@@ -98,7 +101,7 @@ test("two busy circuits alternate without thrashing when only one key fits", asy
   // Each circuit keeps its key for at least 1.5 s here, and we allow extra loads at the start and for the
   // last tasks. This bound is loose on a slow machine, so served-circuits.unit.test.ts checks the exact
   // duration with a fake clock.
-  expect(loads()).toBeLessThanOrEqual(3 + (performance.now() - began_ms) / 1_500);
+  expect(loads()).toBeLessThanOrEqual(3 + (performance.now() - beganMs) / 1_500);
 }, 90_000);
 
 test("keys that fit are fetched in advance, and one that can never fit is reported without dropping them", async () => {

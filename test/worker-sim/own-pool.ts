@@ -4,7 +4,7 @@ import { readPoolConfiguration } from "../../worker-sim/pool/configuration.ts";
 import { PoolMetrics } from "../../worker-sim/pool/metrics.ts";
 import { createPool } from "../../worker-sim/pool/pool.ts";
 
-export interface OwnPool {
+export interface InProcessPool {
   /** The pool's log. Each line contains the message, followed by its fields as JSON. */
   readonly log: string[];
   stop(): Promise<void>;
@@ -13,13 +13,13 @@ export interface OwnPool {
 export async function startPool(
   url: string,
   variables: NodeJS.ProcessEnv,
-  artifacts_bytes = 1e9,
-): Promise<OwnPool> {
+  artifactsBytes = 1e9,
+): Promise<InProcessPool> {
   const env = { PATH: process.env.PATH, TROIKA_URL: url, CONCURRENCY: "1", DRAIN_MS: "0", ...variables };
   const log: string[] = [];
   const { TROIKA_TOKEN: token } = variables;
   const pool = await createPool({
-    configuration: { ...readPoolConfiguration(env), artifacts_gb: artifacts_bytes / 1e9 },
+    configuration: { ...readPoolConfiguration(env), artifacts_gb: artifactsBytes / 1e9 },
     client: createClient({ url, ...(token && { token }) }),
     metrics: new PoolMetrics(),
     log: (message, fields) => void log.push(`${message} ${JSON.stringify(fields)}`),

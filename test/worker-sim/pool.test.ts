@@ -62,9 +62,9 @@ async function start(provers: object, env: NodeJS.ProcessEnv = {}): Promise<void
   ended = pools.run();
 }
 
-const announced = (worker_id: string) =>
+const announced = (workerId: string) =>
   coordinator.registrations
-    .filter((registration) => registration.worker_id === worker_id)
+    .filter((registration) => registration.worker_id === workerId)
     .map(({ circuits }) => (circuits as { name: string }[]).map(({ name }) => name));
 
 test("CIRCUITS accepts patterns, for built-in and registered circuits", async () => {

@@ -89,12 +89,12 @@ const mutations: Readonly<Record<string, Mutation>> = {
   "signals exchanged": () => ({ proof, signals: public_inputs.toReversed() }),
   "valid points of another proof": (random) => {
     const other = rerandomised(random).proof;
-    const [pi_a, pi_b, pi_c] = random.pick([
+    const [piA, piB, piC] = random.pick([
       [other.pi_a, proof.pi_b, proof.pi_c],
       [proof.pi_a, other.pi_b, proof.pi_c],
       [proof.pi_a, proof.pi_b, other.pi_c],
     ] as const);
-    return { proof: { ...proof, pi_a, pi_b, pi_c }, signals: public_inputs };
+    return { proof: { ...proof, pi_a: piA, pi_b: piB, pi_c: piC }, signals: public_inputs };
   },
 };
 

@@ -5,7 +5,7 @@ import { readdirSync, readFileSync } from "node:fs";
 import { constants, getPriority } from "node:os";
 import { groth16 } from "snarkjs";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
-import { atOnce, circuits, circuitsOf, newBlinding } from "../../src/proofs/index.ts";
+import { runToCompletion, circuits, circuitsOf, newBlinding } from "../../src/proofs/index.ts";
 import { createProver } from "../../worker-sim/prover/thread-prover.ts";
 import { ProverError } from "../../worker-sim/failures/prover-error.ts";
 import type { ProofJob } from "../../worker-sim/contract/proof-job.ts";
@@ -15,12 +15,12 @@ const circuit = circuits.get("merkle");
 if (circuit === undefined) throw new Error("no merkle circuit");
 const merkle = circuit;
 
-function task(leaves: readonly string[], leaf_index: number, task_id: string = crypto.randomUUID()) {
-  const input = merkle.input.parse({ leaves, leaf_index });
+function task(leaves: readonly string[], leafIndex: number, taskId: string = crypto.randomUUID()) {
+  const input = merkle.input.parse({ leaves, leaf_index: leafIndex });
   const blinding = newBlinding();
-  const { public_inputs } = atOnce(merkle.statement({ task_id, input, blinding }));
+  const { public_inputs } = runToCompletion(merkle.statement({ task_id: taskId, input, blinding }));
   const context = public_inputs[2];
-  const job: ProofJob = { circuit: "merkle", task_id, input: { ...input, blinding, context } };
+  const job: ProofJob = { circuit: "merkle", task_id: taskId, input: { ...input, blinding, context } };
   return { job, public_inputs };
 }
 

@@ -6,7 +6,7 @@ import { expect, type TestContext, test } from "vitest";
 import { deferred } from "../../src/client/deferred.ts";
 import { createClient } from "../../src/client/index.ts";
 import { createPoolWorker } from "../../worker-sim/pool/worker/worker.ts";
-import { eventually, ownCluster } from "../cluster/harness.ts";
+import { eventually, startClusterForTest } from "../cluster/harness.ts";
 import { submitTask, taskOf } from "../cluster/provers.ts";
 import { prover } from "../cluster/shared-prover.ts";
 
@@ -17,11 +17,14 @@ const WORKER = { worker_id: "fixed", max_concurrent_tasks: 1, circuits: [] };
  * Backs up a cluster in which the worker is registered with `boot_id`, and starts a pool with the boot ID
  * "running". Then stops that cluster, so that the pool fails over to the restored one.
  */
-async function afterBackup(context: TestContext, boot_id: string, has_task: boolean) {
-  const [first, restored] = [await ownCluster(context, OPTIONS), await ownCluster(context, OPTIONS)];
+async function afterBackup(context: TestContext, bootId: string, hasTask: boolean) {
+  const [first, restored] = [
+    await startClusterForTest(context, OPTIONS),
+    await startClusterForTest(context, OPTIONS),
+  ];
   const [before, after] = [createClient({ url: first.url }), createClient({ url: restored.url })];
-  await before.workers.register({ ...WORKER, boot_id });
-  const task_id = has_task ? await submitTask(first) : "";
+  await before.workers.register({ ...WORKER, boot_id: bootId });
+  const taskId = hasTask ? await submitTask(first) : "";
   await after.cluster.import(before.cluster.export());
   const finish = deferred<void>();
   const seen = { proofs: 0, heartbeats: new Set<string>() };
@@ -54,14 +57,14 @@ async function afterBackup(context: TestContext, boot_id: string, has_task: bool
   context.onTestFinished(() => pool.stop());
   await eventually(
     "the pool works",
-    async () => pool.hints?.open && seen.heartbeats.has(first.url) && seen.proofs === Number(has_task),
+    async () => pool.hints?.open && seen.heartbeats.has(first.url) && seen.proofs === Number(hasTask),
   );
   await first.stop();
   await Promise.race([
     ended,
     eventually("the pool has moved", async () => seen.heartbeats.has(restored.url)),
   ]);
-  return { restored, task_id, seen, finish, ended, workers: after.workers };
+  return { restored, task_id: taskId, seen, finish, ended, workers: after.workers };
 }
 
 test("a pool that has restarted since the backup registers again, and delivers its running proof", async (context) => {

@@ -43,20 +43,20 @@ test.each([
   ["no-proof", "is neither waited for nor a confirmation", true],
   ["proof-invalid", "is neither waited for nor a confirmation", true],
   ["timed-out", "is still waited for", false],
-])("a worker whose attempt ended with %s %s", async (error_code, _, is_final) => {
+])("a worker whose attempt ended with %s %s", async (errorCode, _, expected) => {
   const client = createClient({ url: cluster.url });
   const { task_id } = await client.tasks.submit("preimage", { input: { preimage: ["7", "8"] } });
   const job = { circuit: "preimage", task_id, fingerprint: "same" };
   const isFinal = () => confirmsWrongWitness(client, "built-in", job, new AbortController().signal);
-  const native = new TestProver(cluster, error_code);
+  const native = new TestProver(cluster, errorCode);
   await native.register({ circuits: [{ name: "preimage", vk_hash }] });
   const { lease_id } = await native.takeOne();
-  if (error_code === "proof-invalid")
+  if (errorCode === "proof-invalid")
     expect((await native.complete(lease_id, { proof: { pi_a: [] }, public_inputs: ["1"] })).body.code).toBe(
-      error_code,
+      errorCode,
     );
-  else await native.fail(lease_id, { error_code });
-  expect([await isFinal(), await isFinal()]).toEqual([false, is_final]);
+  else await native.fail(lease_id, { error_code: errorCode });
+  expect([await isFinal(), await isFinal()]).toEqual([false, expected]);
   await client.tasks.cancel(task_id);
   await native.remove();
 });

@@ -15,7 +15,7 @@ const KEY_BYTES = 10_000;
  * Sets up two keys and a cache that fits only one. The first free-space readings are stale, as if taken
  * before the first download had finished.
  */
-async function overbooked(turn_ms_min = 0, usedAt = (): number | undefined => undefined) {
+async function overbooked(turnMsMin = 0, usedAt = (): number | undefined => undefined) {
   const directory = mkdtempSync(join(tmpdir(), "troika served "));
   const server = await startFileServer();
   const rules = { hosts: {}, loopback: true };
@@ -50,7 +50,7 @@ async function overbooked(turn_ms_min = 0, usedAt = (): number | undefined => un
     subpoolOf: () => subpool,
     downloading: new Set(),
     pause_ms: 60_000,
-    timeouts: { idle_ms: 60_000, turn_ms_min },
+    timeouts: { idle_ms: 60_000, turn_ms_min: turnMsMin },
   });
   await served.follow(listed as unknown as RegisteredCircuit[]);
   return { served, circuits, problems };

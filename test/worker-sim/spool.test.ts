@@ -23,7 +23,7 @@ import { type ClientOptions, createClient } from "../../src/client/index.ts";
 import { deliverSpool } from "../../worker-sim/pool/delivery/delivery.ts";
 import { openSpool } from "../../worker-sim/pool/delivery/spool.ts";
 import { tarOf } from "../../worker-sim/results/tar.ts";
-import { failing, scriptedServer } from "../client/scripted-server.ts";
+import { respondWithError, scriptedServer } from "../client/scripted-server.ts";
 import { until } from "./commands/processes.ts";
 
 const RESULT = {
@@ -53,8 +53,8 @@ beforeEach(() => {
 });
 
 test("a result is removed only when its own cluster responds, and is never sent to another cluster", async () => {
-  const own = await scriptedServer(failing(409, "lease-superseded", false));
-  const other = await scriptedServer(failing(404, "lease-unknown", false));
+  const own = await scriptedServer(respondWithError(409, "lease-superseded", false));
+  const other = await scriptedServer(respondWithError(404, "lease-unknown", false));
   await openSpool(directory, [own.url], log).put(RESULT);
   await start({ url: other.url });
   expect(other.seen.map(({ body }) => body.includes("marked"))).toEqual([false]);
@@ -92,7 +92,7 @@ test("a directory is spooled without copying, can be read in slices as a tar fil
     ["n".repeat(200)]: "0123456".repeat(300),
   };
   for (const [name, text] of Object.entries(files)) writeFileSync(join(output, name), text);
-  const inodes = (folder: string) => Object.keys(files).map((name) => statSync(join(folder, name)).ino);
+  const inodes = (directory: string) => Object.keys(files).map((name) => statSync(join(directory, name)).ino);
   const written = inodes(output);
   await openSpool(directory, [], log).put({ ...RESULT, output });
 
@@ -120,11 +120,11 @@ test("a spool written by release ffbbf97 is still fully readable", async () => {
   for await (const { output, ...left } of openSpool(directory, ["https://troika.example"], log).left())
     found.push({ ...left, output: output && readFileSync(output, "utf8") });
   const of = (n: number) => {
-    const task_id = `0000000${n}-0000-4000-8000-000000000000`;
+    const taskId = `0000000${n}-0000-4000-8000-000000000000`;
     return {
       worker_id: "gpu-1",
-      task_id,
-      lease_id: `${task_id}.1.0123456789abcdef`,
+      task_id: taskId,
+      lease_id: `${taskId}.1.0123456789abcdef`,
       duration_ms: 1_000 * n,
       foreign: false,
     };
@@ -138,14 +138,15 @@ test("a spool written by release ffbbf97 is still fully readable", async () => {
 });
 
 test("after lease-unknown, a spooled result is retained if the cluster was restored, and dropped otherwise", async () => {
-  const answer = (founding_id: string): ClientOptions & { readonly url: string } => ({
+  const respond = (foundingId: string): ClientOptions & { readonly url: string } => ({
     url: "http://localhost",
-    fetch: async () => Response.json({ code: "lease-unknown", detail: "", founding_id }, { status: 404 }),
+    fetch: async () =>
+      Response.json({ code: "lease-unknown", detail: "", founding_id: foundingId }, { status: 404 }),
   });
   await openSpool(directory, ["http://localhost"], log).put({ ...RESULT, founding_id: "first" });
-  await start(answer("second"));
+  await start(respond("second"));
   expect(readdirSync(directory)).toHaveLength(1);
-  await start(answer("first"));
+  await start(respond("first"));
   expect(readdirSync(directory)).toEqual([]);
 });
 
@@ -212,7 +213,7 @@ test("a running pool removes partial files left by a crash, but not those that a
   await openSpool(directory, [], log).put({ ...RESULT, output });
   const whole = readdirSync(directory);
   for (const path of halves) writeFileSync(path, "cut");
-  await start(await scriptedServer(failing(404, "lease-unknown", false)));
+  await start(await scriptedServer(respondWithError(404, "lease-unknown", false)));
   expect(readdirSync(directory)).toHaveLength(4);
   vi.advanceTimersByTime(20 * 60_000);
   await vi.waitUntil(() => !halves.some(existsSync), 10_000);

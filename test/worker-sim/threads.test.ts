@@ -10,7 +10,7 @@ import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { build } from "esbuild";
 import { afterAll, describe, expect, onTestFinished, test } from "vitest";
-import { atOnce, circuits } from "../../src/proofs/index.ts";
+import { runToCompletion, circuits } from "../../src/proofs/index.ts";
 import { readPoolConfiguration } from "../../worker-sim/pool/configuration.ts";
 import { openCoreSets } from "../../worker-sim/machine/core-sets.ts";
 import { createProver } from "../../worker-sim/prover/thread-prover.ts";
@@ -19,16 +19,16 @@ import { startThreads } from "../../worker-sim/prover/dispatch/threads.ts";
 import { CIRCUITS, circuitFiles, recorded, SCHEMES } from "../circuits/index.ts";
 import { until } from "./commands/processes.ts";
 
-const folder = mkdtempSync(join(tmpdir(), "troika-threads-"));
+const directory = mkdtempSync(join(tmpdir(), "troika-threads-"));
 const CORES = 3;
 const threads = startThreads(2, CORES);
 afterAll(async () => {
   await threads.close();
-  rmSync(folder, { recursive: true });
+  rmSync(directory, { recursive: true });
 });
 
 function written(content: string | Buffer): string {
-  const path = join(folder, crypto.randomUUID());
+  const path = join(directory, crypto.randomUUID());
   writeFileSync(path, content, { mode: 0o755 });
   return path;
 }
@@ -36,7 +36,7 @@ function written(content: string | Buffer): string {
 function builtIn(name: string, given: object) {
   const circuit = circuits.get(name) ?? expect.unreachable();
   const input = circuit.input.parse(given);
-  const { public_inputs } = atOnce(circuit.statement({ task_id: "task", input, blinding: "1" }));
+  const { public_inputs } = runToCompletion(circuit.statement({ task_id: "task", input, blinding: "1" }));
   const job = {
     circuit: name,
     task_id: "task",
@@ -70,7 +70,7 @@ test("an unknown input field is reported as unknown, even if its value isn't a n
 });
 
 test("a `witness` file replaces witness calculation if it matches the task and the key", async () => {
-  const witness = join(folder, "witness.wtns");
+  const witness = join(directory, "witness.wtns");
   const run = async (name: "mul" | "mul3", input: object) => {
     await threads.run({ ...mul, files: circuitFiles(name), input, expected: [], witness_file: witness });
     return threads.run({ ...mul, task_files: { witness } });
@@ -78,8 +78,8 @@ test("a `witness` file replaces witness calculation if it matches the task and t
   expect(await run("mul", { p: 2, s: 5 })).toMatchObject({ public_inputs: ["10", "2"] });
   await expect(run("mul", { p: 3, s: 5 })).rejects.toMatchObject(invalid("signal p differs from"));
   await expect(run("mul3", { p: 2, s: 5 })).rejects.toMatchObject(invalid("it has 5 signals"));
-  const task_files = { witness: written(readFileSync(witness).subarray(0, -1)) };
-  await expect(threads.run({ ...mul, task_files })).rejects.toMatchObject(
+  const taskFiles = { witness: written(readFileSync(witness).subarray(0, -1)) };
+  await expect(threads.run({ ...mul, task_files: taskFiles })).rejects.toMatchObject(
     invalid("files.witness is truncated"),
   );
 });
@@ -110,7 +110,7 @@ test.runIf(process.platform === "linux")(
     const before = count();
     // A job that reads its input from a pipe occupies the first thread and one core until we write to the
     // pipe.
-    const input = join(folder, "pipe");
+    const input = join(directory, "pipe");
     execFileSync("mkfifo", [input]);
     const blocked = own.run({ ...mul, task_files: { input } });
     const pipe = await open(input, "w");
@@ -128,9 +128,9 @@ test.runIf(process.platform === "linux")(
 // The next two tests guard against crashes that are rare races, so they check for the causes instead. The
 // first is nodejs/node#53238.
 test("thread modules avoid top-level await, during which terminating the thread can crash the pool", async () => {
-  const folder = fileURLToPath(new URL("../../worker-sim/prover", import.meta.url));
+  const directory = fileURLToPath(new URL("../../worker-sim/prover", import.meta.url));
   const { errors } = await build({
-    entryPoints: [join(folder, "thread/main.ts"), join(folder, "built-in/helper.ts")],
+    entryPoints: [join(directory, "thread/main.ts"), join(directory, "built-in/helper.ts")],
     bundle: true,
     platform: "node",
     format: "esm",
@@ -177,13 +177,13 @@ test.runIf(process.platform === "linux")(
     const module = new URL("../../worker-sim/prover/dispatch/threads.ts", import.meta.url).href;
     const { job } = builtIn("preimage", { preimage: ["1", "2"] });
     const output = `${execFileSync(process.execPath, ["-e", script, module, JSON.stringify(job)])}`;
-    const code_kb = output.trim().split("\n").map(Number);
-    expect(Number(code_kb[6]) - Number(code_kb[1])).toBeLessThan(2_000);
+    const codeKb = output.trim().split("\n").map(Number);
+    expect(Number(codeKb[6]) - Number(codeKb[1])).toBeLessThan(2_000);
   },
 );
 
 describe("RAPIDSNARK", () => {
-  const scratch = join(folder, "scratch");
+  const scratch = join(directory, "scratch");
   const SNARKJS = fileURLToPath(new URL("../../node_modules/snarkjs/build/cli.cjs", import.meta.url));
   function program(script: string) {
     const env = { ...process.env, NODE: process.execPath, SNARKJS };
@@ -241,10 +241,13 @@ describe("RAPIDSNARK", () => {
   test.runIf(availableParallelism() > 1 && openCoreSets(1))(
     "is pinned to its share of the cores, and concurrent proofs get different cores",
     async () => {
-      const core_sets = openCoreSets(1);
-      const telling = { ...program("grep Cpus_allowed_list /proc/self/status >&2; exit 1"), core_sets };
+      const coreSets = openCoreSets(1);
+      const telling = {
+        ...program("grep Cpus_allowed_list /proc/self/status >&2; exit 1"),
+        core_sets: coreSets,
+      };
       const coresOf = () => proveNatively(telling, threads.run, job, signal).catch(({ message }) => message);
-      const lists = await core_sets?.within(async ([, , taken]) => [taken, await coresOf()]);
+      const lists = await coreSets?.within(async ([, , taken]) => [taken, await coresOf()]);
       expect(lists?.[1]).toMatch(/list:\s+\d+$/);
       expect(lists?.[1].split(/\s/).at(-1)).not.toBe(lists?.[0]);
     },
@@ -285,7 +288,7 @@ describe("RAPIDSNARK", () => {
 
   test("must point to an executable when the pool starts", () => {
     expect(readPoolConfiguration({ RAPIDSNARK: process.execPath }).rapidsnark).toBe(process.execPath);
-    for (const RAPIDSNARK of [folder, join(folder, "none")]) {
+    for (const RAPIDSNARK of [directory, join(directory, "none")]) {
       expect(() => readPoolConfiguration({ RAPIDSNARK })).toThrow("must be the path of an executable");
     }
   });

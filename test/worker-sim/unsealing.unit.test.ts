@@ -75,23 +75,23 @@ test("a sealed lease from an older router isn't proved, and doesn't use up an at
 });
 
 test("a Noir proof must match an expected return value that appears only in the envelope", async () => {
-  const abi_type = { kind: "array", length: 2, type: { kind: "field" } } as const;
-  const abi: Abi = { parameters: [], return_type: { abi_type, visibility: "public" } };
+  const abiType = { kind: "array", length: 2, type: { kind: "field" } } as const;
+  const abi: Abi = { parameters: [], return_type: { abi_type: abiType, visibility: "public" } };
   const { input, sealed } = await seal(
     "echo",
     { input: { return: [null, "0x29"] } },
     { recipient, public: [] },
   );
-  const returning = (...public_inputs: string[]) =>
-    proveWith(async () => ({ ...PROVED, public_inputs }), { ...job, input, sealed }, abi);
+  const returning = (...publicInputs: string[]) =>
+    proveWith(async () => ({ ...PROVED, public_inputs: publicInputs }), { ...job, input, sealed }, abi);
   expect((await returning("7", "41")).public_inputs).toEqual(["7", "41"]);
   await expect(returning("41", "40")).rejects.toMatchObject({ code: "invalid-input", retryable: false });
 });
 
 test("a result survives a temporarily full disk, and only its encrypted copy remains", async () => {
-  const folder = mkdtempSync(join(tmpdir(), "troika-unsealing-"));
-  onTestFinished(() => rmSync(folder, { recursive: true }));
-  const [plain, witness] = [join(folder, "output"), randomBytes(2_500_000)];
+  const directory = mkdtempSync(join(tmpdir(), "troika-unsealing-"));
+  onTestFinished(() => rmSync(directory, { recursive: true }));
+  const [plain, witness] = [join(directory, "output"), randomBytes(2_500_000)];
   writeFileSync(plain, witness);
   const file = await open(plain);
   const write = vi.spyOn(Object.getPrototypeOf(file), "write");
@@ -102,23 +102,23 @@ test("a result survives a temporarily full disk, and only its encrypted copy rem
   expect(told).toEqual(["the time limit ends", "The pool is waiting for disk space to encrypt the result."]);
   const opened = await buffer(await decryptStream(streamOf(new Blob([readFileSync(output)])), [identity]));
   expect(opened.equals(witness)).toBe(true);
-  expect(readdirSync(folder)).toEqual(["output.age"]);
+  expect(readdirSync(directory)).toEqual(["output.age"]);
 });
 
 test("sealing a result doesn't modify other hard links to it", async () => {
-  const folder = mkdtempSync(join(tmpdir(), "troika-unsealing-"));
-  onTestFinished(() => rmSync(folder, { recursive: true }));
-  writeFileSync(join(folder, "kept"), "the witness");
-  linkSync(join(folder, "kept"), join(folder, "output"));
-  const { output = "" } = await proveWith(async () => ({ ...PROVED, output: join(folder, "output") }));
+  const directory = mkdtempSync(join(tmpdir(), "troika-unsealing-"));
+  onTestFinished(() => rmSync(directory, { recursive: true }));
+  writeFileSync(join(directory, "kept"), "the witness");
+  linkSync(join(directory, "kept"), join(directory, "output"));
+  const { output = "" } = await proveWith(async () => ({ ...PROVED, output: join(directory, "output") }));
   const opened = await text(await decryptStream(streamOf(new Blob([readFileSync(output)])), [identity]));
-  expect([opened, readFileSync(join(folder, "kept"), "utf8")]).toEqual(["the witness", "the witness"]);
+  expect([opened, readFileSync(join(directory, "kept"), "utf8")]).toEqual(["the witness", "the witness"]);
 });
 
 test("a directory result is sealed as a tar file, and then removed", async () => {
-  const folder = mkdtempSync(join(tmpdir(), "troika-unsealing-"));
-  onTestFinished(() => rmSync(folder, { recursive: true }));
-  const plain = join(folder, "output");
+  const directory = mkdtempSync(join(tmpdir(), "troika-unsealing-"));
+  onTestFinished(() => rmSync(directory, { recursive: true }));
+  const plain = join(directory, "output");
   mkdirSync(join(plain, "part"), { recursive: true });
   const contents = [700_000, 3, 1_500_000].map((bytes) => randomBytes(bytes));
   for (const [nth, content] of contents.entries()) writeFileSync(join(plain, "part", String(nth)), content);

@@ -48,15 +48,15 @@ let pools = 0;
 function startPool(
   more: { prover?: Prover; fetch?: typeof fetch; drain_ms?: number; worker_id?: string; spool?: Spool } = {},
 ): Running {
-  const worker_id = more.worker_id ?? `pool-${++pools}`;
-  const boot_id = randomUUID();
+  const workerId = more.worker_id ?? `pool-${++pools}`;
+  const bootId = randomUUID();
   const log: string[] = [];
   const write: PoolLog = (message, fields = {}) => log.push(`${message} ${JSON.stringify(fields)}`);
   const pool = createPoolWorker({
     client: createClient({ url: cluster.url, ...(more.fetch === undefined ? {} : { fetch: more.fetch }) }),
     prover: more.prover ?? prover,
-    worker_id,
-    boot_id,
+    worker_id: workerId,
+    boot_id: bootId,
     threads: 1,
     labels: {},
     ...(more.drain_ms === undefined ? {} : { drain_ms: more.drain_ms }),
@@ -65,7 +65,7 @@ function startPool(
   });
   const ended = pool.run();
   ended.catch(() => {});
-  const started = { pool, worker_id, boot_id, log, ended };
+  const started = { pool, worker_id: workerId, boot_id: bootId, log, ended };
   running.push(started);
   return started;
 }
@@ -84,10 +84,10 @@ function logged({ log }: Running, ...parts: readonly string[]): Promise<boolean>
   );
 }
 
-function completed(task_id: string): Promise<boolean> {
+function completed(taskId: string): Promise<boolean> {
   return eventually(
-    `task ${task_id} is completed`,
-    async () => (await taskOf(cluster, task_id)).status === "completed",
+    `task ${taskId} is completed`,
+    async () => (await taskOf(cluster, taskId)).status === "completed",
     100_000,
   );
 }
@@ -109,7 +109,7 @@ afterAll(async () => {
 
 describe("a running pool", () => {
   test("proves a backlog and never holds more leases than it has slots", async () => {
-    const task_ids = await Promise.all(Array.from({ length: 3 }, () => submitShort()));
+    const taskIds = await Promise.all(Array.from({ length: 3 }, () => submitShort()));
     const held: number[] = [];
     const watched: Prover = {
       ...prover,
@@ -125,21 +125,21 @@ describe("a running pool", () => {
         const { body } = await new TestProver(cluster, worker_id).view();
         if (body.leases !== undefined) held.push(body.leases.length);
         held.push(pool.held);
-        const tasks = await Promise.all(task_ids.map((task_id) => taskOf(cluster, task_id)));
+        const tasks = await Promise.all(taskIds.map((taskId) => taskOf(cluster, taskId)));
         return tasks.every(({ status }) => status === "completed");
       },
       100_000,
     );
     expect(Math.max(...held)).toBe(pool.slots);
-    for (const task_id of task_ids) expect(await attemptsOf(cluster, task_id)).toHaveLength(1);
+    for (const taskId of taskIds) expect(await attemptsOf(cluster, taskId)).toHaveLength(1);
   });
 
   test("picks up a task that is submitted while it is idle", async () => {
     const started = startPool();
     await logged(started, "registered");
-    const task_id = await submitShort();
-    await completed(task_id);
-    expect((await taskOf(cluster, task_id)).worker_id).toBe(started.worker_id);
+    const taskId = await submitShort();
+    await completed(taskId);
+    expect((await taskOf(cluster, taskId)).worker_id).toBe(started.worker_id);
   });
 
   test("retries a failed spool write before exiting, however long the backoff has grown", async () => {
@@ -149,7 +149,7 @@ describe("a running pool", () => {
     writeFileSync(place, "");
     const spool = openSpool(place, [], () => {});
     const online = deferred<void>();
-    const task_id = await submitShort();
+    const taskId = await submitShort();
     const started = startPool({
       spool: {
         ...spool,
@@ -168,8 +168,8 @@ describe("a running pool", () => {
     rmSync(place);
     started.pool.drain();
     const first = async () => (await spool.left()[Symbol.asyncIterator]().next()).value;
-    expect(await vi.waitUntil(first, 10_000).finally(online.resolve)).toMatchObject({ task_id });
-    await completed(task_id);
+    expect(await vi.waitUntil(first, 10_000).finally(online.resolve)).toMatchObject({ task_id: taskId });
+    await completed(taskId);
   });
 
   test("reports why a result is waiting to be sealed, and gives its slot to the next task in the meantime", async () => {
@@ -206,10 +206,10 @@ describe("a running pool", () => {
         return prover.prove(job, options);
       },
     };
-    const task_id = await submitShort();
+    const taskId = await submitShort();
     startPool({ prover: failing });
-    await completed(task_id);
-    const [first, second] = await attemptsOf(cluster, task_id);
+    await completed(taskId);
+    const [first, second] = await attemptsOf(cluster, taskId);
     expect(first).toMatchObject({ outcome: "failed", error: expect.stringContaining("the thread died") });
     expect(second).toMatchObject({ outcome: "completed" });
   });
@@ -267,7 +267,7 @@ describe("a running pool", () => {
 
 describe("a cancellation", () => {
   test("stops the proof with the next heartbeat and frees its slot and thread", async () => {
-    const task_id = await submitShort();
+    const taskId = await submitShort();
     let aborted = 0;
     // Simulate an endless proof by proving repeatedly on a real thread.
     const endless: Prover = {
@@ -276,7 +276,7 @@ describe("a cancellation", () => {
         try {
           for (;;) {
             const proved = await prover.prove(job, options);
-            if (job.task_id !== task_id) return proved;
+            if (job.task_id !== taskId) return proved;
           }
         } catch (error) {
           aborted++;
@@ -287,13 +287,13 @@ describe("a cancellation", () => {
     const started = startPool({ prover: endless });
     await eventually(
       "it is in progress",
-      async () => (await taskOf(cluster, task_id)).status === "in_progress",
+      async () => (await taskOf(cluster, taskId)).status === "in_progress",
     );
-    const { status } = await cluster.post(`/api/v1/tasks/${task_id}/cancel`, {});
+    const { status } = await cluster.post(`/api/v1/tasks/${taskId}/cancel`, {});
     expect(status).toBe(200);
     await eventually("the slot is free", async () => started.pool.held === 0);
     // Check that it stopped because of the cancellation, and not because the lease was lost.
-    await logged(started, "told to stop", task_id, '"directive":"cancel"');
+    await logged(started, "told to stop", taskId, '"directive":"cancel"');
     expect(aborted).toBe(1);
     await completed(await submitShort());
   });
@@ -313,9 +313,9 @@ describe("after a failure", () => {
       ...prover,
       prove: (job, options) => stopped.promise.then(() => prover.prove(job, options)),
     };
-    const task_id = await submitShort();
+    const taskId = await submitShort();
     const started = startPool({ prover: late, ...more });
-    await logged(started, "assigned", task_id);
+    await logged(started, "assigned", taskId);
     const down = [...replicas];
     async function mend(): Promise<void> {
       for (const replica of down.splice(0)) await cluster.fault(replica, "start");
@@ -324,8 +324,8 @@ describe("after a failure", () => {
     onTestFinished(mend);
     for (const replica of replicas) await cluster.fault(replica, "stop");
     stopped.resolve();
-    await logged(started, "proved", task_id);
-    return { started, task_id, mend };
+    await logged(started, "proved", taskId);
+    return { started, task_id: taskId, mend };
   }
 
   test("a proof that was made while the leader was stopped is delivered to the next leader in the same attempt", async () => {
@@ -335,15 +335,19 @@ describe("after a failure", () => {
   });
 
   test("a proof made without a quorum is delivered once quorum is restored", async () => {
-    const answers: number[] = [];
+    const responses: number[] = [];
     const watched: typeof fetch = async (input, init) => {
       const response = await fetch(input, init);
-      if (String(input).endsWith("/complete")) answers.push(response.status);
+      if (String(input).endsWith("/complete")) responses.push(response.status);
       return response;
     };
     const { started, task_id, mend } = await proveWithout(await followersOf(cluster), { fetch: watched });
-    await eventually("a completion is told that there is no quorum", async () => answers.length > 0, 20_000);
-    expect(answers[0]).toBeGreaterThanOrEqual(503);
+    await eventually(
+      "a completion is told that there is no quorum",
+      async () => responses.length > 0,
+      20_000,
+    );
+    expect(responses[0]).toBeGreaterThanOrEqual(503);
     expect(started.pool.held).toBe(1);
     await mend();
     await completed(task_id);
@@ -362,13 +366,13 @@ describe("after a failure", () => {
         }
         return response;
       };
-      const task_id = await submitShort();
+      const taskId = await submitShort();
       const started = startPool({ fetch: lossy });
-      await completed(task_id);
-      await logged(started, "completed", task_id);
+      await completed(taskId);
+      await logged(started, "completed", taskId);
       expect(started.pool.held).toBe(0);
       expect(lost).toBeGreaterThan(0);
-      expect(await attemptsOf(cluster, task_id)).toHaveLength(1);
+      expect(await attemptsOf(cluster, taskId)).toHaveLength(1);
     },
   );
 
@@ -378,13 +382,13 @@ describe("after a failure", () => {
     // Pull under the pool's identity, so that the cluster grants it a lease that it never hears about.
     const thief = new TestProver(cluster, started.worker_id);
     thief.boot_id = started.boot_id;
-    const task_id = await eventually("a grant that passes the pool by", async () => {
+    const taskId = await eventually("a grant that passes the pool by", async () => {
       const submitted = await submitShort();
       const { body } = await thief.pull(1);
       return body.leases?.some((lease) => lease.task_id === submitted) ? submitted : undefined;
     });
-    await completed(task_id);
-    expect(await attemptsOf(cluster, task_id)).toHaveLength(1);
+    await completed(taskId);
+    expect(await attemptsOf(cluster, taskId)).toHaveLength(1);
   });
 
   test("a pool that the cluster has removed registers again and continues", async () => {
@@ -407,10 +411,10 @@ describe("after a failure", () => {
     await eventually("the socket is open", async () => pool.hints?.open);
     revoked = true;
     // Submit several tasks, because a long poll that is already in flight may still get the first.
-    const task_ids = [await submitShort(), await submitShort(), await submitShort()];
+    const taskIds = [await submitShort(), await submitShort(), await submitShort()];
     await eventually("it has another socket", async () => (pool.hints?.connections ?? 0) > 1);
     revoked = false;
-    for (const task_id of task_ids) await completed(task_id);
+    for (const taskId of taskIds) await completed(taskId);
   });
 
   test("a second process with the same worker ID replaces the first, which exits with an error", async () => {
@@ -418,9 +422,9 @@ describe("after a failure", () => {
     await logged(first, "registered");
     const second = startPool({ worker_id: first.worker_id });
     await expect(first.ended).rejects.toThrow(`Another process has registered as worker ${first.worker_id}`);
-    const task_id = await submitShort();
-    await completed(task_id);
-    await logged(second, "completed", task_id);
+    const taskId = await submitShort();
+    await completed(taskId);
+    await logged(second, "completed", taskId);
   });
 });
 
@@ -428,8 +432,8 @@ describe("draining", () => {
   /**
    * Starts a pool with two tasks. The first proof blocks until the test calls `finish` or the pool aborts it.
    */
-  async function busy(drain_ms: number) {
-    const task_ids = [await submitShort(), await submitShort()];
+  async function busy(drainMs: number) {
+    const taskIds = [await submitShort(), await submitShort()];
     const [begun, allowed] = [deferred<void>(), deferred<void>()];
     const held: Prover = {
       ...prover,
@@ -441,10 +445,10 @@ describe("draining", () => {
         return prover.prove(job, options);
       },
     };
-    const started = startPool({ prover: held, drain_ms });
+    const started = startPool({ prover: held, drain_ms: drainMs });
     await begun.promise;
-    for (const task_id of task_ids) await logged(started, "assigned", task_id);
-    return { started, task_ids, finish: () => allowed.resolve() };
+    for (const taskId of taskIds) await logged(started, "assigned", taskId);
+    return { started, task_ids: taskIds, finish: () => allowed.resolve() };
   }
 
   test("finishes the running proof, returns the waiting lease and removes the worker", async () => {
@@ -454,7 +458,7 @@ describe("draining", () => {
     await logged(started, "released", task_ids[1] ?? "");
     finish();
     await started.ended;
-    const [proved, waiting] = await Promise.all(task_ids.map((task_id) => taskOf(cluster, task_id)));
+    const [proved, waiting] = await Promise.all(task_ids.map((taskId) => taskOf(cluster, taskId)));
     expect(proved).toMatchObject({ status: "completed", attempts_spent: 0 });
     expect(waiting).toMatchObject({ status: "pending", attempts_spent: 0, losses: 0 });
     expect((await new TestProver(cluster, started.worker_id).view()).status).toBe(404);
@@ -466,16 +470,16 @@ describe("draining", () => {
     const { started, task_ids } = await busy(0);
     started.pool.drain();
     await started.ended;
-    for (const task_id of task_ids) {
-      expect(await taskOf(cluster, task_id)).toMatchObject({
+    for (const taskId of task_ids) {
+      expect(await taskOf(cluster, taskId)).toMatchObject({
         status: "pending",
         attempts_spent: 0,
         losses: 0,
       });
-      await logged(started, "released", task_id);
+      await logged(started, "released", taskId);
     }
     startPool();
-    for (const task_id of task_ids) await completed(task_id);
+    for (const taskId of task_ids) await completed(taskId);
   });
 
   test("finishes immediately if the pool never reached the cluster", async () => {

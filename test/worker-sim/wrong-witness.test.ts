@@ -25,13 +25,13 @@ import { createProver } from "../../worker-sim/prover/thread-prover.ts";
 import type { ProofJob } from "../../worker-sim/contract/proof-job.ts";
 import { CIRCUITS, type CircuitName, circuitFiles, SCHEMES } from "../circuits/index.ts";
 import { startFileServer } from "./artifacts/file-server.ts";
-import { changeOrders, corruptProofs, withFlippedBit } from "./faulty-machine.ts";
+import { interceptThreadJobs, corruptProofs, withFlippedBit } from "./faulty-machine.ts";
 import { changedKey } from "./groth16/changed-keys.ts";
 
-const folder = mkdtempSync(join(tmpdir(), "troika wrong witness "));
+const directory = mkdtempSync(join(tmpdir(), "troika wrong witness "));
 const server = await startFileServer();
 const rules = { hosts: {}, loopback: true };
-const cache = await openArtifactCache({ directory: join(folder, "cache"), bytes_max: 1e9, rules });
+const cache = await openArtifactCache({ directory: join(directory, "cache"), bytes_max: 1e9, rules });
 /**
  * The fingerprints of rejected witnesses. The stub below confirms every rejection, so only the attempt's own
  * checks protect the task.
@@ -49,7 +49,7 @@ afterAll(async () => {
   await prover.close();
   await cache.close();
   await server.close();
-  rmSync(folder, { recursive: true });
+  rmSync(directory, { recursive: true });
 });
 
 function served(content: Buffer) {
@@ -116,7 +116,7 @@ test.each([
   const sealed = await new Response(
     await encryptStream(new Blob([new Uint8Array(witness)]).stream(), recipient),
   ).arrayBuffer();
-  changeOrders((order) => {
+  interceptThreadJobs((order) => {
     const path = order.task_files?.witness;
     if (path !== undefined) writeFileSync(path, damage(Buffer.from(witness)));
     return order;
@@ -129,7 +129,7 @@ test.each([
 test("a machine that fails its self-test doesn't reject witnesses", async () => {
   const right = await witnessOf("mul");
   // The self-test gets a witness that can't be proved.
-  changeOrders((order) => (order.circuit === "preimage" ? { ...order, input: {} } : order));
+  interceptThreadJobs((order) => (order.circuit === "preimage" ? { ...order, input: {} } : order));
   const error = await attempt("groth16-bn128", served(withFlippedBit(right, 0)));
   expect(error).toMatchObject({ code: "prover-crashed", fault: "machine", retryable: true });
   expect(String(error)).toContain("failed to prove a built-in circuit");
@@ -141,7 +141,7 @@ test.each(SCHEMES.filter(({ protocol }) => protocol !== "groth16"))(
   async (scheme) => {
     for (const name of ["mul", "shapes"] as const) {
       const { zkey } = circuitFiles(name, scheme);
-      const path = join(folder, "right.wtns");
+      const path = join(directory, "right.wtns");
       writeFileSync(path, await witnessOf(name, scheme));
       expect(
         await violatedGates(zkey, await readProvingKey(zkey), await readWitness(path, 0)),
@@ -212,7 +212,7 @@ test("after a mismatch, a task's second proof uses a fresh copy of the key, even
   await prove();
   const ids = [randomUUID(), randomUUID()];
   const keys = new Map<string, Set<LoadedKey>>(ids.map((id) => [id, new Set()]));
-  changeOrders((order) => {
+  interceptThreadJobs((order) => {
     if (order.built_in !== undefined) keys.get(order.task_id)?.add(order.built_in.key);
     return order;
   });
@@ -255,7 +255,7 @@ test.each(["mul2", "nopub"] as const)(
     const { input } = CIRCUITS[other === "mul2" ? "mul" : other];
     const job = { circuit: "mul", task_id: "load", input, files: { wasm: path, zkey: "" } };
     await prover.writeWitness(
-      { ...job, witness_file: join(folder, "load.wtns") },
+      { ...job, witness_file: join(directory, "load.wtns") },
       new AbortController().signal,
     );
     overwrite(path, original);
@@ -273,7 +273,7 @@ test("a damaged key that stays loaded after its file was replaced isn't mistaken
   overwrite(await cache.take(artifacts.zkey), readFileSync(damaged));
   // A busy pool can't unload the key, because other proofs are always using it.
   let key: LoadedKey | undefined;
-  changeOrders((order) => {
+  interceptThreadJobs((order) => {
     if (order.circuit !== "busy" || order.built_in === undefined) return order;
     key ??= order.built_in.key;
     return { ...order, built_in: { ...order.built_in, key } };

@@ -10,7 +10,7 @@ import { CacheDirectory } from "./cache-directory.ts";
 import { CircuitFileCache } from "./circuit-files.ts";
 import { createDerivedStore, type DerivedStore } from "./derived-store.ts";
 import { DiskClaims } from "./disk-claims.ts";
-import { removeStale, type Room, roomIn } from "./eviction.ts";
+import { removeStale, type CacheSpace, measureCacheSpace } from "./eviction.ts";
 import type { Artifact } from "./fetch-file.ts";
 import type { DownloadRules } from "./hosts.ts";
 import { downloadInput, type OnStall } from "./input-download.ts";
@@ -32,7 +32,7 @@ export interface ArtifactCache {
   take(artifact: Artifact): Promise<string>;
   release(sha256: string): Promise<void>;
   /** Returns a snapshot of the space that is available for circuit files. */
-  room(): Promise<Room>;
+  room(): Promise<CacheSpace>;
   /**
    * Calls `use` with an empty private directory, and removes that directory afterward. If the result has an
    * `output` path, that file or directory is first moved to {@link scratch}.
@@ -72,7 +72,7 @@ export async function openArtifactCache(options: ArtifactCacheOptions): Promise<
     scratch: directory.held,
     take: (artifact) => circuitFiles.take(artifact),
     release: (sha256) => circuitFiles.release(sha256),
-    room: () => roomIn(root, maxBytes),
+    room: () => measureCacheSpace(root, maxBytes),
     attempt: (use) => withAttemptDirectory(context, use),
     place: (...download) => downloadInput(context, ...download),
     diskProblem: () => directory.probe(),

@@ -2,7 +2,7 @@ import { randomUUID } from "node:crypto";
 import { rename, rm, writeFile } from "node:fs/promises";
 import { dirname, join, parse } from "node:path";
 import type { CacheContext } from "./cache-context.ts";
-import { DERIVED_PREFIX, fitsAsIs } from "./eviction.ts";
+import { DERIVED_PREFIX, fitsWithoutEviction } from "./eviction.ts";
 
 /** Stores data that a pool has computed from a circuit file. Any pool may delete such a file at any time. */
 export interface DerivedStore {
@@ -30,7 +30,7 @@ async function save(
   content: Iterable<Uint8Array>,
 ): Promise<boolean> {
   const promised = claims.totalBytes + workspaces.reserved(workspaces.ahead(undefined));
-  if (!(await fitsAsIs(directory.root, { bytes, promised, bytes_max: maxBytes }))) return false;
+  if (!(await fitsWithoutEviction(directory.root, { bytes, promised, bytes_max: maxBytes }))) return false;
   // Write to the pool's private directory first. It is removed after a crash, so no partial file remains.
   const part = join(directory.held, `${DERIVED_PREFIX}${randomUUID()}`);
   claims.claim(part, bytes);

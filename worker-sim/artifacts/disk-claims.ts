@@ -1,4 +1,4 @@
-import { makeRoom, type Need } from "./eviction.ts";
+import { evictToFit, type SpaceRequest } from "./eviction.ts";
 import type { ArtifactProblem } from "./problem.ts";
 
 /**
@@ -31,7 +31,7 @@ export class DiskClaims {
    */
   async claimAndEvict(
     path: string,
-    need: Omit<Need, "promised">,
+    need: Omit<SpaceRequest, "promised">,
     reserved = 0,
   ): Promise<ArtifactProblem | undefined> {
     this.claim(path, need.bytes);
@@ -40,7 +40,7 @@ export class DiskClaims {
       if (other === path) break;
       promised += bytes;
     }
-    return makeRoom(this.#root, { ...need, promised });
+    return evictToFit(this.#root, { ...need, promised });
   }
 
   release(path: string): void {

@@ -3,7 +3,7 @@ import type { IncomingMessage } from "node:http";
 import * as http from "node:http";
 import * as https from "node:https";
 import { AwsV4Signer } from "aws4fetch";
-import { isTransientStatus, retryAfterMs } from "../../src/client/backoff.ts";
+import { isTransientStatus, parseRetryAfterMs } from "../../src/client/backoff.ts";
 import { DISTANT_CONNECTION } from "../../src/client/node-fetch.ts";
 import { type DownloadRules, type Route, routeTo } from "./hosts.ts";
 import { ArtifactProblem } from "./problem.ts";
@@ -22,7 +22,7 @@ const REFUSAL_LENGTH_MAX = 2_000;
  * Node error codes that retrying won't fix: an unknown host name, or a certificate that this machine doesn't
  * trust.
  */
-const LASTING = /ENOTFOUND|CERT|UNABLE_TO_VERIFY/;
+const PERMANENT_ERROR_CODES = /ENOTFOUND|CERT|UNABLE_TO_VERIFY/;
 
 export interface Download {
   /** The response body. Iterating over it throws an {@link ArtifactProblem} if the connection breaks. */
@@ -51,7 +51,7 @@ export async function download(
   for (let redirects = 0; redirects <= REDIRECTS_MAX; redirects++) {
     const route = routeTo(url, first, rules);
     const response = await get(url, from, route, signal).catch((error: unknown) => {
-      throw signal.aborted || error instanceof ArtifactProblem ? error : cut(url.href, error);
+      throw signal.aborted || error instanceof ArtifactProblem ? error : connectionError(url.href, error);
     });
     const { statusCode: status = 0, headers } = response;
     const { "content-encoding": encoding, "content-length": length, location = "" } = headers;
@@ -59,11 +59,11 @@ export async function download(
     if (status === 200) return { ...body, start: 0, ...(length && { length: Number(length) }) };
     if (status === 206 && headers["content-range"]?.startsWith(`bytes ${from}-`))
       return { ...body, start: from };
-    if (CREDENTIALS_REFUSED.includes(status)) throw await refused(url, route, response);
+    if (CREDENTIALS_REFUSED.includes(status)) throw await credentialsError(url, route, response);
     response.destroy();
     // The server's file is shorter than our partial download, so it must be a different file. Start over.
     if (status === 416 && from > 0) return download(registered, 0, { rules, signal });
-    if (status < 300 || status >= 400 || !URL.canParse(location, url.href)) throw unexpected(url, response);
+    if (status < 300 || status >= 400 || !URL.canParse(location, url.href)) throw statusError(url, response);
     url = new URL(location, url);
   }
   throw new ArtifactProblem(registered, `more than ${REDIRECTS_MAX} redirects. Register the final URL.`);
@@ -73,7 +73,7 @@ async function* chunksOf(body: IncomingMessage, { href }: URL): AsyncGenerator<B
   try {
     for await (const chunk of body) yield chunk;
   } catch (error) {
-    throw cut(href, error);
+    throw connectionError(href, error);
   }
 }
 
@@ -125,10 +125,10 @@ async function credentials(url: URL, route: Route): Promise<Readonly<Record<stri
   return Object.fromEntries(signed.headers);
 }
 
-export function cut(url: string, cause: unknown): ArtifactProblem {
+export function connectionError(url: string, cause: unknown): ArtifactProblem {
   const { code = "", message } = Object(cause) as NodeJS.ErrnoException;
   const failed = `the connection failed (${message || code || cause})`;
-  if (LASTING.test(code)) {
+  if (PERMANENT_ERROR_CODES.test(code)) {
     return new ArtifactProblem(
       url,
       `${failed}. ${code === "ENOTFOUND" ? "Check the URL's host name and this machine's DNS" : "Check the server's certificate. If it comes from a private CA, set NODE_EXTRA_CA_CERTS"}.`,
@@ -145,7 +145,7 @@ export function cut(url: string, cause: unknown): ArtifactProblem {
  * Builds the error for rejected credentials. It includes only S3's error code, because the rest of the
  * response can contain the access key ID and the session token.
  */
-async function refused(url: URL, route: Route, response: IncomingMessage): Promise<ArtifactProblem> {
+async function credentialsError(url: URL, route: Route, response: IncomingMessage): Promise<ArtifactProblem> {
   let body = "";
   try {
     for await (const chunk of response) {
@@ -156,25 +156,25 @@ async function refused(url: URL, route: Route, response: IncomingMessage): Promi
     // The status code is enough if we can't read the body.
   }
   const [, code] = /<Code>(\w{1,64})<\/Code>/.exec(body) ?? [];
-  const answered = `the server returned ${response.statusCode}${code === undefined ? "" : ` (${code})`}`;
+  const summary = `the server returned ${response.statusCode}${code === undefined ? "" : ` (${code})`}`;
   const plus = url.pathname.includes("+")
     ? " Write + in the URL as %2B, or as %20 if it stands for a space."
     : "";
-  const sentence =
+  const message =
     keyFor(url, route) === undefined
-      ? `${answered}. Add the credentials of "${url.host}" to "hosts" in this pool's PROVERS_FILE, or renew the URL if its signature has expired.`
-      : `${answered} to a signed request.${plus} Check the key and the "region" of "${url.host}" in this pool's PROVERS_FILE.`;
-  return new ArtifactProblem(url.href, sentence, { gone: true });
+      ? `${summary}. Add the credentials of "${url.host}" to "hosts" in this pool's PROVERS_FILE, or renew the URL if its signature has expired.`
+      : `${summary} to a signed request.${plus} Check the key and the "region" of "${url.host}" in this pool's PROVERS_FILE.`;
+  return new ArtifactProblem(url.href, message, { gone: true });
 }
 
-function unexpected(url: URL, { statusCode: status = 0, headers }: IncomingMessage): ArtifactProblem {
-  const answered = `the server returned ${status}`;
+function statusError(url: URL, { statusCode: status = 0, headers }: IncomingMessage): ArtifactProblem {
+  const summary = `the server returned ${status}`;
   if (isTransientStatus(status)) {
-    const retry_after_ms = retryAfterMs(headers["retry-after"]);
-    return new ArtifactProblem(url.href, `${answered}. The pool will retry.`, {
+    const retryAfterMs = parseRetryAfterMs(headers["retry-after"]);
+    return new ArtifactProblem(url.href, `${summary}. The pool will retry.`, {
       fault: "transient",
-      retry_after_ms,
+      retry_after_ms: retryAfterMs,
     });
   }
-  return new ArtifactProblem(url.href, `${answered}. Check the URL.`, { fault: "task" });
+  return new ArtifactProblem(url.href, `${summary}. Check the URL.`, { fault: "task" });
 }

@@ -30,12 +30,12 @@ export interface Entry extends Stats {
   readonly path: string;
 }
 
-export function unlessMissing(error: NodeJS.ErrnoException): undefined {
+export function ignoreMissing(error: NodeJS.ErrnoException): undefined {
   if (error.code !== "ENOENT") throw error;
 }
 
 export function statOf(path: string): Promise<Stats | undefined> {
-  return stat(path).catch(unlessMissing);
+  return stat(path).catch(ignoreMissing);
 }
 
 /** Creates a directory that only this user can access, or restricts its permissions if it already exists. */
@@ -106,10 +106,10 @@ export async function bytesIn(directory: string): Promise<number> {
   return [...sizes.values()].reduce((sum, size) => sum + size, 0);
 }
 
-const shown = (bytes: number): string =>
+const formatSize = (bytes: number): string =>
   bytes < 1e8 ? `${(bytes / 1e6).toFixed(1)} MB` : `${(bytes / 1e9).toFixed(1)} GB`;
 
-export interface Need {
+export interface SpaceRequest {
   readonly url: string;
   readonly bytes: number;
   /** The bytes that other downloads have yet to write. */
@@ -121,7 +121,7 @@ export interface Need {
 type Files = readonly { readonly sha256: string; readonly bytes: number }[];
 
 /** A snapshot of the cache's contents and available space. */
-export interface Room {
+export interface CacheSpace {
   /** Returns how many bytes of these files aren't cached yet. */
   absent(files: Files): number;
   /** Returns how many bytes must be freed before all of these files fit, or at most 0 if they already do. */
@@ -137,12 +137,12 @@ const isUnused = ({ nlink }: Entry): boolean => nlink === 1;
  * Takes a snapshot of the cache. An unreadable directory is treated as empty, and the first download reports
  * the error.
  */
-export async function roomIn(directory: string, bytes_max: number): Promise<Room> {
+export async function measureCacheSpace(directory: string, bytesMax: number): Promise<CacheSpace> {
   const files = await entries(join(directory, "files")).catch(() => []);
   const parts = await entries(join(directory, "parts")).catch(() => []);
-  const in_use = [...files.filter((file) => !isUnused(file)), ...parts.filter((part) => !isStale(part))];
-  const spare = sum([...files, ...parts]) - sum(in_use);
-  const available = Math.min(bytes_max - sum(in_use), (await freeBytes(directory)) + spare);
+  const inUse = [...files.filter((file) => !isUnused(file)), ...parts.filter((part) => !isStale(part))];
+  const spare = sum([...files, ...parts]) - sum(inUse);
+  const available = Math.min(bytesMax - sum(inUse), (await freeBytes(directory)) + spare);
   function missingFrom(present: readonly Entry[]): (wanted: Files) => number {
     const sizes = new Map(present.map(({ name, size }) => [name.split(".")[0], size]));
     return (wanted) => {
@@ -150,7 +150,7 @@ export async function roomIn(directory: string, bytes_max: number): Promise<Room
       return [...missing.values()].reduce((total, bytes) => total + bytes, 0);
     };
   }
-  const unheld = missingFrom(in_use);
+  const unheld = missingFrom(inUse);
   return { absent: missingFrom(files), lacking: (wanted) => unheld(wanted) - Math.max(0, available) };
 }
 
@@ -158,9 +158,9 @@ export async function roomIn(directory: string, bytes_max: number): Promise<Room
  * Whether a file fits within the cache's limit and leaves `MARGIN_BYTES` of the disk free, without evicting
  * anything.
  */
-export async function fitsAsIs(
+export async function fitsWithoutEviction(
   directory: string,
-  { bytes, promised, bytes_max }: Omit<Need, "url">,
+  { bytes, promised, bytes_max }: Omit<SpaceRequest, "url">,
 ): Promise<boolean> {
   const stored = sum([
     ...(await entries(join(directory, "files"))),
@@ -172,9 +172,9 @@ export async function fitsAsIs(
 }
 
 /** Evicts unused files until the download fits. If it can't fit, evicts nothing and returns the error. */
-export async function makeRoom(
+export async function evictToFit(
   directory: string,
-  { url, bytes, promised, bytes_max }: Need,
+  { url, bytes, promised, bytes_max }: SpaceRequest,
 ): Promise<ArtifactProblem | undefined> {
   await removeStale(directory);
   const files = await entries(join(directory, "files"));
@@ -182,15 +182,15 @@ export async function makeRoom(
   const unused = [...files.filter(isUnused), ...parts.filter(isStale)];
   const [stored, spare] = [sum([...files, ...parts]), sum(unused)];
   const free = (await freeBytes(directory)) - promised;
-  const noRoom = (why: string) =>
-    new ArtifactProblem(url, `not enough space for ${shown(bytes)}: ${why}.`, { of_disk: true });
+  const noSpaceError = (why: string) =>
+    new ArtifactProblem(url, `not enough space for ${formatSize(bytes)}: ${why}.`, { of_disk: true });
   if (stored - spare + bytes > bytes_max)
-    return noRoom(
-      `files in use take up ${shown(stored - spare)} of ${shown(bytes_max)}. Raise ARTIFACTS_GB, or set CIRCUITS to fewer circuits`,
+    return noSpaceError(
+      `files in use take up ${formatSize(stored - spare)} of ${formatSize(bytes_max)}. Raise ARTIFACTS_GB, or set CIRCUITS to fewer circuits`,
     );
   if (bytes > free + spare)
-    return noRoom(
-      `the disk has ${shown(Math.max(0, free + spare))} left. Free up space, or set ARTIFACTS_DIR to another disk`,
+    return noSpaceError(
+      `the disk has ${formatSize(Math.max(0, free + spare))} left. Free up space, or set ARTIFACTS_DIR to another disk`,
     );
   let excess = Math.max(stored + bytes - bytes_max, bytes - free);
   const rank = ({ name }: Entry) => (name.startsWith(DERIVED_PREFIX) ? 0 : 1);

@@ -9,7 +9,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { describeError } from "../../process/system-error.ts";
 import { backoff } from "../../src/client/backoff.ts";
 import { byteCount } from "../../src/proofs/byte-count.ts";
-import { cut, type DownloadOptions, download } from "./download.ts";
+import { connectionError, type DownloadOptions, download } from "./download.ts";
 import { ArtifactProblem } from "./problem.ts";
 import { isFull } from "./eviction.ts";
 import { downloadStored, type Store } from "./stored.ts";
@@ -39,10 +39,10 @@ export interface FetchOptions extends DownloadOptions {
 
 const READ_BYTES = 1 << 20;
 /** How many bytes to download between checks of the free disk space. */
-const ROOM_EVERY_BYTES = 32 << 20;
+const SPACE_CHECK_INTERVAL_BYTES = 32 << 20;
 const TRIES_MIN = 3;
-const PAUSES = { first_ms: 150, max_ms: 10_000 };
-const ASKED_PAUSE_MS_MAX = 60_000;
+const BACKOFF = { first_ms: 150, max_ms: 10_000 };
+const RETRY_AFTER_MS_MAX = 60_000;
 
 /**
  * Downloads the rest of the file at `path`, which must already exist. Deletes it if the server has the wrong
@@ -50,30 +50,32 @@ const ASKED_PAUSE_MS_MAX = 60_000;
  */
 export async function fetchFile(artifact: Artifact, path: string, options: FetchOptions): Promise<void> {
   const { signal, retry_for_ms } = options;
-  const wrong_hashes: string[] = [];
+  const wrongHashes: string[] = [];
   let best = { size: (await stat(path)).size, at: Date.now(), tries: 0 };
   for (;;) {
-    const damaged = wrong_hashes.length;
-    const over = new AbortController();
+    const damaged = wrongHashes.length;
+    const done = new AbortController();
     try {
-      return await receive(artifact, path, wrong_hashes, {
+      return await receive(artifact, path, wrongHashes, {
         ...options,
-        signal: AbortSignal.any([signal, over.signal]),
-      }).finally(() => over.abort());
+        signal: AbortSignal.any([signal, done.signal]),
+      }).finally(() => done.abort());
     } catch (error) {
       signal.throwIfAborted();
-      if (!(error instanceof ArtifactProblem)) throw ofDisk(artifact.url, error);
+      if (!(error instanceof ArtifactProblem)) throw diskError(artifact.url, error);
       if (error.fault === "task") await rm(path, { force: true });
       if (error.fault !== "transient") throw error;
       const { size } = await stat(path);
       // After a hash mismatch, the download starts from scratch with a fresh retry budget.
-      const is_anew = wrong_hashes.length > damaged;
+      const isRestart = wrongHashes.length > damaged;
       best =
-        size > best.size || is_anew ? { size, at: Date.now(), tries: 0 } : { ...best, tries: best.tries + 1 };
+        size > best.size || isRestart
+          ? { size, at: Date.now(), tries: 0 }
+          : { ...best, tries: best.tries + 1 };
       if (best.tries >= TRIES_MIN && Date.now() >= best.at + retry_for_ms) throw error;
       if (best.tries > 0) options.onStall?.(error.message, "server");
-      const retry_after_ms = Math.min(error.retry_after_ms ?? 0, ASKED_PAUSE_MS_MAX);
-      await sleep(backoff(best.tries, { ...PAUSES, retry_after_ms }), undefined, { signal });
+      const retryAfterMs = Math.min(error.retry_after_ms ?? 0, RETRY_AFTER_MS_MAX);
+      await sleep(backoff(best.tries, { ...BACKOFF, retry_after_ms: retryAfterMs }), undefined, { signal });
     }
   }
 }
@@ -87,68 +89,70 @@ export async function hashOf(path: string, signal: AbortSignal): Promise<Hash> {
 /**
  * Sends one request, appends the response to the file, and verifies the result.
  *
- * @param wrong_hashes The mismatched hashes of earlier downloads of this file. A new mismatch is appended.
+ * @param wrongHashes The mismatched hashes of earlier downloads of this file. A new mismatch is appended.
  */
 async function receive(
   { url, file_id, sha256, bytes }: Artifact,
   path: string,
-  wrong_hashes: string[],
+  wrongHashes: string[],
   options: FetchOptions,
 ): Promise<void> {
   let { size } = await stat(path);
   if (size > bytes) size = 0;
   if (size < bytes) await options.makeRoom(bytes - size);
-  const ask = () =>
+  const sendRequest = () =>
     file_id === undefined
       ? download(url, size, options)
       : downloadStored(options.store, file_id, size, options.signal);
-  const answer = size < bytes ? await ask() : undefined;
-  const differs = (how: string) => anotherFile(url, how, answer?.encoding);
+  const response = size < bytes ? await sendRequest() : undefined;
+  const differs = (how: string) => wrongFileError(url, how, response?.encoding);
   const file = await open(path, "a");
   try {
-    size = answer?.start ?? size;
+    size = response?.start ?? size;
     await file.truncate(size);
     // A resumed file is hashed at the end, because reading gigabytes now would let the connection time out.
-    const whole = size === 0 ? createHash("sha256") : undefined;
-    let looked_at = size;
-    for await (const chunk of answer?.chunks ?? []) {
+    const runningHash = size === 0 ? createHash("sha256") : undefined;
+    let checkedAt = size;
+    for await (const chunk of response?.chunks ?? []) {
       if (size + chunk.length > bytes) throw differs(`it has more than ${byteCount(bytes)}`);
       await file.appendFile(chunk);
       options.onStall?.();
-      whole?.update(chunk);
+      runningHash?.update(chunk);
       size += chunk.length;
-      if (size - looked_at < ROOM_EVERY_BYTES) continue;
-      looked_at = size;
+      if (size - checkedAt < SPACE_CHECK_INTERVAL_BYTES) continue;
+      checkedAt = size;
       await options.makeRoom(bytes - size);
     }
     if (size < bytes) {
       const short = `only ${size} of ${byteCount(bytes)} arrived`;
-      throw answer?.length === size || answer?.encoding ? differs(short) : cut(url, new Error(short));
+      throw response?.length === size || response?.encoding
+        ? differs(short)
+        : connectionError(url, new Error(short));
     }
-    const hash = (whole ?? (await hashOf(path, options.signal))).digest("hex");
+    const hash = (runningHash ?? (await hashOf(path, options.signal))).digest("hex");
     if (hash === sha256) return;
     // Corruption in transit would produce a different hash each time. The same wrong hash twice means that
     // the server has a different file, so retrying is pointless.
-    if (wrong_hashes.includes(hash)) throw differs(`its SHA-256 is not ${sha256}`);
+    if (wrongHashes.includes(hash)) throw differs(`its SHA-256 is not ${sha256}`);
     await file.truncate(0);
-    const fault = wrong_hashes.push(hash) < TRIES_MIN ? "transient" : "machine";
-    const sentence =
+    const fault = wrongHashes.push(hash) < TRIES_MIN ? "transient" : "machine";
+    const message =
       "the SHA-256 was wrong, and different on every download. Check the server, the network and this machine's memory.";
-    throw new ArtifactProblem(url, sentence, { fault });
+    throw new ArtifactProblem(url, message, { fault });
   } finally {
     await file.close();
   }
 }
 
-function anotherFile(url: string, difference: string, encoding: string | undefined): ArtifactProblem {
-  const sentence =
+function wrongFileError(url: string, difference: string, encoding: string | undefined): ArtifactProblem {
+  const message =
     encoding === undefined
       ? `this isn't the expected file: ${difference}. Restore the original file, or correct the size and hash that you specified.`
       : `the server sends the file with Content-Encoding: ${encoding}, so ${difference}. Store it uncompressed.`;
-  return new ArtifactProblem(url, sentence, { fault: "task" });
+  return new ArtifactProblem(url, message, { fault: "task" });
 }
 
-function ofDisk(url: string, cause: unknown): ArtifactProblem {
+function diskError(url: string, cause: unknown): ArtifactProblem {
   const what = isFull(cause)
     ? "the disk is full. Free up space"
     : `couldn't save the download: ${describeError(cause, "the download directory")}. Fix that`;

@@ -6,7 +6,7 @@ import { type CacheContext, POLL_MS } from "./cache-context.ts";
 import { diskBytes, isFull } from "./eviction.ts";
 import { type Artifact, fetchFile, type FetchOptions } from "./fetch-file.ts";
 import { type Fetching, withMinimumSpeed } from "./minimum-speed.ts";
-import { ArtifactProblem, withName } from "./problem.ts";
+import { ArtifactProblem, redactFileMessage } from "./problem.ts";
 import type { Workspace } from "./workspaces.ts";
 
 export type OnStall = FetchOptions["onStall"];
@@ -24,7 +24,7 @@ export async function downloadInput(
   const { directory, claims, rules, store } = context;
   await directory.create();
   await writeFile(path, "", { mode: 0o600 });
-  const named = (message: string) => withName(message, parse(path).name, artifact);
+  const named = (message: string) => redactFileMessage(message, parse(path).name, artifact);
   const stalled: typeof onStall =
     onStall && ((message, ...rest) => onStall(message && named(message), ...rest));
   const options = {

@@ -20,42 +20,42 @@ export async function withMinimumSpeed(
   fetch: (options: Fetching) => Promise<void>,
 ): Promise<void> {
   const { onStall, retry_for_ms } = options;
-  const over = new AbortController();
-  const sentence = `the download is slower than ${BYTES_PER_S_MIN / 1_000} kB/s.`;
-  const problem = new ArtifactProblem(url, sentence, { fault: "transient" });
-  let [size_before, slow_ms] = [0, 0];
-  let stalled_by: "server" | "room" | undefined;
-  let lacked_room = false;
+  const controller = new AbortController();
+  const message = `the download is slower than ${BYTES_PER_S_MIN / 1_000} kB/s.`;
+  const problem = new ArtifactProblem(url, message, { fault: "transient" });
+  let [sizeBefore, slowMs] = [0, 0];
+  let stalledBy: "server" | "room" | undefined;
+  let waitedForSpace = false;
 
-  function look(): void {
+  function checkSpeed(): void {
     const size = statSync(path, { throwIfNoEntry: false })?.size ?? 0;
-    const grown = size - size_before;
-    const has_reason = lacked_room || (grown <= 0 && stalled_by !== undefined);
-    [size_before, lacked_room] = [size, false];
-    if (size >= bytes || grown >= (BYTES_PER_S_MIN * SPEED_WINDOW_MS) / 1_000) slow_ms = 0;
-    else if (!has_reason) {
-      slow_ms += SPEED_WINDOW_MS;
-      if (slow_ms >= retry_for_ms) throw problem;
+    const grown = size - sizeBefore;
+    const hasReason = waitedForSpace || (grown <= 0 && stalledBy !== undefined);
+    [sizeBefore, waitedForSpace] = [size, false];
+    if (size >= bytes || grown >= (BYTES_PER_S_MIN * SPEED_WINDOW_MS) / 1_000) slowMs = 0;
+    else if (!hasReason) {
+      slowMs += SPEED_WINDOW_MS;
+      if (slowMs >= retry_for_ms) throw problem;
       onStall?.(problem.message, "server");
     }
   }
 
   const timer = setInterval(() => {
     try {
-      look();
+      checkSpeed();
     } catch (error) {
-      over.abort(error);
+      controller.abort(error);
     }
   }, SPEED_WINDOW_MS);
   await fetch({
     ...options,
-    signal: AbortSignal.any([options.signal, over.signal]),
+    signal: AbortSignal.any([options.signal, controller.signal]),
     onStall(reason, by) {
-      stalled_by = by;
-      lacked_room ||= by === "room";
-      if (by !== undefined || slow_ms === 0) onStall?.(reason, by);
+      stalledBy = by;
+      waitedForSpace ||= by === "room";
+      if (by !== undefined || slowMs === 0) onStall?.(reason, by);
     },
   })
-    .catch((error: unknown) => Promise.reject(over.signal.aborted ? over.signal.reason : error))
+    .catch((error: unknown) => Promise.reject(controller.signal.aborted ? controller.signal.reason : error))
     .finally(() => clearInterval(timer));
 }

@@ -23,8 +23,8 @@ export class ArtifactProblem extends Error {
   readonly of_disk: boolean;
   readonly retry_after_ms: number | undefined;
 
-  constructor(url: string, sentence: string, options: ProblemOptions = {}) {
-    super(`${withoutSecrets(url)}: ${sentence}`, { cause: options.cause });
+  constructor(url: string, detail: string, options: ProblemOptions = {}) {
+    super(`${withoutSecrets(url)}: ${detail}`, { cause: options.cause });
     this.fault = options.fault ?? "machine";
     this.gone = options.gone ?? this.fault === "task";
     this.of_disk = options.of_disk ?? false;
@@ -37,7 +37,7 @@ export class ArtifactProblem extends Error {
  * be secret, and the hash would let a reader confirm guesses about the contents. An object key is replaced
  * entirely with `name`, because replacing only part of it would show a key that doesn't exist.
  */
-export function withName(
+export function redactFileMessage(
   message: string,
   name: string,
   { sha256, file_id }: { readonly sha256: string; readonly file_id?: string | undefined },

@@ -94,9 +94,9 @@ export async function tunnelTo(url: URL, { proxy, lookup, signal, timeout }: Tun
       socket.setTimeout(0);
       if (status === 200) return resolve(connect({ socket, host, servername: serverName(url) }));
       socket.destroy();
-      const sentence = `the proxy returned ${status}. Check HTTPS_PROXY. If the proxy accepts only host names, add "${url.host}" to "hosts" in this pool's PROVERS_FILE.`;
+      const message = `the proxy returned ${status}. Check HTTPS_PROXY. If the proxy accepts only host names, add "${url.host}" to "hosts" in this pool's PROVERS_FILE.`;
       reject(
-        new ArtifactProblem(url.href, sentence, {
+        new ArtifactProblem(url.href, message, {
           fault: isTransientStatus(status) ? "transient" : "machine",
         }),
       );

@@ -13,15 +13,15 @@ const LOST = "the cluster's store has lost this file. Restore it from a backup, 
 
 export function downloadStored(
   store: Store | undefined,
-  file_id: string,
+  fileId: string,
   start: number,
   signal: AbortSignal,
 ): Download {
-  const what = `file ${file_id}`;
+  const what = `file ${fileId}`;
   async function* chunks(): AsyncGenerator<Uint8Array> {
     if (store === undefined) throw new ArtifactProblem(what, "this pool cannot read the cluster's store.");
     try {
-      yield* store.read(file_id, { offset: start, signal, retry_for_ms: 0 });
+      yield* store.read(fileId, { offset: start, signal, retry_for_ms: 0 });
     } catch (cause) {
       if (!(cause instanceof ClientError)) throw cause;
       const { code, message, retry_after_ms } = cause;

@@ -6,7 +6,7 @@
  */
 import { sep } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
-import { bytesIn, freeBytes, makeRoom } from "./eviction.ts";
+import { bytesIn, freeBytes, evictToFit } from "./eviction.ts";
 
 const RECENT_PROOFS = 10;
 /**
@@ -79,9 +79,9 @@ export class Workspaces {
    * Records that an attempt's directory has been removed. If the attempt produced a result, the workspace
    * remains open until the occupant has delivered it and calls {@link close}.
    */
-  removed(directory: string, has_result: boolean): void {
+  removed(directory: string, hasResult: boolean): void {
     const own = this.of(directory);
-    if (own?.occupant !== undefined && has_result) own.state = "delivering";
+    if (own?.occupant !== undefined && hasResult) own.state = "delivering";
     else if (own !== undefined) this.close(own);
   }
 
@@ -108,8 +108,8 @@ export class Workspaces {
    */
   ahead(own: Workspace | undefined): readonly Workspace[] {
     const all = this.#ordered;
-    const place = own === undefined ? -1 : all.indexOf(own);
-    return all.filter((other, nth) => nth < place || other.state !== "fetching");
+    const position = own === undefined ? -1 : all.indexOf(own);
+    return all.filter((other, nth) => nth < position || other.state !== "fetching");
   }
 
   /**
@@ -149,7 +149,7 @@ export class Workspaces {
     const needed = () => this.reserved([own, ...others("proving")]);
     for (;;) {
       const [bytes, free] = [needed(), await freeBytes(this.#directory)];
-      const fits = await this.#makeRoom(bytes, free, others("fetching"));
+      const fits = await this.#ensureSpace(bytes, free, others("fetching"));
       signal.throwIfAborted();
       if (needed() > bytes) continue;
       // If a proof has just finished, wait for its outcome first, because a failure may raise our estimate.
@@ -165,12 +165,12 @@ export class Workspaces {
     void watch(own);
   }
 
-  async #makeRoom(bytes: number, free: number, fetching: readonly Workspace[]): Promise<boolean> {
+  async #ensureSpace(bytes: number, free: number, fetching: readonly Workspace[]): Promise<boolean> {
     if (bytes === 0 || free >= fetching.reduce((sum, one) => sum + one.input_bytes, bytes)) return true;
     let promised = 0;
     for (const one of fetching) promised += Math.max(0, one.input_bytes - (await bytesIn(one.directory)));
     const need = { url: this.#directory, bytes, promised, bytes_max: Infinity };
-    return (await makeRoom(this.#directory, need).catch(() => undefined)) === undefined;
+    return (await evictToFit(this.#directory, need).catch(() => undefined)) === undefined;
   }
 
   #expected({ occupant }: Workspace): number {
@@ -184,8 +184,8 @@ export class Workspaces {
    */
   async #recordFailure(own: Workspace, error: unknown): Promise<void> {
     const free = await freeBytes(this.#directory);
-    const is_full = FULL_DISK.test(String(error)) || free < FULL_BYTES;
-    if (!is_full || free === Infinity) return;
+    const isFull = FULL_DISK.test(String(error)) || free < FULL_BYTES;
+    if (!isFull || free === Infinity) return;
     await measure(own);
     const held = [...this.#all].reduce((sum, one) => sum + one.input_bytes + one.written, 0);
     this.#record(own, free + held - own.input_bytes);

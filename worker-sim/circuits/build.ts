@@ -30,11 +30,11 @@ const run = promisify(execFile);
 
 interface Manifest {
   readonly curve: "bn128";
-  readonly circuits: Readonly<Record<string, Made>>;
+  readonly circuits: Readonly<Record<string, ManifestEntry>>;
 }
 
 /** A circuit's entry in the manifest. */
-interface Made {
+interface ManifestEntry {
   /** How the keys were made. */
   readonly setup: string;
   readonly made_with: Readonly<Record<string, string | number>>;
@@ -102,7 +102,7 @@ async function powersOfTau(): Promise<string> {
 
 async function makeKeys(circuit: string, compiled: Compiled, ptau: string): Promise<void> {
   const { zKey } = await import("snarkjs");
-  const [zkey, wasm, vk] = committed(circuit);
+  const [zkey, wasm, vk] = committedPaths(circuit);
   const initial = join(cache, circuit, "initial.zkey");
   await zKey.newZKey(compiled.r1cs, ptau, initial);
   await zKey.contribute(initial, zkey, SINGLE_PARTY, entropy());
@@ -115,14 +115,14 @@ async function makeKeys(circuit: string, compiled: Compiled, ptau: string): Prom
 }
 
 /** Returns the paths of a circuit's committed proving key, witness calculator and verifying key. */
-function committed(circuit: string): readonly [zkey: string, wasm: string, vk: string] {
-  const folder = join(here, circuit);
+function committedPaths(circuit: string): readonly [zkey: string, wasm: string, vk: string] {
+  const directory = join(here, circuit);
   const vk = join(project, "src/proofs", circuit, "verifying-key.json");
-  return [join(folder, `${circuit}.zkey`), join(folder, `${circuit}.wasm`), vk];
+  return [join(directory, `${circuit}.zkey`), join(directory, `${circuit}.wasm`), vk];
 }
 
 async function verifyingKeyHashOf(circuit: string): Promise<string> {
-  const [, , vk] = committed(circuit);
+  const [, , vk] = committedPaths(circuit);
   return verifyingKeyHash(JSON.parse(await readFile(vk, "utf8")));
 }
 
@@ -131,10 +131,10 @@ async function hashes(files: readonly string[]): Promise<Record<string, string>>
   return Object.fromEntries(await Promise.all(entries));
 }
 
-async function makeFromSource(circuit: string): Promise<Made> {
+async function makeFromSource(circuit: string): Promise<ManifestEntry> {
   const compiled = await compile(circuit);
   await makeKeys(circuit, compiled, await powersOfTau());
-  const made_with = {
+  const madeWith = {
     powers_of_tau: POWER,
     circom2: await version("circom2"),
     circomlib: await version("circomlib"),
@@ -142,10 +142,10 @@ async function makeFromSource(circuit: string): Promise<Made> {
   };
   return {
     setup: SINGLE_PARTY,
-    made_with,
+    made_with: madeWith,
     vk_hash: await verifyingKeyHashOf(circuit),
     r1cs: await sha256(compiled.r1cs),
-    files: await hashes([join(here, circuit, `${circuit}.circom`), ...committed(circuit)]),
+    files: await hashes([join(here, circuit, `${circuit}.circom`), ...committedPaths(circuit)]),
   };
 }
 
@@ -158,7 +158,7 @@ async function ceremonyOf(circuit: string): Promise<Ceremony | undefined> {
  * Downloads a ceremony's package and extracts the circuit's files. The package isn't a dependency, because it
  * contains keys for every tree depth and takes up 109 MB.
  */
-async function takeFromCeremony(circuit: string, ceremony: Ceremony): Promise<Made> {
+async function takeFromCeremony(circuit: string, ceremony: Ceremony): Promise<ManifestEntry> {
   const { files, integrity } = ceremony;
   const out = join(cache, circuit);
   await mkdir(out, { recursive: true });
@@ -172,7 +172,7 @@ async function takeFromCeremony(circuit: string, ceremony: Ceremony): Promise<Ma
   if (found !== integrity) throw new Error(`${name} is ${found}, not ${integrity}`);
   await run("tar", ["-xzf", archive, "-C", out, ...Object.values(files)]);
   await rm(archive);
-  const [zkey, wasm, vk] = committed(circuit);
+  const [zkey, wasm, vk] = committedPaths(circuit);
   const licence = join(here, circuit, "LICENSE");
   for (const [from, to] of [
     [files.zkey, zkey],
@@ -187,29 +187,29 @@ async function takeFromCeremony(circuit: string, ceremony: Ceremony): Promise<Ma
     setup: ceremony.setup,
     made_with: { [ceremony.package]: ceremony.version },
     vk_hash: await verifyingKeyHashOf(circuit),
-    files: await hashes([licence, ...committed(circuit)]),
+    files: await hashes([licence, ...committedPaths(circuit)]),
   };
 }
 
 async function allCircuits(): Promise<readonly string[]> {
   const entries = await readdir(here, { withFileTypes: true });
-  const folders = entries.filter((entry) => entry.isDirectory() && !entry.name.startsWith("."));
-  return folders.map(({ name }) => name).sort();
+  const directories = entries.filter((entry) => entry.isDirectory() && !entry.name.startsWith("."));
+  return directories.map(({ name }) => name).sort();
 }
 
 async function readManifest(): Promise<Manifest> {
   return JSON.parse(await readFile(manifestFile, "utf8")) as Manifest;
 }
 
-async function build(asked: readonly string[]): Promise<void> {
+async function build(requested: readonly string[]): Promise<void> {
   const all = await allCircuits();
-  const unknown = asked.filter((circuit) => !all.includes(circuit));
+  const unknown = requested.filter((circuit) => !all.includes(circuit));
   if (unknown.length > 0) throw new Error(`there is no folder for ${unknown.join(", ")}: ${all.join(", ")}`);
-  const made: Record<string, Made> = {};
+  const made: Record<string, ManifestEntry> = {};
   const before = existsSync(manifestFile) ? (await readManifest()).circuits : {};
   for (const circuit of all) {
     const known = before[circuit];
-    if (asked.length > 0 && !asked.includes(circuit)) {
+    if (requested.length > 0 && !requested.includes(circuit)) {
       if (known !== undefined) made[circuit] = known;
       continue;
     }
@@ -233,7 +233,7 @@ async function check(): Promise<boolean> {
     }
     if ((await ceremonyOf(circuit)) !== undefined) continue;
     const compiled = await compile(circuit);
-    const [, wasm] = committed(circuit);
+    const [, wasm] = committedPaths(circuit);
     found.push([`constraints of ${circuit}`, made?.r1cs, await sha256(compiled.r1cs)]);
     const again = made?.files[relative(project, wasm)];
     found.push([`${circuit}, compiled anew`, again, await sha256(compiled.wasm)]);

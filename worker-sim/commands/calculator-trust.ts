@@ -38,13 +38,16 @@ export const FULL_TRUST: CalculatorTrust = {
   calculate: async (run) => ({ path: await calculateWitness(run) }),
 };
 
-export function calculatorTrust(client: Client, worker_id: string, log: PoolLog): CalculatorTrust {
+export function calculatorTrust(client: Client, workerId: string, log: PoolLog): CalculatorTrust {
   /** For each circuit, the fingerprint of the calculator whose witness led to an accepted proof. */
   const trusted = new Map<string, string>();
   const warned = new Set<string>();
 
   /** Returns why a rejection may be the calculator's fault, or undefined if it is final. */
-  async function doubtOf(run: WitnessRun, calculator: string | undefined): Promise<string | undefined> {
+  async function reasonToDistrust(
+    run: WitnessRun,
+    calculator: string | undefined,
+  ): Promise<string | undefined> {
     const { command, files, calculators: proven = [] } = run;
     if (calculator === undefined || !proven.includes(calculator)) {
       const size = await witnessSizeOf(command.witness).catch(() => undefined);
@@ -57,7 +60,7 @@ export function calculatorTrust(client: Client, worker_id: string, log: PoolLog)
     // Do this even if the fingerprint matches, because identical wrapper scripts can call different
     // calculators.
     const task = { ...run.job, attempt: run.attempt ?? 1 };
-    if (!(await opinionsOn(client, worker_id, task, run.launch.signal)).has_second_opinion) return undefined;
+    if (!(await opinionsOn(client, workerId, task, run.launch.signal)).has_second_opinion) return undefined;
     return "This calculator hasn't produced an accepted proof since its pool started, so another worker will check its verdict.";
   }
 
@@ -65,7 +68,7 @@ export function calculatorTrust(client: Client, worker_id: string, log: PoolLog)
    * Recalculates the witness with the circuit's wasm, and throws if that rejects the input too. Returns
    * undefined if the wasm can't decide, for example because the circuit is too large for it.
    */
-  async function byWasm({ job, threads, launch }: WitnessRun): Promise<Calculated | undefined> {
+  async function calculateWithWasm({ job, threads, launch }: WitnessRun): Promise<Calculated | undefined> {
     const path = join(launch.directory, WITNESS_FILE);
     try {
       await threads.writeWitness({ ...job, witness_file: path }, launch.signal);
@@ -91,28 +94,28 @@ export function calculatorTrust(client: Client, worker_id: string, log: PoolLog)
        * Returns the fingerprint of the calculator that ran. Returns undefined if its files were replaced in
        * the meantime, because either version may have run.
        */
-      const whichHasRun = async () =>
+      const fingerprintIfUnchanged = async () =>
         before === (await fingerprintOf(run.command.witness)) ? before : undefined;
-      let has_run = false;
+      let hasRun = false;
       try {
         const path = await calculateWitness({
           ...run,
           onEnded(ended) {
-            has_run = true;
+            hasRun = true;
             run.onEnded(ended);
           },
         });
-        const calculator = await whichHasRun();
+        const calculator = await fingerprintIfUnchanged();
         if (calculator === undefined) return { path };
         return { path, calculator, onAccepted: () => void trusted.set(circuit, calculator) };
       } catch (error) {
-        const is_verdict = has_run && error instanceof ProverError && VERDICTS.includes(error.code);
-        if (!is_verdict) throw error;
-        const calculator = await whichHasRun();
+        const isVerdict = hasRun && error instanceof ProverError && VERDICTS.includes(error.code);
+        if (!isVerdict) throw error;
+        const calculator = await fingerprintIfUnchanged();
         if (calculator !== undefined && trusted.get(circuit) === calculator) throw error;
-        const calculated = run.files.wasm === undefined ? undefined : await byWasm(run);
+        const calculated = run.files.wasm === undefined ? undefined : await calculateWithWasm(run);
         if (calculated !== undefined) return calculated;
-        const doubt = await doubtOf(run, calculator);
+        const doubt = await reasonToDistrust(run, calculator);
         if (doubt === undefined) throw error;
         throw new ProverError(UNCONFIRMED, `${doubt} Its verdict: ${error.message}`, { fault: "machine" });
       }

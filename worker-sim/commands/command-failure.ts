@@ -3,14 +3,14 @@
 import { type Measured, ProverError } from "../failures/prover-error.ts";
 import type { FailedOutputs } from "./failed-outputs.ts";
 import type { Command } from "./provers-file.ts";
-import type { CommandEnded } from "../subprocess/run-command.ts";
-import { notStarted } from "./startable.ts";
+import type { CommandOutcome } from "../subprocess/run-command.ts";
+import { startFailureMessage } from "./startable.ts";
 
 const INPUT_HAS_NO_PROOF = 65;
 
-export function timeLimitText(max_runtime_ms: number, load_allowance_ms: number): string {
-  const load = load_allowance_ms > 0 ? ` plus ${load_allowance_ms / 1_000} s (load_s)` : "";
-  return `${max_runtime_ms / 1_000} s (max_runtime_ms)${load}`;
+export function timeLimitText(maxRuntimeMs: number, loadAllowanceMs: number): string {
+  const load = loadAllowanceMs > 0 ? ` plus ${loadAllowanceMs / 1_000} s (load_s)` : "";
+  return `${maxRuntimeMs / 1_000} s (max_runtime_ms)${load}`;
 }
 
 /**
@@ -19,7 +19,7 @@ export function timeLimitText(max_runtime_ms: number, load_allowance_ms: number)
  * changes the message.
  */
 export function failureOf(
-  ended: CommandEnded,
+  ended: CommandOutcome,
   command: Command,
   limit: string,
   field = "run",
@@ -33,14 +33,16 @@ export function failureOf(
 }
 
 function statedFailureOf(
-  ended: CommandEnded,
+  ended: CommandOutcome,
   { run, disk_gb }: Command,
   limit: string,
   field: string,
 ): ProverError | undefined {
   const { code, signal, reason, stopped, stderr } = ended;
   if (reason !== undefined)
-    return new ProverError("not-started", notStarted(run[0] ?? "", reason, field), { output: reason });
+    return new ProverError("not-started", startFailureMessage(run[0] ?? "", reason, field), {
+      output: reason,
+    });
   if (stopped === "timed-out")
     return new ProverError("timed-out", `The time limit of ${limit} was reached. ${stderr}`);
   if (stopped === "disk-limit") {
@@ -60,28 +62,28 @@ function statedFailureOf(
 }
 
 /** The outcome of one of an attempt's commands. `field` is that command's key in the provers file. */
-export type StepEnded = CommandEnded & { readonly field: "witness" | "run" | "check" };
+export type StepOutcome = CommandOutcome & { readonly field: "witness" | "run" | "check" };
 
 /**
- * Returns the peak memory usage of an attempt's commands, and optionally saves their output. If `is_secret`
+ * Returns the peak memory usage of an attempt's commands, and optionally saves their output. If `isSecret`
  * is set, memory usage is withheld like the output, because it can depend on the input.
  *
- * @param failed_outputs Where to save the output. Pass it only for a failed attempt.
+ * @param failedOutputs Where to save the output. Pass it only for a failed attempt.
  */
 export async function measurementsOf(
-  ends: readonly StepEnded[],
-  is_secret: boolean,
-  failed_outputs: FailedOutputs | undefined,
+  ends: readonly StepOutcome[],
+  isSecret: boolean,
+  failedOutputs: FailedOutputs | undefined,
 ): Promise<Measured> {
   const peak = Math.max(0, ...ends.map(({ peak_memory_bytes = 0 }) => peak_memory_bytes));
-  const keeps = failed_outputs !== undefined && (!is_secret || failed_outputs.keeps_sealed);
+  const keeps = failedOutputs !== undefined && (!isSecret || failedOutputs.keeps_sealed);
   const text =
     keeps &&
     ends
       .map(({ field, transcript }, nth) => (nth === 0 ? "" : `\n==== ${field} ====\n`) + transcript)
       .join("");
   return {
-    peak_memory_bytes: is_secret || peak === 0 ? undefined : peak,
-    output_file: text ? await failed_outputs?.keep(text) : undefined,
+    peak_memory_bytes: isSecret || peak === 0 ? undefined : peak,
+    output_file: text ? await failedOutputs?.keep(text) : undefined,
   };
 }

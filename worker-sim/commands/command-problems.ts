@@ -4,7 +4,7 @@ import type { WorkerProblem } from "../machine/problems.ts";
 import type { CommandCircuits } from "./command-circuits.ts";
 import { type CommandGroup, foreignGpus } from "./provers-file.ts";
 import type { Slots } from "./slots.ts";
-import { pathsWithoutFolder, whyNotStartable } from "./startable.ts";
+import { findRelativePaths, whyNotStartable } from "./startable.ts";
 
 /**
  * How long a circuit is withdrawn after a start failure that we can't check for, such as a missing loader.
@@ -42,7 +42,7 @@ export class CommandProblems {
       const foreign = foreignGpus(command, env);
       if (foreign !== undefined) log?.(foreign, { circuit }, "warn");
       const found = [witness, run, check].flatMap((line) =>
-        group.folder ? pathsWithoutFolder(line, group.folder) : [],
+        group.folder ? findRelativePaths(line, group.folder) : [],
       );
       for (const { reason, certain } of found) {
         log?.(reason, { circuit }, "warn");

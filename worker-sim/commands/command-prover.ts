@@ -11,7 +11,7 @@ import type { ArtifactCache } from "../artifacts/cache.ts";
 import type { PoolLog } from "../log.ts";
 import type { WorkerProblem } from "../machine/problems.ts";
 import type { OpenProver, ThreadProver } from "../prover/thread-prover.ts";
-import type { Spectator } from "../subprocess/run-command.ts";
+import type { CommandObserver } from "../subprocess/run-command.ts";
 import { runAttempt } from "./attempt/attempt.ts";
 import type { CommandContext } from "./attempt/context.ts";
 import { type CalculatorTrust, FULL_TRUST } from "./calculator-trust.ts";
@@ -32,7 +32,7 @@ export interface CommandProverOptions {
   readonly env: NodeJS.ProcessEnv;
   readonly log?: PoolLog;
   readonly failed_outputs?: FailedOutputs | undefined;
-  readonly spectator?: Spectator;
+  readonly spectator?: CommandObserver;
   readonly trust?: CalculatorTrust;
 }
 

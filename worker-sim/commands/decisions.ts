@@ -7,8 +7,8 @@ const ERRORS_UNTIL_RESTART = 3;
  * Whether to restart a long-running prover process after an error. Its state may be broken: a lost GPU context, for example, fails all later
  * proofs.
  */
-export function needsRestart(cause: FailureCause, errors_in_a_row: number): boolean {
-  return cause === "machine" || errors_in_a_row >= ERRORS_UNTIL_RESTART;
+export function needsRestart(cause: FailureCause, errorsInARow: number): boolean {
+  return cause === "machine" || errorsInARow >= ERRORS_UNTIL_RESTART;
 }
 
 /**

@@ -12,7 +12,7 @@ import { hasExited, THIS_PROCESS } from "../../process/proc.ts";
 import { removeAfterExit } from "../../process/remove-after-exit.ts";
 
 const PREFIX = "troika-failed-";
-const KEPT_MS = 3_600_000;
+const RETENTION_MS = 3_600_000;
 const FILES_MAX = 100;
 const SWEEP_EVERY_MS = 300_000;
 
@@ -30,28 +30,28 @@ async function sweep(root: string): Promise<void> {
   for (const name of (await readdir(root)).filter((name) => name.startsWith(PREFIX))) {
     const found = await lstat(join(root, name)).catch(() => undefined);
     if (found === undefined || found.uid !== process.getuid?.()) continue;
-    if (hasExited(name.slice(PREFIX.length)) ?? Date.now() - found.mtimeMs > KEPT_MS)
+    if (hasExited(name.slice(PREFIX.length)) ?? Date.now() - found.mtimeMs > RETENTION_MS)
       await rm(join(root, name), { recursive: true, force: true });
   }
 }
 
-export function openFailedOutputs(keeps_sealed: boolean, root = tmpdir()): FailedOutputs & { close(): void } {
+export function openFailedOutputs(keepsSealed: boolean, root = tmpdir()): FailedOutputs & { close(): void } {
   /** The files, oldest first, with the timers that remove them. */
   const files = new Map<string, NodeJS.Timeout>();
-  let folder: { readonly path: string; readonly cancelRemoval: () => void } | undefined;
-  const tidy = () => void sweep(root).catch(() => {});
-  const sweeping = setInterval(tidy, SWEEP_EVERY_MS).unref();
-  tidy();
+  let directory: { readonly path: string; readonly cancelRemoval: () => void } | undefined;
+  const startSweep = () => void sweep(root).catch(() => {});
+  const sweeping = setInterval(startSweep, SWEEP_EVERY_MS).unref();
+  startSweep();
 
   /**
    * Returns this pool's directory, creating it if necessary. The system may clean up old temporary
    * directories while the pool is running.
    */
-  function ownFolder(): string {
-    if (folder !== undefined && existsSync(folder.path)) return folder.path;
-    folder?.cancelRemoval();
+  function ownDirectory(): string {
+    if (directory !== undefined && existsSync(directory.path)) return directory.path;
+    directory?.cancelRemoval();
     const path = mkdtempSync(join(root, `${PREFIX}${THIS_PROCESS}.`));
-    folder = { path, cancelRemoval: removeAfterExit(path) };
+    directory = { path, cancelRemoval: removeAfterExit(path) };
     return path;
   }
 
@@ -62,11 +62,11 @@ export function openFailedOutputs(keeps_sealed: boolean, root = tmpdir()): Faile
   }
 
   return {
-    keeps_sealed,
+    keeps_sealed: keepsSealed,
     async keep(text) {
       try {
-        const path = join(ownFolder(), `${randomUUID()}.log`);
-        files.set(path, setTimeout(remove, KEPT_MS, path).unref());
+        const path = join(ownDirectory(), `${randomUUID()}.log`);
+        files.set(path, setTimeout(remove, RETENTION_MS, path).unref());
         for (const old of [...files.keys()].slice(0, -FILES_MAX)) await remove(old);
         await writeFile(path, text, { mode: 0o600 });
         return path;
@@ -78,8 +78,8 @@ export function openFailedOutputs(keeps_sealed: boolean, root = tmpdir()): Faile
     close() {
       clearInterval(sweeping);
       for (const timer of files.values()) clearTimeout(timer);
-      if (folder !== undefined) rmSync(folder.path, { recursive: true, force: true });
-      folder?.cancelRemoval();
+      if (directory !== undefined) rmSync(directory.path, { recursive: true, force: true });
+      directory?.cancelRemoval();
     },
   };
 }

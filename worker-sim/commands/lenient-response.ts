@@ -23,12 +23,12 @@ export interface JobResponse {
 }
 
 const LEVELS = ["level", "lvl", "severity"];
-const OF_RESULT = ["proof", "seal"];
-const OF_OUTCOME = ["error", "exit", "ok", "success"];
+const RESULT_FIELDS = ["proof", "seal"];
+const OUTCOME_FIELDS = ["error", "exit", "ok", "success"];
 /** Other languages' names for `error`. Loggers use them too. */
-const LIKE_ERROR = ["err", "errors", "exception"];
+const ERROR_ALIASES = ["err", "errors", "exception"];
 /** Other languages' names for a child's exit code. */
-const LIKE_EXIT = ["exitcode", "exit_code", "returncode"];
+const EXIT_ALIASES = ["exitcode", "exit_code", "returncode"];
 const EMPTY_ERRORS = ["null", "false", "0", '""', "[]"];
 /**
  * Detects an error in a line that isn't valid JSON. Python prints dicts with single quotes, and a shell
@@ -38,7 +38,7 @@ const ERROR_IN_TEXT =
   /["'](?:err|errors?|exception)["']\s*:\s*\[?["'][^"']|["'](?:ok|success)["']\s*:\s*false|["']status["']\s*:\s*["'](?:error|fail|failed|failure)["']/i;
 
 /** Parses a line as a response. Returns undefined if it is a log line. */
-export function responseIn(line: string): JobResponse | undefined {
+export function parseLenientResponse(line: string): JobResponse | undefined {
   if (!line.startsWith("{")) return undefined;
   const [written] = objectsIn(line);
   if (written === undefined)
@@ -50,24 +50,24 @@ export function responseIn(line: string): JobResponse | undefined {
   );
   const has = (names: readonly string[], fields = object): boolean => names.some((name) => name in fields);
   const failing = Object.keys(written).flatMap((key) => (fails(key, written[key]) ? key.toLowerCase() : []));
-  const has_level = has(LEVELS, written);
+  const hasLevel = has(LEVELS, written);
   // Structured loggers use these fields for non-fatal errors, so they don't indicate a failure if the line
   // has a log level.
-  const logged = has_level ? [...LIKE_ERROR, "status", ...("level" in written ? ["error"] : [])] : [];
-  const ends = failing.some((name) => !logged.includes(name)) || has([...OF_RESULT, "exit"]);
-  if (!ends && (has_level || ("msg" in written && !has(OF_OUTCOME)))) return undefined;
-  const field = ["error", ...LIKE_ERROR].find((name) => failing.includes(name)) ?? failing[0];
+  const logged = hasLevel ? [...ERROR_ALIASES, "status", ...("level" in written ? ["error"] : [])] : [];
+  const ends = failing.some((name) => !logged.includes(name)) || has([...RESULT_FIELDS, "exit"]);
+  if (!ends && (hasLevel || ("msg" in written && !has(OUTCOME_FIELDS)))) return undefined;
+  const field = ["error", ...ERROR_ALIASES].find((name) => failing.includes(name)) ?? failing[0];
   if (field !== undefined)
     return {
-      failure: { ...failureOf(object, field), ...ownKeyIn(object) },
+      failure: { ...failureOf(object, field), ...programKeyOf(object) },
       may_be_log: has([...LEVELS, "msg"]) && !has(["exit"]),
     };
-  const undocumented = Object.keys(object).length > 0 && !has([...OF_RESULT, ...OF_OUTCOME]);
-  const like_exit = LIKE_EXIT.find((name) => Number(object[name]));
-  if (!undocumented || like_exit === undefined) return { undocumented };
+  const undocumented = Object.keys(object).length > 0 && !has([...RESULT_FIELDS, ...OUTCOME_FIELDS]);
+  const likeExit = EXIT_ALIASES.find((name) => Number(object[name]));
+  if (!undocumented || likeExit === undefined) return { undocumented };
   // Exit code 65 would fail the task permanently, but a child process may use it to mean something else.
-  const exit = Number(object[like_exit]) === 65 ? 1 : object[like_exit];
-  return { failure: failureOf({ ...object, exit }, like_exit), may_be_log: true };
+  const exit = Number(object[likeExit]) === 65 ? 1 : object[likeExit];
+  return { failure: failureOf({ ...object, exit }, likeExit), may_be_log: true };
 }
 
 function fails(key: string, value: unknown): boolean {
@@ -75,13 +75,13 @@ function fails(key: string, value: unknown): boolean {
   if (name === "exit") return String(value) !== "0";
   if (name === "ok" || name === "success") return /^(?:false|0|"false")$/i.test(json);
   if (name === "status") return /^"(?:error|fail|failed|failure)"$/i.test(json);
-  if (name !== "error" && !LIKE_ERROR.includes(name)) return false;
+  if (name !== "error" && !ERROR_ALIASES.includes(name)) return false;
   // Go marshals an `error` value as {}, so that counts as a failure. The exceptions are `errors` and the
   // documented `error` field, where {} has always meant no error.
   return json === "{}" ? key !== "error" && name !== "errors" : !EMPTY_ERRORS.includes(json);
 }
 
-export function ownKeyIn({ program_vkey: key }: Fields): { readonly program_vkey?: string } {
+export function programKeyOf({ program_vkey: key }: Fields): { readonly program_vkey?: string } {
   return typeof key === "string" && /^0x[0-9a-f]{64}$/i.test(key) ? { program_vkey: key.toLowerCase() } : {};
 }
 
@@ -90,7 +90,7 @@ export function failureOf(object: Fields, field: string): NonNullable<JobRespons
   const text = typeof value === "string" ? value : JSON.stringify(value);
   const said = typeof message === "string" ? `: ${message}` : ".";
   const stderr =
-    field === "error" || LIKE_ERROR.includes(field)
+    field === "error" || ERROR_ALIASES.includes(field)
       ? text
       : `The program responded with "${field}": ${text}${said}`;
   const code = Number(exit);

@@ -6,11 +6,15 @@
 import { setImmediate as nextTurn, setTimeout as sleep } from "node:timers/promises";
 import { statOf } from "../../process/proc.ts";
 import { ProverError } from "../failures/prover-error.ts";
-import { type ExpectedResult, evidenceOf, MOMENT_MS } from "../results/result-completeness.ts";
-import { type Answered, ResponseReader } from "./response-reader.ts";
+import {
+  type ExpectedResult,
+  waitForCompleteResult,
+  QUIET_PERIOD_MS,
+} from "../results/result-completeness.ts";
+import { type ParsedResponse, ResponseReader } from "./response-reader.ts";
 import { createTail, type OnProgress, Transcript } from "../subprocess/output.ts";
 import {
-  type CommandEnded,
+  type CommandOutcome,
   type Concluded,
   conclude,
   drain,
@@ -37,7 +41,7 @@ export interface LongRunningJob extends Limits {
 }
 
 /** The program's behavior during a job, as observed by the pool. */
-interface Conduct {
+interface ObservedBehavior {
   /** The program reported success in a documented format. */
   documented?: boolean;
   /** The program responded in an undocumented format. */
@@ -62,14 +66,14 @@ export interface LongRunningProgram {
    * Runs a job, and reports its outcome in the same form as a one-shot command's. Only one job may run at a
    * time.
    */
-  prove(job: LongRunningJob): Promise<CommandEnded & Conduct>;
+  prove(job: LongRunningJob): Promise<CommandOutcome & ObservedBehavior>;
   /** Stops the program, and resolves once all of its processes have exited. */
   end(): Promise<void>;
 }
 
-const STOPS = ["SIGTERM", "SIGINT", "SIGHUP", "SIGKILL"];
+const STOP_SIGNALS = ["SIGTERM", "SIGINT", "SIGHUP", "SIGKILL"];
 
-function unanswered(stderr: string): ProverError {
+function noResponseError(stderr: string): ProverError {
   const reason =
     "The program exited with code 0 without responding to its job, so its result may be truncated.";
   return new ProverError("no-proof", `${reason} ${stderr}`.trim(), { output: stderr });
@@ -102,28 +106,28 @@ export function startLongRunning(
   let tail = createTail(undefined);
   let transcript = new Transcript();
   /** The responses to the current job that haven't been processed yet. */
-  let answers: Answered[] = [];
+  let responses: ParsedResponse[] = [];
   let wake = () => {};
-  let has_answered = false;
-  let answers_jobs = false;
+  let hasResponded = false;
+  let respondsToJobs = false;
   /**
    * Set once an undocumented response has completed a job. If that was only a log line, the real response may
    * arrive during a later job.
    */
-  let may_lag = false;
+  let mayLag = false;
   let current: Promise<unknown> | undefined;
-  let is_silent = false;
+  let isSilent = false;
   /** The program's PIDs at the start of the current job. */
   let earlier: readonly number[] = [];
   void program.lingering.then(async (lingers) => {
     runs = false;
     if (lingers) {
       // The last response may still be in the pipe, and may not end with a newline.
-      await sleep(MOMENT_MS, undefined, { ref: false });
+      await sleep(QUIET_PERIOD_MS, undefined, { ref: false });
       await pipesRead();
-      reader.take("\n").forEach(answer);
+      reader.take("\n").forEach(onResponse);
     }
-    is_silent = true;
+    isSilent = true;
     wake();
     await current;
     program.release();
@@ -136,22 +140,22 @@ export function startLongRunning(
   });
   stdout.setEncoding("utf8").on("data", (chunk: string) => {
     transcript.stdout.take(chunk);
-    reader.take(chunk).forEach(answer);
+    reader.take(chunk).forEach(onResponse);
   });
 
-  function answer(found: Answered): void {
-    if (current !== undefined) answers.push(found);
+  function onResponse(found: ParsedResponse): void {
+    if (current !== undefined) responses.push(found);
     if (found.oversized) void end();
     wake();
   }
 
-  async function nextAnswer(): Promise<Answered | undefined> {
-    while (answers.length === 0 && !is_silent) {
+  async function nextResponse(): Promise<ParsedResponse | undefined> {
+    while (responses.length === 0 && !isSilent) {
       await new Promise<void>((resolve) => {
         wake = resolve;
       });
     }
-    return answers.shift();
+    return responses.shift();
   }
 
   async function end(): Promise<void> {
@@ -181,18 +185,26 @@ export function startLongRunning(
     return first !== undefined && !program.processes().includes(first);
   }
 
-  async function judgeStrictly({ line }: Answered, { expected }: LongRunningJob): Promise<Concluded> {
+  async function checkResultStrictly(
+    { line }: ParsedResponse,
+    { expected }: LongRunningJob,
+  ): Promise<Concluded> {
     const { processes, grace_ms } = program;
     const watch = { expected, stdout: () => line, processes, grace_ms };
-    const evidence = await evidenceOf({ ...watch, is_announced: !hasNewOrphan() });
+    const evidence = await waitForCompleteResult({ ...watch, is_announced: !hasNewOrphan() });
     if (evidence.flaw === undefined && hasExited()) {
       // The result may be closed only because the program was killed after it responded.
       const outcome = await afterExit(expected, line);
-      if (outcome.flaw || STOPS.includes(outcome.signal ?? "")) return outcome;
+      if (outcome.flaw || STOP_SIGNALS.includes(outcome.signal ?? "")) return outcome;
     }
     // The program itself is supposed to keep running, so only an orphan counts as left running.
-    const left_running = evidence.left_running === true && hasNewOrphan();
-    return { code: 0, signal: null, evidence: { ...evidence, left_running }, flaw: evidence.flaw };
+    const leftRunning = evidence.left_running === true && hasNewOrphan();
+    return {
+      code: 0,
+      signal: null,
+      evidence: { ...evidence, left_running: leftRunning },
+      flaw: evidence.flaw,
+    };
   }
 
   /**
@@ -200,62 +212,71 @@ export function startLongRunning(
    * undefined if the response turns out to be a log line, for example because another one arrives while we
    * wait.
    */
-  async function judge(
-    { line, undocumented }: Answered,
+  async function checkResult(
+    { line, undocumented }: ParsedResponse,
     { expected, must_answer, answers_as_documented }: LongRunningJob,
-    conduct: Conduct,
+    behavior: ObservedBehavior,
   ): Promise<Concluded | undefined> {
     const { processes, grace_ms } = program;
-    const is_announced = !undocumented && !may_lag;
-    const isMoot = () => answers.length > 0;
-    const watch = { expected, stdout: () => line, processes, grace_ms, is_announced, isMoot };
-    let evidence = await evidenceOf({ ...watch, is_announced: is_announced && !hasNewOrphan() });
-    if (evidence.writer === "open" && is_announced) {
+    const isAnnounced = !undocumented && !mayLag;
+    const isCanceled = () => responses.length > 0;
+    const watch = {
+      expected,
+      stdout: () => line,
+      processes,
+      grace_ms,
+      is_announced: isAnnounced,
+      isMoot: isCanceled,
+    };
+    let evidence = await waitForCompleteResult({ ...watch, is_announced: isAnnounced && !hasNewOrphan() });
+    if (evidence.writer === "open" && isAnnounced) {
       // The program may have forgotten to close its result. Close stdin so that it exits and flushes its
       // buffers.
-      conduct.left_open = true;
+      behavior.left_open = true;
       stdin?.end();
-      evidence = await evidenceOf({ ...watch, grace_ms: Math.max(grace_ms, MOMENT_MS) });
+      evidence = await waitForCompleteResult({ ...watch, grace_ms: Math.max(grace_ms, QUIET_PERIOD_MS) });
     }
     const { flaw, waited } = evidence;
-    if (waited && isMoot()) return undefined;
+    if (waited && isCanceled()) return undefined;
     if (hasExited()) {
       if (undocumented && answers_as_documented) return undefined;
       // The program kept writing its result after this line and then exited, so the line wasn't its response.
-      if (must_answer && !is_announced && evidence.changed) return undefined;
+      if (must_answer && !isAnnounced && evidence.changed) return undefined;
       // Exiting also closes the result, so check how the program exited. A crash after it finished is
       // harmless, but a stop signal may have interrupted the write.
       const outcome = await afterExit(expected, line);
-      if (waited || outcome.code === 0 || STOPS.includes(outcome.signal ?? "")) return outcome;
+      if (waited || outcome.code === 0 || STOP_SIGNALS.includes(outcome.signal ?? "")) return outcome;
     }
-    may_lag ||= !is_announced;
+    mayLag ||= !isAnnounced;
     // Stop the program, so that a late response isn't mistaken for the next job's.
-    if (conduct.left_open || (waited && flaw !== undefined)) await end();
+    if (behavior.left_open || (waited && flaw !== undefined)) await end();
     return { code: 0, signal: null, flaw };
   }
 
-  async function outcomeOf(job: LongRunningJob): Promise<Concluded & Conduct & Partial<CommandEnded>> {
-    const had_answered = has_answered;
-    const conduct: Conduct = {};
-    for (let found = await nextAnswer(); found !== undefined; found = await nextAnswer()) {
-      has_answered = true;
-      answers_jobs ||= had_answered || !(found.undocumented || found.oversized || found.may_be_log);
-      if (found.undocumented) conduct.undocumented = true;
+  async function outcomeOf(
+    job: LongRunningJob,
+  ): Promise<Concluded & ObservedBehavior & Partial<CommandOutcome>> {
+    const hadResponded = hasResponded;
+    const behavior: ObservedBehavior = {};
+    for (let found = await nextResponse(); found !== undefined; found = await nextResponse()) {
+      hasResponded = true;
+      respondsToJobs ||= hadResponded || !(found.undocumented || found.oversized || found.may_be_log);
+      if (found.undocumented) behavior.undocumented = true;
       if (found.failure !== undefined) {
         await pipesRead();
-        const private_words = tail.blamingWith(found.failure.stderr);
+        const privateStderr = tail.blamingWith(found.failure.stderr);
         if (found.may_be_log || found.oversized) await end();
-        return { ...conduct, ...found.failure, private_words, stdout: found.line };
+        return { ...behavior, ...found.failure, private_words: privateStderr, stdout: found.line };
       }
-      if (!found.undocumented) conduct.documented = true;
-      const outcome = await (strict ? judgeStrictly(found, job) : judge(found, job, conduct));
-      if (outcome !== undefined) return { ...conduct, ...outcome, stdout: found.line };
+      if (!found.undocumented) behavior.documented = true;
+      const outcome = await (strict ? checkResultStrictly(found, job) : checkResult(found, job, behavior));
+      if (outcome !== undefined) return { ...behavior, ...outcome, stdout: found.line };
     }
-    const is_one_shot = !strict && !has_answered && !job.must_answer;
-    const outcome = await afterExit(is_one_shot ? job.expected : undefined, "");
+    const isOneShot = !strict && !hasResponded && !job.must_answer;
+    const outcome = await afterExit(isOneShot ? job.expected : undefined, "");
     if (outcome.code !== 0) return outcome;
-    if (is_one_shot) return { ...outcome, one_shot: true };
-    return { ...outcome, flaw: unanswered(tail.text()), retired: had_answered };
+    if (isOneShot) return { ...outcome, one_shot: true };
+    return { ...outcome, flaw: noResponseError(tail.text()), retired: hadResponded };
   }
 
   return {
@@ -263,7 +284,7 @@ export function startLongRunning(
       return runs;
     },
     get answers_jobs() {
-      return answers_jobs;
+      return respondsToJobs;
     },
     async prove(job) {
       const { directory, line, onProgress } = job;
@@ -271,7 +292,7 @@ export function startLongRunning(
       transcript = new Transcript();
       await program.memory.reset();
       earlier = program.processes();
-      answers = [];
+      responses = [];
       options.spectator?.asked(line);
       stdin?.write(`${line}\n`);
       const work = outcomeOf(job);

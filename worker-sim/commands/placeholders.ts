@@ -9,10 +9,10 @@ import type { ProofJob } from "../contract/proof-job.ts";
 import type { Command } from "./provers-file.ts";
 
 const PLACEHOLDER = /\{((?:file:)?[a-z][a-z0-9_-]*)\}/g;
-const OF_TASK = "file:";
-const ALWAYS = ["input", "witness", "proof", "public", "directory", "task_id", "files"];
+const TASK_FILE_PREFIX = "file:";
+const COMMON_PLACEHOLDERS = ["input", "witness", "proof", "public", "directory", "task_id", "files"];
 
-export function filled(text: string, values: Readonly<Record<string, string>>): string {
+export function expandPlaceholders(text: string, values: Readonly<Record<string, string>>): string {
   return text.replaceAll(PLACEHOLDER, (whole, name: string) => values[name] ?? whole);
 }
 
@@ -35,16 +35,20 @@ export function placeholdersOf(
 }
 
 export function taskFileValues(paths: Readonly<Record<string, string>>): Readonly<Record<string, string>> {
-  return Object.fromEntries(Object.entries(paths).map(([name, path]) => [OF_TASK + name, path]));
+  return Object.fromEntries(Object.entries(paths).map(([name, path]) => [TASK_FILE_PREFIX + name, path]));
 }
 
 /** Returns the files that the command needs but the circuit doesn't provide. */
 export function missingFiles(command: Command, circuit: RegisteredCircuit): readonly string[] {
   const { artifacts, system } = circuit;
-  const names = placeholdersOf(command, circuit).filter((name) => !name.startsWith(OF_TASK));
-  const known = new Set([...Object.keys(artifacts), ...ALWAYS, ...(hasResultFile(system) ? ["output"] : [])]);
-  const needs_wasm = names.includes("witness") && !circuit.witness_only && command.witness === undefined;
-  return [...names, ...(needs_wasm ? ["wasm"] : [])].filter((name) => !known.has(name));
+  const names = placeholdersOf(command, circuit).filter((name) => !name.startsWith(TASK_FILE_PREFIX));
+  const known = new Set([
+    ...Object.keys(artifacts),
+    ...COMMON_PLACEHOLDERS,
+    ...(hasResultFile(system) ? ["output"] : []),
+  ]);
+  const needsWasm = names.includes("witness") && !circuit.witness_only && command.witness === undefined;
+  return [...names, ...(needsWasm ? ["wasm"] : [])].filter((name) => !known.has(name));
 }
 
 /** Throws `ProverError` if the witness command uses a placeholder that this circuit doesn't provide. */
@@ -76,14 +80,16 @@ export function checkTaskFiles(
 ): void {
   const { system } = circuit;
   const names = placeholdersOf(command, circuit);
-  const needed = names.flatMap((name) => (name.startsWith(OF_TASK) ? name.slice(OF_TASK.length) : []));
-  const lacking = needed.filter((name) => !Object.hasOwn(files, name));
-  for (const name of needed) if (!lacking.includes(name)) seen.add(name);
-  if (lacking.length > 0) {
-    const known = lacking.find((name) => seen.has(name));
+  const needed = names.flatMap((name) =>
+    name.startsWith(TASK_FILE_PREFIX) ? name.slice(TASK_FILE_PREFIX.length) : [],
+  );
+  const missing = needed.filter((name) => !Object.hasOwn(files, name));
+  for (const name of needed) if (!missing.includes(name)) seen.add(name);
+  if (missing.length > 0) {
+    const known = missing.find((name) => seen.has(name));
     const attached = Object.keys(files).join(", ");
     const has = attached ? `only ${attached}` : "no files";
-    const message = `the command needs the file ${known ?? lacking[0]}, but the task has ${has}`;
+    const message = `the command needs the file ${known ?? missing[0]}, but the task has ${has}`;
     if (known !== undefined) throw new ProverError("invalid-input", message);
     // No task has provided this file yet, so the cause may be a typo in this machine's provers file.
     const advice =

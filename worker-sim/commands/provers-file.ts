@@ -10,12 +10,12 @@ import { SettingProblem } from "../../process/problem.ts";
 import { describeError } from "../../process/system-error.ts";
 import { identifier } from "../../src/api/fields.ts";
 import { parseJson } from "../../src/api/json-file.ts";
-import { nearMiss } from "../../src/config/near-miss.ts";
+import { closestMatch } from "../../src/config/near-miss.ts";
 import type { AllowedHosts } from "../artifacts/hosts.ts";
 import { servedCircuits } from "../prover/thread-prover.ts";
 import { gpusIn } from "../machine/locks.ts";
 
-const OF_ONE_PROOF = /\{(?:input|witness|proof|public|directory|file:[a-z0-9_-]+)\}/;
+const PER_PROOF_PLACEHOLDER = /\{(?:input|witness|proof|public|directory|file:[a-z0-9_-]+)\}/;
 
 const device = z.union([z.int().min(0).max(1_000), z.string().min(1).max(80)]);
 
@@ -29,7 +29,7 @@ const mentions = (parts: readonly string[], placeholder: string): boolean =>
   parts.some((part) => part.includes(placeholder));
 
 /** The fields that require `run`. An entry without `run` uses the pool's own settings instead. */
-const OF_RUN = ["job", "check", "empty_output", "slots", "gpus"] as const;
+const FIELDS_REQUIRING_RUN = ["job", "check", "empty_output", "slots", "gpus"] as const;
 
 const command = z
   .strictObject({
@@ -83,7 +83,7 @@ const command = z
   })
   .refine(({ run, witness }) => (run ?? witness) !== undefined, { error: 'needs "run", "witness", or both' })
   .superRefine((entry, context) => {
-    const field = entry.run === undefined && OF_RUN.find((name) => entry[name] !== undefined);
+    const field = entry.run === undefined && FIELDS_REQUIRING_RUN.find((name) => entry[name] !== undefined);
     if (field)
       context.addIssue(
         `has "${field}", which requires "run". To configure the built-in prover, use the pool's settings, such as CONCURRENCY`,
@@ -101,7 +101,7 @@ const command = z
   .refine(({ job, load_s }) => job !== undefined || load_s === undefined, {
     error: 'has "load_s", which requires "job"',
   })
-  .refine(({ run, job }) => job === undefined || !run?.some((part) => OF_ONE_PROOF.test(part)), {
+  .refine(({ run, job }) => job === undefined || !run?.some((part) => PER_PROOF_PLACEHOLDER.test(part)), {
     error:
       'uses a per-proof placeholder, such as {input}, in "run". Move it to "job", because the program starts only once',
   });
@@ -173,7 +173,7 @@ function describeIssue(issue: z.core.$ZodRawIssue): string {
     case "unrecognized_keys": {
       const [key = ""] = issue.keys;
       const fields = issue.inst instanceof z.ZodObject ? Object.keys(issue.inst.shape) : [];
-      const meant = nearMiss(key, fields);
+      const meant = closestMatch(key, fields);
       const advice = fields.includes("circuits") ? `. Put each circuit's entry inside "circuits"` : "";
       return `has an unknown field "${key}". ${meant ? `Did you mean "${meant}"?` : `The valid fields are ${fields.join(", ")}${advice}`}`;
     }
@@ -216,31 +216,31 @@ export function readProversFile(path: string, env: NodeJS.ProcessEnv = process.e
     const issue = issues.find(({ code }) => code === "unrecognized_keys") ?? issues[0];
     throw wrong(`${issue?.path.join(".") || "it"} ${issue?.message}`);
   }
-  const built_in = Object.keys(parsed.data.circuits).find((name) => servedCircuits.includes(name));
-  if (built_in !== undefined) {
+  const builtIn = Object.keys(parsed.data.circuits).find((name) => servedCircuits.includes(name));
+  if (builtIn !== undefined) {
     throw wrong(
-      `${built_in} is a built-in circuit, which the pool proves without a command. Remove it from the file`,
+      `${builtIn} is a built-in circuit, which the pool proves without a command. Remove it from the file`,
     );
   }
-  const folder = dirname(resolve(path));
+  const directory = dirname(resolve(path));
   const witnesses = new Map<string, WitnessEntry>();
   const commands: [circuit: string, command: Command][] = [];
   for (const [circuit, { run, job, gpus, ...found }] of Object.entries(parsed.data.circuits)) {
-    const witness = found.witness && { witness: withFolder(found.witness, folder) };
-    const line = job === undefined ? {} : { job: job.replaceAll("{folder}", folder) };
-    const check = found.check && { check: withFolder(found.check, folder) };
+    const witness = found.witness && { witness: resolveCommandPaths(found.witness, directory) };
+    const line = job === undefined ? {} : { job: job.replaceAll("{folder}", directory) };
+    const check = found.check && { check: resolveCommandPaths(found.check, directory) };
     const devices = gpus && { gpus: gpus === "visible" ? visibleGpus(circuit, env, wrong) : gpus };
     if (run)
       commands.push([
         circuit,
-        { ...found, ...witness, ...line, ...check, ...devices, run: withFolder(run, folder) },
+        { ...found, ...witness, ...line, ...check, ...devices, run: resolveCommandPaths(run, directory) },
       ]);
-    else if (witness) witnesses.set(circuit, { ...found, ...witness, folder });
+    else if (witness) witnesses.set(circuit, { ...found, ...witness, folder: directory });
   }
   return {
     witnesses,
     names: Object.keys(parsed.data.circuits),
-    groups: groupsOf(commands, wrong).map((group) => ({ ...group, folder })),
+    groups: groupsOf(commands, wrong).map((group) => ({ ...group, folder: directory })),
     hosts: parsed.data.hosts,
   };
 }
@@ -270,9 +270,9 @@ export function foreignGpus({ gpus = [] }: Command, env: NodeJS.ProcessEnv): str
  * Expands `{folder}`, and resolves a relative program path against it. This is needed because commands run in
  * a different working directory.
  */
-function withFolder([program = "", ...args]: readonly string[], folder: string): string[] {
-  const found = program.includes("/") && !program.startsWith("{") ? resolve(folder, program) : program;
-  return [found, ...args].map((part) => part.replaceAll("{folder}", folder));
+function resolveCommandPaths([program = "", ...args]: readonly string[], directory: string): string[] {
+  const found = program.includes("/") && !program.startsWith("{") ? resolve(directory, program) : program;
+  return [found, ...args].map((part) => part.replaceAll("{folder}", directory));
 }
 
 /**

@@ -1,9 +1,9 @@
 /** Extracts responses from a long-running program's stdout. */
-import { responseIn, type JobResponse } from "./lenient-response.ts";
+import { parseLenientResponse, type JobResponse } from "./lenient-response.ts";
 import { RESULT_BYTES_MAX } from "../subprocess/run-command.ts";
-import { type StrictResponses, strictResponseIn } from "./strict-response.ts";
+import { type StrictResponses, parseStrictResponse } from "./strict-response.ts";
 
-export type Answered = JobResponse & {
+export type ParsedResponse = JobResponse & {
   readonly line: string;
   /**
    * Set if the line was too long to read. The real response may still follow, so the program must be stopped.
@@ -11,7 +11,7 @@ export type Answered = JobResponse & {
   readonly oversized?: true;
 };
 
-const OVERSIZED: Answered = {
+const OVERSIZED: ParsedResponse = {
   line: "",
   oversized: true,
   failure: {
@@ -39,25 +39,27 @@ export class ResponseReader {
   }
 
   /** Consumes a chunk of stdout, and returns any responses that are now complete. */
-  take(chunk: string): Answered[] {
+  take(chunk: string): ParsedResponse[] {
     const lines = (this.#rest + chunk.replaceAll("\0", "")).split("\n");
     this.#rest = lines.pop() ?? "";
-    const answers = lines.flatMap((line) => this.#answerOf(line) ?? []);
-    if (this.#object.length + this.#rest.length <= RESULT_BYTES_MAX) return answers;
+    const responses = lines.flatMap((line) => this.#responseOf(line) ?? []);
+    if (this.#object.length + this.#rest.length <= RESULT_BYTES_MAX) return responses;
     [this.#object, this.#rest] = ["", ""];
-    return [...answers, OVERSIZED];
+    return [...responses, OVERSIZED];
   }
 
-  #answerOf(line: string): Answered | undefined {
-    const is_done = this.#done !== undefined && line.trimEnd().endsWith(this.#done);
-    if (this.#done !== undefined && this.#strict === undefined) return is_done ? { line: "" } : undefined;
+  #responseOf(line: string): ParsedResponse | undefined {
+    const isDone = this.#done !== undefined && line.trimEnd().endsWith(this.#done);
+    if (this.#done !== undefined && this.#strict === undefined) return isDone ? { line: "" } : undefined;
     const begun = this.#object;
     this.#object = "";
     if (line.trimEnd() === "{") this.#object = line;
-    else if (begun !== "" && !is_done && /^[\s"]/.test(line)) this.#object = begun + line;
+    else if (begun !== "" && !isDone && /^[\s"]/.test(line)) this.#object = begun + line;
     if (this.#object !== "") return undefined;
     const whole = line.startsWith("}") ? begun + line : line;
-    const found = this.#strict ? strictResponseIn(whole, this.#done, this.#strict) : responseIn(whole);
+    const found = this.#strict
+      ? parseStrictResponse(whole, this.#done, this.#strict)
+      : parseLenientResponse(whole);
     return found && { ...found, line: whole };
   }
 }

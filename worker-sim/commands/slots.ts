@@ -11,9 +11,9 @@ import { rm } from "node:fs/promises";
 import { lockGpu } from "../machine/locks.ts";
 import type { LongRunningProgram } from "./long-running-program.ts";
 
-const FAILURES_UNTIL_REST = 3;
-const REST_FIRST_MS = 60_000;
-const REST_MS_MAX = 600_000;
+const FAILURES_UNTIL_COOLDOWN = 3;
+const COOLDOWN_FIRST_MS = 60_000;
+const COOLDOWN_MS_MAX = 600_000;
 /**
  * How long a program must be idle before it yields its GPU to another pool. Shorter gaps are normal between
  * tasks.
@@ -23,9 +23,9 @@ const IDLE_MS = 1_000;
  * Once another pool has waited this long for the GPU, a busy program yields it after the current proof. The
  * interval is long because every switch reloads a key.
  */
-const TURN_MS = 300_000;
+const TIME_SLICE_MS = 300_000;
 /** If another pool hasn't requested the GPU for this long, we assume that it has stopped waiting. */
-const ASKS_EVERY_MS_MAX = 5_000;
+const REQUEST_INTERVAL_MS_MAX = 5_000;
 
 export interface Slot {
   readonly device: string | undefined;
@@ -75,7 +75,7 @@ export interface Slots {
    * Clears the failures that preceded an accepted proof. Failures that occurred while we waited for the
    * verdict still count.
    */
-  accepted(slot: Slot, proved_at: number): void;
+  accepted(slot: Slot, provedAt: number): void;
   /**
    * Waits for a free slot and calls `use` with it. The slot is released once `use` has settled and all
    * processes except the long-running program have exited.
@@ -122,8 +122,8 @@ export function createSlots(
 
   async function release(slot: Slot, yields = false): Promise<void> {
     const { resident, wanted } = slot;
-    const is_overdue = wanted !== undefined && wanted.at - wanted.since >= TURN_MS;
-    if (yields || is_overdue || !resident?.program.runs || resident.broken || !isServed(resident.circuit))
+    const isOverdue = wanted !== undefined && wanted.at - wanted.since >= TIME_SLICE_MS;
+    if (yields || isOverdue || !resident?.program.runs || resident.broken || !isServed(resident.circuit))
       await vacate(slot);
     delete slot.busy_since;
     free.push(slot);
@@ -142,7 +142,7 @@ export function createSlots(
   function onWanted(slot: Slot): void {
     const at = performance.now();
     const { wanted } = slot;
-    slot.wanted = { since: wanted && at - wanted.at < ASKS_EVERY_MS_MAX ? wanted.since : at, at };
+    slot.wanted = { since: wanted && at - wanted.at < REQUEST_INTERVAL_MS_MAX ? wanted.since : at, at };
     if (free.includes(slot) && at - slot.idle_since >= IDLE_MS) review(slot, true);
   }
 
@@ -157,12 +157,12 @@ export function createSlots(
     });
   }
 
-  function rest(slot: Slot): void {
+  function startCooldown(slot: Slot): void {
     const wake = () => {
       delete slot.resting;
       waiting.shift()?.();
     };
-    slot.resting = setTimeout(wake, Math.min(REST_FIRST_MS * 2 ** slot.rests++, REST_MS_MAX)).unref();
+    slot.resting = setTimeout(wake, Math.min(COOLDOWN_FIRST_MS * 2 ** slot.rests++, COOLDOWN_MS_MAX)).unref();
   }
 
   /**
@@ -184,18 +184,19 @@ export function createSlots(
     failed(slot) {
       // Slots without a GPU are interchangeable, so a cooldown wouldn't help.
       if (slot.device === undefined) return false;
-      slot.failed_at = [...slot.failed_at, performance.now()].slice(-FAILURES_UNTIL_REST);
+      slot.failed_at = [...slot.failed_at, performance.now()].slice(-FAILURES_UNTIL_COOLDOWN);
       const [since = 0] = slot.failed_at;
       const proves = ({ resting, failed_at, busy_since = Infinity }: Slot): boolean =>
         resting === undefined && (failed_at.length === 0 || busy_since < since);
-      const is_alone = all.some((other) => other.device !== slot.device && proves(other));
-      if (slot.failed_at.length === FAILURES_UNTIL_REST && is_alone && slot.resting === undefined) rest(slot);
+      const isAlone = all.some((other) => other.device !== slot.device && proves(other));
+      if (slot.failed_at.length === FAILURES_UNTIL_COOLDOWN && isAlone && slot.resting === undefined)
+        startCooldown(slot);
       return slot.resting !== undefined;
     },
-    accepted(slot, proved_at) {
+    accepted(slot, provedAt) {
       slot.rests = 0;
       for (const failing of [slot, slot.resident])
-        if (failing) failing.failed_at = failing.failed_at.filter((at) => at > proved_at);
+        if (failing) failing.failed_at = failing.failed_at.filter((at) => at > provedAt);
     },
     get loaded() {
       return all.flatMap(({ resident }) => resident?.circuit ?? []);

@@ -37,7 +37,7 @@ function remedyFor(program: string, reason: string, field: string): string {
  *
  * @param field The command's key in the provers file, such as "run".
  */
-export function notStarted(program: string, reason: string, field: string): string {
+export function startFailureMessage(program: string, reason: string, field: string): string {
   // The reason may be a bare code, or Node's message, which ends with one.
   const code = reason.slice(reason.lastIndexOf(" ") + 1);
   return `${program} could not be started: ${START_ERRORS[code] ?? reason}. ${remedyFor(program, reason, field)}.`;
@@ -60,12 +60,13 @@ function scriptOf(program: string, args: readonly string[]): string | undefined 
  * run in a different directory. The mistake is `certain` for an interpreter's script, whereas any other
  * argument could refer to a different file with the same name.
  */
-export function pathsWithoutFolder(
+export function findRelativePaths(
   [program = "", ...args]: readonly string[],
-  folder: string,
+  directory: string,
 ): readonly { readonly reason: string; readonly certain: boolean }[] {
   return args.flatMap((path) => {
-    if (isAbsolute(path) || !/\w[./]\w|^\.\.?\/\w/.test(path) || !existsSync(join(folder, path))) return [];
+    if (isAbsolute(path) || !/\w[./]\w|^\.\.?\/\w/.test(path) || !existsSync(join(directory, path)))
+      return [];
     const reason = `A command starts in an empty directory, so ${basename(program)} will not find ${path}. Write "{folder}/${normalize(path)}" in the pool's provers file.`;
     return { reason, certain: path === scriptOf(program, args) };
   });
@@ -82,26 +83,26 @@ export async function whyNotStartable(
 ): Promise<string | undefined> {
   if (program === undefined) return undefined;
   const script = scriptOf(program, args) ?? "";
-  const is_missing = SCRIPT_PATH.test(script) && !existsSync(script);
-  const obstacle = is_missing ? `its script ${script} is missing` : await obstacleTo(program, PATH);
-  return obstacle && notStarted(program, obstacle, field);
+  const isMissing = SCRIPT_PATH.test(script) && !existsSync(script);
+  const startError = isMissing ? `its script ${script} is missing` : await findStartError(program, PATH);
+  return startError && startFailureMessage(program, startError, field);
 }
 
 /** Returns the reason why the program can't be started, or undefined if we find none. */
-export async function obstacleTo(program: string, PATH: string | undefined): Promise<string | undefined> {
+export async function findStartError(program: string, PATH: string | undefined): Promise<string | undefined> {
   // Windows looks up programs differently, and placeholders aren't expanded until a proof runs.
   if (process.platform === "win32" || program.includes("{")) return undefined;
   if (!program.includes("/") && PATH === undefined) return undefined;
   const paths = program.includes("/")
     ? [program]
-    : (PATH ?? "").split(delimiter).map((folder) => join(folder, program));
-  let obstacle = "ENOENT";
+    : (PATH ?? "").split(delimiter).map((directory) => join(directory, program));
+  let startError = "ENOENT";
   for (const path of paths) {
     const code = await errorOf(path);
-    if (code === undefined) return obstacleToInterpreter(path);
-    if (code === "EACCES" || code === "EISDIR") obstacle = code;
+    if (code === undefined) return findInterpreterError(path);
+    if (code === "EACCES" || code === "EISDIR") startError = code;
   }
-  return obstacle;
+  return startError;
 }
 
 async function errorOf(path: string): Promise<string | undefined> {
@@ -113,7 +114,7 @@ async function errorOf(path: string): Promise<string | undefined> {
   }
 }
 
-async function obstacleToInterpreter(path: string): Promise<string | undefined> {
+async function findInterpreterError(path: string): Promise<string | undefined> {
   // A binary can be executable without being readable.
   const file = await open(path).catch(() => undefined);
   if (file === undefined) return undefined;

@@ -25,13 +25,14 @@ export function statementFields({ system, program_vkey }: RegisteredCircuit, job
  * Returns an error if the program reported a key other than the circuit's `program_vkey`. The message
  * contains only the two keys, so it can't leak a secret.
  *
- * @param answered The key in the program's response.
+ * @param reportedKey The key in the program's response.
  */
 export function otherProgramError(
   { program_vkey }: RegisteredCircuit,
-  answered: string | undefined,
+  reportedKey: string | undefined,
 ): ProverError | undefined {
-  if (answered === undefined || program_vkey === undefined || answered === program_vkey) return undefined;
-  const message = `the prover's program has the key ${answered}, but program_vkey is ${program_vkey}`;
+  if (reportedKey === undefined || program_vkey === undefined || reportedKey === program_vkey)
+    return undefined;
+  const message = `the prover's program has the key ${reportedKey}, but program_vkey is ${program_vkey}`;
   return new ProverError("other-program", message);
 }

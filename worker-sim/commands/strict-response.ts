@@ -2,7 +2,7 @@
  * Interprets a line of a long-running program's stdout, for entries with `"strict": true`. Unlike
  * lenient-response.ts, it uses no heuristics.
  */
-import { type Fields, failureOf, type JobResponse, ownKeyIn } from "./lenient-response.ts";
+import { type Fields, failureOf, type JobResponse, programKeyOf } from "./lenient-response.ts";
 
 export interface StrictResponses {
   /** Whether the object is a proof in the format of the circuit's proof system. */
@@ -16,7 +16,7 @@ export interface StrictResponses {
  *
  * @param done If set, only a line that ends with this text counts as a success.
  */
-export function strictResponseIn(
+export function parseStrictResponse(
   line: string,
   done: string | undefined,
   { isResult, onIgnored }: StrictResponses,
@@ -56,5 +56,5 @@ function failureIn(object: Fields): JobResponse["failure"] {
     typeof error === "string" && error !== ""
       ? error
       : `The program responded with "${field}": ${JSON.stringify(value)}.`;
-  return { ...failureOf(object, field), ...ownKeyIn(object), stderr };
+  return { ...failureOf(object, field), ...programKeyOf(object), stderr };
 }

@@ -3,15 +3,21 @@
 import { join } from "node:path";
 import { FIELD_ORDER } from "../../src/proofs/field.ts";
 import { withQuotedIntegers } from "../../src/proofs/signal-input.ts";
-import { BadFile, misfit, readProvingKey, readWitness, type Witness } from "../prover/files/binary-files.ts";
+import {
+  BadFile,
+  shapeMismatch,
+  readProvingKey,
+  readWitness,
+  type Witness,
+} from "../prover/files/binary-files.ts";
 import { assertExpected } from "../prover/thread/expected-signals.ts";
 import type { ThreadProver } from "../prover/thread-prover.ts";
 import { invalidInput, ProverError } from "../failures/prover-error.ts";
 import type { ThreadJob } from "../prover/thread-job.ts";
-import { failureOf, type StepEnded, timeLimitText } from "./command-failure.ts";
-import { filled } from "./placeholders.ts";
+import { failureOf, type StepOutcome, timeLimitText } from "./command-failure.ts";
+import { expandPlaceholders } from "./placeholders.ts";
 import type { WitnessCommand } from "./provers-file.ts";
-import { type CommandEnded, type CommandRun, runCommand } from "../subprocess/run-command.ts";
+import { type CommandOutcome, type CommandRun, runCommand } from "../subprocess/run-command.ts";
 
 export const WITNESS_FILE = "witness.wtns";
 const SIGNALS_FILE = "signals.json";
@@ -46,7 +52,7 @@ export interface WitnessRun {
   readonly files: Readonly<Record<string, string>>;
   readonly threads: Pick<ThreadProver, "writeWitness">;
   readonly launch: Omit<CommandRun, "run" | "expected">;
-  readonly onEnded: (ended: StepEnded) => void;
+  readonly onEnded: (ended: StepOutcome) => void;
 }
 
 /**
@@ -66,11 +72,16 @@ export async function calculateWitness({
   const paths = { directory, input: join(directory, SIGNALS_FILE), witness: join(directory, WITNESS_FILE) };
   // A circuit that is proved by a command may have no zkey, or a key in a different format.
   const key = await readProvingKey(files.zkey ?? "").catch(() => undefined);
-  const signals_file = { path: paths.input, order: key?.order ?? FIELD_ORDER };
+  const signalsFile = { path: paths.input, order: key?.order ?? FIELD_ORDER };
   // Send exact numbers as strings, because class instances don't survive being posted to a thread.
-  await threads.writeWitness({ ...job, input: withQuotedIntegers(job.input), signals_file }, signal);
+  await threads.writeWitness(
+    { ...job, input: withQuotedIntegers(job.input), signals_file: signalsFile },
+    signal,
+  );
 
-  const [program = "", ...args] = command.witness.map((part) => filled(part, { ...files, ...paths }));
+  const [program = "", ...args] = command.witness.map((part) =>
+    expandPlaceholders(part, { ...files, ...paths }),
+  );
   const read = () => readCalculated(paths.witness, job.expected?.length ?? 0);
   const ended = await runCommand({
     ...launch,
@@ -88,9 +99,8 @@ export async function calculateWitness({
     throw circomFailure(ended) ?? error;
   });
 
-  const other_field =
-    witness.order === signals_file.order ? undefined : "without a zkey, it must be for BN254";
-  const reason = key === undefined ? other_field : misfit(witness, key);
+  const otherField = witness.order === signalsFile.order ? undefined : "without a zkey, it must be for BN254";
+  const reason = key === undefined ? otherField : shapeMismatch(witness, key);
   if (reason !== undefined)
     throw new ProverError(
       "key-mismatch",
@@ -104,15 +114,15 @@ export async function calculateWitness({
  * Reads the calculated witness. circom's calculator exits with code 0 even if its arguments are wrong or the
  * disk is full, so a missing or invalid file is blamed on the machine.
  */
-function readCalculated(path: string, public_count: number): Promise<Witness> {
-  return readWitness(path, public_count).catch((cause: unknown) => {
+function readCalculated(path: string, publicCount: number): Promise<Witness> {
+  return readWitness(path, publicCount).catch((cause: unknown) => {
     const flaw = cause instanceof BadFile ? cause.message : "is missing";
     const message = `The witness command exited with code 0, but {witness} ${flaw}. Check its arguments and the free disk space.`;
     throw new ProverError("no-proof", message, { cause, fault: "machine" });
   });
 }
 
-function circomFailure(ended: CommandEnded): ProverError | undefined {
+function circomFailure(ended: CommandOutcome): ProverError | undefined {
   const { stdout, stderr, stopped, signal, code } = ended;
   if (stopped !== undefined) return undefined;
   const output = `${stdout}\n${stderr}`;

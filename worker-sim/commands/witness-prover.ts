@@ -13,12 +13,12 @@ import { filesOf, type RegisteredCircuit, threadJobOf } from "../prover/download
 import { assertReadableFiles, fetchTaskFiles } from "../prover/downloads/task-files.ts";
 import type { ProofJob } from "../contract/proof-job.ts";
 import { FULL_TRUST } from "./calculator-trust.ts";
-import { measurementsOf, type StepEnded } from "./command-failure.ts";
+import { measurementsOf, type StepOutcome } from "./command-failure.ts";
 import type { CommandProver, CommandProverOptions } from "./command-prover.ts";
 import { entryFor } from "./entry-names.ts";
 import { assertWitnessFiles } from "./placeholders.ts";
 import type { WitnessEntry } from "./provers-file.ts";
-import { pathsWithoutFolder, whyNotStartable } from "./startable.ts";
+import { findRelativePaths, whyNotStartable } from "./startable.ts";
 
 export interface WitnessProverOptions extends Omit<CommandProverOptions, "group" | "threads"> {
   readonly entries: ReadonlyMap<string, WitnessEntry>;
@@ -39,10 +39,10 @@ export function provesFromWitness({ system, artifacts }: RegisteredCircuit): boo
 export function createWitnessProver(options: WitnessProverOptions): WitnessProver {
   const { entries, threads, cache, env, log, failed_outputs, spectator, trust = FULL_TRUST } = options;
   const served = new Map<string, readonly [RegisteredCircuit, WitnessEntry]>();
-  const over = new AbortController();
+  const closing = new AbortController();
   const running = new Set<Promise<unknown>>();
   for (const [circuit, { witness, folder }] of entries)
-    for (const { reason } of pathsWithoutFolder(witness, folder)) log?.(reason, { circuit }, "warn");
+    for (const { reason } of findRelativePaths(witness, folder)) log?.(reason, { circuit }, "warn");
 
   async function proveIn(
     directory: string,
@@ -52,18 +52,18 @@ export function createWitnessProver(options: WitnessProverOptions): WitnessProve
   ): Promise<Proved> {
     assertReadableFiles(job);
     const hashes = new Map<string, string>();
-    const task_files = await fetchTaskFiles(cache, job, directory, signal, turn, hashes);
+    const taskFiles = await fetchTaskFiles(cache, job, directory, signal, turn, hashes);
     const files = await filesOf(circuit, cache);
-    let disk_bytes_max = command.disk_gb * 1e9;
-    for (const path of Object.values(task_files)) disk_bytes_max += (await stat(path)).size;
+    let diskBytesMax = command.disk_gb * 1e9;
+    for (const path of Object.values(taskFiles)) diskBytesMax += (await stat(path)).size;
     await turn?.begin();
-    const began_ms = performance.now();
-    const ends: StepEnded[] = [];
+    const beganMs = performance.now();
+    const ends: StepOutcome[] = [];
     const measure = (failed: boolean) =>
       measurementsOf(ends, job.sealed !== undefined, failed ? failed_outputs : undefined);
     const launch = {
       directory,
-      disk_bytes_max,
+      disk_bytes_max: diskBytesMax,
       signal,
       spectator,
       // Measure memory only for `--try`. A task would misreport the calculator's peak as the entire proof's.
@@ -82,11 +82,11 @@ export function createWitnessProver(options: WitnessProverOptions): WitnessProve
         path: witness,
         calculator,
         onAccepted,
-      } = task_files.witness !== undefined
-        ? { path: task_files.witness }
+      } = taskFiles.witness !== undefined
+        ? { path: taskFiles.witness }
         : await trust.calculate({
             command,
-            job: { ...threadJobOf(circuit, job, { zkey: "", ...files }), task_files },
+            job: { ...threadJobOf(circuit, job, { zkey: "", ...files }), task_files: taskFiles },
             attempt: job.attempt,
             calculators: job.calculators,
             files,
@@ -98,7 +98,7 @@ export function createWitnessProver(options: WitnessProverOptions): WitnessProve
       return {
         ...proved,
         ...(calculator && { calculator }),
-        duration_ms: Math.round(performance.now() - began_ms),
+        duration_ms: Math.round(performance.now() - beganMs),
         measured: await measure(false),
         async onVerdict(accepted) {
           if (accepted) onAccepted?.();
@@ -114,8 +114,8 @@ export function createWitnessProver(options: WitnessProverOptions): WitnessProve
   }
 
   async function startProblem({ witness, folder }: WitnessEntry): Promise<string | undefined> {
-    const obstacle = await whyNotStartable(witness, "witness", env.PATH);
-    return obstacle ?? pathsWithoutFolder(witness, folder).find(({ certain }) => certain)?.reason;
+    const startError = await whyNotStartable(witness, "witness", env.PATH);
+    return startError ?? findRelativePaths(witness, folder).find(({ certain }) => certain)?.reason;
   }
 
   return {
@@ -143,10 +143,10 @@ export function createWitnessProver(options: WitnessProverOptions): WitnessProve
     async findProblems() {
       const full = served.size === 0 ? undefined : await cache.diskProblem();
       const problems: WorkerProblem[] = [];
-      const of_entries = new Map<WitnessEntry, string | undefined>();
+      const byEntry = new Map<WitnessEntry, string | undefined>();
       for (const [circuit, [, entry]] of [...served]) {
-        if (!of_entries.has(entry)) of_entries.set(entry, full ?? (await startProblem(entry)));
-        const reason = of_entries.get(entry);
+        if (!byEntry.has(entry)) byEntry.set(entry, full ?? (await startProblem(entry)));
+        const reason = byEntry.get(entry);
         if (reason !== undefined) problems.push({ circuit, reason });
       }
       return problems;
@@ -155,13 +155,13 @@ export function createWitnessProver(options: WitnessProverOptions): WitnessProve
     prove(job, given = {}) {
       const own = served.get(job.circuit);
       if (own === undefined) return threads.prove(job, given);
-      const signal = AbortSignal.any([given.signal ?? over.signal, over.signal]);
-      const proving = cache.attempt((place) => proveIn(place, own, job, { ...given, signal }));
+      const signal = AbortSignal.any([given.signal ?? closing.signal, closing.signal]);
+      const proving = cache.attempt((directory) => proveIn(directory, own, job, { ...given, signal }));
       running.add(proving);
       return proving.finally(() => running.delete(proving));
     },
     async close() {
-      over.abort();
+      closing.abort();
       await Promise.allSettled(running);
       await threads.close();
     },

@@ -55,7 +55,7 @@ export function witnessInput({ circuit: name, task_id, input }: Omit<ProofJob, "
   if (circuit === undefined) {
     throw new ProverError("unknown-circuit", `this prover has no circuit ${JSON.stringify(name)}`);
   }
-  const { blinding, context } = validSecrets(input);
+  const { blinding, context } = parseSecrets(input);
   if (context !== taskContext(name, circuit.vk_hash, task_id)) {
     throw new ProverError(
       "key-mismatch",
@@ -65,7 +65,7 @@ export function witnessInput({ circuit: name, task_id, input }: Omit<ProofJob, "
   try {
     return circuit.witness({ input, blinding, context: BigInt(context) });
   } catch (error) {
-    throw notAnInput(error);
+    throw invalidInputError(error);
   }
 }
 
@@ -73,17 +73,17 @@ export function witnessInput({ circuit: name, task_id, input }: Omit<ProofJob, "
  * Validates and returns the two fields that the cluster adds to every input. Throws `ProverError` if they are
  * invalid.
  */
-export function validSecrets(input: unknown) {
+export function parseSecrets(input: unknown) {
   try {
     const { blinding, context } = secrets.parse(input);
     const value = parseDecimal(blinding, BLINDING_BOUND);
     if (value === undefined) throw new Error("blinding is not a decimal of at most 248 bits");
     return { blinding: value, context };
   } catch (error) {
-    throw notAnInput(error);
+    throw invalidInputError(error);
   }
 }
 
-function notAnInput(error: unknown): ProverError {
+function invalidInputError(error: unknown): ProverError {
   return new ProverError("invalid-input", `the task's input is invalid: ${String(error)}`);
 }

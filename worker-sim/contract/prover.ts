@@ -1,7 +1,7 @@
 /** The interface between a pool and its provers, whether they run in threads, as commands or as functions. */
 import type { Measured } from "../failures/prover-error.ts";
 import type { ProofJob } from "./proof-job.ts";
-import type { Turn } from "./turn.ts";
+import type { AdmissionHandle } from "./turn.ts";
 
 export interface Proved {
   /** The proof, in the format of the circuit's proof system. */
@@ -38,7 +38,7 @@ export interface ProveOptions {
   readonly hashes?: ReadonlyMap<string, string> | undefined;
   /** Called with the progress from 0 to 1, if the prover knows it. */
   readonly onProgress?: (share: number) => void;
-  readonly turn?: Turn | undefined;
+  readonly turn?: AdmissionHandle | undefined;
   /** Awaited before snarkjs proves, so that the pool can reserve its memory. */
   readonly beforeSnarkjs?: (() => Promise<void>) | undefined;
 }

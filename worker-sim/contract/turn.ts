@@ -4,7 +4,7 @@ import type { Workspaces } from "../artifacts/workspaces.ts";
  * Lets a prover control when its job is admitted, so that the job doesn't occupy one of the pool's slots
  * while it downloads files.
  */
-export interface Turn {
+export interface AdmissionHandle {
   /**
    * Asks the pool to reserve disk space for what the job will write to `directory`. Call it before
    * downloading.
@@ -16,11 +16,11 @@ export interface Turn {
    * Waits for a slot and for the cluster's permission to start, then starts the clock on the time limit. Call
    * it immediately before proving.
    *
-   * @param load_allowance_ms Extra time to allow for a program that must load its key first.
+   * @param loadAllowanceMs Extra time to allow for a program that must load its key first.
    */
-  begin(load_allowance_ms?: number): Promise<void>;
+  begin(loadAllowanceMs?: number): Promise<void>;
   /** Extends the time limit when it turns out, after `begin`, that a program must load its key. */
-  loads(load_allowance_ms: number): void;
+  loads(loadAllowanceMs: number): void;
   /** Releases the slot early. Otherwise, the pool releases it after the prover has cleaned up. */
   end(): void;
   /**

@@ -12,7 +12,7 @@ export const INTERRUPTED: readonly string[] = [
   "exit-129",
 ];
 /** The error codes of failures that no retry can fix. */
-const FINAL: readonly string[] = [
+const NON_RETRYABLE_CODES: readonly string[] = [
   "invalid-input",
   "wrong-registration",
   "wasm-mismatch",
@@ -27,8 +27,8 @@ const EX_TEMPFAIL = "exit-75";
  * The error codes of a prover that ran out of memory. SIGKILL (exit code 137) is included, because the
  * kernel's OOM killer sends it.
  */
-const OF_MEMORY: readonly string[] = ["out-of-memory", "killed-SIGKILL", "exit-137"];
-const OF_THE_MACHINE: readonly string[] = [
+const MEMORY_CODES: readonly string[] = ["out-of-memory", "killed-SIGKILL", "exit-137"];
+const MACHINE_CODES: readonly string[] = [
   "unknown-circuit",
   "key-mismatch",
   "other-program",
@@ -71,17 +71,17 @@ export interface Blame {
  */
 export function blame(code: string, output: string, stated?: FailureCause): Blame {
   const text = blamingText(output);
-  const memory = OF_MEMORY.includes(code) || NO_MEMORY.test(text);
+  const memory = MEMORY_CODES.includes(code) || NO_MEMORY.test(text);
   const cause = stated ?? causeOf(code, memory || NO_DISK_OR_GPU.test(text));
-  const retryable = cause !== "task" || !FINAL.includes(code);
+  const retryable = cause !== "task" || !NON_RETRYABLE_CODES.includes(code);
   return { cause, retryable, ...(cause === "machine" && memory && { lacks: "memory" }) };
 }
 
 function causeOf(code: string, shortage: boolean): FailureCause {
-  if (FINAL.includes(code)) return "task";
+  if (NON_RETRYABLE_CODES.includes(code)) return "task";
   // A timeout counts against the task even if the command printed something like "out of memory", because the
   // command kept running afterward.
   if (code === "timed-out") return "task";
   if (code === EX_TEMPFAIL || INTERRUPTED.includes(code)) return "transient";
-  return shortage || OF_THE_MACHINE.includes(code) ? "machine" : "task";
+  return shortage || MACHINE_CODES.includes(code) ? "machine" : "task";
 }

@@ -3,7 +3,7 @@
  * the error first and a long stack trace after it.
  */
 import { stripVTControlCharacters } from "node:util";
-import { shortened } from "../../src/state-machine/shortened.ts";
+import { truncateMiddle } from "../../src/state-machine/shortened.ts";
 
 /** Matches the first line of a fatal error from Go, Rust, C++ or Node. */
 const FATAL =
@@ -19,7 +19,7 @@ const NO_REASON = /^std(?:out|err): |warn|fall(?:ing|s)? ?back/i;
 const TRACE_BEGINS =
   /^(?:goroutine \d|runtime stack:|stack backtrace:|-+ Native stack trace|note: run with|\s+at )/i;
 /** Matches a line that continues a stack trace. The last three alternatives are Node's numbered frames, Go's calls, and Go's register dump. */
-const TRACE_GOES_ON = /^(?:$|\s|created by |note: |\.\.\.|\d+: |\S+\(.*\)$|\w+ +0x)/;
+const TRACE_CONTINUES = /^(?:$|\s|created by |note: |\.\.\.|\d+: |\S+\(.*\)$|\w+ +0x)/;
 /**
  * How many lines of a fatal error to keep. Rust and C++ print the message on the second line, followed by its
  * causes.
@@ -47,30 +47,30 @@ interface Report {
 
 export class FailureReason {
   #fatal: string[] = [];
-  #fatal_goes_on = false;
-  #of_guest = false;
-  #in_trace = false;
-  #in_python_frames = false;
+  #inFatal = false;
+  #fromGuest = false;
+  #inTrace = false;
+  #inPythonFrames = false;
   #last: string[] = [];
   #report: Report | undefined;
 
   /** Consumes the next line of stderr, and returns whether it belongs to a fatal error, to a stack trace, or to neither. */
   add(printed: string): "fatal" | "trace" | "other" {
     const line = stripVTControlCharacters(printed).replace(SP1_LOG, "").trimEnd();
-    this.#in_trace = TRACE_BEGINS.test(line) || (this.#in_trace && TRACE_GOES_ON.test(line));
-    this.#fatal_goes_on &&= !this.#in_trace && this.#fatal.length < FATAL_LINES;
-    if (this.#in_trace) return "trace";
-    const is_frame = this.#followReport(line);
+    this.#inTrace = TRACE_BEGINS.test(line) || (this.#inTrace && TRACE_CONTINUES.test(line));
+    this.#inFatal &&= !this.#inTrace && this.#fatal.length < FATAL_LINES;
+    if (this.#inTrace) return "trace";
+    const isFrame = this.#followReport(line);
     // The first fatal error is kept, because later ones usually follow from it. Only a panic of a zkVM's guest program replaces it.
-    const of_guest = !this.#of_guest && GUEST_FAILED.test(line);
-    if (of_guest || (this.#fatal.length === 0 && FATAL.test(line))) {
-      this.#of_guest = of_guest;
+    const fromGuest = !this.#fromGuest && GUEST_FAILED.test(line);
+    if (fromGuest || (this.#fatal.length === 0 && FATAL.test(line))) {
+      this.#fromGuest = fromGuest;
       this.#fatal = [];
-      this.#fatal_goes_on = true;
+      this.#inFatal = true;
     }
-    if (line !== "" && this.#fatal_goes_on) this.#fatal.push(line);
-    if (!is_frame) this.#remember(line);
-    return this.#fatal_goes_on ? "fatal" : "other";
+    if (line !== "" && this.#inFatal) this.#fatal.push(line);
+    if (!isFrame) this.#remember(line);
+    return this.#inFatal ? "fatal" : "other";
   }
 
   #remember(line: string): void {
@@ -84,13 +84,13 @@ export class FailureReason {
     const begins = traceback === null ? RUST_PANIC.test(line) : !PYTHON_CHAIN.test(this.#last.at(-1) ?? "");
     if (begins) this.#report = { is_panic: traceback === null, before: this.blaming, lines: 0 };
     else if (this.#report !== undefined && /^\S/.test(line)) this.#report.lines++;
-    this.#in_python_frames = traceback !== null || (this.#in_python_frames && /^ +[^ |]/.test(line));
-    return this.#in_python_frames;
+    this.#inPythonFrames = traceback !== null || (this.#inPythonFrames && /^ +[^ |]/.test(line));
+    return this.#inPythonFrames;
   }
 
   /** The panic or fatal error; empty if there was none. */
   get fatal(): string {
-    return shortened(this.#fatal.join("\n"), FATAL_LENGTH_MAX);
+    return truncateMiddle(this.#fatal.join("\n"), FATAL_LENGTH_MAX);
   }
 
   /**
@@ -98,7 +98,7 @@ export class FailureReason {
    * guest program panicked, because the guest has the same amount of memory on every machine.
    */
   get blaming(): string {
-    return this.#of_guest ? "" : this.fatal || this.#last.join("\n");
+    return this.#fromGuest ? "" : this.fatal || this.#last.join("\n");
   }
 
   /**
@@ -107,10 +107,10 @@ export class FailureReason {
    * wrapper's own traceback or panic.
    */
   blamingWith(error: string): readonly string[] {
-    if (this.#of_guest || GUEST_FAILED.test(error)) return [];
+    if (this.#fromGuest || GUEST_FAILED.test(error)) return [];
     const { is_panic = false, before = "", lines = 0 } = this.#report ?? {};
-    const is_wrappers = lines <= REPORT_LINES_MAX && (!is_panic || error.startsWith("panic: "));
-    return is_wrappers ? [before, this.blaming] : [this.blaming];
+    const fromWrapper = lines <= REPORT_LINES_MAX && (!is_panic || error.startsWith("panic: "));
+    return fromWrapper ? [before, this.blaming] : [this.blaming];
   }
 }
 

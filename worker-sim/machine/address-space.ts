@@ -48,21 +48,21 @@ export interface AddressBudget {
  *
  * @throws {UsageProblem} If the limit is too low for this many threads.
  */
-export function divideAddresses(threads: number, cores: number): AddressBudget | undefined {
+export function divideAddressSpace(threads: number, cores: number): AddressBudget | undefined {
   if (ADDRESS_LIMIT === undefined) return undefined;
   const used = 1_024 * (numberIn("status", /^VmSize:\s+(\d+)/m) ?? 0);
   const helpers = cores - 1;
   const fixed = used + (threads + helpers) * THREAD_BYTES;
   const memories = threads * MEMORIES.proving + helpers * MEMORIES.helper;
   const free = ADDRESS_LIMIT - fixed;
-  const wasm_bytes = Math.min(((1 - DATA_SHARE) * free) / memories, WASM_BYTES_MAX);
-  if (wasm_bytes < WASM_BYTES_MIN) {
+  const wasmBytes = Math.min(((1 - DATA_SHARE) * free) / memories, WASM_BYTES_MAX);
+  if (wasmBytes < WASM_BYTES_MIN) {
     const gb = (bytes: number) => `${(bytes / 1e9).toFixed(1)} GB`;
     const needed = fixed + (memories * WASM_BYTES_MIN) / (1 - DATA_SHARE);
     throw new UsageProblem(
       `This process's virtual memory is limited to ${gb(ADDRESS_LIMIT)} (ulimit -v), but the pool needs at least ${gb(needed)} with CONCURRENCY=${threads} and PROOF_CORES=${cores}. Raise the limit, or lower these settings.`,
     );
   }
-  setFlagsFromString(`--wasm-max-mem-pages=${Math.floor(wasm_bytes / PAGE_BYTES)}`);
-  return { data_bytes: free - memories * wasm_bytes, wasm_bytes };
+  setFlagsFromString(`--wasm-max-mem-pages=${Math.floor(wasmBytes / PAGE_BYTES)}`);
+  return { data_bytes: free - memories * wasmBytes, wasm_bytes: wasmBytes };
 }

@@ -14,7 +14,7 @@ import { ProverError } from "../failures/prover-error.ts";
 const USABLE_SHARE = 0.8;
 
 /** Returns the machine's memory in bytes, or the cgroup's limit if that is lower. */
-export function presentMemory(): number {
+export function installedMemory(): number {
   return Math.min(totalmem(), cgroupMemoryLimit(), process.constrainedMemory() || Infinity);
 }
 
@@ -27,7 +27,7 @@ export interface MachineLimits {
 }
 
 export function allowedMemory({ memory_gb }: MachineLimits): number {
-  return memory_gb === undefined ? USABLE_SHARE * presentMemory() : memory_gb * 1e9;
+  return memory_gb === undefined ? USABLE_SHARE * installedMemory() : memory_gb * 1e9;
 }
 
 /** The memory that one proof needs. */
@@ -79,14 +79,14 @@ export class Machine extends EventEmitter<{ change: [] }> {
   readonly memory_bytes: number;
   /** The name of the setting that limits the memory, for error messages. */
   readonly #setting: string;
-  readonly #fixed_bytes: number;
-  readonly #address_bytes: number;
+  readonly #fixedBytes: number;
+  readonly #addressBytes: number;
   /** The memory that each admitted proof holds now. */
   readonly #held = new Map<symbol, Demand>();
   readonly #keys = new Set<string>();
   #bytes = 0;
   #proofs = 0;
-  #largest_fallback_bytes = 0;
+  #largestFallbackBytes = 0;
   #protectedBytes = () => 0;
   readonly #waiting: symbol[] = [];
   /**
@@ -95,21 +95,21 @@ export class Machine extends EventEmitter<{ change: [] }> {
    */
   readonly #regaining: symbol[] = [];
 
-  /** @param fixed_bytes the memory that the process and its threads use while no proof runs */
-  constructor({ max_proofs, memory_gb, address_bytes = Infinity }: MachineLimits = {}, fixed_bytes = 0) {
+  /** @param fixedBytes the memory that the process and its threads use while no proof runs */
+  constructor({ max_proofs, memory_gb, address_bytes = Infinity }: MachineLimits = {}, fixedBytes = 0) {
     super();
     this.setMaxListeners(0);
     this.max_proofs = max_proofs;
-    const memory_bytes = allowedMemory({ memory_gb });
-    this.memory_bytes = Math.min(memory_bytes, fixed_bytes + address_bytes);
-    this.#setting = this.memory_bytes < memory_bytes ? "ulimit -v" : "MEMORY_GB";
-    this.#fixed_bytes = fixed_bytes;
-    this.#address_bytes = address_bytes;
+    const memoryBytes = allowedMemory({ memory_gb });
+    this.memory_bytes = Math.min(memoryBytes, fixedBytes + address_bytes);
+    this.#setting = this.memory_bytes < memoryBytes ? "ulimit -v" : "MEMORY_GB";
+    this.#fixedBytes = fixedBytes;
+    this.#addressBytes = address_bytes;
   }
 
   /** The unreserved memory. It is negative while an oversized proof runs alone. */
   get spare_bytes(): number {
-    return this.memory_bytes - this.#fixed_bytes - this.#bytes;
+    return this.memory_bytes - this.#fixedBytes - this.#bytes;
   }
 
   /**
@@ -117,7 +117,7 @@ export class Machine extends EventEmitter<{ change: [] }> {
    * proved so far are considered.
    */
   get bytes_beside_fallback(): number {
-    return this.memory_bytes - this.#fixed_bytes - this.#largest_fallback_bytes;
+    return this.memory_bytes - this.#fixedBytes - this.#largestFallbackBytes;
   }
 
   /**
@@ -135,10 +135,10 @@ export class Machine extends EventEmitter<{ change: [] }> {
   }
 
   #fitting({ bytes, built_in, is_fallback }: Demand): number {
-    const key_bytes = built_in === undefined || this.#keys.has(built_in.zkey) ? 0 : built_in.key_bytes;
-    const has_fallback = is_fallback || [...this.#held.values()].some((held) => held.is_fallback);
-    const usable_bytes = this.spare_bytes - key_bytes - (has_fallback ? this.#protectedBytes() : 0);
-    const fitting = bytes === 0 ? Infinity : Math.floor(usable_bytes / bytes);
+    const keyBytes = built_in === undefined || this.#keys.has(built_in.zkey) ? 0 : built_in.key_bytes;
+    const hasFallback = is_fallback || [...this.#held.values()].some((held) => held.is_fallback);
+    const usableBytes = this.spare_bytes - keyBytes - (hasFallback ? this.#protectedBytes() : 0);
+    const fitting = bytes === 0 ? Infinity : Math.floor(usableBytes / bytes);
     return Math.max(fitting, this.#bytes === 0 ? 1 : 0);
   }
 
@@ -151,18 +151,18 @@ export class Machine extends EventEmitter<{ change: [] }> {
     // Estimates for other provers are generous, so we allow up to twice the limit. The built-in prover's
     // estimate is accurate, so it must also fit in the machine's actual memory. No proof may exceed the
     // address space limit.
-    const existing = built_in === undefined ? Infinity : Math.max(this.memory_bytes, presentMemory());
-    if (needed <= Math.min(2 * this.memory_bytes, existing - this.#fixed_bytes, this.#address_bytes)) return;
-    throw new ProverError("out-of-memory", this.#refusal(needed));
+    const existing = built_in === undefined ? Infinity : Math.max(this.memory_bytes, installedMemory());
+    if (needed <= Math.min(2 * this.memory_bytes, existing - this.#fixedBytes, this.#addressBytes)) return;
+    throw new ProverError("out-of-memory", this.#tooLargeMessage(needed));
   }
 
-  #refusal(needed: number): string {
+  #tooLargeMessage(needed: number): string {
     const proof = `a proof needs about ${size(needed)}`;
-    if (needed > this.#address_bytes)
-      return `${proof}, but this pool has ${size(this.#address_bytes)} (ulimit -v). Raise that limit, or lower CONCURRENCY and PROOF_CORES`;
-    const figures = `${proof} and the pool itself ${size(this.#fixed_bytes)}, but this pool has ${size(this.memory_bytes)} (${this.#setting})`;
-    if (needed + this.#fixed_bytes <= presentMemory()) return `${figures}. Raise MEMORY_GB`;
-    return needed < USABLE_SHARE * presentMemory()
+    if (needed > this.#addressBytes)
+      return `${proof}, but this pool has ${size(this.#addressBytes)} (ulimit -v). Raise that limit, or lower CONCURRENCY and PROOF_CORES`;
+    const figures = `${proof} and the pool itself ${size(this.#fixedBytes)}, but this pool has ${size(this.memory_bytes)} (${this.#setting})`;
+    if (needed + this.#fixedBytes <= installedMemory()) return `${figures}. Raise MEMORY_GB`;
+    return needed < USABLE_SHARE * installedMemory()
       ? `${figures}. Lower CONCURRENCY and PROOF_CORES, or give the machine or container more memory`
       : `${figures}. Give the machine or container more memory`;
   }
@@ -177,7 +177,7 @@ export class Machine extends EventEmitter<{ change: [] }> {
       return { async fallBack() {}, suspend() {}, async resume() {}, leave() {} };
     const { fallback_bytes = 0 } = demand.built_in ?? {};
     if (this.#mayFallBack(fallback_bytes))
-      this.#largest_fallback_bytes = Math.max(this.#largest_fallback_bytes, fallback_bytes);
+      this.#largestFallbackBytes = Math.max(this.#largestFallbackBytes, fallback_bytes);
     const ticket = Symbol();
     let unlock: (() => void) | undefined;
     const leave = () => {
@@ -216,7 +216,7 @@ export class Machine extends EventEmitter<{ change: [] }> {
   }
 
   #mayFallBack(bytes: number): boolean {
-    return this.#fixed_bytes + bytes <= this.memory_bytes;
+    return this.#fixedBytes + bytes <= this.memory_bytes;
   }
 
   /**
@@ -229,7 +229,7 @@ export class Machine extends EventEmitter<{ change: [] }> {
     if (!this.#mayFallBack(bytes)) {
       throw new ProverError(
         "no-proof",
-        `the built-in prover found no valid proof, so the witness probably does not satisfy the proving key. To confirm that with snarkjs, this pool would need about ${size(this.#fixed_bytes + bytes)}, but it has ${size(this.memory_bytes)} (${this.#setting})`,
+        `the built-in prover found no valid proof, so the witness probably does not satisfy the proving key. To confirm that with snarkjs, this pool would need about ${size(this.#fixedBytes + bytes)}, but it has ${size(this.memory_bytes)} (${this.#setting})`,
       );
     }
     await this.#regain(ticket, { bytes, is_fallback: true }, signal);

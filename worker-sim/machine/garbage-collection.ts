@@ -16,21 +16,21 @@ const SCALARS_MAX = 100_000;
 const CHANNEL = "troika: collect garbage";
 
 let gc: (() => void) | undefined;
-let is_due = false;
+let isDue = false;
 let scalars = 0;
 
 export function collectNow(): void {
   if (gc === undefined) setFlagsFromString("--expose-gc");
   gc ??= runInNewContext("gc");
-  is_due = false;
+  isDue = false;
   scalars = 0;
   gc?.();
 }
 
 /** Collects after the caller has returned, when its variables no longer keep any buffer alive. */
 function collectSoon(): void {
-  if (is_due) return;
-  is_due = true;
+  if (isDue) return;
+  isDue = true;
   setImmediate(collectNow);
 }
 
@@ -47,7 +47,7 @@ export function collectEverywhere(): void {
   collectSoon();
 }
 
-export function collectWhenAsked(): void {
+export function collectOnRequest(): void {
   const channel = new BroadcastChannel(CHANNEL);
   channel.onmessage = collectSoon;
   channel.unref();

@@ -67,14 +67,14 @@ export async function lockOneOf(
       const release = await listen(path, onWanted);
       if (release !== undefined) return release;
     }
-    for (const path of paths) askFor(path);
+    for (const path of paths) notifyHolder(path);
     onWait?.();
     await sleep(POLL_MS, undefined, { signal });
   }
 }
 
 /** Notifies the lock's holder that we are waiting for it. */
-function askFor(path: string): void {
+function notifyHolder(path: string): void {
   const socket = connect({ path }, () => socket.destroy());
   // The connection fails if the lock has been released in the meantime, which is harmless.
   socket.on("error", () => {});

@@ -3,7 +3,7 @@
  * their environment, which we can read only on Linux.
  */
 import { setTimeout as sleep } from "node:timers/promises";
-import { hasExited, listOf, processIds, THIS_PROCESS } from "../../process/proc.ts";
+import { hasExited, readProcList, processIds, THIS_PROCESS } from "../../process/proc.ts";
 
 export const MARK = "TROIKA_RUN";
 const ROUNDS_MAX = 50;
@@ -14,17 +14,17 @@ export function markOf(run: string): string {
   return `${THIS_PROCESS}/${run}`;
 }
 
-function ofDeadPool(mark: string): boolean {
+function belongsToDeadPool(mark: string): boolean {
   return hasExited(mark.split("/")[0] ?? "") === true;
 }
 
 export function hasMark(pid: number, mark: string): boolean {
-  return listOf(pid, "environ").includes(`${MARK}=${mark}`);
+  return readProcList(pid, "environ").includes(`${MARK}=${mark}`);
 }
 
-function marked(isWanted: (mark: string) => boolean): readonly number[] {
+function findMarked(isWanted: (mark: string) => boolean): readonly number[] {
   return processIds().filter((pid) => {
-    const variable = listOf(pid, "environ").find((variable) => variable.startsWith(`${MARK}=`));
+    const variable = readProcList(pid, "environ").find((variable) => variable.startsWith(`${MARK}=`));
     return pid !== process.pid && variable !== undefined && isWanted(variable.slice(MARK.length + 1));
   });
 }
@@ -34,7 +34,7 @@ function marked(isWanted: (mark: string) => boolean): readonly number[] {
  * are left, because one process can fork while the others are being killed.
  */
 async function killMarked(isWanted: (mark: string) => boolean): Promise<number> {
-  const found = marked(isWanted);
+  const found = findMarked(isWanted);
   let left = found;
   for (let round = 0; left.length > 0 && round < ROUNDS_MAX; round++) {
     for (const pid of left) {
@@ -45,7 +45,7 @@ async function killMarked(isWanted: (mark: string) => boolean): Promise<number> 
       }
     }
     await sleep(ROUND_MS);
-    left = marked(isWanted);
+    left = findMarked(isWanted);
   }
   return found.length;
 }
@@ -58,5 +58,5 @@ export function killOrphansOf(mark: string): Promise<number> {
  * Kills the processes left behind by any pool on this machine that was killed along with its guard processes.
  */
 export function killOrphansOfDeadPools(): Promise<number> {
-  return killMarked(ofDeadPool);
+  return killMarked(belongsToDeadPool);
 }

@@ -64,7 +64,7 @@ const LABELS_MAX = 28;
 const PORT_MAX = 65_535;
 const ARTIFACTS_GB_MAX = 1_000_000;
 
-function wholeNumber(name: string, text: string | undefined, min: number, max: number): number | undefined {
+function parseInteger(name: string, text: string | undefined, min: number, max: number): number | undefined {
   if (text === undefined || text === "") return undefined;
   const value = Number(text);
   if (/^\d{1,15}$/.test(text) && value >= min && value <= max) return value;
@@ -94,7 +94,7 @@ function program(name: string, path: string): string {
   throw new SettingProblem(name, `is "${path}", but it must be the path of an executable file.`);
 }
 
-function labelsIn(text: string): Readonly<Record<string, string>> {
+function parseLabels(text: string): Readonly<Record<string, string>> {
   const wrong = (reason: string) => new SettingProblem("LABELS", `is "${text}", but ${reason}.`);
   const labels = new Map<string, string>();
   for (const pair of text.split(",").filter((part) => part.trim() !== "")) {
@@ -128,45 +128,47 @@ function gigabytes(name: string, text: string): number {
 export function readPoolConfiguration(env: NodeJS.ProcessEnv): PoolConfiguration {
   const variable = env.TROIKA_URL ? "TROIKA_URL" : "MASTER_URL";
   const urls = addresses(variable, env.TROIKA_URL || env.MASTER_URL || DEFAULT_URL);
-  const worker_id = env.WORKER_ID || randomWorkerId();
-  const checked = identifier.safeParse(worker_id);
+  const workerId = env.WORKER_ID || randomWorkerId();
+  const checked = identifier.safeParse(workerId);
   if (!checked.success) {
-    throw new SettingProblem("WORKER_ID", `is "${worker_id}", but it ${checked.error.issues[0]?.message}.`);
+    throw new SettingProblem("WORKER_ID", `is "${workerId}", but it ${checked.error.issues[0]?.message}.`);
   }
   const token = env.TROIKA_TOKEN_FILE ? tokenFile(env.TROIKA_TOKEN_FILE) : env.TROIKA_TOKEN;
-  const groth16_prover = oneOf("GROTH16_PROVER", env.GROTH16_PROVER, [
+  const groth16Prover = oneOf("GROTH16_PROVER", env.GROTH16_PROVER, [
     "built-in",
     "built-in-no-avx2",
     "snarkjs",
   ]);
-  const logs_sealed = oneOf("LOG_SEALED_ERRORS", env.LOG_SEALED_ERRORS, ["on", "off"]) === "on";
+  const logsSealed = oneOf("LOG_SEALED_ERRORS", env.LOG_SEALED_ERRORS, ["on", "off"]) === "on";
   const memory = env.MEMORY_GB ? { memory_gb: gigabytes("MEMORY_GB", env.MEMORY_GB) } : {};
-  const proof_cores = wholeNumber("PROOF_CORES", env.PROOF_CORES, 1, THREADS_MAX);
+  const proofCores = parseInteger("PROOF_CORES", env.PROOF_CORES, 1, THREADS_MAX);
   return {
     urls,
     ...(oneOf("LEARN_ADDRESSES", env.LEARN_ADDRESSES, ["on", "off"]) === "off" && { learn_addresses: false }),
-    worker_id,
+    worker_id: workerId,
     threads:
-      wholeNumber("CONCURRENCY", env.CONCURRENCY, 1, THREADS_MAX) ??
-      affordableThreads(allowedMemory(memory), proof_cores),
-    proof_cores,
+      parseInteger("CONCURRENCY", env.CONCURRENCY, 1, THREADS_MAX) ??
+      affordableThreads(allowedMemory(memory), proofCores),
+    proof_cores: proofCores,
     ...(env.RAPIDSNARK ? { rapidsnark: program("RAPIDSNARK", env.RAPIDSNARK) } : {}),
-    ...(groth16_prover === "snarkjs" || groth16_prover === "built-in-no-avx2" ? { groth16_prover } : {}),
+    ...(groth16Prover === "snarkjs" || groth16Prover === "built-in-no-avx2"
+      ? { groth16_prover: groth16Prover }
+      : {}),
     ...(token ? { token } : {}),
-    ...(env.LABELS ? { labels: labelsIn(env.LABELS) } : {}),
-    max_proofs: wholeNumber("MAX_PROOFS", env.MAX_PROOFS, 1, THREADS_MAX),
+    ...(env.LABELS ? { labels: parseLabels(env.LABELS) } : {}),
+    max_proofs: parseInteger("MAX_PROOFS", env.MAX_PROOFS, 1, THREADS_MAX),
     ...memory,
     ...(env.SPOOL_DIR ? { spool_dir: env.SPOOL_DIR } : {}),
     ...(env.TROIKA_IDENTITY_FILE ? { identity_file: env.TROIKA_IDENTITY_FILE } : {}),
-    ...(logs_sealed ? { log_sealed_errors: true } : {}),
-    prefetch: wholeNumber("PREFETCH", env.PREFETCH, 0, THREADS_MAX),
-    drain_ms: wholeNumber("DRAIN_MS", env.DRAIN_MS, 0, DRAIN_MS_MAX),
-    idle_exit_ms: wholeNumber("IDLE_EXIT_MS", env.IDLE_EXIT_MS, IDLE_EXIT_MS_MIN, DRAIN_MS_MAX),
+    ...(logsSealed ? { log_sealed_errors: true } : {}),
+    prefetch: parseInteger("PREFETCH", env.PREFETCH, 0, THREADS_MAX),
+    drain_ms: parseInteger("DRAIN_MS", env.DRAIN_MS, 0, DRAIN_MS_MAX),
+    idle_exit_ms: parseInteger("IDLE_EXIT_MS", env.IDLE_EXIT_MS, IDLE_EXIT_MS_MIN, DRAIN_MS_MAX),
     circuits: circuitNames(env.CIRCUITS),
     provers: env.PROVERS_FILE ? readProversFile(env.PROVERS_FILE, env) : undefined,
     ...(env.ARTIFACTS_DIR ? { artifacts_dir: env.ARTIFACTS_DIR } : {}),
-    artifacts_gb: wholeNumber("ARTIFACTS_GB", env.ARTIFACTS_GB, 1, ARTIFACTS_GB_MAX),
-    metrics_port: wholeNumber("METRICS_PORT", env.METRICS_PORT, 0, PORT_MAX),
+    artifacts_gb: parseInteger("ARTIFACTS_GB", env.ARTIFACTS_GB, 1, ARTIFACTS_GB_MAX),
+    metrics_port: parseInteger("METRICS_PORT", env.METRICS_PORT, 0, PORT_MAX),
     ...(env.METRICS_HOST ? { metrics_host: env.METRICS_HOST } : {}),
   };
 }

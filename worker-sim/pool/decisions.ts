@@ -3,15 +3,15 @@
 const CIRCUIT_PAUSE_MS = { first: 60_000, max: 3_600_000 };
 
 /** Returns how long to pause a circuit whose prover runs a different program than the registered one. */
-export function circuitPauseMs(earlier_pauses: number): number {
-  return Math.min(CIRCUIT_PAUSE_MS.first * 2 ** earlier_pauses, CIRCUIT_PAUSE_MS.max);
+export function circuitPauseMs(earlierPauses: number): number {
+  return Math.min(CIRCUIT_PAUSE_MS.first * 2 ** earlierPauses, CIRCUIT_PAUSE_MS.max);
 }
 
 /**
  * The error codes with which the cluster permanently rejects a lease or proof. Any other error may be
  * temporary.
  */
-const DEFINITE: ReadonlySet<string> = new Set([
+const PERMANENT_ERROR_CODES: ReadonlySet<string> = new Set([
   "lease-unknown",
   "lease-superseded",
   "proof-mismatch",
@@ -27,11 +27,11 @@ const DEFINITE: ReadonlySet<string> = new Set([
  * discards it. `keep` leaves it on disk, because the cluster is being restored from a backup and may still
  * import the task.
  *
- * @param same_cluster Whether the response came from the cluster that granted the lease.
+ * @param sameCluster Whether the response came from the cluster that granted the lease.
  */
-export function afterRefusal(code: string, same_cluster: boolean): "repeat" | "keep" | "drop" {
-  if (!DEFINITE.has(code)) return "repeat";
-  return code === "lease-unknown" && !same_cluster ? "keep" : "drop";
+export function afterRefusal(code: string, sameCluster: boolean): "repeat" | "keep" | "drop" {
+  if (!PERMANENT_ERROR_CODES.has(code)) return "repeat";
+  return code === "lease-unknown" && !sameCluster ? "keep" : "drop";
 }
 
 /**
@@ -42,10 +42,10 @@ export function afterRefusal(code: string, same_cluster: boolean): "repeat" | "k
  */
 export function afterDirective(
   directive: "continue" | "cancel" | "lost",
-  same_cluster: boolean,
+  sameCluster: boolean,
 ): "go-on" | "stop" | "drop" {
   if (directive === "cancel") return "drop";
-  return directive === "lost" && same_cluster ? "stop" : "go-on";
+  return directive === "lost" && sameCluster ? "stop" : "go-on";
 }
 
 /**
@@ -59,7 +59,7 @@ export const FRESH_MS = 1_000;
  * prefetched, and can revoke them, to give the task to an idle worker or because its circuit is paused. With such a cluster, only a recent
  * lease that was never reported as waiting may skip the confirmation.
  */
-export function startsUnasked(lease: {
+export function canStartUnconfirmed(lease: {
   readonly phases: boolean;
   readonly held_ms: number;
   readonly reported_waiting: boolean;
@@ -75,8 +75,8 @@ const DEPTH_MAX = 6;
  * Returns how many tasks to prefetch for each proving slot: enough to keep the slot busy until the next task has arrived with its files. The
  * worker must register again for each change, so there is hysteresis: the number falls only when it is four times too high.
  */
-export function prefetchDepth(before: number, fetch_ms: number, proof_ms: number): number {
-  const needed = (TURNAROUND_MS + fetch_ms) / Math.max(proof_ms, 1);
+export function prefetchDepth(before: number, fetchMs: number, proofMs: number): number {
+  const needed = (TURNAROUND_MS + fetchMs) / Math.max(proofMs, 1);
   return needed <= before && needed >= before / 4 ? before : Math.min(Math.ceil(needed), DEPTH_MAX);
 }
 

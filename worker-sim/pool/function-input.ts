@@ -9,7 +9,7 @@ import type { PoolLog } from "../log.ts";
 /** Returns the input for the user's proving function. Logs a warning if one of its numbers had to be rounded to a JavaScript number. */
 export function functionInput(
   { task_id, input, input_json }: ProofJob,
-  exact_numbers: boolean,
+  exactNumbers: boolean,
   log: PoolLog,
 ): unknown {
   if (input_json === undefined) return input;
@@ -17,12 +17,12 @@ export function functionInput(
   const exact = withExactNumbers({ value: input, text: input_json }, losesDigits);
   const result = replaceExactNumbers(exact, ({ text }) => {
     if (/^-0(?:\.0+)?$/.test(text)) return -0;
-    if (exact_numbers && /^-?\d+$/.test(text)) return BigInt(text);
+    if (exactNumbers && /^-?\d+$/.test(text)) return BigInt(text);
     isRounded = true;
     return Number(text);
   });
   if (isRounded) {
-    const remedy = exact_numbers ? "read request.input_json" : "set exact_numbers: true";
+    const remedy = exactNumbers ? "read request.input_json" : "set exact_numbers: true";
     log("a number in the input has lost precision", { task_id, remedy }, "warn");
   }
   return result;

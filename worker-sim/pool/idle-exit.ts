@@ -7,7 +7,7 @@ import type { PoolLog } from "../log.ts";
 import type { PoolMetrics } from "./metrics.ts";
 import type { Spool } from "./delivery/spool.ts";
 
-const LOOK_EVERY_MS = 100;
+const POLL_MS = 100;
 /**
  * The idle timer starts after the first successful pull, or after this long at the latest. That way, a pool
  * that never reaches its cluster still exits.
@@ -38,16 +38,16 @@ export interface IdleExitOptions {
  */
 export async function drainWhenIdle(options: IdleExitOptions, signal: AbortSignal): Promise<void> {
   const { idle_exit_ms, isBusy, hasPulled, metrics, spool, drain, log } = options;
-  const started_by = performance.now() + START_MS;
-  let idle_ms = 0;
+  const startedBy = performance.now() + START_MS;
+  let idleMs = 0;
   let proofs = 0;
   let warned = false;
-  while (await sleep(LOOK_EVERY_MS, true, { signal }).catch(() => false)) {
-    if (metrics.count("taken") > proofs) idle_ms = 0;
+  while (await sleep(POLL_MS, true, { signal }).catch(() => false)) {
+    if (metrics.count("taken") > proofs) idleMs = 0;
     proofs = metrics.count("taken");
-    if (isBusy() || (!hasPulled() && performance.now() < started_by)) continue;
-    idle_ms += LOOK_EVERY_MS;
-    if (idle_ms < idle_exit_ms) continue;
+    if (isBusy() || (!hasPulled() && performance.now() < startedBy)) continue;
+    idleMs += POLL_MS;
+    if (idleMs < idle_exit_ms) continue;
     const awaited = [...spool.kept.values()].filter(
       ({ imported_at = Infinity }) => performance.now() - imported_at < AFTER_IMPORT_MS,
     );

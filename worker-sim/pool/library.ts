@@ -5,7 +5,7 @@
 
 import { randomBytes, randomUUID } from "node:crypto";
 import { join } from "node:path";
-import type { CircuitAnswer } from "../../src/api/circuits.ts";
+import type { CircuitResponse } from "../../src/api/circuits.ts";
 import type { Identities } from "../../src/client/age.ts";
 import { addresses } from "../../src/client/channel.ts";
 import { isRefusal } from "../../src/client/errors.ts";
@@ -16,7 +16,7 @@ import { externalResult } from "../results/external-result.ts";
 import type { Proved } from "../contract/prover.ts";
 import { ProverError } from "../failures/prover-error.ts";
 import { fetchTaskFiles, OUTPUT_FILE } from "../prover/downloads/task-files.ts";
-import { evidenceOf } from "../results/result-completeness.ts";
+import { waitForCompleteResult } from "../results/result-completeness.ts";
 import type { ProofJob } from "../contract/proof-job.ts";
 import { poolIdentities } from "../sealed/unsealing.ts";
 import { connect } from "./connection/connect.ts";
@@ -172,30 +172,30 @@ export interface PoolOptions extends ClientOptions {
 export async function runPool(given: PoolOptions): Promise<void> {
   const file = given.token_file ?? (given.token === undefined ? process.env.TROIKA_TOKEN_FILE : undefined);
   const options = file ? { ...given, token: tokenFile(file) } : given;
-  const worker_id = options.worker_id ?? `pool-${randomBytes(4).toString("hex")}`;
-  const log = options.log ?? createPoolLog(worker_id);
+  const workerId = options.worker_id ?? `pool-${randomBytes(4).toString("hex")}`;
+  const log = options.log ?? createPoolLog(workerId);
   const identities = await poolIdentities(options.identity_file ?? process.env.TROIKA_IDENTITY_FILE);
-  const over = new AbortController();
+  const shutdown = new AbortController();
   const client = await connect(options, {
-    worker_id,
+    worker_id: workerId,
     learn_addresses: options.learn_addresses,
     directory: spoolDirectory(options, process.env),
     log,
-    signal: over.signal,
+    signal: shutdown.signal,
   });
   const storage = await openStorage(
     { ...options, urls: addresses(options), store: client.files },
     process.env,
     log,
   ).catch((error: unknown) => {
-    over.abort();
+    shutdown.abort();
     throw error;
   });
-  const recovered = deliverSpool({ client, log, signal: over.signal }, storage.spool);
+  const recovered = deliverSpool({ client, log, signal: shutdown.signal }, storage.spool);
   try {
-    await work(options, { ...storage, client, worker_id, log, recovered, identities });
+    await work(options, { ...storage, client, worker_id: workerId, log, recovered, identities });
   } finally {
-    over.abort();
+    shutdown.abort();
     await storage.cache.close();
   }
 }
@@ -217,7 +217,7 @@ async function work(
   const external = new Set<string>();
   const abis = new Map<string, Abi | undefined>();
   for (const name of Object.keys(circuits)) {
-    const circuit = await circuitOf(name, client, log, signal);
+    const circuit = await fetchCircuit(name, client, log, signal);
     if (circuit === undefined) return;
     announced.push({ name, vk_hash: circuit.vk_hash });
     if (circuit.source === "registered" && hasResultFile(circuit.system)) external.add(name);
@@ -234,14 +234,14 @@ async function work(
         const input = functionInput(job, options.exact_numbers === true, log);
         async function prove(paths: Paths): Promise<Proved> {
           await turn?.begin();
-          return proved(options, { ...job, input }, paths, signal, onProgress);
+          return callProveFunction(options, { ...job, input }, paths, signal, onProgress);
         }
         // A task without files and without an external result needs no disk.
         if (job.files === undefined && !external.has(job.circuit)) return prove({});
-        return cache.attempt(async (place) =>
+        return cache.attempt(async (directory) =>
           prove({
-            files: await fetchTaskFiles(cache, job, place, signal, turn),
-            ...(external.has(job.circuit) && { output: join(place, OUTPUT_FILE) }),
+            files: await fetchTaskFiles(cache, job, directory, signal, turn),
+            ...(external.has(job.circuit) && { output: join(directory, OUTPUT_FILE) }),
           }),
         );
       },
@@ -272,15 +272,15 @@ async function work(
   });
   if (signal.aborted) return;
   signal.addEventListener("abort", pool.drain, { once: true });
-  const over = new AbortController();
+  const shutdown = new AbortController();
   const { idle_exit_ms } = options;
   const watched = { isBusy: () => pool.held > 0, hasPulled: () => pool.pulled, drain: pool.drain };
   if (idle_exit_ms !== undefined)
-    void drainWhenIdle({ idle_exit_ms, ...watched, metrics, spool, log }, over.signal);
+    void drainWhenIdle({ idle_exit_ms, ...watched, metrics, spool, log }, shutdown.signal);
   try {
     await pool.run();
   } finally {
-    over.abort();
+    shutdown.abort();
     signal.removeEventListener("abort", pool.drain);
   }
 }
@@ -316,15 +316,15 @@ async function withFilesRead(
 }
 
 /** Waits until the result is complete, because a function can return while a stream is still writing the file. */
-async function whenWritten(output: string, may_be_empty: boolean): ReturnType<typeof externalResult> {
-  const expected = { paths: [output], read: () => externalResult(output, may_be_empty) };
+async function whenWritten(output: string, mayBeEmpty: boolean): ReturnType<typeof externalResult> {
+  const expected = { paths: [output], read: () => externalResult(output, mayBeEmpty) };
   const watch = { expected, stdout: () => "", processes: () => [process.pid], grace_ms: WRITE_GRACE_MS };
-  const { flaw } = await evidenceOf({ ...watch, is_announced: true });
+  const { flaw } = await waitForCompleteResult({ ...watch, is_announced: true });
   if (flaw !== undefined) throw flaw;
   return expected.read();
 }
 
-async function proved(
+async function callProveFunction(
   { circuits, empty_output = false }: PoolOptions,
   { circuit, task_id, input, input_json, context, public_inputs: expected = [] }: ProofJob,
   paths: Paths,
@@ -333,7 +333,7 @@ async function proved(
 ): Promise<Proved> {
   const prove = circuits[circuit];
   if (prove === undefined) throw new ProverError("unknown-circuit", `this pool does not prove ${circuit}`);
-  const began_ms = performance.now();
+  const beganMs = performance.now();
   try {
     const request = {
       circuit,
@@ -348,16 +348,16 @@ async function proved(
     };
     const returned = await withFilesRead(prove, request);
     signal.throwIfAborted();
-    const duration_ms = Math.round(performance.now() - began_ms);
+    const durationMs = Math.round(performance.now() - beganMs);
     if (paths.output !== undefined)
-      return { ...(await whenWritten(paths.output, empty_output)), duration_ms };
+      return { ...(await whenWritten(paths.output, empty_output)), duration_ms: durationMs };
     if (!returned) throw new Error("the function returned no proof");
     const { proof, public_inputs = expected } = returned;
     const values = public_inputs.filter((value) => value !== null);
     if (values.length !== public_inputs.length) {
       throw new Error("the prover determines some public inputs, so it must return public_inputs");
     }
-    return { proof, public_inputs: values, duration_ms };
+    return { proof, public_inputs: values, duration_ms: durationMs };
   } catch (cause) {
     if (cause instanceof FilesUnread) throw new ProverError("files-missing", cause.message);
     const code = cause instanceof InputError ? "invalid-input" : "no-proof";
@@ -368,12 +368,12 @@ async function proved(
 }
 
 /** Fetches a circuit, retrying until the cluster responds. Returns undefined if `signal` is aborted first. */
-async function circuitOf(
+async function fetchCircuit(
   circuit: string,
   client: Client,
   log: PoolLog,
   signal: AbortSignal,
-): Promise<CircuitAnswer | undefined> {
+): Promise<CircuitResponse | undefined> {
   for (let failures = 0; ; failures++) {
     try {
       return await client.circuits.get(circuit, { signal });

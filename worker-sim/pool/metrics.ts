@@ -4,7 +4,7 @@ import type { AddressInfo } from "node:net";
 import { Histogram } from "../../src/telemetry/histogram.ts";
 import { family, histograms } from "../../src/telemetry/prometheus.ts";
 import { memoryOfCommands } from "../subprocess/memory-meter.ts";
-import { presentMemory } from "../machine/admission-control.ts";
+import { installedMemory } from "../machine/admission-control.ts";
 
 /**
  * How a lease can finish: its proof was accepted (`taken`) or rejected (`refused`), the prover `failed`, or
@@ -19,8 +19,8 @@ const PROVING_BOUNDS_MS = [100, 250, 500, 1_000, 2_500, 5_000, 10_000, 30_000, 6
 export class PoolMetrics {
   readonly #ended = new Map<Outcome, number>(outcomes.map((outcome) => [outcome, 0]));
   readonly #proving = new Map<string, Histogram>();
-  #prover_faults = 0;
-  #key_switches = 0;
+  #proverFaults = 0;
+  #keySwitches = 0;
 
   ended(outcome: Outcome): void {
     this.#ended.set(outcome, this.count(outcome) + 1);
@@ -31,21 +31,21 @@ export class PoolMetrics {
   }
 
   proverFailed(): void {
-    this.#prover_faults++;
+    this.#proverFaults++;
   }
 
   keySwitched(): void {
-    this.#key_switches++;
+    this.#keySwitches++;
   }
 
-  proved(circuit: string, duration_ms: number): void {
+  proved(circuit: string, durationMs: number): void {
     const histogram = this.#proving.get(circuit) ?? new Histogram(PROVING_BOUNDS_MS);
     this.#proving.set(circuit, histogram);
-    histogram.observe(duration_ms);
+    histogram.observe(durationMs);
   }
 
   async render(pool: { readonly held: number; readonly slots: number }): Promise<string> {
-    const commands_bytes = await memoryOfCommands();
+    const commandsBytes = await memoryOfCommands();
     const { rss } = process.memoryUsage();
     const { user, system } = process.cpuUsage();
     return [
@@ -62,10 +62,10 @@ export class PoolMetrics {
         [Math.round(Date.now() / 1_000 - process.uptime())],
       ]),
       family("troika_pool_memory_bytes", "gauge", "Memory used by the process and, on Linux, its commands.", [
-        [rss + commands_bytes],
+        [rss + commandsBytes],
       ]),
       family("troika_pool_memory_limit_bytes", "gauge", "The machine's total memory, or the cgroup limit.", [
-        [presentMemory()],
+        [installedMemory()],
       ]),
       family("troika_pool_slots", "gauge", "Maximum number of leases that the pool can hold.", [
         [pool.slots],
@@ -81,13 +81,13 @@ export class PoolMetrics {
         "troika_pool_prover_faults_total",
         "counter",
         "Proofs that fell back to snarkjs after the built-in prover failed.",
-        [[this.#prover_faults]],
+        [[this.#proverFaults]],
       ),
       family(
         "troika_pool_key_switches_total",
         "counter",
         "Times that a frequently used Groth16 key switched to derived points, which make its proofs faster.",
-        [[this.#key_switches]],
+        [[this.#keySwitches]],
       ),
       histograms(
         "troika_pool_proving_seconds",

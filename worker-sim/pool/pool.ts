@@ -15,7 +15,7 @@ import { openFailedOutputs } from "../commands/failed-outputs.ts";
 import { killOrphansOfDeadPools } from "../machine/orphans.ts";
 import type { CommandGroup, WitnessEntry } from "../commands/provers-file.ts";
 import { createWitnessProver, provesFromWitness } from "../commands/witness-prover.ts";
-import { divideAddresses } from "../machine/address-space.ts";
+import { divideAddressSpace } from "../machine/address-space.ts";
 import { openCoreSets } from "../machine/core-sets.ts";
 import { affordableCores, estimateOf, fixedBytes } from "../prover/memory-estimate.ts";
 import { MEMORY_PER_ROW } from "../prover/noir/prover.ts";
@@ -58,16 +58,16 @@ export async function createPool(options: PoolOptions): Promise<Pool> {
   const { worker_id, threads, circuits, provers, drain_ms, idle_exit_ms, prefetch } = configuration;
   const { groups = [], witnesses = new Map<string, WitnessEntry>(), hosts = {}, names = [] } = provers ?? {};
   const entryOf = (circuit: string) => entryFor(names, circuit) ?? "";
-  const has_commands = groups.length + witnesses.size > 0;
-  const thread_cores = configuration.proof_cores ?? affordableCores(allowedMemory(configuration));
-  const addresses = divideAddresses(threads, thread_cores);
+  const hasCommands = groups.length + witnesses.size > 0;
+  const threadCores = configuration.proof_cores ?? affordableCores(allowedMemory(configuration));
+  const addresses = divideAddressSpace(threads, threadCores);
   const identities = await poolIdentities(configuration.identity_file);
-  if (has_commands) {
+  if (hasCommands) {
     const ended = await killOrphansOfDeadPools();
     if (ended > 0) log("stopped processes left over from an earlier pool", { processes: ended }, "warn");
   }
   const { cache, spool } = await openStorage({ ...configuration, hosts, store: client.files }, env, log);
-  const over = new AbortController();
+  const shutdown = new AbortController();
   const demands = new Map<string, Demand>();
   const external = new Set<string>();
   const abis = new Map<string, RegisteredCircuit["abi"]>();
@@ -80,10 +80,10 @@ export async function createPool(options: PoolOptions): Promise<Pool> {
     },
     capabilities: ["files"],
     spool,
-    recovered: deliverSpool({ client, log, signal: over.signal }, spool),
+    recovered: deliverSpool({ client, log, signal: shutdown.signal }, spool),
     machine: new Machine(
       { ...configuration, address_bytes: addresses?.data_bytes },
-      fixedBytes(threads, thread_cores),
+      fixedBytes(threads, threadCores),
     ),
     client,
     boot_id: randomUUID(),
@@ -94,23 +94,23 @@ export async function createPool(options: PoolOptions): Promise<Pool> {
   const labels = { host: hostname(), pid: String(process.pid), ...configuration.labels, pool_id: worker_id };
 
   const isChosen = (name: string) => mayUseCircuit(name, circuits && { circuits });
-  const built_in = servedCircuits.filter(isChosen);
+  const builtIn = servedCircuits.filter(isChosen);
   const { rapidsnark: program, proof_cores: cores } = configuration;
   // This doesn't use usableCores(), because rapidsnark starts a thread for every core, whatever the CPU quota.
-  const is_confined = program !== undefined && cores !== undefined && cores < availableParallelism();
-  const core_sets = is_confined ? openCoreSets(cores) : undefined;
-  if (is_confined && core_sets === undefined)
+  const isConfined = program !== undefined && cores !== undefined && cores < availableParallelism();
+  const coreSets = isConfined ? openCoreSets(cores) : undefined;
+  if (isConfined && coreSets === undefined)
     log("rapidsnark will use all cores. Install taskset to limit it to PROOF_CORES", {}, "warn");
   const rapidsnark =
     program === undefined
       ? undefined
-      : { program, scratch: cache.scratch, env: withoutSecrets(env), core_sets };
-  const thread_prover = createProver({
+      : { program, scratch: cache.scratch, env: withoutSecrets(env), core_sets: coreSets };
+  const threadProver = createProver({
     confirmsWrongWitness: (job, signal) => confirmsWrongWitness(client, worker_id, job, signal),
     threads,
     cores,
-    thread_cores,
-    circuits: built_in,
+    thread_cores: threadCores,
+    circuits: builtIn,
     cache,
     rapidsnark,
     built_in: {
@@ -149,10 +149,16 @@ export async function createPool(options: PoolOptions): Promise<Pool> {
       },
     },
   });
-  const failed_outputs = has_commands ? openFailedOutputs(common.unsealing.logs_errors) : undefined;
-  const for_commands = { cache, threads: thread_prover, env: withoutSecrets(env), log, failed_outputs };
+  const failedOutputs = hasCommands ? openFailedOutputs(common.unsealing.logs_errors) : undefined;
+  const forCommands = {
+    cache,
+    threads: threadProver,
+    env: withoutSecrets(env),
+    log,
+    failed_outputs: failedOutputs,
+  };
   const prover = createWitnessProver({
-    ...for_commands,
+    ...forCommands,
     entries: witnesses,
     trust: calculatorTrust(client, worker_id, log),
   });
@@ -203,17 +209,17 @@ export async function createPool(options: PoolOptions): Promise<Pool> {
   const commands = new Map<string, Subpool>();
   const subpools: { readonly prover: OpenProver; readonly pool: PoolWorker }[] = [first];
   for (const group of groups) {
-    const group_id = `${worker_id}.${group.name}`;
+    const groupId = `${worker_id}.${group.name}`;
     const prover = createCommandProver({
-      ...for_commands,
+      ...forCommands,
       group,
-      trust: calculatorTrust(client, group_id, log),
+      trust: calculatorTrust(client, groupId, log),
     });
     const { slots } = prover;
     const pool = createPoolWorker({
       ...common,
       prover,
-      worker_id: group_id,
+      worker_id: groupId,
       threads: slots,
       prefetch: prefetch === 0 ? 0 : slots,
       prefetch_adapts: true,
@@ -263,12 +269,12 @@ export async function createPool(options: PoolOptions): Promise<Pool> {
         return serving.length > 0 && serving.every(({ pool }) => pool.pulled);
       }
       if (idle_exit_ms !== undefined)
-        void drainWhenIdle({ idle_exit_ms, isBusy, hasPulled, metrics, spool, drain, log }, over.signal);
+        void drainWhenIdle({ idle_exit_ms, isBusy, hasPulled, metrics, spool, drain, log }, shutdown.signal);
       const following = followCircuits({
         client,
         cache,
         log,
-        signal: over.signal,
+        signal: shutdown.signal,
         subpoolOf,
         wanted: (circuits ?? names).filter((name) => !isPattern(name)),
         offers: (name) =>
@@ -287,10 +293,10 @@ export async function createPool(options: PoolOptions): Promise<Pool> {
         // If the cluster has refused one worker because another process took over its id, that process has the other ids too. The workers
         // therefore stop without a drain request, which would drain the new process.
         for (const { pool } of subpools) pool.stop();
-        over.abort();
+        shutdown.abort();
         for (const { prover } of subpools.toReversed()) await prover.close();
         await cache.close();
-        failed_outputs?.close();
+        failedOutputs?.close();
       }
     },
   };
@@ -301,8 +307,10 @@ export async function createPool(options: PoolOptions): Promise<Pool> {
  * characters, and omitted if the worker already has the maximum of 32 labels.
  */
 function withDevices({ commands }: CommandGroup, labels: Readonly<Record<string, string>>): typeof labels {
-  const gpu_devices = Object.values(commands)[0]?.gpus?.join(",").slice(0, 256);
-  return gpu_devices === undefined || Object.keys(labels).length >= 32 ? labels : { gpu_devices, ...labels };
+  const gpuDevices = Object.values(commands)[0]?.gpus?.join(",").slice(0, 256);
+  return gpuDevices === undefined || Object.keys(labels).length >= 32
+    ? labels
+    : { gpu_devices: gpuDevices, ...labels };
 }
 
 export function withoutSecrets({

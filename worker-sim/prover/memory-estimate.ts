@@ -69,15 +69,15 @@ const CALCULATOR_HEAD_BYTES = 1e6;
  * Returns the default number of cores per proof. It is limited by memory, because a small container on a
  * large host can afford only a few helper threads.
  */
-export function affordableCores(memory_bytes: number, cores: number = usableCores()): number {
-  const room = Math.min(HELPERS_SHARE * memory_bytes, FIXED_SHARE * memory_bytes - fixedBytes(1, 1) - 1);
-  return Math.min(cores, 1 + Math.max(0, Math.floor(room / HELPER_BYTES)));
+export function affordableCores(memoryBytes: number, cores: number = usableCores()): number {
+  const budget = Math.min(HELPERS_SHARE * memoryBytes, FIXED_SHARE * memoryBytes - fixedBytes(1, 1) - 1);
+  return Math.min(cores, 1 + Math.max(0, Math.floor(budget / HELPER_BYTES)));
 }
 
 /** Returns the default number of proving threads: one per core, or fewer if memory is limited. */
-export function affordableThreads(memory_bytes: number, proof_cores = affordableCores(memory_bytes)): number {
-  const room = FIXED_SHARE * memory_bytes - fixedBytes(0, proof_cores) - 1;
-  return Math.min(usableCores(), Math.max(1, Math.floor(room / THREAD_BYTES)));
+export function affordableThreads(memoryBytes: number, proofCores = affordableCores(memoryBytes)): number {
+  const budget = FIXED_SHARE * memoryBytes - fixedBytes(0, proofCores) - 1;
+  return Math.min(usableCores(), Math.max(1, Math.floor(budget / THREAD_BYTES)));
 }
 
 /**
@@ -93,10 +93,10 @@ async function calculatorOf(wasm: string | undefined, header: ProvingKey | undef
   const file = await open(wasm);
   try {
     const { buffer, bytesRead } = await file.read({ buffer: Buffer.alloc(CALCULATOR_HEAD_BYTES) });
-    const wasm_bytes =
+    const wasmBytes =
       initialMemoryBytes(buffer.subarray(0, bytesRead)) ??
       CIRCOM_1_BYTES_PER_SIGNAL * (header?.witness_size ?? 0);
-    return { wasm_bytes, code_bytes: CALCULATOR_COPIES * (await file.stat()).size };
+    return { wasm_bytes: wasmBytes, code_bytes: CALCULATOR_COPIES * (await file.stat()).size };
   } finally {
     await file.close();
   }
@@ -105,14 +105,14 @@ async function calculatorOf(wasm: string | undefined, header: ProvingKey | undef
 /** Estimates the built-in prover's memory for the loaded key, and for one proof excluding its witness. */
 async function builtInBytes(zkey: string, { witness_size, domain, verifying_key }: ProvingKey) {
   if (verifying_key.protocol === "plonk") {
-    const proof_bytes = PLONK_SUMS_BYTES + PLONK_PROOF_BYTES_PER_GATE * domain;
-    return { key_bytes: PLONK_KEY_BYTES_PER_GATE * domain, proof_bytes };
+    const proofBytes = PLONK_SUMS_BYTES + PLONK_PROOF_BYTES_PER_GATE * domain;
+    return { key_bytes: PLONK_KEY_BYTES_PER_GATE * domain, proof_bytes: proofBytes };
   }
-  const terms_bytes = await withSections(zkey, "zkey", async ({ length }) => length(GROTH16_SECTION.terms));
+  const termsBytes = await withSections(zkey, "zkey", async ({ length }) => length(GROTH16_SECTION.terms));
   // Sections A, B and C have one point per signal. Points at infinity use no memory, but we can't count them
   // without loading the key.
-  const key_bytes = terms_bytes + (2 * G1_BYTES + G2_BYTES) * witness_size + G1_BYTES * domain;
-  return { key_bytes, proof_bytes: BYTES_PER_DOMAIN_ELEMENT * domain };
+  const keyBytes = termsBytes + (2 * G1_BYTES + G2_BYTES) * witness_size + G1_BYTES * domain;
+  return { key_bytes: keyBytes, proof_bytes: BYTES_PER_DOMAIN_ELEMENT * domain };
 }
 
 export interface Estimate {
@@ -142,12 +142,12 @@ export async function estimateOf(
   const calculator = wasm_bytes + code_bytes;
   if (has.rapidsnark && (await suitsRapidsnark(zkey)))
     return { demand: { bytes: calculator + RAPIDSNARK_BYTES_PER_KEY_BYTE * size } };
-  const snarkjs_bytes = calculator + SNARKJS_BYTES_PER_KEY_BYTE * size;
-  if (header === undefined || !has.built_in) return { demand: { bytes: snarkjs_bytes } };
-  if (!fits(header)) return { demand: { bytes: snarkjs_bytes }, warning: sizeWarning(header) };
+  const snarkjsBytes = calculator + SNARKJS_BYTES_PER_KEY_BYTE * size;
+  if (header === undefined || !has.built_in) return { demand: { bytes: snarkjsBytes } };
+  if (!fits(header)) return { demand: { bytes: snarkjsBytes }, warning: sizeWarning(header) };
   const { key_bytes, proof_bytes } = await builtInBytes(zkey, header);
   // A recompiled calculator needs cells in addition to the memory that the wasm declares.
   const cellBytes = Math.ceil(wasm_bytes / SLOT_TO_CELL_RATIO);
   const bytes = calculator + cellBytes + BYTES_PER_SIGNAL * header.witness_size + proof_bytes;
-  return { demand: { bytes, built_in: { zkey, key_bytes, fallback_bytes: snarkjs_bytes + FALLBACK_BYTES } } };
+  return { demand: { bytes, built_in: { zkey, key_bytes, fallback_bytes: snarkjsBytes + FALLBACK_BYTES } } };
 }

@@ -42,17 +42,17 @@ export async function proveNatively(
   job: ThreadJob,
   signal: AbortSignal,
 ): Promise<(Result & { readonly duration_ms: number }) | undefined> {
-  const began_ms = performance.now();
+  const beganMs = performance.now();
   const zkey = zkeyOf(job);
   if (!(await suitsRapidsnark(zkey))) return undefined;
   const scratch = resolve(rapidsnark.scratch);
   await mkdir(scratch, { recursive: true, mode: 0o700 });
   const directory = await mkdtemp(join(scratch, "proof-"));
   try {
-    const witness_file = join(directory, "witness.wtns");
+    const witnessFile = join(directory, "witness.wtns");
     const paths = { proof: join(directory, "proof.json"), public: join(directory, "public.json") };
-    await run({ ...job, witness_file, for_zkey: true }, signal);
-    const command = [rapidsnark.program, resolve(zkey), witness_file, paths.proof, paths.public];
+    await run({ ...job, witness_file: witnessFile, for_zkey: true }, signal);
+    const command = [rapidsnark.program, resolve(zkey), witnessFile, paths.proof, paths.public];
     const start = (prefix: readonly string[]) => {
       const [program = "", ...args] = [...prefix, ...command];
       return execute({ title: "RAPIDSNARK", program, env: rapidsnark.env }, args, signal);
@@ -64,7 +64,7 @@ export async function proveNatively(
       throw new ProverError("no-proof", message, { cause, fault: "machine" });
     });
     await run({ ...job, input: undefined, to_verify: result }, signal);
-    return { ...result, duration_ms: Math.round(performance.now() - began_ms) };
+    return { ...result, duration_ms: Math.round(performance.now() - beganMs) };
   } finally {
     await rm(directory, { recursive: true, force: true, maxRetries: 3 });
   }

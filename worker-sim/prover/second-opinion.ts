@@ -45,21 +45,21 @@ export interface Opinions {
 /**
  * Queries the cluster for the workers that have rejected the task, and for those that could still try it.
  *
- * @param skips_failed Whether to stop waiting for workers that failed to produce a valid proof without
+ * @param skipsFailed Whether to stop waiting for workers that failed to produce a valid proof without
  *   identifying the cause.
  */
 async function readOpinions(
   client: Client,
-  worker_id: string,
+  workerId: string,
   { circuit, task_id, attempt = 1 }: Task,
   signal: AbortSignal,
-  skips_failed = false,
+  skipsFailed = false,
 ): Promise<Opinions> {
   const [task, attempts] = await Promise.all([
     client.tasks.get(task_id, { signal }).catch(ignoring("task-not-found")),
     client.tasks.attempts(task_id, { signal }).catch(ignoring("task-not-found")),
   ]);
-  const rejected_by = attempts?.items
+  const rejectedBy = attempts?.items
     .filter(({ error }) => error?.startsWith(UNCONFIRMED))
     .map((rejected) => rejected.worker_id);
   if (task === undefined) {
@@ -69,15 +69,15 @@ async function readOpinions(
     if (provers !== undefined) {
       const othersRemain = attempt <= 2 * (provers - 1);
       return {
-        rejected_by,
+        rejected_by: rejectedBy,
         is_rejected_elsewhere: false,
         has_second_opinion: othersRemain,
         mayBypassWasm: othersRemain,
       };
     }
   }
-  const asked = new Set([worker_id, ...(rejected_by ?? [])]);
-  const failed = (skips_failed ? (attempts?.items ?? []) : [])
+  const asked = new Set([workerId, ...(rejectedBy ?? [])]);
+  const failed = (skipsFailed ? (attempts?.items ?? []) : [])
     .filter(({ outcome, error }) => outcome === "proof-invalid" || error?.startsWith("no-proof"))
     .filter(({ cause, excused }) => cause === undefined || excused)
     .map((tried) => tried.worker_id);
@@ -86,22 +86,22 @@ async function readOpinions(
   const online = [];
   for await (const { items } of pagesOf((from) => client.workers.list({ ...filter, ...from })))
     online.push(...items);
-  const own_host = online.find((worker) => worker.worker_id === worker_id)?.labels.host;
-  const is_rejected_elsewhere = online.some(
+  const ownHost = online.find((worker) => worker.worker_id === workerId)?.labels.host;
+  const isRejectedElsewhere = online.some(
     ({ worker_id: other, labels: { host } }) =>
-      other !== worker_id && asked.has(other) && (host === undefined || host !== own_host),
+      other !== workerId && asked.has(other) && (host === undefined || host !== ownHost),
   );
   const untried = online.filter(({ worker_id: other, draining, labels, capabilities = [] }) => {
     // We can't see the labels of another token's worker, so assume that a worker without labels qualifies.
-    const has_labels =
+    const hasLabels =
       Object.keys(labels).length === 0 ||
       Object.entries(requires).every(([name, value]) => labels[name] === value);
-    const has_key = sealed_to === undefined || capabilities.includes(sealed_to);
-    return !asked.has(other) && !failed.includes(other) && !draining && has_labels && has_key;
+    const hasKey = sealed_to === undefined || capabilities.includes(sealed_to);
+    return !asked.has(other) && !failed.includes(other) && !draining && hasLabels && hasKey;
   });
   return {
-    rejected_by,
-    is_rejected_elsewhere,
+    rejected_by: rejectedBy,
+    is_rejected_elsewhere: isRejectedElsewhere,
     has_second_opinion: untried.length > 0,
     mayBypassWasm: untried.some(({ capabilities }) => !capabilities?.includes(WASM_ONLY)),
   };
@@ -111,8 +111,8 @@ async function readOpinions(
  * Like `readOpinions`, but if a request fails, it assumes that a second opinion is available, so that the
  * task isn't failed permanently.
  */
-export function opinionsOn(...question: Parameters<typeof readOpinions>): Promise<Opinions> {
-  return readOpinions(...question).catch((cause: unknown) => {
+export function opinionsOn(...args: Parameters<typeof readOpinions>): Promise<Opinions> {
+  return readOpinions(...args).catch((cause: unknown) => {
     if (cause instanceof ClientError)
       return { rejected_by: [], is_rejected_elsewhere: false, has_second_opinion: true, mayBypassWasm: true };
     throw cause;
@@ -126,7 +126,7 @@ export function opinionsOn(...question: Parameters<typeof readOpinions>): Promis
 const HIDDEN_ATTEMPTS_MAX = 4;
 const REMEMBERED_MAX = 10_000;
 /** The fingerprint with which a worker of this process last rejected each task's witness, oldest first. */
-const rejected_here = new Map<string, string>();
+const rejectedHere = new Map<string, string>();
 
 /**
  * Decides whether a witness that was just rejected is definitely wrong. That requires two rejections, each
@@ -136,19 +136,19 @@ const rejected_here = new Map<string, string>();
  */
 export async function confirmsWrongWitness(
   client: Client,
-  worker_id: string,
+  workerId: string,
   task: Rejection,
   signal: AbortSignal,
 ): Promise<boolean> {
   const { task_id, attempt = 1, fingerprint, wasm } = task;
   // A pool that can't confirm a wrong witness, such as one with rapidsnark, only ever produces an invalid proof or none.
-  const opinions = await opinionsOn(client, worker_id, task, signal, true);
-  const key = `${worker_id} ${task_id}`;
-  const is_repeated = wasm === "mismatched" || rejected_here.get(key) === fingerprint;
-  const [oldest = ""] = rejected_here.set(key, fingerprint).keys();
-  if (rejected_here.size > REMEMBERED_MAX) rejected_here.delete(oldest);
+  const opinions = await opinionsOn(client, workerId, task, signal, true);
+  const key = `${workerId} ${task_id}`;
+  const isRepeated = wasm === "mismatched" || rejectedHere.get(key) === fingerprint;
+  const [oldest = ""] = rejectedHere.set(key, fingerprint).keys();
+  if (rejectedHere.size > REMEMBERED_MAX) rejectedHere.delete(oldest);
   // A bad wasm says nothing about the input, so a worker with its own calculator may still succeed.
   if (wasm !== undefined && opinions.mayBypassWasm) return false;
-  const has_waited = opinions.rejected_by === undefined && attempt > HIDDEN_ATTEMPTS_MAX;
-  return opinions.is_rejected_elsewhere || (is_repeated && (!opinions.has_second_opinion || has_waited));
+  const hasWaited = opinions.rejected_by === undefined && attempt > HIDDEN_ATTEMPTS_MAX;
+  return opinions.is_rejected_elsewhere || (isRepeated && (!opinions.has_second_opinion || hasWaited));
 }

@@ -71,7 +71,7 @@ export interface ThreadJob extends Pick<ProofJob, "circuit" | "task_id" | "input
   readonly is_key_suspect?: boolean;
 }
 
-export interface ThreadOrder extends ThreadJob {
+export interface ThreadRequest extends ThreadJob {
   /** How many cores snarkjs may use. */
   readonly cores: number;
   /** The loaded key and helper link for the built-in prover. If omitted, snarkjs generates the proof. */
@@ -96,7 +96,7 @@ export type ThreadResult =
  * A proving thread's response. Errors are returned as plain values, because thrown errors lose their class
  * when they cross threads.
  */
-export type ThreadAnswer =
+export type ThreadResponse =
   | (ThreadResult & Partial<ProofSizes>)
   | { readonly type: "loaded"; readonly key: LoadedKey }
   /** The built-in prover does not accept this key. */

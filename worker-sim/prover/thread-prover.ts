@@ -14,7 +14,7 @@ import { assertReadableFiles, fetchTaskFiles } from "./downloads/task-files.ts";
 import type { TaskFiles, ThreadJob } from "./thread-job.ts";
 import { type BuiltInOptions, startThreads, type Threads } from "./dispatch/threads.ts";
 import type { Proved, Prover } from "../contract/prover.ts";
-import { type ProofJob, validSecrets, witnessInput } from "../contract/proof-job.ts";
+import { type ProofJob, parseSecrets, witnessInput } from "../contract/proof-job.ts";
 
 /** A prover whose circuits can be added and removed at runtime. */
 export interface OpenProver extends Prover {
@@ -77,8 +77,8 @@ export function createProver({
   const run: Threads["run"] = (job, ...rest) =>
     runJob(logFile && job.wasm_sha256 ? { ...job, log_file: logFile, original_wasm: true } : job, ...rest);
   const proveOrBlame = confirmsWrongWitness && diagnosingProver({ run, forget }, confirmsWrongWitness);
-  const over = new AbortController();
-  setMaxListeners(0, over.signal);
+  const shutdown = new AbortController();
+  setMaxListeners(0, shutdown.signal);
   const programs = new Set<Promise<unknown>>();
   const proveNoir = createNoirProver(run, cores);
 
@@ -87,24 +87,24 @@ export function createProver({
    */
   function withProgram<Result>(
     start: (signal: AbortSignal) => Promise<Result>,
-    signal: AbortSignal = over.signal,
+    signal: AbortSignal = shutdown.signal,
   ): Promise<Result> {
-    const proving = start(AbortSignal.any([signal, over.signal]));
+    const proving = start(AbortSignal.any([signal, shutdown.signal]));
     programs.add(proving);
     return proving.finally(() => programs.delete(proving));
   }
 
-  async function threadJob(job: ProofJob, task_files: TaskFiles | undefined): Promise<ThreadJob> {
+  async function threadJob(job: ProofJob, taskFiles: TaskFiles | undefined): Promise<ThreadJob> {
     const { circuit: name, task_id, input, max_runtime_ms } = job;
     const circuit = registered.get(name);
     if (circuit === undefined || cache === undefined)
       return { circuit: name, task_id, input, max_runtime_ms };
     const { wasm, zkey } = await filesOf(circuit, cache);
-    if (((wasm ?? task_files?.witness) === undefined && !circuit.witness_only) || zkey === undefined) {
+    if (((wasm ?? taskFiles?.witness) === undefined && !circuit.witness_only) || zkey === undefined) {
       throw new ProverError("files-missing", `circuit ${name} is registered without wasm or zkey`);
     }
     zkeys.set(name, zkey);
-    return { ...threadJobOf(circuit, job, { wasm, zkey }), task_files, max_runtime_ms };
+    return { ...threadJobOf(circuit, job, { wasm, zkey }), task_files: taskFiles, max_runtime_ms };
   }
 
   const prover: ThreadProver = {
@@ -132,40 +132,44 @@ export function createProver({
       if (job.files !== undefined && files === undefined) {
         assertReadableFiles(job);
         if (cache === undefined) throw new ProverError("files-missing", "this prover cannot download files");
-        const ending = AbortSignal.any([signal ?? over.signal, over.signal]);
-        return cache.attempt(async (place) => {
+        const abortSignal = AbortSignal.any([signal ?? shutdown.signal, shutdown.signal]);
+        return cache.attempt(async (directory) => {
           const hashes = new Map<string, string>();
-          const fetched = await fetchTaskFiles(cache, job, place, ending, turn, hashes);
+          const fetched = await fetchTaskFiles(cache, job, directory, abortSignal, turn, hashes);
           await turn?.begin();
-          return prover.prove(job, { signal: ending, files: fetched, beforeSnarkjs, hashes });
+          return prover.prove(job, { signal: abortSignal, files: fetched, beforeSnarkjs, hashes });
         });
       }
       const own = registered.get(circuit);
       if (own?.system === "noir" && cache !== undefined) {
         const order = noirJobOf(own, job, await filesOf(own, cache), files);
-        return withProgram((ending) => cache.attempt((place) => proveNoir(order, place, ending)), signal);
+        return withProgram(
+          (abortSignal) => cache.attempt((directory) => proveNoir(order, directory, abortSignal)),
+          signal,
+        );
       }
       const order = await threadJob(job, files);
       const proved =
-        rapidsnark && (await withProgram((ending) => proveNatively(rapidsnark, run, order, ending), signal));
+        rapidsnark &&
+        (await withProgram((abortSignal) => proveNatively(rapidsnark, run, order, abortSignal), signal));
       if (proved !== undefined) return proved;
-      const answer = await (proveOrBlame?.({
+      const response = await (proveOrBlame?.({
         job,
         order,
         zkeySha256: own?.artifacts.zkey?.sha256,
         witnessSha256: order.task_files && hashes?.get("witness"),
-        signal: signal ?? over.signal,
+        signal: signal ?? shutdown.signal,
         beforeSnarkjs,
       }) ?? run(order, signal, beforeSnarkjs));
-      if (answer.type !== "proved") throw new Error(`a thread returned ${answer.type}`);
-      const { proof, public_inputs, duration_ms } = answer;
+      if (response.type !== "proved") throw new Error(`a thread returned ${response.type}`);
+      const { proof, public_inputs, duration_ms } = response;
       return { proof, public_inputs, duration_ms };
     },
     async writeWitness(job, signal) {
       await run(job, signal);
     },
     async close() {
-      over.abort();
+      shutdown.abort();
       await Promise.allSettled(programs);
       await close();
     },
@@ -176,5 +180,5 @@ export function createProver({
 /** Proves the benchmark's empty circuit, which needs no thread. */
 function proveNothing(job: ProofJob): Proved {
   witnessInput(job);
-  return { proof: {}, public_inputs: [validSecrets(job.input).context], duration_ms: 0 };
+  return { proof: {}, public_inputs: [parseSecrets(job.input).context], duration_ms: 0 };
 }

@@ -19,24 +19,24 @@ function noResult(wrote: string): ProverError {
  * Checks that `output` is a usable result. Symbolic links are rejected, because they would break when the
  * attempt's directory is removed.
  */
-export async function externalResult(output: string, may_be_empty: boolean): Promise<ExternalResult> {
+export async function externalResult(output: string, mayBeEmpty: boolean): Promise<ExternalResult> {
   const found = await lstat(output).catch(() => undefined);
   if (!found?.isFile() && !found?.isDirectory())
     throw noResult("wrote no regular file or directory to {output}");
-  if ((found.isFile() ? found.size : await bytesIn(output)) === 0 && !may_be_empty)
+  if ((found.isFile() ? found.size : await bytesIn(output)) === 0 && !mayBeEmpty)
     throw noResult('wrote 0 bytes to {output}. If an empty result is valid, set "empty_output" to true');
   return { proof: {}, public_inputs: [], output };
 }
 
-async function bytesIn(folder: string): Promise<number> {
+async function bytesIn(directory: string): Promise<number> {
   let bytes = 0;
-  for (const name of await namesIn(folder)) {
-    const found = await lstat(join(folder, name));
+  for (const name of await namesIn(directory)) {
+    const found = await lstat(join(directory, name));
     const shown = `${JSON.stringify(name)} in {output}`;
     if (found.isFile()) bytes += found.size;
     else if (!found.isDirectory()) throw noResult(`${shown} is not a regular file or directory`);
     // Check permissions now, because an unreadable file would stall the upload forever.
-    await access(join(folder, name), constants.R_OK).catch(() => {
+    await access(join(directory, name), constants.R_OK).catch(() => {
       throw noResult(`the pool's user has no permission to read ${shown}`);
     });
   }

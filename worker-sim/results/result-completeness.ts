@@ -16,7 +16,7 @@ import { namesIn } from "./tar.ts";
  * How long a result must go without a writer to count as complete. This is longer than a script normally
  * pauses between two files.
  */
-export const MOMENT_MS = 500;
+export const QUIET_PERIOD_MS = 500;
 const POLL_MS = 50;
 
 export interface ExpectedResult {
@@ -127,7 +127,7 @@ function hidesFiles(pid: number): Promise<boolean> {
   );
 }
 
-function unfinished(): ProverError {
+function unfinishedError(): ProverError {
   return new ProverError(
     "no-proof",
     'The prover appeared to finish, but one of its processes was still writing the result, or had it open. Close the result, and wait for that process. For a command, "grace_s" sets how long the pool waits.',
@@ -149,25 +149,25 @@ function changedAfterSuccess(): ProverError {
 }
 
 /** Waits until the result is complete, or until it is clear that it won't be. */
-export async function evidenceOf(watch: Watch): Promise<Evidence> {
+export async function waitForCompleteResult(watch: Watch): Promise<Evidence> {
   const { expected, stdout, processes, grace_ms, is_announced, isMoot } = watch;
   const { paths } = expected;
   const began = performance.now();
   const first = await filesAt(paths);
   let before = first;
-  let quiet_since = is_announced ? -Infinity : began;
+  let quietSince = is_announced ? -Infinity : began;
   for (let waited = !is_announced; ; waited = true) {
     const now = performance.now();
-    const is_late = now - began >= grace_ms;
+    const isLate = now - began >= grace_ms;
     const flaw = await expected.read(stdout()).then(
       () => undefined,
-      (error: unknown) => (error instanceof ProverError ? error : unfinished()),
+      (error: unknown) => (error instanceof ProverError ? error : unfinishedError()),
     );
     const pids = processes();
     const open = await Promise.all(pids.map((pid) => writesTo(pid, before)));
     // A process that we can't inspect may just be pausing between writes, so give it the full grace period to
     // exit.
-    const is_hidden = !is_announced && !is_late && (await Promise.all(pids.map(hidesFiles))).includes(true);
+    const isHidden = !is_announced && !isLate && (await Promise.all(pids.map(hidesFiles))).includes(true);
     const after = await filesAt(paths);
     const { state } = after;
     const seen = { waited, changed: state !== first.state, state };
@@ -177,18 +177,18 @@ export async function evidenceOf(watch: Watch): Promise<Evidence> {
           ? { ...seen, flaw: openAtSuccess(), writer: "open" }
           : { ...seen, flaw: changedAfterSuccess(), writer: "changing" };
       }
-      if (is_late) return { ...seen, flaw: unfinished(), writer: seen.changed ? "changing" : "open" };
-      quiet_since = performance.now();
+      if (isLate) return { ...seen, flaw: unfinishedError(), writer: seen.changed ? "changing" : "open" };
+      quietSince = performance.now();
     } else if (pids.length === 0 && processes().length === 0) {
       return { ...seen, flaw };
     } else if (
-      !is_hidden &&
-      now - quiet_since >= MOMENT_MS &&
-      (flaw === undefined || is_announced || is_late)
+      !isHidden &&
+      now - quietSince >= QUIET_PERIOD_MS &&
+      (flaw === undefined || is_announced || isLate)
     ) {
       return { ...seen, flaw, left_running: !is_announced };
     }
-    if (isMoot?.()) return { ...seen, flaw: unfinished(), waited: true };
+    if (isMoot?.()) return { ...seen, flaw: unfinishedError(), waited: true };
     before = after;
     await sleep(POLL_MS);
   }
@@ -203,5 +203,5 @@ export async function changeSince(
   { paths, strict }: ExpectedResult,
 ): Promise<ProverError | undefined> {
   if ((await filesAt(paths)).state === state) return undefined;
-  return strict ? changedAfterSuccess() : unfinished();
+  return strict ? changedAfterSuccess() : unfinishedError();
 }

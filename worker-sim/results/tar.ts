@@ -14,17 +14,17 @@ const BLOCK_BYTES = 512;
 const END_BYTES = 2 * BLOCK_BYTES;
 
 /** Recursively lists a directory's entries as relative paths, with each subdirectory before its contents. */
-export async function namesIn(folder: string): Promise<readonly string[]> {
-  const entries = await readdir(folder, { recursive: true, withFileTypes: true });
-  return entries.map(({ parentPath, name }) => relative(folder, join(parentPath, name))).sort();
+export async function namesIn(directory: string): Promise<readonly string[]> {
+  const entries = await readdir(directory, { recursive: true, withFileTypes: true });
+  return entries.map(({ parentPath, name }) => relative(directory, join(parentPath, name))).sort();
 }
 
 function headerOf(path: string, size: number, found: Stats): Buffer {
   const block = Buffer.alloc(BLOCK_BYTES);
   const type = found.isFile() ? "File" : "Directory";
   const mode = found.mode & 0o100 ? 0o755 : 0o644;
-  const needs_pax = new Header({ path, size, type, mode, uid: 0, gid: 0, mtime: new Date(0) }).encode(block);
-  return needs_pax ? Buffer.concat([new Pax({ path, size }).encode(), block]) : block;
+  const needsPax = new Header({ path, size, type, mode, uid: 0, gid: 0, mtime: new Date(0) }).encode(block);
+  return needsPax ? Buffer.concat([new Pax({ path, size }).encode(), block]) : block;
 }
 
 export interface Archive extends FileSource {
@@ -40,19 +40,19 @@ export interface Archive extends FileSource {
  * Creates a virtual archive with the directory's contents at its root. The directory must contain only
  * regular files and subdirectories.
  */
-export async function tarOf(folder: string): Promise<Archive> {
+export async function tarOf(directory: string): Promise<Archive> {
   const parts: Archive["parts"][number][] = [];
   let at = 0;
   function add(content: Buffer | string, size: number): void {
     parts.push({ at, size, content });
     at += Math.ceil(size / BLOCK_BYTES) * BLOCK_BYTES;
   }
-  for (const name of await namesIn(folder)) {
-    const found = await lstat(join(folder, name));
+  for (const name of await namesIn(directory)) {
+    const found = await lstat(join(directory, name));
     const size = found.isFile() ? found.size : 0;
     const header = headerOf(name, size, found);
     add(header, header.length);
-    add(join(folder, name), size);
+    add(join(directory, name), size);
   }
   const total = at + END_BYTES;
 

@@ -63,7 +63,7 @@ async function read({ recipient, envelope }: Sealed, identities: Identities): Pr
  * Normalizes `expect` to match how the router reads it, by using plain JavaScript numbers and dropping null
  * conditions.
  */
-function expected(expect: unknown): unknown {
+function normalizeExpect(expect: unknown): unknown {
   const plain: unknown = JSON.parse(writeExactJson(expect ?? {}));
   if (typeof plain !== "object" || Array.isArray(plain)) return plain;
   return Object.fromEntries(Object.entries(plain ?? {}).filter(([, value]) => value !== null));
@@ -82,8 +82,8 @@ function hashes(files: Readonly<Record<string, object>> | null | undefined): obj
 export async function openEnvelope(job: ProofJob, sealed: Sealed, identities: Identities): Promise<Opened> {
   const plain = await read(sealed, identities);
   const clear: unknown = job.input_json === undefined ? job.input : parseExactJson(job.input_json);
-  const stated = [plain.circuit, plain.public ?? {}, expected(plain.expect), hashes(plain.files)];
-  const given = [job.circuit, clear, expected(job.expect), hashes(job.files)];
+  const stated = [plain.circuit, plain.public ?? {}, normalizeExpect(plain.expect), hashes(plain.files)];
+  const given = [job.circuit, clear, normalizeExpect(job.expect), hashes(job.files)];
   if (job.context !== undefined || !isDeepStrictEqual(given, stated)) throw sealedError("envelope-mismatch");
   const text = writeExactJson(plain.input ?? {});
   const input: unknown = JSON.parse(text);

@@ -10,8 +10,8 @@ import { isFull } from "../artifacts/eviction.ts";
 import { tarOf } from "../results/tar.ts";
 import { sealedError } from "./failures.ts";
 
-const FULL_DISK_PAUSES = { first_ms: 1_000, max_ms: 30_000 };
-const PIECE_BYTES = 2 ** 20;
+const FULL_DISK_BACKOFF = { first_ms: 1_000, max_ms: 30_000 };
+const CHUNK_BYTES = 2 ** 20;
 
 /**
  * Decrypts a file without using extra disk space. The plaintext is shorter than the ciphertext, so it
@@ -54,14 +54,17 @@ interface Sealing {
  * Retries a write for as long as the disk is full, because the result may have taken hours to compute.
  * `signal` interrupts only the waits between retries.
  */
-async function patiently<Result>(write: () => Promise<Result>, { signal, onFull }: Sealing): Promise<Result> {
+async function retryWhileDiskFull<Result>(
+  write: () => Promise<Result>,
+  { signal, onFull }: Sealing,
+): Promise<Result> {
   for (let failures = 0; ; failures++) {
     try {
       return await write();
     } catch (error) {
       if (!isFull(error)) throw error;
       onFull();
-      await sleep(backoff(failures, FULL_DISK_PAUSES), undefined, { signal });
+      await sleep(backoff(failures, FULL_DISK_BACKOFF), undefined, { signal });
     }
   }
 }
@@ -70,7 +73,7 @@ async function patiently<Result>(write: () => Promise<Result>, { signal, onFull 
  * Truncates a file to free disk space, unless it belongs to another user or has other hard links, such as one
  * in a prover's own cache.
  */
-async function shorten(path: string, size: number): Promise<void> {
+async function tryTruncate(path: string, size: number): Promise<void> {
   if ((await stat(path)).nlink === 1) await truncate(path, size).catch(() => {});
 }
 
@@ -86,13 +89,13 @@ async function moveToStack(path: string, stack: FileHandle, sealing: Sealing): P
       ? await tarOf(path)
       : { ...(await sourceOf(from, path)), parts: [{ at: 0, size: found.size, content: path }] };
     const sizes: number[] = [];
-    for (let end = source.size; end > 0; end -= PIECE_BYTES) {
-      const start = Math.max(0, end - PIECE_BYTES);
+    for (let end = source.size; end > 0; end -= CHUNK_BYTES) {
+      const start = Math.max(0, end - CHUNK_BYTES);
       const piece = new Uint8Array(await source.slice(start, end).arrayBuffer());
       for (const { at, size, content } of parts)
         if (typeof content === "string" && at < end && at + size > start)
-          await shorten(content, Math.max(0, start - at));
-      await patiently(() => writeAt(stack, piece, source.size - end), sealing);
+          await tryTruncate(content, Math.max(0, start - at));
+      await retryWhileDiskFull(() => writeAt(stack, piece, source.size - end), sealing);
       sizes.push(piece.length);
     }
     return sizes;
@@ -111,7 +114,7 @@ async function unstack(stack: FileHandle, path: string, sizes: number[]): Promis
       if (size === undefined) return controller.close();
       const piece = new Uint8Array(await source.slice(end - size, end).arrayBuffer());
       end -= size;
-      await shorten(path, end);
+      await tryTruncate(path, end);
       controller.enqueue(piece);
     },
   });
@@ -126,12 +129,13 @@ export async function encryptResult(path: string, recipient: string, sealing: Se
   const [stacked, sealed] = [`${path}.stack`, `${path}.age`];
   const files: FileHandle[] = [];
   try {
-    for (const name of [stacked, sealed]) files.push(await patiently(() => open(name, "w+", 0o600), sealing));
+    for (const name of [stacked, sealed])
+      files.push(await retryWhileDiskFull(() => open(name, "w+", 0o600), sealing));
     const [stack, to] = files as [FileHandle, FileHandle];
     const plain = await unstack(stack, stacked, await moveToStack(path, stack, sealing));
     let position = 0;
     for await (const bytes of await encryptStream(plain, recipient)) {
-      await patiently(() => writeAt(to, bytes, position), sealing);
+      await retryWhileDiskFull(() => writeAt(to, bytes, position), sealing);
       position += bytes.length;
     }
     return sealed;

@@ -12,7 +12,7 @@ import { pinnedWords } from "../../src/proofs/systems/noir/values.ts";
 import { InvalidField } from "../../src/proofs/systems/system.ts";
 import type { Proved, ProveOptions, Prover } from "../contract/prover.ts";
 import { ProverError } from "../failures/prover-error.ts";
-import type { Turn } from "../contract/turn.ts";
+import type { AdmissionHandle } from "../contract/turn.ts";
 import type { ProofJob } from "../contract/proof-job.ts";
 import { openEnvelope } from "./envelope.ts";
 import { sealedError } from "./failures.ts";
@@ -45,7 +45,7 @@ export async function poolIdentities(path: string | undefined): Promise<Identiti
  * Replaces stall reasons with generic ones, because they are displayed with the task and could contain a URL
  * from the envelope.
  */
-function withoutReasons(turn: Turn): Turn {
+function withoutReasons(turn: AdmissionHandle): AdmissionHandle {
   return {
     ...turn,
     stalled: (reason, by) =>

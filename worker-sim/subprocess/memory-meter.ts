@@ -2,13 +2,13 @@
 import { readFile, writeFile } from "node:fs/promises";
 import { setTimeout as sleep } from "node:timers/promises";
 
-const FIRST_PAUSE_MS = 10;
-const PAUSE_MS_MAX = 250;
+const FIRST_DELAY_MS = 10;
+const DELAY_MS_MAX = 250;
 /**
  * The delay between samples, as a multiple of the time that a sample takes. To count shared pages once, the
  * kernel walks all page tables, which takes about a second per 100 GB.
  */
-const PAUSE_PER_SAMPLE_TIME = 10;
+const DELAY_PER_SAMPLE_TIME = 10;
 /** If one process accounts for this fraction of the total, double-counting shared pages is negligible. */
 const DOMINANT_SHARE = 0.95;
 
@@ -70,18 +70,18 @@ export class MemoryMeter {
     // Back off very slowly until the program is running, because its guard process can take longer to start
     // than a small proof takes to run.
     for (
-      let pause_ms = FIRST_PAUSE_MS;
+      let delayMs = FIRST_DELAY_MS;
       ;
-      pause_ms = Math.min(pause_ms * (peak > 0 ? 1.2 : 1.02), PAUSE_MS_MAX)
+      delayMs = Math.min(delayMs * (peak > 0 ? 1.2 : 1.02), DELAY_MS_MAX)
     ) {
-      const [began, is_last] = [performance.now(), signal.aborted];
+      const [began, isLast] = [performance.now(), signal.aborted];
       const sampled = await this.sample();
       peak = Math.max(peak, sampled.peak);
-      if (is_last) return peak || undefined;
+      if (isLast) return peak || undefined;
       // Cap the delay based on memory size. Otherwise we would sample too rarely on a busy machine, where
       // every read is slow.
-      const costly_ms = Math.min(PAUSE_PER_SAMPLE_TIME * (performance.now() - began), sampled.now / 1e7);
-      await sleep(Math.max(pause_ms, costly_ms), undefined, { signal }).catch(() => {});
+      const costlyMs = Math.min(DELAY_PER_SAMPLE_TIME * (performance.now() - began), sampled.now / 1e7);
+      await sleep(Math.max(delayMs, costlyMs), undefined, { signal }).catch(() => {});
     }
   }
 }

@@ -2,12 +2,12 @@
  * Captures bounded parts of a program's output: a short message for the attempt's error, and a longer excerpt
  * for the operator.
  */
-import { shortened } from "../../src/state-machine/shortened.ts";
+import { truncateMiddle } from "../../src/state-machine/shortened.ts";
 import { FailureReason } from "../failures/failure-reason.ts";
 
 const MESSAGE_BYTES_MAX = 2_000;
 /** Messages up to this length reach the cluster without being truncated. */
-const UNCUT_LENGTH = 900;
+const UNTRUNCATED_LENGTH = 900;
 const EXCERPT_END_LENGTH = 32_000;
 
 export type OnProgress = ((share: number) => void) | undefined;
@@ -36,7 +36,7 @@ export function createTail(onProgress: OnProgress): Tail {
     const share = Number(/^progress (\d(?:\.\d+)?)\s*$/.exec(line)?.[1] ?? Number.NaN);
     if (share >= 0 && share <= 1) onProgress?.(share);
     else {
-      if (start.length <= UNCUT_LENGTH) start += line;
+      if (start.length <= UNTRUNCATED_LENGTH) start += line;
       const kind = reason.add(line);
       if (kind !== "trace") end = kind === "fatal" ? "" : (end + line).slice(-2 * MESSAGE_BYTES_MAX);
     }
@@ -45,7 +45,7 @@ export function createTail(onProgress: OnProgress): Tail {
   return {
     take(chunk) {
       for (const part of chunk.split(/(?<=\n)/)) {
-        line = shortened(line + part, 2 * MESSAGE_BYTES_MAX);
+        line = truncateMiddle(line + part, 2 * MESSAGE_BYTES_MAX);
         if (part.endsWith("\n")) endLine();
       }
     },
@@ -55,10 +55,10 @@ export function createTail(onProgress: OnProgress): Tail {
     },
     text() {
       if (line !== "") endLine();
-      if (start.length <= UNCUT_LENGTH) return start.trim();
+      if (start.length <= UNTRUNCATED_LENGTH) return start.trim();
       const { fatal } = reason;
-      if (fatal === "") return lastBytes(end, MESSAGE_BYTES_MAX) || start.slice(0, UNCUT_LENGTH).trim();
-      const after = lastBytes(end, UNCUT_LENGTH - fatal.length);
+      if (fatal === "") return lastBytes(end, MESSAGE_BYTES_MAX) || start.slice(0, UNTRUNCATED_LENGTH).trim();
+      const after = lastBytes(end, UNTRUNCATED_LENGTH - fatal.length);
       return after === "" ? fatal : `${fatal}\n…\n${after}`;
     },
   };
@@ -77,15 +77,15 @@ class Excerpt {
   #length = 0;
 
   take(chunk: string): void {
-    const room = EXCERPT_END_LENGTH - this.#first.length;
-    this.#first += chunk.slice(0, room);
-    this.#last = (this.#last + chunk.slice(room)).slice(-EXCERPT_END_LENGTH);
+    const remaining = EXCERPT_END_LENGTH - this.#first.length;
+    this.#first += chunk.slice(0, remaining);
+    this.#last = (this.#last + chunk.slice(remaining)).slice(-EXCERPT_END_LENGTH);
     this.#length += chunk.length;
   }
 
   toString(): string {
-    const left_out = this.#length - this.#first.length - this.#last.length;
-    return this.#first + (left_out > 0 ? `\n[${left_out} characters omitted]\n` : "") + this.#last;
+    const leftOut = this.#length - this.#first.length - this.#last.length;
+    return this.#first + (leftOut > 0 ? `\n[${leftOut} characters omitted]\n` : "") + this.#last;
   }
 }
 

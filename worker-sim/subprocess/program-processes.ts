@@ -2,7 +2,7 @@
  * Finds a program's processes through /proc. On systems other than Linux, we can only tell whether its
  * process group still exists.
  */
-import { groupLives } from "../../process/guard.ts";
+import { isGroupAlive } from "../../process/guard.ts";
 import type { Guarded } from "../../process/guarded.ts";
 import { processIds, statOf } from "../../process/proc.ts";
 import { hasMark } from "../machine/orphans.ts";
@@ -21,7 +21,7 @@ export function followProcesses(
   let known = new Map(older.map((pid) => [pid, false]));
   return () => {
     const [guard, group] = [program.guard, program.group()];
-    if (process.platform !== "linux") return group !== undefined && groupLives(group) ? [group] : [];
+    if (process.platform !== "linux") return group !== undefined && isGroupAlive(group) ? [group] : [];
     const now = new Map<number, boolean>();
     // Any one of these signs is enough, because a daemon loses its parent and process group, and a process
     // with a fresh environment loses the marker.

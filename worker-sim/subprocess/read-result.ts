@@ -30,8 +30,8 @@ export async function readResult(
   if (output === undefined) throw noProof(`this version of the pool can't read ${system} proofs`);
   const binary = protocolNamed(system)?.dialect !== undefined;
   const proof = await readContent(paths.proof, binary);
-  if (proof === undefined) return parsed(output, fromStdout(output, stdout));
-  if (factsOf(system)?.states !== "signals") return parsed(output, proof);
+  if (proof === undefined) return parseOutput(output, fromStdout(output, stdout));
+  if (factsOf(system)?.states !== "signals") return parseOutput(output, proof);
   const signals = await readContent(paths.public, binary);
   // rapidsnark writes null for a circuit without public signals.
   const files = output.safeParse({ proof, public_inputs: signals === null ? [] : signals });
@@ -49,7 +49,7 @@ export function isPrintedResult(system: string, object: unknown): boolean {
   return !hasResultFile(system) && systemNamed(system)?.output.safeParse(object).success === true;
 }
 
-function parsed<Schema extends z.ZodType>(schema: Schema, output: unknown): z.output<Schema> {
+function parseOutput<Schema extends z.ZodType>(schema: Schema, output: unknown): z.output<Schema> {
   const { success, data, error } = schema.safeParse(output);
   if (success) return data;
   const [issue] = error.issues;

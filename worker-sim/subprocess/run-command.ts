@@ -9,14 +9,14 @@ import { createInterface } from "node:readline";
 import type { Readable } from "node:stream";
 import { finished } from "node:stream/promises";
 import { setTimeout as sleep } from "node:timers/promises";
-import { type Ended, type Guarded, type SpareGuard, startGuarded } from "../../process/guarded.ts";
+import { type ExitStatus, type Guarded, type SpareGuard, startGuarded } from "../../process/guarded.ts";
 import { processIds } from "../../process/proc.ts";
 import type { ProverError } from "../failures/prover-error.ts";
 import {
   changeSince,
   type Evidence,
   type ExpectedResult,
-  evidenceOf,
+  waitForCompleteResult,
 } from "../results/result-completeness.ts";
 import { MemoryMeter } from "./memory-meter.ts";
 import { killOrphansOf, MARK, markOf } from "../machine/orphans.ts";
@@ -64,11 +64,11 @@ export interface Launch {
    */
   readonly without_core_dump?: boolean;
   readonly spare?: SpareGuard | undefined;
-  readonly spectator?: Spectator | undefined;
+  readonly spectator?: CommandObserver | undefined;
 }
 
 /** Callbacks that display a command's activity to a user who is trying it out. */
-export interface Spectator {
+export interface CommandObserver {
   started(run: readonly string[]): void;
   asked(job: string): void;
   printed(line: string): void;
@@ -101,14 +101,14 @@ export interface CommandRun extends Launch, Limits {
   readonly expected?: ExpectedResult;
 }
 
-export interface Concluded extends Ended {
+export interface Concluded extends ExitStatus {
   /** The reason to reject the result even though the program reported no failure. */
   readonly flaw?: ProverError | undefined;
   /** The state of the result files when the program reported success. */
   readonly evidence?: Evidence;
 }
 
-export interface CommandEnded extends Concluded {
+export interface CommandOutcome extends Concluded {
   /** Why the command was stopped. */
   readonly stopped?: "timed-out" | "disk-limit" | "aborted";
   /**
@@ -130,7 +130,7 @@ export interface CommandEnded extends Concluded {
 }
 
 /** Runs a command within its limits, and resolves once all of its processes have exited. */
-export async function runCommand(options: CommandRun): Promise<CommandEnded> {
+export async function runCommand(options: CommandRun): Promise<CommandOutcome> {
   const program = launch(options, { stdin: false });
   const { stdout, stderr } = program;
   const output = collect(stdout);
@@ -157,10 +157,10 @@ export async function conclude(
   const { processes, grace_ms } = program;
   if (!(await program.lingering)) return program.ended;
   // Scan twice, because a single scan can miss a child whose parent forks and exits during it.
-  const has_left_any = processes().length > 0 || processes().length > 0;
+  const hasLeftAny = processes().length > 0 || processes().length > 0;
   const evidence =
-    expected && (has_left_any || expected.strict)
-      ? await evidenceOf({ expected, stdout, processes, grace_ms, is_announced: false })
+    expected && (hasLeftAny || expected.strict)
+      ? await waitForCompleteResult({ expected, stdout, processes, grace_ms, is_announced: false })
       : undefined;
   program.release();
   const ended = await program.ended;
@@ -233,33 +233,33 @@ export async function withinLimits<Result>(
   work: Promise<Result>,
 ): Promise<{
   readonly result: Result;
-  readonly watched: Pick<CommandEnded, "stopped" | "peak_memory_bytes">;
+  readonly watched: Pick<CommandOutcome, "stopped" | "peak_memory_bytes">;
 }> {
-  let stopped: Pick<CommandEnded, "stopped"> = {};
-  const stop = (why: NonNullable<CommandEnded["stopped"]>) => {
+  let stopped: Pick<CommandOutcome, "stopped"> = {};
+  const stop = (why: NonNullable<CommandOutcome["stopped"]>) => {
     stopped = { stopped: why, ...stopped };
     void program.end();
   };
-  const over = new AbortController();
+  const done = new AbortController();
   const abort = () => stop("aborted");
   if (signal.aborted) abort();
   signal.addEventListener("abort", abort, { once: true });
   const began = performance.now();
   let timer: NodeJS.Timeout | undefined;
-  function watchTime(due_at: number): void {
+  function watchTime(dueAt: number): void {
     const now = performance.now();
-    const left_ms = began + (runtimeLimit?.() ?? Infinity) - now;
+    const leftMs = began + (runtimeLimit?.() ?? Infinity) - now;
     // If the pool was frozen, the program may have finished in the meantime, so allow time to receive its
     // result before timing out.
-    const wait_ms = now - due_at > FROZEN_MS ? LIMIT_EVERY_MS : Math.min(left_ms, LIMIT_EVERY_MS);
-    if (wait_ms <= 0) stop("timed-out");
-    else timer = setTimeout(watchTime, wait_ms, now + wait_ms);
+    const waitMs = now - dueAt > FROZEN_MS ? LIMIT_EVERY_MS : Math.min(leftMs, LIMIT_EVERY_MS);
+    if (waitMs <= 0) stop("timed-out");
+    else timer = setTimeout(watchTime, waitMs, now + waitMs);
   }
   watchTime(began);
-  const watching = watchDisk(directories, disk_bytes_max, over.signal, () => stop("disk-limit"));
-  const peak = measures_memory ? program.memory.peakUntil(over.signal) : undefined;
+  const watching = watchDisk(directories, disk_bytes_max, done.signal, () => stop("disk-limit"));
+  const peak = measures_memory ? program.memory.peakUntil(done.signal) : undefined;
   const result = await work;
-  over.abort();
+  done.abort();
   clearTimeout(timer);
   signal.removeEventListener("abort", abort);
   await watching;
@@ -279,18 +279,18 @@ function collect(stream: Readable): () => string {
 
 async function watchDisk(
   directories: readonly string[],
-  bytes_max: number,
+  bytesMax: number,
   signal: AbortSignal,
   onFull: () => void,
 ): Promise<void> {
   while (!signal.aborted) {
-    if (!(await fits(directories, bytes_max))) return onFull();
+    if (!(await fits(directories, bytesMax))) return onFull();
     await sleep(DISK_EVERY_MS, undefined, { signal }).catch(() => {});
   }
 }
 
-/** Whether the total size of the files in these directories is at most `bytes_max`. */
-async function fits(directories: readonly string[], bytes_max: number): Promise<boolean> {
+/** Whether the total size of the files in these directories is at most `bytesMax`. */
+async function fits(directories: readonly string[], bytesMax: number): Promise<boolean> {
   let bytes = 0;
   let files = 0;
   /**
@@ -309,7 +309,7 @@ async function fits(directories: readonly string[], bytes_max: number): Promise<
         if (stats !== undefined && !linked.has(stats.ino)) bytes += Number(stats.size);
         if (stats !== undefined && stats.nlink > 1n) linked.add(stats.ino);
       }
-      if (bytes > bytes_max || ++files > FILES_MAX) return false;
+      if (bytes > bytesMax || ++files > FILES_MAX) return false;
     }
   }
   return true;

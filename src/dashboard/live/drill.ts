@@ -10,11 +10,11 @@ import { PROVING } from "../model/tasks/phases.ts";
 import { act } from "./actions.ts";
 import { systemEvent } from "./events.ts";
 import { injectFault } from "./faults.ts";
-import { overview, watchClosely } from "./overview.ts";
+import { overview, startFastPolling } from "./overview.ts";
 import { client, clientOf } from "./session.ts";
 
 const WRITABLE_MS_MAX = 15_000;
-const PAUSE_MS = 10;
+const POLL_MS = 10;
 /** How long the drill waits for the proofs that were in progress when it started. */
 const PROOFS_MS_MAX = 120_000;
 const PROOFS_MAX = 100;
@@ -23,22 +23,22 @@ const PROOFS_MAX = 100;
 export const drill = signal<Drill | undefined>(undefined);
 let watching = new AbortController();
 
-function note(change: (now: Drill) => Partial<Drill>): void {
+function updateDrill(change: (now: Drill) => Partial<Drill>): void {
   const now = drill.peek();
   if (now !== undefined) drill.value = { ...now, ...change(now) };
 }
 
-function observe(event: StreamedEvent, at_ms: number): void {
+function observe(event: StreamedEvent, atMs: number): void {
   const { name, body = {} } = systemEvent(event) ?? {};
   const { leader_id, term, task_id } = body;
   if (name === "raft.leader_elected")
-    note(({ leader, next }) =>
+    updateDrill(({ leader, next }) =>
       next !== undefined || leader_id === leader
         ? {}
-        : { next: { leader: String(leader_id), term: Number(term), at_ms } },
+        : { next: { leader: String(leader_id), term: Number(term), at_ms: atMs } },
     );
   if (name === "task.completed") {
-    note(({ next, accepted }) =>
+    updateDrill(({ next, accepted }) =>
       next === undefined ? {} : { accepted: new Set([...accepted, String(task_id)]) },
     );
     endWhenProved();
@@ -48,7 +48,7 @@ function observe(event: StreamedEvent, at_ms: number): void {
 /** Closes the event stream once writes have resumed and all in-progress proofs have been accepted. */
 function endWhenProved(): void {
   const { proving, accepted, writable } = drill.peek() ?? {};
-  if (writable !== undefined && [...(proving ?? [])].every((task_id) => accepted?.has(task_id)))
+  if (writable !== undefined && [...(proving ?? [])].every((taskId) => accepted?.has(taskId)))
     watching.abort(new Error("the drill is over"));
 }
 
@@ -56,7 +56,7 @@ function endWhenProved(): void {
  * Calls `use` with a client for `replica`. A page served from one replica's local port can't reach the
  * others, so in that case we fall back to the page's own client.
  */
-function asking<Result>(replica: string, use: (of: Client) => Promise<Result>): Promise<Result> {
+function withReplicaClient<Result>(replica: string, use: (of: Client) => Promise<Result>): Promise<Result> {
   return use(clientOf(replica)).catch((error: unknown) => {
     if (error instanceof ClientError && error.code === "not-found") return use(client.peek());
     throw error;
@@ -65,15 +65,17 @@ function asking<Result>(replica: string, use: (of: Client) => Promise<Result>): 
 
 async function listen(replica: string, started: number, signal: AbortSignal): Promise<void> {
   const options = { after: "latest", include: "system", consistency: "stale", signal } as const;
-  await asking(replica, async ({ events }) => {
+  await withReplicaClient(replica, async ({ events }) => {
     for await (const event of events.stream(options)) observe(event, performance.now() - started);
   });
 }
 
 /** Returns the IDs of the tasks that are currently leased to workers. */
-async function tasksUnderWay(replica: string): Promise<ReadonlySet<string>> {
+async function leasedTaskIds(replica: string): Promise<ReadonlySet<string>> {
   const filter = { status: PROVING, limit: PROOFS_MAX, consistency: "stale" } as const;
-  const { items } = await asking(replica, ({ tasks }) => tasks.list({ ...filter, retry_for_ms: 0 }));
+  const { items } = await withReplicaClient(replica, ({ tasks }) =>
+    tasks.list({ ...filter, retry_for_ms: 0 }),
+  );
   return new Set(items.map(({ task_id }) => task_id));
 }
 
@@ -86,7 +88,7 @@ async function untilWritable(started: number): Promise<Drill["writable"]> {
     const now = performance.now();
     if (ready) return { at_ms: now - started, resolution_ms: now - refused };
     refused = asked;
-    await new Promise((resolve) => setTimeout(resolve, PAUSE_MS));
+    await new Promise((resolve) => setTimeout(resolve, POLL_MS));
   }
   return undefined;
 }
@@ -95,17 +97,17 @@ async function untilWritable(started: number): Promise<Drill["writable"]> {
  * Stops tracking tasks that finished just before the leader was stopped, because the new leader will never
  * report them as completed.
  */
-async function forgetEarlier(replica: string): Promise<void> {
-  const still = await tasksUnderWay(replica);
-  note(({ proving, accepted }) => ({
-    proving: new Set([...proving].filter((task_id) => still.has(task_id) || accepted.has(task_id))),
+async function dropFinishedTasks(replica: string): Promise<void> {
+  const still = await leasedTaskIds(replica);
+  updateDrill(({ proving, accepted }) => ({
+    proving: new Set([...proving].filter((taskId) => still.has(taskId) || accepted.has(taskId))),
   }));
 }
 
 /** Records the new leader from the overview, in case the event stream missed the election. */
 async function noteLeader({ at_ms }: NonNullable<Drill["writable"]>): Promise<void> {
   const { leader: now, term } = await clientOf().overview();
-  note(({ leader, next }) =>
+  updateDrill(({ leader, next }) =>
     next !== undefined || now === undefined || now === leader || term === undefined
       ? {}
       : { next: { leader: now, term, at_ms } },
@@ -127,8 +129,8 @@ export async function startDrill(kind: Drill["kind"]): Promise<void> {
   const drilled = new AbortController();
   watching = drilled;
   const witness = seen.replicas.find((one) => "role" in one && one.node_id !== leader)?.node_id ?? leader;
-  const proving = await tasksUnderWay(witness).catch(() => new Set<string>());
-  const relax = watchClosely();
+  const proving = await leasedTaskIds(witness).catch(() => new Set<string>());
+  const stopFastPolling = startFastPolling();
   const started = performance.now();
   drill.value = { kind, leader, proving, accepted: new Set() };
   // If the stream fails, the drill falls back on `/readyz` and the overview.
@@ -144,18 +146,18 @@ export async function startDrill(kind: Drill["kind"]): Promise<void> {
   } else {
     const writable = await untilWritable(started);
     if (writable === undefined)
-      note(() => ({ failure: `No write could be committed within ${WRITABLE_MS_MAX / 1_000} s.` }));
+      updateDrill(() => ({ failure: `No write could be committed within ${WRITABLE_MS_MAX / 1_000} s.` }));
     else {
-      note(() => ({ writable }));
+      updateDrill(() => ({ writable }));
       await noteLeader(writable).catch(() => undefined);
-      await forgetEarlier(witness).catch(() => undefined);
+      await dropFinishedTasks(witness).catch(() => undefined);
     }
     endWhenProved();
     setTimeout(() => drilled.abort(new Error("no proof is awaited any longer")), PROOFS_MS_MAX);
   }
-  relax();
+  stopFastPolling();
 }
 
-export async function startAgain({ leader }: Drill): Promise<void> {
-  if (await injectFault(leader, "start")) note(() => ({ restarted: true }));
+export async function restartOldLeader({ leader }: Drill): Promise<void> {
+  if (await injectFault(leader, "start")) updateDrill(() => ({ restarted: true }));
 }

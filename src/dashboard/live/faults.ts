@@ -1,6 +1,6 @@
 /** Injects and removes faults. */
 import { act } from "./actions.ts";
-import { watchClosely } from "./overview.ts";
+import { startFastPolling } from "./overview.ts";
 import { clientOf } from "./session.ts";
 
 /**
@@ -30,6 +30,6 @@ export async function injectFault(
     await clientOf().fault(replica, action, options);
     return true;
   });
-  setTimeout(watchClosely(), WATCHED_MS);
+  setTimeout(startFastPolling(), WATCHED_MS);
   return done === true;
 }

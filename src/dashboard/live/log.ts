@@ -35,14 +35,14 @@ export async function newestEvents(
     });
   return newest(wanted, await lastIndex(), async (index) => {
     let whole = index === 0;
-    let answer = await list(whole ? undefined : `${index}.0`).catch((error: unknown) => {
+    let response = await list(whole ? undefined : `${index}.0`).catch((error: unknown) => {
       if (!(error instanceof ClientError) || error.code !== "events-compacted") throw error;
       whole = true;
       return list(undefined);
     });
     let lines: readonly LogLine[] = [];
     for (;;) {
-      const { events, ids = [], times = [] } = answer;
+      const { events, ids = [], times = [] } = response;
       const read = events
         .map((event, at) =>
           logLine(event as Readonly<Record<string, unknown>>, { id: ids[at], at: times[at] ?? undefined }),
@@ -52,7 +52,7 @@ export async function newestEvents(
       whole &&= lines.length + read.length <= 2 * PAGE;
       lines = [...lines, ...read].slice(-2 * PAGE);
       if (events.length < PAGE) return { items: lines, whole };
-      answer = await list(ids.at(-1));
+      response = await list(ids.at(-1));
     }
   });
 }

@@ -13,7 +13,7 @@ import { client, noteError, token, tokenRefused } from "./session.ts";
 const AWAKE_MS = 2_000;
 const IDLE_MS_FIRST = 30_000;
 const IDLE_MS_MAX = 300_000;
-const WATCHED_MS = 250;
+const FAST_POLL_MS = 250;
 const FAILED_MS_FIRST = 1_000;
 const FAILED_MS_MAX = 30_000;
 const LIMITED_MS_FIRST = 10_000;
@@ -34,23 +34,23 @@ export const isIdle = computed(() => overview.value?.asleep === true);
 
 let timer: ReturnType<typeof setTimeout> | undefined;
 let refreshing: Promise<void> | undefined;
-let wait_ms = AWAKE_MS;
+let waitMs = AWAKE_MS;
 
 /**
  * Returns the delay before the next refresh. It backs off exponentially while requests fail or the cluster is
  * idle.
  */
 function nextWait(): number {
-  if (watchers.peek() > 0) return WATCHED_MS;
+  if (watchers.peek() > 0) return FAST_POLL_MS;
   const failed = failure.peek();
   if (failed !== undefined) {
     const first = failed.code === "rate-limited" ? LIMITED_MS_FIRST : FAILED_MS_FIRST;
-    return Math.min(FAILED_MS_MAX, Math.max(first, wait_ms * 2)) * (0.75 + Math.random() / 2);
+    return Math.min(FAILED_MS_MAX, Math.max(first, waitMs * 2)) * (0.75 + Math.random() / 2);
   }
   // Don't back off for a self-hosted cluster, where requests are free and reading the overview doesn't wake
   // it.
   if (isIdle.peek() && isSelfHosted(overview.peek() ?? { replicas: [] })) return AWAKE_MS;
-  if (isIdle.peek()) return Math.min(IDLE_MS_MAX, Math.max(IDLE_MS_FIRST, wait_ms * 2));
+  if (isIdle.peek()) return Math.min(IDLE_MS_MAX, Math.max(IDLE_MS_FIRST, waitMs * 2));
   return AWAKE_MS;
 }
 
@@ -58,10 +58,10 @@ async function read(): Promise<void> {
   try {
     overview.value = await client.peek().overview({ retry_for_ms: 0 });
     refreshedAt.value = Date.now();
-    if (failure.peek() !== undefined) wait_ms = 0;
+    if (failure.peek() !== undefined) waitMs = 0;
     failure.value = undefined;
   } catch (error) {
-    if (failure.peek() === undefined) wait_ms = 0;
+    if (failure.peek() === undefined) waitMs = 0;
     failure.value = noteError(error);
   }
 }
@@ -71,7 +71,7 @@ export function refresh(): Promise<void> {
   clearTimeout(timer);
   refreshing ??= read().finally(() => {
     refreshing = undefined;
-    wait_ms = nextWait();
+    waitMs = nextWait();
     schedule();
   });
   return refreshing;
@@ -79,11 +79,11 @@ export function refresh(): Promise<void> {
 
 function schedule(): void {
   clearTimeout(timer);
-  if (isLive.peek()) timer = setTimeout(refresh, wait_ms);
+  if (isLive.peek()) timer = setTimeout(refresh, waitMs);
 }
 
 /** Refreshes every 250 ms until the returned function is called. */
-export function watchClosely(): () => void {
+export function startFastPolling(): () => void {
   watchers.value++;
   void refresh();
   return () => {
@@ -93,9 +93,9 @@ export function watchClosely(): () => void {
 
 /** Refreshes when the user returns to the page, because the data may be stale if polling has backed off. */
 function onUserActive(): void {
-  const age_ms = Date.now() - (refreshedAt.peek() ?? 0);
-  if (isLive.peek() && age_ms > AWAKE_MS && wait_ms > AWAKE_MS) {
-    wait_ms = 0;
+  const ageMs = Date.now() - (refreshedAt.peek() ?? 0);
+  if (isLive.peek() && ageMs > AWAKE_MS && waitMs > AWAKE_MS) {
+    waitMs = 0;
     void refresh();
   }
 }

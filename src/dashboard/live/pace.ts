@@ -4,7 +4,7 @@
  */
 import { requestsSent } from "./session.ts";
 
-const PAUSE_MS = 2_000;
+const INTERVAL_MS = 2_000;
 
 type Read = () => Promise<unknown>;
 
@@ -12,7 +12,7 @@ type Read = () => Promise<unknown>;
 const due = new Set<Read>();
 let timer: ReturnType<typeof setTimeout> | undefined;
 /** When the next read may begin. */
-let free = 0;
+let nextReadAt = 0;
 
 async function readNext(): Promise<void> {
   const [read] = due;
@@ -20,14 +20,14 @@ async function readNext(): Promise<void> {
     due.delete(read);
     const before = requestsSent();
     await read();
-    free = Date.now() + PAUSE_MS * Math.max(1, requestsSent() - before);
+    nextReadAt = Date.now() + INTERVAL_MS * Math.max(1, requestsSent() - before);
   }
   timer = undefined;
   schedule();
 }
 
 function schedule(): void {
-  if (timer === undefined && due.size > 0) timer = setTimeout(readNext, Math.max(0, free - Date.now()));
+  if (timer === undefined && due.size > 0) timer = setTimeout(readNext, Math.max(0, nextReadAt - Date.now()));
 }
 
 /** Queues a read, unless it is already queued. `read` must not throw. */

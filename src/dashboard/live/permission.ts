@@ -31,7 +31,7 @@ export const writesRefused = computed(() => {
  * Fetches the session once per token. If that fails, we leave it to the server to reject actions that aren't
  * allowed.
  */
-export function startAskingForPermission(): void {
+export function startLoadingSession(): void {
   const reachable = computed(() => isLive.value && overview.value !== undefined);
   let last: Client | undefined;
   effect(() => {
@@ -39,8 +39,8 @@ export function startAskingForPermission(): void {
     if (!reachable.value || asked === last) return;
     last = asked;
     asked.session({ retry_for_ms: 0 }).then(
-      (answer) => {
-        if (client.peek() === asked) session.value = answer;
+      (response) => {
+        if (client.peek() === asked) session.value = response;
       },
       (error: unknown) => {
         noteError(error);

@@ -9,7 +9,7 @@ import { isLive, overview } from "./overview.ts";
 import { cancelRead, readLater } from "./pace.ts";
 import { noteError, token } from "./session.ts";
 
-export interface Answer<Value> {
+export interface QueryState<Value> {
   /** The most recent result. It remains available during a refetch and after an error. */
   readonly value: Value | undefined;
   readonly error: ClientError | undefined;
@@ -18,18 +18,18 @@ export interface Answer<Value> {
 }
 
 /** Caches recent results by token and query key, so that a reopened view can render immediately. */
-const known = new Map<string, unknown>();
-const KNOWN_MAX = 50;
+const cache = new Map<string, unknown>();
+const CACHE_MAX = 50;
 
 function remember(key: string, value: unknown): void {
-  known.delete(key);
-  known.set(key, value);
-  const [oldest] = known.keys();
-  if (known.size > KNOWN_MAX && oldest !== undefined) known.delete(oldest);
+  cache.delete(key);
+  cache.set(key, value);
+  const [oldest] = cache.keys();
+  if (cache.size > CACHE_MAX && oldest !== undefined) cache.delete(oldest);
 }
 
 export interface Query<Value> {
-  readonly answer: ReadonlySignal<Answer<Value>>;
+  readonly answer: ReadonlySignal<QueryState<Value>>;
   /** Refetches immediately, for example after the user has changed something. */
   readonly reload: () => Promise<void>;
   /** Queues a throttled background refetch. */
@@ -40,40 +40,40 @@ export interface Query<Value> {
  * Fetches data for a view and keeps it up to date.
  *
  * @param key Identifies the query. Changing it starts a new one.
- * @param ask Fetches the data. It must use `consistency: "stale"`, so that the page doesn't keep an idle
+ * @param fetchValue Fetches the data. It must use `consistency: "stale"`, so that the page doesn't keep an idle
  *   cluster awake.
- * @param once Returns true if a result is final and needs no refetching, such as a finished task.
+ * @param isFinal Returns true if a result is final and needs no refetching, such as a finished task.
  */
 export function useQuery<Value>(
   key: string,
-  ask: (signal: AbortSignal) => Promise<Value>,
-  once: (value: Value) => boolean = () => false,
+  fetchValue: (signal: AbortSignal) => Promise<Value>,
+  isFinal: (value: Value) => boolean = () => false,
 ): Query<Value> {
-  const initial = (): Answer<Value> => ({
-    value: known.get(`${token.peek()} ${key}`) as Value | undefined,
+  const initial = (): QueryState<Value> => ({
+    value: cache.get(`${token.peek()} ${key}`) as Value | undefined,
     error: undefined,
     stale: true,
   });
-  const answer = useSignal<Answer<Value>>(initial());
+  const response = useSignal<QueryState<Value>>(initial());
   const calls = useRef<Pick<Query<Value>, "reload" | "reloadInTurn">>({
     reload: async () => {},
     reloadInTurn: () => {},
   });
   useEffect(() => {
-    answer.value = initial();
-    const left = new AbortController();
+    response.value = initial();
+    const unmounted = new AbortController();
     let running: Promise<void> | undefined;
     let seen: number | undefined;
     const read = async (): Promise<void> => {
       seen = overview.peek()?.applied_index;
       try {
-        const asker = token.peek();
-        const value = await ask(left.signal);
-        remember(`${asker} ${key}`, value);
-        answer.value = { value, error: undefined, stale: false };
+        const requestToken = token.peek();
+        const value = await fetchValue(unmounted.signal);
+        remember(`${requestToken} ${key}`, value);
+        response.value = { value, error: undefined, stale: false };
       } catch (error) {
-        if (left.signal.aborted) return;
-        answer.value = { ...answer.peek(), error: noteError(error), stale: true };
+        if (unmounted.signal.aborted) return;
+        response.value = { ...response.peek(), error: noteError(error), stale: true };
       }
     };
     const start = (): Promise<void> => {
@@ -95,23 +95,27 @@ export function useQuery<Value>(
     const stop = effect(() => {
       const index = overview.value?.applied_index;
       // Reset the result when the token changes, because the new token may not be allowed to see it.
-      if (token.value !== reader) answer.value = initial();
+      if (token.value !== reader) response.value = initial();
       reader = token.value;
       if (!isLive.value) {
         cancelRead(start);
         return;
       }
-      const { value, error } = answer.peek();
-      if (error === undefined && (index === seen || (value !== undefined && once(value)))) return;
+      const { value, error } = response.peek();
+      if (error === undefined && (index === seen || (value !== undefined && isFinal(value)))) return;
       readLater(start);
     });
     return () => {
       stop();
       cancelRead(start);
-      left.abort(new Error("the view was closed"));
+      unmounted.abort(new Error("the view was closed"));
     };
   }, [key]);
-  return { answer, reload: () => calls.current.reload(), reloadInTurn: () => calls.current.reloadInTurn() };
+  return {
+    answer: response,
+    reload: () => calls.current.reload(),
+    reloadInTurn: () => calls.current.reloadInTurn(),
+  };
 }
 
 /**

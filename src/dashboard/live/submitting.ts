@@ -8,7 +8,7 @@ import { writeExactJson } from "../../proofs/exact-numbers.ts";
 import { dayAndClock, duration } from "../model/format.ts";
 import type { JsonObject } from "../model/schema.ts";
 import { isSelfHosted } from "../model/verdict.ts";
-import { go, href } from "../routes.ts";
+import { navigate, href } from "../routes.ts";
 import { notify } from "./actions.ts";
 import { overview, refresh } from "./overview.ts";
 import { client, noteError } from "./session.ts";
@@ -26,8 +26,8 @@ function useIdempotencyKey(): (body: string) => string {
 }
 
 /** Describes the earlier task that has the same input as the new one. */
-async function describeEarlier(task_id: string): Promise<string> {
-  const { status, completed_at } = await client.peek().tasks.get(task_id);
+async function describeEarlier(taskId: string): Promise<string> {
+  const { status, completed_at } = await client.peek().tasks.get(taskId);
   return status === "completed" && completed_at !== undefined
     ? `Already proved on ${dayAndClock(Date.parse(completed_at))}`
     : "Already submitted, but not proved yet";
@@ -52,15 +52,17 @@ export function useSubmitting(circuit: string) {
     failure.value = undefined;
     errors.value = [];
     try {
-      const idempotency_key = keyOf(writeExactJson(body));
+      const idempotencyKey = keyOf(writeExactJson(body));
       const seen = overview.peek();
       const wasIdle = seen?.asleep === true && !isSelfHosted(seen);
       const started = performance.now();
-      const { status, task_id } = await client.peek().tasks.submit(circuit, body, { idempotency_key });
-      const took_ms = performance.now() - started;
+      const { status, task_id } = await client
+        .peek()
+        .tasks.submit(circuit, body, { idempotency_key: idempotencyKey });
+      const tookMs = performance.now() - started;
       if (status === "cached") notify(await describeEarlier(task_id));
-      else if (wasIdle) notify(`The idle cluster woke up and accepted the task in ${duration(took_ms)}`);
-      if (isOpen.current) go(href("tasks", task_id));
+      else if (wasIdle) notify(`The idle cluster woke up and accepted the task in ${duration(tookMs)}`);
+      if (isOpen.current) navigate(href("tasks", task_id));
     } catch (error) {
       failure.value = noteError(error);
       errors.value = failure.value.errors;

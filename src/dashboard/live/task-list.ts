@@ -6,7 +6,7 @@ import { useSignal } from "@preact/signals";
 import type { List, TaskView } from "../../api/tasks.ts";
 import type { TaskFilter } from "../../client/index.ts";
 import { type Filter, listFilter, withOlder } from "../model/tasks/filter.ts";
-import { type Answer, useQuery } from "./query.ts";
+import { type QueryState, useQuery } from "./query.ts";
 import { client } from "./session.ts";
 
 const PAGE = 100;
@@ -20,7 +20,7 @@ export interface TaskRows extends List<TaskView> {
 }
 
 export interface TaskList {
-  readonly answer: Answer<TaskRows>;
+  readonly answer: QueryState<TaskRows>;
   /** True if the user has paged past the newest tasks. */
   readonly isOlder: boolean;
   /** The action that loads more tasks, or undefined at the end of the list. */
@@ -62,13 +62,13 @@ export function useTaskList(filter: Filter): TaskList {
   /** When the newest task of the list was created. */
   const newest = useSignal<string | undefined>(undefined);
   /** True if the next read was requested by the user, rather than being a background refresh. */
-  const asked = useSignal(true);
+  const userInitiated = useSignal(true);
 
   const read = async (signal: AbortSignal): Promise<TaskRows> => {
     const rows = wanted.peek();
-    const before = asked.peek() ? undefined : answer.peek().value;
-    const requests = asked.peek() ? REQUESTS_MAX : 1;
-    asked.value = false;
+    const before = userInitiated.peek() ? undefined : answer.peek().value;
+    const requests = userInitiated.peek() ? REQUESTS_MAX : 1;
+    userInitiated.value = false;
     const cursor = start.peek();
     const from = {
       ...listFilter(filter),
@@ -93,7 +93,7 @@ export function useTaskList(filter: Filter): TaskList {
   const { answer, reload: again } = useQuery(`tasks ${JSON.stringify(filter)}`, read);
 
   const reload = async (): Promise<void> => {
-    asked.value = true;
+    userInitiated.value = true;
     await again();
   };
   const begin = (cursor: string | undefined): Promise<void> => {

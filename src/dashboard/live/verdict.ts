@@ -14,6 +14,6 @@ export const verdict = computed(() => {
   const at = refreshedAt.value;
   const seen =
     overview.value === undefined || at === undefined ? undefined : { overview: overview.value, at };
-  const leaderless_ms = (at ?? 0) - (leaderlessSince.value ?? at ?? 0);
-  return verdictOf(seen, { failure: failure.value, leaderless_ms });
+  const leaderlessMs = (at ?? 0) - (leaderlessSince.value ?? at ?? 0);
+  return verdictOf(seen, { failure: failure.value, leaderless_ms: leaderlessMs });
 });

@@ -43,12 +43,12 @@ export function loadVerifier(): Verifier {
 export function verifyHere(check: ProofCheck): Promise<CheckedProof> {
   const { worker, broken } = loadVerifier();
   const { port1, port2 } = new MessageChannel();
-  const answer = new Promise<CheckedProof>((resolve) => {
+  const response = new Promise<CheckedProof>((resolve) => {
     port1.onmessage = ({ data }: MessageEvent<CheckedProof>) => {
       port1.close();
       resolve(data);
     };
   });
   worker.postMessage(check, [port2]);
-  return Promise.race([answer, broken]);
+  return Promise.race([response, broken]);
 }

@@ -44,9 +44,9 @@ export function drillSteps({ kind, leader, next, writable }: Drill): readonly Dr
 }
 
 /** Summarizes what happened to the in-progress proofs, or returns undefined if there were none. */
-export function provingSentence({ proving, accepted }: Drill): string | undefined {
+export function provingSummary({ proving, accepted }: Drill): string | undefined {
   if (proving.size === 0) return undefined;
-  const arrived = [...proving].filter((task_id) => accepted.has(task_id)).length;
+  const arrived = [...proving].filter((taskId) => accepted.has(taskId)).length;
   const were = `${plural(proving.size, "proof was", "proofs were")} in progress.`;
   if (arrived < proving.size) return `${were} The new leader has accepted ${arrived} so far.`;
   return `${were} The new leader has accepted ${["it", "both"][arrived - 1] ?? `all ${arrived}`}.`;

@@ -96,7 +96,7 @@ export function bytes(value: number): string {
 }
 
 /** Abbreviates an ID or hash by replacing its middle with an ellipsis. */
-export function shortened(text: string): string {
+export function abbreviate(text: string): string {
   return text.length <= 14 ? text : `${text.slice(0, 8)}…${text.slice(-4)}`;
 }
 

@@ -28,33 +28,35 @@ export function sum(column: Column): number {
   return column.reduce((all, value) => all + value, 0);
 }
 
-function added(columns: readonly Column[]): number[] {
+function sumColumns(columns: readonly Column[]): number[] {
   const length = Math.max(0, ...columns.map((column) => column.length));
   return Array.from({ length }, (_, at) => sum(columns.map((column) => column[at] ?? 0)));
 }
 
 /** Sums the time series of several circuits. */
-export function together(circuits: readonly Work[], bounds: Column): Work {
+export function sumWork(circuits: readonly Work[], bounds: Column): Work {
   const times = (of: "waiting" | "proving") =>
-    [...bounds, Number.POSITIVE_INFINITY].map((_, at) => added(circuits.map((one) => one[of][at] ?? [])));
+    [...bounds, Number.POSITIVE_INFINITY].map((_, at) =>
+      sumColumns(circuits.map((one) => one[of][at] ?? [])),
+    );
   return {
-    completed: added(circuits.map(({ completed }) => completed)),
-    failed: added(circuits.map(({ failed }) => failed)),
+    completed: sumColumns(circuits.map(({ completed }) => completed)),
+    failed: sumColumns(circuits.map(({ failed }) => failed)),
     waiting: times("waiting"),
     proving: times("proving"),
   };
 }
 
 /** Downsamples the history into steps of `seconds`. */
-export function inSteps(history: History, seconds: number): History {
+export function downsample(history: History, seconds: number): History {
   const starts = history.times.map((time) => Math.floor(time / seconds) * seconds);
   const times = [...new Set(starts)];
-  const place = new Map(times.map((time, at) => [time, at]));
+  const indexByTime = new Map(times.map((time, at) => [time, at]));
   const longer = (column: Column): number[] => {
     if (column.length === 0) return [];
     const result = times.map(() => 0);
     for (const [at, start] of starts.entries()) {
-      const to = place.get(start) ?? 0;
+      const to = indexByTime.get(start) ?? 0;
       result[to] = (result[to] ?? 0) + (column[at] ?? 0);
     }
     return result;
@@ -89,7 +91,7 @@ export function quantile(counts: Column, bounds: Column, share: number): number 
 }
 
 /** Formats a quantile, such as `2.5 s`, or `over 1 h` for the overflow bucket. */
-export function boundWords(ms: number, bounds: Column): string {
+export function formatQuantile(ms: number, bounds: Column): string {
   const last = bounds.at(-1) ?? 0;
   return ms > last ? `over ${roundDuration(last)}` : roundDuration(ms);
 }

@@ -1,7 +1,7 @@
 /** Finds what is preventing tasks from being proved, for the overview's headline and its list of issues. */
 import type { CircuitOverview, Overview } from "../../api/overview.ts";
 
-export interface Holdup {
+export interface Blocker {
   /**
    * `no-worker` means that no worker supports the circuit, `unmatched` that none meets the tasks'
    * requirements, and `repair` that all of them appear to be broken.
@@ -16,15 +16,15 @@ export interface Holdup {
  * Returns the blockers, starting with the one that affects the most tasks. Scheduled tasks and paused
  * circuits aren't blocked, because they don't need a worker yet.
  */
-export function holdupsOf({ circuits = {}, tasks: counts }: Overview): readonly Holdup[] {
-  const are_due = counts?.pending !== 0;
+export function blockersOf({ circuits = {}, tasks: counts }: Overview): readonly Blocker[] {
+  const areDue = counts?.pending !== 0;
   return Object.entries(circuits)
-    .flatMap(([circuit, { waiting, leased, unmatched = 0, slots, paused, repair }]): Holdup[] => {
+    .flatMap(([circuit, { waiting, leased, unmatched = 0, slots, paused, repair }]): Blocker[] => {
       if (paused) return [];
-      if (slots === 0) return are_due ? [{ kind: "no-worker", circuit, tasks: waiting }] : [];
+      if (slots === 0) return areDue ? [{ kind: "no-worker", circuit, tasks: waiting }] : [];
       return [
         { kind: "repair", circuit, tasks: repair ? waiting + leased - unmatched : 0, repair },
-        { kind: "unmatched", circuit, tasks: are_due ? unmatched : 0 },
+        { kind: "unmatched", circuit, tasks: areDue ? unmatched : 0 },
       ];
     })
     .filter(({ tasks }) => tasks > 0)

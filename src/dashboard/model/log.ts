@@ -1,10 +1,10 @@
 /** Turns cluster events into readable log lines. */
 import { statusesIn, type TaskStatus } from "../../state-machine/task-status.ts";
-import { shortened } from "./format.ts";
+import { abbreviate } from "./format.ts";
 import { endingOf } from "./tasks/timeline.ts";
 
 /** A segment of a log line: either plain text, or a link to a task or worker. */
-export type Word = string | { readonly task: string } | { readonly prover: string };
+export type Segment = string | { readonly task: string } | { readonly prover: string };
 
 export interface LogLine {
   /**
@@ -14,7 +14,7 @@ export interface LogLine {
   readonly at: string | undefined;
   /** `task.completed`, or the kind of an event that a client has written. */
   readonly name: string;
-  readonly words: readonly Word[];
+  readonly words: readonly Segment[];
   readonly json: Readonly<Record<string, unknown>>;
 }
 
@@ -34,13 +34,13 @@ export function subjectOf(name: string): Subject {
 }
 
 type Body = Readonly<Record<string, unknown>>;
-type Sentence = (body: Body) => readonly Word[];
+type Formatter = (body: Body) => readonly Segment[];
 
 /**
  * Explains why the last attempt ended. Events from older state machine versions don't include this
  * information.
  */
-function because({ last_worker_id, last_outcome, error_code }: Body): readonly Word[] {
+function failureReason({ last_worker_id, last_outcome, error_code }: Body): readonly Segment[] {
   if (last_worker_id === undefined) return [];
   const how =
     error_code === undefined
@@ -49,11 +49,11 @@ function because({ last_worker_id, last_outcome, error_code }: Body): readonly W
   return [": ", { prover: `${last_worker_id}` }, ` ${how}`];
 }
 
-const sentences: Readonly<Record<`task.${TaskStatus}`, Sentence> & Record<string, Sentence>> = {
+const formatters: Readonly<Record<`task.${TaskStatus}`, Formatter> & Record<string, Formatter>> = {
   "task.created": ({ task_id, circuit }) => [{ task: `${task_id}` }, ` was submitted for ${circuit}`],
   "task.blocked": ({ task_id }) => [{ task: `${task_id}` }, " is waiting for its parents"],
   "task.scheduled": ({ task_id }) => [{ task: `${task_id}` }, " is scheduled for later"],
-  "task.pending": (body) => [{ task: `${body.task_id}` }, " is back in the queue", ...because(body)],
+  "task.pending": (body) => [{ task: `${body.task_id}` }, " is back in the queue", ...failureReason(body)],
   "task.assigned": ({ task_id, worker_id, attempt }) => [
     { prover: `${worker_id}` },
     " got ",
@@ -75,9 +75,9 @@ const sentences: Readonly<Record<`task.${TaskStatus}`, Sentence> & Record<string
           { task: `${task_id}` },
           ...(verified === false ? [", not verified"] : []),
         ],
-  "task.failed": (body) => [{ task: `${body.task_id}` }, " failed", ...because(body)],
+  "task.failed": (body) => [{ task: `${body.task_id}` }, " failed", ...failureReason(body)],
   "task.cancelled": ({ task_id }) => [{ task: `${task_id}` }, " was cancelled"],
-  "task.deleted": ({ task_id, circuit }) => [`The ${circuit} task ${shortened(`${task_id}`)} was deleted`],
+  "task.deleted": ({ task_id, circuit }) => [`The ${circuit} task ${abbreviate(`${task_id}`)} was deleted`],
   "circuit.paused": ({ circuit }) => [`The circuit ${circuit} was paused`],
   "circuit.resumed": ({ circuit }) => [`The circuit ${circuit} was resumed`],
   "task.expired": ({ task_id }) => [{ task: `${task_id}` }, " missed its deadline"],
@@ -135,7 +135,7 @@ export function logLine(
 ): LogLine {
   const [[type, content] = ["", {}]] = Object.entries(event);
   const [[name, body] = [type, {}]] = Object.entries(content as Readonly<Record<string, Body>>);
-  const words = type === "System" ? sentences[name]?.(body) : undefined;
+  const words = type === "System" ? formatters[name]?.(body) : undefined;
   const brief = JSON.stringify(body);
   return {
     id,
@@ -186,16 +186,16 @@ export interface Newest<Item> {
 /**
  * Finds the most recent items by reading progressively longer tails of the log until there are enough.
  *
- * @param last_index The log's last index.
+ * @param lastIndex The log's last index.
  * @param readAfter Reads all items after a log index.
  */
 export async function newest<Item>(
   wanted: number,
-  last_index: number,
+  lastIndex: number,
   readAfter: (index: number) => Promise<Part<Item>>,
 ): Promise<Newest<Item>> {
   for (let entries = 2 * wanted; ; entries *= 8) {
-    const { items, whole } = await readAfter(Math.max(0, last_index - entries));
+    const { items, whole } = await readAfter(Math.max(0, lastIndex - entries));
     if (items.length >= wanted || whole)
       return { items: items.slice(-wanted).reverse(), whole: whole && items.length <= wanted };
   }

@@ -17,10 +17,10 @@ const MINUTE_MS = 60 * SECOND_MS;
 const HOUR_MS = 60 * MINUTE_MS;
 
 /** Picks the maximum of a duration axis, so that both it and the midpoint are round durations. */
-export function durationScaleEnd(max_ms: number): number {
-  if (max_ms <= 10 * SECOND_MS) return scaleEnd(max_ms);
+export function durationScaleEnd(maxMs: number): number {
+  if (maxMs <= 10 * SECOND_MS) return scaleEnd(maxMs);
   const ends = [20 * SECOND_MS, MINUTE_MS, ...[2, 4, 10, 20, 60].map((minutes) => minutes * MINUTE_MS)];
-  return ends.find((end) => end >= max_ms) ?? HOUR_MS * scaleEnd(max_ms / HOUR_MS);
+  return ends.find((end) => end >= maxMs) ?? HOUR_MS * scaleEnd(maxMs / HOUR_MS);
 }
 
 /** Formats a round duration in a single unit, such as `2.5 s` or `15 min`. */
@@ -65,7 +65,17 @@ export function dotsPath(values: readonly (number | null)[], end: number): strin
 export const MINUTE = 60;
 export const HOUR = 60 * MINUTE;
 export const DAY = 24 * HOUR;
-const DISTANCES = [5 * MINUTE, 10 * MINUTE, 15 * MINUTE, 30 * MINUTE, HOUR, 3 * HOUR, 6 * HOUR, DAY, 5 * DAY];
+const LABEL_INTERVALS = [
+  5 * MINUTE,
+  10 * MINUTE,
+  15 * MINUTE,
+  30 * MINUTE,
+  HOUR,
+  3 * HOUR,
+  6 * HOUR,
+  DAY,
+  5 * DAY,
+];
 const LABELS_MAX = 7;
 
 export interface TimeLabel {
@@ -84,7 +94,7 @@ export interface TimeLabel {
 export function timeLabels(times: readonly number[], offset: number): readonly TimeLabel[] {
   const [first = 0] = times;
   const seconds = (times.at(-1) ?? first) - first;
-  const distance = DISTANCES.find((one) => seconds / one < LABELS_MAX) ?? 10 * DAY;
+  const distance = LABEL_INTERVALS.find((one) => seconds / one < LABELS_MAX) ?? 10 * DAY;
   return times.flatMap((time, at) =>
     (time + offset) % distance === 0 ? [{ at, time, isDay: distance >= DAY }] : [],
   );

@@ -20,7 +20,7 @@ export function poolCommand(
   const hosts = replicas.flatMap((replica) =>
     "role" in replica && replica.certificate_expires !== undefined ? (replica.address ?? []) : [],
   );
-  const ownAuthority = page.protocol === "https:" && hosts.length > 0;
+  const hasPrivateCa = page.protocol === "https:" && hosts.length > 0;
   // Replicas report only their peer addresses. All hosts use the same client port, so substitute this page's
   // port.
   const urls = hosts.map((address) => {
@@ -30,8 +30,8 @@ export function poolCommand(
   });
   const variables = [
     ...(needsToken ? ["TROIKA_TOKEN=…"] : []),
-    ...(ownAuthority ? ["NODE_EXTRA_CA_CERTS=ca.pem"] : []),
+    ...(hasPrivateCa ? ["NODE_EXTRA_CA_CERTS=ca.pem"] : []),
     `TROIKA_URL=${urls.includes(page.origin) ? urls.join(",") : cluster}`,
   ];
-  return { text: `${variables.join(" ")} troika pool`, ownAuthority };
+  return { text: `${variables.join(" ")} troika pool`, ownAuthority: hasPrivateCa };
 }

@@ -3,9 +3,9 @@ import type { Overview, ReplicaOverview } from "../../api/overview.ts";
 import { duration } from "./format.ts";
 import { leaderOf } from "./verdict.ts";
 
-export type AnsweringReplica = Extract<ReplicaOverview, { readonly role: unknown }>;
+export type RespondingReplica = Extract<ReplicaOverview, { readonly role: unknown }>;
 
-export function hasAnswered(replica: ReplicaOverview): replica is AnsweringReplica {
+export function hasResponded(replica: ReplicaOverview): replica is RespondingReplica {
   return "role" in replica;
 }
 
@@ -14,7 +14,7 @@ export function hasAnswered(replica: ReplicaOverview): replica is AnsweringRepli
  * the cluster has a leader.
  */
 export function replicaState(replica: ReplicaOverview, all: Overview): string {
-  if (hasAnswered(replica)) {
+  if (hasResponded(replica)) {
     if (!replica.asleep || leaderOf(all) !== undefined) return replica.role;
     return all.asleep ? "idle" : "answers";
   }
@@ -22,16 +22,16 @@ export function replicaState(replica: ReplicaOverview, all: Overview): string {
 }
 
 /** Returns how many log entries this replica is behind the leader, or undefined if there is no leader. */
-export function lagOf(replica: AnsweringReplica, all: Overview): number | undefined {
+export function lagOf(replica: RespondingReplica, all: Overview): number | undefined {
   const leader = leaderOf(all);
   const first = all.replicas.find(({ node_id }) => node_id === leader);
-  if (first === undefined || !hasAnswered(first)) return undefined;
+  if (first === undefined || !hasResponded(first)) return undefined;
   return Math.max(0, first.last - replica.last);
 }
 
 /** Describes a replica's active injected network faults, if any. `problemOf` covers stopped replicas. */
-export function faultSentence(replica: ReplicaOverview): string | undefined {
-  if (!hasAnswered(replica)) return undefined;
+export function describeFaults(replica: ReplicaOverview): string | undefined {
+  if (!hasResponded(replica)) return undefined;
   const { isolated, delay_ms = 0, drop_rate = 0 } = replica.fault ?? {};
   const faults = [
     ...(isolated ? ["cut off from the other replicas"] : []),
@@ -47,7 +47,7 @@ export function faultSentence(replica: ReplicaOverview): string | undefined {
 export function problemOf(replica: ReplicaOverview): string | undefined {
   return replica.problem === "replica-stopped"
     ? "It rejects all requests until it is started."
-    : (faultSentence(replica) ?? replica.detail);
+    : (describeFaults(replica) ?? replica.detail);
 }
 
 /**
@@ -60,10 +60,10 @@ export interface LogParts {
   readonly uncommitted: number;
 }
 
-export function logParts(replica: AnsweringReplica, all: readonly ReplicaOverview[]): LogParts {
-  const answering = all.filter(hasAnswered);
-  const from = Math.min(...answering.map(({ first }) => first)) - 1;
-  const to = Math.max(...answering.map(({ last }) => last), from + 1);
+export function logParts(replica: RespondingReplica, all: readonly ReplicaOverview[]): LogParts {
+  const responding = all.filter(hasResponded);
+  const from = Math.min(...responding.map(({ first }) => first)) - 1;
+  const to = Math.max(...responding.map(({ last }) => last), from + 1);
   const { first, checkpoint, commit, last } = replica;
   const kept = Math.max(checkpoint, first - 1);
   const committed = Math.max(Math.min(commit, last), kept);

@@ -82,16 +82,25 @@ function labelOf(name: string): string {
 }
 
 /** JSON Schema keywords that our form controls can't represent. */
-const BEYOND_INPUTS = ["$ref", "allOf", "anyOf", "oneOf", "not", "if", "patternProperties", "prefixItems"];
+const UNSUPPORTED_KEYWORDS = [
+  "$ref",
+  "allOf",
+  "anyOf",
+  "oneOf",
+  "not",
+  "if",
+  "patternProperties",
+  "prefixItems",
+];
 
 /**
  * Converts a schema to a form field, falling back to a raw JSON input for anything unsupported.
  *
- * @param within Whether the field is nested inside a secret field.
+ * @param insideSecret Whether the field is nested inside a secret field.
  */
-export function fieldOf(schema: Json | undefined, within = false): Field {
-  if (!isObject(schema)) return { kind: "json", secret: within };
-  const secret = within || schema.writeOnly === true;
+export function fieldOf(schema: Json | undefined, insideSecret = false): Field {
+  if (!isObject(schema)) return { kind: "json", secret: insideSecret };
+  const secret = insideSecret || schema.writeOnly === true;
   return {
     ...shapeOf(schema, secret),
     description: text(schema.description),
@@ -101,7 +110,7 @@ export function fieldOf(schema: Json | undefined, within = false): Field {
 }
 
 function shapeOf(schema: JsonObject, secret: boolean): Field {
-  if (BEYOND_INPUTS.some((keyword) => keyword in schema)) return { kind: "json" };
+  if (UNSUPPORTED_KEYWORDS.some((keyword) => keyword in schema)) return { kind: "json" };
   if (schema.const !== undefined) return { kind: "choice", options: [schema.const] };
   if (schema.enum !== undefined) return { kind: "choice", options: list(schema.enum) };
   switch (schema.type) {

@@ -6,7 +6,7 @@ import type { Overview, ReplicaOverview } from "../../api/overview.ts";
 import { otherRefusals } from "../../api/refusals.ts";
 import type { ClientError } from "../../client/index.ts";
 import { clock, count, moment, plural, roughDuration } from "./format.ts";
-import { type Holdup, holdupsOf } from "./holdups.ts";
+import { type Blocker, blockersOf } from "./holdups.ts";
 
 export type Mood = "good" | "busy" | "idle" | "warning" | "bad";
 
@@ -22,14 +22,14 @@ export interface Verdict {
  */
 const ELECTION_MS = 5_000;
 
-const UNFIT: ReadonlySet<string> = new Set([
+const FATAL_PROBLEMS: ReadonlySet<string> = new Set([
   "misconfigured",
   "version-unknown",
   "replica-failed",
   "state-differs",
 ]);
 
-function answering({ replicas }: Overview): number {
+function respondingCount({ replicas }: Overview): number {
   return replicas.filter((replica) => "role" in replica).length;
 }
 
@@ -68,8 +68,8 @@ export function spareReplicas({ failures_tolerated_now = 0 }: Overview): number 
   return failures_tolerated_now;
 }
 
-function unfit({ replicas }: Overview): Verdict | undefined {
-  const found = replicas.find(({ problem }) => problem !== undefined && UNFIT.has(problem));
+function brokenReplica({ replicas }: Overview): Verdict | undefined {
+  const found = replicas.find(({ problem }) => problem !== undefined && FATAL_PROBLEMS.has(problem));
   if (found === undefined) return undefined;
   return { mood: "bad", headline: `${found.node_id} cannot participate`, detail: found.detail ?? "" };
 }
@@ -132,7 +132,7 @@ function idle(overview: Overview): Verdict | undefined {
     applied_at === undefined ? "" : ` since ${moment(Date.parse(applied_at), Date.parse(overview.now))}`;
   const detail = `Nothing to do${since}, so the cluster is asleep. The next request wakes it.`;
   const absent = replicas.filter((replica) => !("role" in replica));
-  const held = absent.length === 0 || canWrite(overview) ? heldUp(overview) : undefined;
+  const held = absent.length === 0 || canWrite(overview) ? blockedTasks(overview) : undefined;
   if (held !== undefined) return held;
   if (degraded !== undefined)
     return {
@@ -166,23 +166,23 @@ function ownView({ replicas, voters = 1, leader }: Overview): Verdict | undefine
   };
 }
 
-function leaderless(overview: Overview, leaderless_ms: number): Verdict | undefined {
+function leaderless(overview: Overview, leaderlessMs: number): Verdict | undefined {
   if (canWrite(overview)) return undefined;
-  const missing = quorumOf(overview) - answering(overview);
-  if (missing <= 0 && leaderless_ms < ELECTION_MS)
+  const missing = quorumOf(overview) - respondingCount(overview);
+  if (missing <= 0 && leaderlessMs < ELECTION_MS)
     return { mood: "busy", headline: "Electing a leader", detail: "This usually takes less than a second." };
   return {
     mood: "bad",
     headline: "No quorum",
     detail:
       missing > 0
-        ? `${answering(overview)} of ${overview.replicas.length} replicas are responding, so there is no leader. Nothing is lost, but nothing can be written until ${missing} more ${missing === 1 ? "replica responds" : "replicas respond"}.${knowledge(overview)}`
-        : `The replicas are responding, but they have not elected a leader. Nothing is lost, but nothing can be written.${knowledge(overview)}`,
+        ? `${respondingCount(overview)} of ${overview.replicas.length} replicas are responding, so there is no leader. Nothing is lost, but nothing can be written until ${missing} more ${missing === 1 ? "replica responds" : "replicas respond"}.${sourceNote(overview)}`
+        : `The replicas are responding, but they have not elected a leader. Nothing is lost, but nothing can be written.${sourceNote(overview)}`,
   };
 }
 
 /** Notes which replica the data comes from, because without a quorum other replicas may have newer data. */
-function knowledge({ source, applied_index }: Overview): string {
+function sourceNote({ source, applied_index }: Overview): string {
   return source === undefined || applied_index === undefined
     ? ""
     : ` This page shows what ${source} knows, up to log entry ${count(applied_index)}.`;
@@ -197,7 +197,11 @@ function fragile({ degraded }: Overview): Verdict | undefined {
   };
 }
 
-function wordsOf({ kind, circuit, repair }: Holdup, circuits: number, tasks: number): Omit<Verdict, "mood"> {
+function describeBlocker(
+  { kind, circuit, repair }: Blocker,
+  circuits: number,
+  tasks: number,
+): Omit<Verdict, "mood"> {
   const more = circuits === 1 ? "" : ` and ${plural(circuits - 1, "other circuit")}`;
   const wait = plural(tasks, "task is waiting", "tasks are waiting");
   switch (kind) {
@@ -220,16 +224,16 @@ function wordsOf({ kind, circuit, repair }: Holdup, circuits: number, tasks: num
 }
 
 /** Reports the kind of blocker that affects the most tasks. */
-function heldUp(overview: Overview): Verdict | undefined {
-  const holdups = holdupsOf(overview);
-  const [worst] = holdups
+function blockedTasks(overview: Overview): Verdict | undefined {
+  const blockers = blockersOf(overview);
+  const [worst] = blockers
     .map((first) => {
-      const alike = holdups.filter(({ kind }) => kind === first.kind);
+      const alike = blockers.filter(({ kind }) => kind === first.kind);
       return { first, circuits: alike.length, tasks: alike.reduce((sum, { tasks }) => sum + tasks, 0) };
     })
     .sort((one, other) => other.tasks - one.tasks);
   if (worst === undefined) return undefined;
-  const { headline, detail } = wordsOf(worst.first, worst.circuits, worst.tasks);
+  const { headline, detail } = describeBlocker(worst.first, worst.circuits, worst.tasks);
   const { degraded } = overview;
   return {
     mood: "warning",
@@ -274,7 +278,7 @@ interface Seen {
 type Failure = Pick<ClientError, "code" | "status" | "message">;
 
 /** Describes a failed refresh, and notes how old the displayed state is. */
-function unseen({ code, status, message }: Failure, seen: Seen | undefined): Verdict {
+function refreshFailed({ code, status, message }: Failure, seen: Seen | undefined): Verdict {
   const old = seen === undefined ? "" : ` This is the state as of ${clock(seen.at)}.`;
   if (code === "rate-limited")
     return {
@@ -306,7 +310,7 @@ export function verdictOf(
   seen: Seen | undefined,
   { failure, leaderless_ms }: { readonly failure: Failure | undefined; readonly leaderless_ms: number },
 ): Verdict {
-  if (failure !== undefined) return unseen(failure, seen);
+  if (failure !== undefined) return refreshFailed(failure, seen);
   if (seen === undefined) return { mood: "idle", headline: "Connecting", detail: "" };
   const { degraded } = seen.overview;
   const overview = {
@@ -315,7 +319,7 @@ export function verdictOf(
     refusals: otherRefusals(seen.overview),
   };
   return (
-    unfit(overview) ??
+    brokenReplica(overview) ??
     bootstrapping(overview) ??
     storageLost(overview) ??
     withoutFiles(overview) ??
@@ -323,7 +327,7 @@ export function verdictOf(
     idle(overview) ??
     ownView(overview) ??
     leaderless(overview, leaderless_ms) ??
-    heldUp(overview) ??
+    blockedTasks(overview) ??
     fragile(overview) ??
     failing(overview) ??
     healthy(overview)

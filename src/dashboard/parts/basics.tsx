@@ -3,7 +3,7 @@ import { signal, useSignal } from "@preact/signals";
 import type { ComponentChildren, RenderableProps } from "preact";
 import { useEffect } from "preact/hooks";
 import type { ClientError } from "../../client/index.ts";
-import { age, exactTime, shortened } from "../model/format.ts";
+import { age, exactTime, abbreviate } from "../model/format.ts";
 import { href } from "../routes.ts";
 import { Icon, type IconName } from "./icon.tsx";
 
@@ -44,7 +44,7 @@ export function Copy({ text, what }: { readonly text: string; readonly what: str
 export function Id({ of, href }: { readonly of: string; readonly href?: string }) {
   const short = (
     <code title={of} data-id={of}>
-      {shortened(of)}
+      {abbreviate(of)}
     </code>
   );
   return href === undefined ? short : <a href={href}>{short}</a>;

@@ -31,7 +31,7 @@ export function Dialog({
   );
 }
 
-interface Question {
+interface Prompt {
   readonly title: string;
   readonly text: ComponentChildren;
   /** The label of the confirm button, such as "Stop the leader". */
@@ -39,20 +39,20 @@ interface Question {
   readonly dangerous?: boolean;
 }
 
-const asked = signal<(Question & { readonly answer: (yes: boolean) => void }) | undefined>(undefined);
+const pendingPrompt = signal<(Prompt & { readonly answer: (yes: boolean) => void }) | undefined>(undefined);
 
 /** Shows a confirmation dialog, and resolves to true if the user confirms. */
-export function confirm(question: Question): Promise<boolean> {
-  return new Promise((answer) => {
-    asked.value = { ...question, answer };
+export function confirm(question: Prompt): Promise<boolean> {
+  return new Promise((resolve) => {
+    pendingPrompt.value = { ...question, answer: resolve };
   });
 }
 
 export function Confirmation() {
-  const question = asked.value;
+  const question = pendingPrompt.value;
   if (question === undefined) return null;
   const end = (yes: boolean): void => {
-    asked.value = undefined;
+    pendingPrompt.value = undefined;
     question.answer(yes);
   };
   return (

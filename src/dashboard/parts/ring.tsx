@@ -19,8 +19,8 @@ interface Point {
   readonly y: number;
 }
 
-function pointAt(place: number, of: number): Point {
-  const angle = (2 * Math.PI * place) / of - Math.PI / 2;
+function pointAt(index: number, of: number): Point {
+  const angle = (2 * Math.PI * index) / of - Math.PI / 2;
   return { x: SIZE / 2 + RADIUS * Math.cos(angle), y: SIZE / 2 + RADIUS * Math.sin(angle) };
 }
 

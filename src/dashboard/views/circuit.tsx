@@ -1,6 +1,6 @@
 /** The detail page for a circuit, with its load, public signals, security caveats and files. */
 
-import type { CircuitAnswer } from "../../api/circuits.ts";
+import type { CircuitResponse } from "../../api/circuits.ts";
 import { declarationOf } from "../../proofs/input-list.ts";
 import { isVerified } from "../../proofs/systems/catalog.ts";
 import { overview } from "../live/overview.ts";
@@ -18,7 +18,7 @@ import { type DetailProps, href } from "../routes.ts";
 /** Only this many signals are shown, because a circuit can have thousands. */
 const SIGNALS_SHOWN = 32;
 
-function Facts({ circuit }: { readonly circuit: CircuitAnswer }) {
+function Facts({ circuit }: { readonly circuit: CircuitResponse }) {
   const { vk_hash, setup } = circuit;
   const { max_runtime_ms, artifacts = {}, inputs = [] } = circuit.source === "registered" ? circuit : {};
   return (
@@ -52,7 +52,7 @@ function Facts({ circuit }: { readonly circuit: CircuitAnswer }) {
   );
 }
 
-function Signals({ circuit }: { readonly circuit: CircuitAnswer }) {
+function Signals({ circuit }: { readonly circuit: CircuitResponse }) {
   const signals = signalsOf(circuit);
   if (signals.length === 0) return null;
   const more = signals.length - SIGNALS_SHOWN;

@@ -10,7 +10,7 @@ import { bytes, count, dayAndClock, moment, plural } from "../model/format.ts";
 import { Actions } from "../parts/actions.tsx";
 import { Button, Copy, Empty, Failure, Id, Loading } from "../parts/basics.tsx";
 import { confirm } from "../parts/dialog.tsx";
-import { href, place } from "../routes.ts";
+import { href, route } from "../routes.ts";
 
 const PAGE = 500;
 
@@ -59,7 +59,7 @@ function UsedBy({ file: { tasks, task_count, circuits, holds, kept_until } }: { 
 }
 
 export function FilesView() {
-  const { cursor } = place.value.query;
+  const { cursor } = route.value.query;
   const { answer, reload } = useQuery(`files ${cursor}`, (signal) => readPage(cursor, signal));
   const { value, error, stale } = answer.value;
   const lacksStore = error?.code === "no-file-store";

@@ -15,9 +15,9 @@ import { SubmitView } from "./submit.tsx";
 import { TaskView } from "./task.tsx";
 import { TasksView } from "./tasks.tsx";
 
-type Later = Exclude<ViewName, "overview">;
+type LazyViewName = Exclude<ViewName, "overview">;
 
-const lists: Readonly<Record<Later, ComponentType>> = {
+const lists: Readonly<Record<LazyViewName, ComponentType>> = {
   tasks: TasksView,
   circuits: CircuitsView,
   files: FilesView,
@@ -26,13 +26,13 @@ const lists: Readonly<Record<Later, ComponentType>> = {
   log: LogView,
   submit: SubmitView,
 };
-const details: Partial<Readonly<Record<Later, ComponentType<DetailProps>>>> = {
+const details: Partial<Readonly<Record<LazyViewName, ComponentType<DetailProps>>>> = {
   tasks: TaskView,
   circuits: CircuitView,
   provers: ProverView,
 };
 
-export function LaterView({ view, id }: { readonly view: Later; readonly id: string | undefined }) {
+export function LaterView({ view, id }: { readonly view: LazyViewName; readonly id: string | undefined }) {
   const Detail = details[view];
   const List = lists[view];
   return id !== undefined && Detail !== undefined ? <Detail key={id} id={id} /> : <List />;

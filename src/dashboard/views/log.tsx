@@ -6,7 +6,7 @@ import type { OperationView } from "../../api/operations.ts";
 import { follow, tooMany } from "../live/events.ts";
 import { newestEvents, newestOperations } from "../live/log.ts";
 import { overview } from "../live/overview.ts";
-import { type Answer, useQuery } from "../live/query.ts";
+import { type QueryState, useQuery } from "../live/query.ts";
 import { API, token } from "../live/session.ts";
 import { count } from "../model/format.ts";
 import {
@@ -22,7 +22,7 @@ import {
 import { Button, Empty, Failure, Loading } from "../parts/basics.tsx";
 import { Line, Words } from "../parts/log/line.tsx";
 import { StatusIcon } from "../parts/status.tsx";
-import { go, href, place } from "../routes.ts";
+import { navigate, href, route } from "../routes.ts";
 
 const STEP = 100;
 const ROWS_MAX = 500;
@@ -42,7 +42,7 @@ function Lines<Item>({
   number = "Entry",
   children,
 }: {
-  readonly answer: Answer<Newest<Item>>;
+  readonly answer: QueryState<Newest<Item>>;
   readonly reload: () => unknown;
   readonly wanted: Signal<number>;
   readonly empty: ComponentChildren;
@@ -112,7 +112,7 @@ function useObserved(): readonly (LogLine & { readonly index: number })[] {
 
 function EventLines({ system }: { readonly system: boolean }) {
   const wanted = useSignal(STEP);
-  const { kind = "" } = place.value.query;
+  const { kind = "" } = route.value.query;
   const { answer, reload } = useQuery(`log ${system} ${wanted.value}`, (signal) =>
     newestEvents(wanted.value, { system, signal }),
   );
@@ -226,7 +226,7 @@ function TooMany() {
 }
 
 export function LogView() {
-  const { show: given = "", kind = "" } = place.value.query;
+  const { show: given = "", kind = "" } = route.value.query;
   const show: Shown = given === "events" || given === "operations" ? given : "system";
   return (
     <div class="log-view">
@@ -247,7 +247,9 @@ export function LogView() {
           <select
             aria-label="Only about"
             value={kind}
-            onChange={({ currentTarget }) => go(href("log", undefined, { show, kind: currentTarget.value }))}
+            onChange={({ currentTarget }) =>
+              navigate(href("log", undefined, { show, kind: currentTarget.value }))
+            }
           >
             <option value="">About everything</option>
             {Object.entries(subjects).map(([name, title]) => (

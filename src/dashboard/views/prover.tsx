@@ -11,7 +11,7 @@ import { Age, Empty, Fact, Failure, Loading, Panel, TaskLink } from "../parts/ba
 import { Icon } from "../parts/icon.tsx";
 import { Labels } from "../parts/labels.tsx";
 import { ProverActions } from "../parts/provers/actions.tsx";
-import { Busy, CurrentTasks, EndedTasks, Heard, Problems } from "../parts/provers/table.tsx";
+import { Busy, CurrentTasks, EndedTasks, LastHeard, Problems } from "../parts/provers/table.tsx";
 import { Status, statusWord } from "../parts/status.tsx";
 import { type DetailProps, href } from "../routes.ts";
 
@@ -23,12 +23,12 @@ interface Found {
   readonly tasks: readonly TaskView[];
 }
 
-async function read(worker_id: string, signal: AbortSignal): Promise<Found> {
+async function read(workerId: string, signal: AbortSignal): Promise<Found> {
   const options = { consistency: "stale", signal, retry_for_ms: 0 } as const;
   const { workers, tasks } = client.peek();
   const [prover, list] = await Promise.all([
-    workers.get(worker_id, options).catch(ignoring("worker-unknown")),
-    tasks.list({ worker_id, limit: TASKS_SHOWN, ...options }),
+    workers.get(workerId, options).catch(ignoring("worker-unknown")),
+    tasks.list({ worker_id: workerId, limit: TASKS_SHOWN, ...options }),
   ]);
   return { prover, tasks: list.items };
 }
@@ -150,7 +150,7 @@ export function ProverView({ id }: DetailProps) {
         {prover !== undefined && (
           <div>
             <Status of={stateOf(prover)} />
-            <Heard prover={prover} />
+            <LastHeard prover={prover} />
           </div>
         )}
         {prover !== undefined && (

@@ -14,12 +14,12 @@ import { Connect } from "../parts/provers/connect.tsx";
 import { Slots } from "../parts/provers/slots.tsx";
 import { ProverTable } from "../parts/provers/table.tsx";
 import { statusWord } from "../parts/status.tsx";
-import { go, href, place } from "../routes.ts";
+import { navigate, href, route } from "../routes.ts";
 
 const PAGE = 500;
 const PROVERS_MAX = 5_000;
 /** The progress of tasks is kept up to date only while there are at most this many workers. */
-const FEW = 50;
+const LIVE_PROGRESS_WORKERS_MAX = 50;
 
 async function readProvers(signal: AbortSignal): Promise<readonly WorkerView[]> {
   const provers: WorkerView[] = [];
@@ -64,13 +64,13 @@ function SlotSummary({ provers }: { readonly provers: readonly WorkerView[] }) {
 }
 
 function Filters({ provers }: { readonly provers: readonly WorkerView[] }) {
-  const { query } = place.value;
+  const { query } = route.value;
   const circuits = [
     ...new Set(provers.flatMap((prover) => prover.circuits).concat(query.circuit ?? [])),
   ].sort();
   const counts = Map.groupBy(byPool(provers).values(), poolState);
   const choose = (name: string) => (event: { readonly currentTarget: HTMLSelectElement }) =>
-    go(href("provers", undefined, { ...query, [name]: event.currentTarget.value }));
+    navigate(href("provers", undefined, { ...query, [name]: event.currentTarget.value }));
   return (
     <div class="filters">
       <label>
@@ -113,12 +113,13 @@ export function ProversView() {
   const query = useQuery("provers", readProvers);
   useEveryRefresh(
     query,
-    (provers) => provers.length <= FEW && provers.some(({ leases }) => leases.length > 0),
+    (provers) =>
+      provers.length <= LIVE_PROGRESS_WORKERS_MAX && provers.some(({ leases }) => leases.length > 0),
   );
   const { answer, reload } = query;
   const connecting = useSignal(false);
   const { value: provers, error, stale } = answer.value;
-  const found = [...byPool(provers ?? [])].filter(([, pool]) => matches(pool, place.value.query));
+  const found = [...byPool(provers ?? [])].filter(([, pool]) => matches(pool, route.value.query));
   return (
     <div class="provers">
       <header class="head">

@@ -8,7 +8,7 @@ import { plural } from "../model/format.ts";
 import { Empty, Fact, Failure, Loading } from "../parts/basics.tsx";
 import { Prose } from "../parts/prose.tsx";
 import { Submission } from "../parts/submit/submission.tsx";
-import { href, place } from "../routes.ts";
+import { href, route } from "../routes.ts";
 
 /** Above this many circuits, we show a search box. */
 const LINKS_MAX = 12;
@@ -110,7 +110,7 @@ export function SubmitView() {
   const { value: circuits, error } = answer.value;
   const offered = ownCircuitsFirst((circuits ?? []).filter(isOpen));
   const [first] = offered;
-  const name = place.value.id ?? first?.name;
+  const name = route.value.id ?? first?.name;
   const circuit = circuits?.find((one) => one.name === name);
   return (
     <div class="submit">

@@ -64,7 +64,7 @@ function useFollowing(id: string, query: Query<Found>): void {
 
 function Header({ task, changed }: { readonly task: Task; readonly changed: () => Promise<void> }) {
   const { task_id, status, circuit, created_at, completed_at, priority, tags = [] } = task;
-  const took_ms = completed_at === undefined ? undefined : Date.parse(completed_at) - Date.parse(created_at);
+  const tookMs = completed_at === undefined ? undefined : Date.parse(completed_at) - Date.parse(created_at);
   return (
     <header class="task-header">
       <div>
@@ -81,7 +81,7 @@ function Header({ task, changed }: { readonly task: Task; readonly changed: () =
           {task.verified === false && status === "completed" && <strong>not verified</strong>}
           {task.verified === true && status === "completed" && <span>verified</span>}
           {task.sealed_to !== undefined && <span title={`to ${task.sealed_to}`}>sealed</span>}
-          {took_ms !== undefined && <span>after {duration(took_ms)}</span>}
+          {tookMs !== undefined && <span>after {duration(tookMs)}</span>}
           <a href={href("circuits", circuit)}>{circuit}</a>
           {task.owner !== undefined && <span>owner {task.owner}</span>}
           {priority !== 0 && <span>priority {priority}</span>}

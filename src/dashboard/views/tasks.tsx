@@ -10,7 +10,7 @@ import { Conditions, linkTo, Tabs } from "../parts/tasks/filters.tsx";
 import { RunProgress } from "../parts/tasks/run.tsx";
 import { BulkProgress, Selection } from "../parts/tasks/selection.tsx";
 import { TaskTable } from "../parts/tasks/table.tsx";
-import { href, place } from "../routes.ts";
+import { href, route } from "../routes.ts";
 
 /** Moves the focus to the link of the next row, so that Enter opens it. */
 function moveFocus(by: 1 | -1): void {
@@ -24,7 +24,7 @@ function focused(): string | undefined {
   return document.activeElement?.closest<HTMLElement>("[data-task]")?.dataset.task;
 }
 
-function Nothing({ filter }: { readonly filter: Filter }) {
+function EmptyTaskList({ filter }: { readonly filter: Filter }) {
   if (filter.status === undefined && conditionsOf(filter).length === 0)
     return (
       <Empty title="No tasks yet">
@@ -47,9 +47,9 @@ function TaskList({ filter }: { readonly filter: Filter }) {
   const all = useSignal(false);
   const busy = useSignal(false);
 
-  const select = (task_id: string): void => {
+  const select = (taskId: string): void => {
     const others = new Set(selected.peek());
-    if (!others.delete(task_id)) others.add(task_id);
+    if (!others.delete(taskId)) others.add(taskId);
     selected.value = others;
     all.value = false;
   };
@@ -66,8 +66,8 @@ function TaskList({ filter }: { readonly filter: Filter }) {
           keys: "x",
           what: "Select the task",
           run: () => {
-            const task_id = focused();
-            if (task_id !== undefined) select(task_id);
+            const taskId = focused();
+            if (taskId !== undefined) select(taskId);
           },
         },
         { keys: "Escape", what: "Clear the selection", run: clear },
@@ -114,7 +114,7 @@ function TaskList({ filter }: { readonly filter: Filter }) {
           />
         </div>
       )}
-      {value !== undefined && rows.length === 0 && more === undefined && <Nothing filter={filter} />}
+      {value !== undefined && rows.length === 0 && more === undefined && <EmptyTaskList filter={filter} />}
       {more !== undefined && (
         <p class="more">
           {more.title.startsWith("Search") && <span class="muted">Older tasks may match, too.</span>}
@@ -140,7 +140,7 @@ function TaskList({ filter }: { readonly filter: Filter }) {
 }
 
 export function TasksView() {
-  const filter = filterOf(place.value.query);
+  const filter = filterOf(route.value.query);
   return (
     <div class="task-list">
       <h1>{filter.tag === undefined ? "Tasks" : `Tasks tagged ${filter.tag}`}</h1>

@@ -4,13 +4,13 @@
 
 import { poseidon4 } from "poseidon-lite/poseidon4";
 import * as z from "zod";
-import { type Coordinates, pointOf, SUBGROUP_ORDER, verifies } from "../baby-jubjub.ts";
+import { type Coordinates, pointOf, SUBGROUP_ORDER, verifySignature } from "../baby-jubjub.ts";
 import { decimalBelow, fieldElement, u64 } from "../elements.ts";
 import { contextSignal, decimals, groth16Circuit } from "../groth16-circuit.ts";
 import { poseidon } from "../poseidon/poseidon.ts";
 import { inOneStep } from "../steps.ts";
 import example from "./example.json" with { type: "json" };
-import verifying_key from "./verifying-key.json" with { type: "json" };
+import verifyingKey from "./verifying-key.json" with { type: "json" };
 
 /** Version of the signed message, the first input of its hash. */
 const CREDENTIAL = 1n;
@@ -82,7 +82,7 @@ export const credential = groth16Circuit<Input>({
   circuit_type: "credential_proof",
   description: "The holder has a credential from this issuer with a value of at least the threshold.",
   setup: "dev-single-party",
-  verifying_key,
+  verifying_key: verifyingKey,
   signals: [
     {
       name: "nullifier",
@@ -108,7 +108,7 @@ export const credential = groth16Circuit<Input>({
       };
     }
     yield;
-    if (verifies({ r8, s }, key, credentialMessage(signed))) return undefined;
+    if (verifySignature({ r8, s }, key, credentialMessage(signed))) return undefined;
     return {
       field: "signature",
       detail: "is not the issuer's signature of this secret, attribute and value",

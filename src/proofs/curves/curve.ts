@@ -1,7 +1,7 @@
 // The operations that verifiers need from a pairing-friendly curve. Points are opaque, so a curve can have
 // several implementations.
 
-import { inParts, type Steps } from "../steps.ts";
+import { inChunks, type Steps } from "../steps.ts";
 
 declare const group: unique symbol;
 export type G1 = { readonly [group]: 1 };
@@ -68,7 +68,7 @@ export const POINTS_PER_STEP = 32;
 
 export function* sumInSteps(curve: Curve, terms: readonly Term[]): Steps<G1> {
   if (terms.length <= POINTS_PER_STEP) return curve.sum(terms);
-  const parts = yield* inParts(terms, POINTS_PER_STEP, (part): Term => [curve.sum(part), 1n]);
+  const parts = yield* inChunks(terms, POINTS_PER_STEP, (part): Term => [curve.sum(part), 1n]);
   yield;
   return curve.sum(parts);
 }

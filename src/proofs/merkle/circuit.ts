@@ -6,7 +6,7 @@ import { fieldToHex } from "../field.ts";
 import { contextSignal, decimals, groth16Circuit } from "../groth16-circuit.ts";
 import { merkleInput } from "./input.ts";
 import { leafTag, merklePath, merklePathSteps } from "./tree.ts";
-import verifying_key from "./verifying-key.json" with { type: "json" };
+import verifyingKey from "./verifying-key.json" with { type: "json" };
 
 export const merkle = groth16Circuit({
   name: "merkle",
@@ -14,7 +14,7 @@ export const merkle = groth16Circuit({
   description:
     "A Merkle tree with this root has a certain leaf at a certain index. Leaf and index stay secret.",
   setup: "dev-single-party",
-  verifying_key,
+  verifying_key: verifyingKey,
   signals: [
     {
       name: "root",

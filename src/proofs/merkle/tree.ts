@@ -4,7 +4,7 @@
 import { hexToBytes } from "@noble/hashes/utils.js";
 import { hashToField } from "../field.ts";
 import { poseidon } from "../poseidon/poseidon.ts";
-import { atOnce, type Steps } from "../steps.ts";
+import { runToCompletion, type Steps } from "../steps.ts";
 
 export const DEPTH = 10;
 /** How many hashes to compute before yielding. This takes about 4 ms on an idle core. */
@@ -34,7 +34,7 @@ export function leafValue(leaf: string): bigint {
  * leaves.
  */
 export function merklePath(leaves: readonly string[], index: number): Path {
-  return atOnce(merklePathSteps(leaves, index));
+  return runToCompletion(merklePathSteps(leaves, index));
 }
 
 /**
@@ -50,12 +50,12 @@ export function* merklePathSteps(leaves: readonly string[], index: number): Step
   const zeros = zeroSubtrees();
   const siblings: bigint[] = [];
   const hashes: Hashes = { left: 2 * leaves.length + DEPTH > HASHES_PER_STEP ? 0 : HASHES_PER_STEP };
-  let nodes = yield* hashed(hashes, leaves, (each) => poseidon([leafValue(each)]));
+  let nodes = yield* hashInSteps(hashes, leaves, (each) => poseidon([leafValue(each)]));
   let position = index;
   // Only the nodes that have a leaf below them are computed; to the right of them, everything is a zero subtree.
   for (const zero of zeros) {
     siblings.push(nodes[position ^ 1] ?? zero);
-    nodes = yield* hashed(hashes, pairsOf(nodes, zero), (pair) => poseidon(pair));
+    nodes = yield* hashInSteps(hashes, pairsOf(nodes, zero), (pair) => poseidon(pair));
     position >>= 1;
   }
   const [root] = nodes;
@@ -82,7 +82,7 @@ interface Hashes {
   left: number;
 }
 
-function* hashed<Item>(
+function* hashInSteps<Item>(
   hashes: Hashes,
   items: readonly Item[],
   hash: (item: Item) => bigint,

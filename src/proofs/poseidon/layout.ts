@@ -61,7 +61,7 @@ function reserve(elements: number): number {
   return address;
 }
 
-function placed(width: number, partial: number): Width {
+function allocateWidth(width: number, partial: number): Width {
   const others = width - 1;
   const at = {
     fullConstants: reserve(FULL_ROUNDS * width),
@@ -76,7 +76,7 @@ function placed(width: number, partial: number): Width {
 }
 
 /** The widths for one, two and five inputs. */
-export const WIDTHS: readonly Width[] = [placed(2, 56), placed(3, 57), placed(6, 60)];
+export const WIDTHS: readonly Width[] = [allocateWidth(2, 56), allocateWidth(3, 57), allocateWidth(6, 60)];
 
 /** The scratch space begins after the constants. */
 export const SCRATCH = end;

@@ -26,7 +26,7 @@ const { WebAssembly: wasm } = globalThis as unknown as {
 };
 
 /** Compiles a WebAssembly module. This fails in workerd, which forbids compiling at run time. */
-export function compiled(bytes: Uint8Array): WasmModule {
+export function compileModule(bytes: Uint8Array): WasmModule {
   return new wasm.Module(bytes);
 }
 

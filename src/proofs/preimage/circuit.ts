@@ -6,7 +6,7 @@ import { fieldElement } from "../elements.ts";
 import { contextSignal, decimals, groth16Circuit } from "../groth16-circuit.ts";
 import { poseidon } from "../poseidon/poseidon.ts";
 import { inOneStep } from "../steps.ts";
-import verifying_key from "./verifying-key.json" with { type: "json" };
+import verifyingKey from "./verifying-key.json" with { type: "json" };
 
 const input = z
   .object({
@@ -34,7 +34,7 @@ export const preimage = groth16Circuit({
   circuit_type: "preimage_proof",
   description: "The prover knows two numbers with this Poseidon hash.",
   setup: "dev-single-party",
-  verifying_key,
+  verifying_key: verifyingKey,
   signals: [{ name: "digest", meaning: "Poseidon hash of the two numbers." }, contextSignal],
   input,
 

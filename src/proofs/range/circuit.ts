@@ -5,7 +5,7 @@ import { fieldElement, u64 } from "../elements.ts";
 import { contextSignal, decimals, groth16Circuit } from "../groth16-circuit.ts";
 import { poseidon } from "../poseidon/poseidon.ts";
 import { inOneStep } from "../steps.ts";
-import verifying_key from "./verifying-key.json" with { type: "json" };
+import verifyingKey from "./verifying-key.json" with { type: "json" };
 
 const input = z
   .object({
@@ -42,7 +42,7 @@ export const range = groth16Circuit({
   circuit_type: "range_proof",
   description: "The number in this commitment is between lo and hi.",
   setup: "dev-single-party",
-  verifying_key,
+  verifying_key: verifyingKey,
   signals: [
     { name: "commitment", meaning: "Poseidon(value, salt)." },
     { name: "lo", meaning: "Lower bound." },

@@ -4,12 +4,12 @@
 // 1. `circuitDefinition.parse` validates the definition's shape.
 // 2. `checkDefinition` runs the cryptographic checks.
 // 3. `immutablePart` tells a repeated registration from a different circuit with the same name.
-// 4. `taskContext` derives a task's context from the circuit name, `vkHash` and the task ID.
+// 4. `taskContext` derives a task's context from the circuit name, `vkHashOf` and the task ID.
 // 5. `statementOf` computes the statement that is stored with the task.
 // 6. `registeredVerifier` returns a function that checks a proof against its statement. Cache it per circuit.
 
-import { type Judged, judged } from "../malformed.ts";
-import { atOnce, type Steps } from "../steps.ts";
+import { type Checked, catchMalformed } from "../malformed.ts";
+import { runToCompletion, type Steps } from "../steps.ts";
 import { isProvedByPool } from "../systems/catalog.ts";
 import { type CircuitDefinition, systemOf } from "../systems/index.ts";
 import {
@@ -55,14 +55,14 @@ export function* checkInSteps(definition: CircuitDefinition): Steps<DefinitionCh
           "witness_only can't be set on a circuit with a context signal, because the context is chosen after the witness is submitted",
       };
   }
-  const found = yield* judged(systemOf(definition).check(definition));
+  const found = yield* catchMalformed(systemOf(definition).check(definition));
   return found.valid
     ? { ok: true, binds: found.binds, warnings: found.warnings }
     : { ok: false, reason: found.reason };
 }
 
 export function checkDefinition(definition: CircuitDefinition): DefinitionCheck {
-  return atOnce(checkInSteps(definition));
+  return runToCompletion(checkInSteps(definition));
 }
 
 /**
@@ -104,7 +104,7 @@ export function changedParts(before: CircuitDefinition, after: CircuitDefinition
 }
 
 /** SHA-256, in hex, of the fields that verification uses. Call it after `checkDefinition`. */
-export function vkHash(definition: CircuitDefinition): string {
+export function vkHashOf(definition: CircuitDefinition): string {
   return verifyingKeyHash(systemOf(definition).identity(definition).key);
 }
 
@@ -127,7 +127,10 @@ export function statementOf(definition: CircuitDefinition, task: TaskRequest): S
 }
 
 /** Verifies a submission against a statement. It never throws, whatever the prover sends. */
-export type RegisteredVerifier = (statement: RegisteredStatement, submission: Submission) => Judged<Accepted>;
+export type RegisteredVerifier = (
+  statement: RegisteredStatement,
+  submission: Submission,
+) => Checked<Accepted>;
 
 /**
  * Creates a synchronous verifier, which prepares the key on first use. The definition must have passed
@@ -135,5 +138,5 @@ export type RegisteredVerifier = (statement: RegisteredStatement, submission: Su
  */
 export function registeredVerifier(definition: CircuitDefinition): RegisteredVerifier {
   const verify = systemOf(definition).verifier(definition);
-  return (statement, submission) => atOnce(judged(verify(statement, submission)));
+  return (statement, submission) => runToCompletion(catchMalformed(verify(statement, submission)));
 }

@@ -16,7 +16,7 @@ import { poseidon } from "../poseidon/poseidon.ts";
 import { inOneStep } from "../steps.ts";
 import { utf8Length } from "../utf8.ts";
 import example from "./example.json" with { type: "json" };
-import verifying_key from "./verifying-key.json" with { type: "json" };
+import verifyingKey from "./verifying-key.json" with { type: "json" };
 
 const DEPTH = 20;
 const MESSAGE_BYTES_MAX = 1_000;
@@ -85,7 +85,7 @@ export const semaphore = groth16Circuit<Input>({
   circuit_type: "semaphore_proof",
   description: "A member of a group signs a message without revealing which member it is.",
   setup: "semaphore-v4-ceremony",
-  verifying_key,
+  verifying_key: verifyingKey,
   signals: [
     { name: "root", meaning: "Root of the Merkle tree of the group. Same as the merkle_root of the task." },
     {

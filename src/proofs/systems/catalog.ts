@@ -91,11 +91,11 @@ export function hasResultFile(name: string | undefined): boolean {
  * Whether these artifacts let a pool prove the circuit without an external command. A witness-only circuit
  * doesn't need the `wasm` witness calculator.
  */
-export function isProvedByPool(name: string, artifacts: object, witness_only = false): boolean {
+export function isProvedByPool(name: string, artifacts: object, witnessOnly = false): boolean {
   const needed = factsOf(name)?.proved_with ?? false;
   return (
     needed !== false &&
-    needed.every((artifact) => artifact in artifacts || (witness_only && artifact === "wasm"))
+    needed.every((artifact) => artifact in artifacts || (witnessOnly && artifact === "wasm"))
   );
 }
 

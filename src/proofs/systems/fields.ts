@@ -38,7 +38,8 @@ export const fileExtension = z
     "The file extension that the prover sees, such as `.json`. It doesn't affect duplicate detection or a circuit's identity.",
   );
 
-const OF_UPLOAD = "Ignored, so that you can use a completed upload's response as a file reference.";
+const IGNORED_UPLOAD_FIELD =
+  "Ignored, so that you can use a completed upload's response as a file reference.";
 
 /**
  * A reference to a file, by ID or by URL. A file in the cluster's store needs only its ID, and the other
@@ -50,9 +51,9 @@ const namedFile = z
     ...artifact.shape,
     bytes: z.int().min(0),
     extension: fileExtension,
-    complete: z.boolean().describe(OF_UPLOAD),
-    checked_bytes: z.int().describe(OF_UPLOAD),
-    request_id: z.string().describe(OF_UPLOAD),
+    complete: z.boolean().describe(IGNORED_UPLOAD_FIELD),
+    checked_bytes: z.int().describe(IGNORED_UPLOAD_FIELD),
+    request_id: z.string().describe(IGNORED_UPLOAD_FIELD),
   })
   .partial()
   .superRefine((file, context) => {
@@ -85,7 +86,7 @@ export const FILE_NAME = /^[a-z][a-z0-9_-]{0,31}$/;
  * Checks a record's size before its contents. Otherwise zod would validate every field, even if there were a
  * million.
  */
-export function countedFirst<Schema extends z.ZodRecord>(max: number, what: string, record: Schema) {
+export function boundedRecord<Schema extends z.ZodRecord>(max: number, what: string, record: Schema) {
   return z.preprocess((given: z.input<Schema>, context) => {
     if (typeof given === "object" && given !== null && Object.keys(given).length > max)
       context.addIssue(`must have at most ${max} ${what}`);
@@ -99,7 +100,7 @@ export function byFileName<Value extends z.ZodType>(max: number, what: string, v
   const record = z.record(z.string().regex(FILE_NAME), value, {
     error: ({ code }) => (code === "invalid_key" ? rule : undefined),
   });
-  return countedFirst(max, what, record);
+  return boundedRecord(max, what, record);
 }
 
 export const namedFiles = byFileName(ARTIFACTS_MAX, "files", namedFile);

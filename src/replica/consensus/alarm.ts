@@ -9,7 +9,7 @@ import type { Configuration } from "../../config/configuration.ts";
 import type { StateMachine } from "../../state-machine/index.ts";
 
 /** The alarm delay for a job that is already overdue, which keeps the alarm from firing in a tight loop. */
-const OVERDUE_AGAIN_MS = 1_000;
+const OVERDUE_RETRY_MS = 1_000;
 
 export interface WakeAlarmOptions extends Pick<Configuration, "lease_ms" | "log_tail_ms"> {
   /** When the first of the leader's timed jobs is due. */
@@ -66,8 +66,8 @@ export class WakeAlarm {
   setForLeases({ counts }: StateMachine, now: number): void {
     const { lease_ms, setAlarm } = this.#options;
     if (counts.capacity.used === 0) return;
-    const left_ms = (this.#at ?? Number.POSITIVE_INFINITY) - now;
-    if (left_ms <= 0 || (left_ms > 2 * lease_ms && left_ms <= 4 * lease_ms)) return;
+    const leftMs = (this.#at ?? Number.POSITIVE_INFINITY) - now;
+    if (leftMs <= 0 || (leftMs > 2 * lease_ms && leftMs <= 4 * lease_ms)) return;
     this.#at = now + 4 * lease_ms;
     setAlarm(this.#at);
   }
@@ -84,7 +84,7 @@ export class WakeAlarm {
   /** Sets the alarm for the next timed job. It is called when the replica's timer stops. */
   setForTasks(stateMachine: StateMachine, now: number): void {
     const next = this.#options.nextJobAt(stateMachine);
-    const due = next !== undefined && next <= now ? now + OVERDUE_AGAIN_MS : next;
+    const due = next !== undefined && next <= now ? now + OVERDUE_RETRY_MS : next;
     if (due === this.#at) return;
     this.#at = due;
     this.#options.setAlarm(due);

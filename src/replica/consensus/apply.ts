@@ -36,12 +36,12 @@ export interface ApplyEvents {
 
 function rolesOf({ voters, learners }: Membership): readonly MemberRole[] {
   const of = (ids: readonly string[], role: MemberRole["role"]): readonly MemberRole[] =>
-    ids.map((replica_id) => ({ replica_id, node_id: nameOf(replica_id), role }));
+    ids.map((replicaId) => ({ replica_id: replicaId, node_id: nameOf(replicaId), role }));
   return [...of(voters, "voter"), ...of(learners, "learner")];
 }
 
 /** Whether V8 ran out of memory or stack space, which might not happen on other replicas. */
-function isOfMemoryOrStack(error: Error): boolean {
+function isOutOfMemoryOrStack(error: Error): boolean {
   return error instanceof RangeError && /call stack|allocat/i.test(error.message);
 }
 
@@ -99,13 +99,13 @@ export class Applier {
   }
 
   /** Rebuilds the state from the store's checkpoint and the log up to `last`. Outcomes are not reported again. */
-  replay(last = this.#index, passed: (index: number) => void = () => {}): void {
+  replay(last = this.#index, onReplayed: (index: number) => void = () => {}): void {
     this.#skipped = [];
     this.restart();
     for (const entry of this.#entriesUpTo(last)) {
       this.#applyOrSkip(entry);
       this.#advanceTo(entry.index);
-      passed(entry.index);
+      onReplayed(entry.index);
     }
   }
 
@@ -182,7 +182,7 @@ export class Applier {
    */
   #stateMachineError(error: unknown): Error {
     if (!(error instanceof Error) || error instanceof UnknownCommand) throw error;
-    if (this.#store.records.threw(error) || isOfMemoryOrStack(error)) throw error;
+    if (this.#store.records.threw(error) || isOutOfMemoryOrStack(error)) throw error;
     return error;
   }
 

@@ -17,8 +17,8 @@ const NOTICEABLE_MS_MIN = 2_000;
 const NONE: ReadonlyMap<string, number> = new Map();
 
 /** Returns the shortest gap that we treat as a clock jump or pause, given the current leader timeout. */
-export function noticeableMs(timeout_ms: number): number {
-  return Math.max(NOTICEABLE_MS_MIN, 2 * timeout_ms);
+export function noticeableMs(timeoutMs: number): number {
+  return Math.max(NOTICEABLE_MS_MIN, 2 * timeoutMs);
 }
 
 export interface LogClockOptions {
@@ -60,7 +60,7 @@ export class LogClock {
   #updatedAt: number;
   /** The time since which we have continuously had recent readings from a quorum. */
   #majoritySince: number | undefined;
-  #leapt_ms = 0;
+  #jumpedMs = 0;
 
   constructor(options: LogClockOptions) {
     this.#options = options;
@@ -71,18 +71,18 @@ export class LogClock {
    * Records the time that a peer reported. The peer read its clock at some point during the round trip, so
    * any reading within that interval, give or take CLOCK_TOLERANCE_MS, counts as agreeing with our clock.
    *
-   * @param askedAt When the request was sent, on the steady clock.
-   * @param timeout_ms The response timeout for this peer.
+   * @param sentAt When the request was sent, on the steady clock.
+   * @param timeoutMs The response timeout for this peer.
    */
-  answered(peer: string, time: number | undefined, askedAt: number, timeout_ms: number): void {
+  answered(peer: string, time: number | undefined, sentAt: number, timeoutMs: number): void {
     const at = this.#options.now();
-    const took_ms = at - askedAt;
+    const tookMs = at - sentAt;
     // Ignore very long round trips. Our clock may have jumped during the call, making the interval so wide
     // that any reading would agree.
-    if (took_ms >= noticeableMs(timeout_ms)) return;
+    if (tookMs >= noticeableMs(timeoutMs)) return;
     const own = Date.now();
     const agrees =
-      time === undefined || (time < own + CLOCK_TOLERANCE_MS && time > own - took_ms - CLOCK_TOLERANCE_MS);
+      time === undefined || (time < own + CLOCK_TOLERANCE_MS && time > own - tookMs - CLOCK_TOLERANCE_MS);
     this.#readings.set(peer, { time: agrees ? own : time, at });
   }
 
@@ -96,10 +96,10 @@ export class LogClock {
   update(floor: number, configuration: Configuration | undefined): number {
     const now = this.#options.now();
     const own = Date.now();
-    const timeout_ms = this.#options.timeout_ms();
-    const recent_ms = noticeableMs(timeout_ms);
+    const timeoutMs = this.#options.timeout_ms();
+    const recentMs = noticeableMs(timeoutMs);
     // A long gap could be a jump of our own clock, so ignore it and rely on the quorum's readings.
-    const passed_ms = now - this.#updatedAt < recent_ms ? now - this.#updatedAt : 0;
+    const passedMs = now - this.#updatedAt < recentMs ? now - this.#updatedAt : 0;
     this.#updatedAt = now;
 
     const voters = configuration === undefined ? [] : votersOf(configuration);
@@ -107,7 +107,7 @@ export class LogClock {
     for (const voter of voters) {
       const reading = this.#readings.get(voter);
       if (voter === this.#options.id) clocks.set(voter, own);
-      else if (reading !== undefined && now - reading.at < recent_ms)
+      else if (reading !== undefined && now - reading.at < recentMs)
         clocks.set(voter, reading.time + now - reading.at);
     }
     const hasMajority = configuration !== undefined && isQuorum(configuration, (voter) => clocks.has(voter));
@@ -116,9 +116,9 @@ export class LogClock {
     const latest = sorted[sorted.length >> 1] ?? own;
 
     const before = Math.max(this.#time, floor);
-    const paced = Math.max(before + passed_ms / 2, Math.min(before + passed_ms, latest));
+    const paced = Math.max(before + passedMs / 2, Math.min(before + passedMs, latest));
     this.#time = Math.max(paced, earliest);
-    this.#leapt_ms += this.#time - paced;
+    this.#jumpedMs += this.#time - paced;
 
     this.#majoritySince = hasMajority ? (this.#majoritySince ?? now) : undefined;
     // If two clocks disagree, either could be wrong, so wait up to one timeout for a third reading.
@@ -126,17 +126,17 @@ export class LogClock {
       this.#majoritySince !== undefined &&
       (latest - earliest < CLOCK_TOLERANCE_MS ||
         clocks.size === voters.length ||
-        now - this.#majoritySince >= timeout_ms);
+        now - this.#majoritySince >= timeoutMs);
     this.log_ahead_ms = hasMajority ? Math.max(0, this.#time - latest) : 0;
-    if (hasMajority) this.#judge(clocks, own, Math.min(this.#time, latest));
-    else if (configuration === undefined) this.#judge(NONE, own, own);
+    if (hasMajority) this.#updateSkew(clocks, own, Math.min(this.#time, latest));
+    else if (configuration === undefined) this.#updateSkew(NONE, own, own);
     return Math.floor(this.#time);
   }
 
-  #judge(clocks: ReadonlyMap<string, number>, own: number, right: number): void {
-    this.own_ahead_ms = Math.abs(own - right) < CLOCK_TOLERANCE_MS ? 0 : own - right;
-    const wrong = [...clocks].filter(([, time]) => Math.abs(time - right) >= CLOCK_TOLERANCE_MS);
-    this.wrong = wrong.length === 0 ? NONE : new Map(wrong.map(([voter, time]) => [voter, time - right]));
+  #updateSkew(clocks: ReadonlyMap<string, number>, own: number, reference: number): void {
+    this.own_ahead_ms = Math.abs(own - reference) < CLOCK_TOLERANCE_MS ? 0 : own - reference;
+    const wrong = [...clocks].filter(([, time]) => Math.abs(time - reference) >= CLOCK_TOLERANCE_MS);
+    this.wrong = wrong.length === 0 ? NONE : new Map(wrong.map(([voter, time]) => [voter, time - reference]));
   }
 
   /**
@@ -151,8 +151,8 @@ export class LogClock {
 
   /** Returns how far log time has jumped forward since the last call. */
   takeLeap(): number {
-    const ms = this.#leapt_ms;
-    this.#leapt_ms = 0;
+    const ms = this.#jumpedMs;
+    this.#jumpedMs = 0;
     return ms;
   }
 

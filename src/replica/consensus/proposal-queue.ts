@@ -15,7 +15,7 @@ import type { Raft } from "../../raft/index.ts";
 import type { Command } from "../../state-machine/commands.ts";
 import { Histogram } from "../../telemetry/histogram.ts";
 import { BATCH_BYTES_MAX, COMMAND_BYTES_MAX, QUEUE_BYTES_MAX } from "../limits.ts";
-import { declinedBy } from "./raft-node.ts";
+import { toDeclined } from "./raft-node.ts";
 
 const QUEUE_COMMANDS_MAX = 10_000;
 /** After this many single-command batches in a row, we stop waiting and append commands immediately. */
@@ -23,7 +23,7 @@ const SINGLE_BATCHES_MAX = 4;
 /** Even then, every Nth command still waits, to check whether batching has become worthwhile again. */
 const PROBE_EVERY = 16;
 
-export type ProposeAnswer = Applied | Appended | Declined;
+export type ProposeResponse = Applied | Appended | Declined;
 
 /** How long the caller will wait for a response, and for its command to be appended. */
 export type ProposeTimeouts = Pick<Propose, "wait_ms" | "expires_in_ms">;
@@ -42,14 +42,14 @@ interface QueuedCommand {
   readonly answerBy: number | undefined;
   /** The time at which the command is dropped if it is still queued. */
   readonly expiresAt: number;
-  readonly answer: (answer: ProposeAnswer) => void;
+  readonly answer: (response: ProposeResponse) => void;
 }
 
 interface AppendedCommand {
   readonly index: number;
   readonly term: number;
   readonly appendedAt: number;
-  readonly answer: (answer: ProposeAnswer) => void;
+  readonly answer: (response: ProposeResponse) => void;
 }
 
 export interface ProposalQueueOptions {
@@ -108,12 +108,12 @@ export class ProposalQueue {
     return this.#queue.length + this.#appended.length - this.#answered;
   }
 
-  propose(command: Command, timeouts?: ProposeTimeouts): Promise<ProposeAnswer> {
-    const answer = this.enqueue(command, timeouts);
-    if (this.#appendScheduled) return answer;
+  propose(command: Command, timeouts?: ProposeTimeouts): Promise<ProposeResponse> {
+    const response = this.enqueue(command, timeouts);
+    if (this.#appendScheduled) return response;
     if (this.#flush === undefined && !this.#othersMayArrive()) this.#options.event(() => this.append());
     else void this.#appendLater();
-    return answer;
+    return response;
   }
 
   /**
@@ -131,7 +131,7 @@ export class ProposalQueue {
   }
 
   /** Queues a command from within an engine event. It is appended at the end of that event. */
-  enqueue(proposed: Command, { wait_ms, expires_in_ms }: ProposeTimeouts = {}): Promise<ProposeAnswer> {
+  enqueue(proposed: Command, { wait_ms, expires_in_ms }: ProposeTimeouts = {}): Promise<ProposeResponse> {
     const command = this.#options.versioned(proposed);
     if (!("id" in command)) return Promise.resolve(command);
     const bytes = bytesOf(command);
@@ -145,9 +145,11 @@ export class ProposalQueue {
     }
     this.#queuedBytes += bytes;
     const now = this.#options.now();
-    const answerBy = wait_ms === undefined ? undefined : now + wait_ms;
+    const respondBy = wait_ms === undefined ? undefined : now + wait_ms;
     const expiresAt = now + (expires_in_ms ?? Number.POSITIVE_INFINITY);
-    return new Promise((answer) => this.#queue.push({ command, bytes, answerBy, expiresAt, answer }));
+    return new Promise((response) =>
+      this.#queue.push({ command, bytes, answerBy: respondBy, expiresAt, answer: response }),
+    );
   }
 
   /** Appends the next batch. */
@@ -158,7 +160,7 @@ export class ProposalQueue {
     if (batch.length === 0) return;
     const outcome = raft.propose(...batch.map(({ command }) => command));
     if (outcome.type === "refused") {
-      const declined = declinedBy(outcome.refusal, notLeader());
+      const declined = toDeclined(outcome.refusal, notLeader());
       for (const { answer } of batch) answer(declined);
       this.#declineQueued(declined);
       return;

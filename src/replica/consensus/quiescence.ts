@@ -19,7 +19,7 @@ import { Timeouts } from "./timeouts.ts";
  * A leader that was interrupted may fail again, so it waits this many heartbeat intervals for another leader before it
  * campaigns. The others notice its silence after 1.5 intervals.
  */
-const PAUSE_AFTER_INTERRUPTION = 3;
+const HEARTBEATS_AFTER_INTERRUPTION = 3;
 
 export interface QuiescenceOptions {
   readonly id: string;
@@ -27,7 +27,7 @@ export interface QuiescenceOptions {
   readonly store: Store;
   readonly raft: Raft<Command>;
   readonly peers: {
-    wake(peer: string, timeout_ms: number): Promise<boolean | undefined>;
+    wake(peer: string, timeoutMs: number): Promise<boolean | undefined>;
     heardAt(peer: string): number;
   };
   readonly leadership: LeadershipState;
@@ -39,7 +39,7 @@ export interface QuiescenceOptions {
    */
   readonly leads: () => boolean;
   readonly onQuiesced: () => void;
-  readonly onWoken: (quiesced_ms: number) => void;
+  readonly onWoken: (quiescedMs: number) => void;
 }
 
 export class Quiescence {
@@ -96,11 +96,11 @@ export class Quiescence {
       this.#since = now();
       onQuiesced();
     } else if (!status.quiesced && this.#since !== undefined) {
-      const quiesced_ms = now() - this.#since;
+      const quiescedMs = now() - this.#since;
       this.#since = undefined;
-      onWoken(quiesced_ms);
+      onWoken(quiescedMs);
     }
-    if (this.#waiting.length > 0 && this.#isLed(status)) this.#resolveWaiting();
+    if (this.#waiting.length > 0 && this.#hasLeader(status)) this.#resolveWaiting();
     if (!this.#hasHeardLeader(status)) return;
     if (status.quiesced) this.#position.set(status);
     else this.#position.hasLeader(status);
@@ -160,17 +160,17 @@ export class Quiescence {
     const { idle } = this;
     event(() => raft.stayAwake());
     // Even the leader has to wait, because it needs its peers' clocks to confirm how long it was idle.
-    if (raft.status.role === "leader") return this.#untilLed(configuration.election_ms[1]);
+    if (raft.status.role === "leader") return this.#waitForLeader(configuration.election_ms[1]);
     if (leader === id && !idle) {
-      await this.#untilLed(PAUSE_AFTER_INTERRUPTION * configuration.heartbeat_ms);
-      if (this.#isLed(raft.status)) return;
+      await this.#waitForLeader(HEARTBEATS_AFTER_INTERRUPTION * configuration.heartbeat_ms);
+      if (this.#hasLeader(raft.status)) return;
     }
     const isOther = leader !== undefined && leader !== id;
     if (!isOther || !(await peers.wake(leader, configuration.heartbeat_ms))) event(() => this.#campaign());
     // A sole voter has already won by now. Its log clock only settles in the next event, and there is no peer
     // to trigger one.
     if (this.#options.raft.status.role === "leader") event(() => {});
-    await this.#untilLed(configuration.election_ms[1]);
+    await this.#waitForLeader(configuration.election_ms[1]);
   }
 
   /** Campaigns, unless the Raft core has already started to because this replica was the last leader. */
@@ -179,10 +179,10 @@ export class Quiescence {
     if (raft.status.role === "follower") raft.campaign();
   }
 
-  #untilLed(timeout_ms: number): Promise<void> {
-    if (this.#isLed(this.#options.raft.status)) return Promise.resolve();
+  #waitForLeader(timeoutMs: number): Promise<void> {
+    if (this.#hasLeader(this.#options.raft.status)) return Promise.resolve();
     return new Promise((resolve) => {
-      const cancel = this.#timeouts.add(timeout_ms, resolve);
+      const cancel = this.#timeouts.add(timeoutMs, resolve);
       this.#waiting.push(() => {
         cancel();
         resolve();
@@ -190,7 +190,7 @@ export class Quiescence {
     });
   }
 
-  #isLed({ role, leader, id }: Status): boolean {
+  #hasLeader({ role, leader, id }: Status): boolean {
     if (role === "leader") return this.#options.leads();
     return leader !== undefined && leader !== id;
   }

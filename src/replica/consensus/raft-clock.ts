@@ -5,7 +5,7 @@
  * messages are really just waiting to be read. So when our timer fires late, we hide the delay from Raft, and
  * then run 10% fast to catch up. This affects only elections, and not reads or commits.
  */
-const CATCH_UP_PACE = 0.1;
+const CATCH_UP_RATE = 0.1;
 
 export interface RaftClockOptions {
   /** A monotonic clock, in milliseconds. */
@@ -19,7 +19,7 @@ export interface RaftClockOptions {
 export class RaftClock {
   readonly #options: RaftClockOptions;
   /** How far this clock is currently behind, because of stalls that it has hidden. */
-  #left_out_ms = 0;
+  #lagMs = 0;
   #readAt = 0;
 
   constructor(options: RaftClockOptions) {
@@ -31,13 +31,13 @@ export class RaftClock {
     const due = this.#options.due();
     if (due === undefined) {
       // No timeouts are running, so it is safe to catch up immediately.
-      this.#left_out_ms = 0;
+      this.#lagMs = 0;
     } else {
-      const late_ms = now - this.#left_out_ms - due;
-      if (late_ms > this.#options.tolerance_ms) this.#left_out_ms += late_ms;
-      else this.#left_out_ms = Math.max(0, this.#left_out_ms - (now - this.#readAt) * CATCH_UP_PACE);
+      const lateMs = now - this.#lagMs - due;
+      if (lateMs > this.#options.tolerance_ms) this.#lagMs += lateMs;
+      else this.#lagMs = Math.max(0, this.#lagMs - (now - this.#readAt) * CATCH_UP_RATE);
     }
     this.#readAt = now;
-    return now - Math.ceil(this.#left_out_ms);
+    return now - Math.ceil(this.#lagMs);
   }
 }

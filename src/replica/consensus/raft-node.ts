@@ -96,8 +96,8 @@ export function startCore(options: {
 }
 
 /** Converts a rejection from the Raft core into a response for the router. The command had no effect. */
-export function declinedBy(refusal: Refusal, notLeader: Declined): Declined {
-  const retry_after_ms = 1000;
+export function toDeclined(refusal: Refusal, notLeader: Declined): Declined {
+  const retryAfterMs = 1000;
   switch (refusal.type) {
     case "not-leader":
     case "transferring":
@@ -107,21 +107,21 @@ export function declinedBy(refusal: Refusal, notLeader: Declined): Declined {
         type: "unavailable",
         code: "overloaded",
         detail: "too many writes are waiting to be committed",
-        retry_after_ms,
+        retry_after_ms: retryAfterMs,
       };
     case "too-large":
       return {
         type: "unavailable",
         code: "too-large",
         detail: `the command exceeds ${COMMAND_BYTES_MAX} bytes`,
-        retry_after_ms,
+        retry_after_ms: retryAfterMs,
       };
     default:
       return {
         type: "unavailable",
         code: "no-leader",
         detail: `the leader cannot commit now: ${refusal.type}`,
-        retry_after_ms,
+        retry_after_ms: retryAfterMs,
       };
   }
 }

@@ -11,7 +11,7 @@ import type { Declined } from "../../protocol/rpc.ts";
 import type { Raft, ReadResult, Requester } from "../../raft/index.ts";
 import type { Command } from "../../state-machine/commands.ts";
 import type { Store } from "../storage/store.ts";
-import { declinedBy } from "./raft-node.ts";
+import { toDeclined } from "./raft-node.ts";
 import { Timeouts } from "./timeouts.ts";
 
 /**
@@ -45,11 +45,11 @@ export class ReadIndex {
   #count = 0;
   readonly #timeouts = new Timeouts();
   #waiting: { readonly index: number; readonly resolve: (applied: boolean) => void }[] = [];
-  #question: Promise<Grant> | undefined;
-  #nextQuestion: Promise<Grant> | undefined;
+  #request: Promise<Grant> | undefined;
+  #nextRequest: Promise<Grant> | undefined;
   /** The number of reads that are waiting for the leader's response. */
-  #asking = 0;
-  #closed_with: Declined | undefined;
+  #awaitingLeader = 0;
+  #closedWith: Declined | undefined;
 
   constructor(options: ReadIndexOptions) {
     this.#options = options;
@@ -62,14 +62,14 @@ export class ReadIndex {
   grantAsLeader(requester?: Requester): Promise<Grant> {
     const { raft, store, event, notLeader } = this.#options;
     store.assertCurrentInstance();
-    if (this.#closed_with !== undefined) return Promise.resolve(this.#closed_with);
+    if (this.#closedWith !== undefined) return Promise.resolve(this.#closedWith);
     if (this.#isFull) return Promise.resolve(TOO_MANY);
     const id = String(++this.#count);
     return new Promise((resolve) => {
       this.#rounds.set(id, resolve);
       event(() => {
         const outcome = raft.readIndex(id, requester);
-        if (outcome.type === "refused") this.#answer(id, declinedBy(outcome.refusal, notLeader()));
+        if (outcome.type === "refused") this.#resolve(id, toDeclined(outcome.refusal, notLeader()));
       });
     });
   }
@@ -77,24 +77,24 @@ export class ReadIndex {
   /** Resolves a read that the Raft core has granted or aborted. */
   confirmed(result: ReadResult, term: number): void {
     const { id } = result;
-    this.#answer(
+    this.#resolve(
       id,
       result.type === "granted" ? { type: "granted", index: result.index } : { type: "not-leader", term },
     );
   }
 
-  #answer(id: string, grant: Grant): void {
+  #resolve(id: string, grant: Grant): void {
     this.#rounds.get(id)?.(grant);
     this.#rounds.delete(id);
   }
 
   async #grantAsFollower(): Promise<Grant> {
     if (this.#isFull) return TOO_MANY;
-    this.#asking++;
+    this.#awaitingLeader++;
     try {
-      return await this.#shareQuestion();
+      return await this.#shareRequest();
     } finally {
-      this.#asking--;
+      this.#awaitingLeader--;
     }
   }
 
@@ -103,34 +103,34 @@ export class ReadIndex {
    * it to be applied.
    */
   get #isFull(): boolean {
-    return this.#rounds.size + this.#asking + this.#waiting.length >= READS_WAITING_MAX;
+    return this.#rounds.size + this.#awaitingLeader + this.#waiting.length >= READS_WAITING_MAX;
   }
 
   /**
    * Requests a read index from the leader, batching concurrent reads. A read can't join a request that is
    * already in flight, because the leader may have granted it before the read arrived.
    */
-  #shareQuestion(): Promise<Grant> {
-    if (this.#nextQuestion) return this.#nextQuestion;
-    const ask = (): Promise<Grant> => {
-      this.#nextQuestion = undefined;
+  #shareRequest(): Promise<Grant> {
+    if (this.#nextRequest) return this.#nextRequest;
+    const send = (): Promise<Grant> => {
+      this.#nextRequest = undefined;
       // The leader trusts the term that we send, so make sure that we haven't been replaced by a newer
       // instance with a later term.
       this.#options.store.assertCurrentInstance();
-      const question = this.#options.askLeader().finally(() => {
-        if (this.#question === question) this.#question = undefined;
+      const request = this.#options.askLeader().finally(() => {
+        if (this.#request === request) this.#request = undefined;
       });
-      this.#question = question;
-      return question;
+      this.#request = request;
+      return request;
     };
-    if (!this.#question) return ask();
-    const next = this.#question.then(ask, ask);
-    this.#nextQuestion = next;
+    if (!this.#request) return send();
+    const next = this.#request.then(send, send);
+    this.#nextRequest = next;
     return next;
   }
 
-  /** Resolves true when `index` is applied here, false when that takes longer than `timeout_ms`. */
-  waitUntilApplied(index: number, timeout_ms: number): Promise<boolean> {
+  /** Resolves true when `index` is applied here, false when that takes longer than `timeoutMs`. */
+  waitUntilApplied(index: number, timeoutMs: number): Promise<boolean> {
     if (this.#options.raft.status.applied >= index) return Promise.resolve(true);
     return new Promise((resolve) => {
       const waiter = {
@@ -140,7 +140,7 @@ export class ReadIndex {
           resolve(applied);
         },
       };
-      const cancel = this.#timeouts.add(timeout_ms, () => {
+      const cancel = this.#timeouts.add(timeoutMs, () => {
         this.#waiting = this.#waiting.filter((other) => other !== waiter);
         resolve(false);
       });
@@ -157,9 +157,9 @@ export class ReadIndex {
     for (const waiter of due) waiter.resolve(true);
   }
 
-  close(answer: Declined): void {
-    this.#closed_with = answer;
-    for (const id of [...this.#rounds.keys()]) this.#answer(id, answer);
+  close(response: Declined): void {
+    this.#closedWith = response;
+    for (const id of [...this.#rounds.keys()]) this.#resolve(id, response);
     const waiting = this.#waiting;
     this.#waiting = [];
     for (const waiter of waiting) waiter.resolve(false);

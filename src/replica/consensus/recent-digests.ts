@@ -7,10 +7,10 @@ import type { OutcomePoint } from "../../protocol/codec.ts";
 import type { LogIndex } from "../../raft/index.ts";
 
 /** The number of digests to keep. A replica that is further behind isn't compared until it catches up. */
-const KEPT = 4_096;
+const CAPACITY = 4_096;
 
 export class RecentDigests {
-  readonly #digests = new Uint32Array(KEPT);
+  readonly #digests = new Uint32Array(CAPACITY);
   #first = 0;
   /** The index of the newest digest. It is less than `#first` if there is none. */
   #last = -1;
@@ -21,8 +21,8 @@ export class RecentDigests {
   }
 
   at(index: LogIndex): number | undefined {
-    const known = index >= this.#first && index <= this.#last && index > this.#last - KEPT;
-    return known ? this.#digests[index % KEPT] : undefined;
+    const known = index >= this.#first && index <= this.#last && index > this.#last - CAPACITY;
+    return known ? this.#digests[index % CAPACITY] : undefined;
   }
 
   /**
@@ -32,6 +32,6 @@ export class RecentDigests {
   add(index: LogIndex, digest: number | undefined): void {
     if (index !== this.#last + 1 || digest === undefined) this.#first = index;
     this.#last = digest === undefined ? index - 1 : index;
-    if (digest !== undefined) this.#digests[index % KEPT] = digest;
+    if (digest !== undefined) this.#digests[index % CAPACITY] = digest;
   }
 }

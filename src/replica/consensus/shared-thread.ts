@@ -12,6 +12,6 @@ export function registerObject(name: string): void {
   objects.add(name);
 }
 
-export function sharesThread(cluster_id: string, replica: ReplicaName): boolean {
-  return objects.has(`${cluster_id}/${replica}`);
+export function sharesThread(clusterId: string, replica: ReplicaName): boolean {
+  return objects.has(`${clusterId}/${replica}`);
 }

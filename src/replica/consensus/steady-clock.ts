@@ -35,10 +35,10 @@ export class SteadyClock {
 
   read(): number {
     const wall = Date.now();
-    const passed_ms = wall - this.#wall;
+    const passedMs = wall - this.#wall;
     this.#wall = wall;
-    if (passed_ms > 0) this.#now += Math.min(passed_ms, this.#options.gap_ms());
-    else if (passed_ms < -STEP_BACK_MS_MAX) this.#options.wentBack(-passed_ms);
+    if (passedMs > 0) this.#now += Math.min(passedMs, this.#options.gap_ms());
+    else if (passedMs < -STEP_BACK_MS_MAX) this.#options.wentBack(-passedMs);
     return this.#now;
   }
 }

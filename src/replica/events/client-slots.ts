@@ -19,7 +19,7 @@ export const noFreeSlot: Declined = {
  * The result of a wait. `timeout` includes being evicted by another client, and `no-slot` means that the wait
  * never started.
  */
-export type WaitEnd = "woken" | "timeout" | "no-slot";
+export type WaitResult = "woken" | "timeout" | "no-slot";
 
 export class ClientSlots {
   /** The eviction callbacks of the current slot holders, grouped by token name, oldest first. */
@@ -33,7 +33,7 @@ export class ClientSlots {
    * @param end Called to evict the holder. It must release the slot.
    */
   take(owner = "", end: () => void): (() => void) | undefined {
-    if (this.#count >= CLIENT_SLOTS_MAX && !this.#makeRoom(owner)) return undefined;
+    if (this.#count >= CLIENT_SLOTS_MAX && !this.#evictFor(owner)) return undefined;
     const own = this.#taken.get(owner) ?? new Set();
     this.#taken.set(owner, own);
     own.add(end);
@@ -47,16 +47,16 @@ export class ClientSlots {
   /** Holds a slot until the wait times out, or until the `wake` callback passed to `listen` is called. */
   async wait(
     owner: string | undefined,
-    wait_ms: number,
+    waitMs: number,
     listen: (wake: () => void) => () => void,
-  ): Promise<WaitEnd> {
-    const { promise, resolve } = Promise.withResolvers<WaitEnd>();
+  ): Promise<WaitResult> {
+    const { promise, resolve } = Promise.withResolvers<WaitResult>();
     const release = this.take(owner, () => {
       release?.();
       resolve("timeout");
     });
     if (release === undefined) return "no-slot";
-    const cancel = this.#timeouts.add(wait_ms, () => resolve("timeout"));
+    const cancel = this.#timeouts.add(waitMs, () => resolve("timeout"));
     const unlisten = listen(() => resolve("woken"));
     const end = await promise;
     cancel();
@@ -69,7 +69,7 @@ export class ClientSlots {
    * Evicts the oldest client of the token with the most slots, unless that would leave it with fewer than
    * `owner`.
    */
-  #makeRoom(owner: string): boolean {
+  #evictFor(owner: string): boolean {
     let most: ReadonlySet<() => void> = new Set();
     for (const taken of this.#taken.values()) if (taken.size > most.size) most = taken;
     if (most.size < (this.#taken.get(owner)?.size ?? 0) + 2) return false;

@@ -7,12 +7,12 @@
  */
 
 import type { EphemeralEvent } from "../../protocol/codec.ts";
-import { nextTurn } from "../../protocol/next-turn.ts";
+import { yieldToEventLoop } from "../../protocol/next-turn.ts";
 import type { FeedCursor, FeedReader } from "../../state-machine/index.ts";
 import { type Caller, maySee } from "../../state-machine/owners.ts";
 import { Timeouts } from "../consensus/timeouts.ts";
 import type { Observation } from "../local-events.ts";
-import type { ClientSlots, WaitEnd } from "./client-slots.ts";
+import type { ClientSlots, WaitResult } from "./client-slots.ts";
 
 /** The interval between heartbeats on a quiet stream. Clients use them to detect an unresponsive replica. */
 export const HEARTBEAT_MS = 3_000;
@@ -20,8 +20,8 @@ export const HEARTBEAT_MS = 3_000;
 const STALLED_MS = 60_000;
 const LIVE_ITEMS_MAX = 1_000;
 const LIVE_CHARACTERS_MAX = 512 * 1024;
-const PIECE_ITEMS = 500;
-const PIECE_CHARACTERS = 128 * 1024;
+const CHUNK_ITEMS = 500;
+const CHUNK_CHARACTERS = 128 * 1024;
 /** How long clients should wait before reconnecting. */
 const RETRY_MS = 1_000;
 /**
@@ -85,31 +85,31 @@ export class EventStreams {
     if (length === this.#length) return;
     this.#length = length;
     for (const wake of [...this.#waitingReads]) wake();
-    this.#showSoon();
+    this.#schedulePublish();
   }
 
-  #showSoon(): void {
+  #schedulePublish(): void {
     if (this.#collecting !== undefined) {
       this.#collecting.is_behind = true;
       return;
     }
     if (this.#streams.size === 0) return;
-    void this.#showDurable();
-    const collect_ms = COLLECT_MS_PER_STREAM * this.#streams.size;
-    if (collect_ms < COLLECT_MS_MIN) return;
+    void this.#publishWhenDurable();
+    const collectMs = COLLECT_MS_PER_STREAM * this.#streams.size;
+    if (collectMs < COLLECT_MS_MIN) return;
     const collecting = { is_behind: false };
     this.#collecting = collecting;
     setTimeout(() => {
       this.#collecting = undefined;
-      if (collecting.is_behind) this.#showSoon();
-    }, collect_ms);
+      if (collecting.is_behind) this.#schedulePublish();
+    }, collectMs);
   }
 
   /**
    * Releases new events to the streams once they are durable. The platform holds new responses until earlier
    * writes are durable, but doesn't do so for a stream that has already started.
    */
-  async #showDurable(): Promise<void> {
+  async #publishWhenDurable(): Promise<void> {
     const { appliedIndex, sync } = this.#options;
     const index = appliedIndex();
     try {
@@ -180,9 +180,9 @@ export class EventStreams {
   }
 
   /** Waits for a new event. */
-  async more(wait_ms: number, owner?: string): Promise<WaitEnd> {
+  async more(waitMs: number, owner?: string): Promise<WaitResult> {
     if (this.#closed) return "no-slot";
-    return this.#options.slots.wait(owner, wait_ms, (wake) => {
+    return this.#options.slots.wait(owner, waitMs, (wake) => {
       this.#waitingReads.add(wake);
       return () => this.#waitingReads.delete(wake);
     });
@@ -223,12 +223,12 @@ class EventStream {
   takenAt: number;
   readonly #feed: () => FeedReader;
   readonly #now: () => number;
-  readonly #gone: () => void;
+  readonly #onClosed: () => void;
   readonly #heartbeats: Timeouts;
   readonly #encoder = new TextEncoder();
   #cursor: FeedCursor;
   /** The last log index known to be durable on this replica. Events from later entries aren't sent yet. */
-  #safe_index: number;
+  #safeIndex: number;
   /** Whether the last read stopped before reaching the end of the feed. */
   #more = false;
   #live: string[] = [];
@@ -236,7 +236,7 @@ class EventStream {
   #ended: StreamEnd | undefined;
   #wake: (() => void) | undefined;
   /** The preamble to send before the first event. */
-  #greeting: string;
+  #preamble: string;
 
   constructor(
     options: Pick<EventStreamsOptions, "feed" | "now"> & {
@@ -248,22 +248,22 @@ class EventStream {
     },
   ) {
     const { feed, now, cursor, id, gone, safe_index } = options;
-    this.#safe_index = safe_index;
+    this.#safeIndex = safe_index;
     this.#feed = feed;
     this.#now = now;
-    this.#gone = gone;
+    this.#onClosed = gone;
     this.#heartbeats = options.heartbeats;
     this.#cursor = cursor;
     this.reports = cursor.ordinal !== undefined;
     this.by = cursor.by;
     this.takenAt = now();
-    this.#greeting = `retry: ${RETRY_MS}\n${id === undefined ? ": connected" : `id: ${id}`}\n\n`;
+    this.#preamble = `retry: ${RETRY_MS}\n${id === undefined ? ": connected" : `id: ${id}`}\n\n`;
     this.body = new ReadableStream<Uint8Array>(
       {
         pull: (controller) => this.#pull(controller),
         // The platform only reports a disconnect on the second write after it, so this can take up to two
         // heartbeats.
-        cancel: () => this.#gone(),
+        cancel: () => this.#onClosed(),
       },
       { highWaterMark: 0 },
     );
@@ -271,7 +271,7 @@ class EventStream {
 
   /** Allows the stream to send events up to log index `index`, which is now durable. */
   show(index: number): void {
-    this.#safe_index = Math.max(this.#safe_index, index);
+    this.#safeIndex = Math.max(this.#safeIndex, index);
     this.wake();
   }
 
@@ -292,7 +292,7 @@ class EventStream {
   end(why: StreamEnd): void {
     this.#ended ??= why;
     this.#live = [];
-    this.#gone();
+    this.#onClosed();
     this.wake();
   }
 
@@ -307,10 +307,10 @@ class EventStream {
       }
       if (text !== "") return;
       if (this.#more) {
-        await nextTurn();
+        await yieldToEventLoop();
         continue;
       }
-      if (!(await this.#somethingNew())) {
+      if (!(await this.#waitForEvents())) {
         controller.enqueue(this.#encoder.encode(": heartbeat\n\n"));
         return;
       }
@@ -319,14 +319,14 @@ class EventStream {
 
   /** Returns the next chunk of text to send, which is empty if there is nothing new. */
   #next(): string {
-    let text = this.#greeting;
-    this.#greeting = "";
+    let text = this.#preamble;
+    this.#preamble = "";
     const live = this.#live;
     this.#live = [];
     this.#liveCharacters = 0;
     for (const each of live) text += `data: ${each}\n\n`;
     if (this.#ended === undefined) {
-      const piece = this.#feed().read(this.#cursor, PIECE_ITEMS, PIECE_CHARACTERS, this.#safe_index);
+      const piece = this.#feed().read(this.#cursor, CHUNK_ITEMS, CHUNK_CHARACTERS, this.#safeIndex);
       if (piece === undefined) this.end("events-compacted");
       for (const item of piece?.items ?? []) text += `id: ${item.id}\ndata: ${item.text}\n\n`;
       this.#cursor = piece?.cursor ?? this.#cursor;
@@ -337,7 +337,7 @@ class EventStream {
   }
 
   /** Waits until there is something to send. Resolves with false if a heartbeat is due first. */
-  #somethingNew(): Promise<boolean> {
+  #waitForEvents(): Promise<boolean> {
     return new Promise((resolve) => {
       const finish = (something: boolean): void => {
         cancel();

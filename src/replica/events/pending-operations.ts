@@ -3,16 +3,16 @@
  * every operation that can still be committed, whereas a follower's may be missing some.
  */
 
-import type { Query, QueryAnswers } from "../../protocol/rpc.ts";
+import type { Query, QueryResults } from "../../protocol/rpc.ts";
 import { isQuorum, type Raft } from "../../raft/index.ts";
 import type { Command } from "../../state-machine/commands.ts";
 import type { StateMachine } from "../../state-machine/index.ts";
 import { type Caller, maySee, ownedBy } from "../../state-machine/owners.ts";
 import type { Store } from "../storage/store.ts";
 
-type OperationView = QueryAnswers["operations"]["items"][number];
+type OperationView = QueryResults["operations"]["items"][number];
 
-const PIECE_BYTES = 1024 * 1024;
+const CHUNK_BYTES = 1024 * 1024;
 
 export interface PendingOperationsOptions {
   readonly id: string;
@@ -46,10 +46,10 @@ export class PendingOperations {
   }
 
   /** Returns the latest pending operation with this ID that the caller is allowed to see. */
-  operation(operation_id: string, by: Caller | undefined, offset = 0): OperationView | undefined {
+  operation(operationId: string, by: Caller | undefined, offset = 0): OperationView | undefined {
     let latest: OperationView | undefined;
     for (const operation of this.operations(0, by, offset))
-      if (operation.operation_id === operation_id) latest = operation;
+      if (operation.operation_id === operationId) latest = operation;
     return latest;
   }
 
@@ -61,7 +61,7 @@ export class PendingOperations {
     const { store, applied } = this.#options;
     const end = store.log.lastIndex + 1;
     for (let next = Math.max(after - offset, applied()) + 1; next < end; ) {
-      const entries = store.log.read(next, end, PIECE_BYTES);
+      const entries = store.log.read(next, end, CHUNK_BYTES);
       for (const entry of entries) {
         next = entry.index + 1;
         if (entry.type !== "command" || entry.command.type !== "put-operation") continue;
@@ -76,15 +76,15 @@ export class PendingOperations {
 }
 
 /** Runs a query against the state machine, and merges pending operations into the result. */
-export function answerWithPending(
+export function queryWithPending(
   stateMachine: StateMachine,
   tail: PendingOperations,
   query: Query,
-): QueryAnswers[Query["type"]] {
+): QueryResults[Query["type"]] {
   const { feed } = stateMachine;
   switch (query.type) {
     case "operation": {
-      const known = stateMachine.query(query) as QueryAnswers["operation"];
+      const known = stateMachine.query(query) as QueryResults["operation"];
       return known?.state === "COMMITTED"
         ? known
         : (tail.operation(query.operation_id, query.by, feed.offset) ?? known);
@@ -102,10 +102,10 @@ function operationsWithPending(
   stateMachine: StateMachine,
   tail: PendingOperations,
   query: Extract<Query, { readonly type: "operations" }>,
-): QueryAnswers["operations"] {
+): QueryResults["operations"] {
   const { state, after, limit, by } = query;
   const uncommitted = state === "PENDING" || state === "REPLICATED";
-  const page = uncommitted ? { items: [] } : (stateMachine.query(query) as QueryAnswers["operations"]);
+  const page = uncommitted ? { items: [] } : (stateMachine.query(query) as QueryResults["operations"]);
   if (page.next_cursor !== undefined || state === "COMMITTED" || state === "FAILED") return page;
   const items = [...page.items];
   let bytes = 0;
@@ -113,7 +113,7 @@ function operationsWithPending(
     if (state !== undefined && operation.state !== state) continue;
     bytes += operation.payload?.length ?? 0;
     const last = items.at(-1);
-    if (last !== undefined && (items.length >= limit || bytes > PIECE_BYTES))
+    if (last !== undefined && (items.length >= limit || bytes > CHUNK_BYTES))
       return { items, next_cursor: String(last.log_index) };
     items.push(operation);
   }

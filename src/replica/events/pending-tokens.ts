@@ -6,7 +6,7 @@
 import { changesTokens } from "../../state-machine/index.ts";
 import type { Store } from "../storage/store.ts";
 
-const PIECE_BYTES = 1024 * 1024;
+const CHUNK_BYTES = 1024 * 1024;
 
 export class PendingTokens {
   readonly #store: Store;
@@ -27,7 +27,7 @@ export class PendingTokens {
     if (this.#searched !== undefined && log.termAt(this.#searched.index) !== this.#searched.term)
       [this.#searched, this.#found] = [undefined, 0];
     for (let next = Math.max(applied, this.#searched?.index ?? 0) + 1; next <= log.lastIndex; ) {
-      const entries = log.read(next, log.lastIndex + 1, PIECE_BYTES);
+      const entries = log.read(next, log.lastIndex + 1, CHUNK_BYTES);
       const last = entries.at(-1);
       if (last === undefined) throw new Error(`log entry ${next} is missing`);
       const change = entries.findLast((entry) => entry.type === "command" && changesTokens(entry.command));

@@ -1,10 +1,10 @@
 /** Implements long polls that wait for a task, or any of several tasks, to finish. */
 
-import type { Declined, Query, QueryAnswers, Read } from "../../protocol/rpc.ts";
+import type { Declined, Query, QueryResults, Read } from "../../protocol/rpc.ts";
 import { hasEnded, type StateMachine } from "../../state-machine/index.ts";
 import { maySee } from "../../state-machine/owners.ts";
 import type { LeadershipState } from "../consensus/leadership.ts";
-import { type ClientSlots, noFreeSlot, type WaitEnd } from "./client-slots.ts";
+import { type ClientSlots, noFreeSlot, type WaitResult } from "./client-slots.ts";
 
 /**
  * The maximum number of task IDs that all long polls can watch. Each uses about 250 bytes of memory across
@@ -17,7 +17,7 @@ export const WATCHED_IDS_MAX = 40_000;
  */
 const WAIT_AT_CAPACITY_MS = 1_000;
 
-interface Waiting {
+interface Waiter {
   readonly task_ids: ReadonlySet<string>;
   readonly wake: () => void;
 }
@@ -25,7 +25,7 @@ interface Waiting {
 export class TaskWaits {
   readonly #slots: ClientSlots;
   readonly #stateMachine: () => StateMachine;
-  readonly #waiting = new Set<Waiting>();
+  readonly #waiting = new Set<Waiter>();
   #ids = 0;
   /**
    * The state machine that we are subscribed to. We must resubscribe if it is rebuilt or replaced by a
@@ -38,17 +38,17 @@ export class TaskWaits {
     this.#stateMachine = stateMachine;
   }
 
-  wait(task_ids: readonly string[], owner: string | undefined, wait_ms: number): Promise<WaitEnd> {
+  wait(taskIds: readonly string[], owner: string | undefined, waitMs: number): Promise<WaitResult> {
     this.#watch();
-    if (task_ids.length > 1 && this.#ids + task_ids.length > WATCHED_IDS_MAX)
-      return this.#slots.wait(owner, Math.min(wait_ms, WAIT_AT_CAPACITY_MS), () => () => {});
-    return this.#slots.wait(owner, wait_ms, (wake) => {
-      const waiting = { task_ids: new Set(task_ids), wake };
+    if (taskIds.length > 1 && this.#ids + taskIds.length > WATCHED_IDS_MAX)
+      return this.#slots.wait(owner, Math.min(waitMs, WAIT_AT_CAPACITY_MS), () => () => {});
+    return this.#slots.wait(owner, waitMs, (wake) => {
+      const waiting = { task_ids: new Set(taskIds), wake };
       this.#waiting.add(waiting);
-      this.#ids += task_ids.length;
+      this.#ids += taskIds.length;
       return () => {
         this.#waiting.delete(waiting);
-        this.#ids -= task_ids.length;
+        this.#ids -= taskIds.length;
       };
     });
   }
@@ -67,8 +67,8 @@ export class TaskWaits {
     const stateMachine = this.#stateMachine();
     if (stateMachine === this.#watched) return;
     this.#watched = stateMachine;
-    stateMachine.watchTasks((task_id) => {
-      for (const { task_ids, wake } of this.#waiting) if (task_ids.has(task_id)) wake();
+    stateMachine.watchTasks((taskId) => {
+      for (const { task_ids, wake } of this.#waiting) if (task_ids.has(taskId)) wake();
     });
     this.wakeAll();
   }
@@ -92,7 +92,7 @@ function awaitedIds(stateMachine: StateMachine, query: Query): readonly string[]
     return task && maySee(task, query.by) && !hasEnded(task.status) ? [query.task_id] : undefined;
   }
   if (query.type !== "ended-tasks") return undefined;
-  const { more } = stateMachine.query({ ...query, limit: 0 }) as QueryAnswers["ended-tasks"];
+  const { more } = stateMachine.query({ ...query, limit: 0 }) as QueryResults["ended-tasks"];
   return more ? undefined : query.task_ids;
 }
 
@@ -100,20 +100,20 @@ function awaitedIds(stateMachine: StateMachine, query: Query): readonly string[]
  * Waits until a queried task finishes or `wait_ms` elapses. Returns `Declined` if this replica can't continue
  * the wait.
  */
-export async function untilTaskEnded(
+export async function waitForTaskToFinish(
   replica: Replica,
   { query, consistency, wait_ms = 0 }: Read,
 ): Promise<Declined | undefined> {
   const until = Date.now() + wait_ms;
-  for (let left_ms = wait_ms; left_ms > 0; left_ms = until - Date.now()) {
+  for (let leftMs = wait_ms; leftMs > 0; leftMs = until - Date.now()) {
     if (replica.closed) return { type: "stopped" };
     // Without a leader, we would never learn that the task has finished, so have the router try another
     // replica.
     if (consistency !== "stale" && replica.leadership.leader === undefined)
       return replica.leadership.notLeader();
-    const task_ids = awaitedIds(replica.stateMachine, query);
-    if (task_ids === undefined) return undefined;
-    const end = await replica.taskWaits.wait(task_ids, query.by?.owner, left_ms);
+    const taskIds = awaitedIds(replica.stateMachine, query);
+    if (taskIds === undefined) return undefined;
+    const end = await replica.taskWaits.wait(taskIds, query.by?.owner, leftMs);
     if (end === "no-slot") return noFreeSlot;
     if (end === "timeout") return undefined;
   }

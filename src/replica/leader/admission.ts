@@ -28,7 +28,7 @@ export function unknownVersion(command: Command): Unavailable | undefined {
  *   halted.
  * @param founded The version that the cluster was bootstrapped with.
  */
-export function versioned(
+export function withVersion(
   command: Command,
   known: number,
   applied: number,
@@ -106,8 +106,8 @@ export class Admission {
     if (body.type !== "advance-tasks") return body;
     const { max_backlog, max_backlog_bytes } = this.#configuration;
     const { tasks, bytes } = this.#applier.stateMachine.counts.backlog;
-    const is_full = tasks > max_backlog || bytes > max_backlog_bytes || this.stateFull !== undefined;
-    return is_full ? { ...body, full: true } : body;
+    const isFull = tasks > max_backlog || bytes > max_backlog_bytes || this.stateFull !== undefined;
+    return isFull ? { ...body, full: true } : body;
   }
 
   refusal(command: Command, stateMachine: StateMachine): Unavailable | undefined {

@@ -9,8 +9,8 @@ import type { Declined } from "../../protocol/rpc.ts";
 import type { Command } from "../../state-machine/commands.ts";
 
 const FAILURES_MAX = 3;
-const WITHIN_MS = 60_000;
-const PAUSE_MS = 10_000;
+const WINDOW_MS = 60_000;
+const COOLDOWN_MS = 10_000;
 
 export class FailingCommands {
   /** The times of the most recent failures of each command type. */
@@ -24,10 +24,11 @@ export class FailingCommands {
     const failures = this.#failures.get(type);
     const [first = 0] = failures ?? [];
     const last = failures?.at(-1) ?? 0;
-    if (failures === undefined || failures.length < FAILURES_MAX || now >= last + PAUSE_MS) return undefined;
-    if (last - first > WITHIN_MS) return undefined;
+    if (failures === undefined || failures.length < FAILURES_MAX || now >= last + COOLDOWN_MS)
+      return undefined;
+    if (last - first > WINDOW_MS) return undefined;
     const detail = `the state machine failed to apply ${FAILURES_MAX} ${type} commands within a minute; try again in a few seconds`;
-    return { type: "unavailable", code: "overloaded", detail, retry_after_ms: last + PAUSE_MS - now };
+    return { type: "unavailable", code: "overloaded", detail, retry_after_ms: last + COOLDOWN_MS - now };
   }
 }
 

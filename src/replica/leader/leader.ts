@@ -8,13 +8,13 @@
  */
 
 import type { Configuration } from "../../config/configuration.ts";
-import { nextTurn } from "../../protocol/next-turn.ts";
+import { yieldToEventLoop } from "../../protocol/next-turn.ts";
 import type {
   Declined,
   HeartbeatResult,
   Pull,
   Query,
-  QueryAnswers,
+  QueryResults,
   TaskView,
   WorkerHeartbeat,
 } from "../../protocol/rpc.ts";
@@ -27,8 +27,8 @@ import type { Pipeline, WorkerView } from "../../state-machine/views.ts";
 import type { WakeAlarm } from "../consensus/alarm.ts";
 import type { Applier } from "../consensus/apply.ts";
 import type { LeadershipState } from "../consensus/leadership.ts";
-import type { ProposalQueue, ProposeAnswer, ProposeTimeouts } from "../consensus/proposal-queue.ts";
-import { declinedBy } from "../consensus/raft-node.ts";
+import type { ProposalQueue, ProposeResponse, ProposeTimeouts } from "../consensus/proposal-queue.ts";
+import { toDeclined } from "../consensus/raft-node.ts";
 import type { Members } from "../membership/members.ts";
 import type { Checkpoints } from "../snapshot/checkpoints.ts";
 import type { Store } from "../storage/store.ts";
@@ -46,8 +46,8 @@ const RETRY_MS_MAX = 1.2 * BACKOFF_MAX_MS;
  * How long to wait before retrying a maintenance command that the state machine failed to apply, since an
  * immediate retry would fail too.
  */
-const FAILED_PAUSE_MS = 60_000;
-const MAKE_ROOM_EVERY_MS = 1_000;
+const FAILURE_BACKOFF_MS = 60_000;
+const FREE_SPACE_INTERVAL_MS = 1_000;
 /**
  * Jobs that are further away than this use the alarm instead of a timer, which would keep the replica in
  * memory.
@@ -92,7 +92,7 @@ export class Leader {
   readonly #pausedUntil = new Map<CommandBody["type"], number>();
   /** When the latest delayed task that we are staying awake for becomes due. It may be in the past. */
   #retryDue = Number.NEGATIVE_INFINITY;
-  #madeRoomAt = Number.NEGATIVE_INFINITY;
+  #freedSpaceAt = Number.NEGATIVE_INFINITY;
   #closed = false;
 
   constructor(options: LeaderOptions) {
@@ -154,43 +154,43 @@ export class Leader {
     const refusal =
       failingCommands.refusal(command, now()) ?? this.#admission.refusal(command, applier.stateMachine);
     if (refusal === undefined)
-      return members.reachesMajority ? undefined : declinedBy({ type: "no-quorum" }, leadership.notLeader());
-    if (this.#admission.stateFull !== undefined) event(() => this.#makeRoom());
+      return members.reachesMajority ? undefined : toDeclined({ type: "no-quorum" }, leadership.notLeader());
+    if (this.#admission.stateFull !== undefined) event(() => this.#freeSpace());
     return refusal;
   }
 
   heartbeat(heartbeat: WorkerHeartbeat): HeartbeatResult | Refused {
     const { now } = this.#options;
-    const answer = this.#liveness.heartbeat(heartbeat, now());
-    if ("type" in answer) return answer;
-    this.#proposeAll(answer.propose);
-    return answer.result;
+    const response = this.#liveness.heartbeat(heartbeat, now());
+    if ("type" in response) return response;
+    this.#proposeAll(response.propose);
+    return response.result;
   }
 
   /**
    * Proposes starting the prefetched tasks that a heartbeat reports as proving, or returns undefined if there
    * are none. Await this before responding to the heartbeat.
    */
-  startProofs(heartbeat: WorkerHeartbeat): Promise<ProposeAnswer> | undefined {
+  startProofs(heartbeat: WorkerHeartbeat): Promise<ProposeResponse> | undefined {
     const command = this.#liveness.starts(heartbeat);
     return command && this.#proposeBody(command);
   }
 
-  async pull(pull: Pull): Promise<ProposeAnswer> {
+  async pull(pull: Pull): Promise<ProposeResponse> {
     const { configuration, leadership, notifier, now } = this.#options;
     notifier.pulled(pull.worker_id, pull.change_ms, pull.max);
     this.#liveness.pulled(pull.worker_id, pull.boot_id, now(), pull.change_ms);
-    const wait_ms = Math.min(pull.wait_ms, Math.floor(PULL_LEASE_SHARE * configuration.lease_ms));
-    const answer = await this.#pulls.pull({ ...pull, wait_ms }, now());
-    if (answer.type === "applied") leadership.pulls++;
-    return this.#withLeaseExpiry(answer);
+    const waitMs = Math.min(pull.wait_ms, Math.floor(PULL_LEASE_SHARE * configuration.lease_ms));
+    const response = await this.#pulls.pull({ ...pull, wait_ms: waitMs }, now());
+    if (response.type === "applied") leadership.pulls++;
+    return this.#withLeaseExpiry(response);
   }
 
   /**
    * Proposes a client's command. A completion may also request new tasks. If there isn't enough memory for
    * their inputs, we drop that part, and the worker pulls them later.
    */
-  propose(command: Command, timeouts: ProposeTimeouts): Promise<ProposeAnswer> {
+  propose(command: Command, timeouts: ProposeTimeouts): Promise<ProposeResponse> {
     const { proposals } = this.#options;
     if (command.type === "fail-lease")
       return proposals.propose(withExtendedWait(command, this.#stateMachine), timeouts);
@@ -205,7 +205,7 @@ export class Leader {
    * Adds lease expiries to a command's response. A completion that requests new tasks also counts as a sign
    * of life, since the worker sends it instead of a pull.
    */
-  answered(command: Command, answer: ProposeAnswer): ProposeAnswer {
+  answered(command: Command, response: ProposeResponse): ProposeResponse {
     if (command.type === "complete-lease" && command.next !== undefined)
       this.#liveness.pulled(
         command.worker_id,
@@ -213,41 +213,41 @@ export class Leader {
         this.#options.now(),
         command.next.change_ms,
       );
-    return this.#withLeaseExpiry(answer);
+    return this.#withLeaseExpiry(response);
   }
 
   /** Adds the expiry time, and advice on when to start proving, to each lease in a response. */
-  #withLeaseExpiry(answer: ProposeAnswer): ProposeAnswer {
-    if (answer.type !== "applied" || !("leases" in answer.outcome)) return answer;
+  #withLeaseExpiry(response: ProposeResponse): ProposeResponse {
+    if (response.type !== "applied" || !("leases" in response.outcome)) return response;
     const now = this.#options.now();
-    const leases = this.#stateMachine.leases.advised(answer.outcome.leases).map((lease) => {
-      const expires_at = this.#liveness.expiresAt(lease.lease_id, now);
-      return expires_at === undefined ? lease : { ...lease, expires_at };
+    const leases = this.#stateMachine.leases.advised(response.outcome.leases).map((lease) => {
+      const expiresAt = this.#liveness.expiresAt(lease.lease_id, now);
+      return expiresAt === undefined ? lease : { ...lease, expires_at: expiresAt };
     });
-    return { ...answer, outcome: { ...answer.outcome, leases } };
+    return { ...response, outcome: { ...response.outcome, leases } };
   }
 
   /**
    * Adds what only the leader knows to a query result: proof progress, and when each worker was last seen.
    */
-  withLiveness({ type }: Query, answer: QueryAnswers[Query["type"]]): QueryAnswers[Query["type"]] {
-    if (answer === null) return answer;
-    if (type === "task") return this.#withProgress(answer as TaskView);
-    if (type === "worker") return this.#withHeard(answer as WorkerView);
+  withLiveness({ type }: Query, response: QueryResults[Query["type"]]): QueryResults[Query["type"]] {
+    if (response === null) return response;
+    if (type === "task") return this.#withProgress(response as TaskView);
+    if (type === "worker") return this.#withLastSeen(response as WorkerView);
     if (type === "tasks") {
-      const page = answer as QueryAnswers["tasks"];
+      const page = response as QueryResults["tasks"];
       return { ...page, items: page.items.map((task) => this.#withProgress(task)) };
     }
     if (type === "pipeline") {
-      const pipeline = answer as Pipeline;
+      const pipeline = response as Pipeline;
       return { ...pipeline, steps: pipeline.steps.map((step) => this.#withProgress(step)) };
     }
-    if (type !== "workers") return answer;
-    const page = answer as QueryAnswers["workers"];
-    return { ...page, items: page.items.map((worker) => this.#withHeard(worker)) };
+    if (type !== "workers") return response;
+    const page = response as QueryResults["workers"];
+    return { ...page, items: page.items.map((worker) => this.#withLastSeen(worker)) };
   }
 
-  #withHeard(worker: WorkerView): WorkerView {
+  #withLastSeen(worker: WorkerView): WorkerView {
     if (worker.state === "dead") return worker;
     const { notifier, now } = this.#options;
     const { progress = {}, ...heard } = this.#liveness.observed(worker.worker_id, now());
@@ -339,10 +339,10 @@ export class Leader {
    * Tries to free space when the state is full. Applying any entry deletes expired records, so we just append
    * one.
    */
-  #makeRoom(): void {
+  #freeSpace(): void {
     const now = this.#options.now();
-    if (now < this.#madeRoomAt + MAKE_ROOM_EVERY_MS) return;
-    this.#madeRoomAt = now;
+    if (now < this.#freedSpaceAt + FREE_SPACE_INTERVAL_MS) return;
+    this.#freedSpaceAt = now;
     this.#maintain({ type: "advance-tasks", limit: SLICE_TASKS }, now);
   }
 
@@ -350,12 +350,12 @@ export class Leader {
     const { type } = body;
     if (this.#inProgress.has(type) || now < (this.#pausedUntil.get(type) ?? 0)) return;
     this.#inProgress.add(type);
-    void this.#proposeBody(this.#admission.limited(body)).then(async (answer) => {
-      if (answer.type === "applied") await nextTurn();
+    void this.#proposeBody(this.#admission.limited(body)).then(async (response) => {
+      if (response.type === "applied") await yieldToEventLoop();
       this.#inProgress.delete(type);
       // If the command was declined, a later tick proposes it again.
-      if (answer.type !== "applied") return;
-      if (answer.outcome.type === "refused") this.#pausedUntil.set(type, now + FAILED_PAUSE_MS);
+      if (response.type !== "applied") return;
+      if (response.outcome.type === "refused") this.#pausedUntil.set(type, now + FAILURE_BACKOFF_MS);
       // Force another tick. The one that followed this entry couldn't propose the next slice, because this
       // one was still marked as in flight.
       this.#tickedIndex = 0;
@@ -363,9 +363,9 @@ export class Leader {
     });
   }
 
-  close(answer: Declined): void {
+  close(response: Declined): void {
     this.#closed = true;
-    this.#pulls.close(answer);
+    this.#pulls.close(response);
   }
 
   /**
@@ -376,11 +376,11 @@ export class Leader {
     for (const body of bodies) void this.#proposeBody(body);
   }
 
-  #proposeBody(body: CommandBody): Promise<ProposeAnswer> {
+  #proposeBody(body: CommandBody): Promise<ProposeResponse> {
     return this.#propose(commandOf(body, crypto.randomUUID()));
   }
 
-  #propose(command: Command): Promise<ProposeAnswer> {
+  #propose(command: Command): Promise<ProposeResponse> {
     const { failingCommands, proposals, now } = this.#options;
     const refusal = failingCommands.refusal(command, now());
     return refusal === undefined ? proposals.enqueue(command) : Promise.resolve(refusal);

@@ -9,7 +9,7 @@ import { GRANT_BYTES } from "../../state-machine/apply/grant.ts";
 import type { Command } from "../../state-machine/commands.ts";
 import { commandOf, type StateMachine, type WorkerRecord } from "../../state-machine/index.ts";
 import type { Applier } from "../consensus/apply.ts";
-import type { ProposeAnswer } from "../consensus/proposal-queue.ts";
+import type { ProposeResponse } from "../consensus/proposal-queue.ts";
 import { type WaitingPull, WaitingPulls } from "./waiting-pulls.ts";
 
 const PULLS_WAITING_MAX = 10_000;
@@ -27,7 +27,7 @@ export interface PullsOptions {
    */
   readonly raft: Pick<Raft<Command>, "entryTime">;
   readonly applier: Pick<Applier, "stateMachine" | "index">;
-  readonly propose: (command: Command) => Promise<ProposeAnswer>;
+  readonly propose: (command: Command) => Promise<ProposeResponse>;
   /** Triggers a new engine event, which calls {@link Pulls.offerAll}. */
   readonly wake: () => void;
 }
@@ -43,11 +43,11 @@ export class Pulls {
    * An upper bound on the size of the inputs that in-flight grants will load. Grants that don't fit wait in
    * `#deferred`.
    */
-  #granting_bytes = 0;
+  #grantingBytes = 0;
   readonly #deferred: (() => void)[] = [];
   /** The number of tasks of each circuit that the proposed grants may take. */
   readonly #reserved = new Map<string, number>();
-  #closed_with: Declined | undefined;
+  #closedWith: Declined | undefined;
   /** The state machine whose worker changes we are subscribed to. */
   #watched: StateMachine | undefined;
   #unwatch: (() => void) | undefined;
@@ -71,9 +71,9 @@ export class Pulls {
     return firstEnd === undefined || task === undefined ? firstEnd : Math.min(firstEnd, task);
   }
 
-  pull(pull: Pull, now: number): Promise<ProposeAnswer> {
-    const wait_ms = this.#waiting.size < PULLS_WAITING_MAX ? pull.wait_ms : 0;
-    return new Promise((answer) => this.#offer({ pull, until: now + wait_ms, answer }, now));
+  pull(pull: Pull, now: number): Promise<ProposeResponse> {
+    const waitMs = this.#waiting.size < PULLS_WAITING_MAX ? pull.wait_ms : 0;
+    return new Promise((response) => this.#offer({ pull, until: now + waitMs, answer: response }, now));
   }
 
   /**
@@ -86,14 +86,14 @@ export class Pulls {
     for (const waiting of this.#waiting.takeEnded(now)) this.#offer(waiting, now);
     const changed = this.#changed;
     this.#changed = new Set();
-    for (const worker_id of changed) this.#offerTo(worker_id, now);
+    for (const workerId of changed) this.#offerTo(workerId, now);
     for (const circuit of this.#waiting.circuits) this.#offerTasks(circuit, now);
   }
 
-  close(answer: Declined): void {
-    this.#closed_with = answer;
+  close(response: Declined): void {
+    this.#closedWith = response;
     this.#unwatch?.();
-    for (const waiting of this.#waiting.takeAll()) waiting.answer(answer);
+    for (const waiting of this.#waiting.takeAll()) waiting.answer(response);
   }
 
   /** Subscribes to worker changes, and resubscribes if the state machine has been rebuilt. */
@@ -101,12 +101,12 @@ export class Pulls {
     const stateMachine = this.#stateMachine;
     if (stateMachine === this.#watched) return;
     this.#watched = stateMachine;
-    this.#unwatch = stateMachine.watchWorkers((worker_id) => this.#markChanged(worker_id));
-    for (const worker_id of this.#waiting.workers) this.#markChanged(worker_id);
+    this.#unwatch = stateMachine.watchWorkers((workerId) => this.#markChanged(workerId));
+    for (const workerId of this.#waiting.workers) this.#markChanged(workerId);
   }
 
-  #markChanged(worker_id: string): void {
-    if (this.#waiting.of(worker_id).length > 0) this.#changed.add(worker_id);
+  #markChanged(workerId: string): void {
+    if (this.#waiting.of(workerId).length > 0) this.#changed.add(workerId);
   }
 
   /** Offers the due tasks of a circuit to as many workers as there are tasks. */
@@ -121,15 +121,15 @@ export class Pulls {
 
   /** Offers tasks to these workers in turn. Returns false if it gave up before it had tried all of them. */
   #offerAmong(workers: Iterable<string>, circuit: string, now: number): boolean {
-    let failed_offers = 0;
+    let failedOffers = 0;
     let first: string | undefined;
-    for (const worker_id of workers) {
+    for (const workerId of workers) {
       // A worker that keeps waiting moves to the end of the list, so stop once we have wrapped around.
-      if (worker_id === first || this.#allReserved(circuit)) return true;
-      if (failed_offers === FAILED_OFFERS_MAX) return false;
-      if (this.#offerTo(worker_id, now)) continue;
-      first ??= worker_id;
-      failed_offers++;
+      if (workerId === first || this.#allReserved(circuit)) return true;
+      if (failedOffers === FAILED_OFFERS_MAX) return false;
+      if (this.#offerTo(workerId, now)) continue;
+      first ??= workerId;
+      failedOffers++;
     }
     return true;
   }
@@ -138,8 +138,8 @@ export class Pulls {
    * Offers tasks to a worker's newest pull, because it may have abandoned the older ones. Returns false if
    * the pull keeps waiting.
    */
-  #offerTo(worker_id: string, now: number): boolean {
-    const newest = this.#waiting.of(worker_id).at(-1);
+  #offerTo(workerId: string, now: number): boolean {
+    const newest = this.#waiting.of(workerId).at(-1);
     return newest === undefined || this.#offer(newest, now);
   }
 
@@ -195,7 +195,7 @@ export class Pulls {
     this.#reserve(circuits, max);
     // Even a pull that will be rejected goes through the log, because only applying it can confirm that the
     // worker is unknown.
-    const answer = await this.#proposeWithinMemory(
+    const response = await this.#proposeWithinMemory(
       max,
       commandOf(
         { type: "grant-leases", worker_id, boot_id, max, nonce: newNonce(), ...(change_ms && { change_ms }) },
@@ -204,9 +204,11 @@ export class Pulls {
     );
     this.#reserve(circuits, -max);
     const empty =
-      answer.type === "applied" && answer.outcome.type === "granted" && answer.outcome.leases.length === 0;
-    if (!empty || until <= now) waiting.answer(answer);
-    else if (this.#closed_with !== undefined) waiting.answer(this.#closed_with);
+      response.type === "applied" &&
+      response.outcome.type === "granted" &&
+      response.outcome.leases.length === 0;
+    if (!empty || until <= now) waiting.answer(response);
+    else if (this.#closedWith !== undefined) waiting.answer(this.#closedWith);
     // Another worker got the task, so keep waiting. Use a new command ID, because the old one would replay
     // the empty result.
     else this.#wait({ ...waiting, pull: { ...pull, command_id: crypto.randomUUID() } }, []);
@@ -218,28 +220,28 @@ export class Pulls {
    * Proposes a grant once there is enough memory for it. All grants in a batch load their inputs at the same
    * time, so large ones have to be serialized.
    */
-  async #proposeWithinMemory(tasks: number, grant: Command): Promise<ProposeAnswer> {
+  async #proposeWithinMemory(tasks: number, grant: Command): Promise<ProposeResponse> {
     const deferred = this.isFull;
     while (this.isFull) await new Promise<void>((resume) => this.#deferred.push(resume));
-    if (this.#closed_with !== undefined) return this.#closed_with;
-    const answer = this.withMemoryFor(tasks, this.#options.propose(grant));
+    if (this.#closedWith !== undefined) return this.#closedWith;
+    const response = this.withMemoryFor(tasks, this.#options.propose(grant));
     if (deferred) this.#options.wake();
-    return answer;
+    return response;
   }
 
   /** Whether in-flight grants have used up the memory budget for inputs. */
   get isFull(): boolean {
-    return this.#granting_bytes >= GRANT_BYTES;
+    return this.#grantingBytes >= GRANT_BYTES;
   }
 
   /** Reserves memory for the inputs of `tasks` tasks until the command that grants them completes. */
-  async withMemoryFor(tasks: number, proposed: Promise<ProposeAnswer>): Promise<ProposeAnswer> {
+  async withMemoryFor(tasks: number, proposed: Promise<ProposeResponse>): Promise<ProposeResponse> {
     const bytes = Math.min(GRANT_BYTES, tasks * this.#stateMachine.inputBytesMax);
-    this.#granting_bytes += bytes;
-    const answer = await proposed;
-    this.#granting_bytes -= bytes;
+    this.#grantingBytes += bytes;
+    const response = await proposed;
+    this.#grantingBytes -= bytes;
     for (const resume of this.#deferred.splice(0)) resume();
-    return answer;
+    return response;
   }
 
   #allReserved(circuit: string, worker?: WorkerRecord): boolean {
@@ -257,7 +259,7 @@ export class Pulls {
     }
   }
 
-  #noTask(): ProposeAnswer {
+  #noTask(): ProposeResponse {
     const { applier, term } = this.#options;
     const outcome = { type: "granted", leases: [] } as const;
     return { type: "applied", index: applier.index, term, outcome, replayed: false };

@@ -37,7 +37,7 @@ export interface TimedJob {
  * Wraps a deletion job so that it pauses if an operator has increased the retention in variables.json but
  * hasn't restarted the host yet. We reread the file before each deletion.
  */
-function unlessKept(kept: "keeps_tasks" | "keeps_events", job: TimedJob): TimedJob {
+function pausedByPendingRetention(kept: "keeps_tasks" | "keeps_events", job: TimedJob): TimedJob {
   function isPaused({ pending }: Configuration): boolean {
     if (pending?.last[kept] !== true) return false;
     // Reread the file, in case the edit has been reverted.
@@ -62,7 +62,7 @@ export const TIMED_JOBS: readonly TimedJob[] = [
     dueAt: ({ nextAdvance = NEVER }) => nextAdvance,
     run: () => ({ type: "advance-tasks", limit: SLICE_TASKS }),
   },
-  unlessKept("keeps_tasks", {
+  pausedByPendingRetention("keeps_tasks", {
     type: "forget-tasks",
     dueAt: ({ firstEnded = NEVER }, { retention_ms }) =>
       firstEnded + retention_ms + Math.min(Math.ceil(retention_ms / 10), PRUNE_LATE_MS_MAX),
@@ -78,7 +78,7 @@ export const TIMED_JOBS: readonly TimedJob[] = [
     dueAt: ({ erasures: { since = NEVER } }, { log_tail_ms }) => since + log_tail_ms,
     run: (_, { log_tail_ms }, time) => ({ type: "purge-copies", erased_by: time - log_tail_ms }),
   },
-  unlessKept("keeps_events", {
+  pausedByPendingRetention("keeps_events", {
     // Each new event already evicts the oldest one, so this job is needed only after EVENT_RETENTION is
     // lowered.
     type: "forget-events",

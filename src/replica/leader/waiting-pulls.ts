@@ -5,12 +5,12 @@
 
 import type { Pull } from "../../protocol/rpc.ts";
 import { Deadlines } from "../../state-machine/scheduling/deadlines.ts";
-import type { ProposeAnswer } from "../consensus/proposal-queue.ts";
+import type { ProposeResponse } from "../consensus/proposal-queue.ts";
 
 export interface WaitingPull {
   readonly pull: Pull;
   readonly until: number;
-  readonly answer: (answer: ProposeAnswer) => void;
+  readonly answer: (response: ProposeResponse) => void;
 }
 
 interface WaitingWorker {
@@ -23,12 +23,12 @@ interface WaitingWorker {
 export class WaitingPulls {
   readonly #workers = new Map<string, WaitingWorker>();
   /** The available workers for each circuit, starting with the one that was least recently offered a task. */
-  readonly #by_circuit = new Map<string, Set<string>>();
+  readonly #byCircuit = new Map<string, Set<string>>();
   /** When the first pull of each worker times out. */
-  readonly #ends = new Deadlines();
+  readonly #deadlines = new Deadlines();
   #size = 0;
   /** The number of workers whose latest pull includes circuit switching costs (`change_ms`). */
-  #stating_costs = 0;
+  #workersWithCosts = 0;
 
   get size(): number {
     return this.#size;
@@ -36,7 +36,7 @@ export class WaitingPulls {
 
   /** When the first pull times out. */
   get firstEnd(): number | undefined {
-    return this.#ends.first?.at;
+    return this.#deadlines.first?.at;
   }
 
   get workers(): Iterable<string> {
@@ -45,7 +45,7 @@ export class WaitingPulls {
 
   /** The circuits that have at least one available worker. */
   get circuits(): readonly string[] {
-    return [...this.#by_circuit.keys()];
+    return [...this.#byCircuit.keys()];
   }
 
   /**
@@ -53,7 +53,7 @@ export class WaitingPulls {
    * task.
    */
   workersFor(circuit: string): Iterable<string> {
-    return this.#by_circuit.get(circuit) ?? [];
+    return this.#byCircuit.get(circuit) ?? [];
   }
 
   /**
@@ -61,14 +61,14 @@ export class WaitingPulls {
    * its key and files come first. Returns undefined if no worker reports costs.
    */
   cheapestFor(circuit: string): Iterable<string> | undefined {
-    if (this.#stating_costs === 0) return undefined;
-    const costOf = (worker_id: string): number => this.of(worker_id).at(-1)?.pull.change_ms?.[circuit] ?? 0;
+    if (this.#workersWithCosts === 0) return undefined;
+    const costOf = (workerId: string): number => this.of(workerId).at(-1)?.pull.change_ms?.[circuit] ?? 0;
     return [...this.workersFor(circuit)].sort((a, b) => costOf(a) - costOf(b));
   }
 
   /** Returns a worker's pulls, oldest first. */
-  of(worker_id: string): readonly WaitingPull[] {
-    return this.#workers.get(worker_id)?.pulls ?? [];
+  of(workerId: string): readonly WaitingPull[] {
+    return this.#workers.get(workerId)?.pulls ?? [];
   }
 
   add(waiting: WaitingPull): void {
@@ -88,25 +88,25 @@ export class WaitingPulls {
   }
 
   /** Sets the circuits whose tasks a worker can accept, and moves it to the back of their queues. */
-  setCircuits(worker_id: string, circuits: readonly string[]): void {
-    const worker = this.#workers.get(worker_id);
+  setCircuits(workerId: string, circuits: readonly string[]): void {
+    const worker = this.#workers.get(workerId);
     if (worker === undefined) return;
     for (const circuit of worker.circuits) {
-      const workers = this.#by_circuit.get(circuit);
-      workers?.delete(worker_id);
-      if (workers?.size === 0) this.#by_circuit.delete(circuit);
+      const workers = this.#byCircuit.get(circuit);
+      workers?.delete(workerId);
+      if (workers?.size === 0) this.#byCircuit.delete(circuit);
     }
     for (const circuit of circuits) {
-      const workers = this.#by_circuit.get(circuit);
-      if (workers === undefined) this.#by_circuit.set(circuit, new Set([worker_id]));
-      else workers.add(worker_id);
+      const workers = this.#byCircuit.get(circuit);
+      if (workers === undefined) this.#byCircuit.set(circuit, new Set([workerId]));
+      else workers.add(workerId);
     }
     worker.circuits = circuits;
   }
 
   /** Removes and returns the pulls that have timed out. */
   takeEnded(now: number): readonly WaitingPull[] {
-    const ended = this.#ends.overdue(now).flatMap((worker_id) => this.of(worker_id));
+    const ended = this.#deadlines.overdue(now).flatMap((workerId) => this.of(workerId));
     const taken = ended.filter(({ until }) => until <= now);
     for (const waiting of taken) this.remove(waiting);
     return taken;
@@ -114,24 +114,24 @@ export class WaitingPulls {
 
   takeAll(): readonly WaitingPull[] {
     const all = [...this.#workers.values()].flatMap(({ pulls }) => pulls);
-    for (const worker_id of [...this.workers]) this.#set(worker_id, []);
+    for (const workerId of [...this.workers]) this.#set(workerId, []);
     return all;
   }
 
-  #set(worker_id: string, pulls: readonly WaitingPull[]): void {
-    this.#size += pulls.length - this.of(worker_id).length;
-    const states = (some: readonly WaitingPull[]): number =>
+  #set(workerId: string, pulls: readonly WaitingPull[]): void {
+    this.#size += pulls.length - this.of(workerId).length;
+    const hasCosts = (some: readonly WaitingPull[]): number =>
       Number(some.at(-1)?.pull.change_ms !== undefined);
-    this.#stating_costs += states(pulls) - states(this.of(worker_id));
-    const worker = this.#workers.get(worker_id);
+    this.#workersWithCosts += hasCosts(pulls) - hasCosts(this.of(workerId));
+    const worker = this.#workers.get(workerId);
     if (pulls.length === 0) {
-      this.setCircuits(worker_id, []);
-      this.#workers.delete(worker_id);
-      this.#ends.remove(worker_id);
+      this.setCircuits(workerId, []);
+      this.#workers.delete(workerId);
+      this.#deadlines.remove(workerId);
       return;
     }
-    if (worker === undefined) this.#workers.set(worker_id, { pulls, circuits: [] });
+    if (worker === undefined) this.#workers.set(workerId, { pulls, circuits: [] });
     else worker.pulls = pulls;
-    this.#ends.add(worker_id, Math.min(...pulls.map(({ until }) => until)));
+    this.#deadlines.add(workerId, Math.min(...pulls.map(({ until }) => until)));
   }
 }

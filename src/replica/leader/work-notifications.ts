@@ -7,7 +7,7 @@
  */
 import {
   bootSuperseded,
-  type ChangeCosts,
+  type KeyLoadCosts,
   type StateMachine,
   tokenEnded,
   workerUnknown,
@@ -42,7 +42,7 @@ interface Connection extends Listener {
   /** When the worker was notified; undefined if it has pulled since. */
   notified_at?: number | undefined;
   /** The circuit switching costs from the worker's last pull. */
-  change_ms?: ChangeCosts | undefined;
+  change_ms?: KeyLoadCosts | undefined;
   /**
    * How many tasks the last pull requested. Cleared when the worker's leases change, because it may then
    * request more.
@@ -64,8 +64,8 @@ const HEAD_START_MS = 500;
 /**
  * How long a socket may go without a ping. Pools ping every three seconds, or every ten in older releases.
  */
-const SILENT_MS = 60_000;
-const SILENCE_CHECK_MS = 10_000;
+const PING_TIMEOUT_MS = 60_000;
+const PING_CHECK_INTERVAL_MS = 10_000;
 
 export class WorkNotifier {
   readonly #connections = new Map<string, Connection>();
@@ -99,8 +99,8 @@ export class WorkNotifier {
     return this.#connections.values();
   }
 
-  isListening(worker_id: string): boolean {
-    return this.#connections.has(worker_id);
+  isListening(workerId: string): boolean {
+    return this.#connections.has(workerId);
   }
 
   get hasListeners(): boolean {
@@ -110,7 +110,7 @@ export class WorkNotifier {
   /** Registers a worker's socket, closing its previous one if it had any. */
   connected({ worker_id, boot_id, token, expires_at }: Listener, socket: WorkerSocket): void {
     const before = this.#connections.get(worker_id);
-    if (before) end(before.socket, REPLACED, "the same worker opened another socket");
+    if (before) closeSocket(before.socket, REPLACED, "the same worker opened another socket");
     this.#connections.set(worker_id, {
       worker_id,
       boot_id,
@@ -122,9 +122,9 @@ export class WorkNotifier {
     this.#maybeFree.add(worker_id);
   }
 
-  disconnected(worker_id: string, socket: WorkerSocket): void {
-    if (this.#connections.get(worker_id)?.socket === socket) this.#connections.delete(worker_id);
-    this.#awaited.add(worker_id);
+  disconnected(workerId: string, socket: WorkerSocket): void {
+    if (this.#connections.get(workerId)?.socket === socket) this.#connections.delete(workerId);
+    this.#awaited.add(workerId);
   }
 
   /**
@@ -140,10 +140,10 @@ export class WorkNotifier {
       for (const { worker_id, capabilities } of stateMachine.workerRecords())
         if (capabilities?.includes("phases")) this.#awaited.add(worker_id);
     }
-    for (const worker_id of this.#awaited) {
-      const { state = "dead" } = stateMachine.workerRecord(worker_id) ?? {};
-      if (state !== "dead" && !this.isListening(worker_id)) return true;
-      this.#awaited.delete(worker_id);
+    for (const workerId of this.#awaited) {
+      const { state = "dead" } = stateMachine.workerRecord(workerId) ?? {};
+      if (state !== "dead" && !this.isListening(workerId)) return true;
+      this.#awaited.delete(workerId);
     }
     return false;
   }
@@ -152,14 +152,18 @@ export class WorkNotifier {
    * Closes sockets whose pings have stopped or whose token has expired. A machine that loses power or network
    * never closes its socket.
    */
-  #closeSilent(): void {
+  #closeUnresponsive(): void {
     const now = Date.now();
-    if (Math.abs(now - this.#checkedAt) < SILENCE_CHECK_MS) return;
+    if (Math.abs(now - this.#checkedAt) < PING_CHECK_INTERVAL_MS) return;
     this.#checkedAt = now;
     for (const { worker_id, socket, expires_at = Number.POSITIVE_INFINITY } of this.#connections.values()) {
-      if (now - (this.#pingedAt(socket) ?? now) < SILENT_MS && now < expires_at) continue;
+      if (now - (this.#pingedAt(socket) ?? now) < PING_TIMEOUT_MS && now < expires_at) continue;
       this.disconnected(worker_id, socket);
-      end(socket, TRY_AGAIN, now < expires_at ? "no ping has arrived for a minute" : "the token has expired");
+      closeSocket(
+        socket,
+        TRY_AGAIN,
+        now < expires_at ? "no ping has arrived for a minute" : "the token has expired",
+      );
     }
   }
 
@@ -170,28 +174,32 @@ export class WorkNotifier {
   #closeRefused(stateMachine: StateMachine): void {
     if (stateMachine.tokens.index !== this.#tokenIndex) this.#unchecked = new Set(this.#connections.keys());
     this.#tokenIndex = stateMachine.tokens.index;
-    for (const worker_id of this.#unchecked) {
-      const connection = this.#connections.get(worker_id);
+    for (const workerId of this.#unchecked) {
+      const connection = this.#connections.get(workerId);
       if (connection === undefined || listenerRefusal(connection, stateMachine) === undefined) continue;
-      this.disconnected(worker_id, connection.socket);
-      end(connection.socket, TRY_AGAIN, "this process is not registered, or its token is no longer valid");
+      this.disconnected(workerId, connection.socket);
+      closeSocket(
+        connection.socket,
+        TRY_AGAIN,
+        "this process is not registered, or its token is no longer valid",
+      );
     }
     this.#unchecked.clear();
   }
 
   /** Records a pull, after which the worker can be notified again. */
-  pulled(worker_id: string, change_ms?: ChangeCosts, max = 1): void {
-    const connection = this.#connections.get(worker_id);
+  pulled(workerId: string, changeMs?: KeyLoadCosts, max = 1): void {
+    const connection = this.#connections.get(workerId);
     if (connection === undefined) return;
     connection.notified_at = undefined;
-    connection.change_ms = change_ms;
+    connection.change_ms = changeMs;
     connection.max = max;
   }
 
   /** Notifies workers that could be granted a task, but no more workers than there are tasks. */
   notify(stateMachine: StateMachine, now: number): void {
     this.#watch(stateMachine);
-    this.#closeSilent();
+    this.#closeUnresponsive();
     this.#closeRefused(stateMachine);
     const { circuitChanges } = stateMachine;
     if (circuitChanges !== this.#circuitChanges) {
@@ -237,9 +245,9 @@ export class WorkNotifier {
       return Math.min(Number.MAX_SAFE_INTEGER, ...due.map((circuit) => change_ms[circuit] ?? 0));
     };
     const costs: { connection: Connection; cost_ms: number }[] = [];
-    for (const worker_id of this.#maybeFree) {
-      const connection = this.#connections.get(worker_id);
-      if (connection === undefined) this.#maybeFree.delete(worker_id);
+    for (const workerId of this.#maybeFree) {
+      const connection = this.#connections.get(workerId);
+      if (connection === undefined) this.#maybeFree.delete(workerId);
       else costs.push({ connection, cost_ms: costOf(connection) });
     }
     return costs.sort((a, b) => a.cost_ms - b.cost_ms || a.connection.number - b.connection.number);
@@ -251,19 +259,19 @@ export class WorkNotifier {
     this.#watched = stateMachine;
     this.#maybeFree = new Set(this.#connections.keys());
     this.#unchecked = new Set(this.#maybeFree);
-    stateMachine.watchWorkers((worker_id) => {
-      const connection = this.#connections.get(worker_id);
+    stateMachine.watchWorkers((workerId) => {
+      const connection = this.#connections.get(workerId);
       if (connection === undefined) return;
       connection.max = undefined;
-      this.#maybeFree.add(worker_id);
-      this.#unchecked.add(worker_id);
+      this.#maybeFree.add(workerId);
+      this.#unchecked.add(workerId);
     });
   }
 
   closeAll(reason: string): void {
     for (const { worker_id, socket } of this.#connections.values()) {
       this.disconnected(worker_id, socket);
-      end(socket, TRY_AGAIN, reason);
+      closeSocket(socket, TRY_AGAIN, reason);
     }
   }
 }
@@ -282,7 +290,7 @@ export function listenerRefusal(
   return worker.boot_id === boot_id ? undefined : bootSuperseded(worker_id);
 }
 
-function end(socket: WorkerSocket, code: number, reason: string): void {
+function closeSocket(socket: WorkerSocket, code: number, reason: string): void {
   attempt(() => socket.send(OVER));
   attempt(() => socket.close(code, reason));
 }

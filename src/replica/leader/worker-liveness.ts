@@ -7,7 +7,7 @@
  */
 
 import type { WorkerHeartbeat } from "../../protocol/rpc.ts";
-import type { ChangeCosts, CommandBody, LeaseReport } from "../../state-machine/commands.ts";
+import type { KeyLoadCosts, CommandBody, LeaseReport } from "../../state-machine/commands.ts";
 import type { Refused } from "../../state-machine/outcomes.ts";
 import { bootSuperseded, workerUnknown } from "../../state-machine/outcomes.ts";
 import {
@@ -37,7 +37,7 @@ interface WatchedWorker {
   /** The progress of each lease, as the last heartbeat reported it. */
   progress: ReadonlyMap<string, number>;
   /** The circuit switching costs from the worker's last pull. */
-  change_ms: ChangeCosts | undefined;
+  change_ms: KeyLoadCosts | undefined;
   proposed: { readonly state: WorkerState; readonly at: Instant } | undefined;
   /** When to check this worker next. Any of its entries in `#agenda` with a different time are stale. */
   check_at: Instant | undefined;
@@ -48,30 +48,30 @@ interface Check {
   readonly watched: WatchedWorker;
 }
 
-interface StateOfSilence {
+interface ExpectedState {
   readonly state: WorkerState;
   readonly until: Instant;
 }
 
 export class WorkerLiveness {
   readonly #stateMachine: StateMachine;
-  readonly #lease_ms: number;
+  readonly #leaseMs: number;
   /** A worker is dead after this time without a sign of life. */
-  readonly #dead_ms: number;
-  readonly #repeat_ms: number;
+  readonly #deadMs: number;
+  readonly #retryMs: number;
   readonly #startedAt: Instant;
   readonly #watched = new Map<string, WatchedWorker>();
-  readonly #agenda = new Heap<Check>((a, b) => a.at < b.at);
+  readonly #schedule = new Heap<Check>((a, b) => a.at < b.at);
   /** The leases that we have proposed to expire, and when we did so. */
-  readonly #proposed_leases = new Map<string, Instant>();
+  readonly #proposedLeases = new Map<string, Instant>();
   #registrations = -1;
   #checkedAt: Instant;
 
-  constructor(stateMachine: StateMachine, lease_ms: number, now: Instant) {
+  constructor(stateMachine: StateMachine, leaseMs: number, now: Instant) {
     this.#stateMachine = stateMachine;
-    this.#lease_ms = lease_ms;
-    this.#dead_ms = LEASE_PERIODS_UNTIL_DEAD * lease_ms;
-    this.#repeat_ms = Math.ceil(lease_ms / 3);
+    this.#leaseMs = leaseMs;
+    this.#deadMs = LEASE_PERIODS_UNTIL_DEAD * leaseMs;
+    this.#retryMs = Math.ceil(leaseMs / 3);
     this.#startedAt = now;
     this.#checkedAt = now;
     this.#watchAll(now);
@@ -91,7 +91,7 @@ export class WorkerLiveness {
     if (worker.boot_id !== boot_id) return bootSuperseded(worker_id);
     const watched = this.#watch(worker, now);
     watched.heard_at = now;
-    if (now >= watched.heartbeat_at + this.#lease_ms) watched.returned_at = now;
+    if (now >= watched.heartbeat_at + this.#leaseMs) watched.returned_at = now;
     watched.heartbeat_at = now;
 
     const propose: CommandBody[] = [];
@@ -100,8 +100,8 @@ export class WorkerLiveness {
     const starting: string[] = [];
     const reports: LeaseReport[] = [];
     const progress = new Map<string, number>();
-    const expires_at = new Date(now + this.#dead_ms).toISOString();
-    const answers: HeartbeatResult["leases"][number][] = [];
+    const expiresAt = new Date(now + this.#deadMs).toISOString();
+    const responses: HeartbeatResult["leases"][number][] = [];
     const adviceFor = stateMachine.leases.startAdvice(
       leases.flatMap((one) => {
         const lease = isPrefetched(one) ? stateMachine.lease(one.lease_id) : undefined;
@@ -115,15 +115,15 @@ export class WorkerLiveness {
       const lease = stateMachine.lease(lease_id);
       const directive = directiveFor(watched, lease, stateMachine);
       if (directive !== "continue" || lease === undefined) {
-        answers.push({ lease_id, directive });
+        responses.push({ lease_id, directive });
         continue;
       }
-      const max_runtime_ms = stateMachine.leases.limitOf(lease.task);
-      answers.push({
+      const maxRuntimeMs = stateMachine.leases.limitOf(lease.task);
+      responses.push({
         lease_id,
         directive,
-        expires_at,
-        ...(max_runtime_ms !== undefined && { max_runtime_ms }),
+        expires_at: expiresAt,
+        ...(maxRuntimeMs !== undefined && { max_runtime_ms: maxRuntimeMs }),
         ...adviceFor(lease),
       });
       const report = reportOf(lease, one, stateMachine.rules);
@@ -145,7 +145,7 @@ export class WorkerLiveness {
       missing.push(lease_id);
       watched.omitted.set(lease_id, omitted.get(lease_id) ?? now);
     }
-    return { result: { leases: answers, missing }, propose };
+    return { result: { leases: responses, missing }, propose };
   }
 
   /**
@@ -156,9 +156,9 @@ export class WorkerLiveness {
   starts({ worker_id, boot_id, leases }: WorkerHeartbeat): CommandBody | undefined {
     const reports = leases.flatMap((one) => {
       const lease = one.phase === "proving" ? this.#stateMachine.lease(one.lease_id) : undefined;
-      const is_own =
+      const isOwn =
         lease?.current && lease.attempt.worker_id === worker_id && lease.attempt.boot_id === boot_id;
-      return (is_own && isPrefetched(lease.attempt) && reportOf(lease, one, this.#stateMachine.rules)) || [];
+      return (isOwn && isPrefetched(lease.attempt) && reportOf(lease, one, this.#stateMachine.rules)) || [];
     });
     if (reports.length === 0) return undefined;
     const listed = new Set(leases.map(({ lease_id }) => lease_id));
@@ -167,22 +167,22 @@ export class WorkerLiveness {
       .flatMap(({ attempt: { lease_id, phase } }) =>
         phase === "granted" && !listed.has(lease_id) ? lease_id : [],
       );
-    const change_ms = this.#watched.get(worker_id)?.change_ms;
-    const consent = { unlisted, ...(change_ms && { change_ms }) };
+    const changeMs = this.#watched.get(worker_id)?.change_ms;
+    const consent = { unlisted, ...(changeMs && { change_ms: changeMs }) };
     return { type: "start-leases", lease_ids: reports.map(({ lease_id }) => lease_id), reports, consent };
   }
 
   /** Records a pull as a sign of life, and remembers the worker's switching costs. */
-  pulled(worker_id: string, boot_id: string, now: Instant, change_ms: ChangeCosts | undefined): void {
-    this.heard(worker_id, boot_id, now);
-    const watched = this.#watched.get(worker_id);
-    if (watched?.boot_id === boot_id) watched.change_ms = change_ms;
+  pulled(workerId: string, bootId: string, now: Instant, changeMs: KeyLoadCosts | undefined): void {
+    this.heard(workerId, bootId, now);
+    const watched = this.#watched.get(workerId);
+    if (watched?.boot_id === bootId) watched.change_ms = changeMs;
   }
 
   /** Records a sign of life other than a heartbeat, such as a pull. This doesn't extend leases. */
-  heard(worker_id: string, boot_id: string, now: Instant): void {
-    const worker = this.#stateMachine.workerRecord(worker_id);
-    if (worker === undefined || worker.boot_id !== boot_id || worker.state === "dead") return;
+  heard(workerId: string, bootId: string, now: Instant): void {
+    const worker = this.#stateMachine.workerRecord(workerId);
+    if (worker === undefined || worker.boot_id !== bootId || worker.state === "dead") return;
     const watched = this.#watch(worker, now);
     watched.heard_at = now;
     if (worker.state === "suspect") this.#checkAt(watched, now);
@@ -194,23 +194,23 @@ export class WorkerLiveness {
     this.#watchAll(now);
     const propose: CommandBody[] = [];
     for (let next = this.#nextCheck(); next !== undefined && next.at <= now; next = this.#nextCheck()) {
-      this.#agenda.pop();
+      this.#schedule.pop();
       next.watched.check_at = undefined;
       propose.push(...this.#check(next.watched, now));
     }
-    for (const lease_id of this.#stateMachine.leases.deadlines.overdue(now)) {
-      if ((this.#timeOutAt(lease_id, now) ?? Infinity) <= now)
-        propose.push(...this.#proposeExpiry(lease_id, "timed-out", now));
+    for (const leaseId of this.#stateMachine.leases.deadlines.overdue(now)) {
+      if ((this.#timeOutAt(leaseId, now) ?? Infinity) <= now)
+        propose.push(...this.#proposeExpiry(leaseId, "timed-out", now));
     }
-    if (now >= this.#startedAt + this.#dead_ms) {
-      for (const lease_id of this.#stateMachine.leases.imported.overdue(now - this.#dead_ms))
-        propose.push(...this.#proposeExpiry(lease_id, "missing", now));
+    if (now >= this.#startedAt + this.#deadMs) {
+      for (const leaseId of this.#stateMachine.leases.imported.overdue(now - this.#deadMs))
+        propose.push(...this.#proposeExpiry(leaseId, "missing", now));
     }
-    for (const [lease_id, at] of this.#proposed_leases) {
+    for (const [leaseId, at] of this.#proposedLeases) {
       // If we didn't just retry an overdue proposal, it is no longer needed. Drop it so that `nextDue`
       // doesn't stay in the past.
-      if (!this.#stateMachine.lease(lease_id)?.current || at + this.#repeat_ms <= now)
-        this.#proposed_leases.delete(lease_id);
+      if (!this.#stateMachine.lease(leaseId)?.current || at + this.#retryMs <= now)
+        this.#proposedLeases.delete(leaseId);
     }
     return propose;
   }
@@ -219,22 +219,22 @@ export class WorkerLiveness {
   get nextDue(): Instant | undefined {
     const stateMachine = this.#stateMachine;
     const times: Instant[] = [];
-    for (const lease_id of stateMachine.leases.deadlines.overdue(this.#checkedAt)) {
-      const at = this.#timeOutAt(lease_id, this.#checkedAt);
-      if (at !== undefined && !this.#proposed_leases.has(lease_id)) times.push(at);
+    for (const leaseId of stateMachine.leases.deadlines.overdue(this.#checkedAt)) {
+      const at = this.#timeOutAt(leaseId, this.#checkedAt);
+      if (at !== undefined && !this.#proposedLeases.has(leaseId)) times.push(at);
     }
     const overdue = stateMachine.leases.deadlines.nextAfter(this.#checkedAt);
     if (overdue !== undefined) times.push(overdue);
     const imported = stateMachine.leases.imported.first;
-    if (imported !== undefined && !this.#proposed_leases.has(imported.key))
-      times.push(Math.max(imported.at, this.#startedAt) + this.#dead_ms);
+    if (imported !== undefined && !this.#proposedLeases.has(imported.key))
+      times.push(Math.max(imported.at, this.#startedAt) + this.#deadMs);
     const next = this.#nextCheck();
     if (next !== undefined) times.push(next.at);
     // Newly registered workers aren't being watched yet. They can't time out for a full lease period, so this
     // is soon enough to pick them up.
-    if (this.#registrations !== stateMachine.registrations) times.push(this.#checkedAt + this.#repeat_ms);
-    for (const [lease_id, at] of this.#proposed_leases) {
-      if (stateMachine.lease(lease_id)?.current) times.push(at + this.#repeat_ms);
+    if (this.#registrations !== stateMachine.registrations) times.push(this.#checkedAt + this.#retryMs);
+    for (const [leaseId, at] of this.#proposedLeases) {
+      if (stateMachine.lease(leaseId)?.current) times.push(at + this.#retryMs);
     }
     return times.length === 0 ? undefined : Math.min(...times);
   }
@@ -244,27 +244,27 @@ export class WorkerLiveness {
    * worker's last heartbeat, or sooner if that heartbeat omitted it. Returns undefined if the lease isn't
    * current.
    */
-  expiresAt(lease_id: string, now: Instant): Instant | undefined {
-    const lease = this.#stateMachine.lease(lease_id);
+  expiresAt(leaseId: string, now: Instant): Instant | undefined {
+    const lease = this.#stateMachine.lease(leaseId);
     if (!lease?.current) return undefined;
     const { worker_id, boot_id, granted_at } = lease.attempt;
     const watched = this.#watched.get(worker_id);
     if (watched?.boot_id === boot_id)
       return this.#expiry(watched, lease, lastHeartbeatFor(watched, lease, now));
-    return Math.max(this.#startedAt, granted_at) + this.#dead_ms;
+    return Math.max(this.#startedAt, granted_at) + this.#deadMs;
   }
 
   /** Returns the fraction of a lease's work that is done, according to the last heartbeat. */
-  progressOf(lease_id: string): number | undefined {
-    const lease = this.#stateMachine.lease(lease_id);
-    return lease?.current ? this.#watched.get(lease.attempt.worker_id)?.progress.get(lease_id) : undefined;
+  progressOf(leaseId: string): number | undefined {
+    const lease = this.#stateMachine.lease(leaseId);
+    return lease?.current ? this.#watched.get(lease.attempt.worker_id)?.progress.get(leaseId) : undefined;
   }
 
   /** Returns how long ago we heard from a worker, and its progress keyed by lease name. */
-  observed(worker_id: string, now: Instant): Pick<WorkerView, "heard_ms_ago" | "progress"> {
-    const watched = this.#watched.get(worker_id);
+  observed(workerId: string, now: Instant): Pick<WorkerView, "heard_ms_ago" | "progress"> {
+    const watched = this.#watched.get(workerId);
     if (watched === undefined) return {};
-    const progress = this.#stateMachine.leasesOf(worker_id).flatMap(({ task, attempt: { lease_id } }) => {
+    const progress = this.#stateMachine.leasesOf(workerId).flatMap(({ task, attempt: { lease_id } }) => {
       const done = watched.progress.get(lease_id);
       return done === undefined ? [] : [[leaseName(task.task_id, lease_id), done] as const];
     });
@@ -277,20 +277,20 @@ export class WorkerLiveness {
   #checkAt(watched: WatchedWorker, at: Instant): void {
     if (watched.check_at !== undefined && watched.check_at <= at) return;
     watched.check_at = at;
-    this.#agenda.push({ at, watched });
+    this.#schedule.push({ at, watched });
   }
 
   /** Returns the next scheduled check, discarding stale ones and those for dead workers. */
   #nextCheck(): Check | undefined {
     for (;;) {
-      const first = this.#agenda.peek();
+      const first = this.#schedule.peek();
       if (first === undefined) return undefined;
       const { at, watched } = first;
       const { worker_id, registered_at } = watched;
       const worker = this.#stateMachine.workerRecord(worker_id);
       const alive = worker !== undefined && worker.state !== "dead" && worker.registered_at === registered_at;
       if (alive && this.#watched.get(worker_id) === watched && watched.check_at === at) return first;
-      this.#agenda.pop();
+      this.#schedule.pop();
       if (watched.check_at === at) watched.check_at = undefined;
     }
   }
@@ -320,7 +320,7 @@ export class WorkerLiveness {
       check_at: undefined,
     };
     this.#watched.set(worker_id, watched);
-    if (worker.state !== "dead") this.#checkAt(watched, before === undefined ? now + this.#lease_ms : now);
+    if (worker.state !== "dead") this.#checkAt(watched, before === undefined ? now + this.#leaseMs : now);
     return watched;
   }
 
@@ -329,53 +329,53 @@ export class WorkerLiveness {
     if (this.#registrations === stateMachine.registrations) return;
     this.#registrations = stateMachine.registrations;
     for (const worker of stateMachine.workerRecords()) this.#watch(worker, now);
-    for (const worker_id of this.#watched.keys()) {
-      if (stateMachine.workerRecord(worker_id) === undefined) this.#watched.delete(worker_id);
+    for (const workerId of this.#watched.keys()) {
+      if (stateMachine.workerRecord(workerId) === undefined) this.#watched.delete(workerId);
     }
   }
 
-  #expiry({ omitted }: WatchedWorker, { attempt }: LeaseView, heartbeat_at: Instant): Instant {
+  #expiry({ omitted }: WatchedWorker, { attempt }: LeaseView, heartbeatAt: Instant): Instant {
     const since = omitted.get(attempt.lease_id);
-    const end = heartbeat_at + this.#dead_ms;
-    return since === undefined ? end : Math.min(end, since + this.#lease_ms);
+    const end = heartbeatAt + this.#deadMs;
+    return since === undefined ? end : Math.min(end, since + this.#leaseMs);
   }
 
   /** Returns when a lease expires even if its worker is still alive. */
   #deadline(watched: WatchedWorker, lease: LeaseView, now: Instant): Instant {
     const { heard_at } = watched;
-    const heartbeat_at = lastHeartbeatFor(watched, lease, now);
+    const heartbeatAt = lastHeartbeatFor(watched, lease, now);
     // The grant's timestamp can be slightly earlier than the time at which we recorded the pull. If we
     // haven't heard from the worker since, the lease should expire because the worker is dead, and not a
     // moment earlier as "missing".
-    const silentSincePull = heard_at - heartbeat_at < this.#repeat_ms;
-    return this.#expiry(watched, lease, silentSincePull ? Math.max(heartbeat_at, heard_at) : heartbeat_at);
+    const silentSincePull = heard_at - heartbeatAt < this.#retryMs;
+    return this.#expiry(watched, lease, silentSincePull ? Math.max(heartbeatAt, heard_at) : heartbeatAt);
   }
 
   /**
    * Returns the state that a worker should be in, given when we last heard from it, and when that state will
    * change if we hear nothing more.
    */
-  #stateAt(now: Instant, { heard_at }: WatchedWorker, { state }: WorkerRecord): StateOfSilence {
-    const suspect_at = heard_at + this.#lease_ms;
-    const dead_at = heard_at + this.#dead_ms;
-    if (now >= dead_at) return { state: "dead", until: Number.POSITIVE_INFINITY };
-    if (now >= suspect_at) return { state: "suspect", until: dead_at };
-    return { state: state === "suspect" ? "active" : state, until: suspect_at };
+  #stateAt(now: Instant, { heard_at }: WatchedWorker, { state }: WorkerRecord): ExpectedState {
+    const suspectAt = heard_at + this.#leaseMs;
+    const deadAt = heard_at + this.#deadMs;
+    if (now >= deadAt) return { state: "dead", until: Number.POSITIVE_INFINITY };
+    if (now >= suspectAt) return { state: "suspect", until: deadAt };
+    return { state: state === "suspect" ? "active" : state, until: suspectAt };
   }
 
   /** Returns a command that changes the worker's state, unless we recently proposed the same change. */
   #proposeState(watched: WatchedWorker, state: WorkerState, now: Instant): readonly CommandBody[] {
     const { worker_id, boot_id, proposed } = watched;
-    if (proposed?.state === state && now < proposed.at + this.#repeat_ms) return [];
+    if (proposed?.state === state && now < proposed.at + this.#retryMs) return [];
     watched.proposed = { state, at: now };
     return [{ type: "set-worker-state", worker_id, boot_id, state }];
   }
 
-  #proposeExpiry(lease_id: string, reason: "missing" | "timed-out", now: Instant): readonly CommandBody[] {
-    const proposed = this.#proposed_leases.get(lease_id);
-    if (proposed !== undefined && now < proposed + this.#repeat_ms) return [];
-    this.#proposed_leases.set(lease_id, now);
-    return [{ type: "expire-lease", lease_id, reason }];
+  #proposeExpiry(leaseId: string, reason: "missing" | "timed-out", now: Instant): readonly CommandBody[] {
+    const proposed = this.#proposedLeases.get(leaseId);
+    if (proposed !== undefined && now < proposed + this.#retryMs) return [];
+    this.#proposedLeases.set(leaseId, now);
+    return [{ type: "expire-lease", lease_id: leaseId, reason }];
   }
 
   /**
@@ -389,23 +389,23 @@ export class WorkerLiveness {
    * - Timing out the last attempt fails the task, so that also requires a heartbeat that listed the lease
    *   after its time limit.
    */
-  #timeOutAt(lease_id: string, now: Instant): Instant | undefined {
-    const lease = this.#stateMachine.lease(lease_id);
+  #timeOutAt(leaseId: string, now: Instant): Instant | undefined {
+    const lease = this.#stateMachine.lease(leaseId);
     if (lease === undefined) return undefined;
     const { granted_at, worker_id } = lease.attempt;
     const inherited = granted_at < this.#startedAt;
     const { heartbeat_at = 0, returned_at = 0, omitted } = this.#watched.get(worker_id) ?? {};
-    const is_last = lease.task.attempts_spent + 1 >= lease.task.max_attempts;
-    const is_confirmed =
-      this.#stateMachine.leases.deadlines.isOverdue(lease_id, heartbeat_at) && !omitted?.has(lease_id);
-    if (is_last && !is_confirmed) return undefined;
+    const isLast = lease.task.attempts_spent + 1 >= lease.task.max_attempts;
+    const isConfirmed =
+      this.#stateMachine.leases.deadlines.isOverdue(leaseId, heartbeat_at) && !omitted?.has(leaseId);
+    if (isLast && !isConfirmed) return undefined;
     if (
-      now >= Math.max(heartbeat_at, granted_at) + this.#lease_ms ||
+      now >= Math.max(heartbeat_at, granted_at) + this.#leaseMs ||
       (inherited && heartbeat_at <= this.#startedAt)
     )
       return undefined;
-    if (returned_at >= granted_at + this.#lease_ms) return Math.max(now, returned_at + this.#repeat_ms);
-    return inherited ? Math.max(now, this.#startedAt + this.#repeat_ms) : now;
+    if (returned_at >= granted_at + this.#leaseMs) return Math.max(now, returned_at + this.#retryMs);
+    return inherited ? Math.max(now, this.#startedAt + this.#retryMs) : now;
   }
 
   #check(watched: WatchedWorker, now: Instant): readonly CommandBody[] {
@@ -415,13 +415,13 @@ export class WorkerLiveness {
     const { state, until } = this.#stateAt(now, watched, worker);
     const changes = state !== worker.state;
     const propose = changes ? [...this.#proposeState(watched, state, now)] : [];
-    let next = changes ? Math.min(until, now + this.#repeat_ms) : until;
+    let next = changes ? Math.min(until, now + this.#retryMs) : until;
     if (state !== "dead") {
       for (const lease of this.#stateMachine.leasesOf(worker_id)) {
         if (lease.attempt.imported_at !== undefined) continue;
         const at = this.#deadline(watched, lease, now);
         if (at <= now) propose.push(...this.#proposeExpiry(lease.attempt.lease_id, "missing", now));
-        next = Math.min(next, at <= now ? now + this.#repeat_ms : at);
+        next = Math.min(next, at <= now ? now + this.#retryMs : at);
       }
     }
     this.#checkAt(watched, next);
@@ -446,8 +446,8 @@ function reportOf(
   rules: number,
 ): LeaseReport | undefined {
   const loads = rules >= RULE.attemptMeasures && load_allowance_ms && !attempt.load_allowance_ms;
-  const is_known = !loads && attempt.phase === phase && attempt.note === (note || undefined);
-  if (attempt.phase === undefined || is_known) return undefined;
+  const isKnown = !loads && attempt.phase === phase && attempt.note === (note || undefined);
+  if (attempt.phase === undefined || isKnown) return undefined;
   return { lease_id, phase, ...(note ? { note } : {}), ...(loads ? { load_allowance_ms } : {}) };
 }
 

@@ -3,7 +3,7 @@
  * absence of a leader. Each partition is reported once, after the detection period, and is considered over as
  * soon as a message arrives.
  */
-export interface Reach {
+export interface Reachability {
   readonly now: number;
   readonly leads: boolean;
   /** When we last heard from each other member, or 0 if we never have. */
@@ -21,32 +21,32 @@ export interface PartitionChange {
 const LEADER = "";
 
 export class FailureDetector {
-  readonly #detection_ms: number;
-  readonly #silent = new Set<string>();
+  readonly #detectionMs: number;
+  readonly #unresponsive = new Set<string>();
   #ledSince: number | undefined;
   /** Counts the partitions since this instance started. */
   detected = 0;
 
-  constructor(detection_ms: number) {
-    this.#detection_ms = detection_ms;
+  constructor(detectionMs: number) {
+    this.#detectionMs = detectionMs;
   }
 
-  update({ now, leads, peers, leaderlessSince }: Reach): readonly PartitionChange[] {
+  update({ now, leads, peers, leaderlessSince }: Reachability): readonly PartitionChange[] {
     const changes: PartitionChange[] = [];
     const note = (who: string, since: number): void => {
-      const silent = now - since > this.#detection_ms;
-      if (silent === this.#silent.has(who)) return;
-      if (silent) this.#silent.add(who);
-      else this.#silent.delete(who);
+      const silent = now - since > this.#detectionMs;
+      if (silent === this.#unresponsive.has(who)) return;
+      if (silent) this.#unresponsive.add(who);
+      else this.#unresponsive.delete(who);
       if (silent) this.detected++;
       changes.push({ type: silent ? "detected" : "recovered", ...(who === LEADER ? {} : { peer: who }) });
     };
     note(LEADER, leaderlessSince ?? now);
     this.#ledSince = leads ? (this.#ledSince ?? now) : undefined;
-    for (const who of this.#silent) {
+    for (const who of this.#unresponsive) {
       // Only the leader hears from every member, so other replicas can't tell whether a peer is still
       // unresponsive.
-      if (who !== LEADER && !(leads && peers.has(who))) this.#silent.delete(who);
+      if (who !== LEADER && !(leads && peers.has(who))) this.#unresponsive.delete(who);
     }
     if (this.#ledSince === undefined) return changes;
     for (const [peer, heardAt] of peers) note(peer, Math.max(heardAt, this.#ledSince));

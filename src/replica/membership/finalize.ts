@@ -11,7 +11,7 @@ import type { ChangeRefused } from "../../protocol/rpc.ts";
 import { commandOf, RULES_VERSION, type StateMachine } from "../../state-machine/index.ts";
 import type { Introduction } from "../bootstrap.ts";
 import type { ProposalQueue } from "../consensus/proposal-queue.ts";
-import { type ChangeAnswer, refused } from "./leadership-transfer.ts";
+import { type ChangeResponse, refused } from "./leadership-transfer.ts";
 
 export interface FinalizeOptions {
   readonly stateMachine: () => StateMachine;
@@ -23,7 +23,7 @@ export interface FinalizeOptions {
 }
 
 /** Returns an error if the replica's release doesn't support state machine version `rules`. */
-export function lackOfRules(
+export function checkRulesSupported(
   { name, rules: known = 1 }: Introduction,
   rules: number,
 ): ChangeRefused | undefined {
@@ -32,13 +32,13 @@ export function lackOfRules(
   return refused("upgrade-pending", detail);
 }
 
-function objectionOf(member: string, introduction: Introduction | undefined): ChangeRefused | undefined {
+function checkMember(member: string, introduction: Introduction | undefined): ChangeRefused | undefined {
   const name = nameOf(member);
   if (introduction === undefined) {
     const detail = `${name} is not responding to the leader, and every replica must confirm the upgrade: start it, or replace or remove it if it is lost`;
     return refused("replica-unreachable", detail);
   }
-  if (idOf(introduction) === member) return lackOfRules(introduction, RULES_VERSION);
+  if (idOf(introduction) === member) return checkRulesSupported(introduction, RULES_VERSION);
   return refused("upgrade-pending", `${name} has lost its storage: finish replacing it, and try again`);
 }
 
@@ -51,15 +51,15 @@ export async function finalize({
   proposals,
   others,
   introductionOf,
-}: FinalizeOptions): Promise<ChangeAnswer> {
+}: FinalizeOptions): Promise<ChangeResponse> {
   const finalized = { type: "finalized", rules: RULES_VERSION } as const;
   if (stateMachine().rules >= RULES_VERSION) return finalized;
-  const answers = await Promise.all(others.map(async (id) => objectionOf(id, await introductionOf(id))));
-  const objections = answers.filter((answer) => answer !== undefined);
-  const [first] = objections;
-  if (first !== undefined) return { ...first, detail: objections.map(({ detail }) => detail).join("; ") };
+  const responses = await Promise.all(others.map(async (id) => checkMember(id, await introductionOf(id))));
+  const errors = responses.filter((response) => response !== undefined);
+  const [first] = errors;
+  if (first !== undefined) return { ...first, detail: errors.map(({ detail }) => detail).join("; ") };
   const command = { ...commandOf({ type: "adopt-rules" }, crypto.randomUUID()), v: RULES_VERSION };
-  const answer = await proposals.propose(command);
-  if (answer.type === "appended") throw new Error("a response was sent before the entry was applied");
-  return answer.type === "applied" ? finalized : answer;
+  const response = await proposals.propose(command);
+  if (response.type === "appended") throw new Error("a response was sent before the entry was applied");
+  return response.type === "applied" ? finalized : response;
 }

@@ -138,9 +138,9 @@ export class Identity {
     this.#discovering = true;
     this.#discoveredAt = now();
     const names = replicaNames(configuration);
-    const answers = await Promise.all(this.#others.map((other) => this.#introductionOf(other)));
+    const responses = await Promise.all(this.#others.map((other) => this.#introductionOf(other)));
     // Null means that the check itself failed, and undefined means that it passed.
-    const refusal = await this.#refusalToFound().catch(() => null);
+    const refusal = await this.#bootstrapBlocker().catch(() => null);
     this.#discovering = false;
     // Another replica may have sent us the founding record while we were waiting.
     if (this.#founding || this.#waiting.code !== "not-founded") return;
@@ -149,9 +149,9 @@ export class Identity {
       return;
     }
     if (refusal) return this.#wait(refusal.code, refusal.reason);
-    if (refusal === undefined) this.#decide(answers.flatMap((answer) => answer ?? []));
-    const goesOn = !this.#founding && this.#waiting.code === "not-founded" && name === names[0];
-    if (goesOn) setTimeout(() => void this.discoverPeers(), recovery_retry_ms + 1);
+    if (refusal === undefined) this.#decide(responses.flatMap((response) => response ?? []));
+    const shouldRetry = !this.#founding && this.#waiting.code === "not-founded" && name === names[0];
+    if (shouldRetry) setTimeout(() => void this.discoverPeers(), recovery_retry_ms + 1);
   }
 
   /**
@@ -169,7 +169,7 @@ export class Identity {
    * Returns the reason why this replica must not bootstrap a cluster, if any. Rejects if that can't be
    * checked right now.
    */
-  async #refusalToFound(): Promise<Waiting | undefined> {
+  async #bootstrapBlocker(): Promise<Waiting | undefined> {
     const { name, configuration, marker, claim } = this.#options;
     const isFounder = name === replicaNames(configuration)[0];
     // If a cluster has shrunk to one host, that host can have any name, and has no peer to tell it that it
@@ -202,7 +202,7 @@ export class Identity {
     const founder = founding.members.some((member) => member.name === this.#options.name);
     // The founding record doesn't list replicas that were added later, so for those we rely on the
     // incarnation that the sender knows.
-    if (known_as !== undefined && known_as !== this.incarnation && !founder) this.#lost(known_as);
+    if (known_as !== undefined && known_as !== this.incarnation && !founder) this.#markStorageLost(known_as);
     else this.#decide([{ v: VERSIONS.messages.newest, name: "", incarnation: "", founding }]);
   }
 
@@ -221,15 +221,15 @@ export class Identity {
     const again = this.#informed.get(incarnation);
     if (!founding || silenced() || (again !== undefined && now() < again)) return;
     const name = nameOf(id);
-    const known_as = incarnationOf(id);
-    const lost = known_as !== incarnation;
+    const knownAs = incarnationOf(id);
+    const lost = knownAs !== incarnation;
     if (lost && again === undefined) {
       log(
-        `bootstrap: ${name} reports incarnation ${incarnation}, but the cluster knows it as ${known_as}, so it lost its storage`,
+        `bootstrap: ${name} reports incarnation ${incarnation}, but the cluster knows it as ${knownAs}, so it lost its storage`,
       );
     }
     this.#informed.set(incarnation, now() + configuration.recovery_retry_ms);
-    const message: FoundingMessage = { ...founding, v: VERSIONS.messages.newest, known_as };
+    const message: FoundingMessage = { ...founding, v: VERSIONS.messages.newest, known_as: knownAs };
     try {
       await transport.ask(id, "/peer/found", encode(message), CALL_TIMEOUT_MS);
       // A replica that has lost its storage needs to hear it only once.
@@ -241,8 +241,8 @@ export class Identity {
 
   async #introductionOf(name: string): Promise<Introduction | undefined> {
     try {
-      const answer = await this.#options.transport.ask(name, "/peer/hello", encode({}), CALL_TIMEOUT_MS);
-      const introduction = decode(answer);
+      const response = await this.#options.transport.ask(name, "/peer/hello", encode({}), CALL_TIMEOUT_MS);
+      const introduction = decode(response);
       checkVersion("messages", `introduction of ${name}`, introduction);
       return introduction;
     } catch {
@@ -251,18 +251,18 @@ export class Identity {
     }
   }
 
-  #decide(answers: readonly Introduction[]): void {
+  #decide(responses: readonly Introduction[]): void {
     if (this.#founding) return;
     const { name, configuration } = this.#options;
     const { cluster_id } = configuration;
     const self = { name, incarnation: this.incarnation, cluster_id };
-    const decision = bootstrapStep(self, replicaNames(configuration), answers, this.#others);
+    const decision = bootstrapStep(self, replicaNames(configuration), responses, this.#others);
     switch (decision.type) {
       case "wait":
         this.#wait("not-founded", decision.reason);
         break;
       case "lost":
-        this.#lost(decision.known_as);
+        this.#markStorageLost(decision.known_as);
         break;
       case "adopt":
         this.#adopt(decision.founding, "joined");
@@ -273,7 +273,7 @@ export class Identity {
           cluster_id,
           founding_id: crypto.randomUUID(),
           members: decision.members,
-          rules: Math.min(RULES_VERSION, ...answers.map(({ rules = 1 }) => rules)),
+          rules: Math.min(RULES_VERSION, ...responses.map(({ rules = 1 }) => rules)),
         };
         // Store the founding record first, so that the platform holds our messages to the others until it is
         // durable.
@@ -286,10 +286,10 @@ export class Identity {
     }
   }
 
-  #lost(known_as: string): void {
+  #markStorageLost(knownAs: string): void {
     this.#wait(
       "storage-lost",
-      `storage lost: the cluster knows this replica as incarnation ${known_as}, ` +
+      `storage lost: the cluster knows this replica as incarnation ${knownAs}, ` +
         "but its log is gone; an operator must replace it",
     );
   }

@@ -5,7 +5,7 @@
  */
 
 /** A binding to a writable workerd `disk` service. */
-export interface MarkerFolder {
+export interface MarkerDirectory {
   fetch(url: string, init: { readonly method: string; readonly body?: string }): Promise<Response>;
 }
 
@@ -18,14 +18,14 @@ const CONTENT =
   "This host has been part of this cluster. If it loses its database, it won't start an empty one.\n";
 
 export class JoinedMarker {
-  readonly #folder: MarkerFolder;
+  readonly #directory: MarkerDirectory;
   readonly #path: string;
   readonly #warn: (text: string) => void;
   #writing: Promise<void> | undefined;
 
-  constructor(folder: MarkerFolder, cluster_id: string, warn: (text: string) => void) {
-    this.#folder = folder;
-    this.#path = `joined/${cluster_id}`;
+  constructor(directory: MarkerDirectory, clusterId: string, warn: (text: string) => void) {
+    this.#directory = directory;
+    this.#path = `joined/${clusterId}`;
     this.#warn = warn;
   }
 
@@ -40,7 +40,7 @@ export class JoinedMarker {
   }
 
   async #has(path: string): Promise<boolean> {
-    const { ok, status } = await this.#folder.fetch(`http://${path}`, { method: "HEAD" });
+    const { ok, status } = await this.#directory.fetch(`http://${path}`, { method: "HEAD" });
     if (!ok && status !== 404) throw new Error(`${path} cannot be read: ${status}`);
     return ok;
   }
@@ -58,7 +58,10 @@ export class JoinedMarker {
 
   async #put(): Promise<void> {
     if (await this.exists()) return;
-    const { ok, status } = await this.#folder.fetch(`http://${this.#path}`, { method: "PUT", body: CONTENT });
+    const { ok, status } = await this.#directory.fetch(`http://${this.#path}`, {
+      method: "PUT",
+      body: CONTENT,
+    });
     if (!ok) throw new Error(`status ${status}`);
   }
 }

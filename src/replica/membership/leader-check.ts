@@ -12,7 +12,7 @@ import type { AdaptiveTimeout } from "../consensus/adaptive-timeout.ts";
 import type { Peers } from "../peers/peers.ts";
 
 /** The leader is checked after it has been silent for this many heartbeat intervals. */
-const SILENCE = 1.5;
+const HEARTBEATS_BEFORE_PROBE = 1.5;
 
 export interface LeaderCheckOptions {
   readonly raft: Raft<Command>;
@@ -27,7 +27,7 @@ export interface LeaderCheckOptions {
 
 export class LeaderCheck {
   readonly #options: LeaderCheckOptions;
-  #asking = false;
+  #probing = false;
 
   constructor(options: LeaderCheckOptions) {
     this.#options = options;
@@ -37,21 +37,24 @@ export class LeaderCheck {
   update(): void {
     const { raft, peers, now, heartbeat_ms, adaptiveTimeout } = this.#options;
     const { role, leader, term } = raft.status;
-    if (this.#asking || role !== "follower" || leader === undefined) return;
+    if (this.#probing || role !== "follower" || leader === undefined) return;
     const heardAt = peers.heardAt(leader);
     // Skip the probe if we have never heard from the leader. In that case we have just started, and will send
     // it a wake-up call anyway.
-    if (heardAt > 0 && now() - heardAt >= SILENCE * heartbeat_ms + adaptiveTimeout.slack_ms / 2)
+    if (
+      heardAt > 0 &&
+      now() - heardAt >= HEARTBEATS_BEFORE_PROBE * heartbeat_ms + adaptiveTimeout.slack_ms / 2
+    )
       void this.#check(leader, term);
   }
 
   async #check(leader: string, term: number): Promise<void> {
     const { raft, peers, event, log } = this.#options;
-    this.#asking = true;
+    this.#probing = true;
     const heardAt = peers.heardAt(leader);
     // Probe twice, because a call can also fail if a healthy leader has just closed the connection.
     const isGone = (await this.#leads(leader)) === false && (await this.#leads(leader)) === false;
-    this.#asking = false;
+    this.#probing = false;
     if (!isGone || peers.heardAt(leader) > heardAt) return;
     log(`raft: leader is gone: ${nameOf(leader)} term=${term}`);
     event(() => raft.reportLeaderGone(term));

@@ -28,11 +28,11 @@ const LEARNER_MS = 10_000;
  * How long a promotion waits for a learner to respond at all. A newly elected leader may not have heard from
  * it yet.
  */
-const SILENT_LEARNER_MS = 500;
+const UNRESPONSIVE_LEARNER_MS = 500;
 /** How long to prefer other voters after a transfer to one of them has failed. */
 const AVOID_MS = 60_000;
 
-export type ChangeAnswer = Changed | ChangeRefused | Declined;
+export type ChangeResponse = Changed | ChangeRefused | Declined;
 
 export interface LeadershipTransferOptions {
   readonly id: string;
@@ -71,15 +71,15 @@ export class LeadershipTransfer {
    * Transfers leadership, and resolves with the new leader or the reason for the failure. Writes are blocked
    * during a transfer, so we don't start until the successor has stored the entry at index `barrier`.
    */
-  async to(successor: string, barrier: number): Promise<ChangeAnswer> {
-    const answer = await this.#transfer(successor, barrier);
-    if (answer.type === "change-refused") this.#failedAt.set(successor, this.#options.now());
-    return answer;
+  async to(successor: string, barrier: number): Promise<ChangeResponse> {
+    const response = await this.#transfer(successor, barrier);
+    if (response.type === "change-refused") this.#failedAt.set(successor, this.#options.now());
+    return response;
   }
 
-  async #transfer(successor: string, barrier: number): Promise<ChangeAnswer> {
+  async #transfer(successor: string, barrier: number): Promise<ChangeResponse> {
     const { raft, now, notLeader, adaptiveTimeout } = this.#options;
-    const outcome = await this.#begun(successor, barrier);
+    const outcome = await this.#start(successor, barrier);
     if (outcome === undefined) return notLeader();
     if (outcome.type === "refused") return refusalOf(nameOf(successor), outcome, this.#options);
     for (const until = now() + adaptiveTimeout.ms + SLACK_MS; now() < until; await sleep(POLL_MS)) {
@@ -93,7 +93,7 @@ export class LeadershipTransfer {
     return { type: "transferred", leader: nameOf(leader), term };
   }
 
-  async #begun(successor: string, barrier: number): Promise<Started | Refused | undefined> {
+  async #start(successor: string, barrier: number): Promise<Started | Refused | undefined> {
     const { raft, members, event, now } = this.#options;
     for (const until = now() + CATCH_UP_MS; ; await sleep(POLL_MS)) {
       const matched = members.storedBy(successor);
@@ -119,36 +119,36 @@ export function refused(code: ChangeRefused["code"], detail: string): ChangeRefu
 }
 
 /** Retries a promotion until the learner has caught up, stops responding or runs out of time. */
-export async function untilCaughtUp(
-  promote: () => Promise<ChangeAnswer>,
-  learnerAnswers: () => boolean,
+export async function retryUntilCaughtUp(
+  promote: () => Promise<ChangeResponse>,
+  isLearnerResponsive: () => boolean,
   now: () => number,
-): Promise<ChangeAnswer> {
+): Promise<ChangeResponse> {
   const until = now() + LEARNER_MS;
   for (let heardAt = now(); ; await sleep(POLL_MS)) {
-    const answer = await promote();
-    if (!("code" in answer) || answer.code !== "learner-behind") return answer;
-    if (learnerAnswers()) heardAt = now();
-    if (now() >= Math.min(until, heardAt + SILENT_LEARNER_MS)) return answer;
+    const response = await promote();
+    if (!("code" in response) || response.code !== "learner-behind") return response;
+    if (isLearnerResponsive()) heardAt = now();
+    if (now() >= Math.min(until, heardAt + UNRESPONSIVE_LEARNER_MS)) return response;
   }
 }
 
 /** Builds the error message for a learner that is too far behind to be promoted. */
-export function notCaughtUp(node_id: ReplicaName, matched: number, commit: number): string {
-  return `${node_id} is behind or responding slowly (it has ${matched} of ${commit} log entries); make sure that it is running, and try again when it has caught up`;
+export function notCaughtUp(nodeId: ReplicaName, matched: number, commit: number): string {
+  return `${nodeId} is behind or responding slowly (it has ${matched} of ${commit} log entries); make sure that it is running, and try again when it has caught up`;
 }
 
 /** Converts a rejection from the Raft core into the response to a membership request. */
 export function refusalOf(
-  node_id: ReplicaName,
+  nodeId: ReplicaName,
   { refusal }: Refused,
   { raft, notLeader }: Pick<LeadershipTransferOptions, "raft" | "notLeader">,
-): ChangeAnswer {
+): ChangeResponse {
   switch (refusal.type) {
     case "not-leader":
       return notLeader();
     case "learner-behind":
-      return refused("learner-behind", notCaughtUp(node_id, refusal.matched, raft.status.commit));
+      return refused("learner-behind", notCaughtUp(nodeId, refusal.matched, raft.status.commit));
     case "invalid-change":
       return refused("member-unknown", refusal.reason);
     case "transferring":

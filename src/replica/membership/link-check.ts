@@ -23,7 +23,7 @@ import type { MovedMembers } from "./moved-members.ts";
  * The timeout for a link check. It leaves enough of the router's five-second deadline for an election and the
  * write.
  */
-export const ANSWER_MS = 1_500;
+export const LINK_CHECK_TIMEOUT_MS = 1_500;
 /**
  * The longer timeout for measuring distant hosts. A new connection takes three round trips, so they may never
  * respond to a normal check in time.
@@ -32,7 +32,7 @@ const DISTANT_MS = 10_000;
 /**
  * The interval between periodic checks. Only self-hosted replicas run them, since their calls aren't billed.
  */
-const PAUSE_MS = 2_000;
+const CHECK_INTERVAL_MS = 2_000;
 /**
  * An idle self-hosted replica writes to storage on every Nth check. If its disk has hung, the write makes it
  * stop responding, so the others notice.
@@ -43,8 +43,8 @@ const CHECKS_PER_WRITE = 4;
  * election, and every election restarts all lease timers. It resets after twice the maximum backoff has
  * passed without an attempt.
  */
-const HANDOVER_PAUSE_MS_MIN = 15_000;
-const HANDOVER_PAUSE_MS_MAX = 10 * 60_000;
+const TRANSFER_BACKOFF_MS_MIN = 15_000;
+const TRANSFER_BACKOFF_MS_MAX = 10 * 60_000;
 
 export interface LinkCheckOptions {
   readonly id: string;
@@ -65,17 +65,17 @@ export interface LinkCheckOptions {
 export class LinkCheck {
   readonly #options: LinkCheckOptions;
   #timer: ReturnType<typeof setTimeout> | undefined;
-  #doubting = false;
+  #checkingOnDemand = false;
   #isMeasuring = false;
   #closed = false;
   #checks = 0;
-  #silent: readonly string[] = [];
+  #unresponsive: readonly string[] = [];
   #missed: { readonly term: number; readonly at: number } | undefined;
   /**
    * The last leadership transfer that this replica started. We keep it across terms, because even a failed
    * transfer can end the term.
    */
-  #handover: { readonly successor: string; readonly at: number; readonly pause_ms: number } | undefined;
+  #lastTransfer: { readonly successor: string; readonly at: number; readonly pause_ms: number } | undefined;
 
   constructor(options: LinkCheckOptions) {
     this.#options = options;
@@ -86,7 +86,7 @@ export class LinkCheck {
    * for this to be current.
    */
   get silent(): readonly string[] {
-    return this.#options.onHost ? this.#silent : [];
+    return this.#options.onHost ? this.#unresponsive : [];
   }
 
   /**
@@ -96,7 +96,9 @@ export class LinkCheck {
   get missesLeader(): boolean {
     const { now, raft } = this.#options;
     const missed = this.#missed;
-    return missed !== undefined && now() - missed.at < ANSWER_MS && missed.term === raft.status.term;
+    return (
+      missed !== undefined && now() - missed.at < LINK_CHECK_TIMEOUT_MS && missed.term === raft.status.term
+    );
   }
 
   /**
@@ -105,10 +107,11 @@ export class LinkCheck {
    */
   async doubt(): Promise<void> {
     const { onHost, quiescence, raft } = this.#options;
-    if (this.#doubting || !(quiescence.quiesced || (onHost && raft.status.role === "follower"))) return;
-    this.#doubting = true;
+    if (this.#checkingOnDemand || !(quiescence.quiesced || (onHost && raft.status.role === "follower")))
+      return;
+    this.#checkingOnDemand = true;
     await this.#check({ needsLeader: true });
-    this.#doubting = false;
+    this.#checkingOnDemand = false;
   }
 
   /** Schedules the periodic check, and transfers leadership if necessary. Call it after every event. */
@@ -118,22 +121,24 @@ export class LinkCheck {
     this.#checkLater();
     // Discard the followers' reports when we step down, so that they don't carry over to a later term.
     if (status.role !== "leader") peers.cannotCall.clear();
-    else if (status.successor === undefined && peers.cannotCall.size > 0) this.#handOver();
+    else if (status.successor === undefined && peers.cannotCall.size > 0) this.#transferIfUnreachable();
   }
 
   /** Transfers leadership if a quorum has reported that it can't call this leader. */
-  #handOver(): void {
+  #transferIfUnreachable(): void {
     const { peers, members, raft, now, log } = this.#options;
-    const last = this.#handover;
+    const last = this.#lastTransfer;
     if (last !== undefined && now() < last.at + last.pause_ms) return;
     const misses = (member: string): boolean => peers.cannotCall.has(member) && members.reaches(member);
     if (!isQuorum(members.configuration, misses)) return;
-    const isRepeated = last !== undefined && now() < last.at + 2 * HANDOVER_PAUSE_MS_MAX;
-    const pause_ms = isRepeated ? Math.min(2 * last.pause_ms, HANDOVER_PAUSE_MS_MAX) : HANDOVER_PAUSE_MS_MIN;
+    const isRepeated = last !== undefined && now() < last.at + 2 * TRANSFER_BACKOFF_MS_MAX;
+    const pauseMs = isRepeated
+      ? Math.min(2 * last.pause_ms, TRANSFER_BACKOFF_MS_MAX)
+      : TRANSFER_BACKOFF_MS_MIN;
     const wasTried = (member: string): number => Number(member === last?.successor);
     for (const successor of members.ids.filter(misses).sort((a, b) => wasTried(a) - wasTried(b))) {
       if (raft.transferLeadership(successor).type !== "started") continue;
-      this.#handover = { successor, at: now(), pause_ms };
+      this.#lastTransfer = { successor, at: now(), pause_ms: pauseMs };
       log(
         `raft: a quorum cannot reach this leader, so it is transferring leadership to ${nameOf(successor)}`,
       );
@@ -156,18 +161,18 @@ export class LinkCheck {
       if (quiescence.idle && ++this.#checks % CHECKS_PER_WRITE === 0)
         event(() => store.setState("checked", { at: now() }));
       await this.#check({ needsLeader: false });
-      void this.#options.moved.search(this.#silent);
-      void this.#measureSilent();
+      void this.#options.moved.search(this.#unresponsive);
+      void this.#measureUnresponsive();
       this.#timer = undefined;
       this.#checkLater();
-    }, PAUSE_MS);
+    }, CHECK_INTERVAL_MS);
   }
 
   /**
    * Finds out whether unresponsive members are just far away, by retrying with a longer timeout. We time the
    * second of two calls, because the first may include connection setup.
    */
-  async #measureSilent(): Promise<void> {
+  async #measureUnresponsive(): Promise<void> {
     const { raft, peers, members, roundTrips } = this.#options;
     if (this.#isMeasuring || this.#closed) return;
     this.#isMeasuring = true;
@@ -178,7 +183,7 @@ export class LinkCheck {
       if ((await call()) === undefined) roundTrips.forget((peer) => peer === member);
       else await roundTrips.time(member, call);
     };
-    await Promise.all(this.#silent.map(measure));
+    await Promise.all(this.#unresponsive.map(measure));
     roundTrips.forget((peer) => !ids.includes(peer));
     this.#isMeasuring = false;
   }
@@ -194,23 +199,23 @@ export class LinkCheck {
     const position = { term, index: lastLog.index };
     const asked = members.ids.filter((member) => member !== id);
     const ask = (member: string) => {
-      const call = () => peers.sleepsAt(member, position, ANSWER_MS);
+      const call = () => peers.sleepsAt(member, position, LINK_CHECK_TIMEOUT_MS);
       return onHost ? roundTrips.time(member, call) : call();
     };
-    const answers = await Promise.all(asked.map(ask));
+    const responses = await Promise.all(asked.map(ask));
     if (this.#closed) return;
-    this.#silent = asked.filter((_, at) => answers[at] === undefined);
+    this.#unresponsive = asked.filter((_, at) => responses[at] === undefined);
     // Require a recent message from the leader, to distinguish a one-way link failure from a paused process.
-    const isMissed = this.#silent.some(
-      (member) => member === leader && now() - peers.heardAt(member) < ANSWER_MS / 2,
+    const isMissed = this.#unresponsive.some(
+      (member) => member === leader && now() - peers.heardAt(member) < LINK_CHECK_TIMEOUT_MS / 2,
     );
-    const couldLead = isQuorum(members.configuration, (member) => !this.#silent.includes(member));
+    const couldLead = isQuorum(members.configuration, (member) => !this.#unresponsive.includes(member));
     this.#missed = isMissed && couldLead ? { term, at: now() } : undefined;
     const sleeps = (member?: string): boolean =>
-      member === id || answers[asked.indexOf(member ?? "")] === true;
+      member === id || responses[asked.indexOf(member ?? "")] === true;
     const isConfirmed = isQuorum(members.configuration, sleeps) && (!needsLeader || sleeps(leader));
     if (isConfirmed || !quiesced || !quiescence.sleepsAt(position)) return;
-    log(`raft: not all replicas are idle, silent=${this.#silent.map(nameOf).join(",")}`);
+    log(`raft: not all replicas are idle, silent=${this.#unresponsive.map(nameOf).join(",")}`);
     void quiescence.wake();
   }
 }

@@ -178,12 +178,12 @@ export class Members {
     });
     if (changes.some(({ type, peer }) => type === "detected" && peer === undefined)) cutOff();
     for (const { type, peer = id } of changes) {
-      const node_id = nameOf(peer);
+      const nodeId = nameOf(peer);
       if (type === "recovered") {
-        observe({ type: "partition.recovered", node_id, new_leader: nameOf(leader ?? id) });
+        observe({ type: "partition.recovered", node_id: nodeId, new_leader: nameOf(leader ?? id) });
       } else {
         const health = role === "leader" && this.reachesMajority ? "healthy" : "unhealthy";
-        observe({ type: "partition.detected", node_id, health });
+        observe({ type: "partition.detected", node_id: nodeId, health });
       }
     }
   }

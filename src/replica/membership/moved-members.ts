@@ -25,7 +25,7 @@ export interface MovedMembersOptions {
 export class MovedMembers {
   readonly #options: MovedMembersOptions;
   /** The outdated recorded address of each member that has moved. */
-  readonly #left = new Map<string, string | undefined>();
+  readonly #oldAddresses = new Map<string, string | undefined>();
   readonly #recording = new Set<string>();
 
   constructor(options: MovedMembersOptions) {
@@ -36,16 +36,16 @@ export class MovedMembers {
    * Returns a moved member's new address. This override applies only until the address in the log changes.
    */
   addressOf(member: string): string | undefined {
-    if (!this.#left.has(member)) return undefined;
-    if (this.#left.get(member) === this.#options.recorded(member)) return this.#alternativeOf(member);
-    this.#left.delete(member);
+    if (!this.#oldAddresses.has(member)) return undefined;
+    if (this.#oldAddresses.get(member) === this.#options.recorded(member)) return this.#alternativeOf(member);
+    this.#oldAddresses.delete(member);
     return undefined;
   }
 
   /** Checks whether any of these unresponsive members has moved to its configured address. */
-  async search(silent: readonly string[]): Promise<void> {
-    await Promise.all(silent.map((member) => this.#lookFor(member)));
-    for (const member of this.#left.keys()) this.#record(member, this.addressOf(member));
+  async search(unresponsive: readonly string[]): Promise<void> {
+    await Promise.all(unresponsive.map((member) => this.#lookFor(member)));
+    for (const member of this.#oldAddresses.keys()) this.#record(member, this.addressOf(member));
   }
 
   /**
@@ -66,19 +66,20 @@ export class MovedMembers {
 
   async #lookFor(member: string): Promise<void> {
     const { recorded, introductionAt, log } = this.#options;
-    const [left, address] = [recorded(member), this.#alternativeOf(member)];
-    if (left === undefined || address === undefined) return;
+    const [oldAddress, address] = [recorded(member), this.#alternativeOf(member)];
+    if (oldAddress === undefined || address === undefined) return;
     const isAbsent = async (at: string): Promise<boolean> => {
       const introduction = await introductionAt(member, at);
       return introduction === undefined || idOf(introduction) !== member;
     };
     // Recheck the old address too, because a member that was only paused may now respond at both.
-    if ((await isAbsent(address)) || !(await isAbsent(left))) {
-      this.#left.delete(member);
+    if ((await isAbsent(address)) || !(await isAbsent(oldAddress))) {
+      this.#oldAddresses.delete(member);
       return;
     }
-    if (!this.#left.has(member)) log(`peers: ${nameOf(member)} has moved from ${left} to ${address}`);
-    this.#left.set(member, left);
+    if (!this.#oldAddresses.has(member))
+      log(`peers: ${nameOf(member)} has moved from ${oldAddress} to ${address}`);
+    this.#oldAddresses.set(member, oldAddress);
   }
 
   #record(member: string, address: string | undefined): void {

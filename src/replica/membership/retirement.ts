@@ -19,23 +19,23 @@ export interface Home {
   readonly jurisdiction: Jurisdiction | undefined;
 }
 
-function jurisdictionChanged(cluster_id: string, was: string | undefined): string {
+function jurisdictionChanged(clusterId: string, was: string | undefined): string {
   const value = was === undefined ? "without JURISDICTION" : `with JURISDICTION=${was}`;
-  return `the cluster ${cluster_id} was created ${value}, and its data cannot move: deploy it ${value} again, or choose another CLUSTER_ID and import a backup`;
+  return `the cluster ${clusterId} was created ${value}, and its data cannot move: deploy it ${value} again, or choose another CLUSTER_ID and import a backup`;
 }
 
 /**
  * Returns the reason why this object is retired, or undefined if it belongs to the configured cluster.
  *
- * @param cluster_id The ID of the cluster that this object belongs to, if known.
+ * @param clusterId The ID of the cluster that this object belongs to, if known.
  */
 export function retirementOf(
   store: Store,
-  cluster_id: string | undefined,
+  clusterId: string | undefined,
   configured: Home,
 ): string | undefined {
-  if (cluster_id !== undefined && cluster_id !== configured.cluster_id)
-    return `this replica belongs to the cluster ${cluster_id}, but CLUSTER_ID is ${configured.cluster_id}`;
+  if (clusterId !== undefined && clusterId !== configured.cluster_id)
+    return `this replica belongs to the cluster ${clusterId}, but CLUSTER_ID is ${configured.cluster_id}`;
   const identity = store.state("identity");
   if (identity === undefined || identity.jurisdiction === configured.jurisdiction) return undefined;
   return jurisdictionChanged(configured.cluster_id, identity.jurisdiction);

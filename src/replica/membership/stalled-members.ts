@@ -5,11 +5,11 @@
 import type { LogIndex } from "../../raft/index.ts";
 
 export class StalledMembers {
-  readonly #detection_ms: number;
+  readonly #detectionMs: number;
   readonly #positions = new Map<string, { readonly index: LogIndex; readonly since: number }>();
 
-  constructor(detection_ms: number) {
-    this.#detection_ms = detection_ms;
+  constructor(detectionMs: number) {
+    this.#detectionMs = detectionMs;
   }
 
   /**
@@ -32,6 +32,6 @@ export class StalledMembers {
   }
 
   has(member: string, now: number): boolean {
-    return now - (this.#positions.get(member)?.since ?? now) > this.#detection_ms;
+    return now - (this.#positions.get(member)?.since ?? now) > this.#detectionMs;
   }
 }

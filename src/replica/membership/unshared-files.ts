@@ -13,7 +13,7 @@ import { hasResultFile } from "../../proofs/systems/catalog.ts";
 import { nameOf } from "../../protocol/replica-id.ts";
 import type { Declined, Propose, ReplicaName } from "../../protocol/rpc.ts";
 import type { StateMachine } from "../../state-machine/index.ts";
-import type { QueryAnswers } from "../../state-machine/views.ts";
+import type { QueryResults } from "../../state-machine/views.ts";
 
 const STEPS =
   "add S3_URL, S3_ACCESS_KEY_ID and S3_SECRET_ACCESS_KEY to its variables.json, stop it, run `troika hosts move-files` on its directory, and start it again. Use the same settings on the new hosts (docs/one-server.md#grow-to-three-hosts)";
@@ -80,7 +80,7 @@ function circuitWithResultFiles(machine: StateMachine, cursor = ""): string | un
     type: "circuits",
     limit: 100,
     cursor,
-  }) as QueryAnswers["circuits"];
+  }) as QueryResults["circuits"];
   const found = items.find(({ definition }) => hasResultFile(definition?.system as string | undefined));
   return found?.name ?? (next_cursor && circuitWithResultFiles(machine, next_cursor));
 }
@@ -105,10 +105,10 @@ export function growthRefusal(
   { file_store }: Configuration,
   members: readonly string[],
   machine: StateMachine,
-  has_objects: boolean,
+  hasObjects: boolean,
 ): string | undefined {
   if (!isOnOneHost(file_store) || members.length > 1) return undefined;
-  if (has_objects || (machine.files.usage?.files ?? 0) > 0)
+  if (hasObjects || (machine.files.usage?.files ?? 0) > 0)
     return `the cluster's files are stored on its only host's disk, where other hosts can't read them: ${STEPS}`;
   const circuit = circuitWithResultFiles(machine);
   return (

@@ -5,8 +5,14 @@ import type { JsonText } from "../../protocol/json-text.ts";
 import { RemoteReplica } from "../../protocol/remote-replica.ts";
 import { nameOf } from "../../protocol/replica-id.ts";
 import type { ReplicaName } from "../../protocol/rpc.ts";
-import { type AddressOf, type Place, placesOf, type ReplicaBindings, stubsOf } from "../../protocol/stubs.ts";
-import { Numbering, ORDER_HEADER } from "./arrival-order.ts";
+import {
+  type AddressOf,
+  type Endpoint,
+  createEndpointResolver,
+  type ReplicaBindings,
+  stubsOf,
+} from "../../protocol/stubs.ts";
+import { Sequencer, ORDER_HEADER } from "./arrival-order.ts";
 import type { CallDepth } from "./call-depth.ts";
 import type { PeerCalls } from "./calls.ts";
 import { NoConnection } from "./failures.ts";
@@ -14,7 +20,7 @@ import { type PeerTransport, StubTransport, type Timeout, Timeouts } from "./tra
 
 interface Link {
   readonly replica: RemoteReplica;
-  readonly numbering: Numbering;
+  readonly numbering: Sequencer;
 }
 
 /**
@@ -31,9 +37,9 @@ export function peerTransport(
   depth: CallDepth,
 ): PeerTransport {
   const access = { network: env.HOST_NETWORK, hosts: configuration.hosts };
-  const findPlace = placesOf(env, configuration, recorded);
-  const transports = new Map<Place, PeerTransport>();
-  const transportTo = (place: Place): PeerTransport => {
+  const findPlace = createEndpointResolver(env, configuration, recorded);
+  const transports = new Map<Endpoint, PeerTransport>();
+  const transportTo = (place: Endpoint): PeerTransport => {
     const known = transports.get(place);
     if (known !== undefined) return known;
     const made =
@@ -73,13 +79,16 @@ export class AddressTransport implements PeerTransport {
     _address?: string,
     mayOvertake = false,
   ): Promise<JsonText<PeerCalls[Path]["response"]>> {
-    const link = this.#links.get(name) ?? { replica: this.#replicaOf(name), numbering: new Numbering() };
+    const link = this.#links.get(name) ?? { replica: this.#replicaOf(name), numbering: new Sequencer() };
     this.#links.set(name, link);
     const controller = new AbortController();
     try {
       const call = (order?: string) => send(link.replica, path, request, controller.signal, order);
-      const answer = await this.#timeouts.limit(mayOvertake ? call() : link.numbering.number(call), timeout);
-      return answer as JsonText<PeerCalls[Path]["response"]>;
+      const response = await this.#timeouts.limit(
+        mayOvertake ? call() : link.numbering.number(call),
+        timeout,
+      );
+      return response as JsonText<PeerCalls[Path]["response"]>;
     } catch (error) {
       // Abort the request, or the connection to an unresponsive host would stay open until TCP times out.
       controller.abort(error);

@@ -17,41 +17,41 @@ export const ORDER_HEADER = "x-troika-order";
 const SERIES_MAX = 16;
 
 /** Assigns sequence numbers to the requests sent to one replica. */
-export class Numbering {
+export class Sequencer {
   readonly #series = crypto.randomUUID();
-  readonly #unanswered = new Set<number>();
+  readonly #inFlight = new Set<number>();
   #next = 0;
 
   /** Calls `send` with the value of {@link ORDER_HEADER}. */
-  async number<Answer>(send: (order: string) => Promise<Answer>): Promise<Answer> {
+  async number<Result>(send: (order: string) => Promise<Result>): Promise<Result> {
     const number = this.#next++;
-    this.#unanswered.add(number);
-    const [oldest] = this.#unanswered;
+    this.#inFlight.add(number);
+    const [oldest] = this.#inFlight;
     try {
       return await send(`${this.#series}.${oldest}.${number}`);
     } finally {
-      this.#unanswered.delete(number);
+      this.#inFlight.delete(number);
     }
   }
 }
 
 /** The reorder buffer for the requests from one sender instance. */
 class Series {
-  readonly #gap_timeout_ms: number;
+  readonly #gapTimeoutMs: number;
   #next = 0;
   readonly #waiting = new Map<number, { readonly until: number; readonly resolve: () => void }>();
   readonly #timer = new LazyTimer(() => this.#takeOverdue());
 
-  constructor(gap_timeout_ms: number) {
-    this.#gap_timeout_ms = gap_timeout_ms;
+  constructor(gapTimeoutMs: number) {
+    this.#gapTimeoutMs = gapTimeoutMs;
   }
 
   async turn(oldest: number, number: number): Promise<void> {
     this.#advance(oldest);
     if (number > this.#next) {
       await new Promise<void>((resolve) => {
-        this.#waiting.set(number, { until: Date.now() + this.#gap_timeout_ms, resolve });
-        if (!this.#timer.isSet) this.#timer.set(this.#gap_timeout_ms);
+        this.#waiting.set(number, { until: Date.now() + this.#gapTimeoutMs, resolve });
+        if (!this.#timer.isSet) this.#timer.set(this.#gapTimeoutMs);
       });
     }
     this.#advance(number + 1);
@@ -91,13 +91,13 @@ class Series {
 }
 
 export class ArrivalOrder {
-  readonly #gap_timeout_ms: number;
+  readonly #gapTimeoutMs: number;
   /** The reorder buffers by series ID, oldest first. */
   readonly #series = new Map<string, Series>();
 
-  /** @param gap_timeout_ms How long to wait for a missing request before delivering later ones. */
-  constructor(gap_timeout_ms: number) {
-    this.#gap_timeout_ms = gap_timeout_ms;
+  /** @param gapTimeoutMs How long to wait for a missing request before delivering later ones. */
+  constructor(gapTimeoutMs: number) {
+    this.#gapTimeoutMs = gapTimeoutMs;
   }
 
   /**
@@ -115,7 +115,7 @@ export class ArrivalOrder {
     if (known !== undefined) return known;
     const [first] = this.#series.keys();
     if (first !== undefined && this.#series.size >= SERIES_MAX) this.#series.delete(first);
-    const series = new Series(this.#gap_timeout_ms);
+    const series = new Series(this.#gapTimeoutMs);
     this.#series.set(id, series);
     return series;
   }

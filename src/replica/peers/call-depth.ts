@@ -8,7 +8,7 @@
  */
 
 /** The depth of an external event, meaning an alarm or a request from the router. */
-export const OUTSIDE = 1;
+export const EXTERNAL_DEPTH = 1;
 /**
  * Raft messages have a higher limit than other calls, so during a snapshot transfer it is the follower that
  * waits for alarms, and not the leader.
@@ -19,7 +19,7 @@ const OTHER_DEPTH_MAX = 8;
  * How often to set the alarm again while calls are held. An object has only one alarm, so other code may have
  * overwritten ours.
  */
-const ASK_AGAIN_MS = 1_000;
+const ALARM_RETRY_MS = 1_000;
 /**
  * How long to remember an outgoing call's depth. This covers the call itself, and any call that the peer
  * makes back to us as a result.
@@ -28,14 +28,14 @@ const RECENT_MS = 2_000;
 
 export class CallDepth {
   /** The depth of the newest event. */
-  current = OUTSIDE;
+  current = EXTERNAL_DEPTH;
   /** The number of calls that Cloudflare has rejected as too deeply nested. */
   errors = 0;
   readonly #setAlarm: () => void;
   readonly #held = new Set<{ readonly path: string; readonly call: () => void }>();
   /** The deepest of the recent calls. */
   #sent = { depth: 0, at: 0 };
-  #askedAt = Number.NEGATIVE_INFINITY;
+  #alarmSetAt = Number.NEGATIVE_INFINITY;
 
   /** @param setAlarm Schedules an immediate alarm. */
   constructor(setAlarm: () => void) {
@@ -48,7 +48,7 @@ export class CallDepth {
    */
   entered(depth: number): void {
     this.current = depth;
-    if (depth === OUTSIDE) this.#askedAt = Number.NEGATIVE_INFINITY;
+    if (depth === EXTERNAL_DEPTH) this.#alarmSetAt = Number.NEGATIVE_INFINITY;
     for (const held of this.#held) {
       if (!this.allows(held.path)) continue;
       this.#held.delete(held);
@@ -61,9 +61,9 @@ export class CallDepth {
    * request originates from a client request, and anything else is assumed to be nested in our deepest recent
    * call.
    */
-  enteredByPeer(path: string, named: string): void {
-    const guessed = path === "/peer/read-index" ? OUTSIDE : this.#sent.depth;
-    this.entered(Number(named) || guessed + 1);
+  enteredByPeer(path: string, reportedDepth: string): void {
+    const guessed = path === "/peer/read-index" ? EXTERNAL_DEPTH : this.#sent.depth;
+    this.entered(Number(reportedDepth) || guessed + 1);
   }
 
   allows(path: string): boolean {
@@ -71,9 +71,9 @@ export class CallDepth {
   }
 
   /** Defers a call until the depth allows it. The call is dropped if `signal` is aborted first. */
-  hold<Answer>(path: string, signal: AbortSignal, call: () => Promise<Answer>): Promise<Answer> {
-    if (Date.now() - this.#askedAt >= ASK_AGAIN_MS) {
-      this.#askedAt = Date.now();
+  hold<Result>(path: string, signal: AbortSignal, call: () => Promise<Result>): Promise<Result> {
+    if (Date.now() - this.#alarmSetAt >= ALARM_RETRY_MS) {
+      this.#alarmSetAt = Date.now();
       this.#setAlarm();
     }
     return new Promise((resolve) => {
@@ -83,9 +83,9 @@ export class CallDepth {
     });
   }
 
-  /** Returns the depth of a call made now. `ofStub` is the depth at which its stub was first used. */
-  next(ofStub: number): number {
-    const depth = Math.max(this.current, ofStub) + 1;
+  /** Returns the depth of a call made now. `stubDepth` is the depth at which its stub was first used. */
+  next(stubDepth: number): number {
+    const depth = Math.max(this.current, stubDepth) + 1;
     const at = Date.now();
     if (depth >= this.#sent.depth || at - this.#sent.at > RECENT_MS) this.#sent = { depth, at };
     return depth;

@@ -4,16 +4,16 @@
  */
 
 import type { Probe, StoreFinding } from "../../files/same-store.ts";
-import type { PeerAnswer, PeerBody, PeerRefusal } from "../../protocol/codec.ts";
+import type { PeerResponse, PeerBody, PeerRefusal } from "../../protocol/codec.ts";
 import type { Term } from "../../raft/index.ts";
 import type { Founding, Introduction } from "../bootstrap.ts";
 import type { Grant } from "../consensus/read-index.ts";
-import type { TransferAnswer, TransferRequest } from "../snapshot/snapshot-sender.ts";
+import type { TransferResponse, TransferRequest } from "../snapshot/snapshot-sender.ts";
 
 export interface PeerCalls {
   /** Exchanges Raft messages. */
-  readonly "/peer": { readonly request: PeerBody; readonly response: PeerAnswer };
-  readonly "/peer/ephemeral": { readonly request: PeerBody; readonly response: PeerAnswer };
+  readonly "/peer": { readonly request: PeerBody; readonly response: PeerResponse };
+  readonly "/peer/ephemeral": { readonly request: PeerBody; readonly response: PeerResponse };
   /** Asks the leader for the index that a linearizable read must wait for. */
   readonly "/peer/read-index": {
     /** `term` and `commit` are the sender's values from after the read started. Older releases omit them. */
@@ -42,7 +42,7 @@ export interface PeerCalls {
   /** Downloads part of a snapshot. */
   readonly "/peer/transfer": {
     readonly request: PeerBody & { readonly request: TransferRequest };
-    readonly response: { readonly v: number; readonly answer: TransferAnswer } | PeerRefusal;
+    readonly response: { readonly v: number; readonly answer: TransferResponse } | PeerRefusal;
   };
   /** Returns the replica's identity, whether or not it belongs to a cluster. */
   readonly "/peer/hello": {
@@ -58,7 +58,7 @@ export interface PeerCalls {
    * it has lost its storage.
    */
   readonly "/peer/found": { readonly request: FoundingMessage; readonly response: { readonly v: number } };
-  readonly "/peer/member": { readonly request: MemberCommand; readonly response: MemberCommandAnswer };
+  readonly "/peer/member": { readonly request: MemberCommand; readonly response: MemberCommandResponse };
 }
 
 /** The founding record as it is sent to another replica. */
@@ -75,7 +75,7 @@ export interface MemberCommand {
   readonly action: "join" | "retire" | "resume" | "leave";
 }
 
-export type MemberCommandAnswer =
+export type MemberCommandResponse =
   | {
       readonly v: number;
       readonly type: "done";

@@ -13,8 +13,8 @@ import type { Distance } from "../../protocol/rpc.ts";
 const SAMPLES = 3;
 
 /** The longest round trip that leaves a leader time for a write and for jitter. */
-function limitOf(leader_stickiness_ms: number): number {
-  return Math.round((2 * leader_stickiness_ms) / 3);
+function limitOf(leaderStickinessMs: number): number {
+  return Math.round((2 * leaderStickinessMs) / 3);
 }
 
 export interface RoundTripsOptions {
@@ -37,16 +37,16 @@ export class RoundTrips {
    * Times a call to `peer`. No sample is recorded if it resolves to undefined, which means that the peer
    * didn't respond.
    */
-  async time<Answer>(peer: string, call: () => Promise<Answer | undefined>): Promise<Answer | undefined> {
+  async time<Result>(peer: string, call: () => Promise<Result | undefined>): Promise<Result | undefined> {
     const { now } = this.#options;
     const startedAt = now();
-    const answer = await call();
-    if (answer === undefined) return undefined;
+    const response = await call();
+    if (response === undefined) return undefined;
     this.#samples.set(peer, [...(this.#samples.get(peer) ?? []), now() - startedAt].slice(-SAMPLES));
     const { excessive } = this;
     if (excessive !== undefined && !this.#isLogged) this.#options.log(`peers: ${excessive.warning}`);
     this.#isLogged = excessive !== undefined;
-    return answer;
+    return response;
   }
 
   /** Discards the samples of the peers that match `isGone`. */
@@ -61,15 +61,15 @@ export class RoundTrips {
       .filter(([, samples]) => samples.length === SAMPLES)
       .map(([peer, samples]) => ({ peer, round_trip_ms: Math.round(Math.min(...samples)) }))
       .sort((one, other) => other.round_trip_ms - one.round_trip_ms);
-    const limit_ms = limitOf(leader_stickiness_ms);
-    if (farthest === undefined || farthest.round_trip_ms <= limit_ms) return undefined;
+    const limitMs = limitOf(leader_stickiness_ms);
+    if (farthest === undefined || farthest.round_trip_ms <= limitMs) return undefined;
     const { peer, round_trip_ms } = farthest;
-    const geo_ms = limitOf(GEO_STICKINESS_MS);
+    const geoMs = limitOf(GEO_STICKINESS_MS);
     const remedy =
-      round_trip_ms <= geo_ms
+      round_trip_ms <= geoMs
         ? "set PROFILE=geo on every host, and restart them"
-        : `even PROFILE=geo allows only ${geo_ms} ms, so choose hosts that are closer to each other`;
-    const warning = `a round trip from ${nameOf(id)} to ${nameOf(peer)} takes ${round_trip_ms} ms, but the timeouts allow ${limit_ms} ms: ${remedy}`;
+        : `even PROFILE=geo allows only ${geoMs} ms, so choose hosts that are closer to each other`;
+    const warning = `a round trip from ${nameOf(id)} to ${nameOf(peer)} takes ${round_trip_ms} ms, but the timeouts allow ${limitMs} ms: ${remedy}`;
     return { round_trip_ms, warning };
   }
 }

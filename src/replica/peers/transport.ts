@@ -36,8 +36,8 @@ export interface PeerTransport {
 }
 
 /** The initial backoff after an `.overloaded` error. It doubles until the replica responds. */
-const OVERLOAD_PAUSE_MS_MIN = 100;
-const OVERLOAD_PAUSE_MS_MAX = 2_000;
+const OVERLOAD_BACKOFF_MS_MIN = 100;
+const OVERLOAD_BACKOFF_MS_MAX = 2_000;
 /**
  * Cloudflare may apply the depth of a stub's first call to all its later calls. Stubs created up to this
  * depth are safe to keep using.
@@ -78,13 +78,13 @@ export class StubTransport implements PeerTransport {
     const call = async (): Promise<string> => {
       channel = this.#channelTo(name);
       const depth = this.#depth.next(channel.depth);
-      return fetchAnswer(channel.stub, path, depth, { method: "POST", body: request, signal });
+      return fetchResponse(channel.stub, path, depth, { method: "POST", body: request, signal });
     };
     try {
       const made = this.#depth.allows(path) ? call() : this.#depth.hold(path, signal, call);
-      const answer = await this.#timeouts.limit(made, timeout);
+      const responseText = await this.#timeouts.limit(made, timeout);
       this.#overloaded.delete(name);
-      return answer as JsonText<PeerCalls[Path]["response"]>;
+      return responseText as JsonText<PeerCalls[Path]["response"]>;
     } catch (error) {
       // Abort the call to free its connection, since an object may have only six outstanding.
       controller.abort(error);
@@ -110,9 +110,9 @@ export class StubTransport implements PeerTransport {
   }
 
   #pause(name: ReplicaName): void {
-    const doubled_ms = 2 * (this.#overloaded.get(name)?.pause_ms ?? 0);
-    const pause_ms = Math.min(Math.max(doubled_ms, OVERLOAD_PAUSE_MS_MIN), OVERLOAD_PAUSE_MS_MAX);
-    this.#overloaded.set(name, { pause_ms, until: Date.now() + pause_ms });
+    const doubledMs = 2 * (this.#overloaded.get(name)?.pause_ms ?? 0);
+    const pauseMs = Math.min(Math.max(doubledMs, OVERLOAD_BACKOFF_MS_MIN), OVERLOAD_BACKOFF_MS_MAX);
+    this.#overloaded.set(name, { pause_ms: pauseMs, until: Date.now() + pauseMs });
   }
 }
 
@@ -122,7 +122,7 @@ export class StubTransport implements PeerTransport {
  */
 const ORIGIN = "https://peer.invalid";
 /** The header that carries short responses. Reading a response body accounts for a third of a call's cost. */
-export const ANSWER_HEADER = "x-troika-answer";
+export const RESPONSE_HEADER = "x-troika-answer";
 const HEADER_CHARACTERS_MAX = 4_096;
 /** Matches text that survives being sent in a header: printable ASCII with no leading or trailing spaces. */
 const HEADER_TEXT = /^[!-~](?:[ -~]*[!-~])?$/;
@@ -130,34 +130,36 @@ const HEADER_TEXT = /^[!-~](?:[ -~]*[!-~])?$/;
 /**
  * Makes a call through a stub. The call depth is sent as the query string, which is cheaper than a header.
  */
-async function fetchAnswer(
+async function fetchResponse(
   stub: ReplicaStub,
   path: string,
   depth: number,
   init: RequestInit & { readonly body: string },
 ): Promise<string> {
   const response = await stub.fetch(`${ORIGIN}${path}?${depth}`, init);
-  const short = response.headers.get(ANSWER_HEADER);
+  const short = response.headers.get(RESPONSE_HEADER);
   if (short !== null) return short;
   if (response.ok) return response.text();
   await response.body?.cancel();
   if (response.status !== 404) throw new Error(`it returned HTTP ${response.status}`);
   // Older releases accept peer calls only through the RPC method.
-  const answer = await stub.ask(path, init.body);
-  if (answer === undefined) throw new Error("it is not accepting messages from its peers");
-  return answer;
+  const responseText = await stub.ask(path, init.body);
+  if (responseText === undefined) throw new Error("it is not accepting messages from its peers");
+  return responseText;
 }
 
 /**
  * Builds the HTTP response to a peer's call.
  *
- * @param answer The response text, or undefined if fault injection has cut this replica off from its peers.
+ * @param responseText The response text, or undefined if fault injection has cut this replica off from its peers.
  */
-export function respond({ url }: Request, answer: string | undefined): Response {
-  if (answer === undefined) return new Response(null, { status: 503 });
-  return answer.length <= HEADER_CHARACTERS_MAX && url.startsWith(ORIGIN) && HEADER_TEXT.test(answer)
-    ? new Response(null, { headers: { [ANSWER_HEADER]: answer } })
-    : new Response(answer);
+export function respond({ url }: Request, responseText: string | undefined): Response {
+  if (responseText === undefined) return new Response(null, { status: 503 });
+  return responseText.length <= HEADER_CHARACTERS_MAX &&
+    url.startsWith(ORIGIN) &&
+    HEADER_TEXT.test(responseText)
+    ? new Response(null, { headers: { [RESPONSE_HEADER]: responseText } })
+    : new Response(responseText);
 }
 
 /**
@@ -182,10 +184,10 @@ function msOf(timeout: Timeout): number {
  */
 export class Timeouts {
   readonly #waiting = new Set<Waiting>();
-  readonly #timer = new LazyTimer(() => this.#giveUpOverdue());
+  readonly #timer = new LazyTimer(() => this.#rejectOverdue());
   #due = Number.POSITIVE_INFINITY;
 
-  limit<Answer>(call: Promise<Answer>, timeout: Timeout): Promise<Answer> {
+  limit<Result>(call: Promise<Result>, timeout: Timeout): Promise<Result> {
     return new Promise((resolve, reject) => {
       const waiting = { startedAt: Date.now(), timeout, reject };
       this.#waiting.add(waiting);
@@ -203,17 +205,17 @@ export class Timeouts {
     this.#timer.set(this.#due - now);
   }
 
-  #giveUpOverdue(): void {
+  #rejectOverdue(): void {
     this.#due = Number.POSITIVE_INFINITY;
     const now = Date.now();
     for (const waiting of this.#waiting) {
-      const timeout_ms = msOf(waiting.timeout);
-      if (waiting.startedAt + timeout_ms > now) {
-        this.#arm(waiting.startedAt + timeout_ms);
+      const timeoutMs = msOf(waiting.timeout);
+      if (waiting.startedAt + timeoutMs > now) {
+        this.#arm(waiting.startedAt + timeoutMs);
         continue;
       }
       this.#waiting.delete(waiting);
-      waiting.reject(new Error(`no response within ${timeout_ms} ms`));
+      waiting.reject(new Error(`no response within ${timeoutMs} ms`));
     }
   }
 }

@@ -67,11 +67,11 @@ export class Checkpoints {
       Math.max(changes, entries) >= configuration.checkpoint_entries ||
       bytes >= PENDING_BYTES_MAX ||
       applier.hasSkipped;
-    const bearable =
+    const canPostpone =
       this.entriesSinceCheckpoint < configuration.max_log_entries &&
       changes < POSTPONED_CHANGES_MAX &&
       bytes < POSTPONED_BYTES_MAX;
-    if (due && bearable && this.sender.pinned(now())) return false;
+    if (due && canPostpone && this.sender.pinned(now())) return false;
     const wrote = (due && this.take()) || this.#compactLog();
     return this.#purge.step(() => this.#options.raft.wakeAt === undefined) || wrote;
   }

@@ -7,7 +7,7 @@ import type { Applier } from "../consensus/apply.ts";
 import type { Store } from "../storage/store.ts";
 
 /** The number of segments to rewrite per event, which is about one megabyte. */
-const SEGMENTS_AT_ONCE = 8;
+const SEGMENTS_PER_EVENT = 8;
 
 export class Purge {
   readonly #store: Store;
@@ -62,7 +62,7 @@ export class Purge {
     }
     const segments = this.#progress.get(store.records)?.segments ?? [];
     if (segments.length > 0)
-      store.purgeSegments(segments.splice(0, isLast() ? segments.length : SEGMENTS_AT_ONCE));
+      store.purgeSegments(segments.splice(0, isLast() ? segments.length : SEGMENTS_PER_EVENT));
     return store.rowsWritten > rowsWritten;
   }
 }

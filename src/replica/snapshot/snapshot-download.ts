@@ -13,7 +13,7 @@ import {
   type TableSet,
 } from "../storage/table-set.ts";
 import { type RowsCheck, RowsDigest } from "./row-digest.ts";
-import type { TransferAnswer, TransferRequest, TransferStep } from "./snapshot-sender.ts";
+import type { TransferResponse, TransferRequest, TransferStep } from "./snapshot-sender.ts";
 
 /** How many chunks of records to download between requests for changes. */
 const CHUNKS_BETWEEN_CHANGES = 16;
@@ -24,7 +24,7 @@ export interface SnapshotDownloadOptions {
   readonly tables: TableSet;
   /** Runs `work` in a transaction. `work` returns the number of rows that it wrote. */
   readonly fill: (work: () => number) => void;
-  readonly ask: (request: TransferRequest) => Promise<TransferAnswer>;
+  readonly ask: (request: TransferRequest) => Promise<TransferResponse>;
   /** Sends a request without waiting for the response. */
   readonly tell: (request: TransferRequest) => void;
 }
@@ -41,7 +41,7 @@ interface Differs {
   readonly detail: string;
 }
 
-type Rows = Extract<TransferAnswer, { readonly type: "rows" }>;
+type Rows = Extract<TransferResponse, { readonly type: "rows" }>;
 type Unfinished = "moved" | "unknown";
 
 export class SnapshotDownload {
@@ -81,7 +81,7 @@ export class SnapshotDownload {
         if (pinned.done) return { type: "forgotten" };
         continue;
       }
-      const differs = differing("records", this.#records, check);
+      const differs = compareDigests("records", this.#records, check);
       if (differs !== undefined) return differs;
       const end = (await this.#downloadNumbered("live")) ?? (await this.#downloadNumbered("arrivals"));
       if (end === "unknown") return { type: "forgotten" };
@@ -98,21 +98,21 @@ export class SnapshotDownload {
       const held = tables.recordsAfter(after, HELD_CHARACTERS);
       const digest = RowsDigest.of(held);
       const through = positionOfLast(held);
-      const answer = await this.#step({
+      const response = await this.#step({
         type: "records",
         after,
         ...(through === undefined ? {} : { held: { through, ...digest.check } }),
       });
-      if (typeof answer === "string") return false;
-      if (answer.same && through !== undefined) {
+      if (typeof response === "string") return false;
+      if (response.same && through !== undefined) {
         this.#records.merge(digest);
         this.#reused += held.length;
         after = through;
       } else {
-        const last = positionOfLast(answer.rows);
+        const last = positionOfLast(response.rows);
         const cleared = after;
-        fill(() => tables.clearRecords(cleared, last) + this.#put(answer.rows));
-        this.#records.merge(RowsDigest.of(answer.rows));
+        fill(() => tables.clearRecords(cleared, last) + this.#put(response.rows));
+        this.#records.merge(RowsDigest.of(response.rows));
         if (last === undefined) return true;
         after = last;
       }
@@ -125,10 +125,10 @@ export class SnapshotDownload {
   }
 
   async #pin(): Promise<Rows | undefined> {
-    const answer = await this.#step({ type: "pin" });
-    if (typeof answer === "string") return undefined;
-    this.#applyChanges(answer.rows);
-    return answer;
+    const response = await this.#step({ type: "pin" });
+    if (typeof response === "string") return undefined;
+    this.#applyChanges(response.rows);
+    return response;
   }
 
   /**
@@ -139,15 +139,15 @@ export class SnapshotDownload {
     fill(() => tables.clearNumbered(type));
     const digest = new RowsDigest();
     for (let after = 0; ; ) {
-      const answer = await this.#step({ type, after });
-      if (typeof answer === "string") return answer;
-      const last = answer.rows.at(-1);
+      const response = await this.#step({ type, after });
+      if (typeof response === "string") return response;
+      const last = response.rows.at(-1);
       if (last === undefined || last[0] === "records") {
-        return differing(type, digest, answer.check);
+        return compareDigests(type, digest, response.check);
       }
-      for (const row of answer.rows) if (row[0] === "live") checkSegment(row[1], row[2]);
-      fill(() => this.#put(answer.rows));
-      digest.merge(RowsDigest.of(answer.rows));
+      for (const row of response.rows) if (row[0] === "live") checkSegment(row[1], row[2]);
+      fill(() => this.#put(response.rows));
+      digest.merge(RowsDigest.of(response.rows));
       after = last[1];
     }
   }
@@ -176,8 +176,8 @@ export class SnapshotDownload {
   }
 
   async #step(step: TransferStep): Promise<Rows | Unfinished> {
-    const answer = await this.#options.ask(this.#request(step));
-    return answer.type === "rows" ? answer : answer.type;
+    const response = await this.#options.ask(this.#request(step));
+    return response.type === "rows" ? response : response.type;
   }
 }
 
@@ -186,9 +186,9 @@ function positionOfLast(rows: readonly TableRow[]): RecordPosition | undefined {
   return row?.[0] === "records" ? positionOf(row) : undefined;
 }
 
-function differing(what: string, here: RowsDigest, there: RowsCheck | undefined): Differs | undefined {
-  if (there !== undefined && here.equals(there)) return undefined;
-  const { count, digest } = here.check;
-  const detail = `${what}: received ${count} rows with digest ${digest}, but the sender has ${there?.count} with ${there?.digest}`;
+function compareDigests(what: string, local: RowsDigest, remote: RowsCheck | undefined): Differs | undefined {
+  if (remote !== undefined && local.equals(remote)) return undefined;
+  const { count, digest } = local.check;
+  const detail = `${what}: received ${count} rows with digest ${digest}, but the sender has ${remote?.count} with ${remote?.digest}`;
   return { type: "differs", detail };
 }

@@ -6,16 +6,16 @@
  * reused, because finished tasks don't change.
  */
 
-import { nextTurn } from "../../protocol/next-turn.ts";
+import { yieldToEventLoop } from "../../protocol/next-turn.ts";
 import { sleep } from "../../protocol/sleep.ts";
 import { Unreadable } from "../../protocol/versions.ts";
 import type { SnapshotOffer } from "../../raft/index.ts";
 import type { Store } from "../storage/store.ts";
 import { SnapshotDownload } from "./snapshot-download.ts";
-import type { TransferAnswer, TransferRequest } from "./snapshot-sender.ts";
+import type { TransferResponse, TransferRequest } from "./snapshot-sender.ts";
 
 const ATTEMPTS_MAX = 20;
-const ATTEMPT_PAUSE_MS = 100;
+const RETRY_DELAY_MS = 100;
 /**
  * The maximum number of download attempts per offer. A download starts over if the sender restarts or its
  * tables change too quickly.
@@ -25,7 +25,7 @@ const STARTS_MAX = 3;
 export interface SnapshotReceiverOptions {
   readonly store: Store;
   /** Sends a request to the snapshot's sender. Resolves to undefined if it is unreachable. */
-  readonly ask: (sender: string, request: TransferRequest) => Promise<TransferAnswer | undefined>;
+  readonly ask: (sender: string, request: TransferRequest) => Promise<TransferResponse | undefined>;
   /** Called when the staged tables are complete. The Raft core decides whether to install them. */
   readonly install: (offer: SnapshotOffer) => void;
   /** Called after a storage error. */
@@ -82,12 +82,12 @@ export class SnapshotReceiver {
     const { log } = this.#options;
     while (this.#offer !== undefined && !this.#closed) {
       const offer = this.#offer;
-      const took = await this.#download(offer).catch((error: unknown) => {
+      const installed = await this.#download(offer).catch((error: unknown) => {
         if (!(error instanceof Aborted || error instanceof Unreadable)) throw error;
         log(`snapshot: from ${offer.from} not installed: ${error.message}`);
         return false;
       });
-      if (took || this.#offer.from === offer.from) this.#offer = undefined;
+      if (installed || this.#offer.from === offer.from) this.#offer = undefined;
     }
   }
 
@@ -96,7 +96,7 @@ export class SnapshotReceiver {
     const { from } = offer;
     this.#overtaken = false;
     log(`snapshot: pulling from ${from} index=${offer.snapshot.last.index}`);
-    for (let beginning = 1; beginning <= STARTS_MAX; beginning++) {
+    for (let attempt = 1; attempt <= STARTS_MAX; attempt++) {
       const pull = this.#startDownload(from);
       const outcome = await pull.run();
       if (outcome.type === "differs") log(`snapshot: from ${from} rejected: ${outcome.detail}`);
@@ -118,23 +118,23 @@ export class SnapshotReceiver {
     return new SnapshotDownload({
       tables,
       fill: (work) => store.fillStaged(tables, work),
-      ask: (request) => this.#ask(from, request),
+      ask: (request) => this.#requestWithRetry(from, request),
       tell: (request) => void this.#options.ask(from, request),
     });
   }
 
   /** Sends a request, retrying until the sender responds or we run out of attempts. */
-  async #ask(from: string, request: TransferRequest): Promise<TransferAnswer> {
+  async #requestWithRetry(from: string, request: TransferRequest): Promise<TransferResponse> {
     for (let attempt = 1; attempt <= ATTEMPTS_MAX; attempt++) {
-      const answer = await new Promise<TransferAnswer | undefined>((resolve, reject) => {
+      const response = await new Promise<TransferResponse | undefined>((resolve, reject) => {
         this.#stopWaiting = () => resolve(undefined);
         this.#options.ask(from, request).then(resolve, reject);
       });
-      if (answer !== undefined && answer.type !== "rows") this.#overtaken = true;
-      if (!this.#overtaken) await nextTurn();
+      if (response !== undefined && response.type !== "rows") this.#overtaken = true;
+      if (!this.#overtaken) await yieldToEventLoop();
       this.#throwIfSuperseded(from);
-      if (answer !== undefined) return answer;
-      await sleep(ATTEMPT_PAUSE_MS);
+      if (response !== undefined) return response;
+      await sleep(RETRY_DELAY_MS);
       this.#throwIfSuperseded(from);
     }
     throw new Aborted(`${from} is not responding`);

@@ -49,7 +49,7 @@ export interface TransferRequest {
   readonly step: TransferStep;
 }
 
-export type TransferAnswer =
+export type TransferResponse =
   | {
       readonly type: "rows";
       readonly rows: readonly TableRow[];
@@ -70,7 +70,7 @@ export type TransferAnswer =
 
 const CHUNK_CHARACTERS = 256 * 1024;
 /** The maximum size of a response. A chunk can exceed its target size by one row. */
-export const ANSWER_CHARACTERS_MAX = CHUNK_CHARACTERS + ROW_BYTES_MAX;
+export const RESPONSE_CHARACTERS_MAX = CHUNK_CHARACTERS + ROW_BYTES_MAX;
 const CHANGES_PER_CHUNK = 1_000;
 /** A receiver that falls this many changes behind is too slow, and has to start over. */
 const CHANGES_MAX = 20_000;
@@ -98,19 +98,19 @@ interface Transfer {
   askedAt: number;
   pinnedAt: number | undefined;
   /** The last request's number and response, cached for retries. */
-  answered: { readonly nth: number; readonly answer: TransferAnswer } | undefined;
+  answered: { readonly nth: number; readonly answer: TransferResponse } | undefined;
 }
 
 export class SnapshotSender {
   readonly #store: Store;
-  readonly #ended: (peer: string, result: "delivered" | "failed") => void;
+  readonly #onFinished: (peer: string, result: "delivered" | "failed") => void;
   readonly #transfers = new Map<string, Transfer>();
   /** Peers that were offered a snapshot, and when each last requested a part of it. */
   readonly #offered = new Map<string, number>();
 
   constructor(store: Store, ended: (peer: string, result: "delivered" | "failed") => void) {
     this.#store = store;
-    this.#ended = ended;
+    this.#onFinished = ended;
   }
 
   /** Whether a receiver has pinned the tables, so that checkpoints should wait. */
@@ -166,7 +166,7 @@ export class SnapshotSender {
     this.#transfers.clear();
   }
 
-  answer(peer: string, { transfer: id, nth, step }: TransferRequest, now: number): TransferAnswer {
+  answer(peer: string, { transfer: id, nth, step }: TransferRequest, now: number): TransferResponse {
     this.#dropStale(now);
     let transfer = this.#transfers.get(peer);
     if (transfer?.id !== id) {
@@ -181,12 +181,12 @@ export class SnapshotSender {
     if (answered !== undefined && nth <= answered.nth) {
       return nth === answered.nth ? answered.answer : { type: "unknown" };
     }
-    const answer = this.#answer(peer, transfer, step, now);
-    transfer.answered = { nth, answer };
-    return answer;
+    const response = this.#handleStep(peer, transfer, step, now);
+    transfer.answered = { nth, answer: response };
+    return response;
   }
 
-  #answer(peer: string, transfer: Transfer, step: TransferStep, now: number): TransferAnswer {
+  #handleStep(peer: string, transfer: Transfer, step: TransferStep, now: number): TransferResponse {
     const { tableSet } = this.#store.records;
     switch (step.type) {
       case "records":
@@ -223,7 +223,7 @@ export class SnapshotSender {
   #records(
     transfer: Transfer,
     { after, held }: Extract<TransferStep, { readonly type: "records" }>,
-  ): TransferAnswer {
+  ): TransferResponse {
     const { tableSet } = this.#store.records;
     const rows = tableSet.recordsAfter(after, CHUNK_CHARACTERS);
     if (held !== undefined) {
@@ -244,7 +244,7 @@ export class SnapshotSender {
 
   #endOffer(peer: string, result: "delivered" | "failed"): void {
     this.#offered.delete(peer);
-    this.#ended(peer, result);
+    this.#onFinished(peer, result);
   }
 
   #changes({ changes }: Transfer): readonly TableRow[] {

@@ -12,7 +12,7 @@ import { RULES_VERSION } from "../../state-machine/rules.ts";
 import type { LogClock } from "../consensus/log-clock.ts";
 import type { Engine } from "../engine.ts";
 import { describeLostEntries } from "../membership/lost-entries.ts";
-import { fileWarnings, roomWarnings } from "./files.ts";
+import { fileWarnings, capacityWarnings } from "./files.ts";
 import { partitionState, type ReplicaView } from "./health.ts";
 import { refusalsOf } from "./refusals.ts";
 import { tokenPositionOf } from "./tokens.ts";
@@ -72,7 +72,7 @@ export function clusterOf(view: ReplicaView): ClusterView {
       ...(leads ? clockWarnings(engine.logClock) : []),
       ...differencesOf(engine),
       ...fileWarnings(engine.stateMachine.files.usage),
-      ...roomWarnings(engine.stateMachine.files.usage, configuration),
+      ...capacityWarnings(engine.stateMachine.files.usage, configuration),
       ...[engine.stateMachine.unfinishedImport].filter((warning) => warning !== undefined),
       ...(engine.allowedRules < RULES_VERSION ? [NOT_FINALIZED] : []),
     ],
@@ -125,7 +125,7 @@ function idOfView({ node_id, incarnation }: MemberView): string {
 function memberView(view: ReplicaView, engine: Engine, id: string): MemberView {
   const { configuration, now } = view;
   const { status } = engine.raft;
-  const node_id = nameOf(id);
+  const nodeId = nameOf(id);
   const leads = status.role === "leader";
   const own = id === engine.id;
   const progress: Progress | undefined = leads ? status.progress.get(id) : undefined;
@@ -136,9 +136,9 @@ function memberView(view: ReplicaView, engine: Engine, id: string): MemberView {
     own ||
     ((leads || id === engine.leadership.leader) &&
       (heardAt > 0 || engine.quiescence.idleSince === undefined));
-  const named = configuration.location_hints[replicaNames(configuration).indexOf(node_id)];
+  const named = configuration.location_hints[replicaNames(configuration).indexOf(nodeId)];
   return {
-    node_id,
+    node_id: nodeId,
     incarnation: incarnationOf(id),
     role:
       id === engine.leadership.leader
@@ -146,8 +146,8 @@ function memberView(view: ReplicaView, engine: Engine, id: string): MemberView {
         : isVoter(engine.members.configuration, id)
           ? "follower"
           : "learner",
-    region: engine.stateMachine.members.location(node_id) ?? named ?? null,
-    address: engine.stateMachine.members.address(id) ?? configuration.addresses.get(node_id) ?? null,
+    region: engine.stateMachine.members.location(nodeId) ?? named ?? null,
+    address: engine.stateMachine.members.address(id) ?? configuration.addresses.get(nodeId) ?? null,
     // The last index known to match the leader's log, or null if this replica can't tell.
     match_index: own ? view.store.log.lastIndex : (progress?.matched ?? null),
     last_contact_ms_ago: own || heardAt === 0 ? null : now - heardAt,
@@ -168,7 +168,7 @@ function warningsOf(
   views: readonly MemberView[],
   voters: number,
   joint: boolean,
-  silent_ms: number,
+  silentMs: number,
 ): readonly string[] {
   const warnings: string[] = [];
   if (voters === 1) warnings.push("the cluster has only one voter, so it cannot tolerate any failure");
@@ -186,7 +186,7 @@ function warningsOf(
     const other = views.some((one) => one !== member && one.node_id === node_id);
     // Don't warn about an unresponsive replica that is already being replaced.
     if (reachable === false && (!other || role === "learner"))
-      warnings.push(unresponsiveWarning(node_id, silent_ms));
+      warnings.push(unresponsiveWarning(node_id, silentMs));
     if (other && role === "learner") {
       warnings.push(`${node_id} is being replaced: promoting incarnation ${incarnation} removes the old one`);
     }
@@ -212,7 +212,7 @@ function clockWarnings({ wrong, log_ahead_ms }: LogClock): readonly string[] {
 function stallsOf(
   views: readonly MemberView[],
   { members, raft }: Engine,
-  stalled_ms: number,
+  stalledMs: number,
 ): readonly string[] {
   const { status } = raft;
   return views.flatMap((view) => {
@@ -221,7 +221,7 @@ function stallsOf(
     const progress = status.role === "leader" ? status.progress.get(idOfView(view)) : undefined;
     const cause =
       progress?.type === "snapshot" ? "it is downloading a snapshot" : "check its log for the cause";
-    return `${view.node_id} is responding, but has stored nothing for more than ${seconds(stalled_ms)} (it has ${view.match_index} of ${status.lastLog.index} log entries); ${cause}`;
+    return `${view.node_id} is responding, but has stored nothing for more than ${seconds(stalledMs)} (it has ${view.match_index} of ${status.lastLog.index} log entries); ${cause}`;
   });
 }
 

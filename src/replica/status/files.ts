@@ -37,15 +37,15 @@ export function fileWarnings(usage: FileUsage | undefined): readonly string[] {
  * Warns when file storage is nearly full. Usage rarely reaches the limit exactly, so we warn when less than
  * 10% is left, or an average file would no longer fit.
  */
-export function roomWarnings(
+export function capacityWarnings(
   usage: FileUsage | undefined,
   { file_storage_mb }: Configuration,
 ): readonly string[] {
   const { files = 0, bytes = 0 } = usage ?? {};
   const limit = file_storage_mb * 1_000_000;
-  const room = Math.max(0, limit - bytes);
-  if (room >= Math.max(limit / 10, bytes / Math.max(1, files))) return [];
+  const freeBytes = Math.max(0, limit - bytes);
+  if (freeBytes >= Math.max(limit / 10, bytes / Math.max(1, files))) return [];
   return [
-    `file storage is almost full, so files larger than ${room} bytes are rejected: raise FILE_STORAGE_MB, or delete finished tasks that you no longer need`,
+    `file storage is almost full, so files larger than ${freeBytes} bytes are rejected: raise FILE_STORAGE_MB, or delete finished tasks that you no longer need`,
   ];
 }

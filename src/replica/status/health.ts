@@ -60,19 +60,22 @@ function conditionOf(view: ReplicaView): Condition {
 
   if (engine.quiescence.idle) return "healthy";
   if (engine.quiescence.quiesced) return "did not wake";
-  const reached = reach(view, engine);
+  const reached = connectivityOf(view, engine);
   if (reached !== "healthy" || !engine.members.stuck) return reached;
   return engine.snapshotReceiver.active ? "catching up" : "stuck";
 }
 
-function reach({ configuration, now }: ReplicaView, engine: Engine): "healthy" | "electing" | "cut-off" {
+function connectivityOf(
+  { configuration, now }: ReplicaView,
+  engine: Engine,
+): "healthy" | "electing" | "cut-off" {
   const { role, leader } = engine.raft.status;
   if (role === "leader") return engine.members.reachesMajority ? "healthy" : "electing";
   const heardAt = leader === undefined ? 0 : engine.peers.heardAt(leader);
   // Don't count the time before this replica last started, woke up or lost its leader.
-  const silent = now - Math.max(heardAt, engine.leadership.leaderlessSince);
-  if (silent > configuration.partition_detection_ms) return "cut-off";
-  return heardAt > 0 && silent <= configuration.election_ms[1] + engine.adaptiveTimeout.slack_ms
+  const silentMs = now - Math.max(heardAt, engine.leadership.leaderlessSince);
+  if (silentMs > configuration.partition_detection_ms) return "cut-off";
+  return heardAt > 0 && silentMs <= configuration.election_ms[1] + engine.adaptiveTimeout.slack_ms
     ? "healthy"
     : "electing";
 }
@@ -88,10 +91,10 @@ export function partitionState(view: ReplicaView): "healthy" | "recovering" | "p
 function addressOf(name: string | undefined, configuration: Configuration): string {
   if (name === undefined) return "";
   const { local_port_base } = configuration;
-  const place = replicaNames(configuration).indexOf(name);
+  const position = replicaNames(configuration).indexOf(name);
   // In a local cluster, only the initial replicas have their own ports.
-  if (local_port_base === undefined || place < 0) return name;
-  return `${name}:${local_port_base + place}`;
+  if (local_port_base === undefined || position < 0) return name;
+  return `${name}:${local_port_base + position}`;
 }
 
 export function reasonOf(view: ReplicaView): string | undefined {

@@ -21,7 +21,7 @@ import { settingsMetrics } from "./settings.ts";
  * The label for workers that are no longer registered. It isn't a valid worker name, so it can't collide with
  * one.
  */
-const GONE = "(removed)";
+const REMOVED_WORKER = "(removed)";
 const STATES: readonly Status["role"][] = ["follower", "pre-candidate", "candidate", "leader", "learner"];
 
 export async function metricsOf(view: ReplicaView): Promise<string> {
@@ -30,20 +30,20 @@ export async function metricsOf(view: ReplicaView): Promise<string> {
   const [reported] = view.engine?.stateMachine.backups ?? [];
   // Prefer the time from the host's backup job, which isn't complete until it has also saved the server's
   // settings.
-  const last_ms = (await view.configuration.lastBackup?.()) ?? reported?.time;
+  const lastMs = (await view.configuration.lastBackup?.()) ?? reported?.time;
   const backup = family(
     "troika_backup_completed_seconds",
     "gauge",
     "When the last backup finished, as a Unix timestamp.",
-    last_ms === undefined ? [] : [[Math.floor(last_ms / 1_000), { node: view.name }]],
+    lastMs === undefined ? [] : [[Math.floor(lastMs / 1_000), { node: view.name }]],
   );
-  const lacking = family(
+  const missingFiles = family(
     "troika_backup_lacking_files",
     "gauge",
     "Files missing from the last backup.",
     reported === undefined ? [] : [[reported.lacking_files, { node: view.name }]],
   );
-  return text + backup + lacking + (await settingsMetrics(view.name, view.configuration));
+  return text + backup + missingFiles + (await settingsMetrics(view.name, view.configuration));
 }
 
 function stateMetrics(view: ReplicaView): string {
@@ -64,7 +64,7 @@ function stateMetrics(view: ReplicaView): string {
   const before = counts?.tasks_assigned_before ?? 0;
   const assigned = [
     ...Object.entries(counts?.tasks_assigned ?? {}),
-    ...(before === 0 ? [] : [[GONE, before] as const]),
+    ...(before === 0 ? [] : [[REMOVED_WORKER, before] as const]),
   ];
   /** Renders a cluster-wide metric, which is the same on all replicas that have applied the same entries. */
   const shared = (type: Plain, metric: string, help: string, value = 0) =>

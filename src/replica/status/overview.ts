@@ -5,7 +5,7 @@ import { validText } from "../../api/valid-text.ts";
 import { nameOf } from "../../protocol/replica-id.ts";
 import type { ClusterReport, ReplicaReport } from "../../protocol/rpc.ts";
 import type { StateMachine } from "../../state-machine/index.ts";
-import { failuresInARow, isFailing } from "../../state-machine/records.ts";
+import { consecutiveFailures, isFailing } from "../../state-machine/records.ts";
 import { RULE } from "../../state-machine/rules.ts";
 import type { CircuitCounts } from "../../state-machine/views.ts";
 import type { Engine } from "../engine.ts";
@@ -17,14 +17,14 @@ import { settingsReport } from "./settings.ts";
 const CIRCUITS_MAX = 200;
 const FAILING_WORKERS_MAX = 10;
 
-let process_id: string | undefined;
+let cachedProcessId: string | undefined;
 
 /**
  * Generates the process ID lazily, because workerd doesn't allow random numbers during module initialization.
  */
 function processId(): string {
-  process_id ??= crypto.randomUUID();
-  return process_id;
+  cachedProcessId ??= crypto.randomUUID();
+  return cachedProcessId;
 }
 
 /** Builds this replica's report. It requires a running engine, so `engine` must be `view.engine`. */
@@ -36,7 +36,7 @@ export async function reportOf(view: ReplicaView, engine: Engine): Promise<Repli
     .map(({ node_id }) => [node_id, unresponsiveWarning(node_id, view.configuration.partition_detection_ms)]);
   const { electedAt } = engine.leadership;
   const { time, backups } = engine.stateMachine;
-  const expects_backup = view.configuration.tokens !== undefined && engine.allowedRules >= RULE.backupReports;
+  const expectsBackup = view.configuration.tokens !== undefined && engine.allowedRules >= RULE.backupReports;
   return {
     leadership: leadershipOf(view),
     replica: { ...replicaOf(view, engine), region: region ?? undefined },
@@ -54,7 +54,7 @@ export async function reportOf(view: ReplicaView, engine: Engine): Promise<Repli
     client_urls: view.configuration.hosts?.client_urls,
     process_id: view.configuration.hosts?.own && processId(),
     distance: engine.roundTrips.excessive,
-    backup: backups[0] ?? (expects_backup ? null : undefined),
+    backup: backups[0] ?? (expectsBackup ? null : undefined),
     // Keep the awaits last, because the engine may change while we read these files.
     ...(await settingsReport(view.configuration)),
     last_backup_ms: await view.configuration.lastBackup?.(),
@@ -67,7 +67,7 @@ function replicaOf(view: ReplicaView, engine: Engine): ReplicaReport["replica"] 
   const follows = role === "leader" ? undefined : leadership.leader;
   const heardAt = follows === undefined ? 0 : peers.heardAt(follows);
   const { isolated, delay_ms, drop_rate } = fault;
-  const disturbed = isolated || delay_ms > 0 || drop_rate > 0;
+  const hasFault = isolated || delay_ms > 0 || drop_rate > 0;
   const { certificate_expires, certificate_file } = configuration.hosts ?? {};
   return {
     node_id: name,
@@ -88,7 +88,7 @@ function replicaOf(view: ReplicaView, engine: Engine): ReplicaReport["replica"] 
     partition_state: partitionState(view),
     asleep: engine.quiescence.idle,
     database_bytes: store.databaseBytes,
-    fault: disturbed && configuration.faults ? { isolated, delay_ms, drop_rate } : undefined,
+    fault: hasFault && configuration.faults ? { isolated, delay_ms, drop_rate } : undefined,
     problem: engine.closed ? "replica-failed" : agreement.refusal?.code,
     detail: reasonOf(view),
   };
@@ -102,13 +102,13 @@ function queueOf(view: ReplicaView, { stateMachine, logClock }: Engine): Omit<Cl
   const workloads = stateMachine.workloads(now, view.configuration.scaling_target_ms);
   function overviewOf({ name, ...counted }: CircuitCounts): [string, CircuitOverview] {
     const since = demand.get(name)?.due_since;
-    const waiting_since = since === undefined ? undefined : new Date(since).toISOString();
+    const waitingSince = since === undefined ? undefined : new Date(since).toISOString();
     const { finish_ms, broken } = workloads.get(name) ?? {};
     const repair = broken && {
       worker_id: broken.worker_id,
       error: broken.error && validText(headline(broken.error)),
     };
-    return [name, { ...counted, waiting_since, finish_ms, repair }];
+    return [name, { ...counted, waiting_since: waitingSince, finish_ms, repair }];
   }
   const omitted = circuits.length - CIRCUITS_MAX;
   return {
@@ -128,7 +128,7 @@ function failingWorkers(stateMachine: StateMachine): ClusterReport["failing_work
   if (stateMachine.failingWorkers === 0) return [];
   return Array.from(stateMachine.workerRecords())
     .filter((worker) => isFailing(worker) && worker.state !== "dead" && !worker.draining)
-    .map((worker) => ({ worker_id: worker.worker_id, failures: failuresInARow(worker) }))
+    .map((worker) => ({ worker_id: worker.worker_id, failures: consecutiveFailures(worker) }))
     .sort((a, b) => b.failures - a.failures || (a.worker_id < b.worker_id ? -1 : 1))
     .slice(0, FAILING_WORKERS_MAX);
 }

@@ -24,16 +24,16 @@ export async function settingsReport(
     () => undefined,
   );
   const shared = tokens?.filter(({ name }) => !isInstallerToken(name));
-  const shared_tokens_digest = shared && digestOfTokens(shared);
+  const sharedTokensDigest = shared && digestOfTokens(shared);
   const pending = await configuration.pending?.read();
   return {
     settings: configuration.hosts?.own === undefined ? undefined : sharedSettings(configuration),
     pending: pending && { changed: pending.changed, is_wrong: pending.is_wrong === true },
-    shared_tokens_digest,
+    shared_tokens_digest: sharedTokensDigest,
     installer_tokens: tokens
       ?.filter(({ name }) => isInstallerToken(name))
       .map((one) => digestOfTokens([one])),
-    tokens_digest: shared?.length === tokens?.length ? shared_tokens_digest : undefined,
+    tokens_digest: shared?.length === tokens?.length ? sharedTokensDigest : undefined,
   };
 }
 

@@ -11,7 +11,7 @@ const BUCKET_TASKS = 512;
 const EXAMINED_MAX = 4;
 
 /** Looks up a batch of tasks, and returns a predicate that tells whether each one exists. */
-type Existing = (task_ids: readonly string[]) => (task_id: string) => boolean;
+type Existing = (taskIds: readonly string[]) => (taskId: string) => boolean;
 
 export interface Arrival {
   readonly sequence: number;
@@ -34,7 +34,7 @@ export class ArrivalIndex {
   #number = 1;
   #changed = false;
   /** Buckets that may hold deleted tasks, in the order in which they are examined. */
-  readonly #doubtful = new Set<Bucket>();
+  readonly #needsCleanup = new Set<Bucket>();
   /** The sequence number of the most recently deleted task, if any has been deleted since the last write. */
   #removed: number | undefined;
   #hasRemoved = false;
@@ -68,7 +68,7 @@ export class ArrivalIndex {
     this.#hasRemoved = true;
     const full = this.#full;
     const bucket = full[firstMatch(0, full.length, (at) => (full[at]?.last ?? 0) >= sequence)];
-    if (bucket !== undefined) this.#doubtful.add(bucket);
+    if (bucket !== undefined) this.#needsCleanup.add(bucket);
   }
 
   /** Yields the tasks that arrived before `before`, newest first. Some may have been deleted since. */
@@ -102,7 +102,7 @@ export class ArrivalIndex {
       const bucket = { number: this.#number, first: sequence(tasks, 0), last: sequence(tasks, -1) };
       this.#full.push(bucket);
       // Some of this bucket's tasks may have been deleted before it filled up.
-      if (this.#hasRemoved) this.#doubtful.add(bucket);
+      if (this.#hasRemoved) this.#needsCleanup.add(bucket);
       this.#number++;
       this.#newest = this.#newest.slice(BUCKET_TASKS);
     }
@@ -111,9 +111,10 @@ export class ArrivalIndex {
     // The cleanup queue doesn't survive a restart. To reach those buckets eventually, each write after a
     // deletion also checks an arbitrary one.
     const picked = this.#removed === undefined ? undefined : this.#full[this.#removed % this.#full.length];
-    if (picked !== undefined) this.#doubtful.add(picked);
+    if (picked !== undefined) this.#needsCleanup.add(picked);
     this.#removed = undefined;
-    for (const bucket of [...this.#doubtful].slice(0, EXAMINED_MAX)) rows += this.#thin(bucket, existing);
+    for (const bucket of [...this.#needsCleanup].slice(0, EXAMINED_MAX))
+      rows += this.#compactBucket(bucket, existing);
     return rows;
   }
 
@@ -121,8 +122,8 @@ export class ArrivalIndex {
    * Removes deleted tasks from a bucket, and deletes it if it is empty. To save writes, we do nothing until
    * at most a quarter of its tasks remain.
    */
-  #thin(bucket: Bucket, existing: Existing): number {
-    this.#doubtful.delete(bucket);
+  #compactBucket(bucket: Bucket, existing: Existing): number {
+    this.#needsCleanup.delete(bucket);
     const tasks = this.#read(bucket);
     const exists = existing(tasks.map(({ task_id }) => task_id));
     const left = tasks.filter(({ task_id }) => exists(task_id));
@@ -160,7 +161,7 @@ export class ArrivalIndex {
       readonly tasks: readonly [number, string][];
     };
     checkVersion("pages", `bucket ${number} of ${this.#name}`, bucket);
-    return bucket.tasks.map(([sequence, task_id]) => ({ sequence, task_id }));
+    return bucket.tasks.map(([sequence, taskId]) => ({ sequence, task_id: taskId }));
   }
 }
 

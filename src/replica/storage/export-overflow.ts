@@ -12,28 +12,28 @@ export function dropOverflows(sql: SqlStorage): void {
 
 export class ExportOverflow implements Overflow {
   readonly #sql: SqlStorage;
-  readonly #export_id: string;
-  readonly #database_bytes_max: number;
+  readonly #exportId: string;
+  readonly #databaseBytesMax: number;
   readonly #grew: (bytes: number) => void;
   #count = 0;
   #bytes = 0;
 
   /**
-   * @param database_bytes_max The database size above which nothing more is stored.
+   * @param databaseBytesMax The database size above which nothing more is stored.
    * @param grew Called with each change in the overflow's size, which is negative when it is cleared.
    */
-  constructor(sql: SqlStorage, export_id: string, database_bytes_max: number, grew: (bytes: number) => void) {
+  constructor(sql: SqlStorage, exportId: string, databaseBytesMax: number, grew: (bytes: number) => void) {
     this.#grew = grew;
     this.#sql = sql;
-    this.#export_id = export_id;
-    this.#database_bytes_max = database_bytes_max;
+    this.#exportId = exportId;
+    this.#databaseBytesMax = databaseBytesMax;
   }
 
   keep(text: string): number | undefined {
     const sql = this.#sql;
     try {
       const before = sql.databaseSize;
-      if (before + text.length > this.#database_bytes_max) return undefined;
+      if (before + text.length > this.#databaseBytesMax) return undefined;
       if (this.#count === 0)
         sql.exec(
           "CREATE TABLE IF NOT EXISTS export_overflow (export_id TEXT, number INTEGER, part INTEGER, body TEXT NOT NULL, PRIMARY KEY (export_id, number, part))",
@@ -41,7 +41,7 @@ export class ExportOverflow implements Overflow {
       const number = this.#count++;
       const insert = "INSERT INTO export_overflow VALUES (?, ?, ?, ?)";
       let parts = 0;
-      for (const part of partsOf(text)) sql.exec(insert, this.#export_id, number, parts++, part);
+      for (const part of partsOf(text)) sql.exec(insert, this.#exportId, number, parts++, part);
       const bytes = sql.databaseSize - before;
       this.#bytes += bytes;
       this.#grew(bytes);
@@ -55,7 +55,7 @@ export class ExportOverflow implements Overflow {
 
   read(number: number): string {
     const query = "SELECT body FROM export_overflow WHERE export_id = ? AND number = ? ORDER BY part";
-    const parts = this.#sql.exec<{ body: string }>(query, this.#export_id, number).toArray();
+    const parts = this.#sql.exec<{ body: string }>(query, this.#exportId, number).toArray();
     return parts.map(({ body }) => body).join("");
   }
 
@@ -65,7 +65,7 @@ export class ExportOverflow implements Overflow {
     this.#grew(-this.#bytes);
     this.#bytes = 0;
     try {
-      this.#sql.exec("DELETE FROM export_overflow WHERE export_id = ?", this.#export_id);
+      this.#sql.exec("DELETE FROM export_overflow WHERE export_id = ?", this.#exportId);
     } catch {
       // This fails if the replica was removed or a newer instance has taken over. In both cases, the table is
       // dropped anyway.

@@ -12,13 +12,13 @@ import { fullDiskReason } from "./full-disk.ts";
 import type { Failure, Store } from "./store.ts";
 
 const FAILURES_MAX = 3;
-const PAUSE_MS = 60_000;
+const RETRY_DELAY_MS = 60_000;
 /** Failures that are further apart than this are treated as unrelated, even at the same log entry. */
-const FORGOTTEN_MS = 600_000;
+const FAILURE_EXPIRY_MS = 600_000;
 const REASON_CHARACTERS_MAX = 300;
 
 /** Identifies the running release, so that we ignore failures recorded by a different one. */
-const CODE = `${VERSION}, rules ${RULES_VERSION}`;
+const RELEASE = `${VERSION}, rules ${RULES_VERSION}`;
 
 export class FailureRecord {
   readonly #store: Store;
@@ -40,16 +40,16 @@ export class FailureRecord {
   /** The last failure, if it is recent and from this release. */
   get #last(): Failure | undefined {
     const { failure } = this.#store;
-    return failure?.code === CODE && this.#age(failure) < FORGOTTEN_MS ? failure : undefined;
+    return failure?.code === RELEASE && this.#age(failure) < FAILURE_EXPIRY_MS ? failure : undefined;
   }
 
   /** The reason why the engine must not be started right now, if any. */
   get reason(): string | undefined {
     const last = this.#last;
-    if (last === undefined || last.count < FAILURES_MAX || this.#age(last) >= PAUSE_MS)
+    if (last === undefined || last.count < FAILURES_MAX || this.#age(last) >= RETRY_DELAY_MS)
       return fullDiskReason(this.#now());
     const { count, index, error, at } = last;
-    const next = new Date(at + PAUSE_MS).toISOString();
+    const next = new Date(at + RETRY_DELAY_MS).toISOString();
     return `this replica has failed ${count} times in a row after log entry ${index}: ${error}. It is offline until its next retry at ${next}`;
   }
 
@@ -73,7 +73,7 @@ export class FailureRecord {
       count,
       at: this.#now(),
       error: text.slice(0, REASON_CHARACTERS_MAX),
-      code: CODE,
+      code: RELEASE,
     };
   }
 }

@@ -5,22 +5,22 @@
  */
 import { log } from "../../telemetry/log.ts";
 
-const PAUSE_MS_MIN = 1_000;
-const PAUSE_MS_MAX = 16_000;
+const BACKOFF_MS_MIN = 1_000;
+const BACKOFF_MS_MAX = 16_000;
 /** If the disk fills up again after this long, we log it again and reset the backoff. */
-const FORGOTTEN_MS = 600_000;
+const BACKOFF_RESET_MS = 600_000;
 const REASON = "the database or disk is full (SQLITE_FULL). This replica is offline until you free up space";
 
-let pause_ms = 0;
+let backoffMs = 0;
 let until = 0;
 
 /** Records a disk-full error, and keeps the replica offline for twice as long as last time. */
 export function noteFullDisk(replica: string, now: number): void {
   if (now < until) return;
-  const isNew = now - until > FORGOTTEN_MS;
+  const isNew = now - until > BACKOFF_RESET_MS;
   if (isNew) log({ level: "error", replica, message: `replica: ${REASON}` });
-  pause_ms = isNew ? PAUSE_MS_MIN : Math.min(2 * pause_ms, PAUSE_MS_MAX);
-  until = now + pause_ms;
+  backoffMs = isNew ? BACKOFF_MS_MIN : Math.min(2 * backoffMs, BACKOFF_MS_MAX);
+  until = now + backoffMs;
 }
 
 /** Returns an error message while the replica is backing off after a disk-full error. */

@@ -312,15 +312,15 @@ export class LogStore implements LogReader<Command> {
   #truncate(index: LogIndex): number {
     if (index > this.lastIndex) return 0;
     const at = this.#rowHolding(index);
-    const cut = this.#rows[at];
-    if (!cut) throw new Error(`no row holds entry ${index}; the log ends at ${this.lastIndex}`);
-    const kept = this.#entriesOf(at, cut).filter((entry) => entry.index < index);
-    const { rowsWritten } = this.#sql.exec("DELETE FROM log WHERE first >= ?", cut.first);
+    const splitRow = this.#rows[at];
+    if (!splitRow) throw new Error(`no row holds entry ${index}; the log ends at ${this.lastIndex}`);
+    const kept = this.#entriesOf(at, splitRow).filter((entry) => entry.index < index);
+    const { rowsWritten } = this.#sql.exec("DELETE FROM log WHERE first >= ?", splitRow.first);
     this.#rows.length = at;
-    this.#terms = this.#terms.filter((run) => run.first < cut.first);
+    this.#terms = this.#terms.filter((run) => run.first < splitRow.first);
     this.#cachedFrom = Math.min(this.#cachedFrom, at);
-    const cacheFirst = this.#rows[this.#cachedFrom]?.first ?? cut.first;
-    this.#cache.length = Math.max(0, Math.min(this.#cache.length, cut.first - cacheFirst));
+    const cacheFirst = this.#rows[this.#cachedFrom]?.first ?? splitRow.first;
+    this.#cache.length = Math.max(0, Math.min(this.#cache.length, splitRow.first - cacheFirst));
     this.#cacheBytes = totalBytes(this.#rows.slice(this.#cachedFrom));
     return rowsWritten + this.#append(kept);
   }

@@ -78,9 +78,9 @@ export class LongBodies {
   }
 
   /** Deletes the parts of all matching records. Returns the number of rows written. */
-  deleteWhere(isMeant: (owner: string) => boolean): number {
+  deleteWhere(matches: (owner: string) => boolean): number {
     let rows = 0;
-    for (const owner of [...this.#owners]) if (isMeant(owner)) rows += this.delete(owner);
+    for (const owner of [...this.#owners]) if (matches(owner)) rows += this.delete(owner);
     return rows;
   }
 }

@@ -15,7 +15,7 @@ import type { TaskRecord } from "../../state-machine/records.ts";
 import {
   type Content,
   contentOf,
-  isReadWhenAsked,
+  isParsedLazily,
   keysOf,
   readSegment,
   type SegmentEntry,
@@ -99,15 +99,15 @@ export class RecordCache {
   }
 
   get<T extends Table>(table: T, key: string): RecordTypes[T] | undefined {
-    const held = this.#tables.get(table)?.get(key);
-    return held && (this.#read(held) as RecordTypes[T]);
+    const cached = this.#tables.get(table)?.get(key);
+    return cached && (this.#read(cached) as RecordTypes[T]);
   }
 
-  #read(held: CachedRecord): unknown {
-    const { record, segment } = held;
+  #read(cached: CachedRecord): unknown {
+    const { record, segment } = cached;
     if (record !== undefined) return record;
-    if (this.#lastRead?.held !== held || this.#lastRead.segment !== segment)
-      this.#lastRead = { held, segment, record: JSON.parse(textIn(this.#body(segment), held)) };
+    if (this.#lastRead?.held !== cached || this.#lastRead.segment !== segment)
+      this.#lastRead = { held: cached, segment, record: JSON.parse(textIn(this.#body(segment), cached)) };
     return this.#lastRead.record;
   }
 
@@ -115,18 +115,18 @@ export class RecordCache {
     return this.#tables.get(table)?.has(key) === true;
   }
 
-  openTask(task_id: string): OpenTask | undefined {
-    const held = this.#tables.get("tasks")?.get(task_id);
-    return held && (held.indexEntry ?? (held.record as TaskRecord));
+  openTask(taskId: string): OpenTask | undefined {
+    const cached = this.#tables.get("tasks")?.get(taskId);
+    return cached && (cached.indexEntry ?? (cached.record as TaskRecord));
   }
 
   set(table: Table, key: string, record: unknown): void {
     const records = this.#table(table);
-    const held = records.get(key);
-    if (held !== undefined) {
-      this.#parsedCharacters += held.characters - parsedCharacters(held);
-      held.record = record;
-      held.indexEntry = undefined;
+    const cached = records.get(key);
+    if (cached !== undefined) {
+      this.#parsedCharacters += cached.characters - parsedCharacters(cached);
+      cached.record = record;
+      cached.indexEntry = undefined;
       return;
     }
     records.set(key, { record, indexEntry: undefined, segment: 0, at: 0, characters: 0 });
@@ -135,21 +135,22 @@ export class RecordCache {
 
   delete(table: Table, key: string): void {
     const records = this.#tables.get(table);
-    const held = records?.get(key);
-    if (records === undefined || held === undefined) return;
+    const cached = records?.get(key);
+    if (records === undefined || cached === undefined) return;
     records.delete(key);
     this.#count--;
-    this.#liveCharacters -= held.characters;
-    this.#parsedCharacters -= parsedCharacters(held);
-    if (held.segment === 0) return;
-    this.#outdate(table, held);
+    this.#liveCharacters -= cached.characters;
+    this.#parsedCharacters -= parsedCharacters(cached);
+    if (cached.segment === 0) return;
+    this.#markOutdated(table, cached);
     const gone = this.#deleted.get(table);
     if (gone === undefined) this.#deleted.set(table, new Set([key]));
     else gone.add(key);
   }
 
   *entries<T extends Table>(table: T): Iterable<readonly [key: string, record: RecordTypes[T]]> {
-    for (const [key, held] of this.#tables.get(table) ?? []) yield [key, this.#read(held) as RecordTypes[T]];
+    for (const [key, cached] of this.#tables.get(table) ?? [])
+      yield [key, this.#read(cached) as RecordTypes[T]];
   }
 
   *openTasks(): Iterable<OpenTask> {
@@ -164,16 +165,16 @@ export class RecordCache {
   write(changed: Iterable<{ readonly table: Table; readonly key: string }>): number {
     const segments = new SegmentWriter(this.#next);
     for (const { table, key } of changed) {
-      const held = this.#tables.get(table)?.get(key);
-      if (held === undefined) continue;
-      this.#add(segments, table, key, held, contentOf(table, key, this.#read(held)));
+      const cached = this.#tables.get(table)?.get(key);
+      if (cached === undefined) continue;
+      this.#add(segments, table, key, cached, contentOf(table, key, this.#read(cached)));
     }
     for (const [table, keys] of this.#deleted) {
       // Skip records that were recreated after their deletion.
       for (const key of keys) if (!this.#tables.get(table)?.has(key)) segments.add(table, key, DELETED);
     }
     this.#deleted.clear();
-    let rows = this.#clean(segments);
+    let rows = this.#compact(segments);
     for (const { number, entries, characters, body } of segments.finish()) {
       rows += this.#tableSet.putLive(number, body);
       this.#appended({ number, entries, characters });
@@ -192,66 +193,66 @@ export class RecordCache {
   purge(number: number): number {
     if (!this.#unpurged.delete(number)) return 0;
     const body = this.#tableSet.liveBody(number);
-    const purged = withoutTasks(number, body, (task_id) => {
+    const purged = withoutTasks(number, body, (taskId) => {
       // If the task finished after the last checkpoint, a restart would still need this copy to replay the
       // log.
-      const needed = this.#deleted.get("tasks")?.has(task_id) === true;
+      const needed = this.#deleted.get("tasks")?.has(taskId) === true;
       if (needed) this.#unpurged.add(number);
-      return !needed && this.#tables.get("tasks")?.get(task_id)?.segment !== number;
+      return !needed && this.#tables.get("tasks")?.get(taskId)?.segment !== number;
     });
     this.#bodies.delete(number);
     return purged === body ? 0 : this.#tableSet.putLive(number, purged);
   }
 
-  #outdate(table: Table, { segment }: CachedRecord): void {
+  #markOutdated(table: Table, { segment }: CachedRecord): void {
     if (table === "tasks" && segment !== 0) this.#unpurged.add(segment);
   }
 
-  #clean(segments: SegmentWriter): number {
+  #compact(segments: SegmentWriter): number {
     let rows = 0;
-    let looked = 0;
-    while (this.#isOutdated && looked < CLEANED_MAX) {
+    let scanned = 0;
+    while (this.#needsCompaction && scanned < CLEANED_MAX) {
       const oldest = this.#segments.shift();
       if (oldest === undefined) break;
       const body = this.#body(oldest.number);
       for (const [table, key] of keysOf(oldest.number, body)) {
-        const held = this.#tables.get(table)?.get(key);
-        if (held?.segment !== oldest.number) continue;
-        const { indexEntry, record } = held;
+        const cached = this.#tables.get(table)?.get(key);
+        if (cached?.segment !== oldest.number) continue;
+        const { indexEntry, record } = cached;
         const content =
           record === undefined
-            ? { text: textIn(body, held), ...(indexEntry && { indexEntry }) }
+            ? { text: textIn(body, cached), ...(indexEntry && { indexEntry }) }
             : contentOf(table, key, record);
-        this.#add(segments, table, key, held, content);
+        this.#add(segments, table, key, cached, content);
       }
       this.#bodies.delete(oldest.number);
       this.#unpurged.delete(oldest.number);
       rows += this.#tableSet.deleteLive(oldest.number);
       this.#entries -= oldest.entries;
       this.#characters -= oldest.characters;
-      looked += oldest.entries;
+      scanned += oldest.entries;
     }
     return rows;
   }
 
-  get #isOutdated(): boolean {
+  get #needsCompaction(): boolean {
     return (
       this.#entries > 2 * this.#count + OUTDATED_MAX ||
       this.#characters > 2 * this.#liveCharacters + OUTDATED_CHARACTERS_MAX
     );
   }
 
-  #add(segments: SegmentWriter, table: Table, key: string, held: CachedRecord, content: Content): void {
+  #add(segments: SegmentWriter, table: Table, key: string, cached: CachedRecord, content: Content): void {
     const { segment, at, characters } = segments.add(table, key, content);
-    this.#liveCharacters += characters - held.characters;
-    this.#parsedCharacters -= parsedCharacters(held);
-    this.#outdate(table, held);
-    held.segment = segment;
-    held.at = at;
-    held.characters = characters;
-    held.indexEntry = content.indexEntry;
-    if (content.indexEntry !== undefined || isReadWhenAsked(table)) held.record = undefined;
-    this.#parsedCharacters += parsedCharacters(held);
+    this.#liveCharacters += characters - cached.characters;
+    this.#parsedCharacters -= parsedCharacters(cached);
+    this.#markOutdated(table, cached);
+    cached.segment = segment;
+    cached.at = at;
+    cached.characters = characters;
+    cached.indexEntry = content.indexEntry;
+    if (content.indexEntry !== undefined || isParsedLazily(table)) cached.record = undefined;
+    this.#parsedCharacters += parsedCharacters(cached);
   }
 
   #appended(segment: Segment): void {
@@ -274,7 +275,7 @@ export class RecordCache {
   #load({ table, key, indexEntry, record, segment, at, characters }: SegmentEntry): void {
     const records = this.#table(table);
     const before = records.get(key);
-    if (before !== undefined) this.#outdate(table, before);
+    if (before !== undefined) this.#markOutdated(table, before);
     this.#liveCharacters -= before?.characters ?? 0;
     this.#parsedCharacters -= before === undefined ? 0 : parsedCharacters(before);
     if (characters === 0) {
@@ -283,9 +284,9 @@ export class RecordCache {
     }
     if (before === undefined) this.#count++;
     this.#liveCharacters += characters;
-    const held = { record, indexEntry, segment, at, characters };
-    records.set(key, held);
-    this.#parsedCharacters += parsedCharacters(held);
+    const cached = { record, indexEntry, segment, at, characters };
+    records.set(key, cached);
+    this.#parsedCharacters += parsedCharacters(cached);
   }
 
   #table(table: Table): Map<string, CachedRecord> {

@@ -5,7 +5,7 @@
  */
 
 import { checkVersion, PLAIN_PAGES, pagesFor, Unreadable } from "../../protocol/versions.ts";
-import { sharedName } from "../../state-machine/owners.ts";
+import { internName } from "../../state-machine/owners.ts";
 import type { Avoiding, Table, TaskIndexEntry } from "../../state-machine/record-store.ts";
 import type { MetaRecord, TaskRecord } from "../../state-machine/records.ts";
 import { RULE } from "../../state-machine/rules.ts";
@@ -71,13 +71,13 @@ type Listed = readonly [table: Table, key: string, length: number, indexEntry?: 
 
 const NO_ATTEMPTS: TaskIndexEntry["attempts"] = [];
 
-const SHARED_MAX = 500;
+const INTERNED_MAX = 500;
 const ATTEMPTS = new Map<string, TaskIndexEntry["attempts"][number]>();
 const KEYS = new Map<string, string>();
 
 /** Interns a value. This saves memory when an entire backlog has failed on the same few workers. */
-function shared<Value>(known: Map<string, Value>, key: string, value: Value): Value {
-  if (known.size >= SHARED_MAX && !known.has(key)) known.clear();
+function intern<Value>(known: Map<string, Value>, key: string, value: Value): Value {
+  if (known.size >= INTERNED_MAX && !known.has(key)) known.clear();
   if (!known.has(key)) known.set(key, value);
   return known.get(key) ?? value;
 }
@@ -106,27 +106,27 @@ function storedIndexEntry(task: TaskIndexEntry): StoredIndexEntry {
   return owner === undefined ? always : [...always, owner];
 }
 
-function indexEntryFrom(task_id: string, stored: StoredIndexEntry): TaskIndexEntry {
-  const [sequence, circuit, status, content_hash, input_bytes, priority, created_at] = stored;
-  const [, , , , , , , not_before, deadline, tags, workers, owner, needs, takes_turns, avoiding] = stored;
+function indexEntryFrom(taskId: string, stored: StoredIndexEntry): TaskIndexEntry {
+  const [sequence, circuit, status, contentHash, inputBytes, priority, createdAt] = stored;
+  const [, , , , , , , notBefore, deadline, tags, workers, owner, needs, takesTurns, avoiding] = stored;
   const entry: { -readonly [Name in keyof TaskIndexEntry]: TaskIndexEntry[Name] } = {
-    task_id,
+    task_id: taskId,
     sequence,
     circuit,
     status,
-    content_hash,
+    content_hash: contentHash,
     priority,
-    created_at,
-    attempts: workers?.map((worker_id) => shared(ATTEMPTS, worker_id, { worker_id })) ?? NO_ATTEMPTS,
+    created_at: createdAt,
+    attempts: workers?.map((workerId) => intern(ATTEMPTS, workerId, { worker_id: workerId })) ?? NO_ATTEMPTS,
   };
-  if (input_bytes !== null) entry.input_bytes = input_bytes;
-  if (not_before !== null) entry.not_before = not_before;
+  if (inputBytes !== null) entry.input_bytes = inputBytes;
+  if (notBefore !== null) entry.not_before = notBefore;
   if (deadline !== null) entry.deadline = deadline;
   if (tags !== null) entry.tags = tags;
-  if (typeof owner === "string") entry.owner = sharedName(owner);
+  if (typeof owner === "string") entry.owner = internName(owner);
   if (needs) entry.needs = needs;
-  if (takes_turns) entry.takes_turns = true;
-  if (avoiding) entry.avoiding = { ...avoiding, key: shared(KEYS, avoiding.key, avoiding.key) };
+  if (takesTurns) entry.takes_turns = true;
+  if (avoiding) entry.avoiding = { ...avoiding, key: intern(KEYS, avoiding.key, avoiding.key) };
   return entry;
 }
 
@@ -176,20 +176,20 @@ export function checkSegment(number: number, body: string): void {
  * Whether a table's records are parsed lazily. This applies to recent command outcomes, which are numerous
  * and rarely read.
  */
-export function isReadWhenAsked(table: Table): boolean {
+export function isParsedLazily(table: Table): boolean {
   return table === "commands";
 }
 
 export function readSegment(number: number, body: string): readonly SegmentEntry[] {
   let at = 0;
   return listOf(number, body.slice(0, body.indexOf("\n"))).map(([table, key, characters, stored]) => {
-    const place = { segment: number, at, characters };
+    const position = { segment: number, at, characters };
     at += characters;
     if (stored !== undefined)
-      return { table, key, ...place, indexEntry: indexEntryFrom(key, stored), record: undefined };
-    const unread = characters === 0 || isReadWhenAsked(table);
-    const record = unread ? undefined : JSON.parse(textIn(body, place));
-    return { table, key, ...place, record };
+      return { table, key, ...position, indexEntry: indexEntryFrom(key, stored), record: undefined };
+    const unread = characters === 0 || isParsedLazily(table);
+    const record = unread ? undefined : JSON.parse(textIn(body, position));
+    return { table, key, ...position, record };
   });
 }
 
@@ -202,7 +202,7 @@ export function textIn(body: string, { at, characters }: Pick<TextPosition, "at"
  * Returns the segment with its outdated tasks blanked out. Each is replaced with valid JSON of the same
  * length, so that all offsets stay the same.
  */
-export function withoutTasks(number: number, body: string, isOutdated: (task_id: string) => boolean): string {
+export function withoutTasks(number: number, body: string, isOutdated: (taskId: string) => boolean): string {
   let at = body.indexOf("\n") + 1;
   const line = body.slice(0, at);
   const texts = listOf(number, line).map(([table, key, characters]) => {
@@ -247,13 +247,13 @@ export class SegmentWriter {
     const listed = JSON.stringify(entry);
     const size = this.#listedCharacters + this.#characters;
     if (size > 0 && size + listed.length + characters > SEGMENT_CHARACTERS) this.#close();
-    const place = { segment: this.#number, at: this.#characters, characters };
+    const position = { segment: this.#number, at: this.#characters, characters };
     this.#version = Math.max(this.#version, pagesFor(rules));
     this.#listed.push(listed);
     this.#texts.push(text);
     this.#listedCharacters += listed.length;
     this.#characters += characters;
-    return place;
+    return position;
   }
 
   finish(): readonly WrittenSegment[] {

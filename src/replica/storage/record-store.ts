@@ -7,7 +7,7 @@
 import { checkVersion } from "../../protocol/versions.ts";
 import type {
   Arrival,
-  ArrivalPlace,
+  ArrivalPosition,
   FoundTask,
   OpenTask,
   OrderedTable,
@@ -34,12 +34,12 @@ function hasRow(table: Table, record: unknown): table is StoredTable {
 }
 
 /** Called before a checkpoint writes the row of a record, or deletes it. */
-export type Storing = (table: StoredTable, key: string, body: string | null) => void;
+export type BeforeWrite = (table: StoredTable, key: string, body: string | null) => void;
 
 /** The minimum number of keys worth prefetching. For fewer, individual reads are faster. */
 const PREFETCH_MIN = 3;
 /** How many tasks a search reads per query. It starts small, in case the caller only needs a few. */
-const SEARCHED_AT_ONCE = { first: 8, max: 128 } as const;
+const SEARCH_BATCH_SIZE = { first: 8, max: 128 } as const;
 /** A search reads records above this size individually, which limits each batch to 2 MB. */
 const SEARCHED_BYTES_MAX = 16_384;
 
@@ -92,8 +92,8 @@ export class RecordStore implements Records {
     this.#prefetched.set(table, bodies);
   }
 
-  #isNewest(task_id: string): boolean {
-    return isTaskAfter(task_id, this.#lastTask);
+  #isNewest(taskId: string): boolean {
+    return isTaskAfter(taskId, this.#lastTask);
   }
 
   /**
@@ -160,7 +160,7 @@ export class RecordStore implements Records {
     return this.#live.openTasks();
   }
 
-  arrivals(after: number, limit: number): readonly ArrivalPlace[] {
+  arrivals(after: number, limit: number): readonly ArrivalPosition[] {
     return this.#arrivals.oldest(after, limit);
   }
 
@@ -173,18 +173,18 @@ export class RecordStore implements Records {
     places: Iterable<Place>,
     search: TaskSearch<Place> = {},
   ): Iterable<FoundTask<Place>> {
-    let size: number = SEARCHED_AT_ONCE.first;
+    let size: number = SEARCH_BATCH_SIZE.first;
     let batch: Place[] = [];
     for (const place of places) {
       if (batch.push(place) < size) continue;
-      yield* this.#findAtOnce(batch, search);
+      yield* this.#findBatch(batch, search);
       batch = [];
-      size = Math.min(2 * size, SEARCHED_AT_ONCE.max);
+      size = Math.min(2 * size, SEARCH_BATCH_SIZE.max);
     }
-    yield* this.#findAtOnce(batch, search);
+    yield* this.#findBatch(batch, search);
   }
 
-  *#findAtOnce<Place extends { readonly task_id: string }>(
+  *#findBatch<Place extends { readonly task_id: string }>(
     places: readonly Place[],
     { wanted, mayMatch }: TaskSearch<Place>,
   ): Iterable<FoundTask<Place>> {
@@ -211,13 +211,13 @@ export class RecordStore implements Records {
    *
    * @param changed The keys of all changed records.
    */
-  write(changed: readonly RecordKey[], storing: Storing = () => {}): number {
+  write(changed: readonly RecordKey[], beforeWrite: BeforeWrite = () => {}): number {
     let rows = this.#live.write(changed);
     for (const [table, records] of this.#unwritten) {
       const bodies: (readonly [key: string, body: string])[] = [];
       for (const [key, record] of records) {
         const body = record === null ? null : JSON.stringify(record);
-        storing(table, key, body);
+        beforeWrite(table, key, body);
         if (body === null) rows += this.tableSet.put(["records", table, key, null]);
         else bodies.push([key, body]);
         if (table === "tasks") this.#written(key);
@@ -226,15 +226,15 @@ export class RecordStore implements Records {
     }
     this.#unwritten.clear();
     this.#prefetched.clear();
-    rows += this.#arrivals.write((task_ids) => {
-      const stored = this.tableSet.of("tasks").shortBodies(task_ids, 0);
-      return (task_id) => stored.has(task_id) || this.#live.has("tasks", task_id);
+    rows += this.#arrivals.write((taskIds) => {
+      const stored = this.tableSet.of("tasks").shortBodies(taskIds, 0);
+      return (taskId) => stored.has(taskId) || this.#live.has("tasks", taskId);
     });
     return rows;
   }
 
-  #written(task_id: string): void {
-    if (isTaskAfter(task_id, this.#lastTask)) this.#lastTask = rowKey("tasks", task_id);
+  #written(taskId: string): void {
+    if (isTaskAfter(taskId, this.#lastTask)) this.#lastTask = rowKey("tasks", taskId);
   }
 
   #setUnwritten(table: StoredTable, key: string, record: unknown): void {

@@ -22,7 +22,7 @@ export interface RowKeyRange {
 /**
  * The number of records per INSERT. Each needs three parameters, and the platform allows 100 per statement.
  */
-const RECORDS_AT_ONCE = 33;
+const INSERT_BATCH_SIZE = 33;
 /**
  * The `key` that marks a row key collision. Such a row's body lists the keys of the colliding records. Their
  * bodies are stored in a separate table, so that the row stays small.
@@ -68,7 +68,7 @@ export class RecordTable {
     // If the row belongs to a different key, this writes nothing, which is how we detect a collision.
     const insert = (rows: string, replaced = "key IS excluded.key") =>
       `INSERT INTO ${name} (place, key, body) VALUES ${rows} ON CONFLICT (place) DO UPDATE SET body = excluded.body WHERE ${replaced}`;
-    const many = Array(RECORDS_AT_ONCE).fill("(?, ?, ?)").join(", ");
+    const many = Array(INSERT_BATCH_SIZE).fill("(?, ?, ?)").join(", ");
     this.#insert = insert("(?, ?, ?)");
     this.#insertMany = insert(many);
     this.#insertNew = `INSERT OR IGNORE INTO ${name} (place, key, body) VALUES ${many}`;
@@ -91,7 +91,7 @@ export class RecordTable {
    * Reads the records with these keys. The result may also include records whose row keys collide with them.
    */
   recordsOf(keys: readonly string[]): readonly StoredRecord[] {
-    return this.#whole(this.#recordsIn(this.#rowsOf(keys, COLUMNS)));
+    return this.#withFullBodies(this.#recordsIn(this.#rowsOf(keys, COLUMNS)));
   }
 
   /**
@@ -119,7 +119,7 @@ export class RecordTable {
   first(range: RowKeyRange, charactersMax: number): readonly StoredRecord[] {
     const { where, bindings } = conditions(range);
     const from = `FROM ${this.#name} WHERE ${where} ORDER BY place`;
-    return this.#whole(
+    return this.#withFullBodies(
       this.#recordsIn(readChunk(this.#sql, { columns: COLUMNS, from, bindings }, charactersMax)),
     );
   }
@@ -145,31 +145,31 @@ export class RecordTable {
   #put(key: string, text: string): number {
     const place = rowKey(this.#table, key);
     const { rowsWritten } = this.#sql.exec(this.#insert, place, this.#keyColumn(key), text);
-    return rowsWritten > 0 ? rowsWritten : this.#putBeside(place, { key, body: text });
+    return rowsWritten > 0 ? rowsWritten : this.#putColliding(place, { key, body: text });
   }
 
   /** Inserts or replaces records in batches. Returns the number of rows written. */
   putAll(records: readonly (readonly [key: string, body: string])[]): number {
     let rows = 0;
-    const whole = records.length - (records.length % RECORDS_AT_ONCE);
-    for (let at = 0; at < whole; at += RECORDS_AT_ONCE) {
-      const together = records.slice(at, at + RECORDS_AT_ONCE);
-      const texts = together.map(([key, body]) => {
+    const batchedCount = records.length - (records.length % INSERT_BATCH_SIZE);
+    for (let at = 0; at < batchedCount; at += INSERT_BATCH_SIZE) {
+      const batch = records.slice(at, at + INSERT_BATCH_SIZE);
+      const texts = batch.map(([key, body]) => {
         const split = this.#long.split(this.#ownerOf(key), body);
         rows += split.rows;
         return [key, split.text] as const;
       });
       const values = texts.flatMap(([key, text]) => [rowKey(this.#table, key), this.#keyColumn(key), text]);
       if (hasTextRowKeys(this.#table)) {
-        rows += this.#putAnywhere(values, together.length);
+        rows += this.#putScattered(values, batch.length);
         continue;
       }
       const { rowsWritten } = this.#sql.exec(this.#insertMany, ...values);
       rows += rowsWritten;
       // Some records weren't written because their row keys collide, so retry the batch one record at a time.
-      if (rowsWritten < together.length) for (const [key, text] of texts) rows += this.#put(key, text);
+      if (rowsWritten < batch.length) for (const [key, text] of texts) rows += this.#put(key, text);
     }
-    for (const [key, body] of records.slice(whole)) rows += this.put(key, body);
+    for (const [key, body] of records.slice(batchedCount)) rows += this.put(key, body);
     return rows;
   }
 
@@ -180,7 +180,7 @@ export class RecordTable {
    * might have to roll back part of a statement. `OR IGNORE` avoids that and takes a third less time. Most
    * rows are new, so we try it first.
    */
-  #putAnywhere(values: readonly (string | null)[], count: number): number {
+  #putScattered(values: readonly (string | null)[], count: number): number {
     const { rowsWritten } = this.#sql.exec(this.#insertNew, ...values);
     if (rowsWritten === count) return rowsWritten;
     return rowsWritten + this.#sql.exec(this.#replaceChanged, ...values).rowsWritten;
@@ -240,7 +240,7 @@ export class RecordTable {
   }
 
   /** Stores a record whose row key collides with another record's. */
-  #putBeside(place: string, record: StoredRecord): number {
+  #putColliding(place: string, record: StoredRecord): number {
     const row = this.#row(place);
     if (row === undefined) throw new Error(`nothing is at ${place} of ${this.#name}`);
     const alone = row.key !== SHARED;
@@ -275,7 +275,7 @@ export class RecordTable {
     return through === undefined || !isRowKeyAfter(this.#table, place, through);
   }
 
-  #whole(records: readonly StoredRecord[]): readonly StoredRecord[] {
+  #withFullBodies(records: readonly StoredRecord[]): readonly StoredRecord[] {
     return records.map((record) =>
       record.body === LONG ? { ...record, body: this.#long.join(this.#ownerOf(record.key), LONG) } : record,
     );

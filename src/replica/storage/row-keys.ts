@@ -47,14 +47,14 @@ function hashOf(id: string): number {
 }
 
 /**
- * Whether a task's row key sorts after `row_key`. Comparing the timestamps is usually enough, and avoids
+ * Whether a task's row key sorts after `rowKey`. Comparing the timestamps is usually enough, and avoids
  * hashing.
  */
-export function isTaskAfter(id: string, row_key: string): boolean {
-  if (row_key === "") return true;
+export function isTaskAfter(id: string, rowKey: string): boolean {
+  if (rowKey === "") return true;
   const ms = msOf(id);
-  const difference = ms < 2 ** MS_BITS ? ms - Number(row_key) / 2 ** HASH_BITS : 0;
-  return Math.abs(difference) > 1 ? difference > 0 : isRowKeyAfter("tasks", timeRowKey(id), row_key);
+  const difference = ms < 2 ** MS_BITS ? ms - Number(rowKey) / 2 ** HASH_BITS : 0;
+  return Math.abs(difference) > 1 ? difference > 0 : isRowKeyAfter("tasks", timeRowKey(id), rowKey);
 }
 
 /** Compares two row keys in SQLite's order. Every row key comes after "". */

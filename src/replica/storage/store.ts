@@ -23,7 +23,7 @@ import type { Series } from "../../telemetry/totals.ts";
 import type { Founding } from "../bootstrap.ts";
 import { dropOverflows, ExportOverflow } from "./export-overflow.ts";
 import { LogStore } from "./log-store.ts";
-import type { Storing } from "./record-store.ts";
+import type { BeforeWrite } from "./record-store.ts";
 import { checkTables, hasTables, TableSet } from "./table-set.ts";
 import { TrackedRecords } from "./tracked-records.ts";
 
@@ -185,8 +185,8 @@ export class Store {
     return this.#sql.databaseSize;
   }
 
-  overflowOf(export_id: string, database_bytes_max: number): ExportOverflow {
-    return new ExportOverflow(this.#sql, export_id, database_bytes_max, (bytes) => {
+  overflowOf(exportId: string, databaseBytesMax: number): ExportOverflow {
+    return new ExportOverflow(this.#sql, exportId, databaseBytesMax, (bytes) => {
       this.#overflowBytes += bytes;
     });
   }
@@ -331,11 +331,15 @@ export class Store {
   }
 
   /** Writes the records that have changed since the last checkpoint, atomically with its position in the log. */
-  writeCheckpoint(snapshot: SnapshotDescriptor, changed: readonly RecordKey[], storing?: Storing): void {
+  writeCheckpoint(
+    snapshot: SnapshotDescriptor,
+    changed: readonly RecordKey[],
+    beforeWrite?: BeforeWrite,
+  ): void {
     const { last, configuration } = snapshot;
     const checkpoint = { generation: this.#generation, ...last, configuration };
     this.#storage.transactionSync(() => {
-      this.rowsWritten += this.records.write(changed, storing);
+      this.rowsWritten += this.records.write(changed, beforeWrite);
       this.setState("checkpoint", checkpoint);
     });
     this.#checkpoint = { v: VERSIONS.tables.newest, ...checkpoint };
@@ -349,10 +353,10 @@ export class Store {
   compactLog(through: LogIndex, rowsMax: number): number {
     const { firstIndex } = this.log;
     this.#storage.transactionSync(() => {
-      const cut = this.log.compact(through, rowsMax);
-      if (cut === undefined) return;
-      this.rowsWritten += cut.rowsWritten;
-      this.setState("log_start", cut.start);
+      const compacted = this.log.compact(through, rowsMax);
+      if (compacted === undefined) return;
+      this.rowsWritten += compacted.rowsWritten;
+      this.setState("log_start", compacted.start);
     });
     return this.log.firstIndex - firstIndex;
   }

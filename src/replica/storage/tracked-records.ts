@@ -3,7 +3,7 @@
  * to distinguish them from the state machine's own errors.
  */
 import type {
-  ArrivalPlace,
+  ArrivalPosition,
   FoundTask,
   OrderedTable,
   RecordTypes,
@@ -43,7 +43,7 @@ export class TrackedRecords extends RecordStore {
     return this.#tracked(() => super.keys(table, after, limit));
   }
 
-  override arrivals(after: number, limit: number): readonly ArrivalPlace[] {
+  override arrivals(after: number, limit: number): readonly ArrivalPosition[] {
     return this.#tracked(() => super.arrivals(after, limit));
   }
 

@@ -68,25 +68,27 @@ export function startAttempt<
   request: JsonText<ReplicaCalls[Path]["request"]>,
   { timeout_ms, ...call }: AttemptOptions,
 ): Attempt<Value> {
-  const answer = transport.ask(replica, path, request, call).then((text) => decode(text) as Value | Declined);
-  const attempt = attemptOf(replica, answer);
+  const response = transport
+    .ask(replica, path, request, call)
+    .then((text) => decode(text) as Value | Declined);
+  const attempt = attemptOf(replica, response);
   return timeout_ms === undefined
     ? attempt
     : { ...attempt, result: within(timeout_ms, replica, attempt.result) };
 }
 
-export function attemptOf<Value>(replica: ReplicaName, answer: Promise<Value | Declined>): Attempt<Value> {
+export function attemptOf<Value>(replica: ReplicaName, response: Promise<Value | Declined>): Attempt<Value> {
   return {
     replica,
-    result: answer.then(resultOf).catch((error: unknown) => brokenBy(replica, error)),
+    result: response.then(resultOf).catch((error: unknown) => brokenBy(replica, error)),
     // Durable Object RPC calls can't be canceled. The runtime ends them once the router has responded to its
     // own request.
     abandon: () => {},
   };
 }
 
-function resultOf<Value>(answer: Value | Declined): AttemptResult<Value> {
-  return isDeclined(answer) ? answer : { type: "answer", value: answer };
+function resultOf<Value>(response: Value | Declined): AttemptResult<Value> {
+  return isDeclined(response) ? response : { type: "answer", value: response };
 }
 
 function brokenBy(replica: ReplicaName, error: unknown): Broken {
@@ -104,12 +106,12 @@ function brokenBy(replica: ReplicaName, error: unknown): Broken {
 
 /** Waits for `result`, but returns `broken` after `timeout_ms`. The underlying call isn't canceled. */
 export async function within<Value>(
-  timeout_ms: number,
+  timeoutMs: number,
   replica: ReplicaName,
   result: Promise<AttemptResult<Value>>,
 ): Promise<AttemptResult<Value>> {
   const tooLate = Promise.withResolvers<AttemptResult<Value>>();
-  const timer = setTimeout(() => tooLate.resolve(brokenBy(replica, "timed out")), timeout_ms);
+  const timer = setTimeout(() => tooLate.resolve(brokenBy(replica, "timed out")), timeoutMs);
   try {
     return await Promise.race([result, tooLate.promise]);
   } finally {

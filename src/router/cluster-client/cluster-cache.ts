@@ -10,14 +10,14 @@ import { isRecent } from "../recent.ts";
 import { knowLeader, type LeaderHint } from "./find-leader.ts";
 import { ObservationCache } from "./observation-cache.ts";
 import { ProposalCoalescer } from "./proposal-coalescer.ts";
-import { TokenCopy } from "./token-copy.ts";
+import { TokenCache } from "./token-copy.ts";
 
 const CREATE_MS = 1_000;
 /**
  * The minimum interval between refreshes of the member list, such as those triggered by a request for an
  * unknown replica.
  */
-const ASK_AGAIN_MS = 500;
+const REFRESH_INTERVAL_MS = 500;
 
 const known = new Map<string, ClusterCache>();
 
@@ -25,10 +25,10 @@ export class ClusterCache {
   readonly hint: LeaderHint = { leader: undefined, term: 0 };
   readonly observations = new ObservationCache();
   readonly proposals = new ProposalCoalescer();
-  readonly tokens = new TokenCopy();
+  readonly tokens = new TokenCache();
   readonly #founders: readonly ReplicaName[];
   /** The name of the replica that runs on the same host as this router, in a deployment on several hosts. */
-  readonly #beside: ReplicaName | undefined;
+  readonly #local: ReplicaName | undefined;
   /** The cached list of members. `index` is the index of the Raft log entry that set this membership. */
   #members:
     | {
@@ -41,7 +41,7 @@ export class ClusterCache {
   /**
    * The address that the cluster has recorded for this host's replica. The host may have moved since then.
    */
-  #besideRecordedAt: string | undefined;
+  #localRecordedAddress: string | undefined;
   #refreshedAt = 0;
   #askedAt = 0;
   #created = false;
@@ -52,7 +52,7 @@ export class ClusterCache {
 
   private constructor(configuration: Configuration) {
     this.#founders = replicaNames(configuration);
-    this.#beside = configuration.hosts?.own;
+    this.#local = configuration.hosts?.own;
     this.#configured = configuration.addresses;
   }
 
@@ -75,7 +75,7 @@ export class ClusterCache {
    */
   get candidates(): readonly ReplicaName[] {
     const { names } = this;
-    return this.#beside === undefined || names.includes(this.#beside) ? names : [...names, this.#beside];
+    return this.#local === undefined || names.includes(this.#local) ? names : [...names, this.#local];
   }
 
   knownAddressOf(name: ReplicaName): string | undefined {
@@ -85,7 +85,7 @@ export class ClusterCache {
   /** Returns the recorded address of a member, or undefined if the one in the configuration applies. */
   addressOf(name: ReplicaName): string | undefined {
     const recorded = this.#members?.addresses?.[name];
-    return name === this.#beside && recorded === this.#besideRecordedAt ? undefined : recorded;
+    return name === this.#local && recorded === this.#localRecordedAddress ? undefined : recorded;
   }
 
   /**
@@ -94,17 +94,17 @@ export class ClusterCache {
    * could be unreachable.
    */
   async refresh(ask: (name: ReplicaName, address: string) => Promise<Leadership | undefined>): Promise<void> {
-    const beside = this.#beside;
-    const own = beside && this.#configured.get(beside);
-    if (!beside || !own || isRecent(this.#refreshedAt, ASK_AGAIN_MS)) return;
+    const local = this.#local;
+    const own = local && this.#configured.get(local);
+    if (!local || !own || isRecent(this.#refreshedAt, REFRESH_INTERVAL_MS)) return;
     const recorded = Object.entries(this.#members?.addresses ?? {});
     const agree = recorded.every(([name, address]) => address === (this.#configured.get(name) ?? address));
     if (agree && this.#members !== undefined) return;
     this.#refreshedAt = Date.now();
-    const seen = await ask(beside, own);
+    const seen = await ask(local, own);
     if (seen === undefined) return;
     // A learner reports the address of the voter that it is about to replace.
-    this.#besideRecordedAt = seen.learner ? undefined : seen.addresses?.[beside];
+    this.#localRecordedAddress = seen.learner ? undefined : seen.addresses?.[local];
     this.learn(seen);
   }
 
@@ -118,7 +118,7 @@ export class ClusterCache {
 
   /** Returns whether the caller may refresh the list of members now, to look for this unknown name. Refreshes are rate-limited. */
   asksAbout(name: string): boolean {
-    if (!NODE_ID.test(name) || isRecent(this.#askedAt, ASK_AGAIN_MS)) return false;
+    if (!NODE_ID.test(name) || isRecent(this.#askedAt, REFRESH_INTERVAL_MS)) return false;
     this.#askedAt = Date.now();
     return true;
   }
@@ -134,12 +134,12 @@ export class ClusterCache {
    * Creates the replicas in the background by calling each one. Cloudflare honors a Durable Object's location
    * hint only on its very first call, so the router must reach the replicas before they call each other.
    */
-  create(ask: (name: ReplicaName, timeout_ms: number) => Promise<Leadership | undefined>): void {
+  create(ask: (name: ReplicaName, timeoutMs: number) => Promise<Leadership | undefined>): void {
     if (this.#created || isRecent(this.#creatingSince, CREATE_MS)) return;
     this.#creatingSince = Date.now();
-    void Promise.all(this.candidates.map((name) => ask(name, CREATE_MS))).then((answers) => {
+    void Promise.all(this.candidates.map((name) => ask(name, CREATE_MS))).then((responses) => {
       this.#created = true;
-      for (const seen of answers) {
+      for (const seen of responses) {
         if (seen === undefined) continue;
         if (seen.leader !== undefined) knowLeader(this.hint, this.hint.leader ?? seen.leader, seen.term);
         this.learn(seen);

@@ -8,7 +8,7 @@ import type { LogEvent } from "../../telemetry/log.ts";
 import { type AttemptResult, within } from "./call.ts";
 import type { ObservationCache } from "./observation-cache.ts";
 import { observeOnce } from "./replica-request.ts";
-import type { TokenCopy } from "./token-copy.ts";
+import type { TokenCache } from "./token-copy.ts";
 import type { Transport } from "./transport.ts";
 
 export interface LeaderHint {
@@ -43,7 +43,7 @@ export interface Group {
   /** Called with each replica's response to a probe. */
   readonly learn: (seen: Leadership) => void;
   /** The token cache. It sees every probe response, because those can confirm that it is up to date. */
-  readonly tokens: Pick<TokenCopy, "heard">;
+  readonly tokens: Pick<TokenCache, "heard">;
   readonly log: (event: Omit<LogEvent, "replica">) => void;
 }
 
@@ -106,14 +106,14 @@ export async function probeReplica(
   const askedAt = Date.now();
   const open =
     openProbes.get(name) ??
-    observeOnce(transport, name, "leadership", options).then((answer) => {
+    observeOnce(transport, name, "leadership", options).then((response) => {
       openProbes.delete(name);
-      if (answer.type === "answer") tokens.heard(answer.value, askedAt);
-      return answer;
+      if (response.type === "answer") tokens.heard(response.value, askedAt);
+      return response;
     });
   openProbes.set(name, open);
-  const answer = await within(timeout_ms, name, open);
-  return answer.type === "answer" ? answer.value : undefined;
+  const response = await within(timeout_ms, name, open);
+  return response.type === "answer" ? response.value : undefined;
 }
 
 /**
@@ -126,7 +126,7 @@ export async function probeReplica(
 export function probeLeader(
   group: Group,
   { grace_ms, ...options }: ProbeOptions,
-  onAnswer?: () => void,
+  onResponse?: () => void,
 ): Promise<Found | undefined> {
   return new Promise((resolve) => {
     const asked = new Set<ReplicaName>();
@@ -141,7 +141,7 @@ export function probeLeader(
         views.push(view);
         group.learn(view);
         askOthers();
-        onAnswer?.();
+        onResponse?.();
       }
       const { hasMajority, isLed } = tally(views, group.names);
       if (finished === asked.size || (hasMajority && isLed)) conclude();

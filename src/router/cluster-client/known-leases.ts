@@ -4,12 +4,12 @@
  * machine still checks that the lease is valid when it applies the completion.
  */
 
-import type { LeaseStanding } from "../../protocol/rpc.ts";
+import type { LeaseStatus } from "../../protocol/rpc.ts";
 import type { LeaseGrant } from "../../state-machine/outcomes.ts";
 import { BoundedCache } from "../compute/bounded-cache.ts";
 
 export type KnownLease = Pick<
-  LeaseStanding,
+  LeaseStatus,
   "task_id" | "circuit" | "public_inputs" | "expected_values" | "worker_id"
 >;
 
@@ -19,14 +19,14 @@ const BYTES_PER_CHARACTER = 2;
 export class KnownLeases {
   readonly #leases: BoundedCache<KnownLease>;
 
-  constructor(bytes_max: number) {
-    this.#leases = new BoundedCache(bytes_max);
+  constructor(bytesMax: number) {
+    this.#leases = new BoundedCache(bytesMax);
   }
 
-  granted(worker_id: string, grant: LeaseGrant): void {
+  granted(workerId: string, grant: LeaseGrant): void {
     const { lease_id, task_id, circuit, public_inputs, expected_values } = grant;
     const condition = expected_values === undefined ? {} : { expected_values };
-    const lease = { task_id, circuit, public_inputs, worker_id, ...condition };
+    const lease = { task_id, circuit, public_inputs, worker_id: workerId, ...condition };
     this.#leases.set(lease_id, lease, BYTES_PER_CHARACTER * JSON.stringify(lease).length);
   }
 
@@ -34,8 +34,8 @@ export class KnownLeases {
    * Removes a lease from the cache and returns it. A retried completion therefore misses the cache, and reads
    * the lease's current state from the cluster.
    */
-  take(lease_id: string): KnownLease | undefined {
-    return this.#leases.delete(lease_id);
+  take(leaseId: string): KnownLease | undefined {
+    return this.#leases.delete(leaseId);
   }
 }
 

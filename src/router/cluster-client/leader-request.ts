@@ -21,12 +21,12 @@ import type { Unanswered } from "./problems.ts";
 
 const PROBE_MS_MIN = 250;
 /** The interval between probes (queries for the leader) while no leader can commit. All requests of the isolate share the probes. */
-const NO_LEADER_PAUSE_MS = 50;
+const NO_LEADER_PROBE_INTERVAL_MS = 50;
 /**
  * The interval between probes for long polls. There can be thousands of them, so a shorter interval would use
  * up the isolate's CPU time on timers.
  */
-const WAITING_PAUSE_MS = 1_000;
+const LONG_POLL_PROBE_INTERVAL_MS = 1_000;
 
 /** The time that a request has left when an attempt is made. */
 export interface TimeLeft {
@@ -58,13 +58,13 @@ type Wake<Value> =
   | { readonly type: "timer" };
 
 /** Returns a clock that ignores backward jumps of the wall clock, which would otherwise prolong a backoff or a wait. */
-function forwardClock(): () => number {
-  let [last, back_ms] = [Date.now(), 0];
+function monotonicClock(): () => number {
+  let [last, backMs] = [Date.now(), 0];
   return () => {
     const wall = Date.now();
-    back_ms += Math.max(0, last - wall);
+    backMs += Math.max(0, last - wall);
     last = wall;
-    return wall + back_ms;
+    return wall + backMs;
   };
 }
 
@@ -81,14 +81,21 @@ function sharedProbe(
 ): Promise<Probed> {
   const { observations, leader_stickiness_ms } = group;
   const { request_id, writes, wait_ms = 0 } = call;
-  const timeout_ms = Math.max(leader_stickiness_ms, PROBE_MS_MIN);
+  const timeoutMs = Math.max(leader_stickiness_ms, PROBE_MS_MIN);
   // The leader may be unresponsive, so wait only briefly for it once a quorum has responded.
-  const grace_ms = leader_stickiness_ms / 6;
-  const observe = () => probeLeader(group, { request_id, timeout_ms, grace_ms, doubt: search.probe.doubt });
+  const graceMs = leader_stickiness_ms / 6;
+  const observe = () =>
+    probeLeader(group, { request_id, timeout_ms: timeoutMs, grace_ms: graceMs, doubt: search.probe.doubt });
   // A long poll is expected to stay unanswered for a while, and each probe is billed, so long polls probe less often.
   return wait_ms > 0 && (!writes || search.failures === 0)
-    ? observations.newerThan(seen, "leader", observe, WAITING_PAUSE_MS, WAITING_PAUSE_MS)
-    : observations.newerThan(seen, "new leader", observe, NO_LEADER_PAUSE_MS);
+    ? observations.newerThan(
+        seen,
+        "leader",
+        observe,
+        LONG_POLL_PROBE_INTERVAL_MS,
+        LONG_POLL_PROBE_INTERVAL_MS,
+      )
+    : observations.newerThan(seen, "new leader", observe, NO_LEADER_PROBE_INTERVAL_MS);
 }
 
 /** Waits for the next event: a call's result, the probe's result, or a timeout after `ms`. */
@@ -112,7 +119,7 @@ async function nextWake<Value>(
 
 export async function forward<Value>(group: Group, call: ForwardCall<Value>): Promise<Forwarded<Value>> {
   const { hint, onHost = false } = group;
-  const clock = forwardClock();
+  const clock = monotonicClock();
   const situation = (): Situation => {
     const [now, wall, jitter] = [clock(), Date.now(), Math.random()];
     return { rules: call, names: group.names, hint, onHost, now, wall, jitter };
@@ -123,7 +130,7 @@ export async function forward<Value>(group: Group, call: ForwardCall<Value>): Pr
   let probing: Promise<Probed> | undefined;
   let probedAt = 0;
 
-  const carryOut = (action: Action): void => {
+  const execute = (action: Action): void => {
     if (action.type === "log")
       group.log({ request_id: call.request_id, message: "redirect", ...action.fields });
     else if (action.type === "probe") probing = sharedProbe(group, call, search, probedAt);
@@ -142,7 +149,7 @@ export async function forward<Value>(group: Group, call: ForwardCall<Value>): Pr
       const decision = decide(search, event, situation());
       search = decision;
       Object.assign(hint, decision.hint);
-      decision.actions.forEach(carryOut);
+      decision.actions.forEach(execute);
       if (decision.end !== undefined) return decision.end;
 
       const wake = await nextWake(attempts.values(), probing, wakeAt(search, call) - clock());

@@ -23,14 +23,14 @@ const OVERDUE_SLACK_MS = 100;
  * an unknown outcome.
  */
 const LAST_CALL_MS = 400;
-const PROBE_PAUSE_MS_MAX = 5_000;
+const PROBE_INTERVAL_MS_MAX = 5_000;
 /**
  * If this host has been unable to reach a quorum for this long, requests fail after one more probe, so that
  * clients move to another host.
  */
 const CUT_OFF_MS = 3_000;
 /** Failed probes that are further apart than this aren't treated as one continuous partition. */
-const CUT_OFF_KEPT_MS = 10_000;
+const CUT_OFF_GAP_MS = 10_000;
 const BACKOFF_MS_MIN = 20;
 const BACKOFF_MS_MAX = 80;
 const BACKOFF_GROWTH = 1.4;
@@ -38,7 +38,12 @@ const BACKOFF_FACTOR_MAX = 3;
 /**
  * Error codes that mean a replica will reject every request for a long time, or until an operator intervenes.
  */
-const LASTING: ReadonlySet<string> = new Set(["storage-lost", "state-differs", "replica-failed", "removed"]);
+const PERSISTENT_ERRORS: ReadonlySet<string> = new Set([
+  "storage-lost",
+  "state-differs",
+  "replica-failed",
+  "removed",
+]);
 const NEVER = Number.POSITIVE_INFINITY;
 
 /** What the search needs to know about its request. */
@@ -135,8 +140,8 @@ export interface Decision extends Search {
   readonly end: Unanswered | undefined;
 }
 
-export function newSearch({ rules, names, hint, now }: Situation, leader_stickiness_ms: number): Search {
-  const pause_ms = leader_stickiness_ms + OVERDUE_SLACK_MS;
+export function newSearch({ rules, names, hint, now }: Situation, leaderStickinessMs: number): Search {
+  const pauseMs = leaderStickinessMs + OVERDUE_SLACK_MS;
   return {
     inFlight: [],
     overloaded: [],
@@ -144,7 +149,7 @@ export function newSearch({ rules, names, hint, now }: Situation, leader_stickin
     hops: 0,
     failures: 0,
     retryAt: NEVER,
-    probe: { at: now + pause_ms, pause_ms, isOpen: false, doubt: false },
+    probe: { at: now + pauseMs, pause_ms: pauseMs, isOpen: false, doubt: false },
     evidence: {},
   };
 }
@@ -164,7 +169,7 @@ export function decide(search: Search, event: SearchEvent, situation: Situation)
   if (now >= rules.deadline) return { ...next, end: exhausted(next, rules) };
   if (now >= next.retryAt) next = call({ ...next, hops: 0 }, candidate(next, situation), situation);
   if (next.overloaded.includes(next.last.replica) && next.inFlight.length === 0)
-    return { ...next, end: toldToWait(next, rules) };
+    return { ...next, end: overloadedError(next, rules) };
   if (now < next.probe.at || next.probe.isOpen) return next;
   if (rules.only === true) return { ...next, probe: { ...next.probe, at: NEVER } };
   const probe = { ...next.probe, at: NEVER, isOpen: true };
@@ -193,8 +198,8 @@ function candidate({ hint, inFlight, last }: Decision, { rules, names }: Situati
   if (rules.only === true) return last.replica;
   if (hint.leader !== undefined && !inFlight.includes(hint.leader)) return hint.leader;
   const after = names.indexOf(last.replica) + 1;
-  const inTurn = [...names.slice(after), ...names.slice(0, after)];
-  return inTurn.find((name) => !inFlight.includes(name)) ?? last.replica;
+  const rotation = [...names.slice(after), ...names.slice(0, after)];
+  return rotation.find((name) => !inFlight.includes(name)) ?? last.replica;
 }
 
 /**
@@ -203,16 +208,16 @@ function candidate({ hint, inFlight, last }: Decision, { rules, names }: Situati
  */
 function backOff(search: Decision, { now, jitter }: Situation): Decision {
   const factor = Math.min(BACKOFF_GROWTH ** search.failures, BACKOFF_FACTOR_MAX);
-  const backoff_ms = factor * (BACKOFF_MS_MIN + jitter * (BACKOFF_MS_MAX - BACKOFF_MS_MIN));
+  const backoffMs = factor * (BACKOFF_MS_MIN + jitter * (BACKOFF_MS_MAX - BACKOFF_MS_MIN));
   return {
-    ...noting(search, { hasLeader: undefined }),
+    ...withEvidence(search, { hasLeader: undefined }),
     failures: search.failures + 1,
-    retryAt: Math.min(search.retryAt, now + backoff_ms),
+    retryAt: Math.min(search.retryAt, now + backoffMs),
     probe: { ...search.probe, at: Math.min(search.probe.at, now) },
   };
 }
 
-function noting(search: Decision, evidence: Evidence): Decision {
+function withEvidence(search: Decision, evidence: Evidence): Decision {
   return { ...search, evidence: { ...search.evidence, ...evidence } };
 }
 
@@ -220,7 +225,7 @@ function withLeader(search: Decision, leader: ReplicaName, term: number): Decisi
   return { ...search, hint: { ...search.hint, leader, term: Math.max(search.hint.term, term) } };
 }
 
-function logging(search: Decision, fields: Extract<Action, { type: "log" }>["fields"]): Decision {
+function withLog(search: Decision, fields: Extract<Action, { type: "log" }>["fields"]): Decision {
   return { ...search, actions: [...search.actions, { type: "log", fields }] };
 }
 
@@ -235,7 +240,7 @@ function afterFailure(
   const end = finalRefusal(search, replica, failure, rules);
   if (end !== undefined) return { ...search, end };
   const hint = search.hint.leader === replica ? { ...search.hint, leader: undefined } : search.hint;
-  const next = noting({ ...search, hint }, evidenceOf(failure, rules));
+  const next = withEvidence({ ...search, hint }, evidenceOf(failure, rules));
   if (failure.type === "not-leader") return follow(next, replica, failure, situation);
   if (failure.type !== "broken" || failure.overloaded === undefined) return backOff(next, situation);
   return call({ ...next, overloaded: [...next.overloaded, replica] }, candidate(next, situation), situation);
@@ -256,7 +261,7 @@ function finalRefusal(
     return replica === rules.first && isHarmless ? { type: "stopped", replica } : undefined;
   if (failure.type !== "unavailable") return undefined;
   if (LEADER_REFUSALS.has(failure.code) && isHarmless) return failure;
-  return LASTING.has(failure.code) && rules.only === true ? failure : undefined;
+  return PERSISTENT_ERRORS.has(failure.code) && rules.only === true ? failure : undefined;
 }
 
 function evidenceOf(failure: Failure, { writes }: SearchRules): Evidence {
@@ -290,7 +295,7 @@ function follow(
   const next = withLeader(search, leader, term);
   if (next.inFlight.includes(leader)) return next;
   if (next.hops >= names.length) return backOff(next, situation);
-  return call(logging({ ...next, hops: next.hops + 1 }, { from, to: leader, term }), leader, situation);
+  return call(withLog({ ...next, hops: next.hops + 1 }, { from, to: leader, term }), leader, situation);
 }
 
 /**
@@ -298,8 +303,8 @@ function follow(
  */
 function cutOffAfter({ cutOff }: Readonly<LeaderHint>, isCutOff: boolean, at: number): LeaderHint["cutOff"] {
   if (!isCutOff) return undefined;
-  const goesOn = cutOff !== undefined && Math.abs(at - cutOff.at) < CUT_OFF_KEPT_MS;
-  return { since: goesOn ? cutOff.since : at, at };
+  const continues = cutOff !== undefined && Math.abs(at - cutOff.at) < CUT_OFF_GAP_MS;
+  return { since: continues ? cutOff.since : at, at };
 }
 
 function afterProbe(before: Decision, found: Found | undefined, situation: Situation): Decision {
@@ -310,13 +315,18 @@ function afterProbe(before: Decision, found: Found | undefined, situation: Situa
   const isAwaited = leader !== undefined && before.inFlight.includes(leader);
   // If we are already waiting on the leader and it can still commit, it is just slow, so double the probe
   // interval.
-  const { pause_ms: last_ms } = before.probe;
-  const pause_ms = isReady && isAwaited ? Math.min(2 * last_ms, PROBE_PAUSE_MS_MAX) : last_ms;
+  const { pause_ms: lastMs } = before.probe;
+  const pauseMs = isReady && isAwaited ? Math.min(2 * lastMs, PROBE_INTERVAL_MS_MAX) : lastMs;
   const cutOff = onHost ? cutOffAfter(before.hint, isCutOff, wall) : undefined;
   const search: Decision = {
-    ...noting(before, found === undefined ? {} : { hasLeader: isReady || (isAwaited && !isCutOff) }),
+    ...withEvidence(before, found === undefined ? {} : { hasLeader: isReady || (isAwaited && !isCutOff) }),
     hint: { ...before.hint, cutOff },
-    probe: { at: now + (isReady ? pause_ms : 0), pause_ms, isOpen: false, doubt: isCutOff || !found.leads },
+    probe: {
+      at: now + (isReady ? pauseMs : 0),
+      pause_ms: pauseMs,
+      isOpen: false,
+      doubt: isCutOff || !found.leads,
+    },
   };
   const givesUp = rules.stale !== true && cutOff !== undefined && wall - cutOff.since >= CUT_OFF_MS;
   if (givesUp) return { ...search, end: exhausted(search, rules) };
@@ -327,7 +337,7 @@ function afterProbe(before: Decision, found: Found | undefined, situation: Situa
   const next = withLeader(search, leader, found?.term ?? 0);
   // If this leader has just declined the request, the backoff continues, unless the leader has been elected in a newer term since.
   if (isAwaited || (leader === next.last.replica && next.hint.term === next.last.term)) return next;
-  return call(logging(next, { from: next.inFlight.join(","), to: leader, overdue: true }), leader, situation);
+  return call(withLog(next, { from: next.inFlight.join(","), to: leader, overdue: true }), leader, situation);
 }
 
 function nothingHappened({ evidence, inFlight }: Search, { writes }: SearchRules): boolean {
@@ -335,7 +345,7 @@ function nothingHappened({ evidence, inFlight }: Search, { writes }: SearchRules
 }
 
 /** Builds the error for when the only replica that could serve the request is overloaded. */
-function toldToWait(search: Search, rules: SearchRules): Unanswered {
+function overloadedError(search: Search, rules: SearchRules): Unanswered {
   const error = exhausted(search, rules);
   return error.type === "outcome-unknown" ? { ...error, overloaded: true } : overloaded(search.last.replica);
 }
@@ -349,8 +359,8 @@ function exhausted(search: Search, rules: SearchRules): Unanswered {
     const detail = "no leader confirmed the write in time, so it may or may not take effect";
     return { type: "outcome-unknown", detail, ...(place === undefined ? {} : { place }) };
   }
-  const isSilent = broken !== undefined || search.inFlight.length > 0;
-  if (only === true && first !== undefined && declined === undefined && isSilent)
+  const isUnresponsive = broken !== undefined || search.inFlight.length > 0;
+  if (only === true && first !== undefined && declined === undefined && isUnresponsive)
     return { type: "unreachable", replica: first, detail: broken ?? "timed out" };
   if (declined !== undefined && declined.code !== "no-leader") return declined;
   // Don't report a mere timeout as `no-leader`, which would send the operator looking for a lost quorum.

@@ -12,7 +12,7 @@ import { sleep } from "../../protocol/sleep.ts";
 import { isRecent } from "../recent.ts";
 
 const PERIOD_MS = 1_000;
-const PAUSE_MS = 20;
+const POLL_MS = 20;
 
 export interface Observed<Value> {
   readonly value: Value;
@@ -20,60 +20,60 @@ export interface Observed<Value> {
   readonly began: number;
 }
 
-interface Question {
+interface CacheEntry {
   /** When the query was last sent. */
   began: number;
   newest?: Observed<unknown>;
 }
 
 export class ObservationCache {
-  readonly #questions = new Map<string, Question>();
+  readonly #entries = new Map<string, CacheEntry>();
 
   /**
    * Returns a recent cached result, or calls `observe` to get a new one.
-   * @param question The cache key. Keys are never evicted, so use only one per replica and query type.
+   * @param key The cache key. Keys are never evicted, so use only one per replica and query type.
    */
-  async get<Value>(question: string, observe: () => Promise<Value>, period_ms = PERIOD_MS): Promise<Value> {
-    return (await this.newerThan(Number.NEGATIVE_INFINITY, question, observe, period_ms)).value;
+  async get<Value>(key: string, observe: () => Promise<Value>, periodMs = PERIOD_MS): Promise<Value> {
+    return (await this.newerThan(Number.NEGATIVE_INFINITY, key, observe, periodMs)).value;
   }
 
   /** Returns true at most once per period. Use it to rate-limit calls whose result isn't needed. */
-  isDue(question: string, period_ms: number): boolean {
-    if (isRecent(this.#questions.get(question)?.began ?? 0, period_ms)) return false;
-    this.#questions.set(question, { began: Date.now() });
+  isDue(key: string, periodMs: number): boolean {
+    if (isRecent(this.#entries.get(key)?.began ?? 0, periodMs)) return false;
+    this.#entries.set(key, { began: Date.now() });
     return true;
   }
 
   /**
    * Like {@link get}, but only accepts the result of a query that was sent after `seen`.
    *
-   * @param pause_ms How often to poll while another request's query is in flight.
+   * @param pollMs How often to poll while another request's query is in flight.
    */
   async newerThan<Value>(
     seen: number,
-    question: string,
+    key: string,
     observe: () => Promise<Value>,
-    period_ms = PERIOD_MS,
-    pause_ms = PAUSE_MS,
+    periodMs = PERIOD_MS,
+    pollMs = POLL_MS,
   ): Promise<Observed<Value>> {
-    const known: Question = this.#questions.get(question) ?? { began: Number.NEGATIVE_INFINITY };
-    this.#questions.set(question, known);
-    const after = Math.max(seen, Date.now() - period_ms);
+    const known: CacheEntry = this.#entries.get(key) ?? { began: Number.NEGATIVE_INFINITY };
+    this.#entries.set(key, known);
+    const after = Math.max(seen, Date.now() - periodMs);
     for (;;) {
       // A timestamp in the future means that the clock was set back. The entry is dropped, or it would stay fresh until the clock caught up.
-      if (Math.max(known.began, known.newest?.began ?? 0) > Date.now() + period_ms) {
+      if (Math.max(known.began, known.newest?.began ?? 0) > Date.now() + periodMs) {
         known.began = Number.NEGATIVE_INFINITY;
         delete known.newest;
       }
       if (known.newest !== undefined && known.newest.began > after) return known.newest as Observed<Value>;
       const began = Date.now();
-      if (began - known.began >= period_ms) {
+      if (began - known.began >= periodMs) {
         known.began = began;
         const observed = { value: await observe(), began };
         if (known.newest === undefined || known.newest.began < began) known.newest = observed;
         return observed;
       }
-      await sleep(pause_ms);
+      await sleep(pollMs);
     }
   }
 }

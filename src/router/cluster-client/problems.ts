@@ -1,6 +1,6 @@
 /** Converts failed calls to the replicas into HTTP problem responses (RFC 9457) for the client. */
 import { type Problem, problem } from "../../api/problem.ts";
-import { namesMismatch } from "../../protocol/host-mismatch.ts";
+import { mentionsHostMismatch } from "../../protocol/host-mismatch.ts";
 import type { Declined, ReplicaName } from "../../protocol/rpc.ts";
 
 export type Unanswered =
@@ -26,7 +26,7 @@ export function stoppedProblem(replica: ReplicaName): Problem {
 export function unreachableProblem(replica: ReplicaName, detail: string): Problem {
   return problem(
     "replica-unreachable",
-    namesMismatch(detail) ? detail : `${replica} is not responding (${detail})`,
+    mentionsHostMismatch(detail) ? detail : `${replica} is not responding (${detail})`,
   );
 }
 

@@ -26,16 +26,16 @@ const UNBATCHED_MS = 10_000;
 const LINKS_MAX = 100;
 
 /** The response to a proposal that was never sent because its client disconnected. */
-const CLIENT_HAS_GONE: Declined = {
+const CLIENT_DISCONNECTED: Declined = {
   type: "unavailable",
   code: "overloaded",
   detail: "the client disconnected before the request reached the leader; nothing was changed",
   retry_after_ms: 1_000,
 };
 
-type ProposeAnswer = Applied | Appended | Declined;
+type ProposeResponse = Applied | Appended | Declined;
 /** A call's responses, one per proposal. */
-type Answers = readonly [ProposeAnswer, ...ProposeAnswer[]];
+type Responses = readonly [ProposeResponse, ...ProposeResponse[]];
 
 export interface Proposal {
   readonly request: JsonText<Propose>;
@@ -57,7 +57,7 @@ export interface ProposalCaller {
 }
 
 interface Waiting extends Proposal {
-  readonly resolve: (result: ProposeAnswer | "call") => void;
+  readonly resolve: (result: ProposeResponse | "call") => void;
   readonly reject: (error: unknown) => void;
 }
 
@@ -82,7 +82,7 @@ export class ProposalCoalescer {
    * Sends a proposal, possibly as part of a batch. Rejects if the call fails, in which case the outcome is
    * unknown.
    */
-  async propose(replica: ReplicaName, proposal: Proposal, caller: ProposalCaller): Promise<ProposeAnswer> {
+  async propose(replica: ReplicaName, proposal: Proposal, caller: ProposalCaller): Promise<ProposeResponse> {
     const link = this.#link(replica, proposal.wait_ms);
     if (link.call === undefined || !isRecent(link.startedAt, WAIT_MS_MAX) || isUnbatched(link))
       return call(link, proposal, caller);
@@ -90,8 +90,8 @@ export class ProposalCoalescer {
     return result === "call" ? call(link, proposal, caller) : result;
   }
 
-  #link(replica: ReplicaName, wait_ms: number): Link {
-    const key = `${replica} ${wait_ms}`;
+  #link(replica: ReplicaName, waitMs: number): Link {
+    const key = `${replica} ${waitMs}`;
     let link = this.#links.get(key);
     if (link === undefined) {
       link = { replica, call: undefined, startedAt: 0, unbatchedSince: 0, waiting: [] };
@@ -112,8 +112,8 @@ async function untilNextCall(
   { waiting }: Link,
   proposal: Proposal,
   { waitUntil }: ProposalCaller,
-): Promise<ProposeAnswer | "call"> {
-  const { promise, resolve, reject } = Promise.withResolvers<ProposeAnswer | "call">();
+): Promise<ProposeResponse | "call"> {
+  const { promise, resolve, reject } = Promise.withResolvers<ProposeResponse | "call">();
   const isFirst = waiting.push({ ...proposal, resolve, reject }) === 1;
   // Keep the invocation alive, because any waiting request may have to make the next call.
   waitUntil(promise.catch(() => undefined));
@@ -129,29 +129,29 @@ async function untilNextCall(
 /** Tells the oldest waiting request to send the next batch. Requests whose client has disconnected get an error and are skipped. */
 function startNext(waiting: Waiting[]): void {
   let next = waiting.shift();
-  while (next !== undefined && hasGone(next)) {
-    next.resolve(CLIENT_HAS_GONE);
+  while (next !== undefined && hasDisconnected(next)) {
+    next.resolve(CLIENT_DISCONNECTED);
     next = waiting.shift();
   }
   next?.resolve("call");
 }
 
 /** Sends `own` in one batch with the waiting proposals, and returns the response to `own`. */
-async function call(link: Link, own: Proposal, caller: ProposalCaller): Promise<ProposeAnswer> {
+async function call(link: Link, own: Proposal, caller: ProposalCaller): Promise<ProposeResponse> {
   const others = takeBatch(link);
-  const isGone = hasGone(own);
-  if (isGone && others.length === 0) return CLIENT_HAS_GONE;
+  const isGone = hasDisconnected(own);
+  if (isGone && others.length === 0) return CLIENT_DISCONNECTED;
   const requests = (isGone ? others : [own, ...others]).map(({ request }) => request);
-  const answers = exchange(link, requests, caller);
-  if (others.length > 0) caller.waitUntil(answerAll(others, answers));
-  return isGone ? CLIENT_HAS_GONE : (await answers)[0];
+  const responses = exchange(link, requests, caller);
+  if (others.length > 0) caller.waitUntil(resolveAll(others, responses));
+  return isGone ? CLIENT_DISCONNECTED : (await responses)[0];
 }
 
 async function exchange(
   link: Link,
   requests: readonly JsonText<Propose>[],
   { transport, options }: ProposalCaller,
-): Promise<Answers> {
+): Promise<Responses> {
   const started = {};
   link.call = started;
   link.startedAt = Date.now();
@@ -173,31 +173,31 @@ async function send(
   replica: ReplicaName,
   requests: readonly JsonText<Propose>[],
   options: CallOptions,
-): Promise<Answers> {
+): Promise<Responses> {
   const [first, ...others] = requests;
   if (first !== undefined && others.length === 0)
     return [decode(await transport.ask(replica, "/propose", first, options))];
   const together = `{"proposals":[${requests.join()}]}` as JsonText<{ proposals: readonly Propose[] }>;
-  const answer = decode(await transport.ask(replica, "/proposals", together, options));
-  const answers = answer.type === "answers" ? answer.answers : requests.map(() => answer);
-  if (answers.length === requests.length) return answers as Answers;
-  throw new Error(`the replica responded to ${answers.length} of ${requests.length} proposals`);
+  const response = decode(await transport.ask(replica, "/proposals", together, options));
+  const responses = response.type === "answers" ? response.answers : requests.map(() => response);
+  if (responses.length === requests.length) return responses as Responses;
+  throw new Error(`the replica responded to ${responses.length} of ${requests.length} proposals`);
 }
 
 /**
  * Delivers each waiting proposal's response. If the caller's own proposal was in the batch, its response
  * comes first and is skipped.
  */
-async function answerAll(waiting: readonly Waiting[], answers: Promise<Answers>): Promise<void> {
+async function resolveAll(waiting: readonly Waiting[], responses: Promise<Responses>): Promise<void> {
   try {
-    const given = (await answers).slice(-waiting.length);
-    for (const [at, { resolve }] of waiting.entries()) resolve(given[at] as ProposeAnswer);
+    const given = (await responses).slice(-waiting.length);
+    for (const [at, { resolve }] of waiting.entries()) resolve(given[at] as ProposeResponse);
   } catch (error) {
     for (const { reject } of waiting) reject(error);
   }
 }
 
-function hasGone({ client }: Proposal): boolean {
+function hasDisconnected({ client }: Proposal): boolean {
   return client?.aborted === true;
 }
 
@@ -218,6 +218,6 @@ function takeBatch(link: Link): readonly Waiting[] {
   });
   const taken = waiting.splice(0, isUnbatched(link) ? 0 : beyond < 0 ? waiting.length : beyond);
   if (waiting.length > 0) startNext(waiting);
-  for (const { resolve } of taken.filter(hasGone)) resolve(CLIENT_HAS_GONE);
-  return taken.filter((one) => !hasGone(one));
+  for (const { resolve } of taken.filter(hasDisconnected)) resolve(CLIENT_DISCONNECTED);
+  return taken.filter((one) => !hasDisconnected(one));
 }

@@ -11,7 +11,7 @@ import { type AttemptOptions, type AttemptResult, startAttempt } from "./call.ts
 import { stoppedProblem, unreachableProblem } from "./problems.ts";
 import type { Transport } from "./transport.ts";
 
-const FAULT_RETRY_PAUSE_MS = 50;
+const FAULT_RETRY_DELAY_MS = 50;
 
 /** Asks one replica for its own status, without retries. It never rejects. */
 export async function observeOnce<What extends keyof Observations>(
@@ -21,26 +21,26 @@ export async function observeOnce<What extends keyof Observations>(
   { doubt, probe, ...options }: AttemptOptions & Pick<Observe, "doubt" | "probe">,
 ): Promise<AttemptResult<Observations[What]>> {
   const request = encode({ what, ...(doubt && { doubt }), ...(probe && { probe }) });
-  const answer = await startAttempt(transport, replica, "/observe", request, options).result;
+  const response = await startAttempt(transport, replica, "/observe", request, options).result;
   // The cast is needed because the type of the result depends on `what`, which `ReplicaCalls` cannot express.
-  return answer.type === "answer"
-    ? { type: "answer", value: answer.value.result as Observations[What] }
-    : answer;
+  return response.type === "answer"
+    ? { type: "answer", value: response.value.result as Observations[What] }
+    : response;
 }
 
 /** Converts an attempt's result to either its value or a problem for the client. */
-export function resultOf<Value>(replica: ReplicaName, answer: AttemptResult<Value>): Result<Value> {
-  switch (answer.type) {
+export function resultOf<Value>(replica: ReplicaName, response: AttemptResult<Value>): Result<Value> {
+  switch (response.type) {
     case "answer":
-      return { ok: true, value: answer.value };
+      return { ok: true, value: response.value };
     case "stopped":
       return { ok: false, problem: stoppedProblem(replica) };
     case "broken":
-      return { ok: false, problem: unreachableProblem(replica, answer.detail) };
+      return { ok: false, problem: unreachableProblem(replica, response.detail) };
     case "unavailable":
-      return { ok: false, problem: problem(answer.code, answer.detail) };
+      return { ok: false, problem: problem(response.code, response.detail) };
     default:
-      return { ok: false, problem: unreachableProblem(replica, `it returned ${answer.type}`) };
+      return { ok: false, problem: unreachableProblem(replica, `it returned ${response.type}`) };
   }
 }
 
@@ -56,12 +56,12 @@ export async function setFault(
 ): Promise<Result<object>> {
   for (;;) {
     const options = { request_id, timeout_ms: Math.max(1, deadline - Date.now()) };
-    const answer = await startAttempt(transport, replica, "/fault", encode(fault), options).result;
-    if (answer.type === "answer") return { ok: true, value: answer.value.result };
-    const detail = answer.type === "broken" ? answer.detail : `it returned ${answer.type}`;
-    if (Date.now() + FAULT_RETRY_PAUSE_MS >= deadline) {
+    const response = await startAttempt(transport, replica, "/fault", encode(fault), options).result;
+    if (response.type === "answer") return { ok: true, value: response.value.result };
+    const detail = response.type === "broken" ? response.detail : `it returned ${response.type}`;
+    if (Date.now() + FAULT_RETRY_DELAY_MS >= deadline) {
       return { ok: false, problem: unreachableProblem(replica, detail) };
     }
-    await sleep(FAULT_RETRY_PAUSE_MS);
+    await sleep(FAULT_RETRY_DELAY_MS);
   }
 }

@@ -43,10 +43,10 @@ interface Heard extends Holder {
  * voters by identity, because a replaced replica has the same name as its replacement. Older releases report
  * only names.
  */
-function majorityAt(view: Leadership, answers: readonly Heard[]): number {
+function majorityAt(view: Leadership, responses: readonly Heard[]): number {
   const names = view.voters ?? view.members ?? [];
   const ids = view.tokens?.voters;
-  const times = answers
+  const times = responses
     .filter(({ seen }) =>
       ids && seen.tokens ? ids.includes(seen.tokens.id) : names.includes(seen.name) && !seen.learner,
     )
@@ -55,7 +55,7 @@ function majorityAt(view: Leadership, answers: readonly Heard[]): number {
   return times[Math.floor((ids ?? names).length / 2)] ?? NEVER;
 }
 
-export class TokenCopy {
+export class TokenCache {
   /**
    * The state that lets concurrent requests share their queries to the replicas. See `token-questions.ts`.
    */
@@ -70,8 +70,8 @@ export class TokenCopy {
   readonly #heard = new Map<ReplicaName, Heard>();
   /** The replicas that aren't part of any cluster, and when we last queried each. */
   readonly #withoutTable = new Map<ReplicaName, number>();
-  #ofMajority: Evidence | undefined;
-  #ofQuorumRound: Holder | undefined;
+  #probeEvidence: Evidence | undefined;
+  #commitEvidence: Holder | undefined;
 
   get records(): ReadonlyMap<string, TokenRecord> {
     return this.#records;
@@ -97,7 +97,7 @@ export class TokenCopy {
    * be downloaded.
    */
   hasMajoritySince(instant: number): boolean {
-    return (this.#ofMajority?.askedAt ?? NEVER) >= instant;
+    return (this.#probeEvidence?.askedAt ?? NEVER) >= instant;
   }
 
   /** Whether this replica reported having no token table, in response to a query sent at or after `since`. */
@@ -107,8 +107,8 @@ export class TokenCopy {
 
   /** Records the table version from the response to a write or linearizable read. */
   committed(name: ReplicaName, version: TokenVersion | undefined, askedAt: number): void {
-    this.#ofQuorumRound = { ...(version ?? EMPTY), name, askedAt };
-    this.#judge();
+    this.#commitEvidence = { ...(version ?? EMPTY), name, askedAt };
+    this.#evaluateEvidence();
   }
 
   /**
@@ -124,10 +124,10 @@ export class TokenCopy {
     const foundings = new Set(Array.from(this.#heard.values(), ({ founding_id }) => founding_id));
     if (foundings.size > 1) foundings.delete(undefined);
     // A host from a previous cluster may respond too. Trust the cluster whose quorum responded most recently.
-    this.#ofMajority = Array.from(foundings, (founding_id) => this.#evidenceOf(founding_id)).reduce((a, b) =>
-      b.askedAt > a.askedAt || (b.askedAt === a.askedAt && b.index > a.index) ? b : a,
+    this.#probeEvidence = Array.from(foundings, (foundingId) => this.#evidenceOf(foundingId)).reduce(
+      (a, b) => (b.askedAt > a.askedAt || (b.askedAt === a.askedAt && b.index > a.index) ? b : a),
     );
-    this.#judge();
+    this.#evaluateEvidence();
   }
 
   /**
@@ -135,8 +135,11 @@ export class TokenCopy {
    * if none has.
    */
   newestSince(instant: number): { readonly name: ReplicaName; readonly isNewer: boolean } | undefined {
-    const answers = [...this.#answersOf(this.#ofMajority?.founding_id), this.#ofQuorumRound ?? []].flat();
-    const [newest] = answers.filter(({ askedAt }) => askedAt >= instant).sort((a, b) => b.index - a.index);
+    const responses = [
+      ...this.#respondsOf(this.#probeEvidence?.founding_id),
+      this.#commitEvidence ?? [],
+    ].flat();
+    const [newest] = responses.filter(({ askedAt }) => askedAt >= instant).sort((a, b) => b.index - a.index);
     return newest && { name: newest.name, isNewer: newest.index > this.#version.index };
   }
 
@@ -150,29 +153,29 @@ export class TokenCopy {
     this.#version = { founding_id, index };
     this.#records = new Map(records.map((record) => [record.sha256, record]));
     this.#loadedAt = Date.now();
-    this.#judge();
+    this.#evaluateEvidence();
   }
 
-  #answersOf(founding_id: string | undefined): readonly Heard[] {
-    return [...this.#heard.values()].filter((one) => (one.founding_id ?? founding_id) === founding_id);
+  #respondsOf(foundingId: string | undefined): readonly Heard[] {
+    return [...this.#heard.values()].filter((one) => (one.founding_id ?? foundingId) === foundingId);
   }
 
-  #evidenceOf(founding_id: string | undefined): Evidence {
-    const answers = this.#answersOf(founding_id);
-    const own = this.#version.founding_id === founding_id ? this.#version.index : 0;
-    const index = Math.max(own, ...answers.map((one) => one.index));
+  #evidenceOf(foundingId: string | undefined): Evidence {
+    const responses = this.#respondsOf(foundingId);
+    const own = this.#version.founding_id === foundingId ? this.#version.index : 0;
+    const index = Math.max(own, ...responses.map((one) => one.index));
     // Count only replicas whose logs have no newer change. An older release can't recognize token changes in
     // its log, so it counts only while the table is empty.
-    const sure = answers.filter(
+    const sure = responses.filter(
       ({ seen, logged }) => logged !== null && logged <= index && (seen.tokens !== undefined || index === 0),
     );
     // Use the newest membership reported. Members change one at a time, so any quorum of an outdated
     // membership includes a replica that knows of a newer one.
-    const newest = Math.max(...answers.map(({ seen }) => seen.members_index ?? 0));
-    const times = answers.flatMap(({ seen }) =>
+    const newest = Math.max(...responses.map(({ seen }) => seen.members_index ?? 0));
+    const times = responses.flatMap(({ seen }) =>
       (seen.members_index ?? 0) === newest ? majorityAt(seen, sure) : [],
     );
-    return { founding_id, index, askedAt: Math.min(...times) };
+    return { founding_id: foundingId, index, askedAt: Math.min(...times) };
   }
 
   /**
@@ -183,8 +186,8 @@ export class TokenCopy {
     return this.#version.index > 0 && founding_id !== this.#version.founding_id;
   }
 
-  #judge(): void {
-    const all = [this.#ofMajority, this.#ofQuorumRound].filter((one) => one !== undefined);
+  #evaluateEvidence(): void {
+    const all = [this.#probeEvidence, this.#commitEvidence].filter((one) => one !== undefined);
     // Reset the cache if the cluster has changed. Ignore responses to queries sent before the last load,
     // which may be older than the cache.
     if (all.some((one) => this.#isOfOtherCluster(one) && one.askedAt > this.#loadedAt)) {
@@ -201,6 +204,6 @@ export class TokenCopy {
 
   #forgetEvidence(): void {
     this.#heard.clear();
-    [this.#ofMajority, this.#ofQuorumRound, this.#isOutdated] = [undefined, undefined, false];
+    [this.#probeEvidence, this.#commitEvidence, this.#isOutdated] = [undefined, undefined, false];
   }
 }

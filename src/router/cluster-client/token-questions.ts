@@ -8,7 +8,7 @@ import { sleep } from "../../protocol/sleep.ts";
 import { isRecent } from "../recent.ts";
 import { type Found, type Group, type ProbeOptions, probeLeader } from "./find-leader.ts";
 import { observeOnce } from "./replica-request.ts";
-import type { TokenCopy } from "./token-copy.ts";
+import type { TokenCache } from "./token-copy.ts";
 
 /** How long the cache can be used for authentication after it was last confirmed. */
 export const CONFIRMED_MS = 30_000;
@@ -25,17 +25,17 @@ const REUSE_MS = 20_000;
 const POLL_MS = 20;
 const UNKNOWN_POLL_MS = 100;
 
-export interface TokenQuestionsOptions {
-  readonly copy: TokenCopy;
+export interface TokenRefresherOptions {
+  readonly copy: TokenCache;
   readonly group: Group;
   readonly probe: ProbeOptions;
   /** Makes a linearizable read, which wakes the group. Resolves with the reason if it fails. */
   readonly read: () => Promise<Problem | undefined>;
 }
 
-export class TokenQuestions {
-  readonly copy: TokenCopy;
-  readonly #options: TokenQuestionsOptions;
+export class TokenRefresher {
+  readonly copy: TokenCache;
+  readonly #options: TokenRefresherOptions;
   /**
    * This request's last probe. We keep it because the route handler may need the same probe, and every call
    * is billed.
@@ -43,7 +43,7 @@ export class TokenQuestions {
   #probe: { readonly beganAt: number; readonly found: Promise<Found | undefined> } | undefined;
   #reusesSince = 0;
 
-  constructor(options: TokenQuestionsOptions) {
+  constructor(options: TokenRefresherOptions) {
     this.copy = options.copy;
     this.#options = options;
   }
@@ -71,7 +71,7 @@ export class TokenQuestions {
       !isRecent(question.failedAt, AFTER_FAILURE_MS) &&
       isRecent(began, timeout_ms)
     ) {
-      if (!question.isOpen || !isRecent(question.beganAt, timeout_ms)) return this.#ask(began, timeout_ms);
+      if (!question.isOpen || !isRecent(question.beganAt, timeout_ms)) return this.#query(began, timeout_ms);
       await sleep(POLL_MS);
     }
   }
@@ -86,7 +86,7 @@ export class TokenQuestions {
     const began = Date.now();
     while (!copy.isConfirmedSince(began) && !isEnough() && isRecent(began, UNKNOWN_MS)) {
       if (isRecent(copy.question.beganAt, UNKNOWN_PERIOD_MS)) await sleep(UNKNOWN_POLL_MS);
-      else await this.#ask(began, Math.min(probe.timeout_ms, began + UNKNOWN_MS - Date.now()));
+      else await this.#query(began, Math.min(probe.timeout_ms, began + UNKNOWN_MS - Date.now()));
     }
     return copy.isConfirmedSince(began);
   }
@@ -97,14 +97,14 @@ export class TokenQuestions {
    */
   async askLeader(isEnough = (): boolean => this.isConfirmed): Promise<Problem | undefined> {
     const began = Date.now();
-    let answer: { readonly failure: Problem | undefined } | undefined;
+    let response: { readonly failure: Problem | undefined } | undefined;
     const reading = this.#options.read().then((failure) => {
-      answer = { failure };
+      response = { failure };
     });
     // Keep checking while we wait, because late responses to the previous probe may confirm the cache first.
-    while (answer === undefined && !isEnough()) await Promise.race([reading, sleep(UNKNOWN_POLL_MS)]);
+    while (response === undefined && !isEnough()) await Promise.race([reading, sleep(UNKNOWN_POLL_MS)]);
     await this.#load(began);
-    return answer?.failure;
+    return response?.failure;
   }
 
   /**
@@ -112,7 +112,7 @@ export class TokenQuestions {
    * @param since Responses to any query sent since this time count, including late ones from distant
    *   replicas.
    */
-  async #ask(since: number, timeout_ms: number): Promise<void> {
+  async #query(since: number, timeoutMs: number): Promise<void> {
     const { copy, group, probe } = this.#options;
     const beganAt = Date.now();
     // Probes reuse the request's in-flight calls. Discard old ones, because in a long-lived stream they may
@@ -123,8 +123,8 @@ export class TokenQuestions {
     }
     Object.assign(copy.question, { beganAt, isOpen: true });
     const majority = Promise.withResolvers<void>();
-    const onAnswer = (): void => void (copy.hasMajoritySince(since) && majority.resolve());
-    const found = probeLeader(group, { ...probe, timeout_ms }, onAnswer);
+    const onResponse = (): void => void (copy.hasMajoritySince(since) && majority.resolve());
+    const found = probeLeader(group, { ...probe, timeout_ms: timeoutMs }, onResponse);
     this.#probe = { beganAt, found };
     await Promise.race([found, majority.promise]);
     await this.#load(since);

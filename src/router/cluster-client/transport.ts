@@ -73,9 +73,9 @@ export function routerTransport(getStub: GetStub<ReplicaStub>, membership?: Host
       early?.catch(() => {});
       const refusal = membership && (await membership.refusalAt(replica, stub));
       if (refusal) return JSON.stringify(refusal) as JsonText<Declined>;
-      const answer = await (early ?? call());
-      if (answer === undefined) throw new Error(`${path} returned no response`);
-      return answer as JsonText<ReplicaCalls[Path]["response"] | Declined>;
+      const response = await (early ?? call());
+      if (response === undefined) throw new Error(`${path} returned no response`);
+      return response as JsonText<ReplicaCalls[Path]["response"] | Declined>;
     },
     stream: (replica, path, body, signal) => fetchFrom(replica, path, { method: "POST", body, signal }),
     open: (replica, path, signal) => fetchFrom(replica, path, { headers: { upgrade: "websocket" }, signal }),

@@ -1,12 +1,12 @@
 /** An LRU cache with a size limit in bytes. */
 export class BoundedCache<Value> {
-  readonly #bytes_max: number;
+  readonly #bytesMax: number;
   /** The least recently used entry comes first. */
   readonly #entries = new Map<string, { readonly value: Value; readonly bytes: number }>();
   #bytes = 0;
 
-  constructor(bytes_max: number) {
-    this.#bytes_max = bytes_max;
+  constructor(bytesMax: number) {
+    this.#bytesMax = bytesMax;
   }
 
   has(key: string): boolean {
@@ -23,10 +23,10 @@ export class BoundedCache<Value> {
     this.delete(key);
     this.#entries.set(key, { value, bytes });
     this.#bytes += bytes;
-    if (this.#bytes <= this.#bytes_max) return;
+    if (this.#bytes <= this.#bytesMax) return;
     for (const oldest of this.#entries.keys()) {
       this.delete(oldest);
-      if (this.#bytes <= this.#bytes_max) return;
+      if (this.#bytes <= this.#bytesMax) return;
     }
   }
 

@@ -11,7 +11,7 @@ import { sealed } from "../../api/sealed.ts";
 import type { Configuration } from "../../config/configuration.ts";
 import { taskContext } from "../../proofs/context.ts";
 import { type CanonicalInput, type Circuit, circuitsOf, type Steps } from "../../proofs/index.ts";
-import { type Judged, judged } from "../../proofs/malformed.ts";
+import { type Checked, catchMalformed } from "../../proofs/malformed.ts";
 import { circuitDefinition, isWitnessOnly, statementOf } from "../../proofs/registered/index.ts";
 import { inOneStep } from "../../proofs/steps.ts";
 import { hasResultFile, isVerified } from "../../proofs/systems/catalog.ts";
@@ -34,7 +34,7 @@ export type TaskStatement = Pick<
  * The result of verifying a proof. Built-in circuits return only `valid`, because their tasks already contain
  * all the signals.
  */
-export type ProofVerdict = Judged<Partial<Accepted>>;
+export type ProofVerdict = Checked<Partial<Accepted>>;
 
 /** The common interface that the task and lease routes use for built-in and registered circuits. */
 export interface TaskCircuit
@@ -57,7 +57,7 @@ export interface TaskCircuit
   ): Steps<TaskStatement & { readonly warnings?: readonly string[] }>;
   verify(
     proof: unknown,
-    public_inputs: unknown,
+    publicInputs: unknown,
     statement: Pick<TaskStatement, "public_inputs" | "expected_values">,
   ): Steps<ProofVerdict>;
 }
@@ -240,18 +240,20 @@ function registeredCircuit({ name, vk_hash, definition: stored = {} }: CircuitVi
         const context = taskContext(name, vk_hash, task_id);
         const result = statement(input, context);
         if (!result.ok) throw new Error(`${name}: ${result.field} ${result.detail}`);
-        const { public_inputs, public_values: expected_values, warnings = [] } = result.statement;
+        const { public_inputs, public_values: expectedValues, warnings = [] } = result.statement;
         return {
           warnings,
           public_inputs,
           ...(hasContext ? { context } : {}),
           ...(hasResultFile(definition.system) && { verified: isVerified(definition.system) }),
-          ...(expected_values === undefined ? {} : { expected_values }),
+          ...(expectedValues === undefined ? {} : { expected_values: expectedValues }),
         };
       }),
-    verify(proof, public_inputs, { public_inputs: expected, expected_values }) {
+    verify(proof, publicInputs, { public_inputs: expected, expected_values }) {
       const condition = expected_values === undefined ? {} : { public_values: expected_values };
-      return judged(verifyProof({ public_inputs: expected, ...condition }, { proof, public_inputs }));
+      return catchMalformed(
+        verifyProof({ public_inputs: expected, ...condition }, { proof, public_inputs: publicInputs }),
+      );
     },
   };
 }

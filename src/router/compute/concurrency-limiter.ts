@@ -98,14 +98,14 @@ export class ConcurrencyLimiter {
           this.#slots = [...this.#slots, slot];
           return slot;
         }
-        const pause_ms = POLL_MS * (0.5 + Math.random());
-        if (now + pause_ms >= waiter.deadline) return undefined;
+        const pauseMs = POLL_MS * (0.5 + Math.random());
+        if (now + pauseMs >= waiter.deadline) return undefined;
         this.#waiting.add(waiter);
-        this.#polledBy = Math.max(this.#polledBy, now + pause_ms);
+        this.#polledBy = Math.max(this.#polledBy, now + pauseMs);
         // The waiter clears the timer itself, because only the request that set a timer can clear it.
         clearTimeout(
           await new Promise<ReturnType<typeof setTimeout>>((resolve) => {
-            const timer = setTimeout(() => resolve(timer), pause_ms);
+            const timer = setTimeout(() => resolve(timer), pauseMs);
             waiter.wake = () => resolve(timer);
           }),
         );

@@ -1,7 +1,7 @@
 /** Points out the unknown field that was probably meant as a built-in circuit's missing input. */
 import type { FieldError } from "../../api/problem.ts";
 import { TASK_OPTIONS } from "../../api/task-options.ts";
-import { lettersOf, nearMiss } from "../../config/near-miss.ts";
+import { lettersOf, closestMatch } from "../../config/near-miss.ts";
 import { isObject } from "../../proofs/systems/circom/protocol.ts";
 
 /**
@@ -20,7 +20,7 @@ export function withMisspelling(error: FieldError, input: unknown, fields: reado
     .filter((name) => /^[\w-]{1,64}$/.test(name) && !fields.includes(name) && !(name in TASK_OPTIONS));
   const prefix = lettersOf(missing).slice(0, PREFIX_LENGTH);
   const typo = unknown.find((name) => {
-    const meant = nearMiss(name, fields);
+    const meant = closestMatch(name, fields);
     return meant === undefined ? lettersOf(name).startsWith(prefix) : meant === missing;
   });
   if (typo === undefined) return error;

@@ -27,11 +27,11 @@ export async function contentsOf(
   named: readonly (Named<object> | undefined)[],
 ): Promise<Result<Contents>> {
   if (named.every((files) => files === undefined)) return NONE;
-  const file_ids = [...new Set(named.flatMap((files) => storedIds(files)))];
-  if (file_ids.length === 0) return NONE;
+  const fileIds = [...new Set(named.flatMap((files) => storedIds(files)))];
+  if (fileIds.length === 0) return NONE;
   const store = await storeOf(context);
   if (!store.ok) return store;
-  const read = await context.cluster.read({ type: "nameable-files", file_ids }, "linearizable");
+  const read = await context.cluster.read({ type: "nameable-files", file_ids: fileIds }, "linearizable");
   if (!read.ok) return read;
   // A replica that runs an older release returns no result for this query.
   return {
@@ -40,7 +40,7 @@ export async function contentsOf(
   };
 }
 
-function filled<File extends FileContent>(
+function withContents<File extends FileContent>(
   files: Named<File>,
   contents: Contents,
   field: string,
@@ -63,11 +63,11 @@ function filled<File extends FileContent>(
  */
 export async function taskWithFiles(task: NewTask, contents: Contents): Promise<Result<NewTask>> {
   if (task.files === undefined) return { ok: true, value: task };
-  const files = filled(task.files, contents, "files");
+  const files = withContents(task.files, contents, "files");
   if (!files.ok) return files;
   const hashes = Object.fromEntries(Object.entries(files.value).map(([name, { sha256 }]) => [name, sha256]));
-  const content_hash = await sha256Hex(`files of ${task.content_hash}\n${canonicalJson(hashes)}`);
-  return { ok: true, value: { ...task, files: files.value, content_hash } };
+  const contentHash = await sha256Hex(`files of ${task.content_hash}\n${canonicalJson(hashes)}`);
+  return { ok: true, value: { ...task, files: files.value, content_hash: contentHash } };
 }
 
 /**
@@ -81,7 +81,7 @@ export async function definitionWithFiles(
   const store = hasResultFile(definition.system) ? await storeOf(context) : undefined;
   if (store?.ok === false) return store;
   const contents = await contentsOf(context, [definition.artifacts]);
-  const files = contents.ok ? filled(definition.artifacts, contents.value, "artifacts") : contents;
+  const files = contents.ok ? withContents(definition.artifacts, contents.value, "artifacts") : contents;
   if (!files.ok) return files;
   const { host, origin } = new URL(context.request.url);
   const own = `${isDownloadable(origin) ? origin : `https://${host}`}/api/v1/files/`;

@@ -20,7 +20,7 @@ import { newTimedId } from "./timed-id.ts";
 export type Options = z.output<typeof submissionOptions>;
 export type NewTask = SubmitTask["task"] & Pick<SubmitTask, "name">;
 
-export function withNameBeside(task: NewTask): Pick<SubmitTask, "task" | "name"> {
+export function splitName(task: NewTask): Pick<SubmitTask, "task" | "name"> {
   if (task.name === undefined) return { task };
   const { name, ...unnamed } = task;
   return { task: unnamed, name };
@@ -46,7 +46,7 @@ export interface TaskWithStatement extends TaskRequest {
  * Runs the first step immediately, and waits for the limiter only if there are more. Small inputs finish in
  * one step.
  */
-export async function runSmallAtOnce<Value>(steps: Steps<Value>, deadline: number): Promise<Computed<Value>> {
+export async function runOrQueue<Value>(steps: Steps<Value>, deadline: number): Promise<Computed<Value>> {
   const first = steps.next();
   return first.done ? { type: "result", value: first.value } : statements.run(steps, deadline);
 }
@@ -72,10 +72,10 @@ export function* computeStatement(task: TaskRequest): Steps<Result<TaskWithState
     const error = { pointer: `${pointer}/${field.replace(".", "/")}`, detail: `${field} ${detail}` };
     return { ok: false, problem: invalid([error]) };
   }
-  const task_id = newTimedId();
+  const taskId = newTimedId();
   const blinding = newBlinding();
-  const { warnings = [], ...statement } = yield* circuit.statement({ task_id, input, blinding });
-  return { ok: true, value: { ...task, task_id, blinding, statement, warnings } };
+  const { warnings = [], ...statement } = yield* circuit.statement({ task_id: taskId, input, blinding });
+  return { ok: true, value: { ...task, task_id: taskId, blinding, statement, warnings } };
 }
 
 export async function newTask(request: TaskWithStatement, defaultMaxAttempts: number): Promise<NewTask> {

@@ -6,7 +6,7 @@
  */
 const ABANDONED_MS = 30_000;
 
-export class Places {
+export class BufferSemaphore {
   readonly #max: number;
   readonly #taken = new Set<{ renewed_at: number }>();
 
@@ -19,12 +19,12 @@ export class Places {
     for (const other of this.#taken)
       if (Math.abs(Date.now() - other.renewed_at) > ABANDONED_MS) this.#taken.delete(other);
     if (this.#taken.size >= this.#max) return undefined;
-    const place = { renewed_at: Date.now() };
-    this.#taken.add(place);
-    const renewing = setInterval(() => Object.assign(place, { renewed_at: Date.now() }), ABANDONED_MS / 3);
+    const permit = { renewed_at: Date.now() };
+    this.#taken.add(permit);
+    const renewing = setInterval(() => Object.assign(permit, { renewed_at: Date.now() }), ABANDONED_MS / 3);
     return work().finally(() => {
       clearInterval(renewing);
-      this.#taken.delete(place);
+      this.#taken.delete(permit);
     });
   }
 }

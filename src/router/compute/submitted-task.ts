@@ -9,9 +9,9 @@ import {
   submissionOptions,
   taskName,
 } from "../../api/tasks.ts";
-import { unwrapped } from "../../api/tidy.ts";
+import { unwrapSchema } from "../../api/tidy.ts";
 import { invalid, validate, validateBody } from "../../api/validation.ts";
-import { nearMiss } from "../../config/near-miss.ts";
+import { closestMatch } from "../../config/near-miss.ts";
 import { factsOf } from "../../proofs/systems/catalog.ts";
 import { isObject } from "../../proofs/systems/circom/protocol.ts";
 import type { Warnings } from "../warnings.ts";
@@ -71,12 +71,12 @@ function sealingProblem(circuit: TaskCircuit, value: unknown): Problem | undefin
  * were already sending this field before it had a meaning. An empty string gets no warning, because Go sends
  * it for an unset name.
  */
-function withFitName(submitted: ReceivedTask): ReceivedTask {
+function withValidName(submitted: ReceivedTask): ReceivedTask {
   const { value, warnings } = submitted;
   if (!isObject(value) || (value.name ?? null) === null) return submitted;
-  const is_sealed = (value.sealed ?? null) !== null;
-  if (!is_sealed && taskName.safeParse(value.name).success) return submitted;
-  const rule = is_sealed
+  const isSealed = (value.sealed ?? null) !== null;
+  if (!isSealed && taskName.safeParse(value.name).success) return submitted;
+  const rule = isSealed
     ? "sealed tasks can't have a name"
     : `it must be a string of up to ${NAME_CHARACTERS_MAX} characters`;
   if (value.name !== "") warnings.add(`the field name was ignored: ${rule}`);
@@ -124,7 +124,7 @@ function registeredInput(circuit: TaskCircuit, { value, exact }: ReceivedTask) {
 }
 
 function ownFields(circuit: TaskCircuit): readonly string[] {
-  const own = unwrapped(circuit.input);
+  const own = unwrapSchema(circuit.input);
   return own instanceof z.ZodObject ? Object.keys(own.shape) : [];
 }
 
@@ -145,9 +145,9 @@ function misplacedProblem(circuit: TaskCircuit, value: unknown, isNested: boolea
   if (circuit.registered || !isObject(value) || !isObject(value.input)) return undefined;
   const [read, ignored] = isNested ? [value.input, value] : [value, value.input];
   const absent = ownFields(circuit).filter((name) => (read[name] ?? null) === null);
-  const [name] = Object.entries(ignored).find(([key, given]) => given && nearMiss(key, absent)) ?? [];
+  const [name] = Object.entries(ignored).find(([key, given]) => given && closestMatch(key, absent)) ?? [];
   if (name === undefined) return undefined;
-  const detail = `${nearMiss(name, absent)} must be in the same object as the circuit's other inputs`;
+  const detail = `${closestMatch(name, absent)} must be in the same object as the circuit's other inputs`;
   return invalid([{ pointer: isNested ? "" : "/input", detail }]);
 }
 
@@ -235,7 +235,7 @@ function withoutCircuit({ name }: TaskCircuit, received: ReceivedTask): Result<R
 export function singleTask(circuit: TaskCircuit, received: ReceivedTask): Result<TaskRequest> {
   const own = withoutCircuit(circuit, received);
   if (!own.ok) return own;
-  const submitted = withFitName(own.value);
+  const submitted = withValidName(own.value);
   const { value } = submitted;
   const nested = !circuit.registered && isWrapped(circuit, value) ? { input: value.input } : undefined;
   const builtIn = nested ? [builtInBody] : [circuit.input, submissionOptions];
@@ -252,7 +252,7 @@ export function taskOfBatch(
   received: ReceivedTask,
   index: number,
 ): Result<TaskRequest> {
-  const submitted = withFitName(received);
+  const submitted = withValidName(received);
   const item = validateBody(batchItem, withDefaultInput(submitted.value));
   if (!item.ok) return item;
   const { circuit: name, input, expect: _, sealed: _s, ...options } = item.value;

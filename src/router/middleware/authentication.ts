@@ -17,13 +17,13 @@ import { hashedText, hasNewerRights, secretOf, type TokenEntry } from "../../con
 import { type Credential, isValidAt, type TokenSecret } from "../../state-machine/token-records.ts";
 import { ClusterCache } from "../cluster-client/cluster-cache.ts";
 import type { Guard } from "../cluster-client/cluster-client.ts";
-import type { TokenQuestions } from "../cluster-client/token-questions.ts";
+import type { TokenRefresher } from "../cluster-client/token-questions.ts";
 import { equalDigests, sha256Hex } from "../compute/digest.ts";
 import { isRecent } from "../recent.ts";
 import { callerOf, type Identity } from "./authorization.ts";
 import { refusalWithoutTokens } from "./without-tokens.ts";
 
-const CHECK_HOLDS_MS = 5_000;
+const CHECK_VALID_MS = 5_000;
 const WITHOUT_QUORUM_MS = 3_600_000;
 
 export function unauthorized(detail: string, challenge = ', error="invalid_token"'): Problem {
@@ -56,7 +56,7 @@ type Lookup =
 type Hashes = readonly [plain: string, restricted: string];
 
 /** The entries of `TROIKA_TOKENS`; undefined if there are none. */
-export async function variableTokens({
+export async function configuredTokens({
   currentTokens,
   tokens,
 }: Configuration): Promise<readonly TokenEntry[] | undefined> {
@@ -88,9 +88,9 @@ async function hashesOf(request: Request): Promise<Result<Hashes>> {
   };
 }
 
-function verdictOf(secret: TokenSecret & { readonly ended?: true }, is_stored: boolean): Lookup {
+function verdictOf(secret: TokenSecret & { readonly ended?: true }, isStored: boolean): Lookup {
   const now = Date.now();
-  if (isValidAt(secret, now)) return { type: "valid", secret, is_stored };
+  if (isValidAt(secret, now)) return { type: "valid", secret, is_stored: isStored };
   const { name, expires_at = Number.POSITIVE_INFINITY } = secret;
   const detail =
     expires_at <= now
@@ -99,7 +99,7 @@ function verdictOf(secret: TokenSecret & { readonly ended?: true }, is_stored: b
   return { type: "refused", problem: unauthorized(detail) };
 }
 
-function inVariable(hashes: Hashes, entries: readonly TokenEntry[]): Lookup {
+function lookUpConfigured(hashes: Hashes, entries: readonly TokenEntry[]): Lookup {
   for (const [form, hash] of hashes.entries()) {
     // Compare every entry, so that timing doesn't reveal which one matched.
     const entry = entries.filter(({ sha256 }) => equalDigests(hash, sha256)).at(-1);
@@ -116,7 +116,7 @@ function inVariable(hashes: Hashes, entries: readonly TokenEntry[]): Lookup {
 function lookUp(hashes: Hashes, entries: readonly TokenEntry[], configuration: Configuration): Lookup {
   const { records } = ClusterCache.of(configuration).tokens;
   const stored = hashes.flatMap((hash) => records.get(hash) ?? []).map((record) => verdictOf(record, true));
-  return stored.find(({ type }) => type === "refused") ?? stored[0] ?? inVariable(hashes, entries);
+  return stored.find(({ type }) => type === "refused") ?? stored[0] ?? lookUpConfigured(hashes, entries);
 }
 
 /**
@@ -124,7 +124,7 @@ function lookUp(hashes: Hashes, entries: readonly TokenEntry[], configuration: C
  * so use the result to choose limits, and never to grant access.
  */
 export async function seemsAuthenticated(request: Request, configuration: Configuration): Promise<boolean> {
-  const entries = await variableTokens(configuration);
+  const entries = await configuredTokens(configuration);
   if (entries === undefined) return refusalWithoutTokens(request, configuration) === undefined;
   const hashes = await hashesOf(request);
   return hashes.ok && lookUp(hashes.value, entries, configuration).type === "valid";
@@ -149,13 +149,13 @@ type Valid = Extract<Lookup, { readonly type: "valid" }>;
 class TokenCheck {
   readonly #hashes: Hashes;
   readonly #configuration: Configuration;
-  readonly #questions: TokenQuestions;
+  readonly #refresher: TokenRefresher;
   #passed = { at: Number.NEGATIVE_INFINITY, is_confirmed: false };
 
-  constructor(hashes: Hashes, configuration: Configuration, questions: TokenQuestions) {
+  constructor(hashes: Hashes, configuration: Configuration, questions: TokenRefresher) {
     this.#hashes = hashes;
     this.#configuration = configuration;
-    this.#questions = questions;
+    this.#refresher = questions;
   }
 
   /**
@@ -163,8 +163,8 @@ class TokenCheck {
    * @param mayBeStale Returns whether a request with this token may proceed without a quorum.
    */
   async check(mayBeStale: (valid: Valid) => boolean): Promise<Result<Valid>> {
-    const questions = this.#questions;
-    const entries = (await variableTokens(this.#configuration)) ?? [];
+    const questions = this.#refresher;
+    const entries = (await configuredTokens(this.#configuration)) ?? [];
     const find = (): Lookup => lookUp(this.#hashes, entries, this.#configuration);
     let found = find();
     if (found.type !== "unknown" && !questions.isConfirmed) {
@@ -177,7 +177,7 @@ class TokenCheck {
       found = find();
       if (found.type === "unknown" && !isCurrent) return { ok: false, problem: UNCONFIRMED };
     }
-    const needsQuorum = found.type === "valid" && !(mayBeStale(found) && this.#outlastsQuorum(found));
+    const needsQuorum = found.type === "valid" && !(mayBeStale(found) && this.#worksWithoutQuorum(found));
     if (needsQuorum && !questions.isConfirmed) {
       const failure = await questions.askLeader();
       found = find();
@@ -191,7 +191,7 @@ class TokenCheck {
   }
 
   beforeCall(stale: boolean): Promise<Problem | undefined> | undefined {
-    if (isRecent(this.#passed.at, CHECK_HOLDS_MS) && (stale || this.#passed.is_confirmed)) return undefined;
+    if (isRecent(this.#passed.at, CHECK_VALID_MS) && (stale || this.#passed.is_confirmed)) return undefined;
     return this.checkNow(stale);
   }
 
@@ -200,13 +200,10 @@ class TokenCheck {
     return checked.ok ? undefined : checked.problem;
   }
 
-  afterAnswer(
-    replica: string,
-    has_waited: boolean,
-    stale: boolean,
-  ): Promise<Problem | undefined> | undefined {
-    if (!this.#passed.is_confirmed && !this.#questions.copy.isLoaded) return this.#checkAfterSilence(replica);
-    return has_waited ? this.beforeCall(stale) : undefined;
+  afterAnswer(replica: string, hasWaited: boolean, stale: boolean): Promise<Problem | undefined> | undefined {
+    if (!this.#passed.is_confirmed && !this.#refresher.copy.isLoaded)
+      return this.#checkAfterStaleRead(replica);
+    return hasWaited ? this.beforeCall(stale) : undefined;
   }
 
   /**
@@ -216,16 +213,16 @@ class TokenCheck {
    * A report that the replica has no table is also enough. A duplicate cluster that has stopped itself
    * reports none, but must still be able to export its data.
    */
-  async #checkAfterSilence(replica: string): Promise<Problem | undefined> {
-    const { copy } = this.#questions;
+  async #checkAfterStaleRead(replica: string): Promise<Problem | undefined> {
+    const { copy } = this.#refresher;
     const began = Date.now();
     const isSettled = (): boolean => copy.isLoaded || copy.hasNoTable(replica, began);
-    await this.#questions.catchUp(isSettled);
+    await this.#refresher.catchUp(isSettled);
     return isSettled() ? this.checkNow(true) : UNCONFIRMED;
   }
 
-  #outlastsQuorum({ is_stored }: Valid): boolean {
-    return !is_stored || this.#questions.copy.isConfirmedSince(Date.now() - WITHOUT_QUORUM_MS);
+  #worksWithoutQuorum({ is_stored }: Valid): boolean {
+    return !is_stored || this.#refresher.copy.isConfirmedSince(Date.now() - WITHOUT_QUORUM_MS);
   }
 }
 
@@ -236,9 +233,9 @@ class TokenCheck {
 export async function authenticate(
   request: Request,
   configuration: Configuration,
-  { questions, reads }: { readonly questions: TokenQuestions; readonly reads: boolean },
+  { questions, reads }: { readonly questions: TokenRefresher; readonly reads: boolean },
 ): Promise<Result<Authenticated>> {
-  if ((await variableTokens(configuration)) === undefined) {
+  if ((await configuredTokens(configuration)) === undefined) {
     const detail = refusalWithoutTokens(request, configuration);
     return detail === undefined
       ? { ok: true, value: WITHOUT_TOKEN }
@@ -270,7 +267,7 @@ export async function authenticate(
       expires_at: secret.expires_at,
       checkNow: (stale) => token.checkNow(stale),
       beforeCall: (stale) => token.beforeCall(stale),
-      afterAnswer: (replica, has_waited, stale) => token.afterAnswer(replica, has_waited, stale),
+      afterAnswer: (replica, hasWaited, stale) => token.afterAnswer(replica, hasWaited, stale),
     },
   };
 }

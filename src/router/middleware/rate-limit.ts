@@ -24,13 +24,13 @@ interface Bucket {
 }
 
 export class RateLimit {
-  readonly #per_s: number;
+  readonly #perS: number;
   readonly #burst: number;
   /** The least recently used bucket comes first. */
   readonly #buckets = new Map<string, Bucket>();
 
-  constructor(per_s: number, burst = per_s * BURST_S) {
-    this.#per_s = per_s;
+  constructor(perS: number, burst = perS * BURST_S) {
+    this.#perS = perS;
     this.#burst = burst;
   }
 
@@ -41,7 +41,7 @@ export class RateLimit {
   /** Returns 0 if the request is allowed, and otherwise the milliseconds until the next one is. */
   take(key: string, now: number): number {
     const bucket = this.#buckets.get(key) ?? { tokens: this.#burst, at: now };
-    const earned = (Math.max(0, now - bucket.at) / 1_000) * this.#per_s;
+    const earned = (Math.max(0, now - bucket.at) / 1_000) * this.#perS;
     bucket.tokens = Math.min(this.#burst, bucket.tokens + earned);
     bucket.at = now;
     this.#buckets.delete(key);
@@ -51,7 +51,7 @@ export class RateLimit {
       bucket.tokens -= 1;
       return 0;
     }
-    return Math.ceil(((1 - bucket.tokens) / this.#per_s) * 1_000);
+    return Math.ceil(((1 - bucket.tokens) / this.#perS) * 1_000);
   }
 
   #evict(): void {
@@ -99,8 +99,8 @@ export function rateProblem(
   name: string,
 ): Problem | undefined {
   const limit = limitOf(configuration, request);
-  const retry_after_ms = limit?.take(`${kind} ${name}`, Date.now()) ?? 0;
-  if (retry_after_ms === 0) return undefined;
+  const retryAfterMs = limit?.take(`${kind} ${name}`, Date.now()) ?? 0;
+  if (retryAfterMs === 0) return undefined;
   const detail = `too many requests ${kind === "token" ? "with this token" : "from this address"}; the request had no effect, so try again shortly`;
-  return problem("rate-limited", detail, { retry_after_ms });
+  return problem("rate-limited", detail, { retry_after_ms: retryAfterMs });
 }

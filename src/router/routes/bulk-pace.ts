@@ -24,12 +24,12 @@ export class BulkPace {
    * leaves half of their time for other work.
    */
   pause_ms = 0;
-  #fastest_ms = Number.POSITIVE_INFINITY;
+  #fastestMs = Number.POSITIVE_INFINITY;
   #entries = 0;
 
   took(ms: number): void {
-    this.#fastest_ms = Math.max(Math.min(this.#fastest_ms, ms), FASTEST_MS_MIN);
-    const fastest = this.#fastest_ms;
+    this.#fastestMs = Math.max(Math.min(this.#fastestMs, ms), FASTEST_MS_MIN);
+    const fastest = this.#fastestMs;
     // Cap the delay, because a very slow entry probably ran into an election or a checkpoint.
     this.pause_ms = Math.min(Math.max(ms - fastest, 0), 4 * fastest);
     if (++this.#entries < FIRST_ENTRIES) return;

@@ -8,7 +8,7 @@ import { FIRST_CURSOR } from "../../api/constants.ts";
 import { type Problem, problem, type Result } from "../../api/problem.ts";
 import { withoutUndefined } from "../../api/render.ts";
 import { BULK_TASKS_MAX, bulkDone, bulkRequest } from "../../api/tasks.ts";
-import { nextTurn } from "../../protocol/next-turn.ts";
+import { yieldToEventLoop } from "../../protocol/next-turn.ts";
 import type { TaskFilter } from "../../protocol/rpc.ts";
 import { FORWARD_MS } from "../cluster-client/cluster-client.ts";
 import { json } from "../reply.ts";
@@ -22,7 +22,7 @@ const IDS_PER_READ = 5_000;
  * The maximum delay between pages for a request with a cursor. Up to this limit, we wait as long as the last
  * page took.
  */
-const PAUSE_MS_MAX = 25;
+const PAGE_DELAY_MS_MAX = 25;
 /** Additional time for the request: counting and changing 10,000 tasks takes several seconds. */
 const BULK_MS = 20_000;
 /**
@@ -58,11 +58,11 @@ async function findTasks(context: RequestContext, request: Bulk): Promise<Result
   const found = new Set<string>();
   let [beyond, others] = [0, 0];
   let cursor = request.cursor === FIRST_CURSOR ? undefined : request.cursor;
-  let next_cursor: string | undefined;
+  let nextCursor: string | undefined;
   for (let pages = 0; ; pages++) {
     const began = Date.now();
-    const room = BULK_TASKS_MAX - found.size;
-    const limit = Math.min(IDS_PER_READ, room || IDS_PER_READ);
+    const remaining = BULK_TASKS_MAX - found.size;
+    const limit = Math.min(IDS_PER_READ, remaining || IDS_PER_READ);
     const page = { type: "changeable", action: request.action, limit } as const;
     const query = { ...page, ...conditions, ...withoutUndefined({ cursor }) };
     // Only the first read confirms the leader with a quorum. Doing that for every page would take longer than
@@ -72,36 +72,39 @@ async function findTasks(context: RequestContext, request: Bulk): Promise<Result
     const { items, others: skipped = 0 } = read.value.result;
     cursor = read.value.result.next_cursor;
     others += skipped;
-    if (room === 0) beyond += items.filter((task_id) => !found.has(task_id)).length;
+    if (remaining === 0) beyond += items.filter((taskId) => !found.has(taskId)).length;
     else {
-      for (const task_id of items) found.add(task_id);
-      next_cursor = cursor;
+      for (const taskId of items) found.add(taskId);
+      nextCursor = cursor;
     }
     if (cursor === undefined || (!countsAll && (found.size === BULK_TASKS_MAX || Date.now() >= until))) break;
     if (Date.now() >= until) {
       const detail = `there are too many tasks to count the matches in one request, so no task was changed; send "cursor":"${FIRST_CURSOR}", and continue with each response's next_cursor`;
       return { ok: false, problem: problem("too-large", detail) };
     }
-    await nextTurn(countsAll ? 0 : Math.min(Date.now() - began, PAUSE_MS_MAX));
+    await yieldToEventLoop(countsAll ? 0 : Math.min(Date.now() - began, PAGE_DELAY_MS_MAX));
   }
-  if (countsAll && beyond === 0) next_cursor = undefined;
-  return { ok: true, value: { matched: found.size + beyond, others, task_ids: [...found], next_cursor } };
+  if (countsAll && beyond === 0) nextCursor = undefined;
+  return {
+    ok: true,
+    value: { matched: found.size + beyond, others, task_ids: [...found], next_cursor: nextCursor },
+  };
 }
 
 /** Applies the action in batches. Stops early if there isn't enough time left for another log entry. */
 async function changeTasks(
   context: RequestContext,
   action: Bulk["action"],
-  task_ids: readonly string[],
+  taskIds: readonly string[],
 ): Promise<Result<{ readonly changed: number; readonly skipped: number }>> {
   let changed = 0;
   let skipped = 0;
   const pace = new BulkPace();
-  for (let at = 0; at < task_ids.length; at = changed + skipped) {
-    if (at > 0) await nextTurn(pace.pause_ms);
+  for (let at = 0; at < taskIds.length; at = changed + skipped) {
+    if (at > 0) await yieldToEventLoop(pace.pause_ms);
     const began = Date.now();
     if (at > 0 && context.cluster.deadline - began < FORWARD_MS) break;
-    const slice = task_ids.slice(at, at + pace.tasks);
+    const slice = taskIds.slice(at, at + pace.tasks);
     const result = await propose(context, { type: "change-tasks", action, task_ids: slice }, "tasks-changed");
     if (!result.ok) return { ok: false, problem: interrupted(result.problem, changed) };
     changed += result.value.changed;
@@ -145,8 +148,8 @@ export const bulkRoutes: readonly Route[] = [
       const { action, filter, dry_run, expected_count, cursor } = body;
       Object.assign(context.logged, { action, filter: JSON.stringify(filter), dry_run });
       context.cluster.extend(BULK_MS);
-      const too_old = body.action === "delete" ? await requireRules(context, 8) : undefined;
-      if (too_old !== undefined) return too_old;
+      const tooOld = body.action === "delete" ? await requireRules(context, 8) : undefined;
+      if (tooOld !== undefined) return tooOld;
       const found = await findTasks(context, body);
       if (!found.ok) return found.problem;
       const { matched, others, task_ids } = found.value;
@@ -161,9 +164,13 @@ export const bulkRoutes: readonly Route[] = [
       if (!done.ok) return done.problem;
       const { changed, skipped } = done.value;
       const isCutShort = !dry_run && changed + skipped < task_ids.length;
-      const next_cursor = isCutShort ? (cursor ?? FIRST_CURSOR) : found.value.next_cursor;
+      const nextCursor = isCutShort ? (cursor ?? FIRST_CURSOR) : found.value.next_cursor;
       const counts = { matched, changed, skipped: skipped + others, remaining: matched - changed - skipped };
-      return json(context, 200, withoutUndefined({ success: true, action, dry_run, ...counts, next_cursor }));
+      return json(
+        context,
+        200,
+        withoutUndefined({ success: true, action, dry_run, ...counts, next_cursor: nextCursor }),
+      );
     },
   }),
 ];

@@ -11,8 +11,8 @@ const COUNT_MS = 2_000;
 
 /** Whether the tag is the only condition in the filter that could exclude a blocked task. */
 function onlyTagExcludes({ tag, statuses, ...others }: TaskFilter): boolean {
-  const takes_blocked = statuses?.includes("blocked") ?? true;
-  return tag !== undefined && takes_blocked && Object.values(others).every((value) => value === undefined);
+  const takesBlocked = statuses?.includes("blocked") ?? true;
+  return tag !== undefined && takesBlocked && Object.values(others).every((value) => value === undefined);
 }
 
 /**
@@ -23,25 +23,25 @@ function onlyTagExcludes({ tag, statuses, ...others }: TaskFilter): boolean {
 export async function warnOfDependents(
   context: RequestContext,
   { task_ids, filter }: { readonly task_ids: readonly string[]; readonly filter: TaskFilter },
-  dry_run: boolean,
+  dryRun: boolean,
 ): Promise<void> {
   const found = new Set<string>();
-  const unread = task_ids.map((task_id) => ({ task_id, position: 0 }));
+  const unread = task_ids.map((taskId) => ({ task_id: taskId, position: 0 }));
   for (const until = Date.now() + COUNT_MS; unread.length > 0 && Date.now() < until; ) {
     const from = unread.slice(-PARENTS_PER_READ);
     const read = await context.cluster.read({ type: "dependents", from, filter }, "leader");
     // A replica that runs an older release returns no result for this query.
     if (!read.ok || read.value.result?.found === undefined) break;
     const { result } = read.value;
-    const again = new Set(result.found.filter((task_id) => found.has(task_id)));
+    const again = new Set(result.found.filter((taskId) => found.has(taskId)));
     unread.splice(-from.length, from.length, ...result.rest.filter(({ task_id }) => !again.has(task_id)));
-    for (const task_id of result.found) found.add(task_id);
+    for (const taskId of result.found) found.add(taskId);
   }
   const [first] = found;
   if (first === undefined) return;
   const tasks = `${unread.length > 0 ? "at least " : ""}${found.size} ${found.size === 1 ? "task" : "tasks"}`;
   const which = onlyTagExcludes(filter) ? "without that tag" : "outside the filter";
   context.warnings.add(
-    `${tasks} ${which} ${dry_run ? "would" : "will"} fail because of a canceled dependency. To resume that work later, retry by tag or ID, as in "troika retry ${first}", which also retries the dependencies`,
+    `${tasks} ${which} ${dryRun ? "would" : "will"} fail because of a canceled dependency. To resume that work later, retry by tag or ID, as in "troika retry ${first}", which also retries the dependencies`,
   );
 }

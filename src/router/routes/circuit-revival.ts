@@ -19,7 +19,7 @@ export async function refusalAfterFinalizing(
 ): Promise<Problem | undefined> {
   const contents = await contentsOf(context, [artifacts]);
   if (!contents.ok) return contents.problem;
-  const gone = storedIds(artifacts).find((file_id) => !contents.value.has(file_id));
+  const gone = storedIds(artifacts).find((fileId) => !contents.value.has(fileId));
   if (gone !== undefined) return refusal(fileNotFound(gone));
   let [others, page] = [0, {}];
   for (;;) {

@@ -3,7 +3,7 @@
 import * as z from "zod";
 import {
   type BuiltInCircuit,
-  circuitAnswer,
+  circuitResponse,
   circuitList,
   circuitListParameters,
   circuitParameters,
@@ -22,7 +22,7 @@ import {
   checkInSteps,
   circuitDefinition,
   immutablePart,
-  vkHash,
+  vkHashOf,
 } from "../../proofs/registered/index.ts";
 import { hasResultFile, isVerified } from "../../proofs/systems/catalog.ts";
 import { systemNamed, systemOf } from "../../proofs/systems/index.ts";
@@ -49,9 +49,18 @@ function renderBuiltIn(circuit: Circuit): BuiltInCircuit {
   const { name, circuit_type, description, vk_hash, setup, signals, input } = circuit;
   // zod omits the examples from schemas that transform their input, so add them back.
   const { examples } = input.meta() ?? {};
-  const input_schema = { ...z.toJSONSchema(input, { io: "input", unrepresentable: "any" }), examples };
+  const inputSchema = { ...z.toJSONSchema(input, { io: "input", unrepresentable: "any" }), examples };
   const statement = [...signals];
-  return { source: "built-in", name, circuit_type, description, vk_hash, setup, statement, input_schema };
+  return {
+    source: "built-in",
+    name,
+    circuit_type,
+    description,
+    vk_hash,
+    setup,
+    statement,
+    input_schema: inputSchema,
+  };
 }
 
 function renderRegistered({ definition, inputs, ...circuit }: CircuitView): RegisteredCircuit {
@@ -136,7 +145,7 @@ export const circuitRoutes: readonly Route[] = [
     tag: "Circuits",
     summary: "Get a circuit with its verifying key",
     query: circuitParameters,
-    responses: { 200: { description: "The circuit.", body: circuitAnswer } },
+    responses: { 200: { description: "The circuit.", body: circuitResponse } },
     problems: ["circuit-unknown", ...READ_PROBLEMS],
     handle: async (context, { params: { circuit: name }, query }) => {
       const builtIn = circuitsOf(context.configuration).get(name);
@@ -172,9 +181,9 @@ export const circuitRoutes: readonly Route[] = [
     responses: {
       201: {
         description: "The circuit is new, or was retired and now accepts tasks again.",
-        body: circuitAnswer,
+        body: circuitResponse,
       },
-      200: { description: "The circuit was already registered.", body: circuitAnswer },
+      200: { description: "The circuit was already registered.", body: circuitResponse },
     },
     problems: [
       "circuit-exists",
@@ -192,9 +201,9 @@ export const circuitRoutes: readonly Route[] = [
       const name = valid.value;
       const unavailable = systemOf(body).unavailable?.();
       if (unavailable !== undefined) return problem("not-available", unavailable);
-      const whole = await definitionWithFiles(context, body);
-      if (!whole.ok) return whole.problem;
-      const definition = whole.value;
+      const resolved = await definitionWithFiles(context, body);
+      if (!resolved.ok) return resolved.problem;
+      const definition = resolved.value;
       // `circuits add --dry-run` deliberately sends a reserved name, so every deployment-specific check must
       // come before this one.
       if (isReservedName(name))
@@ -210,7 +219,7 @@ export const circuitRoutes: readonly Route[] = [
       const { max_runtime_ms } = definition;
       const circuit = {
         name,
-        vk_hash: vkHash(definition),
+        vk_hash: vkHashOf(definition),
         digest: await sha256Hex(immutablePart(definition)),
         ...withoutUndefined({ max_runtime_ms, capability: systemOf(definition).capability(definition) }),
       };

@@ -1,6 +1,15 @@
 /** Service information, health, status, metrics, and fault injection for local clusters. */
 import * as z from "zod";
-import { alive, fault, faultAnswer, health, readiness, service, session, status } from "../../api/cluster.ts";
+import {
+  alive,
+  fault,
+  faultResponse,
+  health,
+  readiness,
+  service,
+  session,
+  status,
+} from "../../api/cluster.ts";
 import { overview } from "../../api/overview.ts";
 import { type Problem, problem, type Reply, type Result } from "../../api/problem.ts";
 import { validateBody } from "../../api/validation.ts";
@@ -307,7 +316,7 @@ export const clusterRoutes: readonly Route[] = [
     description:
       "Requires `FAULTS=on`, and is meant for local clusters and tests. A fault persists across restarts until you remove it.",
     documentedBody: fault,
-    responses: { 200: { description: "The replica has confirmed the change.", body: faultAnswer } },
+    responses: { 200: { description: "The replica has confirmed the change.", body: faultResponse } },
     problems: ["not-found", "replica-unknown", "replica-unreachable"],
     worksWhileStopped: true,
     handle: async (context, { params: { replica } }) => {

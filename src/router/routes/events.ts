@@ -29,7 +29,7 @@ import { clientKey, propose, replayHeader, requestedWaitMs } from "./requests.ts
  * Adds `message` and `log_index` to a route's errors, so that they have the same fields as its successful
  * responses.
  */
-function withAnswerFields(route: Route): Route {
+function withResponseFields(route: Route): Route {
   return {
     ...route,
     handle: async (context) => {
@@ -51,7 +51,7 @@ function resumePosition(context: RequestContext, after: string | undefined): Res
 }
 
 export const eventRoutes: readonly Route[] = [
-  withAnswerFields(
+  withResponseFields(
     createRoute({
       method: "POST",
       path: "/events",
@@ -124,12 +124,12 @@ export const eventRoutes: readonly Route[] = [
       const follow = context.request.headers.get("accept")?.includes("text/event-stream") === true;
       const after = follow ? resumePosition(context, query.after) : { ok: true as const, value: query.after };
       if (!after.ok) return after.problem;
-      const wait_ms = follow ? 0 : (requestedWaitMs(context, wait) ?? 0);
+      const waitMs = follow ? 0 : (requestedWaitMs(context, wait) ?? 0);
       const read = await context.cluster.events({
         consistency,
         ...withoutUndefined({ after: after.value, limit }),
         ...(include === undefined ? {} : { system: true }),
-        ...(wait_ms > 0 ? { wait_ms } : {}),
+        ...(waitMs > 0 ? { wait_ms: waitMs } : {}),
         ...(follow ? { follow } : {}),
       });
       if (!read.ok) return read.problem;

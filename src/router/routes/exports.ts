@@ -5,12 +5,12 @@ import {
   backupReport,
   exportLine,
   exportParameters,
-  importAnswer,
+  importResponse,
   importParameters,
 } from "../../api/exports.ts";
 import { type Problem, problem, type Result } from "../../api/problem.ts";
 import { validate } from "../../api/validation.ts";
-import { nextTurn } from "../../protocol/next-turn.ts";
+import { yieldToEventLoop } from "../../protocol/next-turn.ts";
 import type { ExportLine } from "../../protocol/rpc.ts";
 import { lineVersion } from "../../state-machine/versions.ts";
 import { linesOf, UnreadableBody } from "../middleware/request-body.ts";
@@ -55,10 +55,10 @@ class Import {
   #rules = 1;
   #characters = 0;
 
-  constructor(context: RequestContext, from_line: number, export_id: string | undefined) {
+  constructor(context: RequestContext, fromLine: number, exportId: string | undefined) {
     this.#context = context;
-    this.#line = from_line - 1;
-    this.export_id = export_id;
+    this.#line = fromLine - 1;
+    this.export_id = exportId;
   }
 
   async line(text: string): Promise<Problem | undefined> {
@@ -91,10 +91,10 @@ class Import {
     this.#pending = [];
     this.#characters = 0;
     const rules = Math.max(this.#rules, ...items.map(lineVersion));
-    const too_old = rules > this.#rules ? await requireRules(this.#context, rules) : undefined;
-    if (too_old !== undefined) return { ...too_old, extra: { export_id, lines: this.imported } };
+    const tooOld = rules > this.#rules ? await requireRules(this.#context, rules) : undefined;
+    if (tooOld !== undefined) return { ...tooOld, extra: { export_id, lines: this.imported } };
     this.#rules = rules;
-    if (this.imported > 0) await nextTurn();
+    if (this.imported > 0) await yieldToEventLoop();
     const applied = await this.#context.cluster.import({ export_id, first: this.#first, items });
     const outcome = applied.ok ? outcomeOf(applied.value.outcome, "imported") : applied;
     if (!outcome.ok) return { ...outcome.problem, extra: { export_id, lines: this.imported } };
@@ -179,8 +179,11 @@ export const exportRoutes: readonly Route[] = [
     documentedBody: z.string(),
     bodyType: "application/x-ndjson",
     responses: {
-      200: { description: "The import is complete.", body: importAnswer },
-      202: { description: "Every line in the body was imported, and more are expected.", body: importAnswer },
+      200: { description: "The import is complete.", body: importResponse },
+      202: {
+        description: "Every line in the body was imported, and more are expected.",
+        body: importResponse,
+      },
     },
     problems: ["group-not-empty", "import-gap", "import-invalid", "upgrade-pending", ...WRITE_PROBLEMS],
     handle: async (context, { query: { from_line, export_id } }) => {

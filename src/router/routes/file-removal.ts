@@ -1,7 +1,7 @@
 /** Routes for listing and deleting files, and for releasing holds on them. */
 
 import { LIST_LIMIT_MAX } from "../../api/fields.ts";
-import { fileId, fileList, fileListParameters, fileRelease } from "../../api/files.ts";
+import { fileIdSchema, fileList, fileListParameters, fileRelease } from "../../api/files.ts";
 import { type Problem, problem } from "../../api/problem.ts";
 import { withoutUndefined } from "../../api/render.ts";
 import { fileNotFound } from "../../state-machine/file-access.ts";
@@ -15,7 +15,7 @@ import { explainUnknownFile } from "./unknown-file.ts";
 
 const NAMED_CIRCUITS_MAX = 10;
 
-function rendered({ kept_until, ...file }: FileView) {
+function renderFile({ kept_until, ...file }: FileView) {
   return withoutUndefined({
     ...file,
     created_at: timeOfId(file.file_id),
@@ -27,7 +27,7 @@ function inUse({ file_id, task_count, tasks, circuits }: FileView): Problem {
   const unnamed = (count: number, what: string, after: readonly string[]) =>
     count <= 0 ? [] : [`${count} ${after.length > 0 ? "more " : ""}${what}${count === 1 ? "" : "s"}`];
   const users = [
-    ...tasks.map((task_id) => `task ${task_id}`),
+    ...tasks.map((taskId) => `task ${taskId}`),
     ...unnamed(task_count - tasks.length, "task", tasks),
     ...circuits.slice(0, NAMED_CIRCUITS_MAX).map((name) => `circuit ${name}`),
     ...unnamed(circuits.length - NAMED_CIRCUITS_MAX, "circuit", circuits),
@@ -62,7 +62,7 @@ export const fileRemovalRoutes: readonly Route[] = [
       const { result } = read.value;
       if (!result)
         return problem("version-unknown", "the replica runs an older release, which cannot list files");
-      const page = withoutUndefined({ items: result.items.map(rendered), next_cursor: result.next_cursor });
+      const page = withoutUndefined({ items: result.items.map(renderFile), next_cursor: result.next_cursor });
       return json(context, 200, page, readHeaders(read.value));
     },
   }),
@@ -81,7 +81,7 @@ export const fileRemovalRoutes: readonly Route[] = [
     },
     problems: ["file-not-found", "file-in-use", ...WRITE_PROBLEMS],
     handle: async (context, { params: { file_id } }) => {
-      if (!fileId.safeParse(file_id).success) return refusal(fileNotFound(file_id));
+      if (!fileIdSchema.safeParse(file_id).success) return refusal(fileNotFound(file_id));
       const deleted = await propose(context, { type: "delete-file", file_id }, "done");
       if (deleted.ok) return NO_CONTENT;
       if (deleted.problem.code === "file-not-found")
@@ -107,7 +107,7 @@ export const fileRemovalRoutes: readonly Route[] = [
     responses: { 204: { description: "One hold was released, or the file had none." } },
     problems: ["file-not-found", "idempotency-key-reused", ...WRITE_PROBLEMS],
     handle: async (context, { params: { file_id }, body: { keep_ms = 0 }, received }) => {
-      if (!fileId.safeParse(file_id).success) return refusal(fileNotFound(file_id));
+      if (!fileIdSchema.safeParse(file_id).success) return refusal(fileNotFound(file_id));
       const key = await clientKey(context, `POST /api/v1/files/${file_id}/release`, received.bytes);
       if (!key.ok) return key.problem;
       const optional = withoutUndefined({ client_key: key.value });

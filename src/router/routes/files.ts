@@ -5,13 +5,13 @@
 
 import * as z from "zod";
 import { FILE_BYTES_MAX } from "../../api/constants.ts";
-import { fileAnnouncement, fileCheck, fileId, fileUpload, partStored } from "../../api/files.ts";
+import { fileAnnouncement, fileCheck, fileIdSchema, fileUpload, partStored } from "../../api/files.ts";
 import { type Problem, problem, type Result } from "../../api/problem.ts";
 import { withoutUndefined } from "../../api/render.ts";
 import { checkStep } from "../../files/check.ts";
 import { HELD_PART_HEADER } from "../../files/disk.ts";
 import {
-  lacksPart,
+  isMissingPart,
   PartLost,
   partKey,
   putPart,
@@ -48,7 +48,7 @@ const STORE_PROBLEMS = ["no-file-store", "file-not-found", "store-failed"] as co
  * Provers may exceed the storage limits by this factor. Results must still fit when inputs have filled the
  * quota, because tasks release their inputs only when they finish.
  */
-const PROVERS_SHARE = 1.25;
+const PROVER_QUOTA_FACTOR = 1.25;
 
 export interface Found {
   readonly store: FileStore;
@@ -57,27 +57,30 @@ export interface Found {
 
 export async function findFile(
   context: RequestContext,
-  file_id: string,
+  fileId: string,
   use: "upload" | "read",
 ): Promise<Result<Found>> {
   const store = await storeOf(context);
   if (!store.ok) return store;
-  const unknown = { ok: false, problem: refusal(fileNotFound(file_id)) } as const;
-  if (!fileId.safeParse(file_id).success) return unknown;
-  const query = { type: "file", file_id, use, prover: context.role === "prover" } as const;
+  const unknown = { ok: false, problem: refusal(fileNotFound(fileId)) } as const;
+  if (!fileIdSchema.safeParse(fileId).success) return unknown;
+  const query = { type: "file", file_id: fileId, use, prover: context.role === "prover" } as const;
   const read = await context.cluster.read(query, "linearizable");
   if (!read.ok) return read;
   // A replica that runs an older release returns no result for this query.
   const file = read.value.result;
   if (file) return { ok: true, value: { store: store.value, file } };
-  return { ok: false, problem: await explainUnknownFile(context, file_id, unknown.problem) };
+  return { ok: false, problem: await explainUnknownFile(context, fileId, unknown.problem) };
 }
 
 /**
  * Awaits a file store operation and converts its errors to problems. It then resets the request's deadline,
  * so that a slow store doesn't use up the time for finding a leader.
  */
-export async function stored<Value>(context: RequestContext, work: Promise<Value>): Promise<Result<Value>> {
+export async function awaitStore<Value>(
+  context: RequestContext,
+  work: Promise<Value>,
+): Promise<Result<Value>> {
   try {
     return { ok: true, value: await work };
   } catch (error) {
@@ -111,10 +114,10 @@ async function openFile(
 ): Promise<Result<Found>> {
   const { file_part_kib, max_files, file_storage_mb } = context.configuration;
   const { file_hold_ms } = await retentionOf(context.configuration);
-  const part_bytes = 1_024 * Math.max(file_part_kib, Math.ceil(content.bytes / PARTS_MAX / 1_024));
-  const share = context.role === "prover" ? PROVERS_SHARE : 1;
+  const partBytes = 1_024 * Math.max(file_part_kib, Math.ceil(content.bytes / PARTS_MAX / 1_024));
+  const share = context.role === "prover" ? PROVER_QUOTA_FACTOR : 1;
   const limits = { files: max_files * share, bytes: file_storage_mb * 1_000_000 * share };
-  const file = { file_id: newTimedId(), ...content, part_bytes };
+  const file = { file_id: newTimedId(), ...content, part_bytes: partBytes };
   const opened = await propose(
     context,
     { type: "open-file", file, hold_ms: file_hold_ms, limits, ...more },
@@ -123,12 +126,12 @@ async function openFile(
   if (!opened.ok) return opened;
   const { file_id } = opened.value;
   const found = await findFile(context, file_id, "upload");
-  const usable = found.ok ? await stored(context, withRoom(found.value)) : found;
+  const usable = found.ok ? await awaitStore(context, requireSpace(found.value)) : found;
   // Release the hold ourselves, because the client never learns the ID of a rejected upload. Keep any parts
   // from an earlier attempt.
   if (!usable.ok && ["no-file-store", "file-limit"].includes(usable.problem.code)) {
-    const keep_ms = file_id === file.file_id ? 0 : file_hold_ms;
-    await propose(context, { type: "release-file", file_id, keep_ms }, "done");
+    const keepMs = file_id === file.file_id ? 0 : file_hold_ms;
+    await propose(context, { type: "release-file", file_id, keep_ms: keepMs }, "done");
   }
   return usable;
 }
@@ -137,7 +140,7 @@ async function openFile(
  * Throws if the store doesn't have space for the file's missing parts, so that we fail before an upload fills
  * the disk.
  */
-async function withRoom({ store, file }: Found): Promise<Found> {
+async function requireSpace({ store, file }: Found): Promise<Found> {
   const bytes = missingOf(file).reduce((sum, part) => sum + partLength(file, part), 0);
   if (bytes > 0) await store.requireRoom?.(bytes);
   return { store, file };
@@ -148,7 +151,7 @@ async function withRoom({ store, file }: Found): Promise<Found> {
  * contents. The owner must then be allowed to upload it again.
  */
 async function isLost({ store, file }: Found): Promise<boolean> {
-  return file.state === "complete" && lacksPart(store, file);
+  return file.state === "complete" && isMissingPart(store, file);
 }
 
 function missingOf({ parts }: FileRecord): readonly number[] {
@@ -199,7 +202,7 @@ export const fileRoutes: readonly Route[] = [
       if (!key.ok) return key.problem;
       const known = await openFile(context, body, withoutUndefined({ client_key: key.value }));
       if (!known.ok) return known.problem;
-      const lost = await stored(context, isLost(known.value));
+      const lost = await awaitStore(context, isLost(known.value));
       if (!lost.ok) return lost.problem;
       const opened = lost.value
         ? await openFile(context, body, { instead_of: known.value.file.file_id })
@@ -250,14 +253,14 @@ export const fileRoutes: readonly Route[] = [
       const tag = newNonce();
       const key = partKey(file_id, part, tag);
       const held = ticket ? store.putHeld?.(key, ticket) : undefined;
-      const put = await stored(context, held ?? putPart(store, key, body as Bytes, bytes));
+      const put = await awaitStore(context, held ?? putPart(store, key, body as Bytes, bytes));
       if (!put.ok) return put.problem;
       const noted = await propose(context, { type: "put-file-part", file_id, part, tag }, "file");
       // Delete the new object only if it was definitely rejected. After any other error its tag may be in the
       // log, so it stays until the file is deleted.
       const isRefused = !noted.ok && ["file-complete", "file-not-found"].includes(noted.problem.code);
       const unused = noted.ok ? noted.value.replaced : isRefused && tag;
-      if (unused) await stored(context, store.delete([partKey(file_id, part, unused)]));
+      if (unused) await awaitStore(context, store.delete([partKey(file_id, part, unused)]));
       return noted.ok ? json(context, 200, { file_id, part }) : noted.problem;
     },
   }),
@@ -284,9 +287,15 @@ export const fileRoutes: readonly Route[] = [
       if (!found.ok) return found.problem;
       const { store, file } = found.value;
       const { sha256, bytes, revision, parts } = file;
-      const answer = (complete: boolean, checked_bytes: number) =>
-        json(context, complete ? 200 : 202, { file_id, sha256, bytes, complete, checked_bytes });
-      if (file.state === "complete") return answer(true, bytes);
+      const respond = (complete: boolean, checkedBytes: number) =>
+        json(context, complete ? 200 : 202, {
+          file_id,
+          sha256,
+          bytes,
+          complete,
+          checked_bytes: checkedBytes,
+        });
+      if (file.state === "complete") return respond(true, bytes);
       const missing = missingOf(file);
       if (missing.length > 0)
         return problem(
@@ -296,15 +305,15 @@ export const fileRoutes: readonly Route[] = [
             extra: { missing },
           },
         );
-      const step = await stored(context, checkStep(store, file));
+      const step = await awaitStore(context, checkStep(store, file));
       if (!step.ok) return step.problem;
       const result = step.value;
       const noted = await propose(context, { type: "check-file", file_id, revision, result }, "file");
       if (!noted.ok) return noted.problem;
-      if (noted.value.state === "complete") return answer(true, bytes);
-      if (noted.value.outdated) return answer(false, file.checked?.bytes ?? 0);
-      if (typeof result === "object") return answer(false, result.bytes);
-      await stored(context, store.delete(parts.map((tag, part) => partKey(file_id, part, tag))));
+      if (noted.value.state === "complete") return respond(true, bytes);
+      if (noted.value.outdated) return respond(false, file.checked?.bytes ?? 0);
+      if (typeof result === "object") return respond(false, result.bytes);
+      await awaitStore(context, store.delete(parts.map((tag, part) => partKey(file_id, part, tag))));
       return problem(
         "hash-mismatch",
         "the uploaded data does not match the declared SHA-256: check the hash, and upload all parts again",
@@ -341,7 +350,9 @@ export const fileRoutes: readonly Route[] = [
       if (range !== undefined && "code" in range) return range;
       const { offset, length } = range ?? { offset: 0, length: file.bytes };
       const isEmpty = length === 0 || context.request.method === "HEAD";
-      const body = isEmpty ? undefined : await stored(context, readRange(store, file, { offset, length }));
+      const body = isEmpty
+        ? undefined
+        : await awaitStore(context, readRange(store, file, { offset, length }));
       if (body?.ok === false) return body.problem;
       return new Response(body?.value ?? null, {
         status: range === undefined ? 200 : 206,

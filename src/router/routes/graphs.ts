@@ -26,8 +26,8 @@ export const graphRoutes: readonly Route[] = [
     problems: ["task-not-found", ...READ_PROBLEMS],
     handle: async (context, { params: { task_id }, query }) => {
       const { consistency, limit = LIST_LIMIT_DEFAULT, cursor } = query;
-      const question = { type: "relatives", task_id, limit, ...withoutUndefined({ cursor }) } as const;
-      const read = await context.cluster.read(question, consistency);
+      const request = { type: "relatives", task_id, limit, ...withoutUndefined({ cursor }) } as const;
+      const read = await context.cluster.read(request, consistency);
       if (!read.ok) return read.problem;
       const { result } = read.value;
       if (result === null) return problem("task-not-found", "Task not found");

@@ -26,8 +26,8 @@ export const historyRoutes: readonly Route[] = [
     },
     problems: READ_PROBLEMS,
     handle: async (context, { query: { consistency, step, from } }) => {
-      const asked = { type: "history", step, to: Date.now(), ...withoutUndefined({ from }) } as const;
-      const read = await context.cluster.read(asked, consistency);
+      const request = { type: "history", step, to: Date.now(), ...withoutUndefined({ from }) } as const;
+      const read = await context.cluster.read(request, consistency);
       if (!read.ok) return read.problem;
       return json(context, 200, read.value.result, readHeaders(read.value));
     },

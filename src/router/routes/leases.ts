@@ -20,7 +20,7 @@ import {
 import type { Rejection } from "../../proofs/malformed.ts";
 import { hasResultFile, isVerified } from "../../proofs/systems/catalog.ts";
 import { otherProgramIn } from "../../proofs/systems/sp1-compressed/other-program.ts";
-import { type LeaseStanding, newNonce } from "../../protocol/rpc.ts";
+import { type LeaseStatus, newNonce } from "../../protocol/rpc.ts";
 import type { CommandBody, CompleteLease } from "../../state-machine/commands.ts";
 import type { Cluster } from "../cluster-client/cluster-client.ts";
 import { type KnownLease, knownLeases } from "../cluster-client/known-leases.ts";
@@ -37,23 +37,23 @@ import {
   type Route,
   WRITE_PROBLEMS,
 } from "../route.ts";
-import { handOutLeases } from "./offers.ts";
+import { renderAndCacheLeases } from "./offers.ts";
 import { verifyProofFile } from "./proof-files.ts";
 import { propose } from "./requests.ts";
 import { withTimeoutCause } from "./timeout-cause.ts";
 
-type Lease = KnownLease & Partial<LeaseStanding>;
+type Lease = KnownLease & Partial<LeaseStatus>;
 
 /**
  * Looks up a lease, from the cache if possible. An unconfirmed read from the leader is enough, because the
  * state machine checks the lease again. We need a linearizable read only to confirm that a lease doesn't
  * exist.
  */
-async function readLease(cluster: Cluster, lease_id: string): Promise<Result<Lease | null>> {
-  const known = knownLeases.take(lease_id);
+async function readLease(cluster: Cluster, leaseId: string): Promise<Result<Lease | null>> {
+  const known = knownLeases.take(leaseId);
   if (known !== undefined) return { ok: true, value: known };
   for (const consistency of ["leader", "linearizable"] as const) {
-    const read = await cluster.read({ type: "lease", lease_id }, consistency);
+    const read = await cluster.read({ type: "lease", lease_id: leaseId }, consistency);
     if (!read.ok) return read;
     if (read.value.result !== null) return { ok: true, value: read.value.result };
   }
@@ -80,8 +80,8 @@ function nextPull(next: CompletionRequest["next"]): Pick<CompleteLease, "next"> 
  * Rejects malformed lease IDs in the router. The state machine would store its rejection along with the ID,
  * however long that is.
  */
-function checkLeaseId(lease_id: string): Problem | undefined {
-  if (LEASE_ID.test(lease_id)) return undefined;
+function checkLeaseId(leaseId: string): Problem | undefined {
+  if (LEASE_ID.test(leaseId)) return undefined;
   return problem(
     "lease-unknown",
     "the lease ID in the URL is invalid; use the lease_id that came with the task",
@@ -92,12 +92,12 @@ function checkLeaseId(lease_id: string): Problem | undefined {
  * Builds a `lease-unknown` error. It includes `founding_id`, so that a worker can recognize a cluster that is
  * being restored and may still import the lease.
  */
-async function leaseUnknown(cluster: Cluster, lease_id: string): Promise<Problem> {
-  const read = await cluster.read({ type: "lease", lease_id }, "linearizable");
+async function leaseUnknown(cluster: Cluster, leaseId: string): Promise<Problem> {
+  const read = await cluster.read({ type: "lease", lease_id: leaseId }, "linearizable");
   if (!read.ok) return read.problem;
   const { founding_id, imported_at } = read.value;
   const extra = { founding_id, import_age_ms: imported_at && Math.max(0, Date.now() - imported_at) };
-  return problem("lease-unknown", `there is no lease ${lease_id}`, { extra });
+  return problem("lease-unknown", `there is no lease ${leaseId}`, { extra });
 }
 
 type Verification =
@@ -135,8 +135,8 @@ async function verifyFor(
   // A zkVM program's signals are derived from its proof. Typed clients send an empty list instead of omitting
   // them, so treat that as absent.
   const isEmpty = Array.isArray(signals) && signals.length === 0;
-  const public_inputs = isEmpty && circuit.signal_count === 0 ? undefined : signals;
-  if (public_inputs === undefined && circuit.signal_count > 0) {
+  const publicInputs = isEmpty && circuit.signal_count === 0 ? undefined : signals;
+  if (publicInputs === undefined && circuit.signal_count > 0) {
     const error = { pointer: "/public_inputs", detail: "public_inputs is missing" };
     return { type: "problem", problem: invalid([error]) };
   }
@@ -146,16 +146,19 @@ async function verifyFor(
     if (!verdict.ok) return { type: "problem", problem: verdict.problem };
     if (!verdict.value.valid) return { type: "invalid", ...verdict.value };
     const { valid: _, proof: file, ...output } = verdict.value;
-    const proof_digest = await sha256Hex(canonicalJson(file));
-    const verified_ms = wholeMs(Date.now() - began);
-    return { type: "valid", accepted: { proof: file, proof_digest, verified_ms, ...output } };
+    const proofDigest = await sha256Hex(canonicalJson(file));
+    const verifiedMs = clampDuration(Date.now() - began);
+    return {
+      type: "valid",
+      accepted: { proof: file, proof_digest: proofDigest, verified_ms: verifiedMs, ...output },
+    };
   }
   // If this lease has already completed the task, use the stored signals, so that only the proof has to
   // match.
-  const given = task.outcome === "completed" ? task.public_inputs : public_inputs;
+  const given = task.outcome === "completed" ? task.public_inputs : publicInputs;
   const limits = { limiter: verifications, cluster: context.cluster };
   const verified = await verify(circuit, proof, { given, expected: task }, limits);
-  const verified_ms = wholeMs(Date.now() - began);
+  const verifiedMs = clampDuration(Date.now() - began);
   if (verified.type === "too-busy") return { type: "problem", problem: tooBusy("proof verifications") };
   const verdict = verified.value;
   if (!verdict.valid) return { type: "invalid", ...verdict };
@@ -165,14 +168,17 @@ async function verifyFor(
       accepted: { proof: verdict.proof, proof_digest: await sha256Hex(canonicalJson(verdict.proof)) },
     };
   // An invalid proof can have any size and depth, so only valid proofs are converted to canonical JSON.
-  const proof_digest = await sha256Hex(canonicalJson(proof));
+  const proofDigest = await sha256Hex(canonicalJson(proof));
   const { valid: _, ...output } = verdict;
-  return { type: "valid", accepted: { proof, proof_digest, verified_ms, ...output } };
+  return {
+    type: "valid",
+    accepted: { proof, proof_digest: proofDigest, verified_ms: verifiedMs, ...output },
+  };
 }
 
 /** Rounds and clamps a duration, because a worker can report any number and clocks can jump backward. */
-function wholeMs(duration_ms: number): number {
-  return Math.round(Math.min(Math.max(duration_ms, 0), Number.MAX_SAFE_INTEGER));
+function clampDuration(durationMs: number): number {
+  return Math.round(Math.min(Math.max(durationMs, 0), Number.MAX_SAFE_INTEGER));
 }
 
 async function endLease(context: RequestContext, body: CommandBody): Promise<HandlerResult> {
@@ -269,7 +275,7 @@ export const leaseRoutes: readonly Route[] = [
       const completing = {
         ...{ lease_id, worker_id, ...verified.accepted, ...measured, ...nextPull(next) },
         ...withoutUndefined({ calculator }),
-        ...(duration_ms === undefined ? {} : { proved_ms: wholeMs(duration_ms) }),
+        ...(duration_ms === undefined ? {} : { proved_ms: clampDuration(duration_ms) }),
       };
       const done = await propose(context, { type: "complete-lease", ...completing }, "completed");
       if (!done.ok)
@@ -280,7 +286,7 @@ export const leaseRoutes: readonly Route[] = [
         task_id,
         ...(duplicate ? { duplicate: true } : {}),
         ...(accepted_late ? { accepted_late: true } : {}),
-        leases: handOutLeases(context, worker_id, leases),
+        leases: renderAndCacheLeases(context, worker_id, leases),
       });
     },
   }),

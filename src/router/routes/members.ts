@@ -18,7 +18,7 @@ import { RULES_VERSION } from "../../state-machine/rules.ts";
 import { withClientUrls } from "../client-urls.ts";
 import { differingStores } from "../differing-stores.ts";
 import { storeRefusals, withRefusals } from "../file-store.ts";
-import { ANSWER_MS, hostWarnings, toleranceOf } from "../overview.ts";
+import { REPORT_TIMEOUT_MS, hostWarnings, toleranceOf } from "../overview.ts";
 import { json } from "../reply.ts";
 import {
   createRoute,
@@ -47,10 +47,10 @@ async function changeCluster(
 async function changeMember(
   context: RequestContext,
   change: "promote" | "remove",
-  node_id: string,
+  nodeId: string,
 ): Promise<HandlerResult> {
-  if (!NODE_ID.test(node_id)) return problem("member-unknown", `${node_id} is not a member of this cluster`);
-  return changeCluster(context, 200, { change, node_id });
+  if (!NODE_ID.test(nodeId)) return problem("member-unknown", `${nodeId} is not a member of this cluster`);
+  return changeCluster(context, 200, { change, node_id: nodeId });
 }
 
 async function finalize(context: RequestContext): Promise<HandlerResult> {
@@ -96,7 +96,7 @@ export const memberRoutes: readonly Route[] = [
     handle: async (context) => {
       const [view, reported, refusals] = await Promise.all([
         observe(context, "cluster"),
-        context.cluster.reports(ANSWER_MS),
+        context.cluster.reports(REPORT_TIMEOUT_MS),
         storeRefusals(context),
       ]);
       if (!view.ok) return view.problem;
@@ -234,9 +234,9 @@ export const memberRoutes: readonly Route[] = [
         return first ?? problem("no-leader", "there is no replica");
       }
       const checkpoints = results.map((result, at) => {
-        const node_id = names[at];
-        if (result.ok) return { node_id, checkpoint_index: result.value.checkpoint_index };
-        return { node_id, code: result.problem.code, detail: result.problem.detail };
+        const nodeId = names[at];
+        if (result.ok) return { node_id: nodeId, checkpoint_index: result.value.checkpoint_index };
+        return { node_id: nodeId, code: result.problem.code, detail: result.problem.detail };
       });
       return json(context, 200, { checkpoint_index: Math.min(...indexes), checkpoints });
     },

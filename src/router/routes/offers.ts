@@ -36,12 +36,12 @@ function filesAndParents({ files: all = {} }: LeaseGrant): Pick<LeaseOffer, "fil
   return offer;
 }
 
-function renderOffer(grant: LeaseGrant, lease_ms: number): LeaseOffer {
+function renderLease(grant: LeaseGrant, leaseMs: number): LeaseOffer {
   const { lease_id, task_id, attempt, circuit: name, input, blinding, public_inputs, max_runtime_ms } = grant;
   const circuit = circuitsOf({ bench: true }).get(name);
   const secrets = circuit && { blinding, context: taskContext(circuit.name, circuit.vk_hash, task_id) };
   // The grant has no expiry time if a new leader hasn't received a heartbeat from the worker yet.
-  const { expires_at = grant.granted_at + LEASE_PERIODS_UNTIL_DEAD * lease_ms } = grant;
+  const { expires_at = grant.granted_at + LEASE_PERIODS_UNTIL_DEAD * leaseMs } = grant;
   return {
     lease_id,
     task_id,
@@ -68,15 +68,15 @@ function renderOffer(grant: LeaseGrant, lease_ms: number): LeaseOffer {
  * Renders leases for a worker, and caches them so that completing one needs no read. Omits leases for
  * circuits that the token may not use, which a worker can still hold from before its token was limited.
  */
-export function handOutLeases(
+export function renderAndCacheLeases(
   { caller, configuration: { lease_ms } }: Pick<RequestContext, "caller" | "configuration">,
-  worker_id: string,
+  workerId: string,
   grants: readonly LeaseGrant[],
 ): readonly LeaseOffer[] {
   return grants
     .filter(({ circuit }) => mayUseCircuit(circuit, caller))
     .map((grant) => {
-      knownLeases.granted(worker_id, grant);
-      return renderOffer(grant, lease_ms);
+      knownLeases.granted(workerId, grant);
+      return renderLease(grant, lease_ms);
     });
 }

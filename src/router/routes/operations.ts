@@ -2,7 +2,7 @@
 import * as z from "zod";
 import { LIST_LIMIT_DEFAULT } from "../../api/fields.ts";
 import {
-  operationAnswer,
+  operationResponse,
   operationFound,
   operationList,
   operationListParameters,
@@ -11,7 +11,7 @@ import {
   operationSubmission,
 } from "../../api/operations.ts";
 import { problem, type Result } from "../../api/problem.ts";
-import { renderOperation, renderStanding, withoutUndefined } from "../../api/render.ts";
+import { renderOperation, renderOperationStatus, withoutUndefined } from "../../api/render.ts";
 import { utf8Length } from "../../proofs/utf8.ts";
 import type { CommandBody } from "../../state-machine/commands.ts";
 import { canonicalJson, sha256Hex } from "../compute/digest.ts";
@@ -29,7 +29,7 @@ function expiryOf({ timestamp, ttl_ms }: z.output<typeof operationSubmission>) {
 }
 
 async function putCommand(
-  operation_id: string,
+  operationId: string,
   submitted: z.output<typeof operationSubmission>,
   { received, ttl_ms }: { readonly received: JsonBody; readonly ttl_ms: number },
 ): Promise<Result<CommandBody>> {
@@ -41,7 +41,7 @@ async function putCommand(
   if (payload === undefined || canonical === undefined)
     return invalidBody(`payload is nested more than ${NESTING_MAX} levels deep`);
   const operation = {
-    operation_id,
+    operation_id: operationId,
     type,
     payload,
     payload_bytes: utf8Length(payload),
@@ -71,37 +71,37 @@ export const operationRoutes: readonly Route[] = [
     responses: {
       200: {
         description: "The operation is committed.",
-        body: operationAnswer,
+        body: operationResponse,
         headers: ["Idempotency-Replayed"],
       },
       202: {
         description: "The operation is in the log, but not known to be committed.",
-        body: operationAnswer,
+        body: operationResponse,
       },
     },
     problems: ["not-owner", "operation-id-reused", "operation-failed", ...WRITE_PROBLEMS],
     handle: async (context, { params: { operation_id }, query, body, received }) => {
-      const ttl_ms = body.ttl_ms ?? (await retentionOf(context.configuration)).operation_ttl_ms;
-      const put = await putCommand(operation_id, body, { received, ttl_ms });
+      const ttlMs = body.ttl_ms ?? (await retentionOf(context.configuration)).operation_ttl_ms;
+      const put = await putCommand(operation_id, body, { received, ttl_ms: ttlMs });
       if (!put.ok) return put.problem;
-      const wait_ms = requestedWaitMs(context, query.wait);
-      const proposed = await context.cluster.proposeWithin(command(context, put.value), wait_ms);
+      const waitMs = requestedWaitMs(context, query.wait);
+      const proposed = await context.cluster.proposeWithin(command(context, put.value), waitMs);
       if (!proposed.ok) return proposed.problem;
-      const own_index = proposed.value.index + (proposed.value.offset ?? 0);
+      const ownIndex = proposed.value.index + (proposed.value.offset ?? 0);
       if (proposed.value.type === "appended") {
         const { term, replicated } = proposed.value;
         const state = replicated === true ? "REPLICATED" : "PENDING";
-        return json(context, 202, renderStanding({ operation_id, state, log_index: own_index, term }));
+        return json(context, 202, renderOperationStatus({ operation_id, state, log_index: ownIndex, term }));
       }
       const outcome = outcomeOf(proposed.value.outcome, "operation-applied");
       if (!outcome.ok) return outcome.problem;
       const { state, error, log_index } = outcome.value;
-      const standing = renderStanding(outcome.value);
+      const standing = renderOperationStatus(outcome.value);
       if (state === "FAILED") {
         const detail = `operation ${operation_id} failed: ${error}`;
         return problem("operation-failed", detail, { extra: standing });
       }
-      return json(context, 200, standing, replayHeader(log_index !== own_index));
+      return json(context, 200, standing, replayHeader(log_index !== ownIndex));
     },
   }),
   createRoute({

@@ -6,23 +6,23 @@
 import { bytesToHex } from "@noble/hashes/utils.js";
 import { problem, type Result } from "../../api/problem.ts";
 import { chunksOf } from "../../files/reading.ts";
-import { atOnce } from "../../proofs/steps.ts";
+import { runToCompletion } from "../../proofs/steps.ts";
 import { PROOF_BYTES_MAX } from "../../proofs/systems/sp1-compressed/proof-file.ts";
 import { sleep } from "../../protocol/sleep.ts";
 import { FORWARD_MS } from "../cluster-client/cluster-client.ts";
 import type { ProofVerdict, TaskCircuit, TaskStatement } from "../compute/circuits.ts";
 import { tooBusy } from "../compute/concurrency-limiter.ts";
-import { Places } from "../compute/places.ts";
+import { BufferSemaphore } from "../compute/places.ts";
 import { countVerification } from "../http-metrics.ts";
 import type { RequestContext } from "../route.ts";
-import { type Found, findFile, stored } from "./files.ts";
+import { type Found, findFile, awaitStore } from "./files.ts";
 import { propose } from "./requests.ts";
 
 const PROOFS_IN_MEMORY_MAX = 4;
 const PAUSE_HEARTBEATS = 2;
 
-const places = new Places(PROOFS_IN_MEMORY_MAX);
-let last_ended_at = 0;
+const semaphore = new BufferSemaphore(PROOFS_IN_MEMORY_MAX);
+let lastEndedAt = 0;
 
 /**
  * Reads a file and rechecks its hash. Clients check their downloads against that hash, so this ensures that
@@ -66,20 +66,20 @@ export async function verifyProofFile(
   if (bytes > PROOF_BYTES_MAX)
     return refused(`the file is ${bytes} bytes, but the limit for a proof is ${PROOF_BYTES_MAX}`);
 
-  const verifying = places.run<Result<ProofVerdict>>(async () => {
-    const read = await stored(context, bytesOf(context, found.value));
+  const verifying = semaphore.run<Result<ProofVerdict>>(async () => {
+    const read = await awaitStore(context, bytesOf(context, found.value));
     if (!read.ok) return read;
-    const pause_ms = PAUSE_HEARTBEATS * context.configuration.heartbeat_ms;
-    const paused_ms = () => Math.abs(Date.now() - last_ended_at);
-    while (paused_ms() < pause_ms) await sleep(pause_ms - paused_ms());
+    const pauseMs = PAUSE_HEARTBEATS * context.configuration.heartbeat_ms;
+    const pausedMs = () => Math.abs(Date.now() - lastEndedAt);
+    while (pausedMs() < pauseMs) await sleep(pauseMs - pausedMs());
     const began = Date.now();
     try {
-      const verdict = atOnce(circuit.verify(read.value, undefined, statement));
+      const verdict = runToCompletion(circuit.verify(read.value, undefined, statement));
       countVerification(circuit.name, verdict.valid, Date.now() - began);
       return { ok: true, value: verdict.valid ? { ...verdict, proof: { file_id } } : verdict };
     } finally {
-      last_ended_at = Date.now();
-      context.cluster.extend(last_ended_at + FORWARD_MS - context.cluster.deadline);
+      lastEndedAt = Date.now();
+      context.cluster.extend(lastEndedAt + FORWARD_MS - context.cluster.deadline);
     }
   });
   return verifying ?? { ok: false, problem: tooBusy("proof verifications") };

@@ -4,7 +4,7 @@ import { WAIT_S_MAX } from "../../api/constants.ts";
 import { idempotencyKey } from "../../api/fields.ts";
 import { type Problem, problem, type Result } from "../../api/problem.ts";
 import { header, validate } from "../../api/validation.ts";
-import type { Answer } from "../../protocol/rpc.ts";
+import type { ReplicaResponse } from "../../protocol/rpc.ts";
 import type { ClientKey, Command, CommandBody } from "../../state-machine/commands.ts";
 import { commandOf } from "../../state-machine/index.ts";
 import type { Outcome, Refused } from "../../state-machine/outcomes.ts";
@@ -80,7 +80,7 @@ export function replayHeader(replayed: boolean): Readonly<Record<string, string>
   return replayed ? { "idempotency-replayed": "true" } : {};
 }
 
-export function readHeaders(read: Answer): Readonly<Record<string, string>> {
+export function readHeaders(read: ReplicaResponse): Readonly<Record<string, string>> {
   return { [APPLIED_INDEX_HEADER]: String(read.applied_index) };
 }
 

@@ -12,7 +12,7 @@ import {
   restoredParts,
   restoreParameters,
 } from "../../api/exports.ts";
-import { fileId } from "../../api/files.ts";
+import { fileIdSchema } from "../../api/files.ts";
 import { problem, type Result } from "../../api/problem.ts";
 import { withoutUndefined } from "../../api/render.ts";
 import { type BackupObject, markedObjects, restoreObjects, unmarkObjects } from "../../files/restoring.ts";
@@ -24,7 +24,7 @@ import { storeOf } from "../file-store.ts";
 import { BODY_BYTES_MAX } from "../middleware/request-body.ts";
 import { json } from "../reply.ts";
 import { createRoute, READ_PROBLEMS, type RequestContext, type Route } from "../route.ts";
-import { stored } from "./files.ts";
+import { awaitStore } from "./files.ts";
 
 const BYTES_TYPE = "application/octet-stream";
 
@@ -63,18 +63,21 @@ function matches(file: RestoreView["files"][number], { part, sha256, file_sha256
 
 async function restoreParts(
   context: RequestContext,
-  export_id: string | undefined,
+  exportId: string | undefined,
   parts: readonly Part[],
 ): Promise<Result<readonly PartOutcome[]>> {
   const store = await storeOf(context);
   if (!store.ok) return store;
-  const file_ids = [...new Set(parts.map(({ file_id }) => file_id))];
-  const restore = await readRestore(context, { file_ids, ...withoutUndefined({ export_id }) });
+  const fileIds = [...new Set(parts.map(({ file_id }) => file_id))];
+  const restore = await readRestore(context, {
+    file_ids: fileIds,
+    ...withoutUndefined({ export_id: exportId }),
+  });
   if (!restore.ok) return restore;
   const { accepts_import, is_imported, files } = restore.value;
   // The 0.7.0 CLI doesn't send `file_sha256`, and expects `group-not-empty` once the import has finished.
   const repairs = parts.every(({ file_sha256 }) => file_sha256 !== undefined);
-  if (export_id !== undefined && !accepts_import && !(is_imported && repairs))
+  if (exportId !== undefined && !accepts_import && !(is_imported && repairs))
     return failure(
       "group-not-empty",
       "the cluster already contains data that is not from this export; restore into a new cluster",
@@ -87,11 +90,14 @@ async function restoreParts(
         "hash-mismatch",
         `file ${file.file_id} has different content in the cluster and in the backup`,
       );
-    const is_recorded = file !== undefined && repairs;
-    if (is_recorded || (export_id !== undefined && accepts_import))
-      objects.push({ ...part, name: nameOf(part), is_recorded });
+    const isRecorded = file !== undefined && repairs;
+    if (isRecorded || (exportId !== undefined && accepts_import))
+      objects.push({ ...part, name: nameOf(part), is_recorded: isRecorded });
   }
-  const put = await stored(context, restoreObjects(store.value, context.configuration.cluster_id, objects));
+  const put = await awaitStore(
+    context,
+    restoreObjects(store.value, context.configuration.cluster_id, objects),
+  );
   if (!put.ok) return put;
   const outcomes: PartOutcome[] = [];
   for (const name of parts.map(nameOf)) {
@@ -111,7 +117,7 @@ async function restoreParts(
   return still.ok ? { ok: true, value: outcomes } : still;
 }
 
-async function decoded({ base64, ...part }: RestoredParts["parts"][number]): Promise<Part> {
+async function decodePart({ base64, ...part }: RestoredParts["parts"][number]): Promise<Part> {
   const text = atob(base64);
   const bytes = new Uint8Array(text.length);
   for (let at = 0; at < text.length; at++) bytes[at] = text.charCodeAt(at);
@@ -145,7 +151,7 @@ export const restoredFileRoutes: readonly Route[] = [
     responses: { 200: { description: "Whether the store has the part.", body: restoredPart } },
     problems: RESTORE_PROBLEMS,
     handle: async (context, { params: { file_id, part }, query: { export_id, sha256, file_sha256 } }) => {
-      if (!fileId.safeParse(file_id).success || !partName.safeParse(part).success)
+      if (!fileIdSchema.safeParse(file_id).success || !partName.safeParse(part).success)
         return problem(
           "invalid-request",
           "the URL must end with a file ID and a part name, as in the backup's files directory",
@@ -178,7 +184,7 @@ export const restoredFileRoutes: readonly Route[] = [
     responses: { 200: { description: "The outcome for each part, in request order.", body: partOutcomes } },
     problems: RESTORE_PROBLEMS,
     handle: async (context, { body: { export_id, parts } }) => {
-      const put = await restoreParts(context, export_id, await Promise.all(parts.map(decoded)));
+      const put = await restoreParts(context, export_id, await Promise.all(parts.map(decodePart)));
       return put.ok ? json(context, 200, { outcomes: [...put.value] }) : put.problem;
     },
   }),
@@ -197,13 +203,13 @@ export const restoredFileRoutes: readonly Route[] = [
       const store = await storeOf(context);
       if (!store.ok) return store.problem;
       const { cluster_id } = context.configuration;
-      const marked = await stored(context, markedObjects(store.value, cluster_id));
+      const marked = await awaitStore(context, markedObjects(store.value, cluster_id));
       if (!marked.ok) return marked.problem;
       const idOf = (name: string): string => name.slice(0, name.indexOf("/"));
       const restore = await readRestore(context, { file_ids: [...new Set(marked.value.names.map(idOf))] });
       if (!restore.ok) return restore.problem;
       const unused = marked.value.names.filter((name) => restore.value.unknown_files.includes(idOf(name)));
-      const removed = await stored(context, unmarkObjects(store.value, marked.value, unused));
+      const removed = await awaitStore(context, unmarkObjects(store.value, marked.value, unused));
       if (!removed.ok) return removed.problem;
       return json(context, 200, { deleted: unused.length, done: marked.value.markers.length === 0 });
     },

@@ -3,7 +3,7 @@ import * as z from "zod";
 import { problem } from "../../api/problem.ts";
 import { replicaNames } from "../../config/configuration.ts";
 import { CLUSTER_ID } from "../../config/variables.ts";
-import type { AskRetired } from "../../protocol/retired.ts";
+import type { CallRetired } from "../../protocol/retired.ts";
 import { json } from "../reply.ts";
 import { createRoute, type Route } from "../route.ts";
 
@@ -44,13 +44,13 @@ export const retiredRoutes: readonly Route[] = [
         );
       // Start with the default names, and add any other members that the replicas report.
       const names = new Set(replicaNames({ ...configuration, replicas: 3 }));
-      const found: { readonly node_id: string; readonly bytes: number; readonly ask: AskRetired }[] = [];
+      const found: { readonly node_id: string; readonly bytes: number; readonly ask: CallRetired }[] = [];
       try {
-        for (const node_id of names) {
-          for (const ask of retired(cluster_id, node_id)) {
+        for (const nodeId of names) {
+          for (const ask of retired(cluster_id, nodeId)) {
             const { members, bytes } = await ask({ erase: false });
             for (const member of members) names.add(member);
-            found.push({ node_id, bytes, ask });
+            found.push({ node_id: nodeId, bytes, ask });
           }
         }
         // Erase in reverse order of discovery, so that a retry can still find all the remaining replicas.

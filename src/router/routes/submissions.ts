@@ -20,10 +20,10 @@ import {
   submission,
   submissionOptions,
 } from "../../api/tasks.ts";
-import { unwrapped } from "../../api/tidy.ts";
+import { unwrapSchema } from "../../api/tidy.ts";
 import { extraCharacters, withExactNumbers } from "../../proofs/exact-numbers.ts";
 import { type Circuit, circuits, type Steps } from "../../proofs/index.ts";
-import { nextTurn } from "../../protocol/next-turn.ts";
+import { yieldToEventLoop } from "../../protocol/next-turn.ts";
 import type { ClientKey, SubmitTask } from "../../state-machine/commands.ts";
 import type { BatchOutcome, Submitted } from "../../state-machine/outcomes.ts";
 import { FORWARD_MS } from "../cluster-client/cluster-client.ts";
@@ -34,10 +34,10 @@ import {
   computeStatement,
   type NewTask,
   newTask,
-  runSmallAtOnce,
+  runOrQueue,
   type TaskRequest,
   type TaskWithStatement,
-  withNameBeside,
+  splitName,
 } from "../compute/new-task.ts";
 import { singleTask, taskOfBatch } from "../compute/submitted-task.ts";
 import { circuitProblem } from "../middleware/authorization.ts";
@@ -138,10 +138,10 @@ function* computeStatements(
  */
 async function earlierOutcome(
   context: RequestContext,
-  client_key: ClientKey | undefined,
+  clientKey: ClientKey | undefined,
 ): Promise<Result<BatchOutcome | undefined>> {
-  if (client_key === undefined) return { ok: true, value: undefined };
-  const read = await context.cluster.read({ type: "batch", client_key }, "linearizable");
+  if (clientKey === undefined) return { ok: true, value: undefined };
+  const read = await context.cluster.read({ type: "batch", client_key: clientKey }, "linearizable");
   if (!read.ok) return read;
   const { result } = read.value;
   if (result?.type === "refused") return { ok: false, problem: refusal(result) };
@@ -191,7 +191,7 @@ async function submitEntry(
     const task = request.ok
       ? await taskWithFiles(await newTask(request.value, max_attempts), contents.value)
       : request;
-    if (task.ok) items.push({ index, ...withNameBeside(task.value) });
+    if (task.ok) items.push({ index, ...splitName(task.value) });
     else failed.set(index, task.problem);
   }
   if (earlier.value !== undefined)
@@ -254,7 +254,7 @@ async function taskOf(
   const exact = circuit.registered ? withExactNumbers(body) : body.value;
   const request = singleTask(circuit, { value: body.value, exact, warnings: context.warnings });
   if (!request.ok) return request;
-  const computed = await runSmallAtOnce(computeStatement(request.value), context.cluster.deadline);
+  const computed = await runOrQueue(computeStatement(request.value), context.cluster.deadline);
   if (computed.type === "too-busy")
     return { ok: false, problem: tooBusy("statement computations for large inputs") };
   if (!computed.value.ok) return computed.value;
@@ -280,13 +280,13 @@ function submittedReply(context: RequestContext, submitted: Submitted, replayed:
  * Returns the original response for this idempotency key if there is one, and `failure` otherwise. A request
  * that was accepted can be invalid when it is retried, for example because its circuit has been retired.
  */
-async function firstAnswerOr(
+async function firstResponseOr(
   failure: Problem,
   context: RequestContext,
-  client_key: ClientKey | undefined,
+  clientKey: ClientKey | undefined,
 ): Promise<Reply | Problem> {
-  if (client_key === undefined || failure.code === "overloaded") return failure;
-  const read = await context.cluster.read({ type: "batch", client_key }, "linearizable");
+  if (clientKey === undefined || failure.code === "overloaded") return failure;
+  const read = await context.cluster.read({ type: "batch", client_key: clientKey }, "linearizable");
   if (!read.ok) return read.problem;
   const { result } = read.value;
   return result?.type === "submitted" ? submittedReply(context, result, true) : failure;
@@ -299,7 +299,7 @@ async function firstAnswerOr(
 function flatSubmission({ name, input }: Circuit): z.ZodType {
   const id = `${name.charAt(0).toUpperCase()}${name.slice(1)}Task`;
   return z
-    .object({ ...(unwrapped(input) as z.ZodObject).shape, ...submissionOptions.shape })
+    .object({ ...(unwrapSchema(input) as z.ZodObject).shape, ...submissionOptions.shape })
     .meta({ id, description: `the circuit \`${name}\`, without \`input\`` });
 }
 
@@ -354,11 +354,11 @@ const lenientRoutes: readonly Route[] = [
       const key = await clientKey(context, `POST /api/v1/tasks/${params.circuit}`, body.value.bytes);
       if (!key.ok) return key.problem;
       const task = circuit.ok ? await taskOf(context, circuit.value, body.value) : circuit;
-      if (!task.ok) return firstAnswerOr(task.problem, context, key.value);
+      if (!task.ok) return firstResponseOr(task.problem, context, key.value);
       const command = {
         type: "submit-task",
         ...(await erasureOf(context)),
-        ...withNameBeside(task.value),
+        ...splitName(task.value),
         ...withoutUndefined({ client_key: key.value }),
       } as const;
       const submitted = await propose(context, command, "submitted");
@@ -420,10 +420,10 @@ const lenientRoutes: readonly Route[] = [
       }
       let replayed = false;
       for (const [nth, indexes] of splitIntoEntries(characters).entries()) {
-        if (nth > 0) await nextTurn();
+        if (nth > 0) await yieldToEventLoop();
         const tasks = new Map([...valid].filter(([index]) => indexes.includes(index)));
-        const client_key = keyOfEntry(key.value, nth);
-        const entry = await submitEntry(context, { tasks, characters, client_key });
+        const clientKey = keyOfEntry(key.value, nth);
+        const entry = await submitEntry(context, { tasks, characters, client_key: clientKey });
         if (!entry.ok) {
           if (nth === 0) return entry.problem;
           // The following entries would fail for the same reason.

@@ -2,29 +2,29 @@
 import { problem, type Result } from "../../api/problem.ts";
 import { renderTask } from "../../api/render.ts";
 import { endedTasks, taskWait, taskWaitParameters } from "../../api/tasks.ts";
-import type { Answer, Consistency, Query, QueryAnswers } from "../../protocol/rpc.ts";
+import type { ReplicaResponse, Consistency, Query, QueryResults } from "../../protocol/rpc.ts";
 import { json } from "../reply.ts";
 import { createRoute, READ_HEADERS, READ_PROBLEMS, type RequestContext, type Route } from "../route.ts";
 import { readHeaders } from "./requests.ts";
 
-const ENDED_PER_ANSWER = 500;
+const ENDED_PER_RESPONSE = 500;
 
 /**
  * Runs a query. If `isOpen` reports that nothing has finished yet, runs it again as a long poll of up to
  * `wait_ms`.
  */
-export async function readWhenEnded<Type extends "task" | "ended-tasks">(
+export async function readWhenFinished<Type extends "task" | "ended-tasks">(
   { cluster }: RequestContext,
   query: Extract<Query, { readonly type: Type }>,
   { consistency, wait_ms }: { readonly consistency: Consistency; readonly wait_ms: number },
-  isOpen: (result: QueryAnswers[Type]) => boolean,
-): Promise<Result<Answer<QueryAnswers[Type]>>> {
+  isOpen: (result: QueryResults[Type]) => boolean,
+): Promise<Result<ReplicaResponse<QueryResults[Type]>>> {
   const until = Date.now() + wait_ms;
   // The first read doesn't wait, so that the client finds out immediately if the tasks can't be read.
   const first = await cluster.read<Type>(query, consistency);
-  const left_ms = until - Date.now();
-  if (!first.ok || left_ms <= 0 || !isOpen(first.value.result)) return first;
-  const second = await cluster.read<Type>(query, consistency, left_ms);
+  const leftMs = until - Date.now();
+  if (!first.ok || leftMs <= 0 || !isOpen(first.value.result)) return first;
+  const second = await cluster.read<Type>(query, consistency, leftMs);
   // If a busy replica doesn't respond by the end of the wait, fall back to the first result. It was current
   // at some point during this request, so it is still a valid response.
   return !second.ok && second.problem.code === "overloaded" && Date.now() >= until ? first : second;
@@ -48,9 +48,9 @@ export const taskWaitRoutes: readonly Route[] = [
     },
     problems: READ_PROBLEMS,
     handle: async (context, { query: { consistency }, body }) => {
-      const read = await readWhenEnded<"ended-tasks">(
+      const read = await readWhenFinished<"ended-tasks">(
         context,
-        { type: "ended-tasks", task_ids: [...new Set(body.task_ids)], limit: ENDED_PER_ANSWER },
+        { type: "ended-tasks", task_ids: [...new Set(body.task_ids)], limit: ENDED_PER_RESPONSE },
         { consistency, wait_ms: body.wait * 1_000 },
         (result) => result?.ended.length === 0 && result.not_found.length === 0,
       );

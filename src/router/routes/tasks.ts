@@ -9,7 +9,7 @@ import {
   attemptList,
   groth16Proof,
   proofParameters,
-  taskAnswer,
+  taskResponse,
   taskChanged,
   taskList,
   taskListParameters,
@@ -18,7 +18,7 @@ import {
 import { curveNamed } from "../../proofs/curves/index.ts";
 import type { Fields } from "../../proofs/systems/circom/protocol.ts";
 import { protocolNamed } from "../../proofs/systems/protocols.ts";
-import type { Answer, TaskView } from "../../protocol/rpc.ts";
+import type { ReplicaResponse, TaskView } from "../../protocol/rpc.ts";
 import { idMatcher } from "../../state-machine/queries/task-pages.ts";
 import { circuitNamed } from "../compute/circuits.ts";
 import { json, jsonWithoutId, NO_CONTENT } from "../reply.ts";
@@ -32,16 +32,16 @@ import {
   WRITE_PROBLEMS,
 } from "../route.ts";
 import { propose, readHeaders, requestedWaitMs } from "./requests.ts";
-import { readWhenEnded } from "./task-waits.ts";
+import { readWhenFinished } from "./task-waits.ts";
 
 async function readTask(
   context: RequestContext,
-  task_id: string,
+  taskId: string,
   { consistency, wait }: z.output<typeof taskParameters>,
-): Promise<Result<Answer<TaskView>>> {
-  const read = await readWhenEnded<"task">(
+): Promise<Result<ReplicaResponse<TaskView>>> {
+  const read = await readWhenFinished<"task">(
     context,
-    { type: "task", task_id },
+    { type: "task", task_id: taskId },
     { consistency, wait_ms: requestedWaitMs(context, wait) ?? 0 },
     (task) => task !== null && !endedStatuses.has(task.status),
   );
@@ -51,8 +51,11 @@ async function readTask(
   return { ok: true, value: { ...rest, result: task } };
 }
 
-async function calldata(context: RequestContext, answer: Answer<TaskView>): Promise<HandlerResult> {
-  const { circuit, proof, public_inputs } = answer.result;
+async function calldata(
+  context: RequestContext,
+  response: ReplicaResponse<TaskView>,
+): Promise<HandlerResult> {
+  const { circuit, proof, public_inputs } = response.result;
   const found = await circuitNamed(context, circuit);
   if (!found.ok && found.problem.code !== "circuit-retired") return found.problem;
   // Older state machine versions delete a retired circuit's key. In that case we fall back to the proof,
@@ -70,15 +73,15 @@ async function calldata(context: RequestContext, answer: Answer<TaskView>): Prom
     "content-type": "text/plain; charset=utf-8",
     "content-disposition": 'attachment; filename="calldata.txt"',
   };
-  return { status: 200, body, headers: { ...headers, ...readHeaders(answer) } };
+  return { status: 200, body, headers: { ...headers, ...readHeaders(response) } };
 }
 
 async function changeTask(
   context: RequestContext,
   type: "cancel-task" | "retry-task",
-  task_id: string,
+  taskId: string,
 ): Promise<HandlerResult> {
-  const changed = await propose(context, { type, task_id }, "task-changed");
+  const changed = await propose(context, { type, task_id: taskId }, "task-changed");
   if (!changed.ok) return changed.problem;
   return json(context, 200, {
     success: true,
@@ -99,7 +102,7 @@ export const taskRoutes: readonly Route[] = [
     description:
       "With `wait` or the `Prefer: wait=N` header, the request waits up to that many seconds for the task to finish.",
     query: taskParameters,
-    responses: { 200: { description: "The task.", body: taskAnswer, headers: READ_HEADERS } },
+    responses: { 200: { description: "The task.", body: taskResponse, headers: READ_HEADERS } },
     problems: ["task-not-found", ...READ_PROBLEMS],
     handle: async (context, { params, query }) => {
       const read = await readTask(context, params.task_id, query);
@@ -156,8 +159,8 @@ export const taskRoutes: readonly Route[] = [
         return problem("proof-not-found", `task ${task_id} has no proof, because its status is ${status}`);
       if (file === "calldata") return calldata(context, read.value);
       const found = file === "verification_key" ? await circuitNamed(context, circuit) : undefined;
-      const verification_key = found?.ok ? found.value.verifying_key : undefined;
-      const content = { proof, public: public_inputs, verification_key }[file];
+      const verificationKey = found?.ok ? found.value.verifying_key : undefined;
+      const content = { proof, public: public_inputs, verification_key: verificationKey }[file];
       if (content === undefined) {
         const detail = `this version of the router has no verifying key for the circuit ${circuit}`;
         return problem("not-available", detail);

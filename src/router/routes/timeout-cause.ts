@@ -14,8 +14,8 @@ const WITHHELD = /^(?:The task is sealed, so the|The) reason is withheld/;
 export function withTimeoutCause(report: Report): Report {
   const { cause, lacks: _, ...rest } = report;
   const { error_code, message } = report;
-  const is_timeout =
+  const isTimeout =
     (error_code === "timed-out" && WITHHELD.test(message)) ||
     (["timed-out", "check-failed"].includes(error_code) && TIMEOUT.test(message));
-  return is_timeout && cause === "machine" ? rest : report;
+  return isTimeout && cause === "machine" ? rest : report;
 }

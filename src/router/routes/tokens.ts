@@ -21,18 +21,18 @@ import {
   type Route,
   WRITE_PROBLEMS,
 } from "../route.ts";
-import { collectVariableTokens, OLDER_RELEASE, type VariableSecret } from "../variable-tokens.ts";
+import { collectConfiguredTokens, OLDER_RELEASE, type ConfiguredSecret } from "../variable-tokens.ts";
 import { propose } from "./requests.ts";
 
 const timeOf = (instant: number | undefined): string | undefined =>
   instant === undefined ? undefined : new Date(instant).toISOString();
 
-interface Named {
+interface NamedSecrets {
   /** The fields that the `put-token` and `revoke-token` commands share. */
   readonly fields: Pick<RevokeToken, "name" | "variable" | "credential">;
   readonly may_survive_on: readonly UncheckedHost[];
   /** The unexpired secrets with this name in any host's `TROIKA_TOKENS`. */
-  readonly found: readonly VariableSecret[];
+  readonly found: readonly ConfiguredSecret[];
   /** The hosts whose `TROIKA_TOKENS` we were able to read. */
   readonly checked: readonly string[];
   readonly unchecked: readonly UncheckedHost[];
@@ -40,15 +40,19 @@ interface Named {
 
 /**
  * Collects the secrets that have this name in each host's `TROIKA_TOKENS`.
- * @param is_move Whether the token is being moved into the cluster's table. If so, the command includes only
+ * @param isMove Whether the token is being moved into the cluster's table. If so, the command includes only
  *   this router's secrets, so that a leftover secret on another host doesn't become valid everywhere.
  */
-async function about(context: RequestContext, name: string, is_move = false): Promise<Result<Named>> {
-  const collected = await collectVariableTokens(context);
+async function collectSecrets(
+  context: RequestContext,
+  name: string,
+  isMove = false,
+): Promise<Result<NamedSecrets>> {
+  const collected = await collectConfiguredTokens(context);
   if (!collected.ok) return collected;
   const { own, all, checked, unchecked } = collected.value;
   // If hosts disagree about a secret's expiry, the latest one wins.
-  const named = (is_move ? own : all.map(({ secret }) => secret))
+  const named = (isMove ? own : all.map(({ secret }) => secret))
     .filter((secret) => secret.name === name)
     .sort((a, b) => (a.expires_at ?? Number.MAX_SAFE_INTEGER) - (b.expires_at ?? Number.MAX_SAFE_INTEGER));
   const variable = [...new Map(named.map((secret) => [secret.sha256, secret])).values()];
@@ -66,15 +70,15 @@ async function about(context: RequestContext, name: string, is_move = false): Pr
     stored.every(({ origin }) => origin === undefined);
   const found = all.filter(({ secret }) => secret.name === name && isValidAt(secret, Date.now()));
   const fields = { name, variable, ...withoutUndefined({ credential: context.guard.credential }) };
-  const may_survive_on = unchecked.filter(({ reason }) => !isOnlyStored || reason === OLDER_RELEASE);
-  return { ok: true, value: { fields, may_survive_on, found, checked, unchecked } };
+  const maySurviveOn = unchecked.filter(({ reason }) => !isOnlyStored || reason === OLDER_RELEASE);
+  return { ok: true, value: { fields, may_survive_on: maySurviveOn, found, checked, unchecked } };
 }
 
 /** Returns the secrets that have no record in the cluster's table. */
-async function unrecorded(
+async function findUnrecorded(
   { cluster: { tokens } }: RequestContext,
-  secrets: readonly VariableSecret[],
-): Promise<readonly VariableSecret[]> {
+  secrets: readonly ConfiguredSecret[],
+): Promise<readonly ConfiguredSecret[]> {
   const left = () => secrets.filter(({ secret }) => !tokens.copy.records.has(secret.sha256));
   await tokens.catchUp(() => left().length === 0);
   return left();
@@ -86,21 +90,21 @@ async function unrecorded(
  */
 async function overlapProblem(
   context: RequestContext,
-  { fields, found, checked, unchecked }: Named,
+  { fields, found, checked, unchecked }: NamedSecrets,
   sha256: string,
 ): Promise<Problem | undefined> {
-  const isOnAll = ({ secret }: VariableSecret): boolean =>
+  const isOnAll = ({ secret }: ConfiguredSecret): boolean =>
     unchecked.length === 0 &&
     checked.every((host) =>
       found.some((one) => one.secret.sha256 === secret.sha256 && one.hosts.includes(host)),
     );
-  const [partial] = await unrecorded(
+  const [partial] = await findUnrecorded(
     context,
     found.filter((one) => !isOnAll(one)),
   );
   if (partial === undefined) return undefined;
   // A retry of a committed rotation must not be rejected, because its caller would discard the new secret.
-  const unconfirmed = await confirmCopy(context);
+  const unconfirmed = await confirmTokenCache(context);
   if (unconfirmed !== undefined) return unconfirmed;
   if (context.cluster.tokens.copy.records.has(sha256)) return undefined;
   const detail = `a secret of ${fields.name} was found only on ${partial.hosts.join(" and ")}, and an overlap would make it valid on every host: rotate with --overlap 0`;
@@ -111,8 +115,11 @@ async function overlapProblem(
  * Lists the hosts on which an old secret may still work after a rotation. The state machine ignores a retried
  * rotation, so the retry doesn't revoke the secrets of a host that was unreachable the first time.
  */
-async function survivorsOfRotation(context: RequestContext, named: Named): Promise<readonly UncheckedHost[]> {
-  const missed = await unrecorded(
+async function survivorsOfRotation(
+  context: RequestContext,
+  named: NamedSecrets,
+): Promise<readonly UncheckedHost[]> {
+  const missed = await findUnrecorded(
     context,
     named.found.filter(({ hosts }) => hosts.length > 0),
   );
@@ -122,21 +129,24 @@ async function survivorsOfRotation(context: RequestContext, named: Named): Promi
 }
 
 /** Adds a caveat to a `token-unknown` error if the token could be on a host that we couldn't check. */
-function withUnchecked(failure: Problem, { may_survive_on }: Named): Problem {
+function withUnchecked(failure: Problem, { may_survive_on }: NamedSecrets): Problem {
   if (failure.code !== "token-unknown" || may_survive_on.length === 0) return failure;
   const hosts = may_survive_on.map(({ host }) => host).join(" and ");
   return problem("token-unknown", `${failure.detail}, unless it is on ${hosts}, which could not be checked`);
 }
 
 /** Brings the router's token cache up to date. Returns a problem if that fails. */
-async function confirmCopy({ cluster: { tokens } }: RequestContext): Promise<Problem | undefined> {
+async function confirmTokenCache({ cluster: { tokens } }: RequestContext): Promise<Problem | undefined> {
   if (await tokens.catchUp()) return undefined;
   const failure = await tokens.askLeader(() => false);
   return failure ?? (tokens.isConfirmed ? undefined : UNCONFIRMED);
 }
 
 async function listTokens(context: RequestContext): Promise<HandlerResult> {
-  const [collected, unconfirmed] = await Promise.all([collectVariableTokens(context), confirmCopy(context)]);
+  const [collected, unconfirmed] = await Promise.all([
+    collectConfiguredTokens(context),
+    confirmTokenCache(context),
+  ]);
   if (!collected.ok) return collected.problem;
   const denied = unconfirmed ?? (await context.guard.beforeCall(false));
   if (denied !== undefined) return denied;
@@ -152,12 +162,12 @@ async function listTokens(context: RequestContext): Promise<HandlerResult> {
   ]
     .filter(({ secret }) => isValidAt(secret, Date.now()))
     .map(
-      ({ secret: { name, role, circuits, expires_at }, ...place }): ListedToken => ({
+      ({ secret: { name, role, circuits, expires_at }, ...location }): ListedToken => ({
         name,
         role,
         circuits,
         expires: timeOf(expires_at),
-        ...place,
+        ...location,
       }),
     )
     .sort((a, b) => Number(a.name > b.name) - Number(a.name < b.name));
@@ -209,12 +219,12 @@ export const tokenRoutes: readonly Route[] = [
         circuits: rest.circuits?.join(),
         overlap_ms: rest.overlap_ms,
       });
-      const common = await about(context, name, moved);
+      const common = await collectSecrets(context, name, moved);
       if (!common.ok) return common.problem;
       const revives = rest.overlap_ms ? await overlapProblem(context, common.value, sha256) : undefined;
       if (revives !== undefined) return revives;
-      const expires_at = expires === undefined ? undefined : Math.max(0, Date.parse(expires));
-      const fields = withoutUndefined({ ...rest, expires_at, moved: moved || undefined });
+      const expiresAt = expires === undefined ? undefined : Math.max(0, Date.parse(expires));
+      const fields = withoutUndefined({ ...rest, expires_at: expiresAt, moved: moved || undefined });
       const put = await propose(
         context,
         { type: "put-token", ...common.value.fields, sha256, ...fields },
@@ -222,11 +232,17 @@ export const tokenRoutes: readonly Route[] = [
       );
       if (!put.ok) return withUnchecked(put.problem, common.value);
       const { role, circuits, old_expires_at } = put.value;
-      const ofRotation = rest.overlap_ms !== undefined && {
+      const rotationFields = rest.overlap_ms !== undefined && {
         may_survive_on: await survivorsOfRotation(context, common.value),
         unchecked_hosts: common.value.unchecked,
       };
-      return json(context, 200, { name, role, circuits, old_expires: timeOf(old_expires_at), ...ofRotation });
+      return json(context, 200, {
+        name,
+        role,
+        circuits,
+        old_expires: timeOf(old_expires_at),
+        ...rotationFields,
+      });
     },
   }),
   createRoute({
@@ -243,12 +259,17 @@ export const tokenRoutes: readonly Route[] = [
     },
     problems: CHANGE_PROBLEMS,
     handle: async (context, { params: { token: name } }) => {
-      const common = await about(context, name);
+      const common = await collectSecrets(context, name);
       if (!common.ok) return common.problem;
-      const { fields, may_survive_on, unchecked: unchecked_hosts } = common.value;
+      const { fields, may_survive_on, unchecked: uncheckedHosts } = common.value;
       const revoked = await propose(context, { type: "revoke-token", ...fields }, "token-revoked");
       if (!revoked.ok) return withUnchecked(revoked.problem, common.value);
-      return json(context, 200, { name, variable: revoked.value.variable, may_survive_on, unchecked_hosts });
+      return json(context, 200, {
+        name,
+        variable: revoked.value.variable,
+        may_survive_on,
+        unchecked_hosts: uncheckedHosts,
+      });
     },
   }),
 ];

@@ -7,14 +7,14 @@ import { renderWorker, withoutUndefined } from "../../api/render.ts";
 import {
   draining,
   heartbeat,
-  heartbeatAnswer,
+  heartbeatResponse,
   hintParameters,
   pull,
   pulled,
   registered,
   registration,
   reportRepairs,
-  workerAnswer,
+  workerResponse,
   workerList,
   workerListParameters,
   workerParameters,
@@ -28,13 +28,13 @@ import { ITEM_BYTES_MAX } from "../middleware/request-body.ts";
 import { json, NO_CONTENT } from "../reply.ts";
 import { createRoute, READ_HEADERS, READ_PROBLEMS, type Route, WRITE_PROBLEMS } from "../route.ts";
 import { WARNINGS_MAX } from "../warnings.ts";
-import { handOutLeases } from "./offers.ts";
+import { renderAndCacheLeases } from "./offers.ts";
 import { outcomeOf, propose, readHeaders, refusal } from "./requests.ts";
 
 const HEARTBEATS_PER_LEASE = 3;
 
-function reasonLeftOut(vk_hash: string | undefined, circuit: Result<TaskCircuit> | undefined): string {
-  if (vk_hash) return `the worker's vk_hash differs from the cluster's, which is ${vk_hash}`;
+function reasonLeftOut(vkHash: string | undefined, circuit: Result<TaskCircuit> | undefined): string {
+  if (vkHash) return `the worker's vk_hash differs from the cluster's, which is ${vkHash}`;
   if (circuit?.ok === false && circuit.problem.code !== "circuit-unknown") return circuit.problem.detail;
   const capability = circuit?.ok && circuit.value.capability;
   return capability ? `the worker's capabilities don't include "${capability}"` : "there is no such circuit";
@@ -81,25 +81,25 @@ export const workerRoutes: readonly Route[] = [
       );
       const circuits = [...new Set(shared.map(({ name }) => name))];
       const leftOut = worker.circuits.map(({ name }) => name).filter((name) => !circuits.includes(name));
-      const unfit = await circuitsNamed(
+      const ineligible = await circuitsNamed(
         context,
         new Set(leftOut.slice(0, WARNINGS_MAX).filter((name) => !keyOf(name))),
       );
       for (const name of leftOut)
         context.warnings.add(
           circuitProblem(name, context.caller)?.detail ??
-            `the worker won't receive tasks for the circuit ${name}: ${reasonLeftOut(keyOf(name), unfit.get(name))}`,
+            `the worker won't receive tasks for the circuit ${name}: ${reasonLeftOut(keyOf(name), ineligible.get(name))}`,
         );
       const traits = [...capabilities, ...recipients];
-      const able = traits.length === 0 ? {} : { capabilities: traits };
-      const places =
+      const capabilitiesField = traits.length === 0 ? {} : { capabilities: traits };
+      const prefetchField =
         prefetch && capabilities.includes("phases")
           ? { prefetch: Math.min(prefetch, worker.max_concurrent_tasks - 1) }
           : {};
-      const unable = problems?.length ? { problems } : {};
+      const problemsField = problems?.length ? { problems } : {};
       const registration = {
         type: "register-worker",
-        worker: { ...worker, circuits, ...able, ...places, ...unable },
+        worker: { ...worker, circuits, ...capabilitiesField, ...prefetchField, ...problemsField },
       } as const;
       const result = await propose(context, registration, "registered");
       if (!result.ok) return result.problem;
@@ -110,9 +110,9 @@ export const workerRoutes: readonly Route[] = [
         lease_ms,
         heartbeat_interval_ms: Math.floor(lease_ms / HEARTBEATS_PER_LEASE),
         circuits,
-        ...able,
+        ...capabilitiesField,
         ...withoutUndefined({ features }),
-        leases: handOutLeases(context, worker.worker_id, leases),
+        leases: renderAndCacheLeases(context, worker.worker_id, leases),
       });
     },
   }),
@@ -146,7 +146,7 @@ export const workerRoutes: readonly Route[] = [
     tag: "Provers",
     summary: "Get a worker",
     query: workerParameters,
-    responses: { 200: { description: "The worker.", body: workerAnswer, headers: READ_HEADERS } },
+    responses: { 200: { description: "The worker.", body: workerResponse, headers: READ_HEADERS } },
     problems: ["worker-unknown", ...READ_PROBLEMS],
     handle: async (context, { params: { worker_id }, query }) => {
       const read = await context.cluster.read({ type: "worker", worker_id }, query.consistency);
@@ -189,14 +189,14 @@ export const workerRoutes: readonly Route[] = [
     },
     problems: ["worker-unknown", "not-owner", "boot-superseded", ...WRITE_PROBLEMS],
     handle: async (context, { params: { worker_id }, body: { boot_id, max, wait, change_ms } }) => {
-      const wait_ms = Math.round(wait * 1_000);
-      const command_id = crypto.randomUUID();
+      const waitMs = Math.round(wait * 1_000);
+      const commandId = crypto.randomUUID();
       const applied = await context.cluster.pull({
-        command_id,
+        command_id: commandId,
         worker_id,
         boot_id,
         max,
-        wait_ms,
+        wait_ms: waitMs,
         ...withoutUndefined({ change_ms }),
       });
       if (!applied.ok) return applied.problem;
@@ -206,7 +206,7 @@ export const workerRoutes: readonly Route[] = [
       const { leases } = granted.value;
       if (leases.length === 0) return NO_CONTENT;
       return json(context, 200, {
-        leases: handOutLeases(context, worker_id, leases),
+        leases: renderAndCacheLeases(context, worker_id, leases),
       });
     },
   }),
@@ -252,7 +252,7 @@ export const workerRoutes: readonly Route[] = [
     // Allow a large body, because each of a thousand leases can have a note, such as that the store rejected
     // its result.
     bodyBytesMax: ITEM_BYTES_MAX,
-    responses: { 200: { description: "A directive for each lease.", body: heartbeatAnswer } },
+    responses: { 200: { description: "A directive for each lease.", body: heartbeatResponse } },
     problems: ["worker-unknown", "not-owner", "boot-superseded", ...WRITE_PROBLEMS],
     handle: async (context, { params: { worker_id }, body }) => {
       const leases = body.leases.map(withoutUndefined);

@@ -11,8 +11,8 @@ import type { State } from "../state/state.ts";
  */
 const TAGS_MAX = 16;
 
-export function addTags(state: State, task_id: string, given: TaskRecord["tags"]): void {
-  const task = given && state.task(task_id);
+export function addTags(state: State, taskId: string, given: TaskRecord["tags"]): void {
+  const task = given && state.task(taskId);
   if (given === undefined || task === undefined) return;
   const { tags = [] } = task;
   if (given.every((tag) => tags.includes(tag))) return;

@@ -32,8 +32,8 @@ export class Candidates {
   readonly #state: State;
   readonly #worker: WorkerRecord;
   readonly #now: Instant;
-  readonly #by_circuit = new Map<string, Candidate>();
-  readonly #passed_over: Waiting[] = [];
+  readonly #byCircuit = new Map<string, Candidate>();
+  readonly #skipped: Waiting[] = [];
   #doubted: ReturnType<typeof doubtedFor>;
 
   constructor(state: State, worker: WorkerRecord, now: Instant, circuits = worker.circuits) {
@@ -41,7 +41,7 @@ export class Candidates {
     this.#worker = worker;
     this.#now = now;
     this.#doubted = doubtedFor(worker, now);
-    for (const circuit of circuits) if (!this.#by_circuit.has(circuit)) this.#fill(circuit);
+    for (const circuit of circuits) if (!this.#byCircuit.has(circuit)) this.#fill(circuit);
   }
 
   /**
@@ -51,9 +51,9 @@ export class Candidates {
    * @param mayTake A filter, applied before deciding whether to offer doubted tasks.
    */
   all(mayTake: (candidate: Candidate) => boolean = () => true): readonly Candidate[] {
-    const is_full = this.#state.tasks.leased_statement_bytes >= LEASED_STATEMENT_BYTES;
-    const all = [...this.#by_circuit.values()].filter(
-      (one) => (!is_full || statementBytes(one.task) === 0) && mayTake(one),
+    const isFull = this.#state.tasks.leased_statement_bytes >= LEASED_STATEMENT_BYTES;
+    const all = [...this.#byCircuit.values()].filter(
+      (one) => (!isFull || statementBytes(one.task) === 0) && mayTake(one),
     );
     if (this.#doubted === "in-order") return all;
     const undoubted = all.filter(({ entry }) => !entry.doubted);
@@ -75,15 +75,15 @@ export class Candidates {
     this.#state.tasks.queue.served(entry);
     // A worker that is paused after repeated failures receives only one doubted task per cooldown.
     if (entry.doubted && this.#worker.paused_until !== undefined) this.#doubted = "withheld";
-    this.#by_circuit.delete(circuit);
+    this.#byCircuit.delete(circuit);
     this.#fill(circuit);
   }
 
   /** Puts the remaining candidates back into the queue. */
   restore(): void {
     const { queue } = this.#state.tasks;
-    for (const { entry } of this.#by_circuit.values()) queue.restore(entry, this.#now);
-    for (const entry of this.#passed_over) queue.restore(entry, this.#now);
+    for (const { entry } of this.#byCircuit.values()) queue.restore(entry, this.#now);
+    for (const entry of this.#skipped) queue.restore(entry, this.#now);
   }
 
   #fill(circuit: string): void {
@@ -91,10 +91,10 @@ export class Candidates {
     const entry =
       state.rules >= RULE.avoidsWorkers
         ? this.#first(circuit)
-        : firstByRules8(state, this.#worker, circuit, this.#now, this.#passed_over);
+        : firstByRules8(state, this.#worker, circuit, this.#now, this.#skipped);
     if (entry === undefined) return;
     const { priority, task_id } = entry;
-    this.#by_circuit.set(circuit, { circuit, priority, entry, task: state.requireTask(task_id) });
+    this.#byCircuit.set(circuit, { circuit, priority, entry, task: state.requireTask(task_id) });
   }
 
   #first(circuit: string): Waiting | undefined {
@@ -102,7 +102,7 @@ export class Candidates {
     for (let expired = 0; expired < EXPIRED_MAX; expired++) {
       const entry = pop(this.#doubted === "in-order") ?? (this.#doubted === "last" ? pop(true) : undefined);
       if (entry?.deadline === undefined || entry.deadline > this.#now) return entry;
-      this.#passed_over.push(entry);
+      this.#skipped.push(entry);
     }
     return undefined;
   }

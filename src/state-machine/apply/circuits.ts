@@ -5,14 +5,14 @@
 
 import type { PauseCircuit, PutCircuit, RetireCircuit, SubmitTask } from "../commands.ts";
 import type { ExportedRecords } from "../export-format.ts";
-import { namingRefusal } from "../file-access.ts";
+import { fileReferenceRefusal } from "../file-access.ts";
 import { storedIds } from "../file-records.ts";
 import type { Outcome, Refused } from "../outcomes.ts";
 import { refused } from "../outcomes.ts";
 import { RULE } from "../rules.ts";
 import { CIRCUITS } from "../state/file-register.ts";
 import type { State } from "../state/state.ts";
-import { giveBackIfHalted } from "./prefetching.ts";
+import { requeueIfHalted } from "./prefetching.ts";
 
 /** The maximum number of circuits that accept tasks or still have open ones. */
 export const CIRCUITS_MAX = 1_000;
@@ -30,12 +30,12 @@ export function putCircuit(
   const { circuits } = state;
   const { name, digest } = circuit;
   const before = circuits.get(name);
-  const can_revive = state.rules >= RULE.revivesCircuits;
+  const canRevive = state.rules >= RULE.revivesCircuits;
   if (
     before?.retired &&
-    !(can_revive && revives && before.vk_hash === circuit.vk_hash && circuits.definition(name))
+    !(canRevive && revives && before.vk_hash === circuit.vk_hash && circuits.definition(name))
   ) {
-    const meaning = can_revive ? "can't be reused for a different circuit" : "can't be reused";
+    const meaning = canRevive ? "can't be reused for a different circuit" : "can't be reused";
     return refused("circuit-exists", `circuit ${name} was retired, and its name ${meaning}; use a new name`);
   }
   if (before !== undefined && (before.digest ?? digest) !== digest) {
@@ -46,13 +46,13 @@ export function putCircuit(
     const full = refusalIfFull(circuits.all().filter((other) => other.name !== name));
     if (full !== undefined) return refused("circuit-limit", full);
   }
-  const refusal = namingRefusal(state, files, by);
+  const refusal = fileReferenceRefusal(state, files, by);
   if (refusal !== undefined) return refusal;
-  const file_ids = storedIds(files);
-  state.files.endHold(file_ids);
-  state.files.refer(CIRCUITS, before?.files, file_ids);
+  const fileIds = storedIds(files);
+  state.files.endHold(fileIds);
+  state.files.refer(CIRCUITS, before?.files, fileIds);
   const kept = before?.calculators && { calculators: before.calculators };
-  circuits.put({ v: 1, ...circuit, ...(files && { files: file_ids }), ...kept }, definition, inputs);
+  circuits.put({ v: 1, ...circuit, ...(files && { files: fileIds }), ...kept }, definition, inputs);
   if (before !== undefined && before.max_runtime_ms !== circuit.max_runtime_ms)
     for (const { task, attempt } of state.leases()) state.tasks.setTimeLimit(task, attempt);
   return { type: "circuit-put", created: before === undefined || before.retired === true };
@@ -70,9 +70,9 @@ export function retireCircuit(state: State, { name }: RetireCircuit): Outcome {
   const circuit = state.circuits.get(name);
   if (circuit === undefined) return refused("circuit-unknown", `there is no circuit ${name}`);
   if (circuit.retired) return { type: "done" };
-  let open_tasks = 0;
-  for (const task of state.openTasks()) if (task.circuit === name) open_tasks++;
-  state.circuits.retire(circuit, open_tasks);
+  let openTasks = 0;
+  for (const task of state.openTasks()) if (task.circuit === name) openTasks++;
+  state.circuits.retire(circuit, openTasks);
   return { type: "done" };
 }
 
@@ -81,12 +81,12 @@ export function retireCircuit(state: State, { name }: RetireCircuit): Outcome {
  * started are allowed to finish.
  */
 export function pauseCircuit(state: State, { name, registered, paused }: PauseCircuit): Outcome {
-  const is_served = !registered || state.circuits.get(name)?.digest !== undefined;
-  const refusal = is_served ? undefined : circuitRefusal(state, { circuit: name, registered: true });
+  const isServed = !registered || state.circuits.get(name)?.digest !== undefined;
+  const refusal = isServed ? undefined : circuitRefusal(state, { circuit: name, registered: true });
   if (refusal !== undefined) return refusal;
   state.setPaused(name, paused);
   const leased = Array.from(state.leases(), ({ task }) => task).sort((a, b) => a.sequence - b.sequence);
-  for (const task of leased) giveBackIfHalted(state, task);
+  for (const task of leased) requeueIfHalted(state, task);
   return { type: "done" };
 }
 
@@ -115,8 +115,8 @@ export function restoreCircuit(
 ): string | undefined {
   const { definition, inputs, ...circuit } = record;
   const { name, vk_hash, digest } = circuit;
-  const keeps_key = rules >= RULE.keepsRetiredKeys && circuit.retired && definition !== undefined;
-  if (!keeps_key && (digest === undefined) !== (definition === undefined))
+  const keepsKey = rules >= RULE.keepsRetiredKeys && circuit.retired && definition !== undefined;
+  if (!keepsKey && (digest === undefined) !== (definition === undefined))
     return `circuit ${name} must have both digest and definition, or neither`;
   const here = circuits.get(name);
   if (here === undefined) circuits.put(circuit, definition, inputs);

@@ -9,17 +9,17 @@ import type { State } from "../state/state.ts";
 import { hasEnded } from "../task-status.ts";
 
 /**
- * Returns the earliest deadline among the open tasks in `task_ids`, if it is earlier than the requested
+ * Returns the earliest deadline among the open tasks in `taskIds`, if it is earlier than the requested
  * deadline.
  */
 export function earlierDeadline(
   state: State,
-  task_ids: readonly string[],
-  asked: Instant = Number.POSITIVE_INFINITY,
+  taskIds: readonly string[],
+  requested: Instant = Number.POSITIVE_INFINITY,
 ): EarlierDeadline {
   if (state.rules < RULE.pipelinesActAsOne) return {};
-  let earliest = asked;
-  for (const [, task] of state.findTasks(task_ids.map((task_id) => ({ task_id }))))
+  let earliest = requested;
+  for (const [, task] of state.findTasks(taskIds.map((taskId) => ({ task_id: taskId }))))
     if (task?.deadline !== undefined && !hasEnded(task.status)) earliest = Math.min(earliest, task.deadline);
-  return earliest < asked ? { earlier_deadline: earliest } : {};
+  return earliest < requested ? { earlier_deadline: earliest } : {};
 }

@@ -1,6 +1,6 @@
 /** Stores `Critical` events in order, and prunes old ones. */
 
-import type { AppendEvent, EntryPlace, PruneEvents } from "../commands.ts";
+import type { AppendEvent, EntryPosition, PruneEvents } from "../commands.ts";
 import type { Outcome } from "../outcomes.ts";
 import { ownedBy } from "../owners.ts";
 import { RULE } from "../rules.ts";
@@ -10,7 +10,7 @@ import type { State } from "../state/state.ts";
  * The maximum number of events that one log entry deletes. If retention is reduced, catching up can take
  * several entries.
  */
-const PRUNED_AT_ONCE_MAX = 100;
+const PRUNED_PER_ENTRY_MAX = 100;
 /**
  * Limits the total size of the events that one entry deletes, because each is read before deletion and can be
  * up to 1 MB.
@@ -20,7 +20,7 @@ const PRUNED_CHARACTERS_MAX = 4_000_000;
 export function appendEvent(
   state: State,
   { kind, body, retain, by }: AppendEvent,
-  { index }: EntryPlace,
+  { index }: EntryPosition,
 ): Outcome {
   const seq = state.event_count + 1;
   state.event_count = seq;
@@ -48,10 +48,10 @@ export function pruneEvents(state: State, { retain }: PruneEvents): Outcome {
 
 function pruneUpTo(state: State, last: number): void {
   const first = state.events_forgotten.seq + 1;
-  const characters_max = state.rules >= RULE.boundsPruning ? PRUNED_CHARACTERS_MAX : Number.POSITIVE_INFINITY;
+  const charactersMax = state.rules >= RULE.boundsPruning ? PRUNED_CHARACTERS_MAX : Number.POSITIVE_INFINITY;
   let characters = 0;
-  for (let seq = first; seq <= last && seq < first + PRUNED_AT_ONCE_MAX; seq++) {
-    if (characters >= characters_max) return;
+  for (let seq = first; seq <= last && seq < first + PRUNED_PER_ENTRY_MAX; seq++) {
+    if (characters >= charactersMax) return;
     const event = state.get("events", String(seq));
     if (event === undefined) throw new Error(`event ${seq} is missing of ${state.event_count}`);
     state.delete("events", String(seq));

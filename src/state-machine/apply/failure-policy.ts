@@ -8,7 +8,7 @@ import { recordFailureByRules8 } from "../legacy/worker-pauses.ts";
 import type { AttemptRecord, TaskRecord } from "../records.ts";
 import { RULE } from "../rules.ts";
 import type { State } from "../state/state.ts";
-import { type AttemptEnd, mayGoOn, spends } from "../state/task-lifecycle.ts";
+import { type AttemptEnd, mayStillRun, spends } from "../state/task-lifecycle.ts";
 import { afterFailure, type Fault, recordFailure } from "./failures.ts";
 
 interface FailurePolicy {
@@ -16,7 +16,7 @@ interface FailurePolicy {
    * Whether the attempt was lost while its worker was draining. That isn't the task's fault, so its limit on
    * lost workers is raised by one.
    */
-  isAnnouncedLoss(state: State, worker_id: string, end: AttemptEnd): boolean;
+  isAnnouncedLoss(state: State, workerId: string, end: AttemptEnd): boolean;
   /**
    * Whether an attempt that wasn't an announced loss counts as a failure, in which case the two methods below
    * apply.
@@ -29,8 +29,9 @@ interface FailurePolicy {
 }
 
 const CURRENT: FailurePolicy = {
-  isAnnouncedLoss: (state, worker_id, end) => mayGoOn(end) && state.workers.get(worker_id)?.draining === true,
-  isFailure: (end) => !end.final && (spends(end) || mayGoOn(end)),
+  isAnnouncedLoss: (state, workerId, end) =>
+    mayStillRun(end) && state.workers.get(workerId)?.draining === true,
+  isFailure: (end) => !end.final && (spends(end) || mayStillRun(end)),
   afterFailure,
   recordFailure,
 };

@@ -4,9 +4,9 @@
  * day, to cover clients' retries. For leases, we store only the IDs and read the inputs from the tasks again.
  */
 
-import type { ClientKey, Command, EntryPlace } from "../commands.ts";
+import type { ClientKey, Command, EntryPosition } from "../commands.ts";
 import type { Outcome } from "../outcomes.ts";
-import type { BucketRecord, CommandAnswer, KeyEntry, RingPosition } from "../records.ts";
+import type { BucketRecord, CachedOutcome, KeyEntry, RingPosition } from "../records.ts";
 import { RULE } from "../rules.ts";
 import { bucketsOf, Ring } from "../state/ring-log.ts";
 import type { State } from "../state/state.ts";
@@ -20,7 +20,7 @@ export const KEYS_MAX = 1_000_000;
  * An outcome with more than this many tasks or leases is stored in its own record. Otherwise, a bucket of 64
  * large batch outcomes would grow to megabytes.
  */
-const NAMED_MAX = 16;
+const SHARED_BUCKET_ITEMS_MAX = 16;
 /**
  * The maximum number of buckets that one log entry deletes. After a long idle period, a million keys could
  * expire at the same time.
@@ -45,25 +45,25 @@ export class IdempotencyCache {
    * on demand.
    */
   readonly #commands = new Map<string, number>();
-  readonly #command_ring: Ring<CommandAnswer>;
-  readonly #key_ring: Ring<KeyEntry>;
+  readonly #commandRing: Ring<CachedOutcome>;
+  readonly #keyRing: Ring<KeyEntry>;
 
-  constructor(state: State, live_commands: Iterable<readonly [string, BucketRecord<CommandAnswer>]>) {
+  constructor(state: State, liveCommands: Iterable<readonly [string, BucketRecord<CachedOutcome>]>) {
     this.#state = state;
     const { command_answers, key_order } = state.stored;
-    this.#command_ring = new Ring(bucketsOf(state, "commands"), COMMANDS_MAX, command_answers);
-    this.#key_ring = new Ring(bucketsOf(state, "key_order"), KEYS_MAX, key_order);
-    for (const [key, { entries }] of live_commands)
+    this.#commandRing = new Ring(bucketsOf(state, "commands"), COMMANDS_MAX, command_answers);
+    this.#keyRing = new Ring(bucketsOf(state, "key_order"), KEYS_MAX, key_order);
+    for (const [key, { entries }] of liveCommands)
       for (const [nth, { id }] of entries.entries()) this.#commands.set(id, Ring.ordinal(key, nth));
   }
 
   get positions(): { readonly command_answers: RingPosition; readonly key_order: RingPosition } {
-    return { command_answers: this.#command_ring.position, key_order: this.#key_ring.position };
+    return { command_answers: this.#commandRing.position, key_order: this.#keyRing.position };
   }
 
   /** How long idempotency keys are currently kept. */
   get key_ms(): number {
-    const { oldestTimeIfFull } = this.#key_ring;
+    const { oldestTimeIfFull } = this.#keyRing;
     return oldestTimeIfFull === undefined ? KEY_MS : Math.min(KEY_MS, this.#state.now - oldestTimeIfFull);
   }
 
@@ -73,52 +73,62 @@ export class IdempotencyCache {
    */
   expire(): void {
     const { now, rules } = this.#state;
-    const buckets_max = rules >= RULE.boundsPruning ? EXPIRED_BUCKETS_MAX : Number.POSITIVE_INFINITY;
-    this.#command_ring.expire(now - COMMAND_MS, ({ id }) => this.#commands.delete(id), buckets_max);
+    const bucketsMax = rules >= RULE.boundsPruning ? EXPIRED_BUCKETS_MAX : Number.POSITIVE_INFINITY;
+    this.#commandRing.expire(now - COMMAND_MS, ({ id }) => this.#commands.delete(id), bucketsMax);
     const forget = ({ key, index }: KeyEntry): void => {
       if (this.#state.get("keys", key)?.index === index) this.#state.delete("keys", key);
     };
-    this.#key_ring.expire(now - KEY_MS, forget, buckets_max);
+    this.#keyRing.expire(now - KEY_MS, forget, bucketsMax);
   }
 
-  findByCommand(command_id: string): Applied | undefined {
-    const ordinal = this.#commands.get(command_id);
+  findByCommand(commandId: string): Applied | undefined {
+    const ordinal = this.#commands.get(commandId);
     if (ordinal === undefined) return undefined;
-    const { outcome, replayed } = this.#command_ring.entry(ordinal);
+    const { outcome, replayed } = this.#commandRing.entry(ordinal);
     return { outcome: this.#restore(outcome), replayed: replayed === true };
   }
 
-  findByKey(client_key: ClientKey): Applied | undefined {
-    const record = this.#state.get("keys", keyOf(client_key));
+  findByKey(clientKey: ClientKey): Applied | undefined {
+    const record = this.#state.get("keys", keyOf(clientKey));
     if (record === undefined || record.time < this.#state.now - KEY_MS) return undefined;
-    if (record.digest === client_key.digest)
-      return { outcome: this.#restore(record.outcome), replayed: true };
-    const detail = `the idempotency key ${client_key.key} was already used for a different request; use a new key for each distinct request`;
+    if (record.digest === clientKey.digest) return { outcome: this.#restore(record.outcome), replayed: true };
+    const detail = `the idempotency key ${clientKey.key} was already used for a different request; use a new key for each distinct request`;
     return { outcome: { type: "refused", code: "idempotency-key-reused", detail }, replayed: false };
   }
 
   /**
    * Caches a command's outcome.
    *
-   * @param client_key The idempotency key to store with the outcome. Undefined if there is none, or if it is
+   * @param clientKey The idempotency key to store with the outcome. Undefined if there is none, or if it is
    *   already stored.
    */
-  remember(command: Command, applied: Applied, place: EntryPlace, client_key: ClientKey | undefined): void {
+  remember(
+    command: Command,
+    applied: Applied,
+    position: EntryPosition,
+    clientKey: ClientKey | undefined,
+  ): void {
     const { now } = this.#state;
     const outcome = store(applied.outcome);
-    if (!REPEATS_HARMLESSLY.has(command.type)) {
-      const answer: CommandAnswer = {
+    if (!IDEMPOTENT_COMMANDS.has(command.type)) {
+      const response: CachedOutcome = {
         id: command.id,
         outcome,
         ...(applied.replayed ? { replayed: true } : {}),
       };
-      const ordinal = this.#command_ring.append(answer, now, named(outcome) > NAMED_MAX);
+      const ordinal = this.#commandRing.append(response, now, itemCount(outcome) > SHARED_BUCKET_ITEMS_MAX);
       this.#commands.set(command.id, ordinal);
     }
-    if (client_key === undefined || outcome.type === "refused") return;
-    const key = keyOf(client_key);
-    this.#state.put("keys", key, { v: 1, time: now, digest: client_key.digest, index: place.index, outcome });
-    this.#key_ring.append({ key, index: place.index }, now);
+    if (clientKey === undefined || outcome.type === "refused") return;
+    const key = keyOf(clientKey);
+    this.#state.put("keys", key, {
+      v: 1,
+      time: now,
+      digest: clientKey.digest,
+      index: position.index,
+      outcome,
+    });
+    this.#keyRing.append({ key, index: position.index }, now);
   }
 
   #restore(stored: unknown): Outcome {
@@ -126,7 +136,7 @@ export class IdempotencyCache {
     if (!("lease_ids" in outcome)) return outcome;
     const { lease_ids, ...rest } = outcome;
     const leases = lease_ids
-      .map((lease_id) => this.#state.lease(lease_id))
+      .map((leaseId) => this.#state.lease(leaseId))
       .filter((lease) => lease !== undefined)
       .filter(({ task }) => task.input !== null);
     return {
@@ -137,7 +147,7 @@ export class IdempotencyCache {
 }
 
 /** Commands that are safe to apply twice, so their outcomes don't need to be cached. */
-const REPEATS_HARMLESSLY: ReadonlySet<Command["type"]> = new Set([
+const IDEMPOTENT_COMMANDS: ReadonlySet<Command["type"]> = new Set([
   "start-leases",
   "expire-lease",
   "set-worker-state",
@@ -153,7 +163,7 @@ function keyOf({ scope, key }: ClientKey): string {
   return `${scope}\n${key}`;
 }
 
-function named(outcome: StoredOutcome): number {
+function itemCount(outcome: StoredOutcome): number {
   if ("lease_ids" in outcome) return outcome.lease_ids.length;
   return outcome.type === "batch-submitted" ? outcome.items.length : 0;
 }

@@ -24,8 +24,8 @@ export function afterInterruption(state: State, pending: TaskRecord, attempt: At
   if (count < INTERRUPTIONS_MAX) return { ...pending, interruptions: { count } };
   // Use a future time to offset the task's priority bonus, which would otherwise keep it at the head of the
   // queue.
-  const queued_at = state.now + Math.max(0, pending.priority) * PRIORITY_STEP_MS;
-  return { ...pending, interruptions: { count, queued_at } };
+  const queuedAt = state.now + Math.max(0, pending.priority) * PRIORITY_STEP_MS;
+  return { ...pending, interruptions: { count, queued_at: queuedAt } };
 }
 
 /**

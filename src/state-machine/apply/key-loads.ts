@@ -2,18 +2,18 @@
  * Avoids unnecessary key loads by leaving a task to a worker that already has the key loaded and can start it
  * sooner.
  */
-import type { ChangeCosts } from "../commands.ts";
+import type { KeyLoadCosts } from "../commands.ts";
 import type { Instant, TaskRecord, WorkerRecord } from "../records.ts";
 import { RULE } from "../rules.ts";
 import { doubtedFor } from "../scheduling/avoidance.ts";
-import { changeMs } from "../scheduling/fair-share.ts";
+import { keyLoadMs } from "../scheduling/fair-share.ts";
 import { needsOf } from "../scheduling/needs.ts";
 import type { State } from "../state/state.ts";
 
 /** A worker that is pulling tasks, along with its cost of switching circuits. */
-export interface Asking {
+export interface PullContext {
   readonly worker: WorkerRecord;
-  readonly change_ms: ChangeCosts | undefined;
+  readonly change_ms: KeyLoadCosts | undefined;
   readonly now: Instant;
 }
 
@@ -24,25 +24,25 @@ export interface Asking {
  *
  * @param prefetches Whether this worker would have to finish another proof first.
  */
-export function leavesToLoaded(
+export function defersToWarmWorker(
   state: State,
-  { worker, change_ms, now }: Asking,
+  { worker, change_ms, now }: PullContext,
   task: TaskRecord,
   prefetches: boolean,
 ): boolean {
   const { circuit } = task;
-  const [load_ms, usual_ms] = [changeMs(change_ms, circuit), state.runMs(circuit)];
-  if (state.rules < RULE.sparesKeyLoads || load_ms === 0 || usual_ms === undefined) return false;
-  const own_ms = load_ms + (prefetches ? usual_ms : 0);
+  const [loadMs, usualMs] = [keyLoadMs(change_ms, circuit), state.runMs(circuit)];
+  if (state.rules < RULE.sparesKeyLoads || loadMs === 0 || usualMs === undefined) return false;
+  const ownMs = loadMs + (prefetches ? usualMs : 0);
   let unstarted = state.tasks.queue.by_circuit.get(circuit);
   // Try a cheap estimate before reading every lease. It excludes this worker's own prefetched tasks, which
   // the others won't have to prove.
   const { prefetched, leased } = state.tasks;
   const waiting = state.rules >= RULE.countsPrefetchedForLoads ? prefetched.by_circuit.get(circuit) : 0;
   const ahead = unstarted + Math.max(0, waiting - state.capacity.leases(worker.worker_id).size);
-  const may_be_sooner = ahead * usual_ms <= (leased.get(circuit) - waiting) * (own_ms + usual_ms);
-  if (!may_be_sooner || task.failing !== undefined) return false;
-  const free_in: number[] = [];
+  const mayBeSooner = ahead * usualMs <= (leased.get(circuit) - waiting) * (ownMs + usualMs);
+  if (!mayBeSooner || task.failing !== undefined) return false;
+  const freeIn: number[] = [];
   for (const other of state.capacity.serving(circuit, needsOf(task))) {
     if (other.worker_id === worker.worker_id) continue;
     const held = state
@@ -50,37 +50,37 @@ export function leavesToLoaded(
       .filter((lease) => lease.task.circuit === circuit && lease.attempt.phase !== "delivering");
     const running = held
       .flatMap(({ attempt: { phase, granted_at, proving_at } }) =>
-        phase === "waiting" ? [] : (proving_at ?? granted_at) + usual_ms - now,
+        phase === "waiting" ? [] : (proving_at ?? granted_at) + usualMs - now,
       )
       .sort((a, b) => a - b)
       .slice(0, other.max_concurrent_tasks - (other.prefetch ?? 0));
     unstarted += held.length - running.length;
-    for (const left_ms of running) if (left_ms > -load_ms) free_in.push(Math.max(0, left_ms));
+    for (const leftMs of running) if (leftMs > -loadMs) freeIn.push(Math.max(0, leftMs));
   }
-  const [before, slots] = [Math.max(0, unstarted - 1), free_in.length];
-  const slot_ms = free_in.sort((a, b) => a - b)[before % slots];
-  return slot_ms !== undefined && slot_ms + Math.floor(before / slots) * usual_ms < own_ms;
+  const [before, slots] = [Math.max(0, unstarted - 1), freeIn.length];
+  const slotMs = freeIn.sort((a, b) => a - b)[before % slots];
+  return slotMs !== undefined && slotMs + Math.floor(before / slots) * usualMs < ownMs;
 }
 
 /**
  * Whether this worker should load the key anyway, because the circuit has a failed task waiting that the
  * workers with the key may be unable to prove.
  */
-export function loadsForRetry(state: State, { worker, now }: Asking, circuit: string): boolean {
+export function loadsForRetry(state: State, { worker, now }: PullContext, circuit: string): boolean {
   if (state.rules < RULE.loadsForRetries) return false;
   return state.tasks.queue.hasRetryFor(circuit, now, worker, doubtedFor(worker, now) !== "withheld");
 }
 
 /**
- * Returns a memoized {@link leavesToLoaded} for checking many tasks against a free slot. Each check scans the
+ * Returns a memoized {@link defersToWarmWorker} for checking many tasks against a free slot. Each check scans the
  * whole fleet, so equivalent tasks share a result.
  */
-export function leavingCheck(state: State, asking: Asking): (task: TaskRecord) => boolean {
-  const answers = new Map<string, boolean>();
+export function memoizedDeferralCheck(state: State, pull: PullContext): (task: TaskRecord) => boolean {
+  const results = new Map<string, boolean>();
   return (task) => {
     const key = `${task.failing === undefined} ${task.circuit} ${needsOf(task)}`;
-    const leaves = answers.get(key) ?? leavesToLoaded(state, asking, task, false);
-    answers.set(key, leaves);
+    const leaves = results.get(key) ?? defersToWarmWorker(state, pull, task, false);
+    results.set(key, leaves);
     return leaves;
   };
 }

@@ -38,54 +38,54 @@ const ROUNDS_MIN = 64;
  * Returns the maximum that one failure adds to a task's failing time. A backoff always counts in full;
  * otherwise, even a short fault wait would take ten backoffs to elapse.
  */
-export function longestGap(wait_ms: number): number {
-  return Math.max(BACKOFF_MAX_MS, Math.floor(wait_ms / GAPS_PER_WAIT));
+export function longestGap(waitMs: number): number {
+  return Math.max(BACKOFF_MAX_MS, Math.floor(waitMs / GAPS_PER_WAIT));
 }
 
 /**
  * Adds the time since the previous uncounted failure to the task's failing time. Once the total reaches
- * `wait_ms`, starts the last round.
+ * `waitMs`, starts the last round.
  */
 export function withFailingTime(
   state: State,
   failing: Failing,
-  wait_ms: number,
+  waitMs: number,
   cause: FailureCause,
 ): Failing {
   const { now } = state;
   if (failing.failed_at === undefined) {
     // `failing_ms` is already set only if an earlier round was postponed, for example by a lost worker. In
     // that case, the task must fail for another half of the wait.
-    const kept = failing.failing_ms && { failing_ms: Math.min(failing.failing_ms, Math.floor(wait_ms / 2)) };
+    const kept = failing.failing_ms && { failing_ms: Math.min(failing.failing_ms, Math.floor(waitMs / 2)) };
     return { ...failing, failed_at: now, ...kept };
   }
-  const gap_max_ms = longestGap(wait_ms);
-  const gap_ms = Math.min(now - failing.failed_at, gap_max_ms);
-  const timed = { ...failing, failed_at: now, failing_ms: (failing.failing_ms ?? 0) + gap_ms };
+  const gapMaxMs = longestGap(waitMs);
+  const gapMs = Math.min(now - failing.failed_at, gapMaxMs);
+  const timed = { ...failing, failed_at: now, failing_ms: (failing.failing_ms ?? 0) + gapMs };
   if (failing.overdue_at === undefined) {
-    const overdue_at = timed.failing_ms >= wait_ms ? roundStart(state, wait_ms) : undefined;
-    return overdue_at === undefined ? timed : { ...timed, overdue_at, workers: [] };
+    const overdueAt = timed.failing_ms >= waitMs ? roundStart(state, waitMs) : undefined;
+    return overdueAt === undefined ? timed : { ...timed, overdue_at: overdueAt, workers: [] };
   }
   if (state.rules < RULE.exactRounds || cause !== "transient") return timed;
-  return { ...timed, transient_ms: (failing.transient_ms ?? 0) + gap_ms };
+  return { ...timed, transient_ms: (failing.transient_ms ?? 0) + gapMs };
 }
 
 /**
  * Returns the start time for a new round, or undefined if memory is too low. Rounds start only while less
  * than half of the budget is in use, or they would keep evicting each other.
  */
-function roundStart(state: State, wait_ms: number): Instant | undefined {
-  if (state.rules < RULE.exactRounds) return roundStartByRules12(state.now, isFull(state), wait_ms);
-  return usedRoom(state) < 1 / 2 ? state.now : undefined;
+function roundStart(state: State, waitMs: number): Instant | undefined {
+  if (state.rules < RULE.exactRounds) return roundStartByRules12(state.now, isFull(state), waitMs);
+  return budgetUsage(state) < 1 / 2 ? state.now : undefined;
 }
 
 /**
  * Returns a round's start time up to version 12. The time is part of the task's queue key, so when memory is
  * low, we round it up to let tasks share keys. The round then waits for more workers.
  */
-function roundStartByRules12(now: Instant, is_full: boolean, wait_ms: number): Instant {
-  const step_ms = is_full ? Math.max(HOUR_MS, wait_ms) : 1;
-  return Math.ceil(now / step_ms) * step_ms;
+function roundStartByRules12(now: Instant, isFull: boolean, waitMs: number): Instant {
+  const stepMs = isFull ? Math.max(HOUR_MS, waitMs) : 1;
+  return Math.ceil(now / stepMs) * stepMs;
 }
 
 function isFull({ tasks }: State): boolean {
@@ -93,7 +93,7 @@ function isFull({ tasks }: State): boolean {
 }
 
 /** Returns the fraction of the last-round budget that is in use. */
-function usedRoom({ tasks: { queue } }: State): number {
+function budgetUsage({ tasks: { queue } }: State): number {
   return Math.min(queue.retry_bytes / AVOIDANCE_BYTES_MAX, queue.rounds / ROUNDS_MIN);
 }
 
@@ -102,19 +102,19 @@ function usedRoom({ tasks: { queue } }: State): number {
  * postpones any last round, which could no longer tell when every worker has tried. The same happens if a
  * round involves more workers than a task can remember.
  */
-export function withinBound(state: State, failing: Failing, worker_id: string): Failing {
-  if (state.rules < RULE.exactRounds || hasRoom(state, failing)) return failing;
-  const kept = failing.workers.filter((one) => one.worker_id === worker_id);
-  return keeping({ ...withoutRound(failing), ...(failing.forgot && { forgot: true }) }, kept);
+export function enforceMemoryLimit(state: State, failing: Failing, workerId: string): Failing {
+  if (state.rules < RULE.exactRounds || fitsBudget(state, failing)) return failing;
+  const kept = failing.workers.filter((one) => one.worker_id === workerId);
+  return retainWorkers({ ...withoutRound(failing), ...(failing.forgot && { forgot: true }) }, kept);
 }
 
-function hasRoom(state: State, failing: Failing): boolean {
+function fitsBudget(state: State, failing: Failing): boolean {
   if (failing.overdue_at === undefined) return !isFull(state);
   const settled = failing.workers.filter((one) => settlesRound(state, failing, one));
-  return usedRoom(state) < 1 && settled.length < ROUND_WORKERS_MAX;
+  return budgetUsage(state) < 1 && settled.length < ROUND_WORKERS_MAX;
 }
 
-function keeping(failing: Failing, kept: readonly WorkerFailure[]): Failing {
+function retainWorkers(failing: Failing, kept: readonly WorkerFailure[]): Failing {
   const isDropped = ({ worker_id }: WorkerFailure) => !kept.some((one) => one.worker_id === worker_id);
   const forgot = failing.workers.some((one) => one.spent && isDropped(one));
   return { ...failing, workers: kept, ...(forgot && { forgot }) };
@@ -136,9 +136,9 @@ export function withoutRound(failing: Failing): Failing {
 export function hasWaitedTwice(
   { rules }: State,
   { failing_ms = 0, transient_ms = 0 }: Failing,
-  wait_ms: number,
+  waitMs: number,
 ): boolean {
-  return rules < RULE.exactRounds ? failing_ms >= 2 * wait_ms : transient_ms >= wait_ms;
+  return rules < RULE.exactRounds ? failing_ms >= 2 * waitMs : transient_ms >= waitMs;
 }
 
 /**
@@ -153,30 +153,30 @@ function settlesRound({ workers }: State, { overdue_at }: Failing, one: WorkerFa
 
 export function withWorker(state: State, failing: Failing, own: WorkerFailure): Failing {
   const others = failing.workers.filter((one) => one.worker_id !== own.worker_id);
-  const withOwn = (room: number) =>
-    [...others.slice(0, room), own].sort((a, b) => (a.worker_id < b.worker_id ? -1 : 1));
+  const withOwn = (capacity: number) =>
+    [...others.slice(0, capacity), own].sort((a, b) => (a.worker_id < b.worker_id ? -1 : 1));
   if (state.rules < RULE.exactRounds) {
-    const room = isFull(state) ? 0 : FAILED_WORKERS_MAX - 1;
-    const forgot = others.length > room && failing.overdue_at !== undefined;
-    return { ...failing, workers: withOwn(room), ...(forgot && { forgot }) };
+    const capacity = isFull(state) ? 0 : FAILED_WORKERS_MAX - 1;
+    const forgot = others.length > capacity && failing.overdue_at !== undefined;
+    return { ...failing, workers: withOwn(capacity), ...(forgot && { forgot }) };
   }
   const isNeeded = (one: WorkerFailure): number => Number(settlesRound(state, failing, one));
   if (others.length >= FAILED_WORKERS_MAX) others.sort((a, b) => isNeeded(b) - isNeeded(a));
   const needed = Math.min(others.filter(isNeeded).length, ROUND_WORKERS_MAX - 1);
-  return keeping(failing, withOwn(Math.max(FAILED_WORKERS_MAX - 1, needed)));
+  return retainWorkers(failing, withOwn(Math.max(FAILED_WORKERS_MAX - 1, needed)));
 }
 
 /**
  * Whether every online worker has failed the task in its last round. Workers that joined during the round are
  * ignored, or machines that keep registering under new IDs would keep the task open forever.
  */
-export function isRoundOver(state: State, task: TaskRecord, failing: Failing, wait_ms: number): boolean {
+export function isRoundOver(state: State, task: TaskRecord, failing: Failing, waitMs: number): boolean {
   const { overdue_at, forgot } = failing;
   if (overdue_at === undefined) return false;
   const workers = failing.workers.filter((one) => !one.awaited);
-  const is_given_up =
-    workers.length >= FAILED_WORKERS_MAX || (forgot && hasWaitedTwice(state, failing, wait_ms));
-  if (state.rules < RULE.exactRounds && is_given_up) return true;
+  const isGivenUp =
+    workers.length >= FAILED_WORKERS_MAX || (forgot && hasWaitedTwice(state, failing, waitMs));
+  if (state.rules < RULE.exactRounds && isGivenUp) return true;
   const failed = new Set(workers.map((one) => one.worker_id));
   const online = [...state.capacity.serving(task.circuit, needsOf(task))];
   return online.every(
@@ -189,7 +189,7 @@ export function isRoundOver(state: State, task: TaskRecord, failing: Failing, wa
  * an earlier one. We normally withhold the last attempt from such workers, but can't once they are forgotten.
  * The task then fails through a last round instead.
  */
-export function sparingLastAttempt({ rules }: State, task: TaskRecord, end: AttemptEnd): AttemptEnd {
+export function preserveLastAttempt({ rules }: State, task: TaskRecord, end: AttemptEnd): AttemptEnd {
   if (rules < RULE.exactRounds || !task.failing?.forgot || task.attempts_spent + 1 < task.max_attempts)
     return end;
   if (!spends(end) || end.final || end.uncounted) return end;

@@ -3,7 +3,7 @@
  * retained, because IDs are never reused.
  */
 
-import type { DescribeMember, EntryPlace, PutAddress } from "../commands.ts";
+import type { DescribeMember, EntryPosition, PutAddress } from "../commands.ts";
 import type { Outcome } from "../outcomes.ts";
 import type { Records } from "../record-store.ts";
 import type { AddressRecord, MemberRecord } from "../records.ts";
@@ -25,7 +25,7 @@ export interface MemberChange {
   readonly replica_id: string;
 }
 
-export class MemberRegister {
+export class MemberRegistry {
   readonly #state: State;
   readonly #members = new Map<string, MemberRecord>();
   readonly #addresses: Map<string, AddressRecord>;
@@ -35,14 +35,14 @@ export class MemberRegister {
   constructor(state: State, records: Records) {
     this.#state = state;
     this.#addresses = new Map(records.live("addresses"));
-    for (const [replica_id, record] of records.live("members")) {
-      this.#members.set(replica_id, record);
+    for (const [replicaId, record] of records.live("members")) {
+      this.#members.set(replicaId, record);
       this.#index = Math.max(this.#index, record.log_index);
     }
   }
 
-  get(replica_id: string): MemberRecord | undefined {
-    return this.#members.get(replica_id);
+  get(replicaId: string): MemberRecord | undefined {
+    return this.#members.get(replicaId);
   }
 
   /** Current and former members. */
@@ -92,11 +92,11 @@ export class MemberRegister {
   }
 
   /** Returns the location hint with which a replica was added. */
-  location(node_id: string): string | undefined {
-    return this.#state.get("locations", node_id)?.location_hint;
+  location(nodeId: string): string | undefined {
+    return this.#state.get("locations", nodeId)?.location_hint;
   }
 
-  putAddress({ replica_id, address }: PutAddress, { index }: EntryPlace): Outcome {
+  putAddress({ replica_id, address }: PutAddress, { index }: EntryPosition): Outcome {
     const record: AddressRecord = { v: 1, replica_id, address, log_index: index };
     this.#addresses.set(replica_id, record);
     this.#state.put("addresses", replica_id, record);
@@ -104,8 +104,8 @@ export class MemberRegister {
   }
 
   /** Returns the replica's recorded address, or undefined if it uses the configured default. */
-  address(replica_id: string): string | undefined {
-    return this.#addresses.get(replica_id)?.address;
+  address(replicaId: string): string | undefined {
+    return this.#addresses.get(replicaId)?.address;
   }
 
   /** The log index of the latest membership or address change. */

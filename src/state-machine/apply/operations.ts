@@ -3,7 +3,7 @@
  * operation fails if it is committed after the client's deadline, or if there is no space for it.
  */
 
-import type { EntryPlace, PutOperation } from "../commands.ts";
+import type { EntryPosition, PutOperation } from "../commands.ts";
 import { RingOrder } from "../legacy/ring-order.ts";
 import type { Outcome } from "../outcomes.ts";
 import { notOwner, refused } from "../outcomes.ts";
@@ -23,7 +23,7 @@ export const FAILURE_MS = 3_600_000;
  * The maximum number of expiry passes that we run to free space for a new operation. Each pass deletes a
  * limited number of records.
  */
-const TURNS_FOR_ROOM_MAX = 8;
+const EXPIRY_PASSES_MAX = 8;
 /** The maximum number of operations to scan for one page. */
 const EXAMINED_MAX = 20_000;
 
@@ -62,7 +62,7 @@ export class Operations {
     this.#order.expire((record) => this.#forget(record));
   }
 
-  put({ operation, ttl_ms, not_after, by }: PutOperation, entry: EntryPlace): Outcome {
+  put({ operation, ttl_ms, not_after, by }: PutOperation, entry: EntryPosition): Outcome {
     const { term } = entry;
     const index = entry.index + (this.#state.imported?.offset ?? 0);
     const { operation_id, payload, ...rest } = operation;
@@ -77,8 +77,14 @@ export class Operations {
     const place = { v: 1, operation_id, log_index: index, term, time: now, ...ownedBy(by) } as const;
     const error = this.#reasonToFail(operation, not_after);
     if (error === undefined) {
-      const expires_at = now + ttl_ms;
-      const record: OperationRecord = { ...place, ...rest, payload, state: "COMMITTED", expires_at };
+      const expiresAt = now + ttl_ms;
+      const record: OperationRecord = {
+        ...place,
+        ...rest,
+        payload,
+        state: "COMMITTED",
+        expires_at: expiresAt,
+      };
       this.#remember(record);
       const { type } = record;
       const body = { operation_id, type, log_index: index, term };
@@ -86,25 +92,25 @@ export class Operations {
       return outcomeOf(record);
     }
     this.#state.commands_refused++;
-    const expires_at = now + Math.min(ttl_ms, FAILURE_MS);
-    const record: OperationRecord = { ...place, ...rest, state: "FAILED", expires_at, error };
+    const expiresAt = now + Math.min(ttl_ms, FAILURE_MS);
+    const record: OperationRecord = { ...place, ...rest, state: "FAILED", expires_at: expiresAt, error };
     if (this.#order.count < OPERATIONS_MAX) this.#remember(record);
     return outcomeOf(record);
   }
 
   /** Returns an operation's record, or undefined if it doesn't exist or has expired. */
-  record(operation_id: string): OperationRecord | undefined {
-    const record = this.#state.get("operations", operation_id);
+  record(operationId: string): OperationRecord | undefined {
+    const record = this.#state.get("operations", operationId);
     return record === undefined || record.expires_at <= this.#state.now ? undefined : record;
   }
 
-  view(operation_id: string, by: Caller | undefined): OperationView | null {
-    const record = this.record(operation_id);
+  view(operationId: string, by: Caller | undefined): OperationView | null {
+    const record = this.record(operationId);
     return record === undefined || !maySee(record, by) ? null : operationView(record);
   }
 
   /** Imports an operation. Returns an error message if it is invalid. */
-  restore(record: OperationRecord, { index, term }: EntryPlace): string | undefined {
+  restore(record: OperationRecord, { index, term }: EntryPosition): string | undefined {
     const { operation_id } = record;
     if (this.#state.get("operations", operation_id) !== undefined)
       return `operation ${operation_id} was already imported`;
@@ -141,7 +147,7 @@ export class Operations {
     by,
   }: Omit<Extract<Query, { readonly type: "operations" }>, "type">): OperationsPage {
     const page = new PageBuilder<OperationView>(limit);
-    let looked_to = after;
+    let scannedTo = after;
     let examined = 0;
     for (const entry of this.#order.after(after)) {
       const record = this.record(entry.operation_id);
@@ -151,22 +157,22 @@ export class Operations {
         (state === undefined || record.state === state);
       const ends = page.full || examined++ >= EXAMINED_MAX;
       if (ends || (shown && !page.add(operationView(record))))
-        return { items: page.items, next_cursor: String(looked_to) };
-      looked_to = entry.log_index;
+        return { items: page.items, next_cursor: String(scannedTo) };
+      scannedTo = entry.log_index;
     }
     return { items: page.items };
   }
 
   #reasonToFail(
     { payload_bytes }: PutOperation["operation"],
-    not_after: number | undefined,
+    notAfter: number | undefined,
   ): string | undefined {
     const { now } = this.#state;
-    if (not_after !== undefined && now > not_after)
-      return `it was committed ${now - not_after} ms after its time was over (timestamp + ttl_ms)`;
+    if (notAfter !== undefined && now > notAfter)
+      return `it was committed ${now - notAfter} ms after its time was over (timestamp + ttl_ms)`;
     const fits = () =>
       this.#order.count < OPERATIONS_MAX && this.#bytes + payload_bytes <= OPERATION_BYTES_MAX;
-    for (let turn = 0; turn < TURNS_FOR_ROOM_MAX && !fits(); turn++) this.expire();
+    for (let pass = 0; pass < EXPIRY_PASSES_MAX && !fits(); pass++) this.expire();
     if (this.#order.count >= OPERATIONS_MAX) return `${OPERATIONS_MAX} operations are kept already`;
     if (this.#bytes + payload_bytes > OPERATION_BYTES_MAX)
       return `the payloads kept have ${this.#bytes} bytes, and ${OPERATION_BYTES_MAX} are allowed`;

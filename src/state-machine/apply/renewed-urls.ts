@@ -4,7 +4,7 @@
  */
 import type { SubmittedTask, TaskRecord } from "../records.ts";
 import type { State } from "../state/state.ts";
-import { mayGoOn } from "../state/task-lifecycle.ts";
+import { mayStillRun } from "../state/task-lifecycle.ts";
 
 function urlOf(file: unknown): string | undefined {
   const { url } = Object(file) as { readonly url?: unknown };
@@ -16,20 +16,20 @@ export function renewUrls(
   open: TaskRecord,
   { input, input_bytes = 0, files }: SubmittedTask,
 ): void {
-  const of_input = urlOf(input) !== undefined && urlOf(input) !== urlOf(state.inputOf(open));
+  const ofInput = urlOf(input) !== undefined && urlOf(input) !== urlOf(state.inputOf(open));
   // Stored files are not replaced, because the holder of a lease may be reading them.
-  const of_files = Object.entries(files ?? {}).filter(([name, file]) => {
+  const ofFiles = Object.entries(files ?? {}).filter(([name, file]) => {
     const before = open.files?.[name];
     return before !== undefined && !("file_id" in before) && before.url !== urlOf(file);
   });
-  if (!of_input && of_files.length === 0) return;
+  if (!ofInput && ofFiles.length === 0) return;
   // The old URL may have caused the task's failures, so clear its worker exclusions.
   const { avoids: _, failing: _f, ...unfailed } = open;
   const task: TaskRecord = {
     ...unfailed,
-    attempts: open.attempts.map((one) => (mayGoOn(one) ? { ...one, outdated: true } : one)),
-    ...(open.files && { files: { ...open.files, ...Object.fromEntries(of_files) } }),
+    attempts: open.attempts.map((one) => (mayStillRun(one) ? { ...one, outdated: true } : one)),
+    ...(open.files && { files: { ...open.files, ...Object.fromEntries(ofFiles) } }),
   };
-  if (of_input) state.replaceInput({ ...task, input, input_bytes }, open);
+  if (ofInput) state.replaceInput({ ...task, input, input_bytes }, open);
   else state.putTask(task, open);
 }

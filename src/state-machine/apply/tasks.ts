@@ -9,17 +9,17 @@ import type {
   ChangeTasks,
   Command,
   DeleteTask,
-  EntryPlace,
+  EntryPosition,
   PruneTasks,
   RetryTask,
   SubmitBatch,
   SubmitTask,
   TaskAction,
 } from "../commands.ts";
-import { namingRefusal } from "../file-access.ts";
+import { fileReferenceRefusal } from "../file-access.ts";
 import { storedIds } from "../file-records.ts";
 import { addChild, deletionRefusal, parentRefusal } from "../graphs/blocking.ts";
-import { raise } from "../graphs/raising.ts";
+import { raisePriority } from "../graphs/raising.ts";
 import { type RetryRefusal, retryChild } from "../graphs/retrying.ts";
 import { advanceGraphs } from "../graphs/steps.ts";
 import type { BatchOutcome, Outcome, Refused, Submitted } from "../outcomes.ts";
@@ -29,13 +29,13 @@ import type { TaskRecord } from "../records.ts";
 import { RULE } from "../rules.ts";
 import type { Deadlines } from "../scheduling/deadlines.ts";
 import type { State } from "../state/state.ts";
-import { attemptBytes, CHANGED_STATEMENT_BYTES } from "../state/statement-bytes.ts";
+import { attemptBytesOf, CHANGED_STATEMENT_BYTES } from "../state/statement-bytes.ts";
 import { cancel, endDelay, expire, retry } from "../state/task-lifecycle.ts";
 import { hasEnded, isWaiting } from "../task-status.ts";
 import { addTags } from "./added-tags.ts";
 import { circuitRefusal } from "./circuits.ts";
 import { earlierDeadline } from "./earlier-deadline.ts";
-import { giveUpImport, importKeepsUntil } from "./import.ts";
+import { abortImport, importKeepsUntil } from "./import.ts";
 import { renewUrls } from "./renewed-urls.ts";
 
 /** The maximum number of tasks that one command may change. */
@@ -56,27 +56,27 @@ const FIRST_SLICE = { edges: 200, bytes: CHANGED_STATEMENT_BYTES / 2 } as const;
  * waiting for its last task doesn't return a stale failure.
  */
 function withFirstSlice(state: State, apply: () => Outcome): Outcome {
-  const is_first = state.rules >= RULE.pipelinesActAsOne && state.graphs.firstStep === undefined;
+  const isFirst = state.rules >= RULE.pipelinesActAsOne && state.graphs.firstStep === undefined;
   const outcome = apply();
-  if (is_first)
+  if (isFirst)
     advanceGraphs(state, FIRST_SLICE.edges, state.changed_statement_bytes + FIRST_SLICE.bytes, retryRefusal);
   return outcome;
 }
 
-export function submitTask(state: State, command: SubmitTask, place: EntryPlace): Outcome {
-  return withFirstSlice(state, () => submitOne(state, command, command, place));
+export function submitTask(state: State, command: SubmitTask, position: EntryPosition): Outcome {
+  return withFirstSlice(state, () => submitOne(state, command, command, position));
 }
 
-export function submitBatch(state: State, batch: SubmitBatch, place: EntryPlace): Outcome {
-  return withFirstSlice(state, () => submitAll(state, batch, place));
+export function submitBatch(state: State, batch: SubmitBatch, position: EntryPosition): Outcome {
+  return withFirstSlice(state, () => submitAll(state, batch, position));
 }
 
-function submitAll(state: State, batch: SubmitBatch, place: EntryPlace): Outcome {
+function submitAll(state: State, batch: SubmitBatch, position: EntryPosition): Outcome {
   const submitted: BatchOutcome["items"][number][] = [];
   const refusals: NonNullable<BatchOutcome["refused"]>[number][] = [];
   for (const item of batch.items) {
     const { index } = item;
-    const outcome = submitOne(state, item, batch, place);
+    const outcome = submitOne(state, item, batch, position);
     if (outcome.type === "refused") refusals.push({ index, code: outcome.code, detail: outcome.detail });
     else {
       const { task_id, cached, status, earlier_deadline } = outcome;
@@ -91,13 +91,13 @@ function submitOne(
   state: State,
   { task, name }: Pick<SubmitTask, "task" | "name">,
   { by, input_retention }: Pick<SubmitTask, "by" | "input_retention">,
-  { index }: EntryPlace,
+  { index }: EntryPosition,
 ): ({ readonly type: "submitted" } & Submitted) | Refused {
   const same = state.task(task.task_id);
   if (same !== undefined)
     return { type: "submitted", task_id: same.task_id, cached: false, status: same.status };
-  const unnameable = namingRefusal(state, task.files, by);
-  if (unnameable !== undefined) return unnameable;
+  const fileRefusal = fileReferenceRefusal(state, task.files, by);
+  if (fileRefusal !== undefined) return fileRefusal;
   const first = duplicateOf(state, task, by);
   if (first !== undefined) {
     if (state.rules >= RULE.renewsUrls && !hasEnded(first.status) && mayChange(first, by))
@@ -105,7 +105,7 @@ function submitOne(
     if (state.rules >= RULE.duplicatesAddTags && mayChange(first, by))
       addTags(state, first.task_id, task.tags);
     if (state.rules >= RULE.pipelinesActAsOne && mayChange(first, by) && task.priority > first.priority)
-      raise(state, state.task(first.task_id), task.priority);
+      raisePriority(state, state.task(first.task_id), task.priority);
     if (task.files !== undefined) state.files.endHold(storedIds(task.files));
     const warning = first.deadline !== undefined && earlierDeadline(state, [first.task_id], task.deadline);
     return { type: "submitted", task_id: first.task_id, cached: true, status: first.status, ...warning };
@@ -114,14 +114,14 @@ function submitOne(
   if (refusal !== undefined) return refusal;
   if (task.files !== undefined) state.files.endHold(storedIds(task.files));
   const { delay_ms = 0 } = task;
-  const copies_limit = task.registered && state.rules < RULE.followsCircuitLimit;
-  const max_runtime_ms = copies_limit
+  const copiesLimit = task.registered && state.rules < RULE.followsCircuitLimit;
+  const maxRuntimeMs = copiesLimit
     ? (task.max_runtime_ms ?? state.circuits.get(task.circuit)?.max_runtime_ms)
     : undefined;
   const status = delay_ms > 0 ? "scheduled" : "pending";
   const record: TaskRecord = {
     ...withoutDelay(task),
-    ...(max_runtime_ms === undefined ? {} : { max_runtime_ms }),
+    ...(maxRuntimeMs === undefined ? {} : { max_runtime_ms: maxRuntimeMs }),
     ...ownedBy(by),
     ...(state.rules >= RULE.tenantTurns && by?.separate ? { takes_turns: true } : {}),
     ...(state.rules >= RULE.erasesInputs && input_retention ? { input_retention } : {}),
@@ -184,9 +184,9 @@ export function retryTask(state: State, { task_id, by }: RetryTask): Outcome {
 
 export function deleteTask(state: State, { task_id, by }: DeleteTask): Outcome {
   const done = changeOne(state, "delete", task_id, by);
-  const is_kept =
+  const isKept =
     "code" in done && done.code === "task-conflict" && hasEnded(state.requireTask(task_id).status);
-  return (is_kept && deletionRefusal(state, task_id, true)) || outcomeOf(done);
+  return (isKept && deletionRefusal(state, task_id, true)) || outcomeOf(done);
 }
 
 export function changeTasks(state: State, command: ChangeTasks): Outcome {
@@ -199,12 +199,12 @@ export function changeTasks(state: State, command: ChangeTasks): Outcome {
  * neither `changed` nor `skipped`.
  */
 function changeMany(state: State, { action, task_ids, by }: ChangeTasks): Outcome {
-  const bytes_max = state.changed_statement_bytes + CHANGED_STATEMENT_BYTES;
+  const bytesMax = state.changed_statement_bytes + CHANGED_STATEMENT_BYTES;
   let changed = 0;
-  for (const [nth, task_id] of task_ids.slice(0, CHANGED_MAX).entries()) {
-    if (state.changed_statement_bytes >= bytes_max)
+  for (const [nth, taskId] of task_ids.slice(0, CHANGED_MAX).entries()) {
+    if (state.changed_statement_bytes >= bytesMax)
       return { type: "tasks-changed", changed, skipped: nth - changed };
-    const done = changeOne(state, action, task_id, by);
+    const done = changeOne(state, action, taskId, by);
     if (!("code" in done) && done.changed) changed++;
   }
   return { type: "tasks-changed", changed, skipped: task_ids.length - changed };
@@ -219,12 +219,12 @@ interface Changed {
 function changeOne(
   state: State,
   action: TaskAction,
-  task_id: string,
+  taskId: string,
   by: Caller | undefined,
 ): Changed | Refused {
-  const task = state.task(task_id);
+  const task = state.task(taskId);
   if (task === undefined || !maySee(task, by)) return refused("task-not-found", "Task not found");
-  if (!mayChange(task, by)) return notOwner(`task ${task_id}`);
+  if (!mayChange(task, by)) return notOwner(`task ${taskId}`);
   return { cancel: cancelOne, retry: retryOne, delete: deleteOne }[action](state, task, by);
 }
 
@@ -302,16 +302,16 @@ function retryRefusal(state: State, task: TaskRecord): Refused | undefined {
 
 /** Deletes finished tasks, oldest first. Skips queue entries for tasks that have since been retried. */
 export function pruneTasks(state: State, { ended_before, limit }: PruneTasks): Outcome {
-  const kept_until = importKeepsUntil(state);
-  if (kept_until !== undefined && ended_before <= kept_until) return { type: "done" };
-  if (kept_until !== undefined) giveUpImport(state);
+  const keptUntil = importKeepsUntil(state);
+  if (keptUntil !== undefined && ended_before <= keptUntil) return { type: "done" };
+  if (keptUntil !== undefined) abortImport(state);
   let bytes = 0;
   for (let left = Math.min(limit, CHANGED_MAX); left > 0 && bytes < PRUNED_BYTES_MAX; left--) {
     const { first } = state.ended;
     if (first === undefined || first.at >= ended_before) break;
     state.ended.dropFirst();
     const task = state.task(first.task_id);
-    if (task !== undefined) bytes += (task.input_bytes ?? 0) + attemptBytes(task, state.rules);
+    if (task !== undefined) bytes += (task.input_bytes ?? 0) + attemptBytesOf(task, state.rules);
     if (task === undefined || !hasEnded(task.status) || task.completed_at !== (first.ended_at ?? first.at))
       continue;
     if (state.graphs.keepsOverdue(task.task_id)) continue;
@@ -326,15 +326,15 @@ export function pruneTasks(state: State, { ended_before, limit }: PruneTasks): O
  * priority increases through their pipelines.
  */
 export function advanceTasks(state: State, { limit, full }: AdvanceTasks): Outcome {
-  const bytes_max = state.changed_statement_bytes + CHANGED_STATEMENT_BYTES;
+  const bytesMax = state.changed_statement_bytes + CHANGED_STATEMENT_BYTES;
   let left = Math.min(limit, CHANGED_MAX);
-  for (; left > 0 && state.changed_statement_bytes < bytes_max; left--) {
+  for (; left > 0 && state.changed_statement_bytes < bytesMax; left--) {
     const expired = firstDue(state, state.tasks.expiries);
     const due = expired ?? firstDue(state, state.tasks.scheduled);
     if (due === undefined) break;
     state.putTask(expired === undefined ? endDelay(due, state.now) : expire(due, state));
   }
-  advanceGraphs(state, left, bytes_max, full ? fullBacklogRefusal : retryRefusal);
+  advanceGraphs(state, left, bytesMax, full ? fullBacklogRefusal : retryRefusal);
   return { type: "done" };
 }
 

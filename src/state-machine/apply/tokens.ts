@@ -44,38 +44,38 @@ export function credentialRefusal(state: State, credential: Credential | undefin
  * takes precedence.
  */
 function validSecrets(state: State, { name, variable }: PutToken | RevokeToken): readonly TokenRecord[] {
-  const ofVariable = variable
+  const fromSetting = variable
     .filter(({ sha256 }) => state.tokens.get(sha256) === undefined)
     .map((secret): TokenRecord => ({ v: 1, ...secret, origin: "variable", log_index: state.index }));
-  return [...ofVariable, ...state.tokens.all()].filter(
+  return [...fromSetting, ...state.tokens.all()].filter(
     (one) => one.name === name && isValidAt(one, state.now),
   );
 }
 
-function end(state: State, { circuits: _, ...record }: TokenRecord): void {
+function invalidate(state: State, { circuits: _, ...record }: TokenRecord): void {
   state.tokens.put({ ...record, ended: true, log_index: state.index });
 }
 
-function endBy(state: State, record: TokenRecord, time: number): void {
-  const expires_at = Math.min(time, record.expires_at ?? time);
-  if (expires_at <= state.now) end(state, { ...record, expires_at });
-  else state.tokens.put({ ...record, expires_at, log_index: state.index });
+function expireBy(state: State, record: TokenRecord, time: number): void {
+  const expiresAt = Math.min(time, record.expires_at ?? time);
+  if (expiresAt <= state.now) invalidate(state, { ...record, expires_at: expiresAt });
+  else state.tokens.put({ ...record, expires_at: expiresAt, log_index: state.index });
 }
 
 /**
  * Frees space by deleting the oldest revoked or expired secrets, which are then rejected as unknown. If that
  * wouldn't free enough, deletes nothing and returns false.
  */
-function makeRoom({ tokens }: State, bytes: number): boolean {
-  let lacking = tokens.bytes + bytes - TOKEN_BYTES_MAX;
+function freeSpace({ tokens }: State, bytes: number): boolean {
+  let excessBytes = tokens.bytes + bytes - TOKEN_BYTES_MAX;
   const deleted: string[] = [];
-  for (const record of lacking > 0 ? tokens.all() : []) {
-    if (lacking <= 0 || !record.ended || record.origin !== undefined) continue;
+  for (const record of excessBytes > 0 ? tokens.all() : []) {
+    if (excessBytes <= 0 || !record.ended || record.origin !== undefined) continue;
     deleted.push(record.sha256);
-    lacking -= bytesOfToken(record);
+    excessBytes -= bytesOfToken(record);
   }
-  if (lacking <= 0) for (const sha256 of deleted) tokens.delete(sha256);
-  return lacking <= 0;
+  if (excessBytes <= 0) for (const sha256 of deleted) tokens.delete(sha256);
+  return excessBytes <= 0;
 }
 
 const expiryOf = ({ expires_at = Number.MAX_SAFE_INTEGER }: TokenSecret): number => expires_at;
@@ -97,7 +97,7 @@ function putOutcome(state: State, { name, sha256, role, circuits }: TokenRecord,
   };
 }
 
-function repeatedPut(state: State, known: TokenRecord, command: PutToken): Outcome {
+function handleDuplicatePut(state: State, known: TokenRecord, command: PutToken): Outcome {
   const { name, role = known.role, circuits = known.circuits, overlap_ms } = command;
   if (!isValidAt(known, state.now))
     return refused(
@@ -117,13 +117,13 @@ export function putToken(state: State, command: PutToken): Outcome {
   const refusal = credentialRefusal(state, credential);
   if (refusal !== undefined) return refusal;
   const known = state.tokens.get(sha256);
-  if (known !== undefined) return repeatedPut(state, known, command);
+  if (known !== undefined) return handleDuplicatePut(state, known, command);
   if (expires_at !== undefined && expires_at <= state.now)
     return refused("invalid-request", "expires must be in the future");
-  const isOfVariable = variable.some((one) => one.sha256 === sha256);
+  const isFromSetting = variable.some((one) => one.sha256 === sha256);
   // The caller's secrets file may be outdated, and contain a secret that has since been removed from
   // `TROIKA_TOKENS`.
-  if (moved && !isOfVariable)
+  if (moved && !isFromSetting)
     return refused("token-conflict", `TROIKA_TOKENS has no token ${name} with this hash`);
   const old = validSecrets(state, command).filter((one) => one.sha256 !== sha256);
   const rotates = overlap_ms !== undefined;
@@ -149,15 +149,15 @@ export function putToken(state: State, command: PutToken): Outcome {
     role,
     ...limit,
     ...(expires_at !== undefined && { expires_at }),
-    ...(isOfVariable && { origin: "moved" }),
+    ...(isFromSetting && { origin: "moved" }),
     log_index: state.index,
   };
-  if (!makeRoom(state, bytesOfToken(record)))
+  if (!freeSpace(state, bytesOfToken(record)))
     return refused(
       "token-limit",
       `the token table has reached its limit of ${TOKEN_BYTES_MAX} bytes: revoke tokens that you no longer need`,
     );
-  if (rotates) for (const secret of old) endBy(state, secret, state.now + overlap_ms);
+  if (rotates) for (const secret of old) expireBy(state, secret, state.now + overlap_ms);
   state.tokens.put(record);
   return putOutcome(state, record, rotates);
 }
@@ -173,7 +173,7 @@ export function revokeToken(state: State, command: RevokeToken): Outcome {
       "token-conflict",
       `the token ${name} cannot revoke itself: use another operator token, or rotate it`,
     );
-  for (const secret of valid) end(state, secret);
+  for (const secret of valid) invalidate(state, secret);
   // Build the response from the table, so that a retry gets the same result.
   const named = state.tokens.all().filter((one) => one.name === name);
   const last = named.at(-1);
@@ -190,7 +190,7 @@ export function revokeToken(state: State, command: RevokeToken): Outcome {
  */
 export function expireTokens(state: State): Outcome {
   for (const record of state.tokens.all())
-    if (!record.ended && !isValidAt(record, state.now)) end(state, record);
+    if (!record.ended && !isValidAt(record, state.now)) invalidate(state, record);
   return { type: "done" };
 }
 
@@ -204,7 +204,7 @@ export function restoreToken(state: State, record: ExportedRecords["token"]): st
     // Allow twice the usual size, so that a full exported table fits alongside this cluster's own tokens.
     if (state.tokens.bytes > 2 * TOKEN_BYTES_MAX) return "the token table is full";
     state.tokens.put({ ...record, log_index: state.index });
-  } else if (!known.ended && record.ended) end(state, known);
-  else if (!known.ended && record.expires_at !== undefined) endBy(state, known, record.expires_at);
+  } else if (!known.ended && record.ended) invalidate(state, known);
+  else if (!known.ended && record.expires_at !== undefined) expireBy(state, known, record.expires_at);
   return undefined;
 }

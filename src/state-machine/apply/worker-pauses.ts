@@ -17,7 +17,7 @@ const PAUSE_STEP_MS = 100;
 const SECOND_MS = 1_000;
 export const PAUSE_MAX_MS = 60_000;
 
-function pauseMs(failures: number): number {
+function pauseDurationMs(failures: number): number {
   return Math.min(PAUSE_MAX_MS, SECOND_MS * Math.floor((failures * PAUSE_STEP_MS) / SECOND_MS));
 }
 
@@ -28,18 +28,18 @@ function pauseMs(failures: number): number {
  */
 export function countFailure(state: State, worker: WorkerRecord, task: TaskRecord): void {
   const failures = (worker.failures ?? 0) + 1;
-  const pause_ms = pauseMs(failures);
+  const pauseMs = pauseDurationMs(failures);
   // Only a doubted task extends an existing pause. Otherwise, a steady stream of new failing tasks would
   // starve the doubted ones.
-  const pauses = pause_ms > 0 && (isDoubted(task) || worker.paused_until === undefined);
+  const pauses = pauseMs > 0 && (isDoubted(task) || worker.paused_until === undefined);
   const next = {
     ...worker,
     failures,
     failed_task: task.task_id,
-    ...(pauses && { paused_until: state.now + pause_ms }),
+    ...(pauses && { paused_until: state.now + pauseMs }),
   };
   // Emit an event only when the pause gets longer.
-  if (pause_ms > pauseMs(failures - 1)) state.workers.put(next);
+  if (pauseMs > pauseDurationMs(failures - 1)) state.workers.put(next);
   else state.workers.putSilently(next);
 }
 
@@ -47,26 +47,26 @@ export function countFailure(state: State, worker: WorkerRecord, task: TaskRecor
  * Counts a non-retryable error against the worker. Such errors blame the input, so they don't affect
  * scheduling. We still track them, because a broken machine may report every input as bad.
  */
-export function countFinalError(state: State, worker_id: string, { task_id }: TaskRecord): void {
-  const worker = state.workers.get(worker_id);
+export function countFinalError(state: State, workerId: string, { task_id }: TaskRecord): void {
+  const worker = state.workers.get(workerId);
   if (worker === undefined) return;
-  const final_errors = (worker.final_errors ?? 0) + 1;
-  state.workers.putSilently({ ...worker, final_errors, failed_task: task_id });
+  const finalErrors = (worker.final_errors ?? 0) + 1;
+  state.workers.putSilently({ ...worker, final_errors: finalErrors, failed_task: task_id });
 }
 
 /**
  * Starts a paused worker's next cooldown as soon as it is granted a doubted task, so that it receives only
  * one per cooldown.
  */
-export function recordGrant(state: State, worker_id: string, tasks: readonly TaskRecord[]): void {
-  const worker = state.workers.get(worker_id);
+export function recordGrant(state: State, workerId: string, tasks: readonly TaskRecord[]): void {
+  const worker = state.workers.get(workerId);
   if (worker?.paused_until === undefined || state.rules < RULE.avoidsWorkers) return;
   if (state.rules >= RULE.blamesByEvidence && !tasks.some(isDoubted)) return;
-  state.workers.putSilently({ ...worker, paused_until: state.now + pauseMs(worker.failures ?? 0) });
+  state.workers.putSilently({ ...worker, paused_until: state.now + pauseDurationMs(worker.failures ?? 0) });
 }
 
-export function clearFailures(state: State, worker_id: string): void {
-  const worker = state.workers.get(worker_id);
+export function clearFailures(state: State, workerId: string): void {
+  const worker = state.workers.get(workerId);
   if (worker === undefined || (worker.failures ?? worker.final_errors) === undefined) return;
   const { failures: _, final_errors: _f, paused_until: _p, failed_task: _t, ...working } = worker;
   state.workers.put({ ...working, ...recoveryByRules9(state, worker) });

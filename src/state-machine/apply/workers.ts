@@ -14,7 +14,7 @@ import type { State } from "../state/state.ts";
 import { leaseGrant } from "../state/task-lifecycle.ts";
 import { newestThatFit } from "./grant.ts";
 import { endLeasesOf } from "./leases.ts";
-import { giveBackIfHalted } from "./prefetching.ts";
+import { requeueIfHalted } from "./prefetching.ts";
 
 /** Above this number of workers, dead ones are deleted, oldest registration first. */
 export const WORKERS_MAX = 10_000;
@@ -24,10 +24,10 @@ export function registerWorker(state: State, { worker, by }: RegisterWorker): Ou
   const before = state.workers.get(worker_id);
   if (before !== undefined && !mayChange(before, by))
     return notOwner(`worker ${worker_id}`, "choose another worker_id, or ");
-  const same_process = before?.boot_id === boot_id;
+  const sameProcess = before?.boot_id === boot_id;
   if (before === undefined) pruneDeadWorkers(state);
   // A new process means that the old one crashed or was stopped, so its leases end.
-  else if (!same_process)
+  else if (!sameProcess)
     endLeasesOf(state, worker_id, "worker-lost", `worker-lost: ${worker_id} was started anew`);
   state.workers.registrations++;
   state.workers.put({
@@ -35,14 +35,14 @@ export function registerWorker(state: State, { worker, by }: RegisterWorker): Ou
     ...worker,
     ...ownedBy(by, before),
     state: "active",
-    draining: same_process ? before.draining : poolDrains(state, worker),
-    ...lasting(state.workers.get(worker_id)),
-    ...(same_process && before.failed_task !== undefined ? { failed_task: before.failed_task } : {}),
-    ...(same_process && before.failures !== undefined ? { failures: before.failures } : {}),
-    ...(same_process && before.final_errors !== undefined ? { final_errors: before.final_errors } : {}),
-    ...(same_process && before.paused_until !== undefined ? { paused_until: before.paused_until } : {}),
-    ...(same_process && before.recovered_at !== undefined ? { recovered_at: before.recovered_at } : {}),
-    ...(same_process ? {} : recoveryByRules9(state, before)),
+    draining: sameProcess ? before.draining : poolDrains(state, worker),
+    ...carriedOverFields(state.workers.get(worker_id)),
+    ...(sameProcess && before.failed_task !== undefined ? { failed_task: before.failed_task } : {}),
+    ...(sameProcess && before.failures !== undefined ? { failures: before.failures } : {}),
+    ...(sameProcess && before.final_errors !== undefined ? { final_errors: before.final_errors } : {}),
+    ...(sameProcess && before.paused_until !== undefined ? { paused_until: before.paused_until } : {}),
+    ...(sameProcess && before.recovered_at !== undefined ? { recovered_at: before.recovered_at } : {}),
+    ...(sameProcess ? {} : recoveryByRules9(state, before)),
     ...(state.rules >= RULE.avoidsWorkers && {
       first_registered_at: before ? (before.first_registered_at ?? 0) : state.now,
     }),
@@ -72,7 +72,11 @@ export function setWorkerState(state: State, command: SetWorkerState): Outcome {
     );
   }
   // Ending the worker's leases may have changed its counts.
-  state.workers.put({ ...worker, ...lasting(state.workers.get(worker.worker_id)), state: command.state });
+  state.workers.put({
+    ...worker,
+    ...carriedOverFields(state.workers.get(worker.worker_id)),
+    state: command.state,
+  });
   return { type: "done" };
 }
 
@@ -80,7 +84,7 @@ export function setWorkerState(state: State, command: SetWorkerState): Outcome {
  * Returns the fields that carry over to a worker's next registration. They include its failure streaks,
  * because a restart doesn't prove that the machine was repaired.
  */
-function lasting({
+function carriedOverFields({
   streaks,
   yields_until,
   leases_granted,
@@ -103,14 +107,14 @@ export function drainWorker(state: State, { worker_id, by }: DrainWorker): Outco
   if (own.length === 0) return notOwner(`worker ${worker_id}`);
   for (const worker of own) if (!worker.draining) state.workers.put({ ...worker, draining: true });
   for (const worker of own)
-    for (const { task } of state.leasesOf(worker.worker_id)) giveBackIfHalted(state, task);
+    for (const { task } of state.leasesOf(worker.worker_id)) requeueIfHalted(state, task);
   return { type: "done" };
 }
 
 /** Returns the worker with this ID, plus the workers that the pool registered for its prover commands. */
-function workersOfPool(state: State, pool_id: string): readonly WorkerRecord[] {
+function workersOfPool(state: State, poolId: string): readonly WorkerRecord[] {
   const belongs = (worker: WorkerRecord): boolean =>
-    worker.worker_id === pool_id || (state.rules >= RULE.drainsPools && isCommandOf(pool_id, worker));
+    worker.worker_id === poolId || (state.rules >= RULE.drainsPools && isCommandOf(poolId, worker));
   return [...state.workers.all()].filter(belongs).sort((a, b) => (a.worker_id < b.worker_id ? -1 : 1));
 }
 

@@ -3,7 +3,7 @@
  * immediately, and the rest in later slices.
  */
 
-import { parentIds } from "../graph-records.ts";
+import { parentIdsOf } from "../graph-records.ts";
 import type { Refused } from "../outcomes.ts";
 import { refused } from "../outcomes.ts";
 import type { TaskRecord } from "../records.ts";
@@ -11,7 +11,13 @@ import { RELATIVE_BYTES } from "../state/graph-register.ts";
 import type { State } from "../state/state.ts";
 import { CHANGED_STATEMENT_BYTES } from "../state/statement-bytes.ts";
 import { retry } from "../state/task-lifecycle.ts";
-import { afterParents, failedThrough, failedWith, lacksResult, relative } from "./blocking.ts";
+import {
+  reconcileWithParents,
+  failedByAncestor,
+  failedWith,
+  endedWithoutResult,
+  readRelative,
+} from "./blocking.ts";
 
 /** The maximum number of tasks whose parents are read in one slice. */
 const SLICE_TASKS = 200;
@@ -19,7 +25,7 @@ const SLICE_TASKS = 200;
 /** Returns an error if a finished task can't be reopened. */
 export type RetryRefusal = (state: State, task: TaskRecord) => Refused | undefined;
 
-interface Obstacle {
+interface Blocker {
   readonly task_id: string;
   readonly detail: string;
 }
@@ -47,43 +53,43 @@ function parentsToRetry(
   task: TaskRecord,
   seen: Map<string, number>,
   refusalOf: RetryRefusal,
-): readonly string[] | Obstacle {
+): readonly string[] | Blocker {
   const parents: string[] = [];
-  for (const task_id of parentIds(task)) {
-    if ((seen.get(task_id) ?? task.sequence) < task.sequence) continue;
-    const parent = relative(state, task_id);
+  for (const taskId of parentIdsOf(task)) {
+    if ((seen.get(taskId) ?? task.sequence) < task.sequence) continue;
+    const parent = readRelative(state, taskId);
     // Treat a parent that is newer than its child as missing. An import can create such a reference, but that
     // task doesn't count this one as a child.
     if (parent === undefined || parent.sequence >= task.sequence)
-      return { task_id, detail: `its ancestor ${task_id} was deleted` };
-    seen.set(task_id, parent.sequence);
-    if (!lacksResult(parent)) continue;
+      return { task_id: taskId, detail: `its ancestor ${taskId} was deleted` };
+    seen.set(taskId, parent.sequence);
+    if (!endedWithoutResult(parent)) continue;
     const refusal = refusalOf(state, parent);
     if (refusal !== undefined)
-      return { task_id, detail: `its ancestor ${task_id} cannot be retried: ${refusal.detail}` };
-    parents.push(task_id);
+      return { task_id: taskId, detail: `its ancestor ${taskId} cannot be retried: ${refusal.detail}` };
+    parents.push(taskId);
   }
   return parents;
 }
 
 /** Finds the ancestors to retry, without changing any record. */
-function planFor(state: State, task: TaskRecord, refusalOf: RetryRefusal): Plan | Obstacle {
+function planFor(state: State, task: TaskRecord, refusalOf: RetryRefusal): Plan | Blocker {
   // Use only half of the byte budget, because executing the plan costs as much as building it.
-  const bytes_max = state.changed_statement_bytes + CHANGED_STATEMENT_BYTES / 2;
+  const bytesMax = state.changed_statement_bytes + CHANGED_STATEMENT_BYTES / 2;
   const tasks: TaskRecord[] = [];
   const later = new Set([task.task_id]);
   const seen = new Map<string, number>();
-  for (const task_id of later) {
-    const next = state.requireTask(task_id);
+  for (const taskId of later) {
+    const next = state.requireTask(taskId);
     const parents = parentsToRetry(state, next, seen, refusalOf);
     if ("detail" in parents) return parents;
     tasks.push(next);
-    later.delete(task_id);
-    for (const parent_id of parents) later.add(parent_id);
+    later.delete(taskId);
+    for (const parentId of parents) later.add(parentId);
     // Charge for every parent, even those already read, because their child counts will change.
-    state.changed_statement_bytes += RELATIVE_BYTES * parentIds(next).length;
+    state.changed_statement_bytes += RELATIVE_BYTES * parentIdsOf(next).length;
     // Always include at least one ancestor, or the slice would make no progress and repeat forever.
-    if (tasks.length === SLICE_TASKS || (tasks.length > 1 && state.changed_statement_bytes >= bytes_max))
+    if (tasks.length === SLICE_TASKS || (tasks.length > 1 && state.changed_statement_bytes >= bytesMax))
       break;
   }
   return { tasks, later };
@@ -98,16 +104,16 @@ export function reopened(state: State, task: TaskRecord): TaskRecord {
  * Executes a retry plan. Ancestors in `later` are left unchanged, because we haven't checked that their own
  * parents still exist. Their children become blocked, each with a step that continues the retry.
  */
-function carryOut(state: State, { tasks, later }: Plan): void {
+function executePlan(state: State, { tasks, later }: Plan): void {
   // Parents are older than their children, so this order reopens each parent before its children check it.
   for (const task of tasks.toSorted((a, b) => a.sequence - b.sequence)) {
     const open = reopened(state, task);
-    const parent_ids = parentIds(task);
-    const retries_parents = parent_ids.filter((task_id) => later.has(task_id));
-    if (parent_ids.length === 0) state.putTask(open);
-    else if (retries_parents.length === 0) state.putTask(afterParents(state, open));
+    const parentIds = parentIdsOf(task);
+    const retriesParents = parentIds.filter((taskId) => later.has(taskId));
+    if (parentIds.length === 0) state.putTask(open);
+    else if (retriesParents.length === 0) state.putTask(reconcileWithParents(state, open));
     else {
-      state.putTask({ ...open, status: "blocked", awaits: parent_ids, retries_parents });
+      state.putTask({ ...open, status: "blocked", awaits: parentIds, retries_parents: retriesParents });
       state.graphs.addStep("retried", task.task_id);
     }
   }
@@ -123,7 +129,7 @@ export function retryChild(state: State, task: TaskRecord, refusalOf: RetryRefus
     const detail = `task ${task.task_id} cannot be retried, because ${plan.detail}. Submit the tasks again`;
     return refused("task-conflict", detail);
   }
-  carryOut(state, plan);
+  executePlan(state, plan);
   return undefined;
 }
 
@@ -131,19 +137,19 @@ export function retryChild(state: State, task: TaskRecord, refusalOf: RetryRefus
  * Runs the next slice of a retry. The client has already received its response, so if an ancestor can't be
  * retried, we fail the task again instead of returning an error.
  */
-export function retryFurther(state: State, task_id: string, refusalOf: RetryRefusal): void {
-  const task = relative(state, task_id);
+export function continueRetry(state: State, taskId: string, refusalOf: RetryRefusal): void {
+  const task = readRelative(state, taskId);
   if (task?.status !== "blocked" || task.retries_parents === undefined) return;
   // Retry each parent only once. Otherwise, a parent that fails again between slices would keep the retry
   // running forever.
   const unreached = new Set(task.retries_parents);
-  for (const parent_id of parentIds(task)) {
-    const parent = unreached.has(parent_id) ? undefined : relative(state, parent_id);
-    if (parent === undefined || !lacksResult(parent)) continue;
+  for (const parentId of parentIdsOf(task)) {
+    const parent = unreached.has(parentId) ? undefined : readRelative(state, parentId);
+    if (parent === undefined || !endedWithoutResult(parent)) continue;
     state.putTask(failedWith(state, task, parent));
     return;
   }
   const plan = planFor(state, task, refusalOf);
-  if (!("detail" in plan)) carryOut(state, plan);
-  else state.putTask(failedThrough(state, task, plan.task_id, `parent-failed: ${plan.detail}`));
+  if (!("detail" in plan)) executePlan(state, plan);
+  else state.putTask(failedByAncestor(state, task, plan.task_id, `parent-failed: ${plan.detail}`));
 }

@@ -25,7 +25,7 @@ export const AWAITS_IDLE_MS = 10_000;
  * A worker's cooldown for a task, as a multiple of its last attempt's duration. This limits the task to a
  * tenth of the worker's time.
  */
-const REST_FACTOR = 9;
+const COOLDOWN_FACTOR = 9;
 /** The number of failed workers that a task remembers. */
 const FAILED_WORKERS_MAX = 128;
 /**
@@ -59,54 +59,54 @@ export function afterFailureByRules9(
   const { worker_id, cause } = attempt;
   const serving = [...state.capacity.serving(circuit, needsOf(task))];
   const again = before?.workers.some((one) => one.worker_id === worker_id) === true;
-  const first_fault_at = before?.first_fault_at ?? (cause && now);
+  const firstFaultAt = before?.first_fault_at ?? (cause && now);
   const { fault_wait_ms = FAULT_WAIT_MS_DEFAULT } = fault;
-  const overdue = first_fault_at !== undefined && now >= first_fault_at + fault_wait_ms;
+  const overdue = firstFaultAt !== undefined && now >= firstFaultAt + fault_wait_ms;
   // When the wait is over, every worker tries the task once more, because it may have been repaired since it
   // failed.
   const round = before?.last_round ? "goes-on" : overdue ? "begins" : "begins-with-a-repeat";
   // Lift the restrictions halfway to the deadline, so that workers that have failed still have time to retry.
   const latest = deadline === undefined ? Number.POSITIVE_INFINITY : Math.floor((now + deadline) / 2);
   const repeats = again && cause !== undefined;
-  const backoff_until = repeats ? now + backoff(task_id, task.grants) : (before?.backoff_until ?? now);
+  const backoffUntil = repeats ? now + backoff(task_id, task.grants) : (before?.backoff_until ?? now);
   // In the last round, a paused worker must get the chance to pull the task before those that have tried it.
-  const yields_until = overdue ? backoff_until + 2 * PAUSE_MAX_MS : now;
-  const rest_until = repeats
-    ? Math.min(Math.max(yields_until, now + restMs(task, attempt, now)), latest)
+  const yieldsUntil = overdue ? backoffUntil + 2 * PAUSE_MAX_MS : now;
+  const restUntil = repeats
+    ? Math.min(Math.max(yieldsUntil, now + cooldownMs(task, attempt, now)), latest)
     : now;
   const workers = failedWorkers(
     before?.workers ?? [],
     state.workers.get(worker_id),
-    { cause: fault.lacks_memory ? undefined : cause, round, rest_until },
+    { cause: fault.lacks_memory ? undefined : cause, round, rest_until: restUntil },
     serving,
   );
   if (
     cause &&
     overdue &&
     before?.first_fault_at !== undefined &&
-    allHaveTried(workers, serving, first_fault_at + fault_wait_ms)
+    allHaveTried(workers, serving, firstFaultAt + fault_wait_ms)
   ) {
-    const error = `no-capable-worker: the task has failed on all its workers since ${new Date(first_fault_at).toISOString()}; the last fault, on ${worker_id}: ${attempt.error}`;
+    const error = `no-capable-worker: the task has failed on all its workers since ${new Date(firstFaultAt).toISOString()}; the last fault, on ${worker_id}: ${attempt.error}`;
     const { not_before: _, avoids: _a, ...rest } = task;
     return { ...rest, status: "failed", ...taskEnd(state), worker_id, error };
   }
 
-  const is_last = task.attempts_spent > 0 && task.attempts_spent + 1 === task.max_attempts;
-  const awaits_busy = cause === "machine" || before?.awaits === "busy" || overdue;
-  const awaits = is_last ? "trusted" : awaits_busy ? "busy" : "idle";
-  const awaits_until = awaits === "idle" ? Math.max(not_before, backoff_until) + AWAITS_IDLE_MS : latest;
+  const isLast = task.attempts_spent > 0 && task.attempts_spent + 1 === task.max_attempts;
+  const awaitsBusy = cause === "machine" || before?.awaits === "busy" || overdue;
+  const awaits = isLast ? "trusted" : awaitsBusy ? "busy" : "idle";
+  const awaitsUntil = awaits === "idle" ? Math.max(not_before, backoffUntil) + AWAITS_IDLE_MS : latest;
   // At the memory limit, the task forgets its other failed workers. It also moves to the back of the queue,
   // or those workers would retry it ahead of everything else.
   const forgets = workers.length > 1 && state.tasks.queue.retry_bytes >= AVOIDANCE_BYTES_MAX;
-  const queued_at = repeats || forgets ? Math.max(now, backoff_until) : before?.queued_at;
+  const queuedAt = repeats || forgets ? Math.max(now, backoffUntil) : before?.queued_at;
   const avoids: Avoidance = {
     workers: forgets ? workers.filter((one) => one.worker_id === worker_id) : workers,
-    backoff_until,
+    backoff_until: backoffUntil,
     awaits,
-    ...(Number.isFinite(awaits_until) && { awaits_until }),
-    ...(first_fault_at !== undefined && { first_fault_at }),
+    ...(Number.isFinite(awaitsUntil) && { awaits_until: awaitsUntil }),
+    ...(firstFaultAt !== undefined && { first_fault_at: firstFaultAt }),
     ...(overdue && { last_round: true }),
-    ...(queued_at !== undefined && { queued_at }),
+    ...(queuedAt !== undefined && { queued_at: queuedAt }),
   };
   return { ...task, avoids: avoidanceAt(avoids, now) };
 }
@@ -115,12 +115,12 @@ export function afterFailureByRules9(
  * Returns the worker's cooldown for this task. There is no cooldown after its first attempt, so the one after
  * its second is doubled.
  */
-function restMs({ attempts }: TaskRecord, attempt: AttemptRecord, now: Instant): number {
+function cooldownMs({ attempts }: TaskRecord, attempt: AttemptRecord, now: Instant): number {
   // The task was only prefetched, so it hasn't used any of the worker's proving time.
   if (attempt.phase === "waiting") return 0;
   const tries = attempts.filter((one) => one.worker_id === attempt.worker_id && spends(one)).length;
-  const tried_ms = now - (attempt.proving_at ?? attempt.granted_at);
-  return (tries <= 2 ? 2 : 1) * REST_FACTOR * tried_ms;
+  const triedMs = now - (attempt.proving_at ?? attempt.granted_at);
+  return (tries <= 2 ? 2 : 1) * COOLDOWN_FACTOR * triedMs;
 }
 
 interface Failure {
@@ -143,7 +143,7 @@ function failedWorkers(
   if (worker === undefined) return before;
   const { worker_id, recovered_at = 0 } = worker;
   const own = before.find((one) => one.worker_id === worker_id);
-  const may_recover = cause !== undefined && (own === undefined || own.recovered_at === recovered_at);
+  const mayRecover = cause !== undefined && (own === undefined || own.recovered_at === recovered_at);
   let others = before.filter((one) => one !== own);
   const begins =
     round === "begins" || (round === "begins-with-a-repeat" && turnOf(own, worker) === TURN.latest);
@@ -152,7 +152,7 @@ function failedWorkers(
     const online = new Set(serving.map((one) => one.worker_id));
     others = others.filter((one) => online.has(one.worker_id)).slice(0, FAILED_WORKERS_MAX - 1);
   }
-  const failed = { worker_id, rest_until, ...(cause && { cause }), ...(may_recover && { recovered_at }) };
+  const failed = { worker_id, rest_until, ...(cause && { cause }), ...(mayRecover && { recovered_at }) };
   return [...others, failed].sort((a, b) => (a.worker_id < b.worker_id ? -1 : 1));
 }
 
@@ -163,11 +163,11 @@ function failedWorkers(
 function allHaveTried(
   failed: readonly FailedWorker[],
   serving: readonly WorkerRecord[],
-  wait_end: Instant,
+  waitEnd: Instant,
 ): boolean {
-  const by_id = new Map(failed.map((one) => [one.worker_id, one]));
-  const counted = serving.filter(({ first_registered_at = 0 }) => first_registered_at <= wait_end);
-  const awaited = counted.filter((worker) => turnOf(by_id.get(worker.worker_id), worker) !== TURN.latest);
+  const byId = new Map(failed.map((one) => [one.worker_id, one]));
+  const counted = serving.filter(({ first_registered_at = 0 }) => first_registered_at <= waitEnd);
+  const awaited = counted.filter((worker) => turnOf(byId.get(worker.worker_id), worker) !== TURN.latest);
   // Don't wait for more workers than the task can remember.
   return awaited.length <= Math.max(0, counted.length - FAILED_WORKERS_MAX);
 }
@@ -176,9 +176,9 @@ function allHaveTried(
 const SHORT_PAUSE_MS = 1_000;
 const PAUSE_MAX_MS = 60_000;
 
-/** Returns the pause length: one second for every ten failures, up to `most_ms`. */
-function pauseMs(failures: number, most_ms: number): number {
-  return Math.min(most_ms, 1_000 * Math.floor(failures / 10));
+/** Returns the pause length: one second for every ten failures, up to `maxMs`. */
+function pauseDurationMs(failures: number, maxMs: number): number {
+  return Math.min(maxMs, 1_000 * Math.floor(failures / 10));
 }
 
 /**
@@ -196,12 +196,12 @@ export function recordFailureByRules9(
   if (worker === undefined) return;
   const { failures: before = 0 } = worker;
   const suspect = suspectsMachine(task, attempt, fault);
-  const most_ms = suspect ? PAUSE_MAX_MS : SHORT_PAUSE_MS;
-  const failures = suspect || pauseMs(before, most_ms) < most_ms ? before + 1 : before;
-  const pause_ms = pauseMs(failures, most_ms);
-  const next = { ...worker, failures, ...(pause_ms > 0 && { paused_until: state.now + pause_ms }) };
+  const maxMs = suspect ? PAUSE_MAX_MS : SHORT_PAUSE_MS;
+  const failures = suspect || pauseDurationMs(before, maxMs) < maxMs ? before + 1 : before;
+  const pauseMs = pauseDurationMs(failures, maxMs);
+  const next = { ...worker, failures, ...(pauseMs > 0 && { paused_until: state.now + pauseMs }) };
   // Emit an event only when the pause gets longer.
-  if (pause_ms > pauseMs(before, most_ms)) state.workers.put(next);
+  if (pauseMs > pauseDurationMs(before, maxMs)) state.workers.put(next);
   else state.workers.putSilently(next);
 }
 

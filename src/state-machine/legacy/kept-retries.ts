@@ -20,7 +20,7 @@ const WAIT_FOR_BUSY_MS = 3_600_000;
 /** The maximum number of records that one grant reads per circuit. */
 const READ_MAX = 64;
 /** The maximum number of tasks that one grant skips per circuit. */
-const PASSED_OVER_MAX = 1_000;
+const SKIPPED_MAX = 1_000;
 
 interface Failures {
   readonly failed: ReadonlySet<string>;
@@ -31,57 +31,62 @@ interface Failures {
 
 const known = new WeakMap<Waiting, Failures>();
 
-/** Pops the first task that the worker may take, and appends any skipped tasks to `passed_over`. */
+/** Pops the first task that the worker may take, and appends any skipped tasks to `skipped`. */
 export function firstByRules8(
   state: State,
   worker: WorkerRecord,
   circuit: string,
   now: Instant,
-  passed_over: Waiting[],
+  skipped: Waiting[],
 ): Waiting | undefined {
-  const most = state.rules >= RULE.awaitsBusyWorkers ? PASSED_OVER_MAX : READ_MAX;
-  let kept: Waiting | undefined;
-  for (let looked = 0; looked <= most; looked++) {
+  const most = state.rules >= RULE.awaitsBusyWorkers ? SKIPPED_MAX : READ_MAX;
+  let reserved: Waiting | undefined;
+  for (let scanned = 0; scanned <= most; scanned++) {
     const entry = state.tasks.queue.pop(circuit, now, worker);
     if (entry === undefined) return undefined;
-    const unread = looked > READ_MAX && entry.tried_by.includes(worker.worker_id);
+    const unread = scanned > READ_MAX && entry.tried_by.includes(worker.worker_id);
     if (!unread && (entry.deadline ?? Number.POSITIVE_INFINITY) > now) {
-      if (entry.tried_by.length === 0 || !isKeptForOthers(state, worker, entry, now)) return entry;
-      kept ??= entry;
+      if (entry.tried_by.length === 0 || !isReservedForOthers(state, worker, entry, now)) return entry;
+      reserved ??= entry;
     }
-    passed_over.push(entry);
+    skipped.push(entry);
   }
   // Too many tasks are reserved for other workers. Give this worker the first of them rather than nothing.
-  if (state.rules < RULE.awaitsBusyWorkers || kept === undefined) return undefined;
-  passed_over.splice(passed_over.indexOf(kept), 1);
-  return kept;
+  if (state.rules < RULE.awaitsBusyWorkers || reserved === undefined) return undefined;
+  skipped.splice(skipped.indexOf(reserved), 1);
+  return reserved;
 }
 
-function isKeptForOthers(state: State, { worker_id }: WorkerRecord, entry: Waiting, now: Instant): boolean {
+function isReservedForOthers(
+  state: State,
+  { worker_id }: WorkerRecord,
+  entry: Waiting,
+  now: Instant,
+): boolean {
   const failures = known.get(entry) ?? failuresOf(state.requireTask(entry.task_id));
   known.set(entry, failures);
   const { failed, waiting_since, busy_until } = failures;
   if (!failed.has(worker_id)) return false;
   const { capacity, rules } = state;
-  const awaits_busy = rules >= RULE.awaitsBusyWorkers && now < busy_until;
-  const awaits_idle = now < waiting_since + RETRY_ELSEWHERE_MS;
+  const awaitsBusy = rules >= RULE.awaitsBusyWorkers && now < busy_until;
+  const awaitsIdle = now < waiting_since + RETRY_ELSEWHERE_MS;
   for (const other of capacity.serving(entry.circuit, entry.lane.needs)) {
     if (failed.has(other.worker_id) || !isWorking(other)) continue;
-    if (capacity.free(other) === 0 ? awaits_busy : awaits_idle) return true;
+    if (capacity.free(other) === 0 ? awaitsBusy : awaitsIdle) return true;
   }
   return false;
 }
 
 function failuresOf({ attempts, attempts_spent, max_attempts, not_before, deadline }: TaskRecord): Failures {
-  const waiting_since = Math.max(not_before ?? 0, attempts.at(-1)?.ended_at ?? 0);
-  const needs_another = attempts.some(({ cause }) => cause === "machine");
+  const waitingSince = Math.max(not_before ?? 0, attempts.at(-1)?.ended_at ?? 0);
+  const needsAnother = attempts.some(({ cause }) => cause === "machine");
   // A manual retry clears `not_before`, which tells us that the client wants an attempt immediately.
-  const waits = not_before !== undefined && (needs_another || 2 * attempts_spent >= max_attempts);
+  const waits = not_before !== undefined && (needsAnother || 2 * attempts_spent >= max_attempts);
   // Wait at most halfway to the deadline, so that workers that have failed still have time to retry.
-  const left = deadline === undefined ? WAIT_FOR_BUSY_MS : Math.max(0, deadline - waiting_since) / 2;
+  const left = deadline === undefined ? WAIT_FOR_BUSY_MS : Math.max(0, deadline - waitingSince) / 2;
   return {
     failed: failedOn({ attempts }),
-    waiting_since,
-    busy_until: waits ? waiting_since + Math.min(WAIT_FOR_BUSY_MS, left) : 0,
+    waiting_since: waitingSince,
+    busy_until: waits ? waitingSince + Math.min(WAIT_FOR_BUSY_MS, left) : 0,
   };
 }

@@ -12,9 +12,9 @@ export class RingOrder implements OperationOrder {
   readonly #state: State;
   readonly #ring: Ring<OperationEntry>;
 
-  constructor(state: State, position: RingPosition, entries_max: number) {
+  constructor(state: State, position: RingPosition, entriesMax: number) {
     this.#state = state;
-    this.#ring = new Ring(bucketsOf(state, "operation_order"), entries_max, position);
+    this.#ring = new Ring(bucketsOf(state, "operation_order"), entriesMax, position);
   }
 
   get count(): number {
@@ -31,13 +31,13 @@ export class RingOrder implements OperationOrder {
     return { operation_order: this.#ring.position };
   }
 
-  append(entry: OperationEntry, expires_at: Instant): void {
-    this.#ring.append(entry, expires_at);
+  append(entry: OperationEntry, expiresAt: Instant): void {
+    this.#ring.append(entry, expiresAt);
   }
 
-  *after(log_index: number): Iterable<OperationEntry> {
+  *after(logIndex: number): Iterable<OperationEntry> {
     const [, to] = this.#ring.kept;
-    const first = this.#ring.search((entry) => entry.log_index > log_index);
+    const first = this.#ring.search((entry) => entry.log_index > logIndex);
     for (let ordinal = first; ordinal < to; ordinal++) yield this.#ring.entry(ordinal);
   }
 

@@ -29,8 +29,8 @@ export function recordFailureByRules8(state: State, before: TaskRecord, attempt:
   const pauses = next.failures / FAILURES_MAX;
   if (!Number.isInteger(pauses)) state.workers.put(next);
   else {
-    const pause_ms = Math.min(PAUSE_MAX_MS, PAUSE_FIRST_MS * 2 ** (pauses - 1));
-    state.workers.put({ ...next, paused_until: state.now + pause_ms });
+    const pauseMs = Math.min(PAUSE_MAX_MS, PAUSE_FIRST_MS * 2 ** (pauses - 1));
+    state.workers.put({ ...next, paused_until: state.now + pauseMs });
   }
 }
 

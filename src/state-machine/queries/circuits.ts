@@ -38,8 +38,8 @@ export function circuitsPage(
     const full = page.full || signals >= SIGNALS_READ_MAX;
     signals += signalCount(stored);
     if (!full && page.add(viewOf(circuit, definition, inputs && circuits.inputs(circuit.name)))) continue;
-    const next_cursor = page.items.at(-1)?.name;
-    return { items: page.items, ...(next_cursor === undefined ? {} : { next_cursor }) };
+    const nextCursor = page.items.at(-1)?.name;
+    return { items: page.items, ...(nextCursor === undefined ? {} : { next_cursor: nextCursor }) };
   }
   return { items: page.items };
 }

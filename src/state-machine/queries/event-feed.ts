@@ -14,7 +14,7 @@ import type { State } from "../state/state.ts";
 
 export const SYSTEM_EVENTS_MAX = 10_000;
 /** The maximum number of events to scan in one call, including those hidden from the reader. */
-const LOOKED_AT_MAX = 1_000;
+const SCANNED_MAX = 1_000;
 const TEXTS_MAX = 500;
 
 /**
@@ -45,7 +45,7 @@ interface FeedItem {
   readonly text: string;
 }
 
-export interface FeedPiece {
+export interface FeedChunk {
   readonly items: readonly FeedItem[];
   /** Position after the last item that was read. */
   readonly cursor: FeedCursor;
@@ -61,7 +61,7 @@ export type FeedReader = Pick<
 export class Feed {
   readonly #state: State;
   readonly #operations: Operations;
-  readonly #system_events: Ring<SystemEventEntry>;
+  readonly #systemEvents: Ring<SystemEventEntry>;
   /** The newest system event that was deleted. */
   #forgotten: FeedPosition | undefined;
   /** Caches serialized events, because every stream reads the same recent ones. */
@@ -71,14 +71,14 @@ export class Feed {
     this.#state = state;
     this.#operations = operations;
     const { system_events, system_forgotten } = state.stored;
-    this.#system_events = new Ring(bucketsOf(state, "system_events"), SYSTEM_EVENTS_MAX, system_events);
+    this.#systemEvents = new Ring(bucketsOf(state, "system_events"), SYSTEM_EVENTS_MAX, system_events);
     this.#forgotten = system_forgotten;
   }
 
   get stored(): Pick<MetaRecord, "system_events" | "system_forgotten"> {
     const forgotten = this.#forgotten;
     return {
-      system_events: this.#system_events.position,
+      system_events: this.#systemEvents.position,
       ...(forgotten === undefined ? {} : { system_forgotten: forgotten }),
     };
   }
@@ -89,8 +89,8 @@ export class Feed {
     if (events.length === 0) return;
     const dated = this.#state.rules >= RULE.datedEvents ? { at: time } : {};
     for (const [nth, event] of events.entries())
-      this.#system_events.append({ index, nth, ...event, ...dated }, 0);
-    this.#system_events.expire(0, ({ index, nth }) => {
+      this.#systemEvents.append({ index, nth, ...event, ...dated }, 0);
+    this.#systemEvents.expire(0, ({ index, nth }) => {
       this.#forgotten = { index, nth };
     });
   }
@@ -107,75 +107,75 @@ export class Feed {
 
   /** The total number of events so far. Readers watch it for changes to detect new events. */
   get length(): number {
-    return this.#state.event_count + this.#system_events.kept[1];
+    return this.#state.event_count + this.#systemEvents.kept[1];
   }
 
   /**
    * Creates a cursor for reading the feed.
    *
    * @param after The item ID or `seq` to resume after. If omitted, reading starts at the oldest stored event.
-   * @param reports Whether to include system events.
+   * @param includeSystem Whether to include system events.
    * @param by The reader's token.
    * @returns Undefined if some of the requested events have been deleted.
    */
-  open(after: string | undefined, reports: boolean, by?: Caller): FeedCursor | undefined {
-    const cursor = this.#open(after, reports);
+  open(after: string | undefined, includeSystem: boolean, by?: Caller): FeedCursor | undefined {
+    const cursor = this.#open(after, includeSystem);
     return cursor === undefined || by === undefined ? cursor : { ...cursor, by };
   }
 
-  #open(after: string | undefined, reports: boolean): FeedCursor | undefined {
+  #open(after: string | undefined, includeSystem: boolean): FeedCursor | undefined {
     const { events_forgotten: events, event_count } = this.#state;
-    const [oldest, next] = this.#system_events.kept;
-    const at = (seq: number, ordinal: number): FeedCursor => (reports ? { seq, ordinal } : { seq });
+    const [oldest, next] = this.#systemEvents.kept;
+    const at = (seq: number, ordinal: number): FeedCursor => (includeSystem ? { seq, ordinal } : { seq });
     if (after === undefined) return at(events.seq, oldest);
     const [first = 0, nth] = after.split(".").map(Number);
     if (nth !== undefined) {
       const { offset } = this;
-      const read_up_to = { index: first - offset, nth };
-      if (read_up_to.index < events.log_index) return undefined;
-      const cursor = { seq: this.#seqUpTo(read_up_to.index), read_up_to, offset };
-      return reports ? this.#withReports(cursor, read_up_to) : cursor;
+      const readUpTo = { index: first - offset, nth };
+      if (readUpTo.index < events.log_index) return undefined;
+      const cursor = { seq: this.#seqUpTo(readUpTo.index), read_up_to: readUpTo, offset };
+      return includeSystem ? this.#withSystemEvents(cursor, readUpTo) : cursor;
     }
     if (first < events.seq) return undefined;
-    if (!reports || first > event_count) return at(first, next);
+    if (!includeSystem || first > event_count) return at(first, next);
     const index = first === events.seq ? events.log_index : this.#event(first).log_index;
-    return this.#withReports({ seq: first }, { index, nth: first === 0 ? -1 : 0 });
+    return this.#withSystemEvents({ seq: first }, { index, nth: first === 0 ? -1 : 0 });
   }
 
   /** The id of the newest item. */
-  latest(reports: boolean): string {
+  latest(includeSystem: boolean): string {
     const { event_count } = this.#state;
-    const [from, next] = this.#system_events.kept;
-    const report = reports && next > from ? this.#system_events.entry(next - 1) : undefined;
-    if (report === undefined) return String(event_count);
+    const [from, next] = this.#systemEvents.kept;
+    const systemEvent = includeSystem && next > from ? this.#systemEvents.entry(next - 1) : undefined;
+    if (systemEvent === undefined) return String(event_count);
     const index = event_count === 0 ? 0 : this.#event(event_count).log_index;
-    return this.#idOf(isBefore({ index, nth: 0 }, report) ? report : { index, nth: 0 });
+    return this.#idOf(isBefore({ index, nth: 0 }, systemEvent) ? systemEvent : { index, nth: 0 });
   }
 
   /**
-   * Reads up to `limit` items, totaling about `characters_max` characters at most. Returns undefined if the
+   * Reads up to `limit` items, totaling about `charactersMax` characters at most. Returns undefined if the
    * next items have been deleted.
    *
-   * @param up_to The index of the last log entry to include.
+   * @param upTo The index of the last log entry to include.
    */
   read(
     cursor: FeedCursor,
     limit: number,
-    characters_max: number,
-    up_to = Number.POSITIVE_INFINITY,
-  ): FeedPiece | undefined {
+    charactersMax: number,
+    upTo = Number.POSITIVE_INFINITY,
+  ): FeedChunk | undefined {
     let { seq, ordinal } = cursor;
     const { read_up_to, by, offset = this.offset } = cursor;
     if (offset !== this.offset) return undefined;
-    const [oldest] = this.#system_events.kept;
+    const [oldest] = this.#systemEvents.kept;
     if (seq < this.#state.events_forgotten.seq || (ordinal !== undefined && ordinal < oldest))
       return undefined;
     const items: FeedItem[] = [];
     let characters = 0;
     let more = true;
-    for (let looked = 0; looked < LOOKED_AT_MAX; looked++) {
-      if (items.length >= limit || characters >= characters_max) break;
-      const next = this.#next(seq, ordinal, up_to);
+    for (let scanned = 0; scanned < SCANNED_MAX; scanned++) {
+      if (items.length >= limit || characters >= charactersMax) break;
+      const next = this.#next(seq, ordinal, upTo);
       if (next === undefined) {
         more = false;
         break;
@@ -195,36 +195,36 @@ export class Feed {
     return { items, cursor: { ...cursor, seq, ...(ordinal === undefined ? {} : { ordinal }) }, more };
   }
 
-  /** The next event after the position; undefined if there is none up to the log index `up_to`. */
-  #next(seq: number, ordinal: number | undefined, up_to: number): EventRecord | SystemEventEntry | undefined {
+  /** The next event after the position; undefined if there is none up to the log index `upTo`. */
+  #next(seq: number, ordinal: number | undefined, upTo: number): EventRecord | SystemEventEntry | undefined {
     const event = this.#state.get("events", String(seq + 1));
-    const kept = ordinal !== undefined && ordinal < this.#system_events.kept[1];
-    const report = kept ? this.#system_events.entry(ordinal) : undefined;
-    if (event !== undefined && (report === undefined || event.log_index <= report.index))
-      return event.log_index <= up_to ? event : undefined;
-    return report !== undefined && report.index <= up_to ? report : undefined;
+    const kept = ordinal !== undefined && ordinal < this.#systemEvents.kept[1];
+    const systemEvent = kept ? this.#systemEvents.entry(ordinal) : undefined;
+    if (event !== undefined && (systemEvent === undefined || event.log_index <= systemEvent.index))
+      return event.log_index <= upTo ? event : undefined;
+    return systemEvent !== undefined && systemEvent.index <= upTo ? systemEvent : undefined;
   }
 
   /** Describes the oldest stored events, for error messages. */
   get oldest(): string {
     const { events_forgotten: events } = this.#state;
     const forgotten = this.#forgotten;
-    const reports =
+    const includeSystem =
       forgotten === undefined ? "all system events" : `system events after ${this.#idOf(forgotten)}`;
     const imported =
       this.offset === 0
         ? ""
         : `; IDs below ${this.offset} are from before the import, so continue with after=<seq of your last Critical event>`;
-    return `only events after seq ${events.seq} (log index ${events.log_index}) and ${reports} are kept${imported}`;
+    return `only events after seq ${events.seq} (log index ${events.log_index}) and ${includeSystem} are kept${imported}`;
   }
 
   #idOf({ index, nth }: FeedPosition): string {
     return `${this.offset + index}.${nth}`;
   }
 
-  #withReports(cursor: FeedCursor, position: FeedPosition): FeedCursor | undefined {
+  #withSystemEvents(cursor: FeedCursor, position: FeedPosition): FeedCursor | undefined {
     if (this.#forgotten !== undefined && isBefore(position, this.#forgotten)) return undefined;
-    return { ...cursor, ordinal: this.#system_events.search((entry) => isBefore(position, entry)) };
+    return { ...cursor, ordinal: this.#systemEvents.search((entry) => isBefore(position, entry)) };
   }
 
   #event(seq: number): EventRecord {

@@ -12,7 +12,7 @@ import type { State } from "../state/state.ts";
 import { isValidAt } from "../token-records.ts";
 
 /** The export's header fields and options, which the replica provides. */
-export type ExportPlace = Pick<
+export type ExportHeader = Pick<
   Extract<ExportLine, { readonly type: "export" }>,
   "export_id" | "cluster_id" | "applied_index"
 > & { readonly overflow?: Overflow };
@@ -30,10 +30,10 @@ export interface Export {
 type Exported = "tasks" | "events" | "operations";
 const TABLES = ["tasks", "inputs", "events", "operations", "circuit_definitions", "files"] as const;
 /** The number of keys that are read at a time. */
-const PLACES = 256;
+const KEY_BATCH_SIZE = 256;
 
 /** A record's key, and its position in the table's order. */
-interface Place {
+interface OrderedKey {
   readonly position: number;
   readonly key: string;
 }
@@ -41,7 +41,7 @@ interface Place {
 export function startExport(
   state: State,
   operations: Operations,
-  { overflow, ...place }: ExportPlace,
+  { overflow, ...place }: ExportHeader,
 ): Export {
   const snapshot = state.snapshot(TABLES);
   snapshot.overflow = overflow;
@@ -76,7 +76,7 @@ function linesOf(
   state: State,
   operations: Operations,
   snapshot: ReadSnapshot,
-  place: Omit<ExportPlace, "overflow">,
+  place: Omit<ExportHeader, "overflow">,
 ): Iterator<ExportLine> {
   const { now, event_count, events_forgotten, last_sequence } = state;
   const workers = state.workers.sorted();
@@ -88,16 +88,16 @@ function linesOf(
     .map(({ log_index: _, ...token }) => token)
     .sort((a, b) => Number(isValidAt(b, now)) - Number(isValidAt(a, now)));
   const history = Array.from(state.history.pages(now));
-  const last_operation = operations.lastIndex;
-  const whole = (task: TaskRecord): TaskRecord =>
+  const lastOperation = operations.lastIndex;
+  const withInput = (task: TaskRecord): TaskRecord =>
     task.input === undefined ? { ...task, ...inputOf(snapshot, task) } : task;
 
-  function* operationsKept(): Generator<OperationRecord> {
+  function* unexpiredOperations(): Generator<OperationRecord> {
     const all = inOrder(snapshot, "operations", {
       from: 0,
-      to: last_operation,
+      to: lastOperation,
       places: (after) =>
-        operations.entries(after, PLACES).map((entry) => ({
+        operations.entries(after, KEY_BATCH_SIZE).map((entry) => ({
           position: entry.log_index,
           key: entry.operation_id,
         })),
@@ -105,25 +105,27 @@ function linesOf(
     for (const record of all) if (record.expires_at > now) yield record;
   }
 
-  function* wholeCircuits(): Generator<ExportedRecords["circuit"]> {
+  function* fullCircuits(): Generator<ExportedRecords["circuit"]> {
     for (const circuit of circuits) {
-      const kept = snapshot.get("circuit_definitions", circuit.name);
-      yield kept === undefined
+      const stored = snapshot.get("circuit_definitions", circuit.name);
+      yield stored === undefined
         ? circuit
-        : { ...circuit, definition: kept.definition, ...(kept.inputs && { inputs: kept.inputs }) };
+        : { ...circuit, definition: stored.definition, ...(stored.inputs && { inputs: stored.inputs }) };
     }
   }
 
-  function* wholeTasks(): Generator<TaskRecord> {
+  function* fullTasks(): Generator<TaskRecord> {
     const all = inOrder(snapshot, "tasks", {
       from: 0,
       to: last_sequence,
       places: (after) =>
-        state.arrivals(after, PLACES).map(({ sequence, task_id }) => ({ position: sequence, key: task_id })),
+        state
+          .arrivals(after, KEY_BATCH_SIZE)
+          .map(({ sequence, task_id }) => ({ position: sequence, key: task_id })),
     });
     for (const record of all) {
       snapshot.tasks.after = record.sequence;
-      yield whole(record);
+      yield withInput(record);
     }
   }
 
@@ -131,22 +133,22 @@ function linesOf(
   const records: { readonly [Type in RecordType]: Iterable<ExportedRecords[Type]> } = {
     token: tokens,
     file: filesOf(state, snapshot),
-    circuit: wholeCircuits(),
+    circuit: fullCircuits(),
     pause: [...state.tasks.queue.paused].sort().map((circuit) => ({ v: 1, circuit })),
     history,
     event: inOrder(snapshot, "events", {
       from: events_forgotten.seq,
       to: event_count,
       places: (after) =>
-        Array.from({ length: Math.min(PLACES, event_count - after) }, (_, nth) => ({
+        Array.from({ length: Math.min(KEY_BATCH_SIZE, event_count - after) }, (_, nth) => ({
           position: after + nth + 1,
           key: String(after + nth + 1),
         })),
     }),
-    operation: operationsKept(),
+    operation: unexpiredOperations(),
     streak: state.streaks.map(([circuit, tasks]) => ({ v: 1, circuit, tasks })),
-    task: wholeTasks(),
-    reopening: state.graphs.reopening().map((task_id) => ({ v: 1, task_id })),
+    task: fullTasks(),
+    reopening: state.graphs.reopening().map((taskId) => ({ v: 1, task_id: taskId })),
     worker: workers,
   };
 
@@ -164,16 +166,16 @@ function linesOf(
 }
 
 function inputOf(snapshot: ReadSnapshot, { task_id }: TaskRecord): Pick<TaskRecord, "input"> {
-  const kept = snapshot.get("inputs", task_id);
-  if (kept === undefined) throw new Error(`task ${task_id} has lost its input`);
-  return { input: kept.input };
+  const stored = snapshot.get("inputs", task_id);
+  if (stored === undefined) throw new Error(`task ${task_id} has lost its input`);
+  return { input: stored.input };
 }
 
 /** Yields the files as of the snapshot, sorted by ID, using the same approach as {@link inOrder}. */
 function* filesOf(state: State, snapshot: ReadSnapshot): Generator<ExportedRecords["file"]> {
   for (let after: string | undefined = ""; after !== undefined; ) {
-    const current: readonly string[] = state.keys("files", after, PLACES);
-    const last = current[PLACES - 1];
+    const current: readonly string[] = state.keys("files", after, KEY_BATCH_SIZE);
+    const last = current[KEY_BATCH_SIZE - 1];
     const found = new Set(current);
     for (const [key] of snapshot.changed("files")) if (key > after && key <= (last ?? key)) found.add(key);
     for (const key of [...found].sort()) {
@@ -194,14 +196,14 @@ function* inOrder<T extends Exported>(
   order: {
     readonly from: number;
     readonly to: number;
-    /** Up to {@link PLACES} current keys after the position `after`, in order; fewer at the end. */
-    readonly places: (after: number) => readonly Place[];
+    /** Up to {@link KEY_BATCH_SIZE} current keys after the position `after`, in order; fewer at the end. */
+    readonly places: (after: number) => readonly OrderedKey[];
   },
 ): Generator<RecordTypes[T]> {
   const { from, to, places } = order;
   for (let after = from; after < to; ) {
     const now = places(after);
-    const last = now.length < PLACES ? undefined : now.at(-1);
+    const last = now.length < KEY_BATCH_SIZE ? undefined : now.at(-1);
     const end = Math.min(to, last?.position ?? to);
     const found = new Map(now.map((place) => [place.position, place.key]));
     for (const [key, was] of snapshot.changed(table)) if (was > after && was <= end) found.set(was, key);

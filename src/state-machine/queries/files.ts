@@ -17,7 +17,7 @@ function viewOf(state: State, file: FileRecord, by: Caller | undefined): FileVie
   const { file_id, sha256, bytes, owner, references, tasks = [] } = file;
   const seesAll = by === undefined || by.operator === true;
   const ofTasks = references.filter(([name]) => (seesAll ? name !== CIRCUITS : name === by.owner));
-  const own = tasks.flatMap(([task_id, name]) => (seesAll || name === by.owner ? { task_id } : []));
+  const own = tasks.flatMap(([taskId, name]) => (seesAll || name === by.owner ? { task_id: taskId } : []));
   const shown =
     by?.circuits === undefined
       ? own
@@ -41,8 +41,8 @@ function viewOf(state: State, file: FileRecord, by: Caller | undefined): FileVie
   };
 }
 
-export function fileView(state: State, file_id: string, by: Caller | undefined): FileView | undefined {
-  const file = managedBy(state, file_id, by);
+export function fileView(state: State, fileId: string, by: Caller | undefined): FileView | undefined {
+  const file = managedBy(state, fileId, by);
   return file && viewOf(state, file, by);
 }
 
@@ -52,8 +52,8 @@ export function filesPage(
 ): Page<FileView> {
   const ids = state.keys("files", cursor, READ_MAX + 1);
   const items: FileView[] = [];
-  for (const [at, file_id] of ids.entries()) {
-    const view = fileView(state, file_id, by);
+  for (const [at, fileId] of ids.entries()) {
+    const view = fileView(state, fileId, by);
     if (at === READ_MAX || (view !== undefined && items.length === limit))
       return { items, next_cursor: ids[at - 1] ?? cursor };
     if (view !== undefined) items.push(view);

@@ -36,13 +36,13 @@ export function historyView(state: State, { step, from = 0, to }: HistoryQuery):
     for (const [circuit, counts] of circuits) (columns.get(circuit) ?? others).add(number - first, counts);
 
   const numbers = [...columns.values(), others].reduce((sum, { used }) => sum + used * length, 0);
-  const bounds_ms = numbers > NUMBERS_MAX ? DURATION_BOUNDS_MS : ALL_BOUNDS_MS;
-  const circuits = Array.from(columns, ([circuit, own]) => ({ circuit, ...own.view(bounds_ms) }));
+  const boundsMs = numbers > NUMBERS_MAX ? DURATION_BOUNDS_MS : ALL_BOUNDS_MS;
+  const circuits = Array.from(columns, ([circuit, own]) => ({ circuit, ...own.view(boundsMs) }));
   return {
     step,
     times: Array.from({ length }, (_, nth) => ((first + nth) * step_ms) / 1_000),
-    bounds_ms,
-    circuits: tasks.size > named.length ? [...circuits, others.view(bounds_ms)] : circuits,
+    bounds_ms: boundsMs,
+    circuits: tasks.size > named.length ? [...circuits, others.view(boundsMs)] : circuits,
   };
 }
 
@@ -78,17 +78,17 @@ class Columns {
     return this.#columns.filter((column) => column.length > 0).length;
   }
 
-  view(bounds_ms: readonly number[]): CircuitHistory {
+  view(boundsMs: readonly number[]): CircuitHistory {
     const [submitted = [], completed = [], failed = [], lost = []] = this.#columns;
-    const durations = (first: number, fine_bounds_ms: readonly number[]): number[][] => {
-      const bins = Array.from({ length: bounds_ms.length + 1 }, (): number[] => []);
+    const durations = (first: number, fineBoundsMs: readonly number[]): number[][] => {
+      const bins = Array.from({ length: boundsMs.length + 1 }, (): number[] => []);
       const add = (ms: number, column: readonly number[] = []): void => {
-        const bin = bins.at(bounds_ms.findIndex((bound) => ms <= bound)) ?? [];
+        const bin = bins.at(boundsMs.findIndex((bound) => ms <= bound)) ?? [];
         for (const [nth, count] of column.entries()) bin[nth] = (bin[nth] ?? 0) + count;
       };
       for (const [nth, ms] of [...DURATION_BOUNDS_MS, Infinity].entries())
         add(ms, this.#columns[first + nth]);
-      for (const [nth, ms] of fine_bounds_ms.entries()) add(ms, this.#columns[COUNTED.end + nth]);
+      for (const [nth, ms] of fineBoundsMs.entries()) add(ms, this.#columns[COUNTED.end + nth]);
       return bins;
     };
     return {

@@ -5,7 +5,7 @@ import type { Instant, TaskRecord } from "../records.ts";
 import type { Deadlines } from "../scheduling/deadlines.ts";
 import type { State } from "../state/state.ts";
 import type { LeaseView } from "../views.ts";
-import { advised, startAdvice } from "./start-advice.ts";
+import { withStartAdvice, startAdvice } from "./start-advice.ts";
 
 export interface Running {
   /**
@@ -43,7 +43,7 @@ export class LeaseQueries {
   }
 
   advised(grants: readonly LeaseGrant[]): readonly LeaseGrant[] {
-    return advised(this.#state, grants).map((grant) => {
+    return withStartAdvice(this.#state, grants).map((grant) => {
       const circuit = this.#state.circuits.get(grant.circuit);
       if (circuit === undefined) return grant;
       const { calculators } = circuit;

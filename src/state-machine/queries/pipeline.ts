@@ -2,12 +2,12 @@
  * Finds a task's pipeline: all tasks connected to it through `after`. Both the number of tasks and the bytes
  * read are limited.
  */
-import { PIPELINE_TASKS_MAX, parentIds } from "../graph-records.ts";
-import { lacksResult } from "../graphs/blocking.ts";
+import { PIPELINE_TASKS_MAX, parentIdsOf } from "../graph-records.ts";
+import { endedWithoutResult } from "../graphs/blocking.ts";
 import { type Caller, maySee } from "../owners.ts";
 import type { TaskRecord } from "../records.ts";
 import type { State } from "../state/state.ts";
-import { attemptBytes, statementBytes } from "../state/statement-bytes.ts";
+import { attemptBytesOf, statementBytes } from "../state/statement-bytes.ts";
 import type { Pipeline, PipelineStep } from "../views.ts";
 
 const READ_BYTES_MAX = 8_000_000;
@@ -28,19 +28,18 @@ function* connected(
   const children = new Set<string>();
   const unvisited = children.values();
   for (let up = 0; ; ) {
-    const task_id = up < parents.length ? parents[up++] : unvisited.next().value;
-    if (task_id === undefined) return;
-    if (seen.has(task_id)) continue;
-    seen.add(task_id);
-    const found = state.task(task_id);
+    const taskId = up < parents.length ? parents[up++] : unvisited.next().value;
+    if (taskId === undefined) return;
+    if (seen.has(taskId)) continue;
+    seen.add(taskId);
+    const found = state.task(taskId);
     const task = found && maySee(found, by) ? found : undefined;
     yield task;
     if (task === undefined) continue;
-    parents.push(...parentIds(task));
+    parents.push(...parentIdsOf(task));
     // There is no need to collect more children, because the caller stops at this limit.
     if (children.size <= PIPELINE_TASKS_MAX)
-      for (const child_id of state.graphs.children(task_id, 0, PIPELINE_TASKS_MAX + 1))
-        children.add(child_id);
+      for (const childId of state.graphs.children(taskId, 0, PIPELINE_TASKS_MAX + 1)) children.add(childId);
   }
 }
 
@@ -58,13 +57,13 @@ export function pipelineOf(
     if (truncated) break;
     if (task === undefined) continue;
     const { name, circuit, status, after, failed_parent, completed_at = 0, public_values = "" } = task;
-    bytes += RECORD_BYTES + statementBytes(task) + attemptBytes(task, state.rules) + public_values.length;
+    bytes += RECORD_BYTES + statementBytes(task) + attemptBytesOf(task, state.rules) + public_values.length;
     const step = { task_id: task.task_id, ...(name && { name }), circuit, status, ...(after && { after }) };
     steps.push([task.sequence, failed_parent === undefined ? step : { ...step, failed_parent }]);
-    if (!lacksResult(task) || failed_parent !== undefined) continue;
-    const is_own = task.task_id === start.failed_parent;
-    const is_earlier = start.failed_parent === undefined && completed_at < (cause?.completed_at ?? Infinity);
-    if (is_own || is_earlier) cause = task;
+    if (!endedWithoutResult(task) || failed_parent !== undefined) continue;
+    const isOwn = task.task_id === start.failed_parent;
+    const isEarlier = start.failed_parent === undefined && completed_at < (cause?.completed_at ?? Infinity);
+    if (isOwn || isEarlier) cause = task;
   }
   return {
     steps: steps.sort(([a], [b]) => a - b).map(([, step]) => step),

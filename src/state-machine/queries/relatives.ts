@@ -6,8 +6,10 @@ import { resultOf } from "../state/file-register.ts";
 import type { State } from "../state/state.ts";
 import type { Relative, Relatives, TaskResult } from "../views.ts";
 
-function relativeOf(task_id: string, task: OpenTask | undefined): Relative {
-  return task === undefined ? { task_id } : { task_id, status: task.status, circuit: task.circuit };
+function relativeOf(taskId: string, task: OpenTask | undefined): Relative {
+  return task === undefined
+    ? { task_id: taskId }
+    : { task_id: taskId, status: task.status, circuit: task.circuit };
 }
 
 /** Lists the parents of a task and a page of its children. The cursor is a position among the children. */

@@ -30,10 +30,10 @@ export function startAdvice(
     if (first !== undefined) overtaken.set(lease.attempt.lease_id, first.attempt.lease_id);
   }
   return ({ task, attempt }) => {
-    const ahead_of = overtaken.get(attempt.lease_id);
+    const aheadOf = overtaken.get(attempt.lease_id);
     // A worker that doesn't report phases starts every task immediately, so it can't be halted.
     const halted = attempt.phase !== undefined && isHalted(state, task, attempt.worker_id);
-    return { ...(ahead_of && { ahead_of }), ...(halted && { halted }) };
+    return { ...(aheadOf && { ahead_of: aheadOf }), ...(halted && { halted }) };
   };
 }
 
@@ -41,7 +41,7 @@ export function startAdvice(
  * Adds start advice to the leases in one response, assuming that the worker has already received all its
  * other leases.
  */
-export function advised(state: State, grants: readonly LeaseGrant[]): readonly LeaseGrant[] {
+export function withStartAdvice(state: State, grants: readonly LeaseGrant[]): readonly LeaseGrant[] {
   const first = state.lease(grants[0]?.lease_id ?? "")?.attempt;
   if (first === undefined) return grants;
   const fresh = new Map(grants.map(({ lease_id }, nth) => [lease_id, nth]));

@@ -9,7 +9,7 @@
 import { type Caller, mayChange, maySee, type WithCaller } from "../owners.ts";
 import { PageBuilder } from "../page-builder.ts";
 import { isCommandOf } from "../pools.ts";
-import { type Arrival, isWhole, type OpenTask } from "../record-store.ts";
+import { type Arrival, isFullRecord, type OpenTask } from "../record-store.ts";
 import type { AttemptRecord, EndedEntry, TaskRecord } from "../records.ts";
 import type { State } from "../state/state.ts";
 import { allows, hasEnded, statusesIn, TASK_STATUSES } from "../task-status.ts";
@@ -26,7 +26,7 @@ type ChangeableQuery = Omit<Extract<Query, { readonly type: "changeable" }>, "ty
  */
 export const READ_BYTES_MAX = 2 * 1024 * 1024;
 /** The budget charged for checking a task that is in memory. */
-const LOOK_BYTES = 64;
+const IN_MEMORY_BYTES = 64;
 /** The budget charged for checking an index entry without reading its task. */
 const ENTRY_BYTES = 256;
 /** The budget charged for a row that was missing or didn't need parsing. */
@@ -41,10 +41,10 @@ const OPEN: ReadonlySet<string> = new Set(statusesIn("waiting", "leased"));
  *
  * @param id A substring, or a prefix and suffix separated by `…`. If omitted, every ID matches.
  */
-export function idMatcher(id = ""): (task_id: string) => boolean {
+export function idMatcher(id = ""): (taskId: string) => boolean {
   const [first = "", last] = id.split("…");
-  return (task_id) =>
-    last === undefined ? task_id.includes(first) : task_id.startsWith(first) && task_id.endsWith(last);
+  return (taskId) =>
+    last === undefined ? taskId.includes(first) : taskId.startsWith(first) && taskId.endsWith(last);
 }
 
 /** Lists tasks, newest first. The cursor is the sequence number of the last task that was read. */
@@ -72,12 +72,12 @@ export function tasksPage(state: State, query: TasksQuery): Page<TaskSummary> {
   let last = 0;
   let read = 0;
   for (const { sequence, task } of arrivals) {
-    const whole = task !== undefined && wanted(task) ? wholeOf(state, task) : undefined;
-    if (whole !== undefined && (name === undefined || whole.name === name)) {
-      if (page.full || !page.add(shown(whole))) return { items: page.items, next_cursor: String(last) };
+    const record = task !== undefined && wanted(task) ? fullRecordOf(state, task) : undefined;
+    if (record !== undefined && (name === undefined || record.name === name)) {
+      if (page.full || !page.add(shown(record))) return { items: page.items, next_cursor: String(last) };
       last = sequence;
     }
-    if (whole !== undefined && name !== undefined) read += recordBytes(whole);
+    if (record !== undefined && name !== undefined) read += recordBytes(record);
     else read += task === undefined && id !== undefined ? ENTRY_BYTES : costOf(task);
     if (read >= READ_BYTES_MAX) return { items: page.items, next_cursor: String(sequence) };
   }
@@ -128,7 +128,7 @@ function byOwner(found: readonly OpenTask[], by: Caller | undefined): Changeable
  */
 function endedPage(state: State, query: ChangeableQuery, before: number): ChangeablePage {
   const { statuses, limit, by } = query;
-  function* places(): Iterable<EndedEntry & { readonly ordinal: number }> {
+  function* entries(): Iterable<EndedEntry & { readonly ordinal: number }> {
     for (const { ordinal, entry } of state.ended.newest(before))
       yield { ordinal, task_id: entry.task_id, at: entry.ended_at ?? entry.at, status: entry.status };
   }
@@ -136,13 +136,13 @@ function endedPage(state: State, query: ChangeableQuery, before: number): Change
   const found: OpenTask[] = [];
   let last = before;
   let read = 0;
-  for (const [entry, task] of state.findTasks(places(), { wanted, mayMatch: textMatcher(query) })) {
+  for (const [entry, task] of state.findTasks(entries(), { wanted, mayMatch: textMatcher(query) })) {
     if (found.length === limit || read >= READ_BYTES_MAX)
       return { ...byOwner(found, by), next_cursor: `e${last}` };
     last = entry.ordinal;
     read += wanted(entry) ? costOf(task) : ENTRY_BYTES;
     // Skip stale entries. A task that was retried and finished again has a newer one.
-    const isCurrent = task?.status === entry.status && isWhole(task) && task.completed_at === entry.at;
+    const isCurrent = task?.status === entry.status && isFullRecord(task) && task.completed_at === entry.at;
     if (isCurrent && matches(state, task, query)) found.push(task);
   }
   return byOwner(found, by);
@@ -174,8 +174,8 @@ function newestOpen(
 
 function costOf(task: OpenTask | undefined): number {
   if (task === undefined) return MISS_BYTES;
-  if (!hasEnded(task.status)) return LOOK_BYTES;
-  return isWhole(task) ? recordBytes(task) : RECORD_BYTES;
+  if (!hasEnded(task.status)) return IN_MEMORY_BYTES;
+  return isFullRecord(task) ? recordBytes(task) : RECORD_BYTES;
 }
 
 function recordBytes({ input, input_bytes = 0, public_inputs, public_values = "" }: TaskRecord): number {
@@ -226,11 +226,11 @@ function textMatcher(filter: TaskFilter & Pick<TasksQuery, "name">): (json: stri
   return (json) => all.every((text) => json.includes(text)) && any.some((text) => json.includes(text));
 }
 
-function wholeOf(state: State, task: TaskRecord | OpenTask): TaskRecord {
-  if (isWhole(task)) return task;
-  const whole = state.task(task.task_id);
-  if (whole === undefined) throw new Error(`task ${task.task_id} is open, but has no record`);
-  return whole;
+function fullRecordOf(state: State, task: TaskRecord | OpenTask): TaskRecord {
+  if (isFullRecord(task)) return task;
+  const record = state.task(task.task_id);
+  if (record === undefined) throw new Error(`task ${task.task_id} is open, but has no record`);
+  return record;
 }
 
 function taskSummary(state: State, task: TaskRecord, { worker_id, by }: TasksQuery): TaskSummary {

@@ -1,17 +1,17 @@
 /** Builds views of tasks and workers, omitting the fields that the caller isn't allowed to see. */
-import { shownFiles } from "../file-access.ts";
+import { visibleFiles } from "../file-access.ts";
 import { type Caller, mayChange, maySee, mayUseCircuit } from "../owners.ts";
 import { PageBuilder } from "../page-builder.ts";
 import {
   type AttemptRecord,
-  failuresInARow,
+  consecutiveFailures,
   isFailing,
   type TaskRecord,
   type WorkerRecord,
 } from "../records.ts";
 import type { State } from "../state/state.ts";
 import { grantNumber, leaseName, spends } from "../state/task-lifecycle.ts";
-import type { AttemptView, LeaseStanding, LeaseView, Page, Query, TaskView, WorkerView } from "../views.ts";
+import type { AttemptView, LeaseStatus, LeaseView, Page, Query, TaskView, WorkerView } from "../views.ts";
 
 type WorkersQuery = Omit<Extract<Query, { readonly type: "workers" }>, "type">;
 
@@ -26,8 +26,8 @@ export function workersPage(
     if (states?.includes(worker.state) === false) continue;
     if (circuit !== undefined && !worker.circuits.includes(circuit)) continue;
     if (!page.full && page.add(workerView(state, worker, by))) continue;
-    const next_cursor = page.items.at(-1)?.worker_id;
-    return { items: page.items, ...(next_cursor === undefined ? {} : { next_cursor }) };
+    const nextCursor = page.items.at(-1)?.worker_id;
+    return { items: page.items, ...(nextCursor === undefined ? {} : { next_cursor: nextCursor }) };
   }
   return { items: page.items };
 }
@@ -61,7 +61,7 @@ export function taskView(task: TaskRecord, by?: Caller): TaskView {
   return {
     ...rest,
     ...(expected_values && { expected_values }),
-    ...shownFiles(task, by),
+    ...visibleFiles(task, by),
     history: attempts.map(attemptView),
   };
 }
@@ -71,7 +71,7 @@ function attemptView(record: AttemptRecord): AttemptView {
   return { ...rest, attempt: grantNumber(lease_id) };
 }
 
-export function leaseStanding({ task, attempt }: LeaseView): LeaseStanding {
+export function leaseStatus({ task, attempt }: LeaseView): LeaseStatus {
   const { task_id, circuit, public_inputs, expected_values, status, proof_digest } = task;
   const { worker_id, outcome } = attempt;
   return {
@@ -121,7 +121,7 @@ export function workerView(state: State, worker: WorkerRecord, by: Caller | unde
  */
 export function failingOf(state: State, worker: WorkerRecord, by?: Caller): Pick<WorkerView, "failing"> {
   const { worker_id, final_errors, failed_task } = worker;
-  const failures = failuresInARow(worker);
+  const failures = consecutiveFailures(worker);
   if (failures === 0) return {};
   const task = failed_task === undefined ? undefined : state.task(failed_task);
   const { cause, error } = task?.attempts.findLast((one) => one.worker_id === worker_id && spends(one)) ?? {};

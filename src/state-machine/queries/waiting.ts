@@ -1,6 +1,6 @@
 /** Determines what an open task is waiting for. */
 
-import { isWhole, type OpenTask } from "../record-store.ts";
+import { isFullRecord, type OpenTask } from "../record-store.ts";
 import { type AttemptRecord, type Instant, isDoubted, type TaskRecord } from "../records.ts";
 import { RULE } from "../rules.ts";
 import { avoidedBy, avoidingOf } from "../scheduling/avoidance.ts";
@@ -11,7 +11,7 @@ import { currentAttempt, spends } from "../state/task-lifecycle.ts";
 import { hasEnded, isQueued } from "../task-status.ts";
 import type { Wait, WaitDetails } from "../views.ts";
 
-const OF_PHASE = {
+const WAIT_BY_PHASE = {
   granted: "proof",
   proving: "proof",
   fetching: "files",
@@ -26,11 +26,11 @@ const OF_PHASE = {
  */
 export function waitDetailsIn(state: State): (task: OpenTask) => WaitDetails {
   const { queue } = state.tasks;
-  const by_circuit = new Map<string, ReadonlySet<string>>();
+  const byCircuit = new Map<string, ReadonlySet<string>>();
   const flagsOf = (task: OpenTask): WaitDetails => {
     const { circuit } = task;
-    const met = by_circuit.get(circuit) ?? queue.matching(circuit, state.capacity.serving(circuit, "")).met;
-    by_circuit.set(circuit, met);
+    const met = byCircuit.get(circuit) ?? queue.matching(circuit, state.capacity.serving(circuit, "")).met;
+    byCircuit.set(circuit, met);
     return {
       ...(queue.paused.has(circuit) ? { paused: true } : {}),
       ...(met.has(needsOf(task)) ? {} : { unmatched: true }),
@@ -39,11 +39,11 @@ export function waitDetailsIn(state: State): (task: OpenTask) => WaitDetails {
   return (task) => {
     if (hasEnded(task.status)) return {};
     const flags = isQueued(task.status) ? flagsOf(task) : {};
-    if (!isWhole(task)) return flags;
-    const max_runtime_ms = state.limitOf(task);
+    if (!isFullRecord(task)) return flags;
+    const maxRuntimeMs = state.limitOf(task);
     return {
       ...flags,
-      ...(max_runtime_ms !== undefined && { max_runtime_ms }),
+      ...(maxRuntimeMs !== undefined && { max_runtime_ms: maxRuntimeMs }),
       waiting: waitOf(state, task),
     };
   };
@@ -58,7 +58,7 @@ function waitOf(state: State, task: TaskRecord): Wait {
   const attempt = currentAttempt(task);
   if (attempt !== undefined) {
     const { phase = "proving", note, imported_at } = attempt;
-    return { for: imported_at === undefined ? OF_PHASE[phase] : "heartbeat", ...(note && { note }) };
+    return { for: imported_at === undefined ? WAIT_BY_PHASE[phase] : "heartbeat", ...(note && { note }) };
   }
   const last = task.attempts.at(-1);
   const { count = 0, queued_at } = task.interruptions ?? {};
@@ -80,16 +80,16 @@ function queuedWait(state: State, task: TaskRecord): Wait {
   let soonest: { readonly at: Instant; readonly for: Wait["for"] } | undefined;
   let awaited = false;
   for (const worker of capacity.serving(circuit, needs)) {
-    const obstacle = avoided?.obstacle(worker, rivals, rules);
-    awaited ||= obstacle === "rival";
-    if (obstacle === "rival") continue;
+    const blocker = avoided?.obstacle(worker, rivals, rules);
+    awaited ||= blocker === "rival";
+    if (blocker === "rival") continue;
     const { repeat_at = 0 } = failing?.workers.find((one) => one.worker_id === worker.worker_id) ?? {};
-    const barred_until = obstacle && avoids ? barredUntilByRules9(avoids, worker.worker_id) : repeat_at;
-    const retry_at = Math.max(not_before, barred_until);
+    const barredUntil = blocker && avoids ? barredUntilByRules9(avoids, worker.worker_id) : repeat_at;
+    const retryAt = Math.max(not_before, barredUntil);
     const { paused_until = 0 } = rules < RULE.blamesByEvidence || isDoubted(task) ? worker : {};
-    const at = Math.max(retry_at, paused_until, now);
+    const at = Math.max(retryAt, paused_until, now);
     if (soonest === undefined || at < soonest.at)
-      soonest = { at, for: paused_until > retry_at ? "paused-worker" : "retry" };
+      soonest = { at, for: paused_until > retryAt ? "paused-worker" : "retry" };
     if (at === now && avoided === undefined) break;
   }
   if (soonest === undefined)

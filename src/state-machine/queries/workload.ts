@@ -5,8 +5,8 @@
 import { provedInARow } from "../apply/failures.ts";
 import { PARENTS_CAPABILITY } from "../graph-records.ts";
 import { slotUse } from "../pools.ts";
-import { failuresInARow, type Instant, isDoubted, isFailing, type WorkerRecord } from "../records.ts";
-import type { Traited } from "../scheduling/needs.ts";
+import { consecutiveFailures, type Instant, isDoubted, isFailing, type WorkerRecord } from "../records.ts";
+import type { WorkerTraits } from "../scheduling/needs.ts";
 import { Tally } from "../scheduling/tally.ts";
 import type { State } from "../state/state.ts";
 import { failingOf } from "./tasks-and-workers.ts";
@@ -41,21 +41,21 @@ interface Tasks {
  * key, so we request only one slot for all of those. The machine that starts then shows whether the fleet
  * meets their requirements.
  */
-const PLAIN_POOL: Traited = { labels: {}, capabilities: ["files", PARENTS_CAPABILITY] };
+const PLAIN_POOL: WorkerTraits = { labels: {}, capabilities: ["files", PARENTS_CAPABILITY] };
 
 /**
  * Returns the workload of each circuit that has due or leased tasks. The cost depends on the number of leases
  * and workers, but not on the number of waiting tasks.
  */
-export function workloads(state: State, now: Instant, target_ms: number): ReadonlyMap<string, Workload> {
+export function workloads(state: State, now: Instant, targetMs: number): ReadonlyMap<string, Workload> {
   return new Map(
     Array.from(tasksByCircuit(state, now), ([circuit, tasks]): [string, Workload] => {
-      const usual_ms = state.runMs(circuit);
-      const wanted_slots = wantedSlots(tasks, usual_ms ?? target_ms, target_ms);
+      const usualMs = state.runMs(circuit);
+      const wantedSlots = estimateWantedSlots(tasks, usualMs ?? targetMs, targetMs);
       const broken = brokenWorker(state, circuit);
-      if (broken !== undefined) return [circuit, { wanted_slots, broken }];
-      const finish_ms = finishMs(tasks, usual_ms, workingSlots(state, circuit));
-      return [circuit, { wanted_slots, ...(finish_ms !== undefined && { finish_ms }) }];
+      if (broken !== undefined) return [circuit, { wanted_slots: wantedSlots, broken }];
+      const finishMs = estimateFinishMs(tasks, usualMs, workingSlots(state, circuit));
+      return [circuit, { wanted_slots: wantedSlots, ...(finishMs !== undefined && { finish_ms: finishMs }) }];
     }),
   );
 }
@@ -64,7 +64,7 @@ export function workloads(state: State, now: Instant, target_ms: number): Readon
  * The minimum number of consecutive failures for a worker to count as broken. A single failure may be the
  * task's fault, whatever cause was reported.
  */
-const BROKEN_FROM = 2;
+const BROKEN_THRESHOLD = 2;
 
 /**
  * If all of a circuit's workers appear to be broken, returns the worst one. We read only that worker's last
@@ -73,16 +73,16 @@ const BROKEN_FROM = 2;
 function brokenWorker(state: State, circuit: string): Workload["broken"] {
   let worst: WorkerRecord | undefined;
   for (const worker of state.capacity.serving(circuit, "")) {
-    if (failuresInARow(worker) < BROKEN_FROM) return undefined;
-    if (worst === undefined || failuresInARow(worker) > failuresInARow(worst)) worst = worker;
+    if (consecutiveFailures(worker) < BROKEN_THRESHOLD) return undefined;
+    if (worst === undefined || consecutiveFailures(worker) > consecutiveFailures(worst)) worst = worker;
   }
   if (worst === undefined) return undefined;
   const { failing } = failingOf(state, worst);
   // Check that it is failing this circuit, because a worker can fail one circuit and still prove others.
-  const fails_it =
+  const failsIt =
     worst.streaks?.some(([name]) => name === circuit) ||
     state.task(failing?.task_id ?? "")?.circuit === circuit;
-  return failing && fails_it ? { worker_id: worst.worker_id, error: failing.error } : undefined;
+  return failing && failsIt ? { worker_id: worst.worker_id, error: failing.error } : undefined;
 }
 
 function workingSlots({ capacity }: State, circuit: string): number {
@@ -120,9 +120,9 @@ function tasksByCircuit(state: State, now: Instant): ReadonlyMap<string, Tasks> 
     const { max_concurrent_tasks = 1, prefetch = 0 } = workers.get(worker_id) ?? {};
     // A worker can hold more leases than it has slots. If we counted them all as running, every new machine
     // would trigger a request for another.
-    const place = `${task.circuit} ${worker_id}`;
-    const runs = phase !== "waiting" && begun.get(place) < max_concurrent_tasks - prefetch;
-    if (runs) begun.add(place, 1);
+    const key = `${task.circuit} ${worker_id}`;
+    const runs = phase !== "waiting" && begun.get(key) < max_concurrent_tasks - prefetch;
+    if (runs) begun.add(key, 1);
     if (isDoubted(task)) tasks[runs ? "doubted_running" : "doubted"]++;
     else if (runs) tasks.running_ms.push(Math.max(0, now - proving_at));
     else if (phase !== "delivering") tasks.queued++;
@@ -130,30 +130,30 @@ function tasksByCircuit(state: State, now: Instant): ReadonlyMap<string, Tasks> 
   return circuits;
 }
 
-function wantedSlots(tasks: Tasks, usual_ms: number, target_ms: number): number {
+function estimateWantedSlots(tasks: Tasks, usualMs: number, targetMs: number): number {
   const { running_ms, queued, doubted, doubted_running, unmatched, proved } = tasks;
   // A task fills at most one slot. An unusually long proof counts for its elapsed time, so that queued tasks
   // get other slots instead of waiting for it.
-  const workOf = (age_ms: number): number => Math.min(Math.max(usual_ms, age_ms), target_ms);
-  const work_ms = running_ms.reduce((sum, age_ms) => sum + workOf(age_ms), queued * workOf(0));
-  const slotsFor = (ms: number): number => Math.ceil(ms / target_ms);
-  const usual = slotsFor(work_ms + (doubted + doubted_running) * workOf(0));
+  const workOf = (ageMs: number): number => Math.min(Math.max(usualMs, ageMs), targetMs);
+  const workMs = running_ms.reduce((sum, ageMs) => sum + workOf(ageMs), queued * workOf(0));
+  const slotsFor = (ms: number): number => Math.ceil(ms / targetMs);
+  const usual = slotsFor(workMs + (doubted + doubted_running) * workOf(0));
   // Doubted tasks share one slot at first, and that number doubles each time one of them is proved.
-  const trusted = Math.min(usual, slotsFor(work_ms) + 2 ** proved);
-  const least = slotsFor(work_ms) + Math.min(doubted + doubted_running + unmatched, 1);
+  const trusted = Math.min(usual, slotsFor(workMs) + 2 ** proved);
+  const least = slotsFor(workMs) + Math.min(doubted + doubted_running + unmatched, 1);
   return Math.max(trusted, least, running_ms.length + doubted_running);
 }
 
-function finishMs(tasks: Tasks, usual_ms: number | undefined, slots: number): number | undefined {
+function estimateFinishMs(tasks: Tasks, usualMs: number | undefined, slots: number): number | undefined {
   const { running_ms, doubted, doubted_running, proved } = tasks;
   const queued = tasks.queued + (proved > 0 ? doubted + doubted_running : 0);
-  if (usual_ms === undefined || queued + running_ms.length === 0) return undefined;
+  if (usualMs === undefined || queued + running_ms.length === 0) return undefined;
   // Assume that slots take the queued tasks round-robin, in the order in which they become free.
-  const left_ms = running_ms.map((age_ms) => Math.max(0, usual_ms - age_ms)).sort((a, b) => a - b);
-  const longest_ms = left_ms.at(-1) ?? 0;
-  if (queued === 0) return longest_ms;
+  const leftMs = running_ms.map((ageMs) => Math.max(0, usualMs - ageMs)).sort((a, b) => a - b);
+  const longestMs = leftMs.at(-1) ?? 0;
+  if (queued === 0) return longestMs;
   if (slots <= 0) return undefined;
-  const free_slots = Math.max(0, slots - left_ms.length);
-  const last_free_ms = left_ms[((queued - 1) % slots) - free_slots] ?? 0;
-  return Math.max(longest_ms, last_free_ms + Math.ceil(queued / slots) * usual_ms);
+  const freeSlots = Math.max(0, slots - leftMs.length);
+  const lastFreeMs = leftMs[((queued - 1) % slots) - freeSlots] ?? 0;
+  return Math.max(longestMs, lastFreeMs + Math.ceil(queued / slots) * usualMs);
 }

@@ -41,7 +41,7 @@ export class Deadlines {
     const found = new Set<string>();
     this.#heap.walk((deadline) => {
       if (deadline.at > now) return false;
-      if (this.#counts(deadline)) found.add(deadline.key);
+      if (this.#isCurrent(deadline)) found.add(deadline.key);
       return true;
     });
     return [...found].sort();
@@ -52,7 +52,7 @@ export class Deadlines {
     let next: Instant | undefined;
     this.#heap.walk((deadline) => {
       if (next !== undefined && deadline.at >= next) return false;
-      if (deadline.at > now && this.#counts(deadline)) {
+      if (deadline.at > now && this.#isCurrent(deadline)) {
         next = deadline.at;
         return false;
       }
@@ -61,15 +61,15 @@ export class Deadlines {
     return next;
   }
 
-  #counts({ key, at }: Deadline): boolean {
+  #isCurrent({ key, at }: Deadline): boolean {
     return this.#at.get(key) === at;
   }
 
   /** Removed and replaced deadlines stay in the heap as stale entries. This pops those at the top, and rebuilds the heap if there are too many. */
   #dropStale(): void {
-    for (let top = this.#heap.peek(); top !== undefined && !this.#counts(top); top = this.#heap.peek())
+    for (let top = this.#heap.peek(); top !== undefined && !this.#isCurrent(top); top = this.#heap.peek())
       this.#heap.pop();
     if (this.#heap.size > 2 * this.#at.size + STALE_MAX)
-      this.#heap.retain((deadline) => this.#counts(deadline));
+      this.#heap.retain((deadline) => this.#isCurrent(deadline));
   }
 }

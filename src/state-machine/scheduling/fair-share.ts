@@ -6,7 +6,7 @@
  * A change of circuit can force a worker to load another key. The worker therefore stays with its circuit until the other circuit is
  * behind its fair share by {@link LEAD_FACTOR} times the cost of that load.
  */
-import type { ChangeCosts } from "../commands.ts";
+import type { KeyLoadCosts } from "../commands.ts";
 import type { CircuitShare, Instant } from "../records.ts";
 
 /** When circuits compete for a worker, each point of a task's priority gives its circuit this much credit. */
@@ -22,15 +22,15 @@ export const CREDIT_MS_MAX = 300_000;
  */
 export const LEAD_FACTOR = 10;
 /** Caps the assumed key load time, because workers report it themselves and could send any value. */
-export const CHANGE_MS_MAX = 3_600_000;
+export const KEY_LOAD_MS_MAX = 3_600_000;
 /** Assumed run time until the first attempt has ended. */
 const RUN_MS_FIRST = 1_000;
 /** The weight of the latest run time in the exponential moving average. */
 const RUN_WEIGHT = 1 / 8;
 
 /** Returns the worker's reported load time for this circuit's key, or 0. */
-export function changeMs(costs: ChangeCosts | undefined, circuit: string): number {
-  return costs && Object.hasOwn(costs, circuit) ? Math.min(costs[circuit] ?? 0, CHANGE_MS_MAX) : 0;
+export function keyLoadMs(costs: KeyLoadCosts | undefined, circuit: string): number {
+  return costs && Object.hasOwn(costs, circuit) ? Math.min(costs[circuit] ?? 0, KEY_LOAD_MS_MAX) : 0;
 }
 
 /** The first waiting task of a circuit. */
@@ -95,16 +95,16 @@ export class FairShare {
    */
   recordUsual(circuit: string, ms: number | undefined): void {
     const before = this.usualMs(circuit);
-    const usual_ms = ms === undefined ? (before ?? null) : average(before, ms);
-    this.#shares.set(circuit, { served_ms: 0, ...this.#shares.get(circuit), usual_ms });
+    const usualMs = ms === undefined ? (before ?? null) : average(before, ms);
+    this.#shares.set(circuit, { served_ms: 0, ...this.#shares.get(circuit), usual_ms: usualMs });
   }
 
-  startRound(change_ms: ChangeCosts = {}): Round {
-    return new Round(this, change_ms);
+  startRound(changeMs: KeyLoadCosts = {}): Round {
+    return new Round(this, changeMs);
   }
 
-  set(circuit: string, served_ms: number): void {
-    this.#shares.set(circuit, { ...this.#shares.get(circuit), served_ms });
+  set(circuit: string, servedMs: number): void {
+    this.#shares.set(circuit, { ...this.#shares.get(circuit), served_ms: servedMs });
   }
 
   #most(): number {
@@ -121,11 +121,11 @@ export class FairShare {
 export class Round {
   readonly #shares: FairShare;
   readonly #taken = new Map<string, number>();
-  readonly #change_ms: ChangeCosts;
+  readonly #changeMs: KeyLoadCosts;
 
-  constructor(shares: FairShare, change_ms: ChangeCosts) {
+  constructor(shares: FairShare, changeMs: KeyLoadCosts) {
     this.#shares = shares;
-    this.#change_ms = change_ms;
+    this.#changeMs = changeMs;
   }
 
   /**
@@ -144,14 +144,14 @@ export class Round {
     let first: { readonly candidate: Each; readonly tag: number; readonly run_ms: number } | undefined;
     for (const candidate of candidates) {
       const { circuit, priority } = candidate;
-      const lead_ms = LEAD_FACTOR * changeMs(this.#change_ms, circuit);
-      const served = Math.max(this.#served(circuit), latest - CREDIT_MS_MAX - lead_ms);
+      const leadMs = LEAD_FACTOR * keyLoadMs(this.#changeMs, circuit);
+      const served = Math.max(this.#served(circuit), latest - CREDIT_MS_MAX - leadMs);
       this.#taken.set(circuit, served);
-      const tag = served + lead_ms - priority * PRIORITY_RUN_MS;
-      const run_ms = this.#shares.runMs(circuit);
-      const order = first === undefined ? -1 : tag - first.tag || run_ms - first.run_ms;
+      const tag = served + leadMs - priority * PRIORITY_RUN_MS;
+      const runMs = this.#shares.runMs(circuit);
+      const order = first === undefined ? -1 : tag - first.tag || runMs - first.run_ms;
       if (first === undefined || order < 0 || (order === 0 && before(candidate, first.candidate)))
-        first = { candidate, tag, run_ms };
+        first = { candidate, tag, run_ms: runMs };
     }
     return first?.candidate;
   }
@@ -166,7 +166,7 @@ export class Round {
   }
 
   commit(): void {
-    for (const [circuit, served_ms] of this.#taken) this.#shares.set(circuit, served_ms);
+    for (const [circuit, servedMs] of this.#taken) this.#shares.set(circuit, servedMs);
   }
 
   #served(circuit: string): number {

@@ -5,7 +5,7 @@
  */
 
 import { Heap } from "./heap.ts";
-import { type Traited, traitsIn, traitsOf } from "./needs.ts";
+import { type WorkerTraits, traitsIn, traitsOf } from "./needs.ts";
 import type { Retries } from "./retries.ts";
 import { Tally } from "./tally.ts";
 
@@ -44,24 +44,24 @@ export class Lanes<Entry> {
    */
   readonly #prefixes = new Tally();
   /** The number of lanes per tenant. The map's key order is the tenants' round-robin order. */
-  readonly #line: Map<string, number>;
+  readonly #tenantOrder: Map<string, number>;
   readonly #before: (a: Entry, b: Entry) => boolean;
 
-  /** @param line The stored round-robin order of tenants, used to rebuild the queue after a restart. */
-  constructor(before: (a: Entry, b: Entry) => boolean, line: readonly string[] = []) {
+  /** @param tenantOrder The stored round-robin order of tenants, used to rebuild the queue after a restart. */
+  constructor(before: (a: Entry, b: Entry) => boolean, tenantOrder: readonly string[] = []) {
     this.#before = before;
-    this.#line = new Map(line.map((tenant) => [tenant, 0]));
+    this.#tenantOrder = new Map(tenantOrder.map((tenant) => [tenant, 0]));
   }
 
   get line(): Iterable<string> {
-    return this.#line.keys();
+    return this.#tenantOrder.keys();
   }
 
   served(tenant: string): void {
-    const lanes = this.#line.get(tenant);
-    if (lanes === undefined || this.#line.size === 1) return;
-    this.#line.delete(tenant);
-    this.#line.set(tenant, lanes);
+    const lanes = this.#tenantOrder.get(tenant);
+    if (lanes === undefined || this.#tenantOrder.size === 1) return;
+    this.#tenantOrder.delete(tenant);
+    this.#tenantOrder.set(tenant, lanes);
   }
 
   lane(needs: string, tenant: string): Lane<Entry> | undefined {
@@ -80,7 +80,7 @@ export class Lanes<Entry> {
    * Returns the sets of requirements that this worker meets, as keys of `#lanes`. The list can also contain
    * prefixes of those keys that have no lane.
    */
-  metBy(worker: Traited): readonly string[] {
+  metBy(worker: WorkerTraits): readonly string[] {
     if (this.demanding === 0) return NO_NEEDS;
     const met = [""];
     for (const trait of traitsOf(worker))
@@ -115,9 +115,9 @@ export class Lanes<Entry> {
   }
 
   #count({ needs, tenant }: Lane<Entry>, more: 1 | -1): void {
-    const lanes = (this.#line.get(tenant) ?? 0) + more;
-    if (lanes === 0) this.#line.delete(tenant);
-    else this.#line.set(tenant, lanes);
+    const lanes = (this.#tenantOrder.get(tenant) ?? 0) + more;
+    if (lanes === 0) this.#tenantOrder.delete(tenant);
+    else this.#tenantOrder.set(tenant, lanes);
     this.bytes += more * LANE_BYTES;
     let prefix = "";
     for (const trait of traitsIn(needs)) {

@@ -4,12 +4,12 @@
  * worker can take a task if it has all of those traits.
  */
 import { PARENTS_CAPABILITY } from "../graph-records.ts";
-import { isWhole, type OpenTask } from "../record-store.ts";
+import { isFullRecord, type OpenTask } from "../record-store.ts";
 import type { WorkerRecord } from "../records.ts";
 
-export type Traited = Pick<WorkerRecord, "labels" | "capabilities">;
+export type WorkerTraits = Pick<WorkerRecord, "labels" | "capabilities">;
 
-function sortedTraits({ labels, capabilities = [] }: Traited): readonly string[] {
+function sortedTraits({ labels, capabilities = [] }: WorkerTraits): readonly string[] {
   const traits = [...Object.entries(labels), ...new Set(capabilities)];
   return traits.map((trait) => `\n${JSON.stringify(trait)}`).sort();
 }
@@ -19,7 +19,7 @@ function sortedTraits({ labels, capabilities = [] }: Traited): readonly string[]
  * circuit's workers can take it. Index entries store this string precomputed.
  */
 export function needsOf(task: OpenTask): string {
-  if (!isWhole(task)) return task.needs ?? "";
+  if (!isFullRecord(task)) return task.needs ?? "";
   const { requires } = task;
   const capabilities = task.files !== undefined || task.verified !== undefined ? ["files"] : [];
   if (task.sealed_to !== undefined) capabilities.push(task.sealed_to);
@@ -28,10 +28,10 @@ export function needsOf(task: OpenTask): string {
   return sortedTraits({ labels: requires ?? {}, capabilities }).join("");
 }
 
-const known = new WeakMap<Traited, readonly string[]>();
+const known = new WeakMap<WorkerTraits, readonly string[]>();
 
 /** Returns a worker's labels and capabilities, each as one line of text, in sorted order. The result is cached. */
-export function traitsOf(worker: Traited): readonly string[] {
+export function traitsOf(worker: WorkerTraits): readonly string[] {
   let traits = known.get(worker);
   if (traits === undefined) {
     traits = sortedTraits(worker);
@@ -44,6 +44,6 @@ export function traitsIn(needs: string): readonly string[] {
   return needs === "" ? [] : needs.split(/(?=\n)/);
 }
 
-export function meets(worker: Traited, needs: string): boolean {
+export function meets(worker: WorkerTraits, needs: string): boolean {
   return traitsIn(needs).every((trait) => traitsOf(worker).includes(trait));
 }

@@ -17,7 +17,7 @@ export interface RetryGroup<Entry> {
 }
 
 /** The worker that is pulling a task, and the constraints on that pull. */
-export interface Asker {
+export interface Requester {
   readonly worker: WorkerRecord;
   /** Whether the worker may get tasks that have failed twice. */
   readonly doubted: boolean;
@@ -83,7 +83,7 @@ export class Retries<Entry> {
    * @param top Returns a heap's first entry that isn't stale.
    */
   first(
-    { worker, doubted, rules }: Asker,
+    { worker, doubted, rules }: Requester,
     revision: number,
     rivals: () => Rivals,
     top: (heap: Heap<Entry>) => Entry | undefined,
@@ -95,15 +95,15 @@ export class Retries<Entry> {
     const others = rivals();
     let first: Entry | undefined;
     // An empty result that depends on which workers are idle must not be cached, because the cache is not cleared when a worker becomes busy.
-    let lasts = true;
+    let isCacheable = true;
     for (const { avoided, ready } of this.#groups.values()) {
       const entry = avoided.doubted && !doubted ? undefined : top(ready);
       if (entry === undefined || (first !== undefined && this.#before(first, entry))) continue;
       const obstacle = avoided.obstacle(worker, others, rules);
       if (obstacle === undefined) first = entry;
-      else if (obstacle === "rival" && avoided.awaits === "idle") lasts = false;
+      else if (obstacle === "rival" && avoided.awaits === "idle") isCacheable = false;
     }
-    if (first === undefined && lasts) this.#barred.set(worker.worker_id, doubted);
+    if (first === undefined && isCacheable) this.#barred.set(worker.worker_id, doubted);
     return first;
   }
 }

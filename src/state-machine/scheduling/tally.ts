@@ -10,8 +10,8 @@ export class Tally {
     return this.#counts.get(name) ?? 0;
   }
 
-  add(name: string, more: number): void {
-    const count = this.get(name) + more;
+  add(name: string, delta: number): void {
+    const count = this.get(name) + delta;
     if (count === 0) this.#counts.delete(name);
     else this.#counts.set(name, count);
   }

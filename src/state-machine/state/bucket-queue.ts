@@ -11,7 +11,7 @@ export class BucketQueue<Entry> {
   #oldest: number;
   #next: number;
   /** The cached head bucket. The leader reads the first entry on every event. */
-  #first_bucket: BucketRecord<Entry> | undefined;
+  #firstBucket: BucketRecord<Entry> | undefined;
 
   constructor(store: BucketStore<Entry>, position: RingPosition) {
     this.#store = store;
@@ -28,14 +28,14 @@ export class BucketQueue<Entry> {
     const key = bucketOf(this.#next);
     const entries = this.#store.get(key)?.entries ?? [];
     this.#store.put(key, { v: 1, time, entries: [...entries, entry] });
-    if (key === bucketOf(this.#oldest)) this.#first_bucket = undefined;
+    if (key === bucketOf(this.#oldest)) this.#firstBucket = undefined;
     this.#next++;
   }
 
   get first(): Entry | undefined {
     if (this.#oldest === this.#next) return undefined;
-    this.#first_bucket ??= this.#bucket(this.#oldest);
-    return this.#entry(this.#first_bucket, this.#oldest);
+    this.#firstBucket ??= this.#bucket(this.#oldest);
+    return this.#entry(this.#firstBucket, this.#oldest);
   }
 
   get last(): Entry | undefined {
@@ -67,7 +67,7 @@ export class BucketQueue<Entry> {
     const key = bucketOf(this.#oldest);
     this.#oldest++;
     if (bucketOf(this.#oldest) === key) return;
-    this.#first_bucket = undefined;
+    this.#firstBucket = undefined;
     this.#store.delete(key);
   }
 

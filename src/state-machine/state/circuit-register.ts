@@ -7,12 +7,12 @@
 import type { RecordTypes, Table } from "../record-store.ts";
 import { CALCULATORS_MAX, type CircuitDefinition, type CircuitRecord, type InputList } from "../records.ts";
 import { RULE } from "../rules.ts";
-import { CIRCUITS, type FileRegister } from "./file-register.ts";
+import { CIRCUITS, type FileRegistry } from "./file-register.ts";
 
 type CircuitTable = Extract<Table, "circuits" | "circuit_definitions">;
 
 interface CircuitRecords {
-  readonly files: FileRegister;
+  readonly files: FileRegistry;
   readonly rules: number;
   setPaused(circuit: string, paused: boolean): void;
   get<T extends CircuitTable>(table: T, key: string): RecordTypes[T] | undefined;
@@ -20,7 +20,7 @@ interface CircuitRecords {
   delete(table: CircuitTable, key: string): void;
 }
 
-export class CircuitRegister {
+export class CircuitRegistry {
   readonly #records: CircuitRecords;
   readonly #live: () => Iterable<readonly [key: string, record: CircuitRecord]>;
   /** How many times the list of circuits has changed since this replica started. */
@@ -64,11 +64,11 @@ export class CircuitRegister {
    * Marks a circuit as retired. It remains listed until its last open task finishes. Its definition is
    * retained even then, because its proofs can't be verified without the key.
    */
-  retire(circuit: CircuitRecord, open_tasks: number): void {
+  retire(circuit: CircuitRecord, openTasks: number): void {
     const { v, name, vk_hash } = circuit;
-    if (!circuit.retired || open_tasks === 0) this.changes++;
-    if (open_tasks > 0) {
-      this.#records.put("circuits", name, { ...circuit, retired: true, open_tasks });
+    if (!circuit.retired || openTasks === 0) this.changes++;
+    if (openTasks > 0) {
+      this.#records.put("circuits", name, { ...circuit, retired: true, open_tasks: openTasks });
       return;
     }
     this.#records.files.refer(CIRCUITS, circuit.files, []);

@@ -3,7 +3,7 @@ import { byPool, slotUse } from "../pools.ts";
 import type { Counts } from "../views.ts";
 import type { State } from "./state.ts";
 
-export class CountsOf implements Counts {
+export class StateCounts implements Counts {
   readonly #state: State;
 
   constructor(state: State) {

@@ -20,17 +20,17 @@ type StoredErasures = Pick<MetaRecord, "erasures" | "purged_index">;
 
 export class Erasures {
   readonly #periods: ErasurePeriod[];
-  #purged_index: number;
+  #purgedIndex: number;
 
   constructor({ erasures = [], purged_index = 0 }: StoredErasures) {
     this.#periods = [...erasures];
-    this.#purged_index = purged_index;
+    this.#purgedIndex = purged_index;
   }
 
   get stored(): StoredErasures {
     return {
       ...(this.#periods.length === 0 ? {} : { erasures: [...this.#periods] }),
-      ...(this.#purged_index === 0 ? {} : { purged_index: this.#purged_index }),
+      ...(this.#purgedIndex === 0 ? {} : { purged_index: this.#purgedIndex }),
     };
   }
 
@@ -40,26 +40,26 @@ export class Erasures {
   }
 
   get purged_index(): number {
-    return this.#purged_index;
+    return this.#purgedIndex;
   }
 
   note({ now, index, rules }: Moment): void {
     if (rules < RULE.erasesInputs) return;
     const last = this.#periods.at(-1);
-    const lasts =
+    const extendsLast =
       last !== undefined && (now < last.since + PERIOD_MS || this.#periods.length === PERIODS_MAX);
-    if (lasts) this.#periods.pop();
-    this.#periods.push({ since: lasts ? last.since : now, index });
+    if (extendsLast) this.#periods.pop();
+    this.#periods.push({ since: extendsLast ? last.since : now, index });
   }
 
-  /** Marks the periods that began at or before `erased_by` as purged. */
-  purge(erased_by: Instant): void {
+  /** Marks the periods that began at or before `erasedBy` as purged. */
+  purge(erasedBy: Instant): void {
     for (
       let [first] = this.#periods;
-      first !== undefined && first.since <= erased_by;
+      first !== undefined && first.since <= erasedBy;
       [first] = this.#periods
     ) {
-      this.#purged_index = first.index;
+      this.#purgedIndex = first.index;
       this.#periods.shift();
     }
   }

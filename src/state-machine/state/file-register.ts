@@ -6,7 +6,7 @@
 import {
   type FileRecord,
   type FileUsage,
-  NAMED_TASKS_MAX,
+  LISTED_TASKS_MAX,
   type StoredReference,
   storedIds,
 } from "../file-records.ts";
@@ -23,7 +23,7 @@ const NOBODY = "";
  * overall file limit bounds them.
  */
 const CHANGE_BYTES = 1_000;
-const NAMED_TASK_BYTES = 200;
+const LISTED_TASK_BYTES = 200;
 
 interface FileTables {
   readonly now: Instant;
@@ -43,9 +43,9 @@ function contentKey({ sha256, bytes, owner = NOBODY }: Content): string {
 type Counts = readonly (readonly [name: string, count: number])[];
 type CircuitCounts = Pick<FileRecord, "task_circuits" | "counted_from">;
 
-function counted(before: Counts, name: string, more: number): Counts {
+function adjustCount(before: Counts, name: string, delta: number): Counts {
   const counts = new Map(before);
-  counts.set(name, (counts.get(name) ?? 0) + more);
+  counts.set(name, (counts.get(name) ?? 0) + delta);
   return [...counts].filter(([, count]) => count > 0);
 }
 
@@ -70,7 +70,7 @@ export function referencesOf(task: TaskRecord | undefined): readonly string[] {
   return [...storedIds(task?.files), ...(result === undefined ? [] : [result.file_id])];
 }
 
-export class FileRegister {
+export class FileRegistry {
   /**
    * An estimate of the memory of the records changed since the last checkpoint. One small entry that deletes tasks can change
    * thousands of files.
@@ -94,8 +94,8 @@ export class FileRegister {
   }
 
   /** Returns a file's record, or undefined if it doesn't exist or is marked as deleted. */
-  get(file_id: string): FileRecord | undefined {
-    const file = this.#tables.get("files", file_id);
+  get(fileId: string): FileRecord | undefined {
+    const file = this.#tables.get("files", fileId);
     return file?.state === "deleted" ? undefined : file;
   }
 
@@ -113,14 +113,14 @@ export class FileRegister {
     const before = this.#tables.get("files", file_id);
     this.#tables.put("files", file_id, file);
     this.changed_bytes +=
-      CHANGE_BYTES + NAMED_TASK_BYTES * ((file.tasks?.length ?? 0) + (file.task_circuits?.length ?? 0));
+      CHANGE_BYTES + LISTED_TASK_BYTES * ((file.tasks?.length ?? 0) + (file.task_circuits?.length ?? 0));
     this.#moveDue(file_id, dueKey(before), dueKey(file));
-    const more =
+    const delta =
       Number(file.state !== "deleted") - Number(before !== undefined && before.state !== "deleted");
     this.#usage = usageAfter(this.#usage, before, file);
     const content = contentKey(file);
-    if (more > 0) this.#tables.put("file_contents", content, { v: 1, file_id });
-    if (more < 0 && this.#tables.get("file_contents", content)?.file_id === file_id)
+    if (delta > 0) this.#tables.put("file_contents", content, { v: 1, file_id });
+    if (delta < 0 && this.#tables.get("file_contents", content)?.file_id === file_id)
       this.#tables.delete("file_contents", content);
   }
 
@@ -136,16 +136,16 @@ export class FileRegister {
     if (this.#usage?.undeleted !== undefined) this.#usage = { ...this.#usage, error };
   }
 
-  #moveDue(file_id: string, from: string | undefined, to: string | undefined): void {
+  #moveDue(fileId: string, from: string | undefined, to: string | undefined): void {
     if (from === to) return;
     this.#first = undefined;
     if (from !== undefined) this.#tables.delete("file_dues", from);
-    if (to !== undefined) this.#tables.put("file_dues", to, { v: 1, file_id });
+    if (to !== undefined) this.#tables.put("file_dues", to, { v: 1, file_id: fileId });
   }
 
   /** Releases one hold on each file. */
-  endHold(file_ids: readonly string[]): void {
-    for (const file of file_ids.flatMap((file_id) => this.get(file_id) ?? [])) {
+  endHold(fileIds: readonly string[]): void {
+    for (const file of fileIds.flatMap((fileId) => this.get(fileId) ?? [])) {
       if (file.holds > 0) this.put({ ...file, holds: Math.max(this.holds(file) - 1, 0) });
       this.#released.add(file.file_id);
     }
@@ -166,21 +166,21 @@ export class FileRegister {
     after: readonly string[] = [],
     task?: TaskRecord,
   ): void {
-    for (const file_id of new Set([...before, ...after])) {
-      const more = Number(after.includes(file_id)) - Number(before.includes(file_id));
-      const file = more === 0 ? undefined : this.get(file_id);
+    for (const fileId of new Set([...before, ...after])) {
+      const delta = Number(after.includes(fileId)) - Number(before.includes(fileId));
+      const file = delta === 0 ? undefined : this.get(fileId);
       if (file === undefined) continue;
       const { tasks: known = [], ...rest } = file;
       const tasks = known.filter(([other]) => other !== task?.task_id);
-      if (more > 0 && task !== undefined) tasks.push([task.task_id, referrer]);
-      const counts_circuit = task !== undefined && this.#tables.rules >= RULE.countsFileCircuits;
+      if (delta > 0 && task !== undefined) tasks.push([task.task_id, referrer]);
+      const countsCircuit = task !== undefined && this.#tables.rules >= RULE.countsFileCircuits;
       this.put({
         ...rest,
-        references: counted(file.references, referrer, more),
-        ...(counts_circuit && this.#countedWith(file, task, more)),
-        ...(tasks.length > 0 && { tasks: tasks.slice(-NAMED_TASKS_MAX) }),
+        references: adjustCount(file.references, referrer, delta),
+        ...(countsCircuit && this.#countedWith(file, task, delta)),
+        ...(tasks.length > 0 && { tasks: tasks.slice(-LISTED_TASKS_MAX) }),
       });
-      this.#released.add(file_id);
+      this.#released.add(fileId);
     }
   }
 
@@ -188,13 +188,13 @@ export class FileRegister {
    * Returns the file's per-circuit counts after adding or removing a task. Removing an old task that was
    * never counted must not decrement the count for a newer one.
    */
-  #countedWith(file: FileRecord, { circuit, sequence }: TaskRecord, more: number): CircuitCounts {
+  #countedWith(file: FileRecord, { circuit, sequence }: TaskRecord, delta: number): CircuitCounts {
     const { task_circuits = [], counted_from } = this.#circuitCounts(file);
-    const is_counted = more > 0 || sequence >= (counted_from ?? 0);
+    const isCounted = delta > 0 || sequence >= (counted_from ?? 0);
     return {
-      task_circuits: is_counted ? counted(task_circuits, circuit, more) : task_circuits,
+      task_circuits: isCounted ? adjustCount(task_circuits, circuit, delta) : task_circuits,
       ...(counted_from !== undefined && {
-        counted_from: is_counted ? Math.min(counted_from, sequence) : counted_from,
+        counted_from: isCounted ? Math.min(counted_from, sequence) : counted_from,
       }),
     };
   }
@@ -205,15 +205,15 @@ export class FileRegister {
    */
   #circuitCounts(file: FileRecord): CircuitCounts {
     if (file.task_circuits !== undefined) return file;
-    const named = (file.tasks ?? []).flatMap(([task_id]) => this.#tables.get("tasks", task_id) ?? []);
+    const named = (file.tasks ?? []).flatMap(([taskId]) => this.#tables.get("tasks", taskId) ?? []);
     const all = file.references.reduce(
       (sum, [referrer, count]) => sum + (referrer === CIRCUITS ? 0 : count),
       0,
     );
-    const counted_from = Math.min(Number.MAX_SAFE_INTEGER, ...named.map(({ sequence }) => sequence));
+    const countedFrom = Math.min(Number.MAX_SAFE_INTEGER, ...named.map(({ sequence }) => sequence));
     return {
-      task_circuits: named.reduce<Counts>((counts, { circuit }) => counted(counts, circuit, 1), []),
-      ...(all > named.length && { counted_from }),
+      task_circuits: named.reduce<Counts>((counts, { circuit }) => adjustCount(counts, circuit, 1), []),
+      ...(all > named.length && { counted_from: countedFrom }),
     };
   }
 
@@ -224,8 +224,8 @@ export class FileRegister {
   deleteUnused(): void {
     if (this.#released.size === 0) return;
     const { now } = this.#tables;
-    for (const file_id of this.#released) {
-      const file = this.get(file_id);
+    for (const fileId of this.#released) {
+      const file = this.get(fileId);
       if (file === undefined || file.references.length > 0 || this.holds(file) > 0) continue;
       const { checked: _, unfinished: __, closed_at = now, ...rest } = file;
       this.put({ ...rest, state: "deleted", parts: [], due: now, closed_at });
@@ -242,8 +242,8 @@ export class FileRegister {
   /** Returns up to `limit` files that are due at `now`, earliest first. */
   due(now: Instant, limit: number): readonly FileRecord[] {
     return this.#tables.keys("file_dues", "", limit).flatMap((key) => {
-      const [due, file_id = ""] = key.split(" ");
-      return Number(due) > now ? [] : (this.#tables.get("files", file_id) ?? []);
+      const [due, fileId = ""] = key.split(" ");
+      return Number(due) > now ? [] : (this.#tables.get("files", fileId) ?? []);
     });
   }
 }

@@ -3,7 +3,7 @@
  * step, so its cost doesn't depend on the number of children. None of these records is kept in memory.
  */
 
-import { type ChildrenRecord, type GraphProgress, type GraphStep, parentIds } from "../graph-records.ts";
+import { type ChildrenRecord, type GraphProgress, type GraphStep, parentIdsOf } from "../graph-records.ts";
 import type { Records } from "../record-store.ts";
 import type { EndedEntry, Instant, TaskRecord } from "../records.ts";
 import { RULE } from "../rules.ts";
@@ -25,12 +25,12 @@ interface GraphTables extends Pick<Records, "get" | "put" | "delete"> {
   changed_statement_bytes: number;
 }
 
-function pageKey(parent_id: string, position: number): string {
+function pageKey(parentId: string, position: number): string {
   const page = Math.floor(position / PAGE_IDS);
-  return page === 0 ? parent_id : `${parent_id} ${page}`;
+  return page === 0 ? parentId : `${parentId} ${page}`;
 }
 
-export class GraphRegister {
+export class GraphRegistry {
   /** How many parents or children the step at the head of the queue has already processed. */
   reached: number;
   readonly #tables: GraphTables;
@@ -66,9 +66,9 @@ export class GraphRegister {
     return [...ids];
   }
 
-  addStep(type: GraphStep["type"], task_id: string): void {
+  addStep(type: GraphStep["type"], taskId: string): void {
     const { now } = this.#tables;
-    this.#steps.append({ type, task_id, at: now }, now);
+    this.#steps.append({ type, task_id: taskId, at: now }, now);
   }
 
   dropStep(): void {
@@ -77,17 +77,17 @@ export class GraphRegister {
   }
 
   /** Returns how many children the task has ever had, and how many are still open. */
-  childCounts(task_id: string): { readonly total: number; readonly open: number } {
-    const { total = 0, open = 0 } = this.#head(task_id) ?? {};
+  childCounts(taskId: string): { readonly total: number; readonly open: number } {
+    const { total = 0, open = 0 } = this.#head(taskId) ?? {};
     return { total, open };
   }
 
   /** Returns up to `limit` child IDs in arrival order, starting at position `from`. */
-  children(parent_id: string, from: number, limit: number): readonly string[] {
+  children(parentId: string, from: number, limit: number): readonly string[] {
     const ids: string[] = [];
     while (ids.length < limit) {
       const at = from + ids.length;
-      const rest = this.#tables.get("children", pageKey(parent_id, at))?.ids.slice(at % PAGE_IDS) ?? [];
+      const rest = this.#tables.get("children", pageKey(parentId, at))?.ids.slice(at % PAGE_IDS) ?? [];
       if (rest.length === 0) break;
       ids.push(...rest.slice(0, limit - ids.length));
     }
@@ -95,15 +95,15 @@ export class GraphRegister {
   }
 
   /** Lists a new task as a child of these parents, which must exist. */
-  adopt({ task_id, status }: TaskRecord, parent_ids: readonly string[]): void {
+  adopt({ task_id, status }: TaskRecord, parentIds: readonly string[]): void {
     this.#used = true;
-    for (const parent_id of parent_ids) {
-      const { total, open } = this.childCounts(parent_id);
-      const key = pageKey(parent_id, total);
+    for (const parentId of parentIds) {
+      const { total, open } = this.childCounts(parentId);
+      const key = pageKey(parentId, total);
       const page = this.#tables.get("children", key);
       this.#put(key, { ...page, v: 1, ids: [...(page?.ids ?? []), task_id] });
-      const head = this.#head(parent_id) as ChildrenRecord;
-      this.#put(parent_id, { ...head, total: total + 1, open: open + Number(!hasEnded(status)) });
+      const head = this.#head(parentId) as ChildrenRecord;
+      this.#put(parentId, { ...head, total: total + 1, open: open + Number(!hasEnded(status)) });
     }
   }
 
@@ -111,46 +111,46 @@ export class GraphRegister {
   taskChanged(before: TaskRecord, task: TaskRecord): void {
     if (!this.#used || before.status === task.status) return;
     if (hasEnded(task.status) && this.childCounts(task.task_id).open > 0) this.addStep("ended", task.task_id);
-    const more = Number(hasEnded(before.status)) - Number(hasEnded(task.status));
-    if (more > 0 && this.#tables.rules >= RULE.pipelinesActAsOne && this.childCounts(task.task_id).total > 0)
+    const delta = Number(hasEnded(before.status)) - Number(hasEnded(task.status));
+    if (delta > 0 && this.#tables.rules >= RULE.pipelinesActAsOne && this.childCounts(task.task_id).total > 0)
       this.addStep("reopened", task.task_id);
-    if (more !== 0) for (const parent_id of parentIds(task)) this.#countOpen(parent_id, more);
+    if (delta !== 0) for (const parentId of parentIdsOf(task)) this.#countOpen(parentId, delta);
   }
 
   /**
    * Whether an open child prevents deleting a task that is past its retention period. If so, marks the task
    * to be queued for deletion again when its last child finishes.
    */
-  keepsOverdue(task_id: string): boolean {
-    const head = this.#head(task_id);
+  keepsOverdue(taskId: string): boolean {
+    const head = this.#head(taskId);
     if (!head?.open) return false;
-    this.#put(task_id, { ...head, overdue: true });
+    this.#put(taskId, { ...head, overdue: true });
     return true;
   }
 
-  taskDeleted(task_id: string): void {
-    const { total } = this.childCounts(task_id);
+  taskDeleted(taskId: string): void {
+    const { total } = this.childCounts(taskId);
     for (let at = 0; at < total; at += PAGE_IDS) {
       this.#tables.changed_statement_bytes += RELATIVE_BYTES;
-      this.#tables.delete("children", pageKey(task_id, at));
+      this.#tables.delete("children", pageKey(taskId, at));
     }
   }
 
-  #countOpen(parent_id: string, more: number): void {
-    const head = this.#head(parent_id);
-    if (head === undefined) throw new Error(`task ${parent_id} is a parent, but lists no children`);
+  #countOpen(parentId: string, delta: number): void {
+    const head = this.#head(parentId);
+    if (head === undefined) throw new Error(`task ${parentId} is a parent, but lists no children`);
     const { overdue, ...rest } = head;
-    const open = (head.open ?? 0) + more;
-    this.#put(parent_id, { ...(open === 0 ? rest : head), open });
-    const parent = open === 0 && overdue ? this.#tables.get("tasks", parent_id) : undefined;
+    const open = (head.open ?? 0) + delta;
+    this.#put(parentId, { ...(open === 0 ? rest : head), open });
+    const parent = open === 0 && overdue ? this.#tables.get("tasks", parentId) : undefined;
     if (parent?.completed_at === undefined || !hasEnded(parent.status)) return;
     // Retain the parent as long as its last child, so that a retry of the child can still find it.
     const { now, ended } = this.#tables;
-    ended.append({ task_id: parent_id, at: now, status: parent.status, ended_at: parent.completed_at }, now);
+    ended.append({ task_id: parentId, at: now, status: parent.status, ended_at: parent.completed_at }, now);
   }
 
-  #head(task_id: string): ChildrenRecord | undefined {
-    return this.#used ? this.#tables.get("children", task_id) : undefined;
+  #head(taskId: string): ChildrenRecord | undefined {
+    return this.#used ? this.#tables.get("children", taskId) : undefined;
   }
 
   #put(key: string, record: ChildrenRecord): void {

@@ -3,23 +3,23 @@
  * saves a row per task. After an import, several tasks can have the same content, in which case the lowest ID
  * wins.
  */
-export class OpenContents {
+export class DuplicateIndex {
   readonly #holders = new Map<string, string | readonly string[]>();
 
-  add(content_hash: string, task_id: string): void {
-    const others = this.#holders.get(content_hash);
-    this.#holders.set(content_hash, others === undefined ? task_id : [others, task_id].flat().sort());
+  add(contentHash: string, taskId: string): void {
+    const others = this.#holders.get(contentHash);
+    this.#holders.set(contentHash, others === undefined ? taskId : [others, taskId].flat().sort());
   }
 
-  release(content_hash: string, task_id: string): void {
-    const rest = [this.#holders.get(content_hash) ?? []].flat().filter((other) => other !== task_id);
-    if (rest.length === 0) this.#holders.delete(content_hash);
-    else this.#holders.set(content_hash, rest);
+  release(contentHash: string, taskId: string): void {
+    const rest = [this.#holders.get(contentHash) ?? []].flat().filter((other) => other !== taskId);
+    if (rest.length === 0) this.#holders.delete(contentHash);
+    else this.#holders.set(contentHash, rest);
   }
 
   /** Id of the task with this content. */
-  holder(content_hash: string): string | undefined {
-    const holder = this.#holders.get(content_hash);
+  holder(contentHash: string): string | undefined {
+    const holder = this.#holders.get(contentHash);
     return typeof holder === "object" ? holder[0] : holder;
   }
 }

@@ -18,9 +18,9 @@ export interface OperationOrder {
   /** Log index of the newest entry; 0 if there is none. */
   readonly last_index: number;
   readonly stored: Pick<MetaRecord, "operation_order" | "operation_queues">;
-  append(entry: OperationEntry, expires_at: Instant): void;
+  append(entry: OperationEntry, expiresAt: Instant): void;
   /** The entries after a log index, in log order, read lazily. */
-  after(log_index: number): Iterable<OperationEntry>;
+  after(logIndex: number): Iterable<OperationEntry>;
   /** Removes expired entries, and calls `forget` with the operation of each one that isn't stale. */
   expire(forget: (record: OperationRecord) => void): void;
 }
@@ -37,8 +37,8 @@ export function operationOf(
 /**
  * Limits how much one command migrates or deletes, because many entries can be due after a long idle period.
  */
-const ENTRIES_AT_ONCE = 500;
-const BYTES_AT_ONCE = 4 * 1024 * 1024;
+const BATCH_ENTRIES_MAX = 500;
+const BATCH_BYTES_MAX = 4 * 1024 * 1024;
 /** The queue of entries that haven't been migrated from the old ring buffer yet. */
 const UNSORTED = 0;
 /** How many bucket numbers are reserved for each queue. */
@@ -73,15 +73,15 @@ export class QueueOrder implements OperationOrder {
     return { operation_order: NO_RING, operation_queues: Object.fromEntries(positions) };
   }
 
-  append(entry: OperationEntry, expires_at: Instant): void {
+  append(entry: OperationEntry, expiresAt: Instant): void {
     // Every queue must stay in log order, so new entries go behind the old ones until the migration is done.
-    const n = this.#queues[UNSORTED] === undefined ? queueFor(expires_at - this.#state.now) : UNSORTED;
-    this.#append(n, { ...entry, expires_at });
+    const n = this.#queues[UNSORTED] === undefined ? queueFor(expiresAt - this.#state.now) : UNSORTED;
+    this.#append(n, { ...entry, expires_at: expiresAt });
   }
 
-  *after(log_index: number): Iterable<OperationEntry> {
+  *after(logIndex: number): Iterable<OperationEntry> {
     const readers = this.#all.map((queue) =>
-      queue.from((entry) => entry.log_index > log_index)[Symbol.iterator](),
+      queue.from((entry) => entry.log_index > logIndex)[Symbol.iterator](),
     );
     const heads = readers.map((reader) => reader.next());
     for (;;) {
@@ -97,7 +97,7 @@ export class QueueOrder implements OperationOrder {
   }
 
   expire(forget: (record: OperationRecord) => void): void {
-    const left = { entries: ENTRIES_AT_ONCE, bytes: BYTES_AT_ONCE };
+    const left = { entries: BATCH_ENTRIES_MAX, bytes: BATCH_BYTES_MAX };
     for (let n = 0; n < this.#queues.length; n++) {
       const queue = this.#queues[n];
       if (queue === undefined) continue;
@@ -150,7 +150,7 @@ export class QueueOrder implements OperationOrder {
  * Returns the queue number for a TTL. We count bits because `Math.log2` can give different results on
  * different platforms.
  */
-function queueFor(lifetime_ms: number): number {
-  const seconds = Math.min(Math.max(0, Math.floor(lifetime_ms / 1_000)), 2 ** 32 - 1);
+function queueFor(lifetimeMs: number): number {
+  const seconds = Math.min(Math.max(0, Math.floor(lifetimeMs / 1_000)), 2 ** 32 - 1);
   return 33 - Math.clz32(seconds);
 }

@@ -45,7 +45,7 @@ export class ReadSnapshot {
   lost = false;
   readonly #records: Records;
   readonly #before = new Map<Table, Map<string, OldValue>>();
-  #kept = 0;
+  #savedCount = 0;
   #characters = 0;
 
   /** Creates a snapshot that covers only the given tables. */
@@ -67,13 +67,13 @@ export class ReadSnapshot {
     }
     const record = this.#records.get(table, key);
     if (record === undefined && APPENDED.has(table)) return;
-    const value = record === undefined ? undefined : this.#keep(JSON.stringify(record));
+    const value = record === undefined ? undefined : this.#save(JSON.stringify(record));
     before.set(key, { position: positionOf(table, record), value });
-    this.lost = ++this.#kept > SNAPSHOT_CHANGES_MAX || (record !== undefined && value === undefined);
+    this.lost = ++this.#savedCount > SNAPSHOT_CHANGES_MAX || (record !== undefined && value === undefined);
     if (this.lost) for (const kept of this.#before.values()) kept.clear();
   }
 
-  #keep(text: string): string | number | undefined {
+  #save(text: string): string | number | undefined {
     if (this.#characters + text.length > MEMORY_CHARACTERS_MAX) return this.overflow?.keep(text);
     this.#characters += text.length;
     return text;

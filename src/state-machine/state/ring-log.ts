@@ -18,7 +18,7 @@ export interface BucketStore<Entry> {
 
 export class Ring<Entry> {
   readonly #store: BucketStore<Entry>;
-  readonly #entries_max: number;
+  readonly #entriesMax: number;
   #oldest: number;
   #next: number;
   /** How many ordinals in the retained range have no entry. */
@@ -29,9 +29,9 @@ export class Ring<Entry> {
     { readonly number: number; readonly bucket: BucketRecord<Entry> }
   >();
 
-  constructor(store: BucketStore<Entry>, entries_max: number, position: RingPosition) {
+  constructor(store: BucketStore<Entry>, entriesMax: number, position: RingPosition) {
     this.#store = store;
-    this.#entries_max = entries_max;
+    this.#entriesMax = entriesMax;
     this.#oldest = position.oldest;
     this.#next = position.next;
     this.#unused = position.unused ?? 0;
@@ -88,7 +88,7 @@ export class Ring<Entry> {
   /** The time of the oldest bucket if the ring is at its entry limit, or undefined otherwise. */
   get oldestTimeIfFull(): Instant | undefined {
     const kept = this.#next - this.#oldest * BUCKET_ENTRIES - this.#unused;
-    if (kept + BUCKET_ENTRIES <= this.#entries_max) return undefined;
+    if (kept + BUCKET_ENTRIES <= this.#entriesMax) return undefined;
     return this.#bucket(this.#oldest, "oldest").time;
   }
 
@@ -105,14 +105,14 @@ export class Ring<Entry> {
   }
 
   /**
-   * Deletes up to `buckets_max` buckets, oldest first, while they are older than `horizon` or the ring
+   * Deletes up to `bucketsMax` buckets, oldest first, while they are older than `horizon` or the ring
    * exceeds its entry limit.
    */
-  expire(horizon: Instant, dropped: (entry: Entry) => void, buckets_max = Number.POSITIVE_INFINITY): void {
-    for (let buckets = 0; buckets < buckets_max && this.#oldest * BUCKET_ENTRIES < this.#next; buckets++) {
+  expire(horizon: Instant, dropped: (entry: Entry) => void, bucketsMax = Number.POSITIVE_INFINITY): void {
+    for (let buckets = 0; buckets < bucketsMax && this.#oldest * BUCKET_ENTRIES < this.#next; buckets++) {
       const bucket = this.#bucket(this.#oldest, "oldest");
       const kept = this.#next - this.#oldest * BUCKET_ENTRIES - this.#unused;
-      if (bucket.time >= horizon && kept <= this.#entries_max) return;
+      if (bucket.time >= horizon && kept <= this.#entriesMax) return;
       for (const entry of bucket.entries) dropped(entry);
       this.#store.delete(String(this.#oldest));
       this.#oldest++;
@@ -146,10 +146,10 @@ export function bucketsOf<T extends BucketTable>(
   table: T,
   first = 0,
 ): BucketStore<EntryOf<T>> {
-  const place = first === 0 ? (key: string) => key : (key: string) => String(first + Number(key));
+  const tableKey = first === 0 ? (key: string) => key : (key: string) => String(first + Number(key));
   return {
-    get: (key) => records.get(table, place(key)) as BucketRecord<EntryOf<T>> | undefined,
-    put: (key, bucket) => records.put(table, place(key), bucket as unknown as RecordTypes[T]),
-    delete: (key) => records.delete(table, place(key)),
+    get: (key) => records.get(table, tableKey(key)) as BucketRecord<EntryOf<T>> | undefined,
+    put: (key, bucket) => records.put(table, tableKey(key), bucket as unknown as RecordTypes[T]),
+    delete: (key) => records.delete(table, tableKey(key)),
   };
 }

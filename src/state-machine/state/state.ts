@@ -4,13 +4,13 @@
  * identically.
  */
 
-import type { ChangeCosts, EntryPlace } from "../commands.ts";
+import type { KeyLoadCosts, EntryPosition } from "../commands.ts";
 import { digestWith } from "../outcome-digest.ts";
 import type { Outcome } from "../outcomes.ts";
 import type { Owned } from "../owners.ts";
 import type {
   Arrival,
-  ArrivalPlace,
+  ArrivalPosition,
   FoundTask,
   OpenTask,
   OrderedTable,
@@ -37,18 +37,18 @@ import { hasEnded, isQueued } from "../task-status.ts";
 import type { LeaseView } from "../views.ts";
 import { BucketQueue } from "./bucket-queue.ts";
 import { ChangedRecords } from "./change-tracker.ts";
-import { CircuitRegister } from "./circuit-register.ts";
+import { CircuitRegistry } from "./circuit-register.ts";
 import { Erasures } from "./erasures.ts";
-import { FileRegister } from "./file-register.ts";
-import { GraphRegister } from "./graph-register.ts";
+import { FileRegistry } from "./file-register.ts";
+import { GraphRegistry } from "./graph-register.ts";
 import { FRESH, isSame, META, NO_RING, unknownRules } from "./meta.ts";
 import type { ReadSnapshot } from "./read-snapshot.ts";
 import { bucketsOf } from "./ring-log.ts";
-import { attemptBytes, statementBytes } from "./statement-bytes.ts";
+import { attemptBytesOf, statementBytes } from "./statement-bytes.ts";
 import { type SystemEvent, taskEvent } from "./system-events.ts";
 import { TaskIndex } from "./task-index.ts";
 import { currentAttempt, findLease, taskOfLease, wasWork } from "./task-lifecycle.ts";
-import { TokenRegister } from "./token-register.ts";
+import { TokenRegistry } from "./token-register.ts";
 import { WorkHistory } from "./work-history.ts";
 import { WorkerCapacity } from "./worker-capacity.ts";
 import { Workers } from "./workers.ts";
@@ -61,10 +61,10 @@ export class State {
   readonly capacity = new WorkerCapacity();
   readonly workers: Workers;
   readonly tasks: TaskIndex;
-  readonly circuits: CircuitRegister;
-  readonly files: FileRegister;
-  readonly graphs: GraphRegister;
-  readonly tokens: TokenRegister;
+  readonly circuits: CircuitRegistry;
+  readonly files: FileRegistry;
+  readonly graphs: GraphRegistry;
+  readonly tokens: TokenRegistry;
   readonly history: WorkHistory;
   readonly erasures: Erasures;
   /**
@@ -98,11 +98,11 @@ export class State {
   recoveries: Recoveries;
   /** Finished tasks in the order in which they finished, so that the oldest can be deleted first. */
   readonly ended: BucketQueue<EndedEntry>;
-  onTaskEnded: ((task_id: string) => void) | undefined;
+  onTaskEnded: ((taskId: string) => void) | undefined;
   readonly #shares: FairShare;
   readonly #records: Records;
   readonly #changed: ChangedRecords;
-  #last_sequence: number;
+  #lastSequence: number;
   #rules: number;
   #index = 0;
   #events: (SystemEvent & Owned)[] = [];
@@ -111,15 +111,15 @@ export class State {
   constructor(records: Records) {
     this.#records = records;
     this.#changed = new ChangedRecords(records);
-    this.circuits = new CircuitRegister(this, () => records.live("circuits"));
+    this.circuits = new CircuitRegistry(this, () => records.live("circuits"));
     const meta = records.get("meta", META) ?? FRESH;
     if (meta.v !== 1) throw new Error(`meta record has version ${meta.v}: this code reads version 1`);
     const unknown = unknownRules(meta);
     if (unknown !== undefined) throw new Error(unknown);
     this.stored = meta;
-    this.files = new FileRegister(this, meta.files);
-    this.tokens = new TokenRegister(this, records.live("tokens"));
-    this.graphs = new GraphRegister(this, meta.graphs);
+    this.files = new FileRegistry(this, meta.files);
+    this.tokens = new TokenRegistry(this, records.live("tokens"));
+    this.graphs = new GraphRegistry(this, meta.graphs);
     this.#now = meta.applied_time;
     this.history = new WorkHistory(this, this.#now);
     this.event_count = meta.event_count;
@@ -130,7 +130,7 @@ export class State {
     this.outcome_digest = meta.outcome_digest;
     this.leader = meta.leader;
     this.#rules = meta.rules ?? 1;
-    this.#last_sequence = meta.last_sequence ?? 0;
+    this.#lastSequence = meta.last_sequence ?? 0;
     this.imported = meta.imported;
     this.backups = meta.backups ?? [];
     this.streaks = meta.streaks ?? [];
@@ -168,7 +168,7 @@ export class State {
   }
 
   /** Advances the log index and time. Called before each entry is applied. */
-  advance({ index, time }: Pick<EntryPlace, "index" | "time">): void {
+  advance({ index, time }: Pick<EntryPosition, "index" | "time">): void {
     this.#index = index;
     if (time <= this.#now) return;
     this.#now = time;
@@ -213,16 +213,16 @@ export class State {
     this.#changed.delete(table, key);
   }
 
-  task(task_id: string): TaskRecord | undefined {
-    return this.#records.get("tasks", task_id);
+  task(taskId: string): TaskRecord | undefined {
+    return this.#records.get("tasks", taskId);
   }
 
   /**
    * Returns a task that must exist because an index or another record refers to it. Throws if it is missing.
    */
-  requireTask(task_id: string): TaskRecord {
-    const task = this.task(task_id);
-    if (task === undefined) throw new Error(`task ${task_id} is referred to, but has no record`);
+  requireTask(taskId: string): TaskRecord {
+    const task = this.task(taskId);
+    if (task === undefined) throw new Error(`task ${taskId} is referred to, but has no record`);
     return task;
   }
 
@@ -239,10 +239,10 @@ export class State {
    * @param before The current record, if the caller already has it.
    */
   putTask(given: TaskRecord, before = this.task(given.task_id)): void {
-    const attempt_bytes = attemptBytes(given, this.#rules);
-    this.changed_statement_bytes += statementBytes(given) + attempt_bytes;
-    if (attempt_bytes > 0 && before !== undefined && this.#changed.has("tasks", given.task_id))
-      this.recounted_bytes += attemptBytes(before, this.#rules);
+    const attemptBytes = attemptBytesOf(given, this.#rules);
+    this.changed_statement_bytes += statementBytes(given) + attemptBytes;
+    if (attemptBytes > 0 && before !== undefined && this.#changed.has("tasks", given.task_id))
+      this.recounted_bytes += attemptBytesOf(before, this.#rules);
     const erases = given.status === "completed" && given.input_retention === "until-proved";
     const task = erases ? this.#dropInputs(given) : given;
     this.put("tasks", task.task_id, task);
@@ -265,15 +265,15 @@ export class State {
   /** Returns a task's input, whether it is stored inline or in a separate record. */
   inputOf({ task_id, input }: TaskRecord): unknown {
     if (input !== undefined) return input;
-    const kept = this.get("inputs", task_id);
-    if (kept === undefined) throw new Error(`task ${task_id} has lost its input`);
-    return kept.input;
+    const stored = this.get("inputs", task_id);
+    if (stored === undefined) throw new Error(`task ${task_id} has lost its input`);
+    return stored.input;
   }
 
   /** Deletes a finished task. Resubmitting the same content then creates a new task. */
   deleteTask(task: TaskRecord): void {
     const { task_id, content_hash } = task;
-    this.changed_statement_bytes += statementBytes(task) + attemptBytes(task, this.#rules);
+    this.changed_statement_bytes += statementBytes(task) + attemptBytesOf(task, this.#rules);
     if (this.get("content", content_hash)?.task_id === task_id) this.delete("content", content_hash);
     this.#dropInputs(task);
     this.files.taskChanged(task, undefined);
@@ -298,7 +298,7 @@ export class State {
   }
 
   #taskChanged(before: TaskRecord | undefined, task: TaskRecord): void {
-    if (task.status === "completed" && before?.status !== "completed") this.#keepContent(task);
+    if (task.status === "completed" && before?.status !== "completed") this.#indexContent(task);
     if (this.#sharesTime) this.#updateShares(before, task);
     if (this.#rules >= RULE.workHistory) this.history.taskChanged(before, task, this.#now, this.#rules);
     this.tasks.changed(before, task, this.#now);
@@ -311,10 +311,10 @@ export class State {
   }
 
   /**
-   * Indexes a completed task by content, so that duplicate submissions reuse its proof. `OpenContents` does
+   * Indexes a completed task by content, so that duplicate submissions reuse its proof. `DuplicateIndex` does
    * the same for open tasks.
    */
-  #keepContent({ content_hash, task_id }: TaskRecord): void {
+  #indexContent({ content_hash, task_id }: TaskRecord): void {
     this.put("content", content_hash, { v: 1, task_id });
   }
 
@@ -322,9 +322,9 @@ export class State {
    * Starts a fair-share selection for one grant. Returns undefined before version 3, which introduced fair
    * sharing.
    */
-  startRound(change_ms: ChangeCosts = {}): Round | undefined {
+  startRound(changeMs: KeyLoadCosts = {}): Round | undefined {
     if (!this.#sharesTime) return undefined;
-    return this.#shares.startRound(this.#rules >= RULE.leasePhases ? change_ms : {});
+    return this.#shares.startRound(this.#rules >= RULE.leasePhases ? changeMs : {});
   }
 
   /**
@@ -361,18 +361,18 @@ export class State {
     if (held === undefined) return;
     const now = attempts.findLast(({ lease_id }) => lease_id === held.lease_id);
     if (now?.ended_at === undefined || !wasWork(now)) return;
-    const held_ms = now.ended_at - (now.proving_at ?? now.granted_at);
+    const heldMs = now.ended_at - (now.proving_at ?? now.granted_at);
     // Prefer the reported proving time, because a prefetching worker holds its lease for longer than that.
-    const run_ms = Math.min(held_ms, (now.phase && now.proved_ms) ?? held_ms);
-    const is_usual = now.outcome === "completed" && now.load_allowance_ms === undefined;
-    if (this.#rules >= RULE.attemptMeasures) this.#shares.recordUsual(circuit, is_usual ? run_ms : undefined);
-    this.#shares.recordRun(circuit, run_ms);
+    const runMs = Math.min(heldMs, (now.phase && now.proved_ms) ?? heldMs);
+    const isUsual = now.outcome === "completed" && now.load_allowance_ms === undefined;
+    if (this.#rules >= RULE.attemptMeasures) this.#shares.recordUsual(circuit, isUsual ? runMs : undefined);
+    this.#shares.recordRun(circuit, runMs);
   }
 
   /** Imports a task without emitting events. */
   restoreTask(given: TaskRecord): void {
     const task = this.#withoutLargeInput(given);
-    this.#last_sequence = Math.max(this.#last_sequence, task.sequence);
+    this.#lastSequence = Math.max(this.#lastSequence, task.sequence);
     // Add a finished task as open first, so that the indexes record the transition.
     const arrived: TaskRecord = hasEnded(task.status) ? { ...task, status: "pending" } : task;
     this.put("tasks", task.task_id, arrived);
@@ -393,27 +393,27 @@ export class State {
 
   /** The highest `sequence` of a task so far; 0 before the first. */
   get last_sequence(): number {
-    return this.#last_sequence;
+    return this.#lastSequence;
   }
 
   /** Allocates the sequence number for a task submitted at this log index. */
   nextSequence(index: number): number {
-    this.#last_sequence = Math.max(index, this.#last_sequence + 1);
-    return this.#last_sequence;
+    this.#lastSequence = Math.max(index, this.#lastSequence + 1);
+    return this.#lastSequence;
   }
 
   newestTasks(before?: number, search?: TaskSearch): Iterable<Arrival> {
     return this.#records.newestTasks(before, search);
   }
 
-  findTasks<Place extends { readonly task_id: string }>(
-    places: Iterable<Place>,
-    search?: TaskSearch<Place>,
-  ): Iterable<FoundTask<Place>> {
-    return this.#records.findTasks(places, search);
+  findTasks<Ref extends { readonly task_id: string }>(
+    refs: Iterable<Ref>,
+    search?: TaskSearch<Ref>,
+  ): Iterable<FoundTask<Ref>> {
+    return this.#records.findTasks(refs, search);
   }
 
-  arrivals(after: number, limit: number): readonly ArrivalPlace[] {
+  arrivals(after: number, limit: number): readonly ArrivalPosition[] {
     return this.#records.arrivals(after, limit);
   }
 
@@ -422,28 +422,28 @@ export class State {
     return this.#records.openTasks();
   }
 
-  lease(lease_id: string): LeaseView | undefined {
-    const task_id = taskOfLease(lease_id);
-    const task = task_id === undefined ? undefined : this.task(task_id);
-    return task && findLease(task, lease_id);
+  lease(leaseId: string): LeaseView | undefined {
+    const taskId = taskOfLease(leaseId);
+    const task = taskId === undefined ? undefined : this.task(taskId);
+    return task && findLease(task, leaseId);
   }
 
   /** The current leases of all workers, in any order. */
   *leases(): Iterable<LeaseView> {
-    for (const lease_id of [...this.capacity.allLeases()]) {
-      const lease = this.lease(lease_id);
+    for (const leaseId of [...this.capacity.allLeases()]) {
+      const lease = this.lease(leaseId);
       if (lease !== undefined) yield lease;
     }
   }
 
   /**
-   * Returns a worker's current leases, or just those in `lease_ids`, in the order in which they were granted.
+   * Returns a worker's current leases, or just those in `leaseIds`, in the order in which they were granted.
    */
-  leasesOf(worker_id: string, lease_ids = this.capacity.leases(worker_id)): readonly LeaseView[] {
-    const leases = Array.from(lease_ids, (lease_id) => {
-      const lease = this.lease(lease_id);
+  leasesOf(workerId: string, leaseIds = this.capacity.leases(workerId)): readonly LeaseView[] {
+    const leases = Array.from(leaseIds, (leaseId) => {
+      const lease = this.lease(leaseId);
       if (lease === undefined)
-        throw new Error(`worker ${worker_id} holds lease ${lease_id}, which no task knows`);
+        throw new Error(`worker ${workerId} holds lease ${leaseId}, which no task knows`);
       return lease;
     });
     return leases.sort(
@@ -477,7 +477,7 @@ export class State {
 
   /** Stores the history and the counters, and returns the keys of all records changed since the last call. */
   takeChanges(
-    beside: Pick<
+    otherMeta: Pick<
       MetaRecord,
       | "command_answers"
       | "key_order"
@@ -505,13 +505,13 @@ export class State {
       ...(this.outcome_digest === undefined ? {} : { outcome_digest: this.outcome_digest }),
       ...(this.leader === undefined ? {} : { leader: this.leader }),
       tasks_ended: { completed, failed, cancelled, expired } satisfies Record<EndedStatus, number>,
-      ...beside,
+      ...otherMeta,
       ...this.tasks.queue.stored,
       ...(this.streaks.length === 0 ? {} : { streaks: this.streaks }),
       ...(this.recoveries.length === 0 ? {} : { recoveries: this.recoveries }),
       ...this.erasures.stored,
       ...this.graphs.stored,
-      last_sequence: this.#last_sequence,
+      last_sequence: this.#lastSequence,
       ended: this.ended.position,
       ...(this.#sharesTime ? { shares: this.#shares.stored } : {}),
       ...(this.#rules === 1 ? {} : { rules: this.#rules }),

@@ -41,16 +41,16 @@ export function statementBytes({
   return after === undefined ? bytes : bytes + PARENT_BYTES * Object.keys(after).length;
 }
 
-function signalBytes(public_inputs: TaskRecord["public_inputs"]): number {
-  if (public_inputs.length <= ORDINARY_SIGNALS_MAX) return 0;
-  return public_inputs.reduce((bytes, signal) => bytes + STRING_BYTES + (signal?.length ?? 0), 0);
+function signalBytes(publicInputs: TaskRecord["public_inputs"]): number {
+  if (publicInputs.length <= ORDINARY_SIGNALS_MAX) return 0;
+  return publicInputs.reduce((bytes, signal) => bytes + STRING_BYTES + (signal?.length ?? 0), 0);
 }
 
 /**
  * Estimates the memory used by a task's attempts and failed-worker list, if it has more than one attempt. A
  * day of failures can add up to 80 kB.
  */
-export function attemptBytes({ attempts, avoids, failing }: TaskRecord, rules: number): number {
+export function attemptBytesOf({ attempts, avoids, failing }: TaskRecord, rules: number): number {
   if (attempts.length <= 1 || rules < RULE.countsAttemptBytes) return 0;
   const listed = FAILED_WORKER_BYTES * ((failing ?? avoids)?.workers.length ?? 0);
   return attempts.reduce((bytes, { error = "" }) => bytes + ATTEMPT_BYTES + error.length, listed);

@@ -23,11 +23,11 @@ function lastAttempt(before: TaskRecord | undefined, task: TaskRecord): SystemEv
   const held = before && currentAttempt(before);
   const ended = held && task.attempts.findLast(({ lease_id }) => lease_id === held.lease_id);
   if (ended?.outcome === undefined || task.status === "completed") return {};
-  const [error_code] = (ended.outcome === "failed" && ERROR_CODE.exec(ended.error ?? "")) || [];
+  const [errorCode] = (ended.outcome === "failed" && ERROR_CODE.exec(ended.error ?? "")) || [];
   return {
     last_worker_id: ended.worker_id,
     last_outcome: ended.outcome,
-    ...(error_code === undefined ? {} : { error_code }),
+    ...(errorCode === undefined ? {} : { error_code: errorCode }),
   };
 }
 
@@ -75,6 +75,6 @@ export function workerEvents(before: WorkerRecord | undefined, worker: WorkerRec
   ];
 }
 
-export function workerRemoved(worker_id: string): SystemEvent {
-  return { name: "worker.removed", body: { worker_id } };
+export function workerRemoved(workerId: string): SystemEvent {
+  return { name: "worker.removed", body: { worker_id: workerId } };
 }

@@ -3,7 +3,7 @@
  * They must be notified of every change to a task.
  */
 
-import { type Avoiding, isWhole, type OpenTask } from "../record-store.ts";
+import { type Avoiding, isFullRecord, type OpenTask } from "../record-store.ts";
 import type { AttemptRecord, EndedEntry, Instant, MetaRecord, TaskRecord, TaskStatus } from "../records.ts";
 import { avoidingOf } from "../scheduling/avoidance.ts";
 import { Deadlines } from "../scheduling/deadlines.ts";
@@ -12,7 +12,7 @@ import { Tally } from "../scheduling/tally.ts";
 import { WaitingQueue } from "../scheduling/task-queue.ts";
 import { hasEnded, isQueued } from "../task-status.ts";
 import type { Backlog } from "../views.ts";
-import { OpenContents } from "./open-contents.ts";
+import { DuplicateIndex } from "./open-contents.ts";
 import { statementBytes } from "./statement-bytes.ts";
 import { currentAttempt, provingSince } from "./task-lifecycle.ts";
 import type { WorkerCapacity } from "./worker-capacity.ts";
@@ -32,7 +32,7 @@ export class TaskIndex {
   /** The number of leased tasks per circuit. */
   readonly leased = new Tally();
   leased_statement_bytes = 0;
-  readonly contents = new OpenContents();
+  readonly contents = new DuplicateIndex();
   /**
    * An upper bound on the input size of any open task. It differs between replicas, so commands must not
    * depend on it.
@@ -85,14 +85,14 @@ export class TaskIndex {
   }
 
   #count(before: TaskRecord | undefined, after: OpenTask, now: Instant): void {
-    const was_open = before !== undefined && !hasEnded(before.status);
-    // We don't require `was_open` here, because a late result can move a task from `failed` to `completed`.
+    const wasOpen = before !== undefined && !hasEnded(before.status);
+    // We don't require `wasOpen` here, because a late result can move a task from `failed` to `completed`.
     if (before !== undefined && before.status !== after.status && hasEnded(after.status)) {
-      const at = isWhole(after) ? after.completed_at : undefined;
+      const at = isFullRecord(after) ? after.completed_at : undefined;
       this.#ended({ task_id: after.task_id, at: at ?? now, status: after.status });
     }
-    const change = Number(!hasEnded(after.status)) - Number(was_open);
-    const grown = was_open && change === 0 ? (after.input_bytes ?? 0) - (before.input_bytes ?? 0) : 0;
+    const change = Number(!hasEnded(after.status)) - Number(wasOpen);
+    const grown = wasOpen && change === 0 ? (after.input_bytes ?? 0) - (before.input_bytes ?? 0) : 0;
     if (grown !== 0) this.#backlog = { ...this.#backlog, bytes: this.#backlog.bytes + grown };
     if (change === 0) return;
     if (change > 0) this.contents.add(after.content_hash, after.task_id);
@@ -107,8 +107,8 @@ export class TaskIndex {
     avoiding: Avoiding | undefined,
     now: Instant,
   ): void {
-    const step_at = after.status === "scheduled" ? (after.not_before ?? now) : avoiding?.step_at;
-    if (step_at !== undefined) this.scheduled.add(after.task_id, step_at);
+    const stepAt = after.status === "scheduled" ? (after.not_before ?? now) : avoiding?.step_at;
+    if (stepAt !== undefined) this.scheduled.add(after.task_id, stepAt);
     else if (before !== undefined) this.scheduled.remove(after.task_id);
     if (after.deadline !== undefined && !hasEnded(after.status))
       this.expiries.add(after.task_id, after.deadline);
@@ -127,13 +127,13 @@ export class TaskIndex {
 
   #lease(before: TaskRecord | undefined, after: OpenTask): void {
     const previous = before && currentAttempt(before);
-    const current = isWhole(after) ? currentAttempt(after) : undefined;
+    const current = isFullRecord(after) ? currentAttempt(after) : undefined;
     if (before && previous) this.leased_statement_bytes -= statementBytes(before);
-    if (isWhole(after) && current) this.leased_statement_bytes += statementBytes(after);
+    if (isFullRecord(after) && current) this.leased_statement_bytes += statementBytes(after);
     this.leased.add(after.circuit, Number(current !== undefined) - Number(previous !== undefined));
     if (previous?.lease_id !== current?.lease_id) this.#replaceLease(previous, current);
     if (before && previous?.phase === "waiting") this.prefetched.remove(before);
-    if (current === undefined || !isWhole(after)) return;
+    if (current === undefined || !isFullRecord(after)) return;
     const { worker_id, lease_id, phase, imported_at } = current;
     if (after.status === "in_progress")
       this.#capacity.startLease(worker_id, lease_id, phase === "delivering");
@@ -146,9 +146,9 @@ export class TaskIndex {
   /** Sets when the attempt times out. It must also be called when the limit of the task's circuit has changed. */
   setTimeLimit(task: TaskRecord, attempt: AttemptRecord): void {
     const since = provingSince(attempt);
-    const limit_ms = this.#limitOf(task);
-    if (since === undefined || limit_ms === undefined) this.deadlines.remove(attempt.lease_id);
-    else this.deadlines.add(attempt.lease_id, since + limit_ms + (attempt.load_allowance_ms ?? 0));
+    const limitMs = this.#limitOf(task);
+    if (since === undefined || limitMs === undefined) this.deadlines.remove(attempt.lease_id);
+    else this.deadlines.add(attempt.lease_id, since + limitMs + (attempt.load_allowance_ms ?? 0));
   }
 
   #replaceLease(previous: AttemptRecord | undefined, current: AttemptRecord | undefined): void {

@@ -12,7 +12,7 @@ export function bytesOfToken(record: TokenRecord): number {
   return JSON.stringify(record).length;
 }
 
-export class TokenRegister {
+export class TokenRegistry {
   readonly #store: TokenStore;
   readonly #records = new Map<string, TokenRecord>();
   #index = 0;

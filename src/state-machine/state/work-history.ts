@@ -227,8 +227,8 @@ export class WorkHistory {
     }
     if (task.losses > before.losses) this.#count(circuit, COUNTED.lost);
     if (before.grants === 0 && task.grants === 1) {
-      const waited_ms = now - Math.max(task.created_at, task.not_before ?? 0);
-      this.#count(circuit, COUNTED.waiting + binOf(waited_ms));
+      const waitedMs = now - Math.max(task.created_at, task.not_before ?? 0);
+      this.#count(circuit, COUNTED.waiting + binOf(waitedMs));
     }
     if (status === before.status) return;
     if (status === "failed") this.#count(circuit, COUNTED.failed);
@@ -237,11 +237,11 @@ export class WorkHistory {
     // Skip attempts that loaded a key, because they would distort the circuit's proving times.
     const attempt = task.attempts.find(({ outcome }) => outcome === "completed");
     if (attempt?.load_allowance_ms) return;
-    const held_ms = now - (task.started_at ?? now);
+    const heldMs = now - (task.started_at ?? now);
     // Prefer the worker's reported time. A short proof can start and finish between two heartbeats, so we
     // can't tell how much of the lease was spent waiting.
-    const at = rules >= RULE.finerHistory ? placeOfProof(attempt?.proved_ms ?? held_ms) : undefined;
-    this.#count(circuit, at ?? COUNTED.proving + binOf(held_ms));
+    const at = rules >= RULE.finerHistory ? provingBin(attempt?.proved_ms ?? heldMs) : undefined;
+    this.#count(circuit, at ?? COUNTED.proving + binOf(heldMs));
   }
 
   #count(circuit: string, at: number): void {
@@ -275,10 +275,10 @@ export class WorkHistory {
   }
 }
 
-function placeOfProof(ms: number): number {
+function provingBin(ms: number): number {
   const [coarse, fine] = [binOf(ms), FINE_BOUNDS_MS.findIndex((bound) => ms <= bound)];
-  const is_closer = (FINE_BOUNDS_MS[fine] ?? Infinity) < (DURATION_BOUNDS_MS[coarse] ?? Infinity);
-  return is_closer ? COUNTED.end + fine : COUNTED.proving + coarse;
+  const isCloser = (FINE_BOUNDS_MS[fine] ?? Infinity) < (DURATION_BOUNDS_MS[coarse] ?? Infinity);
+  return isCloser ? COUNTED.end + fine : COUNTED.proving + coarse;
 }
 
 function binOf(ms: number): number {

@@ -38,13 +38,13 @@ export function isWorking({ state, draining, paused_until, max_concurrent_tasks 
 
 export class WorkerCapacity {
   /** These are called whenever the record or the leases of a worker change. */
-  readonly watchers = new Set<(worker_id: string) => void>();
+  readonly watchers = new Set<(workerId: string) => void>();
   /**
    * Incremented on any worker change that could affect who may retry a failed task. Lease changes don't
    * count.
    */
   revision = 0;
-  readonly #usage_by_worker = new Map<string, WorkerUsage>();
+  readonly #usageByWorker = new Map<string, WorkerUsage>();
   readonly #serving = new Map<string, Set<WorkerUsage>>();
   /** The number of workers that are neither dead nor draining, and their slots, by circuit. */
   readonly provers = new Tally();
@@ -53,56 +53,56 @@ export class WorkerCapacity {
   readonly idle = new Tally();
   /** Workers that failed too many tasks in a row, with the end of their pause. */
   readonly #failing = new Map<string, Instant>();
-  readonly #by_state: Record<WorkerState, number> = { active: 0, suspect: 0, dead: 0 };
-  #places = 0;
+  readonly #byState: Record<WorkerState, number> = { active: 0, suspect: 0, dead: 0 };
+  #leaseCapacity = 0;
   #leases = 0;
 
-  setWorker(worker_id: string, worker: WorkerRecord | undefined): void {
-    const usage = this.#usageOf(worker_id);
-    if (usage.worker !== undefined) this.#by_state[usage.worker.state]--;
-    if (worker !== undefined) this.#by_state[worker.state]++;
+  setWorker(workerId: string, worker: WorkerRecord | undefined): void {
+    const usage = this.#usageOf(workerId);
+    if (usage.worker !== undefined) this.#byState[usage.worker.state]--;
+    if (worker !== undefined) this.#byState[worker.state]++;
     if (!isSameRival(usage.worker, worker)) this.revision++;
     usage.worker = worker;
-    this.#refresh(worker_id, usage);
+    this.#refresh(workerId, usage);
   }
 
-  addLease(worker_id: string, lease_id: string): void {
-    const usage = this.#usageOf(worker_id);
-    usage.leases.add(lease_id);
-    usage.unstarted.add(lease_id);
+  addLease(workerId: string, leaseId: string): void {
+    const usage = this.#usageOf(workerId);
+    usage.leases.add(leaseId);
+    usage.unstarted.add(leaseId);
     this.#leases++;
-    this.#refresh(worker_id, usage);
+    this.#refresh(workerId, usage);
   }
 
-  startLease(worker_id: string, lease_id: string, delivering: boolean): void {
-    const usage = this.#usageOf(worker_id);
-    usage.unstarted.delete(lease_id);
-    if (delivering === usage.delivering.has(lease_id)) return;
-    if (delivering) usage.delivering.add(lease_id);
-    else usage.delivering.delete(lease_id);
-    this.#refresh(worker_id, usage);
+  startLease(workerId: string, leaseId: string, delivering: boolean): void {
+    const usage = this.#usageOf(workerId);
+    usage.unstarted.delete(leaseId);
+    if (delivering === usage.delivering.has(leaseId)) return;
+    if (delivering) usage.delivering.add(leaseId);
+    else usage.delivering.delete(leaseId);
+    this.#refresh(workerId, usage);
   }
 
-  removeLease(worker_id: string, lease_id: string): void {
-    const usage = this.#usageOf(worker_id);
-    if (usage.leases.delete(lease_id)) this.#leases--;
-    usage.unstarted.delete(lease_id);
-    usage.delivering.delete(lease_id);
-    this.#refresh(worker_id, usage);
+  removeLease(workerId: string, leaseId: string): void {
+    const usage = this.#usageOf(workerId);
+    if (usage.leases.delete(leaseId)) this.#leases--;
+    usage.unstarted.delete(leaseId);
+    usage.delivering.delete(leaseId);
+    this.#refresh(workerId, usage);
   }
 
-  leases(worker_id: string): ReadonlySet<string> {
-    return this.#usage_by_worker.get(worker_id)?.leases ?? NONE;
+  leases(workerId: string): ReadonlySet<string> {
+    return this.#usageByWorker.get(workerId)?.leases ?? NONE;
   }
 
   /** The current leases of all workers. */
   *allLeases(): Iterable<string> {
-    for (const { leases } of this.#usage_by_worker.values()) yield* leases;
+    for (const { leases } of this.#usageByWorker.values()) yield* leases;
   }
 
   /** Leases that no heartbeat has listed yet. The worker may not have received them. */
-  unstarted(worker_id: string): ReadonlySet<string> {
-    return this.#usage_by_worker.get(worker_id)?.unstarted ?? NONE;
+  unstarted(workerId: string): ReadonlySet<string> {
+    return this.#usageByWorker.get(workerId)?.unstarted ?? NONE;
   }
 
   /**
@@ -110,11 +110,11 @@ export class WorkerCapacity {
    * lower capacity.
    */
   free(worker: WorkerRecord): number {
-    const usage = this.#usage_by_worker.get(worker.worker_id);
+    const usage = this.#usageByWorker.get(worker.worker_id);
     const taken = usage === undefined ? 0 : usage.leases.size - usage.delivering.size;
     // A worker gets no more leases than one heartbeat can list.
-    const room = Math.max(LEASES_MAX, worker.max_concurrent_tasks) - (usage?.leases.size ?? 0);
-    return Math.max(0, Math.min(worker.max_concurrent_tasks - taken, room));
+    const heartbeatHeadroom = Math.max(LEASES_MAX, worker.max_concurrent_tasks) - (usage?.leases.size ?? 0);
+    return Math.max(0, Math.min(worker.max_concurrent_tasks - taken, heartbeatHeadroom));
   }
 
   /** Number of proofs that the worker could start now. */
@@ -153,16 +153,16 @@ export class WorkerCapacity {
   }
 
   get workers(): Counts["workers"] {
-    const { active, suspect, dead } = this.#by_state;
+    const { active, suspect, dead } = this.#byState;
     return { total: active + suspect + dead, active, suspect, dead };
   }
 
   get slots(): Counts["capacity"] {
-    return { total: this.#places, used: this.#leases, available: this.#places - this.#leases };
+    return { total: this.#leaseCapacity, used: this.#leases, available: this.#leaseCapacity - this.#leases };
   }
 
-  #usageOf(worker_id: string): WorkerUsage {
-    let usage = this.#usage_by_worker.get(worker_id);
+  #usageOf(workerId: string): WorkerUsage {
+    let usage = this.#usageByWorker.get(workerId);
     if (usage === undefined) {
       usage = {
         worker: undefined,
@@ -174,33 +174,33 @@ export class WorkerCapacity {
         places: 0,
         slots: 0,
       };
-      this.#usage_by_worker.set(worker_id, usage);
+      this.#usageByWorker.set(workerId, usage);
     }
     return usage;
   }
 
-  #refresh(worker_id: string, usage: WorkerUsage): void {
+  #refresh(workerId: string, usage: WorkerUsage): void {
     const { worker, leases, delivering } = usage;
-    const takes_more = worker !== undefined && worker.state !== "dead" && !worker.draining;
-    const places = takes_more ? Math.max(worker.max_concurrent_tasks, leases.size) : leases.size;
-    this.#places += places - usage.places;
+    const takesMore = worker !== undefined && worker.state !== "dead" && !worker.draining;
+    const places = takesMore ? Math.max(worker.max_concurrent_tasks, leases.size) : leases.size;
+    this.#leaseCapacity += places - usage.places;
     usage.places = places;
-    if (takes_more) {
+    if (takesMore) {
       const slots =
         Math.max(worker.max_concurrent_tasks, leases.size - delivering.size) - (worker.prefetch ?? 0);
       this.#serve(usage, worker.circuits, slots);
     } else this.#serve(usage, NO_CIRCUITS, 0);
 
-    if (takes_more && isFailing(worker)) this.#failing.set(worker_id, worker.paused_until ?? 0);
-    else this.#failing.delete(worker_id);
+    if (takesMore && isFailing(worker)) this.#failing.set(workerId, worker.paused_until ?? 0);
+    else this.#failing.delete(workerId);
     const idle = worker && isWorking(worker) && this.idleSlots(worker) > 0 ? worker.circuits : NO_CIRCUITS;
     if (idle !== usage.idle) {
       for (const circuit of usage.idle) this.idle.add(circuit, -1);
       for (const circuit of idle) this.idle.add(circuit, 1);
       usage.idle = idle;
     }
-    if (worker === undefined && leases.size === 0) this.#usage_by_worker.delete(worker_id);
-    for (const changed of this.watchers) changed(worker_id);
+    if (worker === undefined && leases.size === 0) this.#usageByWorker.delete(workerId);
+    for (const changed of this.watchers) changed(workerId);
   }
 
   #serve(usage: WorkerUsage, circuits: readonly string[], slots: number): void {

@@ -12,7 +12,7 @@ export class Workers {
   readonly #records: ChangedRecords;
   readonly #capacity: WorkerCapacity;
   readonly #emit: (event: SystemEvent, worker: Owned) => void;
-  #granted_before: number;
+  #grantedBefore: number;
 
   constructor(
     live: Iterable<readonly [worker_id: string, worker: WorkerRecord]>,
@@ -27,19 +27,19 @@ export class Workers {
     this.#capacity = options.capacity;
     this.#emit = options.emit;
     const { tasks_assigned = {}, tasks_assigned_before } = options.stored;
-    this.#granted_before = tasks_assigned_before;
-    for (const [worker_id, worker] of live) {
-      this.#workers.set(worker_id, worker);
-      this.#capacity.setWorker(worker_id, worker);
+    this.#grantedBefore = tasks_assigned_before;
+    for (const [workerId, worker] of live) {
+      this.#workers.set(workerId, worker);
+      this.#capacity.setWorker(workerId, worker);
     }
-    for (const [worker_id, leases_granted] of Object.entries(tasks_assigned)) {
-      const worker = this.get(worker_id);
-      if (worker !== undefined) this.#set({ ...worker, leases_granted });
+    for (const [workerId, leasesGranted] of Object.entries(tasks_assigned)) {
+      const worker = this.get(workerId);
+      if (worker !== undefined) this.#set({ ...worker, leases_granted: leasesGranted });
     }
   }
 
-  get(worker_id: string): WorkerRecord | undefined {
-    return this.#workers.get(worker_id);
+  get(workerId: string): WorkerRecord | undefined {
+    return this.#workers.get(workerId);
   }
 
   /** Returns the workers in any order. */
@@ -68,14 +68,14 @@ export class Workers {
     this.#set(worker);
   }
 
-  delete(worker_id: string): void {
-    const worker = this.get(worker_id);
+  delete(workerId: string): void {
+    const worker = this.get(workerId);
     if (worker === undefined) return;
-    this.#emit(workerRemoved(worker_id), worker);
-    this.#granted_before += worker.leases_granted ?? 0;
-    this.#records.delete("workers", worker_id);
-    this.#workers.delete(worker_id);
-    this.#capacity.setWorker(worker_id, undefined);
+    this.#emit(workerRemoved(workerId), worker);
+    this.#grantedBefore += worker.leases_granted ?? 0;
+    this.#records.delete("workers", workerId);
+    this.#workers.delete(workerId);
+    this.#capacity.setWorker(workerId, undefined);
   }
 
   countGranted(worker: WorkerRecord, leases: number): void {
@@ -85,25 +85,25 @@ export class Workers {
   /**
    * Adjusts a worker's count of completed or failed leases.
    *
-   * @param more The amount to add. Negative to undo the count for a lease whose outcome has changed.
+   * @param delta The amount to add. Negative to undo the count for a lease whose outcome has changed.
    */
-  countEnded(worker_id: string, as: "leases_completed" | "leases_failed", more = 1): void {
-    const worker = this.get(worker_id);
-    if (worker !== undefined) this.#set({ ...worker, [as]: Math.max(0, (worker[as] ?? 0) + more) });
+  countEnded(workerId: string, as: "leases_completed" | "leases_failed", delta = 1): void {
+    const worker = this.get(workerId);
+    if (worker !== undefined) this.#set({ ...worker, [as]: Math.max(0, (worker[as] ?? 0) + delta) });
   }
 
   /** Leases granted, by worker. */
   get granted(): Readonly<Record<string, number>> {
     const granted = Array.from(
       this.#workers,
-      ([worker_id, { leases_granted = 0 }]) => [worker_id, leases_granted] as const,
+      ([workerId, { leases_granted = 0 }]) => [workerId, leases_granted] as const,
     );
     return Object.fromEntries(granted.filter(([, leases]) => leases > 0));
   }
 
   /** Leases granted to workers that were deleted. */
   get granted_before(): number {
-    return this.#granted_before;
+    return this.#grantedBefore;
   }
 
   #set(worker: WorkerRecord): void {

@@ -5,7 +5,7 @@ import { createInterface } from "node:readline";
 import { ClientError, createClient, ExactNumber, type StoredFile } from "../../../src/client/index.ts";
 import { stall } from "../../../src/client/stalls.ts";
 import { tokenFile } from "../../../worker-sim/pool/connection/token-file.ts";
-import type { Answer, Operation, Request } from "../driver.ts";
+import type { DriverResponse, Operation, Request } from "../driver.ts";
 
 const { TROIKA_URL = "", TROIKA_TOKEN = "", TROIKA_TOKEN_FILE } = process.env;
 const { tasks, files } = createClient({
@@ -105,7 +105,7 @@ async function run(op: Operation): Promise<unknown> {
   }
 }
 
-function failure(error: Error): Answer {
+function failure(error: Error): DriverResponse {
   const { message, status = "local" } = error as Error & { status?: string };
   if (!(error instanceof ClientError)) return { error: { code: status, message, retryable: false } };
   return { error: { code: error.code, message, retryable: error.retryable, fields: error.errors } };

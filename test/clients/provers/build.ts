@@ -14,11 +14,11 @@ export const EXTENSIONS = { python: ".py", rust: ".rs", go: ".go" } as const;
  * @param source The path of the three source files, without the extension.
  */
 export async function buildProvers(
-  folder: string,
+  directory: string,
   clients: string,
   source: string,
 ): Promise<Record<Language, [string, ...string[]]>> {
-  const [module, crate] = [join(folder, "go"), join(folder, "rust")];
+  const [module, crate] = [join(directory, "go"), join(directory, "rust")];
   for (const path of [module, crate]) mkdirSync(path, { recursive: true });
   writeFileSync(join(module, "go.mod"), "module program\n\ngo 1.22\n");
   cpSync(join(clients, "go/troika.go"), join(module, "troika/troika.go"));
@@ -39,7 +39,7 @@ export async function buildProvers(
   await shell(crate, "cargo build --quiet");
   cpSync(join(TOOL_ENV.CARGO_TARGET_DIR, "debug", name), join(crate, "prover"));
   // `python3` can be a version manager's script, which is slow and depends on HOME.
-  const python = (await shell(folder, "python3 -c 'import sys; print(sys.executable)'")).trim();
+  const python = (await shell(directory, "python3 -c 'import sys; print(sys.executable)'")).trim();
   return {
     python: ["env", `PYTHONPATH=${join(clients, "python")}`, python, "-B", `${source}.py`],
     rust: [join(crate, "prover")],

@@ -6,7 +6,7 @@ import { existsSync, mkdirSync, mkdtempSync, readFileSync, symlinkSync, writeFil
 import { dirname, join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { promisify } from "node:util";
-import { endsWithUs } from "../../support/children.ts";
+import { killOnExit } from "../../support/children.ts";
 import { addGuest, type Layers, run } from "./layers.ts";
 
 export interface Container {
@@ -80,7 +80,7 @@ rm -rf "$0"`;
 /** Creates a network namespace with a bridge, and returns the `nsenter` arguments for entering it. */
 async function createNetwork(): Promise<readonly string[]> {
   const script = "ip link add bridge0 up type bridge && echo && exec cat";
-  const holder = endsWithUs(spawn("unshare", ["--net", "sh", "-c", script]));
+  const holder = killOnExit(spawn("unshare", ["--net", "sh", "-c", script]));
   await Promise.race([once(holder.stdout, "data"), once(holder, "exit")]);
   if (holder.exitCode !== null) throw new Error("A network with a bridge cannot be created.");
   return [`--net=/proc/${holder.pid}/ns/net`];
@@ -120,7 +120,7 @@ export async function createMachines(
   return async () => {
     const name = `machine-${++count}`;
     const [home, enter] = [join(work, `${name}.state`), join(work, name)];
-    for (const folder of ["upper", "work", "root"]) mkdirSync(join(home, folder), { recursive: true });
+    for (const directory of ["upper", "work", "root"]) mkdirSync(join(home, directory), { recursive: true });
     write(join(home, "upper/etc/hostname"), `${name}\n`);
     write(join(home, "upper/etc/machine-id"), `${randomUUID().replaceAll("-", "")}\n`);
     const address = `[Match]\nName=host0\n[Network]\nAddress=10.0.0.${count}/24\nLinkLocalAddressing=no\n`;
@@ -145,7 +145,7 @@ export async function createMachines(
 
     function launch(): void {
       const args = [...network, "unshare", "--mount", "sh", "-ec", script, "sh", ...command];
-      child = endsWithUs(spawn("nsenter", args, { cwd: home, stdio: ["ignore", "ignore", "inherit"] }));
+      child = killOnExit(spawn("nsenter", args, { cwd: home, stdio: ["ignore", "ignore", "inherit"] }));
       child.once("exit", (code) => code === REBOOT && launch());
     }
 

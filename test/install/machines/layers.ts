@@ -23,7 +23,7 @@ import { INSTALLATION } from "../../../process/installation.ts";
 import { DAY_MS } from "../../../src/config/variables.ts";
 import { buildArchive } from "../../support/archive.ts";
 import { checkOut } from "../../support/checkout.ts";
-import { directoryEndsWithUs } from "../../support/children.ts";
+import { removeOnExit } from "../../support/children.ts";
 
 const PACKAGES = "systemd,dbus,udev,sudo,libstdc++6,libatomic1,iproute2,curl,ca-certificates";
 
@@ -63,10 +63,10 @@ export class Layers {
 
   /** Creates a temporary directory, which is removed when this process exits. */
   scratch(): string {
-    return directoryEndsWithUs(mkdtempSync(join(this.cache, "run-")));
+    return removeOnExit(mkdtempSync(join(this.cache, "run-")));
   }
 
-  async #cached(name: string, fill: (folder: string, scratch: string) => unknown): Promise<string> {
+  async #cached(name: string, fill: (directory: string, scratch: string) => unknown): Promise<string> {
     const path = join(this.cache, name);
     if (existsSync(path)) return path;
     console.log(`Building ${path}`);
@@ -78,9 +78,9 @@ export class Layers {
 
   /** Downloads and unpacks Debian packages, without installing them on this machine. */
   unpacked(name: string, ...packages: readonly string[]): Promise<string> {
-    return this.#cached(name, (folder, scratch) => {
+    return this.#cached(name, (directory, scratch) => {
       run(scratch, "apt-get", "download", ...packages);
-      for (const file of globSync("*.deb", { cwd: scratch })) run(scratch, "dpkg-deb", "-x", file, folder);
+      for (const file of globSync("*.deb", { cwd: scratch })) run(scratch, "dpkg-deb", "-x", file, directory);
     });
   }
 
@@ -91,8 +91,16 @@ export class Layers {
   async debian(): Promise<string> {
     const tools = await this.tools();
     const debootstrap = [`DEBOOTSTRAP_DIR=${tools}/usr/share/debootstrap`, `${tools}/usr/sbin/debootstrap`];
-    return this.#cached("debian", (folder, scratch) =>
-      run(scratch, "env", ...debootstrap, "--variant=minbase", `--include=${PACKAGES}`, "bookworm", folder),
+    return this.#cached("debian", (directory, scratch) =>
+      run(
+        scratch,
+        "env",
+        ...debootstrap,
+        "--variant=minbase",
+        `--include=${PACKAGES}`,
+        "bookworm",
+        directory,
+      ),
     );
   }
 
@@ -108,12 +116,12 @@ export class Layers {
    * the client from its `lib/node_modules/troika`.
    */
   archive(): Promise<string> {
-    return this.#cached(`${this.#ofCheckout()}-archive`, async (folder, scratch) => {
-      const troika = join(folder, "lib/node_modules/troika");
+    return this.#cached(`${this.#ofCheckout()}-archive`, async (directory, scratch) => {
+      const troika = join(directory, "lib/node_modules/troika");
       mkdirSync(troika, { recursive: true });
-      renameSync(await buildArchive(scratch), join(folder, "release.tar"));
+      renameSync(await buildArchive(scratch), join(directory, "release.tar"));
       const excluded = ["bin", "build", "circuits"].map((name) => `--exclude=${name}`);
-      run(folder, "tar", "-xf", "release.tar", "-C", troika, "--strip-components=2", ...excluded);
+      run(directory, "tar", "-xf", "release.tar", "-C", troika, "--strip-components=2", ...excluded);
     });
   }
 
@@ -123,25 +131,25 @@ export class Layers {
    * a registry.
    */
   packages(commit?: string): Promise<string> {
-    return this.#cached(`${commit ?? this.#ofCheckout()}-npm`, async (folder, scratch) => {
+    return this.#cached(`${commit ?? this.#ofCheckout()}-npm`, async (directory, scratch) => {
       const sources =
         commit === undefined
           ? INSTALLATION
           : fileURLToPath(new URL("..", (await checkOut(commit, console.log, true)).entry));
-      mkdirSync(folder);
-      run(sources, "npm", "pack", "--silent", "--pack-destination", folder);
-      run(sources, process.execPath, "scripts/build-pool.ts", folder);
+      mkdirSync(directory);
+      run(sources, "npm", "pack", "--silent", "--pack-destination", directory);
+      run(sources, process.execPath, "scripts/build-pool.ts", directory);
       const flags = [
         "--prefix",
-        folder,
+        directory,
         "--cache",
-        join(folder, "npm-cache"),
+        join(directory, "npm-cache"),
         "--no-audit",
         "--loglevel=error",
       ];
-      run(scratch, "npm", "install", "-g", ...flags, ...globSync(join(folder, "*.tgz")));
+      run(scratch, "npm", "install", "-g", ...flags, ...globSync(join(directory, "*.tgz")));
       const npm = realpathSync(run(scratch, "sh", "-c", "command -v npm").trim());
-      cpSync(join(npm, "../.."), join(folder, "npm"), { recursive: true });
+      cpSync(join(npm, "../.."), join(directory, "npm"), { recursive: true });
     });
   }
 }

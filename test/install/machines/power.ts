@@ -9,7 +9,7 @@ import { appendFileSync, cpSync, globSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { createInterface } from "node:readline";
 import { parseArgs } from "node:util";
-import { endsWithUs } from "../../support/children.ts";
+import { killOnExit } from "../../support/children.ts";
 import { addGuest, Layers, run } from "./layers.ts";
 
 const BOOT_MS = 3_600_000;
@@ -70,7 +70,7 @@ async function boot(kernel: string, stage: string): Promise<void> {
     stdio: ["ignore", "pipe", "inherit"],
     timeout: BOOT_MS,
   });
-  endsWithUs(qemu);
+  killOnExit(qemu);
   const closed = once(qemu, "close");
   const confirmed: string[] = [];
   let hasPassed = false;

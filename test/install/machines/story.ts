@@ -1,6 +1,6 @@
 import { spawn } from "node:child_process";
 import { once } from "node:events";
-import { endsWithUs } from "../../support/children.ts";
+import { killOnExit } from "../../support/children.ts";
 import type { Container } from "./containers.ts";
 
 /** An end-to-end scenario. It calls `fresh` to start each new machine. */
@@ -10,6 +10,6 @@ export type Story = (fresh: () => Promise<Container>) => Promise<void>;
 export async function on(machine: Container, ...stage: readonly string[]): Promise<void> {
   console.log(`== ${machine.name}: ${stage.join(" ")}`);
   const args = ["bash", "/trial/guest.sh", ...stage];
-  const child = endsWithUs(spawn(machine.enter, args, { stdio: ["ignore", "inherit", "inherit"] }));
+  const child = killOnExit(spawn(machine.enter, args, { stdio: ["ignore", "inherit", "inherit"] }));
   if ((await once(child, "exit"))[0] !== 0) throw new Error(`${stage[0]} has failed on ${machine.name}.`);
 }

@@ -52,12 +52,12 @@ async function submit() {
 
 /** @param {string} line */
 async function requireProof(line) {
-  const [task_id, circuit, expected] = line.split(" ");
-  const task = await client().tasks.wait(task_id, { timeout_ms: PATIENCE_MS });
+  const [taskId, circuit, expected] = line.split(" ");
+  const task = await client().tasks.wait(taskId, { timeout_ms: PATIENCE_MS });
   assert.equal(task.status, "completed", `${line} is ${task.status}: ${task.error}`);
   if (circuit === "mul") {
     assert.notEqual(task.verified, false, line);
-    assert((await client().tasks.proof(task_id, { file: "public" })).includes(expected), line);
+    assert((await client().tasks.proof(taskId, { file: "public" })).includes(expected), line);
   } else assert.equal(`${Buffer.from(await client().files.bytes(task.proof.file_id))}`, `${expected}  -\n`);
 }
 

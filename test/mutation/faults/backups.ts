@@ -50,7 +50,7 @@ export const backups: readonly Mutation[] = [
     id: "backup-deletes-renamed-files",
     fault: "the files of a renamed export are deleted",
     file: "cli/backup/last-backup.ts",
-    before: ".some(has) && (is_new || file_ids.length === 0)",
+    before: ".some(has) && (isNew || fileIds.length === 0)",
     after: ".every(has)",
     killer: test(
       "test/backup/generations.test.ts",
@@ -94,7 +94,7 @@ export const backups: readonly Mutation[] = [
     id: "backup-makes-room-in-vain",
     fault: "generations are deleted for a backup that does not fit",
     file: "cli/backup/lifecycle.ts",
-    before: '!keeps_last && (fate === "hold" || !fits(folder, for_next - freeable))',
+    before: '!keepsLast && (fate === "hold" || !fits(folder, forNext - freeable))',
     after: "false",
     killer: test(
       "test/backup/disk-space.system.test.ts",
@@ -116,7 +116,7 @@ export const backups: readonly Mutation[] = [
     id: "backup-trusts-deletion",
     fault: "all generations are evicted on a share where deleting frees no space",
     file: "cli/backup/lifecycle.ts",
-    before: "if (!is_freed) {",
+    before: "if (!isFreed) {",
     after: "if (false) {",
     killer: test(
       "test/backup/disk-space.system.test.ts",
@@ -171,7 +171,7 @@ export const backups: readonly Mutation[] = [
     id: "import-takes-cut-copy",
     fault: "an incomplete copy is imported with only a warning",
     file: "cli/backup/import.ts",
-    before: "if (!flags.acceptLoss) requireWhole(path, backup, findings);",
+    before: "if (!flags.acceptLoss) requireIntact(path, backup, findings);",
     after: "",
     killer: test(
       "test/backup/integrity.test.ts",
@@ -245,7 +245,7 @@ export const backups: readonly Mutation[] = [
     id: "spare-keeps-erased-inputs",
     fault: "an expired generation leaves its erased inputs behind",
     file: "cli/backup/lifecycle.ts",
-    before: "await removeOtherFiles(files, file_ids);",
+    before: "await removeOtherFiles(files, fileIds);",
     after: "",
     killer: test(
       "test/backup/generations.test.ts",
@@ -300,7 +300,7 @@ export const backups: readonly Mutation[] = [
     id: "backup-adopts-any-directory",
     fault: "a first backup deletes another program's files",
     file: "cli/backup/ownership.ts",
-    before: "(await isBackupFolder(folder))",
+    before: "(await isBackupDirectory(directory))",
     after: "true",
     killer: test(
       "test/backup/foreign-files.test.ts",

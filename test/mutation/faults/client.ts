@@ -64,8 +64,8 @@ export const client: readonly Mutation[] = [
     id: "cut-answer",
     fault: "a task was submitted, and the client reports an unexpected answer",
     file: "src/client/answers.ts",
-    before: "parsed(await response.text())",
-    after: 'parsed(await response.text().catch(() => ""))',
+    before: "parseContent(await response.text())",
+    after: 'parseContent(await response.text().catch(() => ""))',
     killer: test("test/client/client.test.ts", "retries a call whose response was truncated"),
   },
   {
@@ -107,7 +107,7 @@ export const client: readonly Mutation[] = [
     id: "dead-stream",
     fault: "a reader waits for ever on a connection that is dead",
     file: "src/client/server-sent-events.ts",
-    before: "await within(idle_ms, reader.read());",
+    before: "await withIdleTimeout(idleMs, reader.read());",
     after: "await reader.read();",
     killer: test("test/client/events.test.ts", "ends with an error if not even a heartbeat arrives"),
   },
@@ -115,7 +115,7 @@ export const client: readonly Mutation[] = [
     id: "operation-missed",
     fault: "an executor of operations misses those whose events were deleted",
     file: "src/client/operations.ts",
-    before: "after = yield* listed(after, options);",
+    before: "after = yield* listCommitted(after, options);",
     after:
       'after = Number((await page({ ...options, after, limit: 1 })).headers.get("x-raft-applied-index"));',
     killer: test(
@@ -138,8 +138,8 @@ export const client: readonly Mutation[] = [
     id: "pending-taken-for-done",
     fault: "an operation is reported as done before it is committed",
     file: "src/client/operations.ts",
-    before: "if (answer.committed || wait !== undefined || Date.now() >= deadline) return answer;",
-    after: 'if (answer.operation_id !== "") return answer;',
+    before: "if (reply.committed || wait !== undefined || Date.now() >= deadline) return reply;",
+    after: 'if (reply.operation_id !== "") return reply;',
     killer: test("test/client/events.test.ts", "is retried with the same ID until it is committed"),
   },
 ];

@@ -17,7 +17,7 @@ export const diskStore: readonly Mutation[] = [
     id: "disk-name-not-synced",
     fault: "a power failure removes a confirmed part",
     file: "cli/disk-store/folder.ts",
-    before: "await Promise.all([...parentsOf(folder, key), folder].map(flush));",
+    before: "await Promise.all([...parentsOf(directory, key), directory].map(flush));",
     after: "",
     killer: test(
       "test/files/disk.test.ts",
@@ -39,7 +39,7 @@ export const diskStore: readonly Mutation[] = [
     id: "disk-room-counted-twice",
     fault: "concurrent uploads use the disk space reserved for the Raft log",
     file: "cli/disk-store/room.ts",
-    before: " - this.#writing_bytes",
+    before: " - this.#writingBytes",
     after: "",
     killer: test(
       "test/files/disk-room.system.test.ts",
@@ -83,7 +83,7 @@ export const diskStore: readonly Mutation[] = [
     id: "growth-during-restore",
     fault: "a host is added between the restore of files and their import",
     file: "src/replica/membership/unshared-files.ts",
-    before: "has_objects || ",
+    before: "hasObjects || ",
     after: "",
     killer: test(
       "test/files/growth.test.ts",
@@ -116,7 +116,7 @@ export const diskStore: readonly Mutation[] = [
     id: "bucket-hides-disk",
     fault: "a host starts with a bucket that lacks its files",
     file: "cli/server/host-store.ts",
-    before: '!(await keysIn(folder, "files/").next()).done',
+    before: '!(await keysIn(dir, "files/").next()).done',
     after: "false",
     killer: test(
       "test/files/store-identity.test.ts",
@@ -127,8 +127,8 @@ export const diskStore: readonly Mutation[] = [
     id: "restore-races-growth",
     fault: "a host is added although a restore has stored a part meanwhile",
     file: "src/replica/membership/membership-changes.ts",
-    before: "has_objects = await hasUnsharedObjects(settings);\n      // An upload",
-    after: "// An upload",
+    before: "hasObjects = await hasUnsharedObjects(settings);\n      // Check again",
+    after: "// Check again",
     killer: test(
       "test/files/growth.test.ts",
       "adding a host fails if a part is restored while the leader is contacting it",
@@ -193,7 +193,7 @@ export const diskStore: readonly Mutation[] = [
     id: "unmounted-store-is-empty",
     fault: "a host starts without the disk of its store",
     file: "cli/server/host-store.ts",
-    before: "await requireSameStore(folder);",
+    before: "await requireSameStore(dir);",
     after: "",
     killer: test(
       "test/files/store-identity.test.ts",

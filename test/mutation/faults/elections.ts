@@ -92,8 +92,8 @@ export const elections: readonly Mutation[] = [
     traps: [10, 11],
     fault: "granting a pre-vote resets the election timer",
     file: "src/raft/elections.ts",
-    before: '  const answer = { type: "pre-vote-response"',
-    after: '  if (granted) state.resetElectionTimer();\n  const answer = { type: "pre-vote-response"',
+    before: '  const response = { type: "pre-vote-response"',
+    after: '  if (granted) state.resetElectionTimer();\n  const response = { type: "pre-vote-response"',
     killer: test(TESTS, "trap 11: a pre-vote request does not change the hard state, role, leader or wakeAt"),
   },
   {

@@ -17,7 +17,7 @@ export const files: readonly Mutation[] = [
     id: "file-read-without-lease",
     fault: "every prover can read every input and result",
     file: "src/state-machine/file-access.ts",
-    before: "prover && (ofCircuit || hasLeaseFor(state, file_id, by) || isLeasedResult(state, file, by))",
+    before: "prover && (ofCircuit || hasLeaseFor(state, fileId, by) || isLeasedResult(state, file, by))",
     after: "prover",
     killer: test("test/state-machine/files.test.ts", "a prover reads an input only while it has the lease"),
   },

@@ -59,7 +59,7 @@ export const proofs: readonly Mutation[] = [
     id: "sp1-unverified",
     fault: "a file that only looks like a compressed proof completes its task",
     file: SP1,
-    before: "if (!sp1Verifies(proof, expected))",
+    before: "if (!verifyCompressedProof(proof, expected))",
     after: "if (false)",
     killer: test(SP1_TESTS, "a flipped bit is detected in every part of the file"),
   },

@@ -136,8 +136,8 @@ export const router: readonly Mutation[] = [
     id: "known-lease-kept",
     fault: "a repeated completion is judged by what this router remembers",
     file: "src/router/cluster-client/known-leases.ts",
-    before: "this.#leases.delete(lease_id)",
-    after: "this.#leases.get(lease_id)",
+    before: "this.#leases.delete(leaseId)",
+    after: "this.#leases.get(leaseId)",
     killer: test(
       "test/router/known-leases.test.ts",
       "returns the public data of a lease once, without its secrets",
@@ -147,8 +147,8 @@ export const router: readonly Mutation[] = [
     id: "leases-pile-up",
     fault: "the router remembers every lease that it ever handed out",
     file: "src/router/compute/bounded-cache.ts",
-    before: "if (this.#bytes <= this.#bytes_max) return;\n    for",
-    after: "if (this.#bytes <= 1_000 * this.#bytes_max) return;\n    for",
+    before: "if (this.#bytes <= this.#bytesMax) return;\n    for",
+    after: "if (this.#bytes <= 1_000 * this.#bytesMax) return;\n    for",
     killer: test("test/router/known-leases.test.ts", "evicts the oldest leases first"),
   },
   {
@@ -174,8 +174,8 @@ export const router: readonly Mutation[] = [
     id: "lease-id-unchecked",
     fault: "a path of any length becomes a command as a lease id",
     file: "src/router/routes/leases.ts",
-    before: "if (LEASE_ID.test(lease_id)) return",
-    after: 'if (lease_id !== "") return',
+    before: "if (LEASE_ID.test(leaseId)) return",
+    after: 'if (leaseId !== "") return',
     killer: test(
       "test/router/identifiers.test.ts",
       "a request to /leases/{a long id}/%s is 404, and nothing is proposed",
@@ -196,8 +196,8 @@ export const router: readonly Mutation[] = [
     id: "shared-call-dies-with-client",
     fault: "a client that disconnects ends a call with the proposals of other clients",
     file: "src/router/cluster-client/proposal-coalescer.ts",
-    before: "if (others.length > 0) caller.waitUntil(answerAll(others, answers));",
-    after: "if (others.length > 0) void answerAll(others, answers);",
+    before: "if (others.length > 0) caller.waitUntil(resolveAll(others, responses));",
+    after: "if (others.length > 0) void resolveAll(others, responses);",
     killer: test(
       "test/router/proposal-coalescer.test.ts",
       "continues after the sending request's client disconnects, because other requests depend on it",

@@ -36,8 +36,8 @@ export const stateMachine: readonly Mutation[] = [
     id: "restart-keeps-leases",
     fault: "tasks of a prover that crashed stay with its new process, which knows nothing of them",
     file: "src/state-machine/apply/workers.ts",
-    before: "else if (!same_process)",
-    after: 'else if (!same_process && before.state === "dead")',
+    before: "else if (!sameProcess)",
+    after: 'else if (!sameProcess && before.state === "dead")',
     killer: test(
       "test/state-machine/workers.test.ts",
       "with a new boot ID ends the old leases, which counts as a loss but uses no attempt",
@@ -47,7 +47,7 @@ export const stateMachine: readonly Mutation[] = [
     id: "drain-forgotten",
     fault: "a worker that is being drained gets tasks again after it has registered again",
     file: "src/state-machine/apply/workers.ts",
-    before: "draining: same_process ? before.draining : poolDrains(state, worker),",
+    before: "draining: sameProcess ? before.draining : poolDrains(state, worker),",
     after: "draining: false,",
     killer: test(
       "test/state-machine/workers.test.ts",
@@ -133,8 +133,8 @@ export const stateMachine: readonly Mutation[] = [
     id: "operation-too-late",
     fault: "an operation takes effect after its sender's timeout",
     file: "src/state-machine/apply/operations.ts",
-    before: "if (not_after !== undefined && now > not_after)",
-    after: "if (not_after !== undefined && now > not_after + 60_000)",
+    before: "if (notAfter !== undefined && now > notAfter)",
+    after: "if (notAfter !== undefined && now > notAfter + 60_000)",
     killer: test(
       "test/state-machine/operations.test.ts",
       "that is committed too late fails, and its id can be used again with another payload",
@@ -155,7 +155,7 @@ export const stateMachine: readonly Mutation[] = [
     id: "key-of-another-request",
     fault: "an idempotency key that was used for another request answers with that one's result",
     file: "src/state-machine/apply/idempotency.ts",
-    before: "if (record.digest === client_key.digest)",
+    before: "if (record.digest === clientKey.digest)",
     after: 'if (record.digest !== "")',
     killer: test(
       "test/state-machine/repeated-commands.test.ts",
@@ -270,8 +270,8 @@ export const stateMachine: readonly Mutation[] = [
     id: "same-worker-again",
     fault: "a failed task goes back to the worker that failed it, while others are free",
     file: "src/state-machine/scheduling/legacy/avoidance.ts",
-    before: 'if (this.awaits === "" || place === 0) return undefined;',
-    after: "if (place >= 0) return undefined;",
+    before: 'if (this.awaits === "" || rank === 0) return undefined;',
+    after: "if (rank >= 0) return undefined;",
     killer: test("test/state-machine/rules-9/retries.test.ts", "goes to another worker that could take it"),
   },
   {

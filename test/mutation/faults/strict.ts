@@ -24,8 +24,8 @@ export const strict: readonly Mutation[] = [
     id: "strict-exit",
     fault: "the exit of a job program is a success",
     file: "worker-sim/commands/long-running-program.ts",
-    before: "is_one_shot = !strict && ",
-    after: "is_one_shot = ",
+    before: "isOneShot = !strict && ",
+    after: "isOneShot = ",
     killer: test(STRICT, "fails if it exits during its first job without responding"),
   },
   {

@@ -66,8 +66,8 @@ export const witness: readonly Mutation[] = [
     id: "any-rejection-confirms",
     fault: "a lone machine confirms a rejection with a different one",
     file: "worker-sim/prover/second-opinion.ts",
-    before: "rejected_here.get(key) === fingerprint",
-    after: "rejected_here.has(key)",
+    before: "rejectedHere.get(key) === fingerprint",
+    after: "rejectedHere.has(key)",
     killer: test(
       "test/worker-sim/second-opinion.test.ts",
       "a worker rejects a witness on its own only after two identical failures, and only if no other worker is online",

@@ -4,15 +4,15 @@
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { bn254 } from "../../../src/proofs/curves/bn254.ts";
 import { installCurve } from "../../../src/proofs/curves/index.ts";
-import { judged } from "../../../src/proofs/malformed.ts";
+import { catchMalformed } from "../../../src/proofs/malformed.ts";
 import {
   checkDefinition,
   circuitDefinition,
   immutablePart,
   registeredVerifier,
-  vkHash,
+  vkHashOf,
 } from "../../../src/proofs/registered/index.ts";
-import { atOnce } from "../../../src/proofs/steps.ts";
+import { runToCompletion } from "../../../src/proofs/steps.ts";
 import { type Fields, isObject, keyVerifier } from "../../../src/proofs/systems/circom/protocol.ts";
 import { publicWitness } from "../../../src/proofs/systems/gnark/files.ts";
 import { storedKey } from "../../../src/proofs/systems/gnark-plonk/key.ts";
@@ -51,8 +51,8 @@ function keyVerdict(made: GnarkVector, change: object): string {
 function verifierOf(made: GnarkVector, change?: object) {
   const verify = registeredVerifier(define(bodyOf(made, change)));
   const signals = publicWitness(made.public);
-  return (proof: unknown, public_inputs: unknown = signals) =>
-    verify({ public_inputs: signals.map(() => null) }, { proof, public_inputs });
+  return (proof: unknown, publicInputs: unknown = signals) =>
+    verify({ public_inputs: signals.map(() => null) }, { proof, public_inputs: publicInputs });
 }
 
 const said = (verdict: { readonly valid: boolean; readonly reason?: string }): string =>
@@ -83,8 +83,8 @@ describe.each(validGnarkVectors())("gnark $name", (made) => {
     const definition = define(bodyOf(made));
     expect(checkDefinition(definition).ok).toBe(true);
     expect(define(definition)).toEqual(definition);
-    for (const verifying_key of [vk, vk_raw].filter(Boolean))
-      expect(define(bodyOf(made, { verifying_key }))).toEqual(definition);
+    for (const verifyingKey of [vk, vk_raw].filter(Boolean))
+      expect(define(bodyOf(made, { verifying_key: verifyingKey }))).toEqual(definition);
   });
 
   test("every encoding of the proof is accepted, and the stored one can be verified with just the key", () => {
@@ -96,7 +96,7 @@ describe.each(validGnarkVectors())("gnark $name", (made) => {
     const stored = (verdict as { readonly proof: Fields }).proof;
     expect(said(verify(stored))).toBe("accepted");
     const { verifying_key } = define(bodyOf(made)) as { readonly verifying_key: object };
-    expect(said(atOnce(keyVerifier(protocols[made.system], verifying_key)(stored, signals)))).toBe(
+    expect(said(runToCompletion(keyVerifier(protocols[made.system], verifying_key)(stored, signals)))).toBe(
       "accepted",
     );
     if (proof_solidity !== undefined && !("pi_a" in stored))
@@ -150,12 +150,14 @@ describe.each(["0.16-groth16-three", "0.16-plonk-three"].map(gnarkVector))("$nam
     const { verifying_key } = define(bodyOf(made)) as { readonly verifying_key: object };
     const { proof } = verifierOf(made)(made.proof) as { readonly proof: unknown };
     const verify = keyVerifier(protocols[made.system], verifying_key, bn254);
-    expect(said(atOnce(verify(proof, publicWitness(made.public))))).toBe("accepted");
+    expect(said(runToCompletion(verify(proof, publicWitness(made.public))))).toBe("accepted");
   });
 
   test("a different commitment_hash defines a different circuit, and is mentioned in the rejection", () => {
     const hashes = [undefined, "default", "keccak256", "sha256"];
-    const names = hashes.map((commitment_hash) => vkHash(define(bodyOf(made, { commitment_hash }))));
+    const names = hashes.map((commitmentHash) =>
+      vkHashOf(define(bodyOf(made, { commitment_hash: commitmentHash }))),
+    );
     expect(names.map((name) => names.indexOf(name))).toEqual([0, 0, 2, 3]);
     expect(said(verifierOf(made, { commitment_hash: "sha256" })(made.proof))).toContain(
       "commitment_hash (sha256)",
@@ -164,12 +166,15 @@ describe.each(["0.16-groth16-three", "0.16-plonk-three"].map(gnarkVector))("$nam
 
   test("is parsed from a command's output, unless the witness contains secret values", () => {
     const { output } = systemOf(define(bodyOf(made)));
-    const public_inputs = ["15", "8", String(Fr.ORDER - 2n)];
+    const publicInputs = ["15", "8", String(Fr.ORDER - 2n)];
     const { proof } = made.files;
-    expect(output.parse({ proof, public: made.public })).toEqual({ proof: { proof }, public_inputs });
+    expect(output.parse({ proof, public: made.public })).toEqual({
+      proof: { proof },
+      public_inputs: publicInputs,
+    });
     expect(output.parse({ proof: made.proof, public: { Product: 15, Sums: [8, -2] } })).toEqual({
       proof: made.proof,
-      public_inputs,
+      public_inputs: publicInputs,
     });
     const secret = `0x000000020000000100000003${made.public.slice(26)}`;
     expect(output.safeParse({ proof, public: secret }).error?.message).toContain("contains secret values");
@@ -177,8 +182,8 @@ describe.each(["0.16-groth16-three", "0.16-plonk-three"].map(gnarkVector))("$nam
 
   test("rejects a key file that is truncated or belongs to the other proof system", () => {
     const file = made.files.vk ?? "";
-    for (const verifying_key of ["", "0x", file.slice(0, 300), file.slice(0, -2), `${file}00`])
-      expect(keyVerdict(made, { verifying_key })).toContain("cannot be read");
+    for (const verifyingKey of ["", "0x", file.slice(0, 300), file.slice(0, -2), `${file}00`])
+      expect(keyVerdict(made, { verifying_key: verifyingKey })).toContain("cannot be read");
     const system = made.system === "groth16" ? "gnark-plonk" : "groth16";
     expect(keyVerdict(made, { system, verifying_key: file })).toContain("cannot be read");
   });
@@ -191,8 +196,8 @@ describe("a Groth16 key with commitments", () => {
 
   test("is rejected if it comes from gnark 0.10 and has more than one commitment", () => {
     const old = gnarkVector("0.10-groth16-three-forgeable");
-    for (const verifying_key of [old.vk, old.files.vk])
-      expect(keyVerdict(old, { verifying_key })).toContain("GHSA-q3hw-3gm4-w5cr");
+    for (const verifyingKey of [old.vk, old.files.vk])
+      expect(keyVerdict(old, { verifying_key: verifyingKey })).toContain("GHSA-q3hw-3gm4-w5cr");
   });
 
   test("is rejected if its commitments wouldn't be binding", () => {
@@ -234,8 +239,8 @@ test("a gnark 0.8 key with a commitment is rejected, because its challenge would
 test("the router rejects a key with many compressed points, because it can't yield while decoding them", () => {
   const made = gnarkVector("0.16-groth16-plain");
   const head = made.files.vk?.slice(0, 2 + 2 * 288) ?? "";
-  const verifying_key = `${head}00000100${head.slice(2, 66).repeat(256)}`;
-  expect(keyVerdict(made, { verifying_key })).toContain("write it with WriteRawTo");
+  const verifyingKey = `${head}00000100${head.slice(2, 66).repeat(256)}`;
+  expect(keyVerdict(made, { verifying_key: verifyingKey })).toContain("write it with WriteRawTo");
 });
 
 test("degenerate gnark PLONK keys are rejected", () => {
@@ -262,7 +267,8 @@ describe("SP1's PLONK wrap", () => {
   const proof = `0x5a093a2f${groth16.slice(10, 10 + 3 * 64)}${made.files.proof_solidity?.slice(2)}`;
   const key = storedKey(made.vk);
   const wrap = { ...plonkWrap, versions: plonkWrap.versions.map((version) => ({ ...version, key })) };
-  const underOurKey = (given: unknown) => atOnce(judged(verifySp1(wrap, { program_vkey }, undefined, given)));
+  const underOurKey = (given: unknown) =>
+    runToCompletion(catchMalformed(verifySp1(wrap, { program_vkey }, undefined, given)));
   const underRealKey = (change: object, given: string) =>
     said(
       registeredVerifier(define({ system: "sp1", program_vkey, ...change }))(

@@ -30,15 +30,15 @@ export interface GnarkVector {
   };
 }
 
-const FOLDER = new URL("vectors/", import.meta.url);
+const DIRECTORY = new URL("vectors/", import.meta.url);
 
 export function gnarkVector(name: string): GnarkVector {
-  const content = JSON.parse(readFileSync(new URL(`${name}.json`, FOLDER), "utf8"));
+  const content = JSON.parse(readFileSync(new URL(`${name}.json`, DIRECTORY), "utf8"));
   return { name, system: name.includes("plonk") ? "gnark-plonk" : "groth16", ...content };
 }
 
 export function validGnarkVectors(): readonly GnarkVector[] {
-  return readdirSync(FOLDER)
+  return readdirSync(DIRECTORY)
     .filter((file) => !file.includes("forgeable"))
     .map((file) => gnarkVector(file.replace(/\.json$/, "")));
 }

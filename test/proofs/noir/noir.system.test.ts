@@ -28,10 +28,10 @@ const blockOf = (language: string): string => guide.split(`\`\`\`${language}\n`)
 const input = parseToml(blockOf("toml"));
 const SECRET = "987654321";
 
-let folder: string;
+let directory: string;
 let cluster: TestCluster;
 let ledger: Awaited<ReturnType<typeof compile>>;
-const at = (...names: readonly string[]): string => join(folder, ...names);
+const at = (...names: readonly string[]): string => join(directory, ...names);
 
 async function compile(name: string, source: string) {
   await mkdir(at(name, "src"), { recursive: true });
@@ -44,7 +44,7 @@ async function compile(name: string, source: string) {
 }
 
 async function troika(...args: readonly string[]): Promise<string> {
-  const options = { cwd: folder, env: { ...process.env, INIT_CWD: "", TROIKA_URL: cluster.url } };
+  const options = { cwd: directory, env: { ...process.env, INIT_CWD: "", TROIKA_URL: cluster.url } };
   return (await promisify(execFile)(process.execPath, [...LAUNCHER, ...args], options)).stdout;
 }
 
@@ -65,7 +65,7 @@ async function ended(
 
 describe.skipIf(NOIR_CRS === "")("Noir with the real bb", () => {
   beforeAll(async () => {
-    folder = await mkdtemp(join(tmpdir(), "troika noir-"));
+    directory = await mkdtemp(join(tmpdir(), "troika noir-"));
     await cp(join(NOIR_CRS, CRS_FILE), at("crs", CRS_FILE));
     await writeFile(at("Prover.toml"), blockOf("toml"));
     ledger = await compile("ledger", blockOf("rust"));
@@ -90,7 +90,7 @@ describe.skipIf(NOIR_CRS === "")("Noir with the real bb", () => {
 
   afterAll(async () => {
     await cluster?.close();
-    await rm(folder, { recursive: true, force: true });
+    await rm(directory, { recursive: true, force: true });
   });
 
   test("the guide's program is proved from its Prover.toml, and bb verifies the files that Troika writes", async () => {
@@ -100,7 +100,7 @@ describe.skipIf(NOIR_CRS === "")("Noir with the real bb", () => {
     await troika("proof", task_id, "--out", "result");
     const [, args = ""] = /^bb (verify .*)$/m.exec(guide) ?? [];
     const verified = await promisify(execFile)(await bbPath(), [...args.split(" "), "-c", "crs"], {
-      cwd: folder,
+      cwd: directory,
     });
     expect(verified.stderr).toContain("verified successfully");
   });
@@ -170,7 +170,16 @@ describe.skipIf(NOIR_CRS === "")("Noir with the real bb", () => {
     const [run, check] = [entry.run, entry.check].map(([, ...args]) => [bb, ...args, ...crs]);
     await writeFile(at("provers.json"), JSON.stringify({ circuits: { "ledger-bb": { run, check } } }));
     await writeFile(at("ledger.gz"), (await new Noir(ledger).execute(input as InputMap)).witness);
-    await promisify(execFile)(bb, ["write_vk", "-t", "evm", "-b", at("ledger.json"), "-o", folder, ...crs]);
+    await promisify(execFile)(bb, [
+      "write_vk",
+      "-t",
+      "evm",
+      "-b",
+      at("ledger.json"),
+      "-o",
+      directory,
+      ...crs,
+    ]);
     await troika(
       "circuits",
       "add",

@@ -11,13 +11,13 @@ export const RECORDED = [
 
 export function recorded(name: (typeof RECORDED)[number]) {
   const made = JSON.parse(readFileSync(new URL(`vectors/${name}.json`, import.meta.url), "utf8"));
-  const verifying_key: string = made.vk;
+  const verifyingKey: string = made.vk;
   return {
     definition: {
       system: "noir",
       bb: "5",
       target: made.verifier_target,
-      verifying_key,
+      verifying_key: verifyingKey,
       abi: made.abi,
     } as const,
     input: made.input as Record<string, unknown>,

@@ -4,7 +4,7 @@ import { join } from "node:path";
 import { compile_program, createFileManager } from "@noir-lang/noir_wasm";
 import { expect, onTestFinished, test } from "vitest";
 import { CRS_FILE } from "../../../worker-sim/prover/noir/bb.ts";
-import { SECRET, startSetting } from "../../cluster/sealed-setting.ts";
+import { SECRET, startSealedFixture } from "../../cluster/sealed-setting.ts";
 import { sealingShell } from "../../cluster/sealing-shell.ts";
 
 const { NOIR_CRS = "" } = process.env;
@@ -12,7 +12,7 @@ const { NOIR_CRS = "" } = process.env;
 test.skipIf(NOIR_CRS === "")(
   "a Noir program is proved from a sealed Prover.toml, inline and as a file",
   async () => {
-    const setting = await startSetting();
+    const setting = await startSealedFixture();
     onTestFinished(() => setting.close());
     const recipient = await sealingShell(setting, "", "age-keygen -o pool.key && age-keygen -y pool.key");
     await setting.startPool({ TROIKA_IDENTITY_FILE: setting.at("pool.key"), CIRCUITS: "echo,square" });

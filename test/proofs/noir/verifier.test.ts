@@ -4,7 +4,7 @@ import { afterAll, beforeAll, expect, onTestFinished, test, vi } from "vitest";
 import manifest from "../../../package.json" with { type: "json" };
 import { bbWasm } from "../../../src/dashboard/build.ts";
 import { FIELD_ORDER } from "../../../src/proofs/field.ts";
-import { compiled } from "../../../src/proofs/poseidon/poseidon.ts";
+import { compileModule } from "../../../src/proofs/poseidon/poseidon.ts";
 import {
   checkDefinition,
   circuitDefinition,
@@ -16,7 +16,7 @@ import { BB_VERSION, NOIR_VERSION } from "../../../src/proofs/systems/noir/forma
 import { requireNoirPackages } from "../../../worker-sim/prover/noir/packages.ts";
 import { RECORDED, recorded, withWordChanged } from "./recorded.ts";
 
-beforeAll(async () => installBb(compiled(await bbWasm())));
+beforeAll(async () => installBb(compileModule(await bbWasm())));
 afterAll(() => installBb(undefined));
 
 const evm = recorded("evm");
@@ -96,8 +96,8 @@ test("many malformed proofs don't exhaust the WebAssembly instance, which still 
 });
 
 const { verifying_key: key, abi } = evm.definition;
-const returning = (abi_type: object, visibility = "public") => ({
-  abi: { ...abi, return_type: { abi_type, visibility } },
+const returning = (abiType: object, visibility = "public") => ({
+  abi: { ...abi, return_type: { abi_type: abiType, visibility } },
 });
 const fields = (length: number) => ({ kind: "array", length, type: { kind: "field" } });
 let deep: object = { kind: "field" };

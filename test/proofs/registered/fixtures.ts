@@ -50,12 +50,12 @@ function wrapped(signals: readonly string[]): string {
 export function sp1Fixture(version: string, hash: (bytes: Uint8Array) => Uint8Array = sha256): Sp1Fixture {
   const { selector, vk_root } = sp1Versions.find((entry) => entry.version === version) ?? {};
   const head = vk_root === undefined ? [] : [0n, BigInt(`0x${vk_root}`), 7n];
-  const public_inputs = [BigInt(PROGRAM), bytesToField(hash(OUTPUT)) % 2n ** 253n, ...head].map(String);
+  const publicInputs = [BigInt(PROGRAM), bytesToField(hash(OUTPUT)) % 2n ** 253n, ...head].map(String);
   return {
     program_vkey: PROGRAM,
-    public_inputs,
+    public_inputs: publicInputs,
     public_values: `0x${bytesToHex(OUTPUT)}`,
-    proof: `0x${selector}${words(head)}${wrapped(public_inputs)}`,
+    proof: `0x${selector}${words(head)}${wrapped(publicInputs)}`,
   };
 }
 
@@ -74,25 +74,29 @@ export function risc0Fixture(version: string): Risc0Fixture {
     new Uint8Array(8),
   );
   const numbers = [hexToBytes(control_root), claim].map((digest) => bytesToField(digest.toReversed()));
-  const public_inputs = [...numbers.flatMap((n) => [n % 2n ** 128n, n >> 128n]), control_id].map(String);
+  const publicInputs = [...numbers.flatMap((n) => [n % 2n ** 128n, n >> 128n]), control_id].map(String);
   return {
     image_id: PROGRAM,
-    public_inputs,
+    public_inputs: publicInputs,
     journal: `0x${bytesToHex(OUTPUT)}`,
-    seal: `0x${selector}${wrapped(public_inputs)}`,
+    seal: `0x${selector}${wrapped(publicInputs)}`,
   };
 }
 
 export function snarkjsFixture(name: "one-signal" | "sudoku" | "forgeable-key"): SnarkjsFixture {
-  const public_inputs = name === "sudoku" ? Array.from({ length: 81 }, (_, i) => String(i % 10)) : ["33"];
-  const { key, prove } = trapdoor(public_inputs.length);
-  const proof = prove(public_inputs);
-  if (name !== "forgeable-key") return { verifying_key: { ...key }, public_inputs, proof };
+  const publicInputs = name === "sudoku" ? Array.from({ length: 81 }, (_, i) => String(i % 10)) : ["33"];
+  const { key, prove } = trapdoor(publicInputs.length);
+  const proof = prove(publicInputs);
+  if (name !== "forgeable-key") return { verifying_key: { ...key }, public_inputs: publicInputs, proof };
   // Forge a proof from the verifying key alone, without its secrets.
   const one = g2Text(bn254.G2.Point.BASE);
   const statement = key.IC.map((point) => g1Of(point)).reduce((sum, point) => sum.add(point.multiply(33n)));
   const forged = { ...proof, pi_a: key.vk_alpha_1, pi_b: key.vk_beta_2, pi_c: g1Text(statement.negate()) };
-  return { verifying_key: { ...key, vk_gamma_2: one, vk_delta_2: one }, public_inputs, proof: forged };
+  return {
+    verifying_key: { ...key, vk_gamma_2: one, vk_delta_2: one },
+    public_inputs: publicInputs,
+    proof: forged,
+  };
 }
 
 /** Returns tampered SP1 6.1 proofs, each with part of its expected rejection message. */

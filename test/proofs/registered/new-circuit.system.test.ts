@@ -13,7 +13,7 @@ import {
   checkDefinition,
   registeredVerifier,
   statementOf,
-  vkHash,
+  vkHashOf,
 } from "../../../src/proofs/registered/index.ts";
 import { startSnarkjs } from "../../worker-sim/snarkjs.ts";
 import { define } from "./fixtures.ts";
@@ -35,21 +35,21 @@ const POWER = 3;
 /** Long enough for a heavily loaded machine. */
 const TIMEOUT_MS = 240_000;
 
-let folder = "";
-const path = (name: string) => join(folder, name);
+let directory = "";
+const path = (name: string) => join(directory, name);
 
 beforeAll(async () => {
-  folder = mkdtempSync(join(tmpdir(), "troika-circuit-"));
+  directory = mkdtempSync(join(tmpdir(), "troika-circuit-"));
   writeFileSync(path("product.circom"), SOURCE);
   const compiler = fileURLToPath(new URL("../../../node_modules/circom2/cli.js", import.meta.url));
-  execFileSync(process.execPath, [compiler, "product.circom", "--r1cs", "--wasm"], { cwd: folder });
+  execFileSync(process.execPath, [compiler, "product.circom", "--r1cs", "--wasm"], { cwd: directory });
   await startSnarkjs();
   const curve = await curves.getCurveFromName("bn128", { singleThread: true });
   await powersOfTau.newAccumulator(curve, POWER, path("blank.ptau"));
   await powersOfTau.contribute(path("blank.ptau"), path("first.ptau"), "test", "entropy");
 }, TIMEOUT_MS);
 
-afterAll(() => rmSync(folder, { recursive: true }));
+afterAll(() => rmSync(directory, { recursive: true }));
 
 async function keyFrom(ptau: string, zkey: string) {
   await powersOfTau.preparePhase2(path(ptau), path(`prepared-${ptau}`));
@@ -58,8 +58,8 @@ async function keyFrom(ptau: string, zkey: string) {
 }
 
 async function definitionOf(zkey: string) {
-  const verifying_key = await zKey.exportVerificationKey(path(zkey));
-  return define({ system: "groth16", verifying_key, signals: SIGNALS, setup: "one party" });
+  const verifyingKey = await zKey.exportVerificationKey(path(zkey));
+  return define({ system: "groth16", verifying_key: verifyingKey, signals: SIGNALS, setup: "one party" });
 }
 
 test(
@@ -78,7 +78,7 @@ test(
     const definition = await definitionOf("final.zkey");
     expect(checkDefinition(definition)).toEqual({ ok: true, binds: ["root"], warnings: [] });
 
-    const context = taskContext("product-v1", vkHash(definition), "task-1");
+    const context = taskContext("product-v1", vkHashOf(definition), "task-1");
     const result = statementOf(definition, { input: { root: 6, secret: 7 }, context });
     if (!result.ok) throw new Error(result.detail);
     const wasm = path("product_js/product.wasm");
@@ -90,7 +90,7 @@ test(
       public_inputs: ["42", "6", context],
     });
 
-    const other = taskContext("product-v1", vkHash(definition), "task-2");
+    const other = taskContext("product-v1", vkHashOf(definition), "task-2");
     const another = statementOf(definition, { input: { root: 6, secret: 7 }, context: other });
     if (!another.ok) throw new Error(another.detail);
     expect(verify(another.statement, { proof, public_inputs: publicSignals })).toEqual({

@@ -9,7 +9,14 @@ import { newIdentity, seal } from "../../../src/client/sealed.ts";
 import { runPool } from "../../../worker-sim/pool/library.ts";
 import { troika } from "../../cli/in-process.ts";
 import { type Cluster, ready, startCluster } from "../../cluster/harness.ts";
-import { bytesOf, hashOfStored, leaseOf, sha256Of, type Token, TROIKA_TOKENS } from "../../files/support.ts";
+import {
+  seededBytes,
+  hashOfStored,
+  registerAndPull,
+  sha256Of,
+  type Token,
+  TROIKA_TOKENS,
+} from "../../files/support.ts";
 import { bundleWorker } from "../../support/bundle.ts";
 import { definition, PUBLIC_VALUES, recorded, TEXT_HASH } from "./recorded.ts";
 
@@ -28,7 +35,8 @@ afterAll(() => cluster.stop());
 async function leased(circuit: string, request: object = {}) {
   await as("root").circuits.put(circuit, definition);
   await as("ann").tasks.submit(circuit, { input: {}, ...request });
-  const { task_id, lease_id } = (await leaseOf(as("gpu"), circuit, CAPABILITIES)) ?? expect.unreachable();
+  const { task_id, lease_id } =
+    (await registerAndPull(as("gpu"), circuit, CAPABILITIES)) ?? expect.unreachable();
   return {
     task_id,
     task: () => as("ann").tasks.get(task_id),
@@ -50,15 +58,15 @@ test("a router built without the SP1 verifier explains how to enable it", async 
 test("tasks go only to workers with the sp1-compressed capability", async () => {
   await as("root").circuits.put("able", definition);
   await as("ann").tasks.submit("able", { input: {} });
-  expect(await leaseOf(as("gpu"), "able", ["files"])).toBeUndefined();
-  expect(await leaseOf(as("gpu"), "able", CAPABILITIES)).toBeDefined();
+  expect(await registerAndPull(as("gpu"), "able", ["files"])).toBeUndefined();
+  expect(await registerAndPull(as("gpu"), "able", CAPABILITIES)).toBeDefined();
 });
 
 test("rejects sealed tasks, malformed program keys, and verification outside a task", async () => {
   const { circuits, tasks } = as("root");
   await expect(circuits.put("a", { ...definition, sealed_only: true })).rejects.toThrow("not zero-knowledge");
-  for (const program_vkey of [`0x01${"00".repeat(31)}`, `0x${"00".repeat(28)}7f000001`])
-    await expect(circuits.put("a", { ...definition, program_vkey })).rejects.toThrow(
+  for (const programVkey of [`0x01${"00".repeat(31)}`, `0x${"00".repeat(28)}7f000001`])
+    await expect(circuits.put("a", { ...definition, program_vkey: programVkey })).rejects.toThrow(
       "not a valid SP1 6 program key",
     );
   await circuits.put("a", definition);
@@ -73,7 +81,7 @@ test("rejects sealed tasks, malformed program keys, and verification outside a t
 test.each([
   ["no file", async () => ({ proof: "0x00" }), "must be a reference to an uploaded file"],
   ["an empty file", () => as("gpu").files.upload(new Uint8Array()), "is truncated"],
-  ["other bytes", () => as("gpu").files.upload(bytesOf("other", 100)), "header is not recognized"],
+  ["other bytes", () => as("gpu").files.upload(seededBytes("other", 100)), "header is not recognized"],
   ["a panic", () => as("gpu").files.upload(recorded("panic")), "exit code 1"],
   ["a large file", () => as("gpu").files.upload(new Uint8Array(4_000_001)), "limit for a proof is 4000000"],
 ])("%s is refused as a proof", async (name, proof, reason) => {
@@ -84,7 +92,7 @@ test.each([
 
 test("another token's file is rejected as a proof without using up an attempt", async () => {
   const { complete, task } = await leased("foreign");
-  await expect(complete(await as("bob").files.upload(bytesOf("bob", 9)))).rejects.toMatchObject({
+  await expect(complete(await as("bob").files.upload(seededBytes("bob", 9)))).rejects.toMatchObject({
     code: "file-not-found",
   });
   expect(await task()).toMatchObject({ status: "assigned", attempts_spent: 0 });
@@ -106,7 +114,7 @@ test("a verified file belongs to the task's owner, is served unchanged, and is a
 
   await as("root").circuits.put("join", { system: "external" });
   await as("ann").tasks.submit("join", { input: {}, after: { range: task_id } });
-  await leaseOf(as("cpu"), "join", ["files", "after"]);
+  await registerAndPull(as("cpu"), "join", ["files", "after"]);
   expect(await as("cpu").files.result(task_id)).toMatchObject({ file });
   expect(await hashOfStored(as("cpu"), file.file_id)).toBe(file.sha256);
 });
@@ -128,7 +136,7 @@ async function inStore(bytes: Uint8Array) {
 
 test("a proof file that the store has lost neither completes the task nor uses up an attempt", async () => {
   const { complete, task } = await leased("lost");
-  const { file, bucket, key } = await inStore(bytesOf("lost", 100));
+  const { file, bucket, key } = await inStore(seededBytes("lost", 100));
   await bucket.delete([key]);
   await expect(complete(file)).rejects.toMatchObject({ code: "file-lost" });
   expect(await task()).toMatchObject({ status: "assigned", attempts_spent: 0 });
@@ -136,7 +144,7 @@ test("a proof file that the store has lost neither completes the task nor uses u
 
 test("a file corrupted in the store doesn't use up an attempt, and its re-upload is verified from scratch", async () => {
   const { complete, task } = await leased("changed");
-  const bytes = bytesOf("changed", recorded("valid").length);
+  const bytes = seededBytes("changed", recorded("valid").length);
   const { file, bucket, key } = await inStore(bytes);
   // A valid proof in the store must not count for a file with another hash.
   await bucket.put(key, Uint8Array.from(recorded("valid")) as never);
@@ -149,11 +157,11 @@ test("completions beyond the router's capacity get a retryable error, and don't 
   const tasks = [];
   for (let i = 0; i < 8; i++) tasks.push(await leased(`many-${i}`));
   const file = await as("gpu").files.upload(recorded("valid"));
-  const answers = await Promise.all(tasks.map(({ complete }) => complete(file).catch((error) => error)));
-  const waiting = tasks.filter((_, i) => answers[i].status !== "completed");
+  const responses = await Promise.all(tasks.map(({ complete }) => complete(file).catch((error) => error)));
+  const waiting = tasks.filter((_, i) => responses[i].status !== "completed");
   expect(waiting.length).toBeGreaterThan(0);
-  for (const answer of answers.filter(({ status }) => status !== "completed"))
-    expect(answer).toMatchObject({ status: 503, code: "overloaded", retryable: true });
+  for (const response of responses.filter(({ status }) => status !== "completed"))
+    expect(response).toMatchObject({ status: 503, code: "overloaded", retryable: true });
   for (const { complete, task } of waiting) {
     expect(await task()).toMatchObject({ status: "assigned", attempts_spent: 0 });
     expect(await complete(file)).toMatchObject({ status: "completed" });
@@ -170,14 +178,14 @@ test("the CLI doesn't show a task without a proof as verified", async () => {
 });
 
 test("a pool delivers what its prover saves as the output, and the command line saves the same bytes", async () => {
-  const folder = mkdtempSync(join(tmpdir(), "troika-sp1-"));
+  const directory = mkdtempSync(join(tmpdir(), "troika-sp1-"));
   await as("root").circuits.put("pooled", definition);
   const over = new AbortController();
   const running = runPool({
     url: cluster.url,
     token: "cpu",
     circuits: { pooled: ({ output = "" }) => writeFile(output, recorded("valid")) },
-    artifacts_dir: folder,
+    artifacts_dir: directory,
     log: () => undefined,
     signal: over.signal,
   });
@@ -186,9 +194,9 @@ test("a pool delivers what its prover saves as the output, and the command line 
     vi.unstubAllEnvs();
     over.abort();
     await running;
-    rmSync(folder, { recursive: true });
+    rmSync(directory, { recursive: true });
   });
-  const { output } = await troika("submit", "pooled", '{"input":{}}', "--out", join(folder, "result"));
+  const { output } = await troika("submit", "pooled", '{"input":{}}', "--out", join(directory, "result"));
   expect(output).toContain("proof verified");
-  expect(sha256Of(readFileSync(join(folder, "result", "result.bin")))).toBe(sha256Of(recorded("valid")));
+  expect(sha256Of(readFileSync(join(directory, "result", "result.bin")))).toBe(sha256Of(recorded("valid")));
 });

@@ -33,7 +33,7 @@ for await (const line of createInterface({ input: process.stdin })) {
 
 let cluster: Cluster;
 let client: Client;
-const folder = mkdtempSync(join(tmpdir(), "troika-sp1-"));
+const directory = mkdtempSync(join(tmpdir(), "troika-sp1-"));
 
 beforeAll(async () => {
   const entry = new URL("../../support/sp1-worker.ts", import.meta.url);
@@ -43,16 +43,16 @@ beforeAll(async () => {
 });
 afterAll(async () => {
   await cluster.stop();
-  rmSync(folder, { recursive: true });
+  rmSync(directory, { recursive: true });
 });
 
 function written(name: string, content: string | Uint8Array): string {
-  writeFileSync(join(folder, name), content);
-  return join(folder, name);
+  writeFileSync(join(directory, name), content);
+  return join(directory, name);
 }
 
 function cli(...argv: readonly string[]) {
-  vi.stubEnv("TROIKA_URL", cluster.url).stubEnv("TMPDIR", folder);
+  vi.stubEnv("TROIKA_URL", cluster.url).stubEnv("TMPDIR", directory);
   onTestFinished(() => void vi.unstubAllEnvs());
   return troika(...argv);
 }
@@ -76,7 +76,7 @@ async function startPool(circuit: string, PROVERS_FILE: string): Promise<() => P
     WORKER_ID: circuit,
     CIRCUITS: circuit,
     PROVERS_FILE,
-    ARTIFACTS_DIR: join(folder, `${circuit}-pool`),
+    ARTIFACTS_DIR: join(directory, `${circuit}-pool`),
   };
   const configuration = readPoolConfiguration(env);
   const pool = await createPool({ configuration, client, metrics: new PoolMetrics(), log() {}, env });
@@ -153,7 +153,7 @@ test("a proof of the wrong program pauses the circuit and cancels the next proof
           ? writeFile(output, recorded("valid"))
           : new Promise<void>((_, reject) => signal.addEventListener("abort", () => reject(signal.reason))),
     },
-    artifacts_dir: join(folder, "refused-pool"),
+    artifacts_dir: join(directory, "refused-pool"),
     drain_ms: 0,
     log() {},
     signal: over.signal,
@@ -171,15 +171,20 @@ test("a proof of the wrong program pauses the circuit and cancels the next proof
 test("pool --try verifies a compressed proof as the cluster does", async () => {
   await client.circuits.put("tried", definition);
   function tried(proof: Uint8Array, input = {}) {
-    const flags = ["--provers-file", entryFor("tried", proof).file, "--artifacts-dir", join(folder, "try")];
+    const flags = [
+      "--provers-file",
+      entryFor("tried", proof).file,
+      "--artifacts-dir",
+      join(directory, "try"),
+    ];
     return cli("pool", ...flags, "--try", "tried", JSON.stringify(input));
   }
   const forged = recorded("valid");
   forged.writeUInt8(forged.readUInt8(600_000) ^ 1, 600_000);
   await expect(tried(forged)).rejects.toThrow("SP1's verifier rejected the proof");
   await expect(tried(recorded("panic"))).rejects.toThrow("exit code 1");
-  const other_input = { input: {}, expect: { prefix: "0x00" } };
-  await expect(tried(recorded("valid"), other_input)).rejects.toThrow(
+  const otherInput = { input: {}, expect: { prefix: "0x00" } };
+  await expect(tried(recorded("valid"), otherInput)).rejects.toThrow(
     /does not (match|start with) the task's/,
   );
   expect((await tried(recorded("valid"))).output).toContain("The proof is valid.");

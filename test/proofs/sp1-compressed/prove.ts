@@ -33,7 +33,7 @@ const LOW_MEMORY = {
   SP1_WORKER_NUM_PREPARE_REDUCE_WORKERS: "1",
 };
 
-const folder = mkdtempSync(join(tmpdir(), "troika-sp1-"));
+const directory = mkdtempSync(join(tmpdir(), "troika-sp1-"));
 const say = (text: string) => console.log(`${new Date().toISOString()} ${text}`);
 const sha256 = (data: string | Buffer) => createHash("sha256").update(data).digest();
 const hex = (...parts: readonly Buffer[]) => `0x${Buffer.concat(parts).toString("hex")}`;
@@ -46,12 +46,12 @@ async function run(program: string, args: readonly string[], cwd = ".", env = {}
 async function built(): Promise<readonly string[]> {
   say("The programs are being built, which can take an hour.");
   const native = { RUSTFLAGS: "-C target-cpu=native" };
-  await run("cargo", ["install", "--locked", "--path", "prover", "--root", folder], EXAMPLE, native);
-  const prover = join(folder, "bin", "troika-sp1");
+  await run("cargo", ["install", "--locked", "--path", "prover", "--root", directory], EXAMPLE, native);
+  const prover = join(directory, "bin", "troika-sp1");
   async function guest(crate: string, name: string, env = {}): Promise<string> {
-    const args = ["prove", "build", "--output-directory", folder, "--elf-name", name];
+    const args = ["prove", "build", "--output-directory", directory, "--elf-name", name];
     await run("cargo", args, join(EXAMPLE, crate), env);
-    return join(folder, name);
+    return join(directory, name);
   }
   const lines = await guest("guest", "lines.elf");
   return [
@@ -61,18 +61,18 @@ async function built(): Promise<readonly string[]> {
   ];
 }
 
-say(`Proofs and logs are kept in ${folder}`);
+say(`Proofs and logs are kept in ${directory}`);
 const given = process.argv.slice(2).map((path) => resolve(path));
-const [prover, lines_elf, total_elf] = given.length > 0 ? given : await built();
-assert(prover && lines_elf && total_elf, "give the prover and both ELFs, or nothing");
-const keys = { lines: await run(prover, ["key", lines_elf]), total: await run(prover, ["key", total_elf]) };
+const [prover, linesElf, totalElf] = given.length > 0 ? given : await built();
+assert(prover && linesElf && totalElf, "give the prover and both ELFs, or nothing");
+const keys = { lines: await run(prover, ["key", linesElf]), total: await run(prover, ["key", totalElf]) };
 
 const serve = (...flags: readonly string[]) => ({ run: [prover, "serve", "{elf}", ...flags], job: "{job}" });
 const circuits = { stale: serve(), lines: serve(), total: serve("--aggregate", "{parent_elf}") };
-const PROVERS_FILE = join(folder, "provers.json");
+const PROVERS_FILE = join(directory, "provers.json");
 writeFileSync(PROVERS_FILE, JSON.stringify({ circuits }));
 const cluster = await startCluster({
-  directory: join(folder, "cluster"),
+  directory: join(directory, "cluster"),
   variables: { REPLICAS: "1", LEASE_MS: String(PATIENCE_MS), MACHINE_FAULT_WAIT_MS: String(PATIENCE_MS) },
   pool: { ...LOW_MEMORY, PROVERS_FILE, CIRCUITS: Object.keys(circuits).join(",") },
 });
@@ -80,8 +80,8 @@ const client = createClient({ url: cluster.url, retry_for_ms: PATIENCE_MS });
 const upload = (text: string | Buffer) => client.files.upload(Buffer.from(text));
 
 function report(): void {
-  writeFileSync(join(folder, "cluster-and-pool.log"), cluster.logs.join("\n"));
-  say(`the provers so far: ${JSON.stringify(proverUsage(folder))}`);
+  writeFileSync(join(directory, "cluster-and-pool.log"), cluster.logs.join("\n"));
+  say(`the provers so far: ${JSON.stringify(proverUsage(directory))}`);
 }
 
 /**
@@ -99,13 +99,10 @@ async function outcomeOf({ task_id }: { readonly task_id: string }) {
 async function makeMistakes(): Promise<void> {
   const data = await upload(TEXT);
   const waiting = await outcomeOf(await client.tasks.submit("stale", { input: {}, files: { data } }));
-  const both_keys = new RegExp(`${keys.lines}.*${keys.total}`);
-  assert.match(waiting.error ?? "", both_keys);
+  const bothKeys = new RegExp(`${keys.lines}.*${keys.total}`);
+  assert.match(waiting.error ?? "", bothKeys);
   assert.deepEqual([waiting.status, waiting.attempts_spent], ["pending", 0]);
-  assert.match(
-    JSON.stringify((await client.workers.list()).items.map(({ problems }) => problems)),
-    both_keys,
-  );
+  assert.match(JSON.stringify((await client.workers.list()).items.map(({ problems }) => problems)), bothKeys);
   say(`A stale key pauses its circuit: ${waiting.error}`);
   await client.tasks.cancel(waiting.task_id);
   await client.circuits.retire("stale");
@@ -133,7 +130,7 @@ async function proved(name: string, submitted: { readonly task_id: string }) {
   say(`${name}: ${JSON.stringify((await client.tasks.attempts(task.task_id)).items)}`);
   assert.equal(task.status, "completed", task.error);
   assert.equal(task.verified, true);
-  const path = join(folder, `${name}.bin`);
+  const path = join(directory, `${name}.bin`);
   await client.files.download(Object(task.proof).file_id, path);
   say(`The cluster has verified ${path}`);
   return { path, public_values: task.public_values };
@@ -147,7 +144,7 @@ async function provePipeline(verify: (proof: string) => Promise<string>): Promis
   }
   const hash = sha256(Buffer.concat(TEXTS.map(sha256)));
   const child = await client.tasks.submit("total", { input: {}, after, expect: { prefix: hex(hash) } });
-  for (const [name, task_id] of Object.entries(after)) await proved(name, { task_id });
+  for (const [name, taskId] of Object.entries(after)) await proved(name, { task_id: taskId });
   // Retiring the circuit stops the parents' prover, which frees memory for the aggregator.
   await client.circuits.retire("lines");
   const { path, public_values } = await proved("total", child);
@@ -160,15 +157,20 @@ async function provePipeline(verify: (proof: string) => Promise<string>): Promis
 
 const reporting = setInterval(report, REPORT_EVERY_MS);
 try {
-  const [lines, total] = [await client.files.upload(lines_elf), await client.files.upload(total_elf)];
-  for (const [name, program_vkey, artifacts] of [
+  const [lines, total] = [await client.files.upload(linesElf), await client.files.upload(totalElf)];
+  for (const [name, programVkey, artifacts] of [
     ["stale", keys.total, { elf: lines }],
     ["lines", keys.lines, { elf: lines }],
     ["total", keys.total, { elf: total, parent_elf: lines }],
   ] as const)
-    await client.circuits.put(name, { ...definition, program_vkey, artifacts, max_runtime_ms: PATIENCE_MS });
+    await client.circuits.put(name, {
+      ...definition,
+      program_vkey: programVkey,
+      artifacts,
+      max_runtime_ms: PATIENCE_MS,
+    });
   await makeMistakes();
-  await provePipeline((proof) => run(prover, ["verify", total_elf, proof]));
+  await provePipeline((proof) => run(prover, ["verify", totalElf, proof]));
 } finally {
   clearInterval(reporting);
   report();

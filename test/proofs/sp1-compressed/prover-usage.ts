@@ -21,18 +21,18 @@ function read(pid: string, file: string): string {
   }
 }
 
-/** Returns the cumulative resource usage of the provers whose ELF is in `folder`. */
-export function proverUsage(folder: string): Record<"lines" | "total", Usage | undefined> {
+/** Returns the cumulative resource usage of the provers whose ELF is in `directory`. */
+export function proverUsage(directory: string): Record<"lines" | "total", Usage | undefined> {
   const usage: ReturnType<typeof proverUsage> = { lines: undefined, total: undefined };
   for (const pid of readdirSync("/proc").filter((name) => /^\d+$/.test(name))) {
     const [, verb, elf, flag] = read(pid, "cmdline").split("\0");
-    if (verb !== "serve" || !elf?.startsWith(folder)) continue;
+    if (verb !== "serve" || !elf?.startsWith(directory)) continue;
     const fields = read(pid, "stat").split(") ").at(-1)?.split(" ") ?? [];
     const ticks = fields.slice(TIME_FIELDS.from, TIME_FIELDS.to).reduce((sum, each) => sum + Number(each), 0);
-    const peak_kib = Number(/VmHWM:\s*(\d+)/.exec(read(pid, "status"))?.[1] ?? 0);
+    const peakKib = Number(/VmHWM:\s*(\d+)/.exec(read(pid, "status"))?.[1] ?? 0);
     const found = {
       cpu_minutes: Number((ticks / TICKS_PER_MINUTE).toFixed(1)),
-      peak_gb: Number(((peak_kib * 1_024) / 1e9).toFixed(1)),
+      peak_gb: Number(((peakKib * 1_024) / 1e9).toFixed(1)),
     };
     const circuit = flag === "--aggregate" ? "total" : "lines";
     // Another circuit's idle prover can have the same ELF, so pick the process with the highest peak.

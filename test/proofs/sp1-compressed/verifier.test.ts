@@ -2,14 +2,17 @@
 import { createHash } from "node:crypto";
 import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
 import { sp1Wasm } from "../../../src/dashboard/build.ts";
-import { compiled } from "../../../src/proofs/poseidon/poseidon.ts";
+import { compileModule } from "../../../src/proofs/poseidon/poseidon.ts";
 import { circuitDefinition, registeredVerifier } from "../../../src/proofs/registered/index.ts";
 import { KOALA_BEAR, readProofFile } from "../../../src/proofs/systems/sp1-compressed/proof-file.ts";
-import { installSp1Verifier, sp1Verifies } from "../../../src/proofs/systems/sp1-compressed/verifier-wasm.ts";
+import {
+  installSp1Verifier,
+  verifyCompressedProof,
+} from "../../../src/proofs/systems/sp1-compressed/verifier-wasm.ts";
 import { definition, PUBLIC_VALUES, recorded, TEXT_HASH } from "./recorded.ts";
 
 const wasm = Reflect.get(globalThis, "WebAssembly");
-beforeAll(async () => installSp1Verifier(compiled(await sp1Wasm())));
+beforeAll(async () => installSp1Verifier(compileModule(await sp1Wasm())));
 afterAll(() => installSp1Verifier(undefined));
 
 const valid = recorded("valid");
@@ -51,10 +54,10 @@ test("a real proof is accepted with its public values, unless the task expects o
 });
 
 test("a proof is rejected for a different program, even if the file is edited to claim that program", () => {
-  const program_vkey = `0x${(BigInt(definition.program_vkey) ^ 1n).toString(16).padStart(64, "0")}`;
-  expect(verdict(valid, { program_vkey })).toEqual(refused("another program"));
+  const programVkey = `0x${(BigInt(definition.program_vkey) ^ 1n).toString(16).padStart(64, "0")}`;
+  expect(verdict(valid, { program_vkey: programVkey })).toEqual(refused("another program"));
   const claiming = changed(STATED + 4 * 143, (word) => word ^ 1);
-  expect(verdict(claiming, { program_vkey })).toEqual(refused("verifier rejected"));
+  expect(verdict(claiming, { program_vkey: programVkey })).toEqual(refused("verifier rejected"));
 });
 
 test("changed public values are rejected, even if their hash in the file is updated too", () => {
@@ -68,7 +71,7 @@ test("changed public values are rejected, even if their hash in the file is upda
 test("the proof of a panic is refused, although SP1's verifier accepts it", () => {
   const panic = recorded("panic");
   const { proof, program } = readProofFile(panic);
-  expect(sp1Verifies(proof, program)).toBe(true);
+  expect(verifyCompressedProof(proof, program)).toBe(true);
   expect(verdict(panic)).toEqual(refused("exit code 1"));
   expect(verdict(changed(STATED + 4 * 170, () => 0, panic))).toMatchObject({ valid: false });
 });
@@ -77,10 +80,10 @@ test("an incomplete proof is rejected, even if the file marks it as complete", (
   const incomplete = recorded("incomplete");
   expect(verdict(incomplete)).toEqual(refused("incomplete"));
   const { proof, program } = readProofFile(incomplete);
-  expect(sp1Verifies(proof, program)).toBe(false);
-  expect(sp1Verifies(readProofFile(changed(STATED + 4 * 168, () => 1, incomplete)).proof, program)).toBe(
-    false,
-  );
+  expect(verifyCompressedProof(proof, program)).toBe(false);
+  expect(
+    verifyCompressedProof(readProofFile(changed(STATED + 4 * 168, () => 1, incomplete)).proof, program),
+  ).toBe(false);
 });
 
 test("a flipped bit is detected in every part of the file", () => {
@@ -115,7 +118,7 @@ test.each([
   ["an index above the tree of keys", KEY_INDEX, 2 ** 18, "not one of SP1's"],
 ])("%s is refused, although SP1's verifier accepts it", (_, at, added, reason) => {
   const file = changed(at, (word) => word + added);
-  expect(sp1Verifies(file.subarray(0, PROOF_END), readProofFile(valid).program)).toBe(true);
+  expect(verifyCompressedProof(file.subarray(0, PROOF_END), readProofFile(valid).program)).toBe(true);
   expect(verdict(file)).toEqual(refused(reason));
 });
 
@@ -137,10 +140,10 @@ test("a forged count cannot take much memory, and the next proof gets a new inst
   onTestFinished(() => {
     wasm.Instance = Instance;
   });
-  installSp1Verifier(compiled(await sp1Wasm()));
+  installSp1Verifier(compileModule(await sp1Wasm()));
   const forged = changed(LAST_COLUMN_COUNT, () => 2 ** 25);
   expect(verdict(forged)).toEqual(refused("too many columns"));
-  expect(sp1Verifies(forged.subarray(0, PROOF_END), readProofFile(valid).program)).toBe(false);
+  expect(verifyCompressedProof(forged.subarray(0, PROOF_END), readProofFile(valid).program)).toBe(false);
   expect([verdict(valid).valid, verdict(valid).valid]).toEqual([true, true]);
   expect(memories).toHaveLength(2);
   expect(Math.max(...memories.map(({ buffer }) => buffer.byteLength))).toBeLessThanOrEqual(2 ** 24);

@@ -14,7 +14,7 @@ import type {
 
 export type TestEntry = Entry<string>;
 
-interface Image {
+interface DiskState {
   hardState: HardState;
   /** The index and term of the last entry that compaction removed. */
   cut: { readonly index: number; readonly term: number };
@@ -32,8 +32,8 @@ export interface DiskStart {
 export class Disk implements LogReader<string> {
   readonly configuration: Configuration | undefined;
   applied = 0;
-  #visible: Image;
-  #durable: Image;
+  #visible: DiskState;
+  #durable: DiskState;
   #pending: Persist<string>[] = [];
 
   constructor({ hardState, entries = [], configuration }: DiskStart = {}) {
@@ -151,11 +151,11 @@ function sizeOf(entry: TestEntry): number {
   return entry.type === "command" ? entry.command.length : 0;
 }
 
-function copyOf(image: Image): Image {
+function copyOf(image: DiskState): DiskState {
   return { ...image, entries: [...image.entries] };
 }
 
-function apply(image: Image, { snapshot, entries, hardState }: Persist<string>): void {
+function apply(image: DiskState, { snapshot, entries, hardState }: Persist<string>): void {
   if (snapshot !== undefined) {
     image.snapshot = snapshot;
     image.cut = snapshot.last;

@@ -5,7 +5,7 @@
 import type { Configuration } from "../../../src/raft/index.ts";
 import { type Overrides, Replica, type TestMessage, TIMING } from "./replica.ts";
 
-const MOST_MESSAGES = 10_000;
+const MAX_MESSAGES = 10_000;
 
 export class Group {
   readonly replicas = new Map<string, Replica>();
@@ -50,7 +50,7 @@ export class Group {
   deliver(messages: readonly TestMessage[]): void {
     const queue = [...messages];
     for (let count = 0; queue.length > 0; count += 1) {
-      if (count === MOST_MESSAGES) throw new Error(`there is no end to it: ${JSON.stringify(queue[0])}`);
+      if (count === MAX_MESSAGES) throw new Error(`there is no end to it: ${JSON.stringify(queue[0])}`);
       const message = queue.shift();
       if (message === undefined) break;
       this.sent.push(message);

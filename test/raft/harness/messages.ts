@@ -18,30 +18,30 @@ import type {
 import type { TestEntry } from "./disk.ts";
 
 /** The header fields that every message has: sender, receiver and term. */
-export type Head = readonly [from: string, to: string, term: number];
+export type MessageHeader = readonly [from: string, to: string, term: number];
 
 export function at(term: number, index: number): LogPosition {
   return { term, index };
 }
 
-export function preVote([from, to, term]: Head, lastLog: LogPosition): PreVoteRequest {
+export function preVote([from, to, term]: MessageHeader, lastLog: LogPosition): PreVoteRequest {
   return { type: "pre-vote-request", from, to, term, lastLog };
 }
 
-export function preVoteAnswer([from, to, term]: Head, granted: boolean): PreVoteResponse {
+export function preVoteResponse([from, to, term]: MessageHeader, granted: boolean): PreVoteResponse {
   return { type: "pre-vote-response", from, to, term, granted };
 }
 
-export function vote([from, to, term]: Head, lastLog: LogPosition, transfer = false): VoteRequest {
+export function vote([from, to, term]: MessageHeader, lastLog: LogPosition, transfer = false): VoteRequest {
   return { type: "vote-request", from, to, term, lastLog, transfer };
 }
 
-export function voteAnswer([from, to, term]: Head, granted: boolean): VoteResponse {
+export function voteResponse([from, to, term]: MessageHeader, granted: boolean): VoteResponse {
   return { type: "vote-response", from, to, term, granted };
 }
 
 export function append(
-  [from, to, term]: Head,
+  [from, to, term]: MessageHeader,
   previous: LogPosition,
   entries: readonly TestEntry[] = [],
   { commit = 0, round = 0 } = {},
@@ -49,11 +49,11 @@ export function append(
   return { type: "append-request", from, to, term, previous, entries, commit, round };
 }
 
-export function matched([from, to, term]: Head, through: number, round = 0): AppendResponse {
+export function matched([from, to, term]: MessageHeader, through: number, round = 0): AppendResponse {
   return { type: "append-response", from, to, term, outcome: { type: "matched", through }, round };
 }
 
-export function conflict([from, to, term]: Head, index: number, hint: LogPosition): AppendResponse {
+export function conflict([from, to, term]: MessageHeader, index: number, hint: LogPosition): AppendResponse {
   return {
     type: "append-response",
     from,
@@ -64,16 +64,16 @@ export function conflict([from, to, term]: Head, index: number, hint: LogPositio
   };
 }
 
-export function heartbeat([from, to, term]: Head, { commit = 0, round = 0 } = {}): Heartbeat {
+export function heartbeat([from, to, term]: MessageHeader, { commit = 0, round = 0 } = {}): Heartbeat {
   return { type: "heartbeat", from, to, term, commit, round, quiesce: false };
 }
 
-export function heartbeatAnswer([from, to, term]: Head, round = 0): HeartbeatResponse {
+export function heartbeatResponse([from, to, term]: MessageHeader, round = 0): HeartbeatResponse {
   return { type: "heartbeat-response", from, to, term, round, quiesced: false };
 }
 
 export function offer(
-  [from, to, term]: Head,
+  [from, to, term]: MessageHeader,
   last: LogPosition,
   { configuration = OFFERED, round = 0 }: { configuration?: Configuration; round?: number } = {},
 ): SnapshotOffer {
@@ -83,7 +83,7 @@ export function offer(
 
 const OFFERED: Configuration = { type: "stable", voters: ["a", "b", "c"], learners: [] };
 
-export function timeoutNow([from, to, term]: Head, expected: LogPosition): TimeoutNow {
+export function timeoutNow([from, to, term]: MessageHeader, expected: LogPosition): TimeoutNow {
   return { type: "timeout-now", from, to, term, expected };
 }
 

@@ -30,7 +30,7 @@ export const LIMITS = {
   committedBytes: 100_000,
 } as const;
 
-const MOST_BATCHES = 1_000;
+const MAX_BATCHES = 1_000;
 
 export type Overrides = Partial<Omit<RaftOptions<string>, "id" | "log" | "restored">>;
 
@@ -69,7 +69,7 @@ function* batchesOf(raft: Raft<string>): Generator<Ready<string>> {
   for (let count = 0; ; count += 1) {
     const ready = raft.takeReady();
     if (ready === undefined) return;
-    if (count === MOST_BATCHES) throw new Error(`there is no end to the batches: ${JSON.stringify(ready)}`);
+    if (count === MAX_BATCHES) throw new Error(`there is no end to the batches: ${JSON.stringify(ready)}`);
     yield ready;
   }
 }
@@ -178,9 +178,9 @@ export class Replica {
     this.raft.campaign();
     const asked = this.pump();
     const term = this.status.term + (asked[0]?.type === "pre-vote-request" ? 1 : 0);
-    const answer = { from: supporter, to: this.id, term, granted: true } as const;
-    if (this.status.role === "pre-candidate") this.step({ type: "pre-vote-response", ...answer });
-    const sent = this.step({ type: "vote-response", ...answer });
+    const response = { from: supporter, to: this.id, term, granted: true } as const;
+    if (this.status.role === "pre-candidate") this.step({ type: "pre-vote-response", ...response });
+    const sent = this.step({ type: "vote-response", ...response });
     if (this.status.role !== "leader") throw new Error(`${this.id} did not win term ${term}`);
     return sent;
   }

@@ -100,7 +100,7 @@ export function effectsOf(
   if (after.quiesced !== before.quiesced) effects.push(after.quiesced ? "quiesces" : "wakes");
   let durable = disk;
   for (const { sendNow, persist, sendAfterPersist } of batches) {
-    effects.push(...sending("sends", sendNow));
+    effects.push(...formatSends("sends", sendNow));
     if (persist !== undefined) {
       const { snapshot, entries, hardState = durable.hardState } = persist;
       const written = [
@@ -115,14 +115,14 @@ export function effectsOf(
       if (written.length > 0) effects.push(`writes ${written.join(", ")}${over}`);
       durable = { hardState, lastIndex: entries.at(-1)?.index ?? end };
     }
-    effects.push(...sending(persist?.mustSync === true ? "then sends" : "sends", sendAfterPersist));
+    effects.push(...formatSends(persist?.mustSync === true ? "then sends" : "sends", sendAfterPersist));
   }
   if (after.commit !== before.commit) effects.push(`commits to ${after.commit}`);
   effects.push(...batches.flatMap(({ reads }) => reads.map(formatRead)));
   return effects;
 }
 
-function sending(verb: string, messages: readonly Message<string>[]): readonly string[] {
+function formatSends(verb: string, messages: readonly Message<string>[]): readonly string[] {
   const receivers = new Map<string, string[]>();
   for (const { type, to } of messages) receivers.set(type, [...(receivers.get(type) ?? []), to]);
   return Array.from(receivers, ([type, to]) => `${verb} ${type} to ${to.join(" ")}`);

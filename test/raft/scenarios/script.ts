@@ -38,10 +38,10 @@ class ScriptRunner {
     const [id = "", ...rest] = words;
     switch (verb) {
       case "group":
-        this.#scripted = new ScriptedGroup(membersIn(words));
+        this.#scripted = new ScriptedGroup(parseMembers(words));
         return [];
       case "option":
-        this.#group.configure(optionIn(words));
+        this.#group.configure(parseOption(words));
         return [];
       case "start":
         return this.#start(words);
@@ -60,7 +60,7 @@ class ScriptRunner {
       case "transfer":
         return this.#ask(id, (raft) => raft.transferLeadership(one(rest)));
       case "change":
-        return this.#ask(id, (raft) => raft.proposeMembership(changesIn(rest)));
+        return this.#ask(id, (raft) => raft.proposeMembership(parseChanges(rest)));
       case "snapshot":
         return this.#snapshot(id, Number(one(rest)));
       case "report":
@@ -70,18 +70,18 @@ class ScriptRunner {
       case "run":
         return this.#run(Number(one(words)));
       case "deliver":
-        return linksIn(words).flatMap((link) => this.#group.deliver(link));
+        return parseLinks(words).flatMap((link) => this.#group.deliver(link));
       case "elect":
         return this.#elect(id);
       case "drop":
-        return linksIn(words).flatMap((link) => this.#group.drop(link));
+        return parseLinks(words).flatMap((link) => this.#group.drop(link));
       case "settle":
         return this.#group.settle();
       case "cut":
-        this.#group.cut(linksIn(words));
+        this.#group.cut(parseLinks(words));
         return [];
       case "delay":
-        return linksIn(words).flatMap((link) => this.#group.delay(link));
+        return parseLinks(words).flatMap((link) => this.#group.delay(link));
       case "catch-up":
         return this.#group.deliverLate();
       case "heal":
@@ -186,13 +186,13 @@ function one([word, ...others]: readonly string[]): string {
 }
 
 /** Parses a member list. For example, `a b c (d)` means three voters and one learner. */
-function membersIn(words: readonly string[]): StableConfiguration {
+function parseMembers(words: readonly string[]): StableConfiguration {
   const learners = words.filter((word) => word.startsWith("("));
   const voters = words.filter((word) => !word.startsWith("("));
   return { type: "stable", voters, learners: learners.map((word) => word.slice(1, -1)) };
 }
 
-function optionIn([name, value]: readonly string[]): Overrides {
+function parseOption([name, value]: readonly string[]): Overrides {
   switch (name) {
     case "pre-vote":
       return { preVote: value === "on" };
@@ -208,7 +208,7 @@ function optionIn([name, value]: readonly string[]): Overrides {
 }
 
 /** Parses membership changes, such as `promote d remove a`. */
-function changesIn(words: readonly string[]): readonly MembershipChange[] {
+function parseChanges(words: readonly string[]): readonly MembershipChange[] {
   const changes: MembershipChange[] = [];
   for (let place = 0; place < words.length; place += 2) {
     const [type, replica = ""] = words.slice(place, place + 2);
@@ -224,7 +224,7 @@ function changesIn(words: readonly string[]): readonly MembershipChange[] {
  * Parses link patterns: `a>b` (from a to b), `a>` (from a), `>b` (to b), `a<>b` (both directions) and `a` (to
  * or from a). An empty list selects all links.
  */
-function linksIn(words: readonly string[]): readonly Link[] {
+function parseLinks(words: readonly string[]): readonly Link[] {
   if (words.length === 0) return [{ from: undefined, to: undefined }];
   return words.flatMap((word): readonly Link[] => {
     const named = (name: string | undefined) => (name === "" ? undefined : name);

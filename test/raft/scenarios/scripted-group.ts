@@ -14,7 +14,7 @@ export interface Link {
   readonly to: string | undefined;
 }
 
-const MOST_MESSAGES = 1_000;
+const MAX_MESSAGES = 1_000;
 /**
  * Staggers election timeouts: each replica waits longer than the previous one by this fraction of the range.
  */
@@ -99,14 +99,14 @@ export class ScriptedGroup {
 
   /** Drops the messages in flight on `link`. */
   drop(link: Link): readonly string[] {
-    const dropped = this.#inFlight.filter((message) => travels(message, link));
-    this.#inFlight = this.#inFlight.filter((message) => !travels(message, link));
+    const dropped = this.#inFlight.filter((message) => isOnLink(message, link));
+    this.#inFlight = this.#inFlight.filter((message) => !isOnLink(message, link));
     return dropped.map((message) => this.#lose(message, "lost"));
   }
 
   /** Delivers the messages in flight on `link`, but not the responses. */
   deliver(link: Link): readonly string[] {
-    const arriving = this.#inFlight.filter((message) => travels(message, link));
+    const arriving = this.#inFlight.filter((message) => isOnLink(message, link));
     this.#inFlight = this.#inFlight.filter((message) => !arriving.includes(message));
     return arriving.flatMap((message) => this.#arrive(message));
   }
@@ -117,14 +117,14 @@ export class ScriptedGroup {
     for (let count = 0; ; count += 1) {
       const message = this.#inFlight.shift();
       if (message === undefined) return lines;
-      if (count === MOST_MESSAGES) throw new Error(`there is no end to it: ${describe(message)}`);
+      if (count === MAX_MESSAGES) throw new Error(`there is no end to it: ${describe(message)}`);
       lines.push(...this.#arrive(message));
     }
   }
 
   /** Holds back the messages in flight on `link`. */
   delay(link: Link): readonly string[] {
-    const delayed = this.#inFlight.filter((message) => travels(message, link));
+    const delayed = this.#inFlight.filter((message) => isOnLink(message, link));
     this.#inFlight = this.#inFlight.filter((message) => !delayed.includes(message));
     this.#late = [...this.#late, ...delayed];
     return delayed.map((message) => `${describe(message)} — late`);
@@ -148,7 +148,7 @@ export class ScriptedGroup {
   }
 
   #arrive(message: TestMessage): readonly string[] {
-    if (this.#lossy.some((link) => travels(message, link))) return [this.#lose(message, "lost")];
+    if (this.#lossy.some((link) => isOnLink(message, link))) return [this.#lose(message, "lost")];
     if (!this.running.includes(message.to)) return [this.#lose(message, `lost: ${message.to} is down`)];
     this.delivered += 1;
     const effects = this.event(message.to, (raft) => {
@@ -164,6 +164,6 @@ export class ScriptedGroup {
   }
 }
 
-function travels(message: TestMessage, { from, to }: Link): boolean {
+function isOnLink(message: TestMessage, { from, to }: Link): boolean {
   return (from ?? message.from) === message.from && (to ?? message.to) === message.to;
 }

@@ -1,12 +1,12 @@
 /** Checks the limits for batches, messages, uncommitted entries and appends in flight. */
 import type { Message, Ready, Status } from "../../../src/raft/index.ts";
-import { weightOf } from "./entries.ts";
+import { totalBytes } from "./entries.ts";
 import type { Host } from "./host.ts";
 import type { Knobs } from "./scenario.ts";
 import { COMMAND_BYTES, type Command } from "./state-machine.ts";
 import { Violation } from "./violation.ts";
 
-const MOST_MESSAGES = 400;
+const MAX_MESSAGES = 400;
 
 export class Bounds {
   readonly #knobs: Knobs;
@@ -20,14 +20,14 @@ export class Bounds {
   /** Checks the number of messages and committed bytes in a batch. */
   batch(host: Host, { sendNow, sendAfterPersist, committed }: Ready<Command>): void {
     const most = Math.max(sendNow.length, sendAfterPersist.length);
-    if (most > MOST_MESSAGES) {
+    if (most > MAX_MESSAGES) {
       throw new Violation("memory is bounded", `${host.id} sends ${most} messages at once`, [host.id]);
     }
-    const weight = weightOf(committed);
+    const weight = totalBytes(committed);
     if (
       weight > this.#knobs.limits.committedBytes &&
       committed.length > 1 &&
-      weightOf(committed.slice(1)) > 0
+      totalBytes(committed.slice(1)) > 0
     ) {
       throw new Violation("memory is bounded", `${host.id} hands out ${weight} bytes at once`, [host.id]);
     }
@@ -35,7 +35,7 @@ export class Bounds {
 
   sending(host: Host, message: Message<Command>): void {
     if (message.type !== "append-request" || message.entries.length <= 1) return;
-    if (weightOf(message.entries) <= this.#knobs.limits.messageBytes) return;
+    if (totalBytes(message.entries) <= this.#knobs.limits.messageBytes) return;
     throw new Violation("memory is bounded", `${host.id} sends an append too large`, [host.id]);
   }
 

@@ -6,7 +6,7 @@ import type { Entry, LogPosition, Message, Persist, Raft, Ready, Status } from "
 import { Bounds } from "./bounds.ts";
 import { ConfigurationRules } from "./configuration-rules.ts";
 import { checkDurable } from "./durability.ts";
-import type { Figures } from "./figures.ts";
+import type { RunStats } from "./figures.ts";
 import { History } from "./history.ts";
 import type { Host } from "./host.ts";
 import { Logs } from "./logs.ts";
@@ -20,7 +20,7 @@ export class Checks {
   readonly #logs: Logs;
   readonly #bounds: Bounds;
 
-  constructor(hosts: readonly Host[], knobs: Knobs, figures: Figures, effectsOnly: boolean) {
+  constructor(hosts: readonly Host[], knobs: Knobs, figures: RunStats, effectsOnly: boolean) {
     this.rules = new ConfigurationRules(() => this.history, effectsOnly);
     this.#history = new History(hosts, knobs, figures, this.rules);
     this.#logs = new Logs(this.#history);

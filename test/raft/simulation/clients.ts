@@ -26,9 +26,9 @@ interface Pending {
  * Kept small so that the linearizability check is feasible even if all of a key's operations are concurrent.
  */
 const OPERATIONS_PER_KEY = 10;
-const MOST_HOPS = 3;
+const MAX_HOPS = 3;
 const TIMEOUT_MS = 150;
-const MOST_ATTEMPTS = 4;
+const MAX_ATTEMPTS = 4;
 
 export class Clients {
   readonly #environment: Environment;
@@ -70,13 +70,13 @@ export class Clients {
     const pending = Array.from({ length: count }, () => this.#begin("write", host, random));
     host.event((raft) => {
       for (const one of pending) this.#await(host, one);
-      this.#judge(raft.propose(...pending.map(commandOf)), host, pending[count - 1], MOST_HOPS);
+      this.#handleOutcome(raft.propose(...pending.map(commandOf)), host, pending[count - 1], MAX_HOPS);
     });
   }
 
   read(host: Host, random: Random): void {
     const pending = this.#begin("read", host, random);
-    this.#ask(host, pending, 0);
+    this.#sendRead(host, pending, 0);
   }
 
   #begin(type: Operation["type"], host: Host, client: Random): Pending {
@@ -106,12 +106,12 @@ export class Clients {
     const { random } = pending;
     host.event((raft) => {
       this.#await(host, pending);
-      const refused = this.#judge(raft.propose(commandOf(pending)), host, pending, hops);
+      const refused = this.#handleOutcome(raft.propose(commandOf(pending)), host, pending, hops);
       if (refused !== undefined && refused !== host) {
         schedule.after(random.between(1, 5), () => this.#propose(refused, pending, attempts, hops + 1));
       }
     });
-    if (hops > 0 || attempts >= MOST_ATTEMPTS) return;
+    if (hops > 0 || attempts >= MAX_ATTEMPTS) return;
     schedule.after(TIMEOUT_MS * (attempts + 1), () => {
       if (pending.answered === undefined && random.chance(0.5)) {
         this.#propose(this.#anyReplica(random), pending, attempts + 1);
@@ -120,14 +120,14 @@ export class Clients {
   }
 
   /** Records a request's outcome. If it was rejected with a leader hint, returns the host to try next. */
-  #judge(outcome: Outcome, host: Host, pending: Pending | undefined, hops: number): Host | undefined {
+  #handleOutcome(outcome: Outcome, host: Host, pending: Pending | undefined, hops: number): Host | undefined {
     if (outcome.type === "appended" && pending !== undefined) {
       this.#environment.checks.appended(outcome.position, pending.operation);
     }
-    if (outcome.type !== "refused" || hops >= MOST_HOPS) return undefined;
+    if (outcome.type !== "refused" || hops >= MAX_HOPS) return undefined;
     const { refusal } = outcome;
     host.note(41, () => `${host.id} refuses: ${refusal.type}`);
-    const hint = leaderNamed(refusal);
+    const hint = leaderHint(refusal);
     return this.#hosts.find(({ id }) => id === hint);
   }
 
@@ -147,7 +147,7 @@ export class Clients {
    *
    * @param follower Set if a follower received the read first and is forwarding it to the leader.
    */
-  #ask(
+  #sendRead(
     host: Host,
     pending: Pending,
     attempts: number,
@@ -166,36 +166,38 @@ export class Clients {
       const outcome = raft.readIndex(id, requester);
       host.note(43, () => `${host.id} is asked for ${id}: ${outcome.type}`);
       if (outcome.type === "refused") {
-        const other = this.#judge(outcome, host, undefined, hops);
+        const other = this.#handleOutcome(outcome, host, undefined, hops);
         if (reused !== undefined) this.#freeNames.push(id);
         if (other !== undefined && other !== host) {
           const next = {
             requester: { replica: host.id, term: raft.status.term, commit: raft.status.commit },
             floor: length,
           };
-          schedule.after(random.between(1, 5), () => this.#ask(other, pending, attempts, hops + 1, next));
+          schedule.after(random.between(1, 5), () =>
+            this.#sendRead(other, pending, attempts, hops + 1, next),
+          );
         }
         return;
       }
-      host.answers.read(id, pending.key, (answer, index) => {
+      host.answers.read(id, pending.key, (response, index) => {
         this.#freeNames.push(id);
-        if (answer.type === "aborted" || pending.answered !== undefined) return;
+        if (response.type === "aborted" || pending.answered !== undefined) return;
         if (index < floor) {
           const detail = `${host.id} answers ${id} as of ${index}, ${floor} was applied before it was asked`;
           throw new Violation("a read includes all entries committed before it began", detail, [host.id]);
         }
         pending.answered = this.#environment.checks.nextInstant();
-        pending.result = answer.value;
+        pending.result = response.value;
         this.answered += 1;
         const { figures } = this.#environment;
         figures.reads += 1;
-        host.note(44, () => `${host.id} answers ${id} as of ${index}: ${answer.value}`);
+        host.note(44, () => `${host.id} answers ${id} as of ${index}: ${response.value}`);
       });
     });
-    if (hops > 0 || attempts >= MOST_ATTEMPTS) return;
+    if (hops > 0 || attempts >= MAX_ATTEMPTS) return;
     schedule.after(TIMEOUT_MS * (attempts + 1), () => {
       if (pending.answered === undefined && random.chance(0.5)) {
-        this.#ask(this.#anyReplica(random), pending, attempts + 1);
+        this.#sendRead(this.#anyReplica(random), pending, attempts + 1);
       }
     });
   }
@@ -211,7 +213,7 @@ export class Clients {
 }
 
 /** Returns the leader hint in a rejection, if there is one. */
-export function leaderNamed(refusal: Refusal): string | undefined {
+export function leaderHint(refusal: Refusal): string | undefined {
   if (refusal.type === "not-leader") return refusal.leader;
   return refusal.type === "transferring" ? refusal.successor : undefined;
 }

@@ -8,7 +8,7 @@ import type { Host } from "./host.ts";
 import type { SimEntry } from "./state-machine.ts";
 import { Violation } from "./violation.ts";
 
-interface Placed {
+interface IndexedConfiguration {
   readonly index: number;
   readonly configuration: Configuration;
 }
@@ -17,11 +17,11 @@ export class ConfigurationRules {
   readonly #decided: () => readonly SimEntry[];
   readonly #effectsOnly: boolean;
   /** The configurations in each replica's log, oldest first. */
-  readonly #placed = new Map<string, Placed[]>();
+  readonly #placed = new Map<string, IndexedConfiguration[]>();
   /** The initial configuration and all committed ones. */
-  readonly #committed: Placed[] = [];
+  readonly #committed: IndexedConfiguration[] = [];
   /** Disks that have been lost. They still count toward quorum for the entries that they acknowledged. */
-  readonly #buried = new Map<string, Disk>();
+  readonly #lostDisks = new Map<string, Disk>();
   changes = 0;
   joint = 0;
 
@@ -32,7 +32,7 @@ export class ConfigurationRules {
   }
 
   bury(id: string, disk: Disk): void {
-    this.#buried.set(id, disk);
+    this.#lostDisks.set(id, disk);
   }
 
   founded(configuration: Configuration): void {
@@ -57,7 +57,8 @@ export class ConfigurationRules {
   restarted(host: Host): void {
     const { configuration, snapshot } = host.disk.restored;
     const base = snapshot?.last.index ?? 0;
-    const placed: Placed[] = configuration === undefined ? [] : [{ index: base, configuration }];
+    const placed: IndexedConfiguration[] =
+      configuration === undefined ? [] : [{ index: base, configuration }];
     for (let index = Math.max(host.disk.firstIndex, base + 1); index <= host.disk.lastIndex; index += 1) {
       const entry = host.disk.entryAt(index);
       if (entry?.type === "configuration") placed.push({ index, configuration: entry.configuration });
@@ -150,7 +151,7 @@ export class ConfigurationRules {
     }
     const holds = (id: string) =>
       hosts.some((other) => other.id === id && other.disk.holds(entry)) ||
-      this.#buried.get(id)?.holds(entry) === true;
+      this.#lostDisks.get(id)?.holds(entry) === true;
     const current = this.#committed.at(-1)?.configuration;
     if (current === undefined || isQuorum(current, holds)) return;
     for (const placed of this.#placed.values()) {

@@ -27,7 +27,7 @@ export interface Write {
   readonly cutThrough?: number;
 }
 
-interface Plate {
+interface DiskState {
   hardState: HardState;
   /** The remaining entries, starting at index `base.index + 1`. */
   entries: SimEntry[];
@@ -37,13 +37,13 @@ interface Plate {
 }
 
 /** The maximum number of snapshots received from other replicas that the disk retains. */
-const MOST_RECEIVED = 3;
+const MAX_RECEIVED = 3;
 
 export class Disk implements LogReader<Command> {
   /** The initial configuration, or `undefined` for a replica that joins later. */
   readonly founders: Configuration | undefined;
-  readonly #visible: Plate;
-  #durable: Plate;
+  readonly #visible: DiskState;
+  #durable: DiskState;
   #pending: Write[] = [];
   readonly #received = new Map<string, Image>();
 
@@ -79,7 +79,7 @@ export class Disk implements LogReader<Command> {
     this.#received.delete(image.descriptor.handle);
     this.#received.set(image.descriptor.handle, image);
     for (const handle of this.#received.keys()) {
-      if (this.#received.size <= MOST_RECEIVED) break;
+      if (this.#received.size <= MAX_RECEIVED) break;
       this.#received.delete(handle);
     }
   }
@@ -156,7 +156,7 @@ export class Disk implements LogReader<Command> {
     return entries.slice(from, to);
   }
 
-  #process(plate: Plate, { persist, checkpoint, image, cutThrough }: Write): void {
+  #process(plate: DiskState, { persist, checkpoint, image, cutThrough }: Write): void {
     if (persist !== undefined) this.#persist(plate, persist);
     if (checkpoint !== undefined && checkpoint.applied > plate.machine.applied) plate.machine = checkpoint;
     if (image !== undefined) {
@@ -172,7 +172,7 @@ export class Disk implements LogReader<Command> {
     }
   }
 
-  #persist(plate: Plate, { snapshot, entries, hardState }: Persist<Command>): void {
+  #persist(plate: DiskState, { snapshot, entries, hardState }: Persist<Command>): void {
     if (snapshot !== undefined) {
       const image = this.#received.get(snapshot.handle);
       if (image === undefined)
@@ -191,7 +191,7 @@ export class Disk implements LogReader<Command> {
   }
 }
 
-function blank(): Plate {
+function blank(): DiskState {
   return {
     hardState: { term: 0, commit: 0 },
     entries: [],

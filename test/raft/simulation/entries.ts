@@ -8,11 +8,11 @@ export function keyOf({ term, index }: { readonly term: number; readonly index: 
   return index * TERMS + term;
 }
 
-export function weightOf(entries: readonly SimEntry[]): number {
+export function totalBytes(entries: readonly SimEntry[]): number {
   return entries.reduce((sum, entry) => sum + (entry.type === "command" ? COMMAND_BYTES : 0), 0);
 }
 
-export function same(a: SimEntry, b: SimEntry): boolean {
+export function sameEntry(a: SimEntry, b: SimEntry): boolean {
   if (a === b) return true;
   if (a.type !== b.type || a.term !== b.term || a.time !== b.time) return false;
   if (a.type === "command") return b.type === "command" && a.command.operation === b.command.operation;

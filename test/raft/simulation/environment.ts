@@ -1,7 +1,7 @@
 /** The environment that all processes of a simulation share. */
 import type { Message } from "../../../src/raft/index.ts";
 import type { Checks } from "./checks.ts";
-import type { Figures } from "./figures.ts";
+import type { RunStats } from "./figures.ts";
 import type { Host } from "./host.ts";
 import type { Random } from "./random.ts";
 import type { FaultRates, Knobs } from "./scenario.ts";
@@ -17,7 +17,7 @@ export interface Environment {
   randomFor(name: string): Random;
   readonly checks: Checks;
   readonly transcript: Transcript;
-  readonly figures: Figures;
+  readonly figures: RunStats;
   readonly faultRates: FaultRates;
   transmit(from: Host, message: Message<Command>, delay: number): void;
   /** Called when a replica wins an election. */

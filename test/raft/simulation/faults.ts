@@ -7,7 +7,7 @@ import { DIRECTIONS } from "./network.ts";
 import { CRASH_POINTS } from "./ready-loop.ts";
 
 /** Whether clocks may jump in this run. They do only if clock drift is enabled too. */
-function mayBeSet({ knobs }: Environment): boolean {
+function clocksMayJump({ knobs }: Environment): boolean {
   return knobs.drift > 0;
 }
 
@@ -56,7 +56,7 @@ export const FAULTS: readonly WeightedAction[] = [
       const length = random.pick([20, 100, 400, 1_500]);
       host.pause(length);
       const jump = random.pick([0, 0, 100, 2_000]);
-      if (jump > 0 && mayBeSet(environment)) environment.schedule.after(length, () => host.jump(jump));
+      if (jump > 0 && clocksMayJump(environment)) environment.schedule.after(length, () => host.jump(jump));
     },
   ],
   [
@@ -142,7 +142,7 @@ export const FAULTS: readonly WeightedAction[] = [
     2,
     "clock set",
     ({ environment }, host, random) => {
-      if (mayBeSet(environment)) host.jump(random.pick([-500, -20, 20, 500, 5_000]));
+      if (clocksMayJump(environment)) host.jump(random.pick([-500, -20, 20, 500, 5_000]));
     },
   ],
   [

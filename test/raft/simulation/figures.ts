@@ -47,19 +47,19 @@ const NAMES = [
   "withoutQuorum",
 ] as const;
 
-export type Figure = (typeof NAMES)[number];
-export type Figures = Record<Figure, number>;
+export type StatName = (typeof NAMES)[number];
+export type RunStats = Record<StatName, number>;
 
-export function noFigures(): Figures {
-  return Object.fromEntries(NAMES.map((name) => [name, 0])) as Figures;
+export function emptyStats(): RunStats {
+  return Object.fromEntries(NAMES.map((name) => [name, 0])) as RunStats;
 }
 
-export function addFigures(sum: Figures, more: Readonly<Figures>): void {
+export function addStats(sum: RunStats, more: Readonly<RunStats>): void {
   for (const name of NAMES) sum[name] += more[name];
 }
 
 /** Formats the counters, one per line. */
-export function printFigures(figures: Readonly<Figures>): string {
+export function formatStats(figures: Readonly<RunStats>): string {
   const shown = (value: number) => value.toLocaleString("en", { maximumFractionDigits: 2 });
   return NAMES.map((name) => lineOf(inWords(name), shown(figures[name]))).join("\n");
 }
@@ -68,7 +68,7 @@ export function lineOf(what: string, value: string): string {
   return `  ${what.padEnd(20)} ${value.padStart(16)}`;
 }
 
-function inWords(name: Figure): string {
+function inWords(name: StatName): string {
   return name === "hours"
     ? "simulated hours"
     : name.replace(/[A-Z]/g, (letter) => ` ${letter.toLowerCase()}`);

@@ -51,20 +51,20 @@ export class Foundings {
   discoverPeers(host: Host): void {
     const { life } = host;
     if (!host.running || host.stage !== "blank") return;
-    const answers = new Map<string, Introduction>();
+    const responses = new Map<string, Introduction>();
     const others = this.#founders.filter((other) => other !== host);
     for (const other of others) {
       this.#network.carry(host, other, () => {
         if (!other.running) return;
         const introduction = introductionOf(other);
-        this.#network.carry(other, host, () => answers.set(other.name, introduction));
+        this.#network.carry(other, host, () => responses.set(other.name, introduction));
         if (other.founding === undefined) this.discoverPeersOnce(other);
         else if (introduction.founding !== undefined) this.#inform(other, host, introduction.founding);
       });
     }
     this.#environment.schedule.after(TIMEOUT_MS, () => {
       if (host.life !== life || !host.running || host.stage !== "blank") return;
-      this.#consider(host, [...answers.values()]);
+      this.#consider(host, [...responses.values()]);
       if (host.stage === "blank") this.discoverPeers(host);
     });
   }
@@ -88,10 +88,10 @@ export class Foundings {
     });
   }
 
-  #consider(host: Host, answers: readonly Introduction[]): void {
+  #consider(host: Host, responses: readonly Introduction[]): void {
     const self = { name: host.name, incarnation: String(host.incarnation), cluster_id: CLUSTER };
     const names = this.#founders.map(({ name }) => name);
-    const decision = bootstrapStep(self, names, answers);
+    const decision = bootstrapStep(self, names, responses);
     host.note(30, () => `${host.id}: bootstrap says ${decision.type}`);
     switch (decision.type) {
       case "wait":

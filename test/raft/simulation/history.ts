@@ -4,8 +4,8 @@
  */
 import type { LogPosition, Ready } from "../../../src/raft/index.ts";
 import type { ConfigurationRules } from "./configuration-rules.ts";
-import { keyOf, same } from "./entries.ts";
-import type { Figures } from "./figures.ts";
+import { keyOf, sameEntry } from "./entries.ts";
+import type { RunStats } from "./figures.ts";
 import type { Host } from "./host.ts";
 import type { Knobs } from "./scenario.ts";
 import { type Command, digestAfter, type SimEntry } from "./state-machine.ts";
@@ -26,10 +26,10 @@ export class History {
   #instants = 0;
   readonly #hosts: readonly Host[];
   readonly #knobs: Knobs;
-  readonly #figures: Figures;
+  readonly #figures: RunStats;
   readonly #rules: ConfigurationRules;
 
-  constructor(hosts: readonly Host[], knobs: Knobs, figures: Figures, rules: ConfigurationRules) {
+  constructor(hosts: readonly Host[], knobs: Knobs, figures: RunStats, rules: ConfigurationRules) {
     this.#hosts = hosts;
     this.#knobs = knobs;
     this.#figures = figures;
@@ -41,7 +41,7 @@ export class History {
     for (const entry of committed) {
       const decided = this.entries[entry.index - 1];
       if (decided === undefined) this.#decide(host, entry);
-      else if (decided !== entry && !same(decided, entry)) {
+      else if (decided !== entry && !sameEntry(decided, entry)) {
         throw new Violation(
           "all state machines apply the same entries",
           `${host.id} applies another entry at ${entry.index}: term ${entry.term}, not ${decided.term}`,

@@ -14,7 +14,7 @@ import { type CrashPoint, ReadyLoop } from "./ready-loop.ts";
 import { COMMAND_BYTES, type Command, Machine } from "./state-machine.ts";
 
 /** The names of the crash counters, indexed by {@link CrashPoint}. */
-const CRASH_FIGURES = [
+const CRASH_STATS = [
   "crashedBeforeSending",
   "crashedBeforeWriting",
   "crashedAfterWriting",
@@ -171,7 +171,7 @@ export class Host {
   /** Crashes if a crash is planned at this point. */
   crashesAt(point: CrashPoint): boolean {
     if (this.plannedCrash === undefined || this.plannedCrash.point !== point) return false;
-    this.environment.figures[CRASH_FIGURES[point]] += 1;
+    this.environment.figures[CRASH_STATS[point]] += 1;
     this.crash(this.plannedCrash.downtime);
     return true;
   }

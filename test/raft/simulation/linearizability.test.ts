@@ -1,6 +1,6 @@
 /** Tests the linearizability checker with valid and invalid histories. */
 import { describe, expect, test } from "vitest";
-import { isLinearizable, type Operation, unexplained } from "./linearizability.ts";
+import { isLinearizable, type Operation, findNonLinearizable } from "./linearizability.ts";
 import { Random } from "./random.ts";
 
 const write = (operation: number, called: number, answered: number): Operation => ({
@@ -81,9 +81,9 @@ describe("the linearizability checker", () => {
 
 test("the checker returns the history of the key that violates linearizability", () => {
   const writeOfOtherKey = { ...write(5, 0, 1), key: 2 };
-  expect(unexplained([write(1, 0, 1), writeOfOtherKey, read(1, 2, 3)])).toBeUndefined();
+  expect(findNonLinearizable([write(1, 0, 1), writeOfOtherKey, read(1, 2, 3)])).toBeUndefined();
   const stale = { ...read(0, 2, 3), key: 2 };
-  expect(unexplained([write(1, 0, 1), writeOfOtherKey, read(1, 2, 3), stale])).toEqual([
+  expect(findNonLinearizable([write(1, 0, 1), writeOfOtherKey, read(1, 2, 3), stale])).toEqual([
     writeOfOtherKey,
     stale,
   ]);
@@ -92,12 +92,12 @@ test("the checker returns the history of the key that violates linearizability",
 /** A brute-force checker that tries every ordering consistent with real time. */
 function someOrderExplains(left: readonly Operation[], state: number): boolean {
   if (left.length === 0) return true;
-  const firstAnswer = Math.min(...left.map(({ answered }) => answered));
+  const firstResponse = Math.min(...left.map(({ answered }) => answered));
   return left.some((operation) => {
     const { type, called, expected, result } = operation;
     const takes = type === "write" || (type === "compare-and-set" && expected === state);
     const fits = type === "write" || result === (type === "read" ? state : takes);
     const rest = left.filter((other) => other !== operation);
-    return called <= firstAnswer && fits && someOrderExplains(rest, takes ? operation.operation : state);
+    return called <= firstResponse && fits && someOrderExplains(rest, takes ? operation.operation : state);
   });
 }

@@ -20,7 +20,7 @@ export interface Operation {
 }
 
 /** The maximum number of operations per key that the checker supports. */
-export const MOST_OPERATIONS = 60;
+export const MAX_OPERATIONS = 60;
 
 const HALF = 30;
 
@@ -35,7 +35,7 @@ interface Event {
 }
 
 /** Returns the history of the first key that isn't linearizable, or `undefined` if all are. */
-export function unexplained(operations: readonly Operation[]): readonly Operation[] | undefined {
+export function findNonLinearizable(operations: readonly Operation[]): readonly Operation[] | undefined {
   const byKey = new Map<number, Operation[]>();
   for (const operation of operations) {
     const others = byKey.get(operation.key);
@@ -50,10 +50,10 @@ export function unexplained(operations: readonly Operation[]): readonly Operatio
 
 /** Checks the history of a single key, whose initial value is 0. */
 export function isLinearizable(history: readonly Operation[]): boolean {
-  if (history.length > MOST_OPERATIONS) {
+  if (history.length > MAX_OPERATIONS) {
     throw new Error(`${history.length} operations on one key are more than the search can take`);
   }
-  const head = linked(history);
+  const head = buildEventList(history);
   const seen = new Set<string>();
   const path: { readonly call: Event; readonly before: number }[] = [];
   let state = 0;
@@ -62,7 +62,7 @@ export function isLinearizable(history: readonly Operation[]): boolean {
   for (let event = head.next; ; ) {
     if (head.next === undefined) return true;
     if (event?.answer !== undefined) {
-      const after = stepped(state, event.operation);
+      const after = nextState(state, event.operation);
       const bit = event.bit;
       const newLow = bit < HALF ? low | (1 << bit) : low;
       const newHigh = bit < HALF ? high : high | (1 << (bit - HALF));
@@ -90,7 +90,7 @@ export function isLinearizable(history: readonly Operation[]): boolean {
 }
 
 /** The value after an operation, or `undefined` if the operation cannot have this result. */
-function stepped(state: number, { type, operation, expected, result }: Operation): number | undefined {
+function nextState(state: number, { type, operation, expected, result }: Operation): number | undefined {
   if (type === "write") return operation;
   if (type === "read") return result === undefined || result === state ? state : undefined;
   const takes = state === expected;
@@ -98,13 +98,13 @@ function stepped(state: number, { type, operation, expected, result }: Operation
   return takes ? operation : state;
 }
 
-function linked(history: readonly Operation[]): Event {
+function buildEventList(history: readonly Operation[]): Event {
   const events: { readonly at: number; readonly isCall: boolean; readonly event: Event }[] = [];
   history.forEach((operation, bit) => {
     const blank = { operation, bit, answer: undefined, previous: undefined, next: undefined };
-    const answer: Event = { ...blank };
-    events.push({ at: operation.called, isCall: true, event: { ...blank, answer } });
-    events.push({ at: operation.answered, isCall: false, event: answer });
+    const response: Event = { ...blank };
+    events.push({ at: operation.called, isCall: true, event: { ...blank, answer: response } });
+    events.push({ at: operation.answered, isCall: false, event: response });
   });
   events.sort((a, b) => (a.at === b.at ? Number(b.isCall) - Number(a.isCall) : a.at < b.at ? -1 : 1));
   const nothing = { operation: -1, type: "read", key: 0, called: 0, answered: 0 } as const;

@@ -33,7 +33,7 @@ export interface Traffic {
   overtaken: number;
 }
 
-const MOST_COPIES = 3;
+const MAX_COPIES = 3;
 /** Some duplicates take this many times the normal delay. */
 const LATE_FACTOR = 50;
 
@@ -90,7 +90,7 @@ export class Links {
       return false;
     }
     let copies = 1;
-    while (copies < MOST_COPIES && random.chance(faultRates.repetition)) copies += 1;
+    while (copies < MAX_COPIES && random.chance(faultRates.repetition)) copies += 1;
     traffic.repeated += copies - 1;
     for (let copy = 0; copy < copies; copy += 1) {
       const late = random.chance(faultRates.overtaken)

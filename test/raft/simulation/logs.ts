@@ -6,7 +6,7 @@
  * previous entry.
  */
 import type { HardState, Persist, Raft, Status } from "../../../src/raft/index.ts";
-import { keyOf, same } from "./entries.ts";
+import { keyOf, sameEntry } from "./entries.ts";
 import type { History } from "./history.ts";
 import type { Host } from "./host.ts";
 import type { Command, SimEntry } from "./state-machine.ts";
@@ -30,7 +30,7 @@ export class Logs {
 
   /** Called before `persist` is written. */
   writing(host: Host, raft: Raft<Command>, { hardState, entries, snapshot }: Persist<Command>): void {
-    if (hardState !== undefined) this.#neverBack(host, hardState);
+    if (hardState !== undefined) this.#checkHardState(host, hardState);
     const [first] = entries;
     if (first === undefined) return;
     const status = raft.status;
@@ -71,7 +71,7 @@ export class Logs {
     this.#votes.set(key, candidate);
   }
 
-  #neverBack(host: Host, { term, vote }: HardState): void {
+  #checkHardState(host: Host, { term, vote }: HardState): void {
     const before = this.#hardStates.get(host.id);
     if (before !== undefined) {
       const kept = term > before.term || (term === before.term && (before.vote ?? vote) === vote);
@@ -116,7 +116,7 @@ export class Logs {
       this.#entries.set(key, { entry, before });
       return;
     }
-    if (known.before !== before || !same(known.entry, entry)) {
+    if (known.before !== before || !sameEntry(known.entry, entry)) {
       throw new Violation(
         "logs that match at an index match before it",
         `${host.id} writes another entry ${entry.index} of term ${entry.term}, or after another one`,

@@ -17,13 +17,13 @@ export interface Minimized {
 /** How many environment seeds to try before concluding that an action can't be removed. */
 const ENVIRONMENT_SEEDS = 3;
 
-export function minimize(found: Scenario, mostRuns = 3_000): Minimized {
+export function minimize(found: Scenario, maxRuns = 3_000): Minimized {
   let best = { scenario: found, result: simulate(found) };
   const invariant = best.result.violation?.error.invariant;
   if (invariant === undefined) throw new Error(`seed ${found.seed} breaks nothing`);
   let runs = 1;
   const breaks = (candidate: Scenario): boolean => {
-    for (let more = 0; more < ENVIRONMENT_SEEDS && runs < mostRuns; more += 1) {
+    for (let more = 0; more < ENVIRONMENT_SEEDS && runs < maxRuns; more += 1) {
       const scenario = {
         ...candidate,
         environmentSeed: more === 0 ? candidate.environmentSeed : candidate.environmentSeed + more,
@@ -56,7 +56,7 @@ export function minimize(found: Scenario, mostRuns = 3_000): Minimized {
   simplify();
   const performed = () => [...best.result.performed.keys()];
   const reduce = () => {
-    for (let size = Math.ceil(performed().length / 2); size >= 1 && runs < mostRuns; ) {
+    for (let size = Math.ceil(performed().length / 2); size >= 1 && runs < maxRuns; ) {
       const left = performed();
       let removed = false;
       for (let end = left.length; end > 0; end -= size) {

@@ -3,14 +3,14 @@
  * replace replicas that have lost their disk.
  */
 import type { MembershipChange, Outcome, Raft, Refusal } from "../../../src/raft/index.ts";
-import { leaderNamed } from "./clients.ts";
+import { leaderHint } from "./clients.ts";
 import { isVoter, membersOf } from "./configuration-rules.ts";
 import { Disk } from "./disk.ts";
 import type { Environment } from "./environment.ts";
 import type { Host } from "./host.ts";
 import { type Command, Machine } from "./state-machine.ts";
 
-const MOST_ATTEMPTS = 6;
+const MAX_ATTEMPTS = 6;
 const TIMEOUT_MS = 80;
 /** Rejections that aren't retried. */
 const FINAL: ReadonlySet<Refusal["type"]> = new Set(["invalid-change", "change-in-progress"]);
@@ -42,28 +42,28 @@ export class Operators {
   }
 
   handOver(leader: Host, to: Host): void {
-    this.#insist(leader, (raft, host) => {
+    this.#sendWithRetry(leader, (raft, host) => {
       const outcome = raft.transferLeadership(to.id);
-      host.note(50, () => `${host.id} is to transfer leadership to ${to.id}: ${said(outcome)}`);
+      host.note(50, () => `${host.id} is to transfer leadership to ${to.id}: ${formatOutcome(outcome)}`);
       if (outcome.type !== "refused") this.#environment.figures.transfers += 1;
       return outcome;
     });
   }
 
   /** Sends a request. If it is rejected, retries at the leader, or at the same host after a delay. */
-  #insist(
+  #sendWithRetry(
     host: Host,
     ask: (raft: Raft<Command>, host: Host) => Outcome | undefined,
-    attempts = MOST_ATTEMPTS,
+    attempts = MAX_ATTEMPTS,
   ): void {
     host.event((raft) => {
       if (this.#stopped) return;
       const outcome = ask(raft, host);
       if (outcome?.type !== "refused" || attempts === 1 || FINAL.has(outcome.refusal.type)) return;
-      const hint = leaderNamed(outcome.refusal);
+      const hint = leaderHint(outcome.refusal);
       const next = this.#hosts.find(({ id, leads }) => (hint === undefined ? leads : id === hint)) ?? host;
       const pause = next === host ? TIMEOUT_MS : 2;
-      this.#environment.schedule.after(pause, () => this.#insist(next, ask, attempts - 1));
+      this.#environment.schedule.after(pause, () => this.#sendWithRetry(next, ask, attempts - 1));
     });
   }
 
@@ -110,14 +110,14 @@ export class Operators {
    * the kind of change and the replica.
    */
   reconfigure(leader: Host, choice: number, which: number): void {
-    this.#insist(leader, (raft, host) => {
+    this.#sendWithRetry(leader, (raft, host) => {
       const { current } = this.#environment.checks.rules;
       if (current?.type !== "stable") return undefined;
       const changes = this.#changes(current, choice, which);
       if (changes.length === 0) return undefined;
       const outcome = raft.proposeMembership(changes);
       const what = () => changes.map(({ type, replica }) => `${type} ${replica}`).join(", ");
-      host.note(55, () => `${host.id} is to change the membership, ${what()}: ${said(outcome)}`);
+      host.note(55, () => `${host.id} is to change the membership, ${what()}: ${formatOutcome(outcome)}`);
       return outcome;
     });
   }
@@ -196,6 +196,6 @@ export class Operators {
   }
 }
 
-function said(outcome: Outcome): string {
+function formatOutcome(outcome: Outcome): string {
   return outcome.type === "refused" ? `refused, ${outcome.refusal.type}` : outcome.type;
 }

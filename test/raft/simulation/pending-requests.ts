@@ -6,13 +6,13 @@ import type { ReadResult } from "../../../src/raft/index.ts";
 import type { Machine, SimEntry } from "./state-machine.ts";
 
 /** A callback that sends a response to a client. */
-export type Answer = () => void;
+export type SendResponse = () => void;
 
-export type ReadAnswer = { readonly type: "value"; readonly value: number } | { readonly type: "aborted" };
+export type ReadResponse = { readonly type: "value"; readonly value: number } | { readonly type: "aborted" };
 
 interface Read {
   readonly key: number;
-  readonly tell: (answer: ReadAnswer, index: number) => void;
+  readonly tell: (response: ReadResponse, index: number) => void;
 }
 
 export class PendingRequests {
@@ -43,8 +43,8 @@ export class PendingRequests {
   }
 
   /** Applies entries, and returns the responses for the clients that are waiting for them. */
-  applying(machine: Machine, entries: readonly SimEntry[]): Answer[] {
-    const answers: Answer[] = [];
+  applying(machine: Machine, entries: readonly SimEntry[]): SendResponse[] {
+    const responses: SendResponse[] = [];
     for (const entry of entries) {
       machine.apply(entry);
       if (entry.type !== "command") continue;
@@ -53,30 +53,30 @@ export class PendingRequests {
       if (tell === undefined) continue;
       this.#commands.delete(operation);
       const effective = machine.outcomeOf(operation) === true;
-      answers.push(() => tell(effective));
+      responses.push(() => tell(effective));
     }
-    return answers;
+    return responses;
   }
 
   /** Returns the responses for reads that were aborted, or whose read index has now been applied. */
-  reading(machine: Machine, results: readonly ReadResult[]): Answer[] {
-    const answers: Answer[] = [];
+  reading(machine: Machine, results: readonly ReadResult[]): SendResponse[] {
+    const responses: SendResponse[] = [];
     for (const result of results) {
       const read = this.#reads.get(result.id);
       // The client is no longer waiting.
       if (read === undefined) continue;
       this.#reads.delete(result.id);
       if (result.type === "granted") this.#granted.push({ index: result.index, read });
-      else answers.push(() => read.tell({ type: "aborted" }, 0));
+      else responses.push(() => read.tell({ type: "aborted" }, 0));
     }
-    if (this.#granted.length === 0) return answers;
+    if (this.#granted.length === 0) return responses;
     const early = this.#granted.filter(({ index }) => index > machine.applied);
     for (const { index, read } of this.#granted) {
       if (index > machine.applied) continue;
       const value = machine.read(read.key);
-      answers.push(() => read.tell({ type: "value", value }, index));
+      responses.push(() => read.tell({ type: "value", value }, index));
     }
     this.#granted = early;
-    return answers;
+    return responses;
   }
 }

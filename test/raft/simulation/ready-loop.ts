@@ -9,7 +9,7 @@
 import type { Message, Raft, Ready, Status } from "../../../src/raft/index.ts";
 import type { Environment } from "./environment.ts";
 import type { Host } from "./host.ts";
-import type { Answer } from "./pending-requests.ts";
+import type { SendResponse } from "./pending-requests.ts";
 import type { Random } from "./random.ts";
 import { type Command, Machine } from "./state-machine.ts";
 import { describe } from "./transcript.ts";
@@ -22,7 +22,7 @@ interface Held {
   readonly sequence?: number;
   readonly messages?: readonly Message<Command>[];
   readonly ready?: Ready<Command>;
-  readonly answers?: readonly Answer[];
+  readonly answers?: readonly SendResponse[];
   readonly status?: Status;
   readonly then?: () => void;
 }
@@ -31,7 +31,7 @@ interface Held {
 export const CRASH_POINTS = [0, 1, 2, 3] as const;
 export type CrashPoint = (typeof CRASH_POINTS)[number];
 
-const MOST_BATCHES = 2_000;
+const MAX_BATCHES = 2_000;
 
 export class ReadyLoop {
   readonly #host: Host;
@@ -72,7 +72,7 @@ export class ReadyLoop {
       const ready = raft.takeReady();
       if (ready === undefined) break;
       const { id } = this.#host;
-      if (count === MOST_BATCHES) throw new Violation("every event ends", `${id} goes on`, [id]);
+      if (count === MAX_BATCHES) throw new Violation("every event ends", `${id} goes on`, [id]);
       this.#process(raft, ready);
       if (this.#host.raft !== raft) return false;
     }
@@ -102,7 +102,7 @@ export class ReadyLoop {
       figures.snapshotsInstalled += 1;
     }
     for (const entry of committed) checks.inOrder(host, entry, host.machine.applied);
-    const answers = host.answers.applying(host.machine, committed);
+    const responses = host.answers.applying(host.machine, committed);
     const checkpoint =
       committed.length > 0 && this.#random.chance(0.05) ? new Machine(host.machine) : undefined;
     if (persist !== undefined || checkpoint !== undefined) {
@@ -111,16 +111,16 @@ export class ReadyLoop {
         ...(checkpoint !== undefined && { checkpoint }),
       });
     }
-    answers.push(...host.answers.reading(host.machine, ready.reads));
+    responses.push(...host.answers.reading(host.machine, ready.reads));
     const { sequence, sendAfterPersist: messages } = ready;
-    if (gated) this.hold({ messages, ready, answers });
+    if (gated) this.hold({ messages, ready, answers: responses });
     else checks.delivered(host, ready);
     if (host.crashesAt(2)) return;
 
     if (gated) raft.advance({ persisted: sequence, applied: host.machine.applied });
     else {
       raft.advance({ applied: host.machine.applied });
-      this.#tell(answers);
+      this.#tell(responses);
       this.hold({ sequence, messages });
     }
     this.settle();
@@ -160,10 +160,10 @@ export class ReadyLoop {
     }
   }
 
-  #tell(answers: readonly Answer[]): void {
-    for (const answer of answers) {
-      if (this.#delay === 0) answer();
-      else this.#environment.schedule.after(this.#delay, answer);
+  #tell(responses: readonly SendResponse[]): void {
+    for (const response of responses) {
+      if (this.#delay === 0) response();
+      else this.#environment.schedule.after(this.#delay, response);
     }
   }
 }

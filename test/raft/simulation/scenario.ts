@@ -97,7 +97,7 @@ export interface Knobs {
 }
 
 export function knobsOf({ seed, without }: Scenario): Knobs {
-  const { faultRates, timing, options, ...knobs } = drawn(seed);
+  const { faultRates, timing, options, ...knobs } = randomKnobs(seed);
   const { quiesceAfter, ...timingAwake } = timing;
   const slowDisks = without.has("slow-disks") ? { flush: NO_FAULTS.flush, diskFailure: 0 } : undefined;
   return {
@@ -105,7 +105,7 @@ export function knobsOf({ seed, without }: Scenario): Knobs {
     ...(without.has("five-replicas") && { founders: knobs.founders.slice(0, 3) }),
     ...(without.has("spares") && { spares: [] }),
     ...(without.has("preferred-leader") && { preferred: undefined }),
-    ...(without.has("limits") && { limits: WIDE }),
+    ...(without.has("limits") && { limits: GENEROUS_LIMITS }),
     ...(without.has("gated-hosts") && { gated: false }),
     ...(without.has("drift") && { drift: 0 }),
     ...(without.has("lazy-hosts") && { lazy: 0 }),
@@ -126,7 +126,7 @@ export function knobsOf({ seed, without }: Scenario): Knobs {
 }
 
 /** Limits that are never reached. */
-const WIDE: Limits = {
+const GENEROUS_LIMITS: Limits = {
   entryBytes: 10 * COMMAND_BYTES,
   messageBytes: 100 * COMMAND_BYTES,
   inFlightMessages: 16,
@@ -139,7 +139,7 @@ const WIDE: Limits = {
  * Picks random values for all settings, even for disabled features, so that disabling one doesn't change the
  * others.
  */
-function drawn(seed: number): Knobs {
+function randomKnobs(seed: number): Knobs {
   const random = new Random(streamOf(seed, 1));
   const size = random.chance(0.4) ? 5 : 3;
   const heartbeatInterval = random.pick([20, 50, 75]);
@@ -164,7 +164,7 @@ function drawn(seed: number): Knobs {
     slack: seed % 7 === 3 ? leaderStickiness : 0,
     preferred: random.chance(0.2) ? "r1" : undefined,
     limits: {
-      ...WIDE,
+      ...GENEROUS_LIMITS,
       ...(tight && {
         messageBytes: COMMAND_BYTES * random.between(1, 5),
         inFlightMessages: random.between(1, 4),

@@ -18,12 +18,12 @@ function before(a: Item, b: Item): boolean {
  * The maximum number of events at one instant. Exceeding it means that an event keeps rescheduling itself
  * with no delay.
  */
-const MOST_AT_ONCE = 20_000;
+const MAX_EVENTS_PER_INSTANT = 20_000;
 
 export class Schedule {
   /** Milliseconds since the run began. */
   now = 0;
-  #atOnce = 0;
+  #eventsAtInstant = 0;
   #order = 0;
   /** A binary heap. */
   readonly #items: Item[] = [];
@@ -51,8 +51,9 @@ export class Schedule {
     const first = this.#items[0];
     if (first === undefined) return false;
     this.#removeFirst();
-    this.#atOnce = first.at > this.now ? 0 : this.#atOnce + 1;
-    if (this.#atOnce > MOST_AT_ONCE) throw new Violation("time passes", `it stands still at ${this.now} ms`);
+    this.#eventsAtInstant = first.at > this.now ? 0 : this.#eventsAtInstant + 1;
+    if (this.#eventsAtInstant > MAX_EVENTS_PER_INSTANT)
+      throw new Violation("time passes", `it stands still at ${this.now} ms`);
     this.now = first.at;
     first.run();
     return true;

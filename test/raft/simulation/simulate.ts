@@ -34,26 +34,26 @@ if (bug !== undefined) {
   console.log(`the fault in the core: ${mutationNamed(bug).fault}`);
 }
 // These modules import the core, so they must be loaded after the mutation is installed.
-const { printFigures } = await import("./figures.ts");
+const { formatStats } = await import("./figures.ts");
 const { minimize } = await import("./minimize.ts");
 const { argumentsOf, commandOf, numbersIn, reportOf, verdictOf } = await import("./report.ts");
 const { STEPS, scenarioOf, FEATURES } = await import("./scenario.ts");
 const { simulate } = await import("./simulation.ts");
 const { essential } = await import("./transcript.ts");
 
-const MOST_SEEDS = 10_000;
+const MAX_SEEDS = 10_000;
 
-function seek(): number {
-  for (let candidate = 1; candidate <= MOST_SEEDS; candidate += 1) {
+function findFailingSeed(): number {
+  for (let candidate = 1; candidate <= MAX_SEEDS; candidate += 1) {
     if (simulate(scenarioOf(candidate, { effectsOnly })).violation === undefined) continue;
     console.log(`seed ${candidate} is the first that finds it`);
     return candidate;
   }
-  console.log(`none of the seeds from 1 to ${MOST_SEEDS} finds it`);
+  console.log(`none of the seeds from 1 to ${MAX_SEEDS} finds it`);
   process.exit(0);
 }
 
-const seed = values.seed === undefined && bug !== undefined ? seek() : Number(values.seed);
+const seed = values.seed === undefined && bug !== undefined ? findFailingSeed() : Number(values.seed);
 if (!Number.isInteger(seed)) {
   console.error("Which seed? npm run trial -- simulate --seed 42 [--transcript] [--minimize]");
   process.exit(2);
@@ -89,7 +89,7 @@ if (recording) console.log((values.brief ? essential(result.lines ?? []) : resul
 if (result.violation === undefined) {
   const { knobs } = result;
   console.log(`${argumentsOf(scenario)}: ${knobs.founders.length} replicas, transcript ${result.hash}`);
-  console.log(printFigures(result.figures));
+  console.log(formatStats(result.figures));
 } else {
   console.log(values.brief ? verdictOf(scenario, result.violation) : reportOf(scenario, result));
   process.exitCode = 1;

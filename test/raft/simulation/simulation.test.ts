@@ -4,7 +4,7 @@
  * many more seeds.
  */
 import { describe, expect, test } from "vitest";
-import { addFigures, noFigures } from "./figures.ts";
+import { addStats, emptyStats } from "./figures.ts";
 import { commandOf, numbersIn, rangesOf, reportOf } from "./report.ts";
 import { STEPS, scenarioOf } from "./scenario.ts";
 import { simulate } from "./simulation.ts";
@@ -14,12 +14,12 @@ const SEEDS_REPEATED = 40;
 
 describe("a group with faults, membership changes and requests", () => {
   test(`maintains all invariants and recovers, across ${SEEDS} seeds`, () => {
-    const figures = noFigures();
+    const figures = emptyStats();
     for (let seed = 1; seed <= SEEDS; seed += 1) {
       const scenario = scenarioOf(seed);
       const result = simulate(scenario);
       if (result.violation !== undefined) throw new Error(reportOf(scenario, result));
-      addFigures(figures, result.figures);
+      addStats(figures, result.figures);
     }
     // Every kind of event must have occurred at least once.
     const { withoutQuorum, ...happened } = figures;

@@ -8,11 +8,11 @@ import { actionsOf, type ScheduledAction } from "./actions.ts";
 import { Checks } from "./checks.ts";
 import { Clients } from "./clients.ts";
 import type { Environment } from "./environment.ts";
-import { type Figures, noFigures } from "./figures.ts";
+import { type RunStats, emptyStats } from "./figures.ts";
 import { Foundings } from "./founding.ts";
 import { Host } from "./host.ts";
 import { endTermEarly } from "./leader-churn.ts";
-import { unexplained } from "./linearizability.ts";
+import { findNonLinearizable } from "./linearizability.ts";
 import { Network } from "./network.ts";
 import { Operators } from "./operators.ts";
 import { Random, streamOf } from "./random.ts";
@@ -24,7 +24,7 @@ import { Violation } from "./violation.ts";
 
 export interface Result {
   readonly hash: string;
-  readonly figures: Figures;
+  readonly figures: RunStats;
   readonly knobs: Knobs;
   /** The names of the actions that ran, keyed by sequence number. */
   readonly performed: ReadonlyMap<number, string>;
@@ -52,7 +52,7 @@ export class Simulation implements ActionContext {
 
   constructor(scenario: Scenario, recording: boolean, knobs: Knobs = knobsOf(scenario)) {
     this.scenario = scenario;
-    const figures = noFigures();
+    const figures = emptyStats();
     figures.runs = 1;
     this.#faultRates = knobs.faultyBootstrap ? knobs.faultRates : NO_FAULTS;
     const faultRates = () => this.#faultRates;
@@ -104,7 +104,7 @@ export class Simulation implements ActionContext {
     this.setFaultRates(this.environment.knobs.faultRates);
     this.#runWithFaults();
     recover(this);
-    const history = unexplained(this.clients.operations);
+    const history = findNonLinearizable(this.clients.operations);
     if (history !== undefined) {
       throw new Violation(
         "reads and writes are linearizable",

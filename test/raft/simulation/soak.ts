@@ -7,23 +7,23 @@ import { createHash } from "node:crypto";
 import { appendFileSync, existsSync, mkdirSync, readFileSync } from "node:fs";
 import { dirname } from "node:path";
 import { parseArgs } from "node:util";
-import { addFigures, type Figures, lineOf, noFigures, printFigures } from "./figures.ts";
+import { addStats, type RunStats, lineOf, emptyStats, formatStats } from "./figures.ts";
 import { reportOf } from "./report.ts";
 import { scenarioOf } from "./scenario.ts";
 import { simulate } from "./simulation.ts";
 
-interface Piece {
+interface SeedRange {
   readonly from: number;
   readonly to: number;
-  readonly figures: Figures;
+  readonly figures: RunStats;
   readonly violations: readonly number[];
   readonly twice: number;
   /** A digest of all transcripts, which changes whenever the core or the simulation behaves differently. */
   readonly digest: string;
 }
 
-const PIECE = 500;
-const MOST_REPORTS = 10;
+const SEEDS_PER_RANGE = 500;
+const MAX_REPORTS = 10;
 const REPORT_EVERY_MS = 10_000;
 
 const { values } = parseArgs({
@@ -44,11 +44,11 @@ const done = existsSync(values.ledger)
   ? readFileSync(values.ledger, "utf8")
       .split("\n")
       .filter((line) => line !== "")
-      .map((line) => JSON.parse(line) as Piece)
+      .map((line) => JSON.parse(line) as SeedRange)
   : [];
 mkdirSync(dirname(values.ledger), { recursive: true });
 
-const figures = noFigures();
+const figures = emptyStats();
 const violations: number[] = [];
 const digests = createHash("sha256");
 let twice = 0;
@@ -57,28 +57,28 @@ let shownAt = Date.now();
 const began = Date.now();
 let ran = 0;
 
-function count(piece: Piece): void {
-  addFigures(figures, piece.figures);
+function count(piece: SeedRange): void {
+  addStats(figures, piece.figures);
   violations.push(...piece.violations);
   twice += piece.twice;
   digests.update(piece.digest);
 }
 
-function run(first: number, last: number): Piece {
-  const sum = noFigures();
+function run(first: number, last: number): SeedRange {
+  const sum = emptyStats();
   const broken: number[] = [];
   const digest = createHash("sha256");
   let repeated = 0;
   for (let seed = first; seed <= last; seed += 1) {
     const scenario = scenarioOf(seed);
     const result = simulate(scenario);
-    addFigures(sum, result.figures);
+    addStats(sum, result.figures);
     digest.update(result.hash);
     ran += 1;
     if (result.violation !== undefined) {
       broken.push(seed);
       reports += 1;
-      if (reports <= MOST_REPORTS) console.log(`\n${reportOf(scenario, result)}\n`);
+      if (reports <= MAX_REPORTS) console.log(`\n${reportOf(scenario, result)}\n`);
     }
     if (seed % 100 === 0) {
       repeated += 1;
@@ -107,7 +107,7 @@ for (let first = from; first <= to; ) {
     first = known.to + 1;
     continue;
   }
-  const last = Math.min(to, (Math.floor((first - 1) / PIECE) + 1) * PIECE);
+  const last = Math.min(to, (Math.floor((first - 1) / SEEDS_PER_RANGE) + 1) * SEEDS_PER_RANGE);
   const piece = run(first, last);
   appendFileSync(values.ledger, `${JSON.stringify(piece)}\n`);
   count(piece);
@@ -115,7 +115,7 @@ for (let first = from; first <= to; ) {
 }
 
 console.log(`seeds ${from} to ${to}, ${ran} of them now, ${twice} run twice with the same transcript`);
-console.log(printFigures(figures));
+console.log(formatStats(figures));
 console.log(lineOf("violations", String(violations.length)));
 console.log(`digest of all transcripts: ${digests.digest("hex").slice(0, 16)}`);
 if (violations.length > 0) {

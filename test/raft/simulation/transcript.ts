@@ -57,11 +57,11 @@ export class Transcript {
 
 /** Shortens a transcript by removing routine lines, such as sends, heartbeats and rejections. */
 export function essential(lines: readonly string[]): readonly string[] {
-  return lines.filter((line) => !(SENT.test(line) || GOES_ON.test(line)));
+  return lines.filter((line) => !(SENT.test(line) || ROUTINE.test(line)));
 }
 
 const SENT = /^ *[\d.]+ {2}\S+ → /;
-const GOES_ON =
+const ROUTINE =
   /→ .*(heartbeat|pre-vote-re|refused$)|writes are durable|refuses: |refused$|bootstrap says wait|^ *[\d.]+ {2}r[67]\./;
 
 /** Formats a message as one short line. */

@@ -9,14 +9,14 @@ import type { Command, CommandBody, Records, StateMachine, Table } from "../../.
 import { contentsOf, type Entry } from "../machine.ts";
 
 /** An entry in a recorded log: a command, an election or a membership change. */
-export type Happening =
+export type HistoryEntry =
   | Entry
   | { readonly elected: Parameters<StateMachine["elected"]> }
   | { readonly configure: Parameters<StateMachine["configure"]> };
 
 export interface History {
   readonly name: string;
-  readonly log: readonly Happening[];
+  readonly log: readonly HistoryEntry[];
   /** One digest of the outcomes, and one of each table. */
   readonly digests: Readonly<Record<string, string>>;
   /** The digest from {@link versionsOf}. Missing for releases before 5eeb8dfa. */
@@ -31,7 +31,7 @@ const digestOf = (text: string): string =>
 
 export function replay(
   { coordinator, records }: { readonly coordinator: StateMachine; readonly records: Records },
-  log: readonly Happening[],
+  log: readonly HistoryEntry[],
   tables: readonly string[],
 ): History["digests"] {
   const outcomes = log.map((one) => {
@@ -47,7 +47,7 @@ export function replay(
 
 /** Returns a digest of the minimum state machine version that the router assigns to each command. */
 export function versionsOf(
-  log: readonly Happening[],
+  log: readonly HistoryEntry[],
   commandOf: (body: CommandBody, id: string) => Command,
 ): string {
   const versions = log.flatMap((one) => {

@@ -4,42 +4,49 @@
  */
 import type { CommandBody, ExportLine, FailureCause, SubmitTask } from "../../../src/state-machine/index.ts";
 import { type Machine, putCircuit, putOperation, taskOf } from "../machine.ts";
-import type { Happening } from "./history.ts";
+import type { HistoryEntry } from "./history.ts";
 
 const MINUTE = 60_000;
 const range = (length: number): number[] => Array.from({ length }, (_, nth) => nth);
 
-function fail(machine: Machine, worker_id: string, max: number, cause?: FailureCause, message = "m"): void {
-  for (const lease_id of machine.grant(worker_id, max)) {
-    const failure = { lease_id, worker_id, error_code: "e", message, retryable: true };
+function fail(machine: Machine, workerId: string, max: number, cause?: FailureCause, message = "m"): void {
+  for (const leaseId of machine.grant(workerId, max)) {
+    const failure = { lease_id: leaseId, worker_id: workerId, error_code: "e", message, retryable: true };
     machine.apply({ type: "fail-lease", ...failure, ...(cause && { cause }) });
   }
 }
 
 /** Imports `lines`, adding an export's header and end line around them. */
 function imports(machine: Machine, ...lines: readonly object[]): void {
-  const export_id = "x";
-  const first = { type: "export", v: 1, export_id, cluster_id: "c", applied_index: 9, applied_time: 5 };
+  const exportId = "x";
+  const first = {
+    type: "export",
+    v: 1,
+    export_id: exportId,
+    cluster_id: "c",
+    applied_index: 9,
+    applied_time: 5,
+  };
   const all = [{ ...first, events_forgotten: 0 }, ...lines, { type: "end", lines: lines.length + 2 }];
   for (const [nth, item] of all.entries())
-    machine.apply({ type: "import-line", export_id, line: nth + 1, item: item as ExportLine });
+    machine.apply({ type: "import-line", export_id: exportId, line: nth + 1, item: item as ExportLine });
 }
 
 /** Registers the circuit `c`, and a worker for it that can prefetch tasks and read their parents' results. */
-function join(machine: Machine, worker_id: string, slots = 2): void {
+function join(machine: Machine, workerId: string, slots = 2): void {
   const put = putCircuit("c");
   machine.apply({ ...put, circuit: { ...put.circuit, max_runtime_ms: 60 * MINUTE } });
   const abilities = { capabilities: ["after", "phases"], prefetch: 1, circuits: ["c"], labels: {} };
-  const worker = { worker_id, boot_id: "boot-1", max_concurrent_tasks: slots, ...abilities };
+  const worker = { worker_id: workerId, boot_id: "boot-1", max_concurrent_tasks: slots, ...abilities };
   machine.apply({ type: "register-worker", worker });
 }
 
-function add(machine: Machine, task_id: string, more: Partial<SubmitTask["task"]> = {}): void {
-  machine.submit({ task_id, circuit: "c", registered: true, ...more });
+function add(machine: Machine, taskId: string, more: Partial<SubmitTask["task"]> = {}): void {
+  machine.submit({ task_id: taskId, circuit: "c", registered: true, ...more });
 }
 
-function report(machine: Machine, lease_id: string, phase: "proving" | "waiting"): void {
-  machine.apply({ type: "start-leases", lease_ids: [lease_id], reports: [{ lease_id, phase }] });
+function report(machine: Machine, leaseId: string, phase: "proving" | "waiting"): void {
+  machine.apply({ type: "start-leases", lease_ids: [leaseId], reports: [{ lease_id: leaseId, phase }] });
 }
 
 const IMPORTED_TASK = {
@@ -48,9 +55,9 @@ const IMPORTED_TASK = {
   ...{ attempts_spent: 0, losses: 0, grants: 0, attempts: [] },
 };
 
-export const SCENES: Readonly<Record<string, (machine: Machine) => readonly Happening[] | undefined>> = {
+export const SCENES: Readonly<Record<string, (machine: Machine) => readonly HistoryEntry[] | undefined>> = {
   "failures of each cause on two workers"(machine) {
-    for (const worker_id of ["a", "b"]) machine.register(worker_id, { slots: 1 });
+    for (const workerId of ["a", "b"]) machine.register(workerId, { slots: 1 });
     for (const cause of ["machine", "transient", "task"] as const) {
       machine.submit({ task_id: cause, max_attempts: 6 });
       for (const nth of range(24)) {
@@ -61,7 +68,7 @@ export const SCENES: Readonly<Record<string, (machine: Machine) => readonly Happ
     return undefined;
   },
   "a busy worker is awaited"(machine) {
-    for (const worker_id of ["a", "b"]) machine.register(worker_id, { slots: 1 });
+    for (const workerId of ["a", "b"]) machine.register(workerId, { slots: 1 });
     machine.submit({ task_id: "long" });
     machine.grant("b", 1);
     machine.submit({ task_id: "t", deadline: machine.time + 100 * MINUTE });
@@ -111,17 +118,22 @@ export const SCENES: Readonly<Record<string, (machine: Machine) => readonly Happ
   "a lost worker returns"(machine) {
     machine.register("a");
     machine.submit({ task_id: "t" });
-    const lease_ids = machine.grant("a", 1);
+    const leaseIds = machine.grant("a", 1);
     machine.apply({ type: "set-worker-state", worker_id: "a", boot_id: "boot-1", state: "dead" });
     machine.register("a");
-    machine.apply({ type: "start-leases", lease_ids });
+    machine.apply({ type: "start-leases", lease_ids: leaseIds });
     return undefined;
   },
   "large inputs of a separate tenant are granted, renewed and erased"(machine) {
     machine.register("a", { slots: 8 });
     const by = { owner: "cy", separate: true } as const;
-    const submit = (task_id: string, content_hash: string, url: string): CommandBody => {
-      const task = taskOf({ task_id, content_hash, input: { url }, input_bytes: 1_000_000 });
+    const submit = (taskId: string, contentHash: string, url: string): CommandBody => {
+      const task = taskOf({
+        task_id: taskId,
+        content_hash: contentHash,
+        input: { url },
+        input_bytes: 1_000_000,
+      });
       return { type: "submit-task", task, by, input_retention: "until-proved" };
     };
     for (const nth of range(7)) machine.apply(submit(`t${nth}`, `c${nth}`, "old"));
@@ -132,9 +144,9 @@ export const SCENES: Readonly<Record<string, (machine: Machine) => readonly Happ
     return undefined;
   },
   "a pool drains"(machine) {
-    const register = (worker_id: string) => {
+    const register = (workerId: string) => {
       const worker = {
-        worker_id,
+        worker_id: workerId,
         boot_id: "b",
         max_concurrent_tasks: 1,
         circuits: [],
@@ -142,7 +154,7 @@ export const SCENES: Readonly<Record<string, (machine: Machine) => readonly Happ
       };
       machine.apply({ type: "register-worker", worker });
     };
-    for (const worker_id of ["p", "p.one"]) register(worker_id);
+    for (const workerId of ["p", "p.one"]) register(workerId);
     machine.apply({ type: "drain-worker", worker_id: "p" });
     register("p.two");
     return undefined;
@@ -209,11 +221,11 @@ export const SCENES: Readonly<Record<string, (machine: Machine) => readonly Happ
     const [first = ""] = machine.grant("a", 1);
     machine.fail(first, "a", false);
     machine.pass(1);
-    for (const task_id of ["leaf", "top"]) {
-      machine.apply({ type: "retry-task", task_id });
+    for (const taskId of ["leaf", "top"]) {
+      machine.apply({ type: "retry-task", task_id: taskId });
       machine.pass(1);
     }
-    for (const lease_id of machine.grant("a", 2)) machine.complete(lease_id, "a");
+    for (const leaseId of machine.grant("a", 2)) machine.complete(leaseId, "a");
     machine.pass(1);
     machine.apply({ type: "change-tasks", action: "cancel", task_ids: ["middle"] });
     machine.pass(1);
@@ -247,7 +259,7 @@ export const SCENES: Readonly<Record<string, (machine: Machine) => readonly Happ
     machine.time += MINUTE;
     machine.complete(running, "a");
     report(machine, waiting, "proving");
-    for (const lease_id of machine.grant("a", 1)) report(machine, lease_id, "waiting");
+    for (const leaseId of machine.grant("a", 1)) report(machine, leaseId, "waiting");
     join(machine, "b");
     machine.grant("b", 2);
     machine.apply({ type: "drain-worker", worker_id: "b" });
@@ -255,7 +267,7 @@ export const SCENES: Readonly<Record<string, (machine: Machine) => readonly Happ
     return undefined;
   },
   "a worker without the key asks for a task that a worker with it is about to begin"(machine) {
-    for (const worker_id of ["loaded", "empty"]) join(machine, worker_id);
+    for (const workerId of ["loaded", "empty"]) join(machine, workerId);
     for (const nth of range(3)) add(machine, `t${nth}`);
     const [first = ""] = machine.grant("loaded", 1);
     machine.apply({
@@ -276,7 +288,7 @@ export const SCENES: Readonly<Record<string, (machine: Machine) => readonly Happ
     join(machine, "plain", 6);
     for (const nth of range(6)) add(machine, `t${nth}`);
     const [first = "", ...waiting] = machine.grant("plain", 6);
-    const reports = waiting.map((lease_id) => ({ lease_id, phase: "waiting" as const }));
+    const reports = waiting.map((leaseId) => ({ lease_id: leaseId, phase: "waiting" as const }));
     machine.apply({
       type: "start-leases",
       lease_ids: [first, ...waiting],
@@ -285,16 +297,16 @@ export const SCENES: Readonly<Record<string, (machine: Machine) => readonly Happ
     machine.time += 1_000;
     machine.complete(first, "plain");
     const requires = { gpu: "yes" };
-    for (const worker_id of ["loaded", "empty"])
-      machine.register(worker_id, { circuits: ["c"], labels: requires });
-    for (const task_id of ["running", "next"]) add(machine, task_id, { requires, priority: 100 });
+    for (const workerId of ["loaded", "empty"])
+      machine.register(workerId, { circuits: ["c"], labels: requires });
+    for (const taskId of ["running", "next"]) add(machine, taskId, { requires, priority: 100 });
     machine.grant("loaded", 1);
     const asking = { worker_id: "empty", boot_id: "boot-1", max: 1, nonce: "", change_ms: { c: 2_000 } };
     machine.apply({ type: "grant-leases", ...asking });
     return undefined;
   },
   "a worker without the key asks while a failed task waits behind another"(machine) {
-    for (const worker_id of ["loaded", "empty"]) join(machine, worker_id, 3);
+    for (const workerId of ["loaded", "empty"]) join(machine, workerId, 3);
     for (const nth of range(3)) add(machine, `t${nth}`);
     const [first = ""] = machine.grant("loaded", 1);
     machine.apply({
@@ -314,23 +326,23 @@ export const SCENES: Readonly<Record<string, (machine: Machine) => readonly Happ
   "a proof is rejected through its machine's fault"(machine) {
     machine.register("a");
     machine.submit({ task_id: "t" });
-    const [lease_id = ""] = machine.grant("a", 1);
-    machine.apply({ type: "reject-proof", lease_id, worker_id: "a", reason: "r", cause: "machine" });
+    const [leaseId = ""] = machine.grant("a", 1);
+    machine.apply({ type: "reject-proof", lease_id: leaseId, worker_id: "a", reason: "r", cause: "machine" });
     return undefined;
   },
   "a child is retried beside a parent whose own cause was retried"(machine) {
     join(machine, "a");
-    for (const task_id of ["x", "y"]) add(machine, task_id);
+    for (const taskId of ["x", "y"]) add(machine, taskId);
     add(machine, "replaced", { after: { y: "y" } });
     add(machine, "child", { after: { x: "x", replaced: "replaced" } });
-    for (const lease_id of machine.grant("a", 2)) {
-      machine.fail(lease_id, "a", false);
+    for (const leaseId of machine.grant("a", 2)) {
+      machine.fail(leaseId, "a", false);
       machine.pass(1);
     }
     // A task whose content was submitted again is not reopened.
     add(machine, "again", { content_hash: "content of replaced" });
-    for (const task_id of ["y", "x"]) {
-      machine.apply({ type: "retry-task", task_id });
+    for (const taskId of ["y", "x"]) {
+      machine.apply({ type: "retry-task", task_id: taskId });
       machine.pass(1);
     }
     return undefined;
@@ -350,9 +362,9 @@ export const SCENES: Readonly<Record<string, (machine: Machine) => readonly Happ
     };
     const by = (owner: string) => ({ by: { owner } });
     machine.apply({ type: "register-worker", worker, ...by("ann") });
-    for (const task_id of ["t0", "t1"]) machine.submit({ task_id });
-    const [lease_id = ""] = machine.grant("a", 1);
-    const result = { lease_id, worker_id: "a", proof: {}, proof_digest: "p" };
+    for (const taskId of ["t0", "t1"]) machine.submit({ task_id: taskId });
+    const [leaseId = ""] = machine.grant("a", 1);
+    const result = { lease_id: leaseId, worker_id: "a", proof: {}, proof_digest: "p" };
     machine.apply({
       type: "complete-lease",
       ...result,
@@ -362,18 +374,24 @@ export const SCENES: Readonly<Record<string, (machine: Machine) => readonly Happ
     return undefined;
   },
   "tasks with long histories are cancelled and forgotten"(machine) {
-    const attemptsOf = (task_id: string) =>
+    const attemptsOf = (taskId: string) =>
       range(20).map((nth) => ({
-        ...{ lease_id: `${task_id}.${nth + 1}`, worker_id: "a", boot_id: "b", granted_at: 2, ended_at: 3 },
+        ...{ lease_id: `${taskId}.${nth + 1}`, worker_id: "a", boot_id: "b", granted_at: 2, ended_at: 3 },
         ...{ outcome: "failed", error: "e".repeat(20_000) },
       }));
-    const task_ids = range(12).map((nth) => `t${nth}`);
-    const records = task_ids.map((task_id, nth) => ({
+    const taskIds = range(12).map((nth) => `t${nth}`);
+    const records = taskIds.map((taskId, nth) => ({
       ...IMPORTED_TASK,
-      ...{ task_id, content_hash: task_id, sequence: nth + 1, grants: 20, attempts: attemptsOf(task_id) },
+      ...{
+        task_id: taskId,
+        content_hash: taskId,
+        sequence: nth + 1,
+        grants: 20,
+        attempts: attemptsOf(taskId),
+      },
     }));
     imports(machine, ...records.map((record) => ({ type: "task", record })));
-    machine.apply({ type: "change-tasks", action: "cancel", task_ids });
+    machine.apply({ type: "change-tasks", action: "cancel", task_ids: taskIds });
     machine.apply({ type: "forget-tasks", ended_before: machine.time + 1, limit: 100 });
     return undefined;
   },
@@ -436,9 +454,9 @@ export const SCENES: Readonly<Record<string, (machine: Machine) => readonly Happ
   "a proof names its witness calculator"(machine) {
     join(machine, "a");
     add(machine, "t");
-    const [lease_id = ""] = machine.grant("a", 1);
+    const [leaseId = ""] = machine.grant("a", 1);
     const proof = { proof: {}, proof_digest: "d", calculator: "0".repeat(16) };
-    machine.apply({ type: "complete-lease", lease_id, worker_id: "a", ...proof });
+    machine.apply({ type: "complete-lease", lease_id: leaseId, worker_id: "a", ...proof });
     return undefined;
   },
   "a task has transient failures during its last round"(machine) {
@@ -446,10 +464,10 @@ export const SCENES: Readonly<Record<string, (machine: Machine) => readonly Happ
     machine.submit({ task_id: "t" });
     const failure = { worker_id: "a", error_code: "e", message: "m", retryable: true };
     for (const _ of range(9)) {
-      for (const lease_id of machine.grant("a", 1))
+      for (const leaseId of machine.grant("a", 1))
         machine.apply({
           type: "fail-lease",
-          lease_id,
+          lease_id: leaseId,
           ...failure,
           cause: "transient",
           fault_wait_ms: 5 * MINUTE,
@@ -460,7 +478,7 @@ export const SCENES: Readonly<Record<string, (machine: Machine) => readonly Happ
   },
   "a prefetched task makes way for urgent ones three times"(machine) {
     join(machine, "a");
-    for (const task_id of ["u0", "b"]) add(machine, task_id);
+    for (const taskId of ["u0", "b"]) add(machine, taskId);
     machine.grant("a", 2);
     for (const nth of [1, 2, 3]) {
       report(machine, `u${nth - 1}.1`, "proving");
@@ -476,16 +494,16 @@ export const SCENES: Readonly<Record<string, (machine: Machine) => readonly Happ
   "a repaired worker asks for a prefetched task that it has failed"(machine) {
     join(machine, "slow");
     add(machine, "long");
-    for (const lease_id of machine.grant("slow", 1)) report(machine, lease_id, "proving");
+    for (const leaseId of machine.grant("slow", 1)) report(machine, leaseId, "proving");
     machine.register("idle", { circuits: ["c"] });
     add(machine, "t");
     fail(machine, "idle", 1, "machine");
     // Add a filler, because a worker prefetches only if enough tasks remain for idle workers.
     add(machine, "filler", { priority: -100 });
-    for (const lease_id of machine.grant("slow", 1)) report(machine, lease_id, "waiting");
+    for (const leaseId of machine.grant("slow", 1)) report(machine, leaseId, "waiting");
     machine.apply({ type: "cancel-task", task_id: "filler" });
     add(machine, "other", { priority: 100 });
-    for (const lease_id of machine.grant("idle", 1)) machine.complete(lease_id, "idle");
+    for (const leaseId of machine.grant("idle", 1)) machine.complete(leaseId, "idle");
     machine.grant("idle", 1);
     return undefined;
   },

@@ -14,13 +14,13 @@ const HOUR = 60 * MINUTE;
 const MEMORY = { lacks: "memory" } as const;
 
 /** Has the worker lease the next task and fail it after `ms`. Returns false if it got no task. */
-function fails(machine: Machine, worker_id: string, more: Partial<FailLease> = {}, ms = 0): boolean {
-  const [lease_id] = machine.grant(worker_id, 1, machine.coordinator.workerRecord(worker_id)?.boot_id);
-  if (lease_id === undefined) return false;
+function fails(machine: Machine, workerId: string, more: Partial<FailLease> = {}, ms = 0): boolean {
+  const [leaseId] = machine.grant(workerId, 1, machine.coordinator.workerRecord(workerId)?.boot_id);
+  if (leaseId === undefined) return false;
   machine.pass(ms);
   const failure = {
-    lease_id,
-    worker_id,
+    lease_id: leaseId,
+    worker_id: workerId,
     error_code: "e",
     message: "m",
     retryable: true,
@@ -32,7 +32,7 @@ function fails(machine: Machine, worker_id: string, more: Partial<FailLease> = {
 
 function withTask(...workers: readonly string[]): Machine {
   const machine = new Machine();
-  for (const worker_id of workers) machine.register(worker_id, { slots: 1 });
+  for (const workerId of workers) machine.register(workerId, { slots: 1 });
   if (workers.includes("large")) {
     machine.submit({ task_id: "long" });
     machine.grant("large", 1);
@@ -100,7 +100,7 @@ test("workers that have all failed a task take turns", () => {
   const machine = withTask("a", "b", "c");
   const order = Array.from({ length: 9 }, () => {
     machine.pass(2 * MINUTE);
-    return ["a", "b", "c"].find((worker_id) => fails(machine, worker_id));
+    return ["a", "b", "c"].find((workerId) => fails(machine, workerId));
   });
   expect(order.join("")).toBe("abcabcabc");
 });
@@ -121,7 +121,7 @@ test("a backlog that fails on every worker uses bounded memory, and eventually f
   const machine = new Machine();
   // With IDs this long, a few tasks use as much memory as many ordinary ones.
   const workers = Array.from({ length: 6 }, (_, nth) => `${nth}`.repeat(30_000));
-  for (const worker_id of workers) machine.register(worker_id, { slots: 1 });
+  for (const workerId of workers) machine.register(workerId, { slots: 1 });
   for (let nth = 0; nth < 100; nth++) machine.submit({ task_id: `t${nth}` });
   let most = 0;
   for (let nth = 0; nth < 5_000 && machine.coordinator.counts.tasks.pending > 0; nth++) {
@@ -248,14 +248,14 @@ describe("the last round", () => {
   test("finishes even with more workers than a task can track", () => {
     const machine = new Machine();
     const ids = Array.from({ length: 129 }, (_, nth) => `w${1000 + nth}`);
-    for (const worker_id of ids) machine.register(worker_id, { slots: 1, circuits: ["merkle", "other"] });
+    for (const workerId of ids) machine.register(workerId, { slots: 1, circuits: ["merkle", "other"] });
     machine.submit({ task_id: "t" });
     for (let days = 0; days < 3; days++, machine.pass(24 * HOUR))
-      for (const worker_id of ids) {
+      for (const workerId of ids) {
         machine.pass(75_000);
-        if (!fails(machine, worker_id, MEMORY)) continue;
+        if (!fails(machine, workerId, MEMORY)) continue;
         machine.submit({ task_id: `other-${machine.log.length}`, circuit: "other", priority: 100 });
-        machine.complete(machine.grant(worker_id, 1)[0] ?? "", worker_id);
+        machine.complete(machine.grant(workerId, 1)[0] ?? "", workerId);
       }
     expect(machine.task("t").error).toMatch(/^no-capable-worker/);
   });
@@ -277,7 +277,7 @@ test("a worker's backoff depends only on its own tries, and it doesn't defer to 
 
 test("a transient failure doesn't return the last attempt to the worker that used all the others", () => {
   const machine = new Machine();
-  for (const worker_id of ["broken", "healthy"]) machine.register(worker_id, { slots: 1 });
+  for (const workerId of ["broken", "healthy"]) machine.register(workerId, { slots: 1 });
   machine.submit({ task_id: "long" });
   machine.grant("healthy", 1);
   machine.submit({ task_id: "t" });
@@ -323,20 +323,20 @@ test("one worker's backoff doesn't change the task's queue position for other wo
 
 test("a bulk change ends early if faults have left its tasks with many long errors", () => {
   const machine = new Machine();
-  const task_ids = Array.from({ length: 100 }, (_, nth) => `t${nth}`);
-  machine.register("w", { slots: task_ids.length });
-  for (const task_id of task_ids) machine.submit({ task_id });
+  const taskIds = Array.from({ length: 100 }, (_, nth) => `t${nth}`);
+  machine.register("w", { slots: taskIds.length });
+  for (const taskId of taskIds) machine.submit({ task_id: taskId });
   const failure = { worker_id: "w", error_code: "e", message: "x".repeat(1_000), retryable: true };
   for (let nth = 0; nth < 40; nth++) {
     // A restart ends the worker's pause.
-    machine.register("w", { slots: task_ids.length, boot_id: `boot-${nth}` });
-    for (const lease_id of machine.grant("w", task_ids.length, `boot-${nth}`))
-      machine.apply({ ...failure, type: "fail-lease", lease_id, cause: "machine" });
+    machine.register("w", { slots: taskIds.length, boot_id: `boot-${nth}` });
+    for (const leaseId of machine.grant("w", taskIds.length, `boot-${nth}`))
+      machine.apply({ ...failure, type: "fail-lease", lease_id: leaseId, cause: "machine" });
     machine.pass(2 * MINUTE);
   }
-  machine.apply({ type: "change-tasks", action: "cancel", task_ids });
+  machine.apply({ type: "change-tasks", action: "cancel", task_ids: taskIds });
   const cancelled = machine.tasks().filter(({ status }) => status === "cancelled");
-  expect(cancelled.length).toBeLessThan(task_ids.length);
+  expect(cancelled.length).toBeLessThan(taskIds.length);
   expect(JSON.stringify(cancelled).length / CHANGED_STATEMENT_BYTES).toBeCloseTo(1, 0);
 });
 
@@ -347,8 +347,8 @@ test("fault_wait_ms in a proof rejection is ignored, because 0.3.0 replicas don'
     machine.submit({ task_id: "t" });
     fails(machine, "w");
     machine.pass(HOUR);
-    const [lease_id = ""] = machine.grant("w", 1);
-    machine.apply({ type: "reject-proof", lease_id, worker_id: "w", reason: "invalid", ...wait });
+    const [leaseId = ""] = machine.grant("w", 1);
+    machine.apply({ type: "reject-proof", lease_id: leaseId, worker_id: "w", reason: "invalid", ...wait });
     return machine.task("t");
   });
   expect(released?.attempts_spent).toBe(1);

@@ -63,9 +63,9 @@ describe("a retry", () => {
       machine.grant("busy", 1);
       machine.register("broken");
       machine.submit({ task_id: "a", max_attempts: 3 });
-      for (const lease_id of ["a.1", "a.2"]) {
-        expect(machine.grant("broken", 1)).toEqual([lease_id]);
-        machine.fail(lease_id, "broken");
+      for (const leaseId of ["a.1", "a.2"]) {
+        expect(machine.grant("broken", 1)).toEqual([leaseId]);
+        machine.fail(leaseId, "broken");
         machine.time = machine.task("a").not_before ?? 0;
       }
     });
@@ -88,9 +88,9 @@ describe("a retry", () => {
 
     test("doesn't delay new tasks, even if there are hundreds like it", () => {
       machine.register("broken", { slots: 500 });
-      const task_ids = Array.from({ length: 500 }, (_, nth) => `bad-${nth}`);
-      for (const task_id of task_ids) machine.submit({ task_id, max_attempts: 2 });
-      for (const lease_id of machine.grant("broken", 500)) machine.fail(lease_id, "broken");
+      const taskIds = Array.from({ length: 500 }, (_, nth) => `bad-${nth}`);
+      for (const taskId of taskIds) machine.submit({ task_id: taskId, max_attempts: 2 });
+      for (const leaseId of machine.grant("broken", 500)) machine.fail(leaseId, "broken");
       machine.register("broken", { slots: 500, boot_id: "boot-2" });
       machine.time += 60_000;
       machine.submit({ task_id: "new" });
@@ -99,9 +99,9 @@ describe("a retry", () => {
 
     test("does not delay a task that another worker has lost", () => {
       machine.register("broken", { slots: 500 });
-      const task_ids = Array.from({ length: 100 }, (_, nth) => `bad-${nth}`);
-      for (const task_id of task_ids) machine.submit({ task_id, max_attempts: 2 });
-      for (const lease_id of machine.grant("broken", 500)) machine.fail(lease_id, "broken");
+      const taskIds = Array.from({ length: 100 }, (_, nth) => `bad-${nth}`);
+      for (const taskId of taskIds) machine.submit({ task_id: taskId, max_attempts: 2 });
+      for (const leaseId of machine.grant("broken", 500)) machine.fail(leaseId, "broken");
       machine.register("gone");
       machine.submit({ task_id: "lost" });
       expect(machine.grant("gone", 2)).toEqual(["a.3", "lost.1"]);

@@ -1,7 +1,7 @@
 /** Workers that fail all tasks, and tasks that fail on all workers. */
 import { describe, expect, test } from "vitest";
 import { PAUSE_MAX_MS } from "../../../src/state-machine/apply/worker-pauses.ts";
-import type { QueryAnswers } from "../../../src/state-machine/index.ts";
+import type { QueryResults } from "../../../src/state-machine/index.ts";
 import { MachineOfRules9 as Machine } from "../machine.ts";
 
 const MINUTE_MS = 60_000;
@@ -11,18 +11,18 @@ function submit(machine: Machine, count: number, name = "t"): void {
 }
 
 /** Fails every task that the worker receives for `ms`, and returns the number of failures. */
-function failAll(machine: Machine, worker_id: string, ms: number): number {
+function failAll(machine: Machine, workerId: string, ms: number): number {
   let failed = 0;
   for (const until = machine.time + ms; machine.time < until; machine.pass(100))
-    for (const lease_id of machine.grant(worker_id, 5)) {
-      machine.fail(lease_id, worker_id);
+    for (const leaseId of machine.grant(workerId, 5)) {
+      machine.fail(leaseId, workerId);
       failed++;
     }
   return failed;
 }
 
-function shown(machine: Machine, worker_id: string): QueryAnswers["worker"] {
-  return machine.coordinator.query({ type: "worker", worker_id }) as QueryAnswers["worker"];
+function shown(machine: Machine, workerId: string): QueryResults["worker"] {
+  return machine.coordinator.query({ type: "worker", worker_id: workerId }) as QueryResults["worker"];
 }
 
 describe("a prover that fails everything", () => {
@@ -42,7 +42,7 @@ describe("a prover that fails everything", () => {
     submit(machine, 500);
     while (machine.coordinator.counts.tasks.pending > 0) {
       failAll(machine, "broken", 100);
-      for (const lease_id of machine.grant("good", 5)) machine.complete(lease_id, "good");
+      for (const leaseId of machine.grant("good", 5)) machine.complete(leaseId, "good");
     }
     expect(machine.coordinator.counts.tasks).toMatchObject({ completed: 500, failed: 0 });
   });
@@ -52,8 +52,14 @@ describe("a prover that fails everything", () => {
     machine.register("broken", { slots: 1 });
     submit(machine, 700);
     const pauses = Array.from({ length: 700 }, () => {
-      const [lease_id = ""] = machine.grant("broken", 1);
-      const failure = { lease_id, worker_id: "broken", error_code: "exit-127", message: "", retryable: true };
+      const [leaseId = ""] = machine.grant("broken", 1);
+      const failure = {
+        lease_id: leaseId,
+        worker_id: "broken",
+        error_code: "exit-127",
+        message: "",
+        retryable: true,
+      };
       machine.apply({ type: "fail-lease", ...failure, cause: "machine" });
       const pause = (shown(machine, "broken")?.paused?.until ?? machine.time) - machine.time;
       if (pause > 0)
@@ -80,15 +86,15 @@ describe("a prover that fails everything", () => {
     for (const redeem of [
       (machine: Machine) => {
         machine.time += 1_000;
-        const [lease_id = ""] = machine.grant("w", 1);
-        machine.complete(lease_id, "w");
+        const [leaseId = ""] = machine.grant("w", 1);
+        machine.complete(leaseId, "w");
       },
       (machine: Machine) => machine.register("w", { slots: 50, boot_id: "boot-2" }),
     ]) {
       const machine = new Machine();
       machine.register("w", { slots: 50 });
       submit(machine, 100);
-      for (const lease_id of machine.grant("w", 10)) machine.fail(lease_id, "w");
+      for (const leaseId of machine.grant("w", 10)) machine.fail(leaseId, "w");
       redeem(machine);
       expect(machine.grant("w", 50, machine.coordinator.workerRecord("w")?.boot_id)).toHaveLength(50);
     }
@@ -98,7 +104,7 @@ describe("a prover that fails everything", () => {
     const machine = new Machine();
     machine.register("broken", { slots: 100 });
     submit(machine, 200);
-    for (const lease_id of machine.grant("broken", 20)) machine.fail(lease_id, "broken");
+    for (const leaseId of machine.grant("broken", 20)) machine.fail(leaseId, "broken");
     const granted = [0, 2_000, 0, 2_000].map((ms) => {
       machine.pass(ms);
       return machine.grant("broken", 50).length;
@@ -115,9 +121,9 @@ describe("tasks that fail on every prover", () => {
     submit(machine, 200, "good");
     const began = machine.time;
     while (machine.coordinator.counts.tasks.completed < 200) {
-      for (const lease_id of machine.grant("only", 2))
-        if (lease_id.startsWith("good")) machine.complete(lease_id, "only");
-        else machine.fail(lease_id, "only");
+      for (const leaseId of machine.grant("only", 2))
+        if (leaseId.startsWith("good")) machine.complete(leaseId, "only");
+        else machine.fail(leaseId, "only");
       machine.pass(500);
     }
     expect(machine.time - began).toBeLessThan(60 * MINUTE_MS);

@@ -81,15 +81,19 @@ async function append(ledger: Ledger, urls: readonly string[], key: string) {
   const headers = { "idempotency-key": key };
   const deadline = performance.now() + TIMEOUT_MS;
   for (let nth = 0; performance.now() < deadline; nth++) {
-    const sent_at = performance.now();
-    const answer = await answerOf(`${urls[nth % urls.length]}/events`, { method: "POST", body, headers });
-    if (answer?.status === 200) {
-      const { seq, log_index } = answer.body as { readonly seq: number; readonly log_index: number };
-      return { key, seq, log_index, sent_at, at: performance.now() };
+    const sentAt = performance.now();
+    const response = await tryFetchJson(`${urls[nth % urls.length]}/events`, {
+      method: "POST",
+      body,
+      headers,
+    });
+    if (response?.status === 200) {
+      const { seq, log_index } = response.body as { readonly seq: number; readonly log_index: number };
+      return { key, seq, log_index, sent_at: sentAt, at: performance.now() };
     }
-    const status = String(answer?.status ?? "no answer");
-    if (answer !== undefined && answer.status < 503) {
-      ledger.broken.push(`event ${key}: ${status} ${JSON.stringify(answer.body)}`);
+    const status = String(response?.status ?? "no answer");
+    if (response !== undefined && response.status < 503) {
+      ledger.broken.push(`event ${key}: ${status} ${JSON.stringify(response.body)}`);
       return undefined;
     }
     ledger.again.set(status, (ledger.again.get(status) ?? 0) + 1);
@@ -103,13 +107,13 @@ async function append(ledger: Ledger, urls: readonly string[], key: string) {
  * Fetches a JSON response. Returns undefined if none arrives, for example because the process is down or the
  * connection dropped.
  */
-export async function answerOf(
+export async function tryFetchJson(
   url: string,
   init: RequestInit,
-  timeout_ms = 15_000,
+  timeoutMs = 15_000,
 ): Promise<{ readonly status: number; readonly body: unknown } | undefined> {
   try {
-    const response = await fetch(url, { ...init, signal: AbortSignal.timeout(timeout_ms) });
+    const response = await fetch(url, { ...init, signal: AbortSignal.timeout(timeoutMs) });
     return { status: response.status, body: await response.json() };
   } catch {
     return undefined;
@@ -125,11 +129,11 @@ export async function readBack({ ledger, urls, stopping }: Work, offset: number)
     const last = ledger.events.at(-1);
     const url = urls[count % urls.length] ?? "";
     if (last !== undefined) {
-      const answer = await answerOf(`${url}/events?after=${last.seq - 1}&limit=1`, {}, READ_MS);
-      if (answer?.status === 200) {
+      const response = await tryFetchJson(`${url}/events?after=${last.seq - 1}&limit=1`, {}, READ_MS);
+      if (response?.status === 200) {
         ledger.readsChecked++;
-        ledger.expect(JSON.stringify(answer.body).includes(`"${last.key}"`), () => {
-          return `a read at ${nameOf(url)} misses ${last.key}, acknowledged as ${last.seq}: ${JSON.stringify(answer.body)}`;
+        ledger.expect(JSON.stringify(response.body).includes(`"${last.key}"`), () => {
+          return `a read at ${nameOf(url)} misses ${last.key}, acknowledged as ${last.seq}: ${JSON.stringify(response.body)}`;
         });
       }
     }
@@ -174,21 +178,21 @@ export async function submitTasks(
   const { tasks } = clientAt(...routers);
   const others = clientsFrom(urls);
   for (let count = 0; !stopping(); count++) {
-    const idempotency_key = `${name}-${count}`;
-    const input = { data: idempotency_key };
+    const idempotencyKey = `${name}-${count}`;
+    const input = { data: idempotencyKey };
     try {
-      const { task_id } = await tasks.submit(noop.name, input, { idempotency_key });
-      ledger.tasks.set(idempotency_key, task_id);
+      const { task_id } = await tasks.submit(noop.name, input, { idempotency_key: idempotencyKey });
+      ledger.tasks.set(idempotencyKey, task_id);
       if (count % 5 === 0) {
         const other = others[count % others.length]?.tasks;
-        const again = await other?.submit(noop.name, input, { idempotency_key });
+        const again = await other?.submit(noop.name, input, { idempotency_key: idempotencyKey });
         ledger.repeats++;
         ledger.expect(again?.task_id === task_id, () => {
-          return `submission ${idempotency_key} is task ${task_id}, and repeated ${again?.task_id}`;
+          return `submission ${idempotencyKey} is task ${task_id}, and repeated ${again?.task_id}`;
         });
       }
     } catch (error) {
-      ledger.broken.push(`submission ${idempotency_key}: ${String(error)}`);
+      ledger.broken.push(`submission ${idempotencyKey}: ${String(error)}`);
     }
     await pause(pause_ms);
   }
@@ -203,28 +207,30 @@ export async function submitBatches(
   const { tasks } = clientAt(...routers);
   const others = clientsFrom(urls);
   for (let count = 0; !stopping(); count++) {
-    const idempotency_key = `${name}-${count}`;
+    const idempotencyKey = `${name}-${count}`;
     const items = Array.from({ length: size }, (_, nth) => ({
       circuit: noop.name,
-      input: { data: `${idempotency_key}-${nth}` },
+      input: { data: `${idempotencyKey}-${nth}` },
     }));
     try {
-      const first = await tasks.batch(items, { idempotency_key });
+      const first = await tasks.batch(items, { idempotency_key: idempotencyKey });
       for (const item of first.items) {
-        if ("task_id" in item) ledger.tasks.set(`${idempotency_key}-${item.index}`, item.task_id);
-        else ledger.broken.push(`item ${item.index} of batch ${idempotency_key}: ${item.problem.detail}`);
+        if ("task_id" in item) ledger.tasks.set(`${idempotencyKey}-${item.index}`, item.task_id);
+        else ledger.broken.push(`item ${item.index} of batch ${idempotencyKey}: ${item.problem.detail}`);
       }
       if (count % 5 === 0) {
-        const again = await others[count % others.length]?.tasks.batch(items, { idempotency_key });
+        const again = await others[count % others.length]?.tasks.batch(items, {
+          idempotency_key: idempotencyKey,
+        });
         ledger.repeats++;
         const ids = ({ items }: typeof first) =>
           items.map((item) => "task_id" in item && item.task_id).join();
         ledger.expect(again !== undefined && ids(again) === ids(first), () => {
-          return `batch ${idempotency_key} is other tasks when it is repeated`;
+          return `batch ${idempotencyKey} is other tasks when it is repeated`;
         });
       }
     } catch (error) {
-      ledger.broken.push(`batch ${idempotency_key}: ${String(error)}`);
+      ledger.broken.push(`batch ${idempotencyKey}: ${String(error)}`);
     }
     for (let nth = 0; nth < BATCH_PAUSES && !stopping(); nth++) await pause(pause_ms);
     while (ledger.tasks.size - ledger.accepted.size > BACKLOG && !stopping()) await pause(pause_ms);
@@ -235,30 +241,36 @@ export async function submitBatches(
  * Runs a worker that pulls and completes noop tasks until it is stopped. Losing a lease isn't an error,
  * because the task is then reassigned.
  */
-export async function proveTasks({ ledger, routers, stopping }: Work, worker_id: string): Promise<void> {
+export async function proveTasks({ ledger, routers, stopping }: Work, workerId: string): Promise<void> {
   const { workers } = clientAt(...routers);
-  const boot_id = crypto.randomUUID();
+  const bootId = crypto.randomUUID();
   const held = new Set<string>();
   const circuits = [{ name: noop.name, vk_hash: noop.vk_hash }];
   const register = () =>
-    workers.register({ worker_id, boot_id, max_concurrent_tasks: SLOTS, circuits, labels: {} });
+    workers.register({
+      worker_id: workerId,
+      boot_id: bootId,
+      max_concurrent_tasks: SLOTS,
+      circuits,
+      labels: {},
+    });
   const { heartbeat_interval_ms } = await register();
   const beat = async (): Promise<void> => {
     while (!stopping()) {
-      const leases = Array.from(held, (lease_id) => ({ lease_id }));
-      await orRegister(register, () => workers.heartbeat(worker_id, { boot_id, leases }));
+      const leases = Array.from(held, (leaseId) => ({ lease_id: leaseId }));
+      await withReregistration(register, () => workers.heartbeat(workerId, { boot_id: bootId, leases }));
       // Wait in short steps, so that a stop takes effect before the interval ends.
       for (const due = performance.now() + heartbeat_interval_ms; performance.now() < due && !stopping(); )
         await pause(50);
     }
   };
   const prove = async (count: number): Promise<void> => {
-    const leases = await orRegister(register, () =>
-      workers.pull(worker_id, { boot_id, max: SLOTS, wait: 0.5 }),
+    const leases = await withReregistration(register, () =>
+      workers.pull(workerId, { boot_id: bootId, max: SLOTS, wait: 0.5 }),
     );
     for (const { lease_id } of leases ?? []) held.add(lease_id);
     for (const { lease_id, task_id, public_inputs } of leases ?? []) {
-      const completion = { worker_id, proof: {}, public_inputs, duration_ms: 1 };
+      const completion = { worker_id: workerId, proof: {}, public_inputs, duration_ms: 1 };
       try {
         await workers.complete(lease_id, completion);
         const known = ledger.accepted.get(task_id) ?? new Set();
@@ -282,10 +294,10 @@ export async function proveTasks({ ledger, routers, stopping }: Work, worker_id:
 }
 
 /** Runs `call`. If the cluster no longer knows the worker, registers it again and returns undefined. */
-async function orRegister<Answer>(
+async function withReregistration<Reply>(
   register: () => Promise<unknown>,
-  call: () => Promise<Answer>,
-): Promise<Answer | undefined> {
+  call: () => Promise<Reply>,
+): Promise<Reply | undefined> {
   try {
     return await call();
   } catch (error) {

@@ -27,7 +27,7 @@ import { type AcknowledgedEvent, Ledger } from "./ledger.ts";
 import { raceForRegisters } from "./registers.ts";
 
 /** How many tasks to check concurrently. */
-const AT_ONCE = 20;
+const CHECK_CONCURRENCY = 20;
 const BATCH_ITEMS = 5;
 
 export interface LoadOptions {
@@ -89,7 +89,7 @@ export async function startLoad(options: LoadOptions): Promise<Load> {
   const ledger = new Ledger();
   const reading = new AbortController();
   let stopping = false;
-  let provers_stopping = false;
+  let proversStopping = false;
   const ownUrl = (replica: string) => `${options.routerOf?.(replica) ?? url}/replicas/${replica}`;
   const urls = [url, ...replicas.map(ownUrl)];
   const work: Work = { ledger, routers: [url, ...others], urls, pause_ms, stopping: () => stopping };
@@ -108,7 +108,7 @@ export async function startLoad(options: LoadOptions): Promise<Load> {
     ...each(1, () => submitBatches(work, `${name}-b`, options.batch_items ?? BATCH_ITEMS)),
     ...each(1, () => raceForRegisters(work, `${name}-r`)),
   ];
-  const provers = { ...work, stopping: () => provers_stopping };
+  const provers = { ...work, stopping: () => proversStopping };
   const proving = each(2, (nth) => proveTasks(provers, `${name}-p${nth}`));
   const followers = urls.flatMap((at) => {
     const where = nameOf(at);
@@ -138,7 +138,7 @@ export async function startLoad(options: LoadOptions): Promise<Load> {
       await Promise.all(writing);
       const checks = new Checks(ledger, url, urls);
       await checks.tasks();
-      provers_stopping = true;
+      proversStopping = true;
       await Promise.all(proving);
       await checks.events(first);
       await checks.operations(position);
@@ -178,17 +178,17 @@ class Checks {
     const ids = [...ledger.tasks.values()];
     ledger.expect(new Set(ids).size === ids.length, () => "two submissions share a task");
     const deadline = Date.now() + TIMEOUT_MS;
-    const check = async (task_id: string): Promise<void> => {
-      const { status } = await tasks.wait(task_id, { timeout_ms: Math.max(0, deadline - Date.now()) });
-      ledger.expect(status === "completed", () => `task ${task_id} is ${status}`);
-      const { items } = await tasks.attempts(task_id);
+    const check = async (taskId: string): Promise<void> => {
+      const { status } = await tasks.wait(taskId, { timeout_ms: Math.max(0, deadline - Date.now()) });
+      ledger.expect(status === "completed", () => `task ${taskId} is ${status}`);
+      const { items } = await tasks.attempts(taskId);
       const completed = items.filter(({ outcome }) => outcome === "completed");
-      ledger.expect(completed.length === 1, () => `task ${task_id} has ${completed.length} results`);
+      ledger.expect(completed.length === 1, () => `task ${taskId} has ${completed.length} results`);
     };
-    for (let at = 0; at < ids.length; at += AT_ONCE)
-      await Promise.all(ids.slice(at, at + AT_ONCE).map(check));
-    for (const [task_id, leases] of ledger.accepted) {
-      ledger.expect(leases.size === 1, () => `task ${task_id} was completed by ${[...leases].join(" and ")}`);
+    for (let at = 0; at < ids.length; at += CHECK_CONCURRENCY)
+      await Promise.all(ids.slice(at, at + CHECK_CONCURRENCY).map(check));
+    for (const [taskId, leases] of ledger.accepted) {
+      ledger.expect(leases.size === 1, () => `task ${taskId} was completed by ${[...leases].join(" and ")}`);
     }
   }
 
@@ -208,9 +208,9 @@ class Checks {
     ledger.expect(new Set(keys).size === keys.length, () => "some event stands twice in the log");
     for (const { key, seq } of ledger.events)
       ledger.expect(keys[seq - Number(first) - 1] === key, () => `event ${key} is not at ${seq}`);
-    const in_order = ledger.events.toSorted((a, b) => a.seq - b.seq);
-    for (const [nth, { key, log_index }] of in_order.entries())
-      ledger.expect(log_index > (in_order[nth - 1]?.log_index ?? 0), () => `event ${key} is out of order`);
+    const inOrder = ledger.events.toSorted((a, b) => a.seq - b.seq);
+    for (const [nth, { key, log_index }] of inOrder.entries())
+      ledger.expect(log_index > (inOrder[nth - 1]?.log_index ?? 0), () => `event ${key} is out of order`);
     const texts = events.map((event) => JSON.stringify(event));
     for (const stream of ledger.streams) {
       const complete = await eventually(() => stream.texts.length >= texts.length);
@@ -235,8 +235,8 @@ class Checks {
       .map(({ operation_id, log_index }) => ({ operation_id, log_index }));
     const indexes = new Map(operations.map(({ operation_id, log_index }) => [operation_id, log_index]));
     ledger.expect(indexes.size === operations.length, () => "some operation stands twice in the log");
-    for (const [id, log_index] of ledger.operations)
-      ledger.expect(indexes.get(id) === log_index, () => `operation ${id} is not at ${log_index}`);
+    for (const [id, logIndex] of ledger.operations)
+      ledger.expect(indexes.get(id) === logIndex, () => `operation ${id} is not at ${logIndex}`);
     for (const { where, effects } of ledger.handlers) {
       const complete = await eventually(() => effects.length >= operations.length);
       ledger.expect(complete && JSON.stringify(effects) === JSON.stringify(operations), () => {

@@ -8,14 +8,14 @@
  * must never be observed. A write with no response or an unknown outcome may take effect at any later time,
  * or never.
  */
-import { type Operation, unexplained } from "../../raft/simulation/linearizability.ts";
-import { answerOf, nameOf, pause, READ_MS, type Work } from "./clients.ts";
+import { type Operation, findNonLinearizable } from "../../raft/simulation/linearizability.ts";
+import { tryFetchJson, nameOf, pause, READ_MS, type Work } from "./clients.ts";
 
 const RACERS = 4;
 /** The number of operations per client, chosen to keep a history within the checker's size limit. */
-const TURNS = 10;
+const OPERATIONS_PER_CLIENT = 10;
 /** Once the load is stopping, a race ends as soon as its history has this many operations. */
-const ENOUGH = 8;
+const MIN_HISTORY_LENGTH = 8;
 
 type Changed = "took-place" | "did-not" | "nothing-happened" | "unknown";
 
@@ -33,13 +33,13 @@ interface Answered {
   readonly body: unknown;
 }
 
-function changed(answer: Answered | undefined, taken: number): Changed {
-  const status = answer?.status;
+function changed(response: Answered | undefined, taken: number): Changed {
+  const status = response?.status;
   if (status === 200 || status === 201) return "took-place";
   if (status === taken) return "did-not";
   if (status === 503 || status === 429) return "nothing-happened";
   if (status === undefined || status === 202 || status >= 500) return "unknown";
-  throw new Error(`a register answered ${status}: ${JSON.stringify(answer?.body)}`);
+  throw new Error(`a register answered ${status}: ${JSON.stringify(response?.body)}`);
 }
 
 function request(method: string, body: object): RequestInit {
@@ -51,16 +51,16 @@ const labels: Register = {
   async change(url, key, value) {
     const worker = { worker_id: key, boot_id: key, max_concurrent_tasks: 1, circuits: [] };
     const body = { ...worker, labels: { value: String(value) } };
-    return changed(await answerOf(`${url}/api/v1/workers`, request("POST", body)), Number.NaN);
+    return changed(await tryFetchJson(`${url}/api/v1/workers`, request("POST", body)), Number.NaN);
   },
   async read(url, key) {
-    const answer = await answerOf(`${url}/api/v1/workers/${key}`, {}, READ_MS);
-    if (answer?.status === 404) return 0;
-    if (answer?.status !== 200) return undefined;
-    return Number((answer.body as { readonly labels: { readonly value: string } }).labels.value);
+    const response = await tryFetchJson(`${url}/api/v1/workers/${key}`, {}, READ_MS);
+    if (response?.status === 404) return 0;
+    if (response?.status !== 200) return undefined;
+    return Number((response.body as { readonly labels: { readonly value: string } }).labels.value);
   },
   async forget(url, key) {
-    await answerOf(`${url}/api/v1/workers/${key}`, { method: "DELETE" });
+    await tryFetchJson(`${url}/api/v1/workers/${key}`, { method: "DELETE" });
   },
 };
 
@@ -68,13 +68,13 @@ const firstPut: Register = {
   type: "compare-and-set",
   async change(url, key, value) {
     const body = { type: "note", payload: { id: key, value } };
-    return changed(await answerOf(`${url}/api/v1/operations/${key}`, request("PUT", body)), 422);
+    return changed(await tryFetchJson(`${url}/api/v1/operations/${key}`, request("PUT", body)), 422);
   },
   async read(url, key) {
-    const answer = await answerOf(`${url}/api/v1/operations/${key}`, {}, READ_MS);
-    if (answer?.status === 404) return 0;
-    if (answer?.status !== 200) return undefined;
-    const { state, payload } = answer.body as {
+    const response = await tryFetchJson(`${url}/api/v1/operations/${key}`, {}, READ_MS);
+    if (response?.status === 404) return 0;
+    if (response?.status !== 200) return undefined;
+    const { state, payload } = response.body as {
       readonly state: string;
       readonly payload: { readonly value: number };
     };
@@ -96,8 +96,12 @@ async function race(work: Work, register: Register, name: string): Promise<void>
   const { ledger, urls, pause_ms } = work;
   const history: (Operation & { readonly where: string })[] = [];
   const racer = async (nth: number): Promise<void> => {
-    for (let turn = 0; turn < TURNS && !(work.stopping() && history.length >= ENOUGH); turn++) {
-      const operation = 1 + nth * TURNS + turn;
+    for (
+      let turn = 0;
+      turn < OPERATIONS_PER_CLIENT && !(work.stopping() && history.length >= MIN_HISTORY_LENGTH);
+      turn++
+    ) {
+      const operation = 1 + nth * OPERATIONS_PER_CLIENT + turn;
       const url = urls[(nth + 3 * turn) % urls.length] ?? "";
       const called = performance.now();
       const about = { operation, key: 0, where: nameOf(url), called };
@@ -117,7 +121,7 @@ async function race(work: Work, register: Register, name: string): Promise<void>
     }
   };
   await Promise.all(Array.from({ length: RACERS }, (_, nth) => racer(nth)));
-  const wrong = unexplained(history);
+  const wrong = findNonLinearizable(history);
   ledger.expect(wrong === undefined, () => {
     return `no order explains what was seen of ${name}: ${JSON.stringify(wrong)}`;
   });

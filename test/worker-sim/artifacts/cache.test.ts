@@ -32,9 +32,9 @@ afterEach(async () => {
   rmSync(directory, { recursive: true, force: true });
 });
 
-async function cacheOf(bytes_max = 100 * MB): Promise<ArtifactCache> {
+async function cacheOf(bytesMax = 100 * MB): Promise<ArtifactCache> {
   const rules = { hosts: {}, loopback: true };
-  const cache = await openArtifactCache({ directory, bytes_max, rules });
+  const cache = await openArtifactCache({ directory, bytes_max: bytesMax, rules });
   caches.push(cache);
   return cache;
 }
@@ -189,16 +189,16 @@ test("a prefetched input that doesn't fit on disk waits for the previous attempt
   limitDisk(3 * MB);
   const cache = await cacheOf();
   const { signal } = new AbortController();
-  const [first_there, second_waits] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
+  const [firstThere, secondWaits] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
   const first = cache.attempt(async (place) => {
     await cache.place(serve("/first", 2 * MB), join(place, "input"), signal);
-    first_there.resolve();
-    await second_waits.promise;
+    firstThere.resolve();
+    await secondWaits.promise;
     return server.requests.map(({ path }) => path);
   });
-  await first_there.promise;
+  await firstThere.promise;
   const second = cache.attempt(async (place) => {
-    await cache.place(serve("/second", 2 * MB), join(place, "input"), signal, () => second_waits.resolve());
+    await cache.place(serve("/second", 2 * MB), join(place, "input"), signal, () => secondWaits.resolve());
     return [statSync(join(place, "input")).size];
   });
   expect(await Promise.all([first, second])).toEqual([["/first"], [2 * MB]]);
@@ -283,8 +283,8 @@ test.each([
   ["file-lost", "the store has no object KEY", "the cluster's store has lost this file. Restore it"],
   ["store-failed", "the file store failed: no answer for KEY", "the file store failed: no answer for trace."],
 ])("a %s error refers to a stored input by its name in the task", async (code, detail, expected) => {
-  const file_id = "019b5f3a-0000-4000-8000-00000000c41d";
-  const problem = { code, detail: detail.replace("KEY", `files/${file_id}/0-ab12`), retryable: false };
+  const fileId = "019b5f3a-0000-4000-8000-00000000c41d";
+  const problem = { code, detail: detail.replace("KEY", `files/${fileId}/0-ab12`), retryable: false };
   const { files } = createClient({
     url: server.url,
     fetch: async () => Response.json(problem, { status: 410 }),
@@ -296,7 +296,7 @@ test.each([
     store: files,
   });
   caches.push(cache);
-  const file = { url: "file trace", file_id, sha256: "0".repeat(64), bytes: 1 };
+  const file = { url: "file trace", file_id: fileId, sha256: "0".repeat(64), bytes: 1 };
   const placing = cache.place(file, join(directory, "trace"), new AbortController().signal, (reason) => {
     throw new Error(reason);
   });

@@ -76,8 +76,8 @@ test("a registered URL can't reach services on the pool's machine if the cluster
     expect(() => route(url, {}, url, false)).toThrow("private network");
   }
   const { lookup } = route("http://localhost:9000/a", {}, undefined, false);
-  const answer = await new Promise((resolve) => lookup?.("localhost", { all: true }, resolve));
-  expect(String(answer)).toContain('add "localhost:9000" to "hosts"');
+  const response = await new Promise((resolve) => lookup?.("localhost", { all: true }, resolve));
+  expect(String(response)).toContain('add "localhost:9000" to "hosts"');
   for (const host of Object.keys(allowed)) {
     expect(route(`http://${host}/a`, allowed, undefined, false)).toEqual({ headers: {} });
   }
@@ -85,8 +85,8 @@ test("a registered URL can't reach services on the pool's machine if the cluster
 
 test("a host name that resolves to a private address is refused", async () => {
   const { lookup } = route("https://files.example/a");
-  const answer = await new Promise((resolve) => lookup?.("localhost", { all: true }, resolve));
-  expect(String(answer)).toContain("is a private network address");
+  const response = await new Promise((resolve) => lookup?.("localhost", { all: true }, resolve));
+  expect(String(response)).toContain("is a private network address");
 });
 
 test("each redirect is checked, and credentials are sent only to their own host", async () => {

@@ -30,8 +30,8 @@ describe.runIf(process.platform === "linux").concurrent("a GPU", () => {
   });
 
   test("that is listed twice runs two proofs at once", async () => {
-    const [device, folder] = [gpu(), mkdtempSync(join(root, "begun-"))];
-    const script = `touch ${folder}/$$; until [ $(ls ${folder} | wc -l) = 2 ]; do sleep 0.05; done; ${SAYS_GPU}`;
+    const [device, directory] = [gpu(), mkdtempSync(join(root, "begun-"))];
+    const script = `touch ${directory}/$$; until [ $(ls ${directory} | wc -l) = 2 ]; do sleep 0.05; done; ${SAYS_GPU}`;
     const pool = serve({ run: ["sh", "-c", script, "{output}"], gpus: [device, device] });
     for (const { output = "" } of await Promise.all([pool.prove(TASK, soon()), pool.prove(TASK, soon())]))
       expect(readFileSync(output, "utf8")).toBe(device);

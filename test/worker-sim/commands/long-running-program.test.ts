@@ -81,7 +81,7 @@ async function output(circuit: string, more: object = {}) {
   return proof as { readonly seal: string; readonly journal: string };
 }
 
-const ANSWER = `echo "{\\"seal\\":\\"$$\\",\\"journal\\":\\"$line\\"}"`;
+const RESPONSE = `echo "{\\"seal\\":\\"$$\\",\\"journal\\":\\"$line\\"}"`;
 
 test("a long-running prover works with icicle-snark's command format", async () => {
   const file = join(root, "repl.mjs");
@@ -115,14 +115,14 @@ test.runIf(process.platform === "linux")(
         nonsense*) echo '{nonsense' ;;
         end*) echo 'out of luck' >&2; exit 3 ;;
         sleep*) sleep 600 ;;
-        *) ${ANSWER} ;;
+        *) ${RESPONSE} ;;
       esac`;
     serve({ "age-v1": { run: [...script(text, mark)], job: "{task_id}" } });
     add("age-v1");
     const first = await output("age-v1");
     expect(first.journal).toBe("task-1");
-    const failure = (task_id: string, more: object = {}) =>
-      expect(output("age-v1", { task_id, ...more })).rejects;
+    const failure = (taskId: string, more: object = {}) =>
+      expect(output("age-v1", { task_id: taskId, ...more })).rejects;
     await failure("refuse").toMatchObject({ code: "invalid-input", message: "no such leaf" });
     expect((await output("age-v1")).seal).toBe(first.seal);
     await failure("nonsense").toMatchObject({ code: "no-proof" });
@@ -147,7 +147,7 @@ test.runIf(process.platform === "linux")(
     const gpus = [`GPU-${randomUUID()}`];
     const marks = [`troika-test-${randomUUID()}`, `troika-test-${randomUUID()}`] as const;
     const command = (mark: string) => ({
-      run: [...script(ANSWER, mark)],
+      run: [...script(RESPONSE, mark)],
       job: "prove",
       gpus,
     });

@@ -5,9 +5,9 @@ import { join } from "node:path";
 import { afterAll, expect, test } from "vitest";
 import { readProversFile } from "../../../worker-sim/commands/provers-file.ts";
 
-const folder = mkdtempSync(join(tmpdir(), "troika-provers-"));
-const path = join(folder, "provers.json");
-afterAll(() => rmSync(folder, { recursive: true, force: true }));
+const directory = mkdtempSync(join(tmpdir(), "troika-provers-"));
+const path = join(directory, "provers.json");
+afterAll(() => rmSync(directory, { recursive: true, force: true }));
 
 function read(content: unknown) {
   writeFileSync(path, typeof content === "string" ? content : JSON.stringify(content));
@@ -28,7 +28,7 @@ test("paths are relative to the provers file, and circuits with the same GPUs ar
     ["b", ["b", "c"]],
   ]);
   expect(groups[0]?.commands.a).toEqual({ run: ["rapidsnark", "{zkey}"], grace_s: 10, disk_gb: 10 });
-  expect(groups[1]?.commands.b?.run).toEqual([join(folder, "prove"), `${folder}/keys`, "{proof}"]);
+  expect(groups[1]?.commands.b?.run).toEqual([join(directory, "prove"), `${directory}/keys`, "{proof}"]);
   expect(hosts).toEqual({ "files.internal:9000": { headers: { authorization: "Bearer x" } } });
 });
 

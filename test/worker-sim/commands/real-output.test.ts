@@ -149,11 +149,11 @@ describe("the output of a failed command", () => {
 
   test.each([false, true])(
     "is saved after a sealed task only if LOG_SEALED_ERRORS is set (%s)",
-    async (keeps_sealed) => {
+    async (keepsSealed) => {
       const run = ["sh", "-c", `while read _; do echo '{"error":"secret"}'; done`];
-      const { failure, kept } = serve({ run, job: "go" }, { keeps_sealed });
+      const { failure, kept } = serve({ run, job: "go" }, { keeps_sealed: keepsSealed });
       const errors = [await failure({ sealed }), await failure()];
-      expect(kept).toHaveLength(keeps_sealed ? 2 : 0);
+      expect(kept).toHaveLength(keepsSealed ? 2 : 0);
       expect(errors.map(({ measured }) => measured.peak_memory_bytes)).toEqual([undefined, undefined]);
     },
   );
@@ -180,8 +180,8 @@ describe("a long-running program", () => {
     ['{"ok":false}', "exit-1", '"ok": false'],
     ['{"success":false,"msg":"no leaf"}', "exit-1", "no leaf"],
     ["{'error': 'printed by Python'}", "exit-1", "printed by Python"],
-  ])("fails if it responds with %s", async (task_id, code, message) => {
-    expect(await program().failure({ task_id })).toMatchObject({
+  ])("fails if it responds with %s", async (taskId, code, message) => {
+    expect(await program().failure({ task_id: taskId })).toMatchObject({
       code,
       message: expect.stringContaining(message),
     });
@@ -189,17 +189,17 @@ describe("a long-running program", () => {
 
   test("succeeds with an empty error, and triggers one warning for undocumented responses", async () => {
     const { prove, logged } = program();
-    for (const task_id of ["{}", '{"error":"","exit":0}', '{"error":null}', '{"ok":true,"msg":"done"}'])
-      await prove({ task_id });
+    for (const taskId of ["{}", '{"error":"","exit":0}', '{"error":null}', '{"ok":true,"msg":"done"}'])
+      await prove({ task_id: taskId });
     expect(logged.splice(0)).toEqual([expect.stringContaining('neither "strict" nor "check"')]);
-    for (const task_id of ['{"took":3}', '{"took":4}']) await prove({ task_id });
+    for (const taskId of ['{"took":3}', '{"took":4}']) await prove({ task_id: taskId });
     expect(logged).toEqual([expect.stringContaining("recognized response")]);
   });
 
   test("may log JSON while writing its result", async () => {
     const { prove } = program();
-    for (const task_id of ['{"lvl":"info"}', '{"severity":"INFO","error":null}', '{"msg":"writing"}']) {
-      const { output = "" } = await prove({ task_id, input: { logs: true } });
+    for (const taskId of ['{"lvl":"info"}', '{"severity":"INFO","error":null}', '{"msg":"writing"}']) {
+      const { output = "" } = await prove({ task_id: taskId, input: { logs: true } });
       expect(readFileSync(output, "utf8")).toBe("whole");
     }
   });
@@ -226,9 +226,9 @@ test.runIf(process.platform === "linux")(
     const [held, seen] = [join(root, "held"), join(root, "seen")];
     const { sample } = MemoryMeter.prototype;
     async function watched(this: MemoryMeter) {
-      const is_held = existsSync(held);
+      const isHeld = existsSync(held);
       const sampled = await sample.call(this);
-      if (is_held) writeFileSync(seen, "");
+      if (isHeld) writeFileSync(seen, "");
       return sampled;
     }
     const spy = vi.spyOn(MemoryMeter.prototype, "sample").mockImplementation(watched);
@@ -239,34 +239,34 @@ test.runIf(process.platform === "linux")(
     const both = `mkfifo p; "$0" "$1" > p & a=$!; setsid "$0" "$1" > p & head -n 2 p; ${pause}; kill $a $!; wait`;
     const script = `while read -r size output; do [ $size = small ] || { ${both}; }; sleep 0.1; echo r > "$output"; echo {}; done`;
     const { prove } = serve({ run: ["sh", "-c", script, process.execPath, hold], job: "{task_id} {output}" });
-    const peak = async (task_id: string) => (await prove({ task_id })).measured?.peak_memory_bytes;
+    const peak = async (taskId: string) => (await prove({ task_id: taskId })).measured?.peak_memory_bytes;
     expect(await peak("large")).toSatisfy((bytes: number) => bytes > 2e8 && bytes < 4e8);
     expect(await peak("small")).toBeLessThan(2e7);
   },
 );
 
 test("a result finished while the pool was frozen is accepted, even if the time limit has since passed", async () => {
-  const [began, goes_on, done] = ["began", "goes-on", "done"].map((name) => join(root, name)) as [
+  const [began, goesOn, done] = ["began", "goes-on", "done"].map((name) => join(root, name)) as [
     string,
     string,
     string,
   ];
   const script = 'touch "$1"; until [ -e "$2" ]; do sleep 0.02; done; printf whole > "$0"; touch "$3"';
-  const { prover } = serve({ run: ["sh", "-c", script, "{output}", began, goes_on, done] });
+  const { prover } = serve({ run: ["sh", "-c", script, "{output}", began, goesOn, done] });
   const since = performance.now();
-  let frozen_at: number | undefined;
+  let frozenAt: number | undefined;
   const proved = prover.prove({
     ...{ circuit: "c", task_id: "t", input: {} },
     // The limit passes during the freeze, however long the command takes to start.
     get max_runtime_ms() {
-      return (frozen_at ?? performance.now()) - since + 100;
+      return (frozenAt ?? performance.now()) - since + 100;
     },
   });
   await expect.poll(() => existsSync(began), { timeout: 30_000 }).toBe(true);
-  frozen_at = performance.now();
-  writeFileSync(goes_on, "");
-  const thaws_at = frozen_at + (frozen_at - since) + 1_500;
-  while (!existsSync(done) || performance.now() < thaws_at)
+  frozenAt = performance.now();
+  writeFileSync(goesOn, "");
+  const thawsAt = frozenAt + (frozenAt - since) + 1_500;
+  while (!existsSync(done) || performance.now() < thawsAt)
     Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 20);
   expect(readFileSync((await proved).output ?? "", "utf8")).toBe("whole");
 });

@@ -27,8 +27,8 @@ const program = (script: string, more = {}) =>
     ...more,
   });
 
-async function resultOf(prover: CommandProver, task_id = "task-1"): Promise<string> {
-  return readFileSync((await prover.prove({ ...TASK, task_id })).output ?? "", "utf8");
+async function resultOf(prover: CommandProver, taskId = "task-1"): Promise<string> {
+  return readFileSync((await prover.prove({ ...TASK, task_id: taskId })).output ?? "", "utf8");
 }
 
 describe.runIf(process.platform === "linux").concurrent("a command that exits with 0", () => {
@@ -62,10 +62,10 @@ describe.runIf(process.platform === "linux").concurrent("a command that exits wi
 
   test.each([0, 3_600])(
     "does not wait for a daemon that only reads, with a grace_s of %i",
-    async (grace_s) => {
+    async (graceS) => {
       const mark = `troika-test-${randomUUID()}`;
       const script = 'printf whole > "$1"; (exec -a "$0" sleep 600 < "$1") &';
-      expect(await resultOf(command(script, { grace_s }, mark))).toBe("whole");
+      expect(await resultOf(command(script, { grace_s: graceS }, mark))).toBe("whole");
       expect(remainingProcesses(mark)).toEqual([]);
     },
   );
@@ -93,7 +93,7 @@ describe.runIf(process.platform === "linux").concurrent("a command that exits wi
 describe.runIf(process.platform === "linux").concurrent("a long-running program", () => {
   test("fails on error responses in the styles of various languages", async () => {
     const prover = program(`printf half > "$out"; printf '%s\\n' "$id"`);
-    for (const [answer, code, message] of [
+    for (const [response, code, message] of [
       ['{"Error":"no leaf","Exit":1}', "exit-1", "no leaf"],
       ['{"Error":"no leaf","Exit":65}', "invalid-input", "no leaf"],
       ['{"Err":"no leaf"}', "exit-1", "no leaf"],
@@ -112,14 +112,14 @@ describe.runIf(process.platform === "linux").concurrent("a long-running program"
       ["{'status': 'failed'}", "exit-1", "failed"],
     ] as const) {
       const failure = { code, message: expect.stringContaining(message) };
-      await expect(resultOf(prover, answer), answer).rejects.toMatchObject(failure);
+      await expect(resultOf(prover, response), response).rejects.toMatchObject(failure);
     }
   });
 
   test("succeeds with empty error fields in those styles, and may log non-fatal errors", async () => {
     const log = `echo '{"level":"warn","err":"slow","status":"failed"}'`;
     const prover = program(`${log}; printf whole > "$out"; printf '%s\\n' "$id"`);
-    for (const answer of [
+    for (const response of [
       '{"Error":"","Exit":0}',
       '{"Ok":null}',
       '{"errors":[],"status":"ok"}',
@@ -127,7 +127,7 @@ describe.runIf(process.platform === "linux").concurrent("a long-running program"
       '{"ExitCode":0}',
       '{"took":3}',
     ])
-      expect(await resultOf(prover, answer)).toBe("whole");
+      expect(await resultOf(prover, response)).toBe("whole");
   });
 
   test("can still send its real response after an unrecognized line", async () => {
@@ -161,12 +161,12 @@ describe.runIf(process.platform === "linux").concurrent("a long-running program"
   test.each([
     ["{}", {}],
     ["DONE", { done: "DONE" }],
-  ])("may finish writing in the background after responding with %s", async (answer, more) => {
+  ])("may finish writing in the background after responding with %s", async (response, more) => {
     const prover = program(
       `exec 3> "$out"; printf w >&3; { sleep 1; printf hole >&3; } & exec 3>&-; echo $id`,
       more,
     );
-    expect(await resultOf(prover, answer)).toBe("whole");
+    expect(await resultOf(prover, response)).toBe("whole");
   });
 
   test("may write its result from an orphaned process that hasn't opened the file yet", async () => {
@@ -190,7 +190,7 @@ describe.runIf(process.platform === "linux").concurrent("a long-running program"
     ],
   ])("may exit with 0 %s without failing a task", async (_, script) => {
     const prover = program(script);
-    for (const task_id of ["a", "b", "c", "d"]) expect(await resultOf(prover, task_id)).toBe(task_id);
+    for (const taskId of ["a", "b", "c", "d"]) expect(await resultOf(prover, taskId)).toBe(taskId);
   });
 
   test("is retried only once if it exits with 0 without responding", async () => {
@@ -206,9 +206,9 @@ describe.runIf(process.platform === "linux").concurrent("a long-running program"
   test.each([
     ["on several lines", `printf '{\\n  "error": "no leaf",\\n  "exit": 65\\n}\\n'`],
     ["without a trailing newline before exiting", `printf '{"error":"no leaf","exit":65}'; exit`],
-  ])("fails with an error that it prints %s", async (_, answer) => {
+  ])("fails with an error that it prints %s", async (_, response) => {
     const failure = { code: "invalid-input", message: "no leaf" };
-    await expect(resultOf(program(`printf half > "$out"; ${answer}`))).rejects.toMatchObject(failure);
+    await expect(resultOf(program(`printf half > "$out"; ${response}`))).rejects.toMatchObject(failure);
   });
 
   test("may respond after logging a line with a lone brace", async () => {
@@ -277,8 +277,8 @@ describe.runIf(process.platform === "linux").concurrent("a long-running program"
       const file = join(root, randomUUID());
       writeFileSync(file, stderr);
       const prover = program(`cat ${file} >&2; printf '%s\\n' "$id"`);
-      const answer = JSON.stringify({ error, exit: 1 });
-      await expect(resultOf(prover, answer)).rejects.toMatchObject({ fault, message: error });
+      const response = JSON.stringify({ error, exit: 1 });
+      await expect(resultOf(prover, response)).rejects.toMatchObject({ fault, message: error });
     },
   );
 

@@ -15,9 +15,13 @@ afterAll(() => rmSync(directory, { recursive: true }));
 const none = { proof: join(directory, "none"), public: join(directory, "none") };
 const logged = readFileSync(caseFile("stdout-with-log.txt"), "utf8");
 const line = logged.slice(logged.indexOf("{")).trim();
-const verifying_key = JSON.parse(readFileSync(caseFile("mul.vkey.json"), "utf8"));
+const verifyingKey = JSON.parse(readFileSync(caseFile("mul.vkey.json"), "utf8"));
 const verify = registeredVerifier(
-  circuitDefinition.parse({ system: "groth16", verifying_key, signals: [{ name: "all", count: 2 }] }),
+  circuitDefinition.parse({
+    system: "groth16",
+    verifying_key: verifyingKey,
+    signals: [{ name: "all", count: 2 }],
+  }),
 );
 const isValid = (result: Result): boolean => verify({ public_inputs: [null, null] }, result).valid;
 const shell = (script: string) => ({

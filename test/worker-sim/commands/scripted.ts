@@ -18,7 +18,7 @@ export const TASK = { circuit: "block", task_id: "task-1", input: { n: 1 } } as 
 export function scriptedProvers({ behind_link = false } = {}) {
   const root = mkdtempSync(join(tmpdir(), "troika-scripted-"));
   const provers: CommandProver[] = [];
-  const failed_outputs = openFailedOutputs(false, root);
+  const failedOutputs = openFailedOutputs(false, root);
   let cache: ArtifactCache;
   beforeAll(async () => {
     const rules = { hosts: {}, loopback: true };
@@ -29,7 +29,7 @@ export function scriptedProvers({ behind_link = false } = {}) {
   afterAll(async () => {
     await Promise.all(provers.map((prover) => prover.close()));
     await cache.close();
-    failed_outputs.close();
+    failedOutputs.close();
     rmSync(root, { recursive: true, force: true });
   });
 
@@ -40,7 +40,7 @@ export function scriptedProvers({ behind_link = false } = {}) {
       cache,
       threads: { writeWitness: () => Promise.reject(new Error("no witness was asked for")) },
       env: process.env,
-      failed_outputs,
+      failed_outputs: failedOutputs,
       log: (message) => void logged.push(message),
     });
     provers.push(prover);

@@ -21,9 +21,9 @@ test("a GPU that fails while another runs a long proof gets growing cooldowns, u
   const long = Promise.withResolvers<void>();
   const proving = slots.with({ circuit: "c", signal }, () => long.promise);
   expect([await fail(), await fail(), await fail()]).toEqual([false, false, true]);
-  const next_try = fail();
+  const nextTry = fail();
   vi.advanceTimersByTime(60_000);
-  expect(await next_try).toBe(true);
+  expect(await nextTry).toBe(true);
   vi.advanceTimersByTime(119_999);
   expect(slots.gpusInCooldown).toHaveLength(1);
   vi.advanceTimersByTime(1);
@@ -42,7 +42,7 @@ test.runIf(process.platform === "linux").each([
   [300_000, true],
 ])(
   "after a proof during which another pool has waited for %i ms, the program yields: %s",
-  async (waited_ms, yields) => {
+  async (waitedMs, yields) => {
     vi.useRealTimers();
     const over = new AbortController();
     let now = 0;
@@ -58,11 +58,11 @@ test.runIf(process.platform === "linux").each([
         failed_at: [],
         used: true,
       };
-      const waiters = Array.from({ length: waited_ms / 3_000 + 1 }, () =>
+      const waiters = Array.from({ length: waitedMs / 3_000 + 1 }, () =>
         lockGpu(slot.device ?? "", over.signal),
       );
       const began = now;
-      await until("the other pool has waited", () => now > began + waited_ms + 1_000);
+      await until("the other pool has waited", () => now > began + waitedMs + 1_000);
       over.abort();
       await Promise.allSettled(waiters);
     });

@@ -3,7 +3,7 @@ import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, expect, test } from "vitest";
-import { notStarted, obstacleTo } from "../../../worker-sim/commands/startable.ts";
+import { startFailureMessage, findStartError } from "../../../worker-sim/commands/startable.ts";
 
 const directory = mkdtempSync(join(tmpdir(), "troika startable "));
 afterAll(() => rmSync(directory, { recursive: true }));
@@ -17,12 +17,12 @@ test.each([
 ])("diagnoses the script %j with mode %i, both by path and through PATH", async (text, mode, obstacle) => {
   const name = crypto.randomUUID();
   writeFileSync(join(directory, name), text, { mode });
-  expect(await obstacleTo(join(directory, name), undefined)).toBe(obstacle);
-  expect(await obstacleTo(name, `/nowhere:${directory}`)).toBe(obstacle);
+  expect(await findStartError(join(directory, name), undefined)).toBe(obstacle);
+  expect(await findStartError(name, `/nowhere:${directory}`)).toBe(obstacle);
 });
 
 test("a missing program and a directory cannot be started", async () => {
-  expect([await obstacleTo("missing", directory), await obstacleTo(directory, "")]).toEqual([
+  expect([await findStartError("missing", directory), await findStartError(directory, "")]).toEqual([
     "ENOENT",
     "EISDIR",
   ]);
@@ -35,5 +35,5 @@ test.each([
   ["EAGAIN", "limits on processes"],
   ["EMFILE", "open files"],
 ])("the advice for %s addresses its cause", (code, advice) => {
-  expect(notStarted("prover", `spawn ${code}`, "prove")).toContain(advice);
+  expect(startFailureMessage("prover", `spawn ${code}`, "prove")).toContain(advice);
 });

@@ -77,11 +77,11 @@ describe
           : { run: ["bash", "-c", `${PRELUDE}; id=$TROIKA_TASK_ID; out=$0; proof=$0; ${script}\n`, out] };
         const prover = serve({ ...entry, grace_s: 1, ...(job && { load_s: 1 }) }, { system });
         for (const stop of STOPS) {
-          const task_id = `${random.pick([1, 2, 3, 4, 5])}-${stop}`;
+          const taskId = `${random.pick([1, 2, 3, 4, 5])}-${stop}`;
           const ended = await prover
-            .prove({ ...TASK, task_id, max_runtime_ms: 4_000 })
+            .prove({ ...TASK, task_id: taskId, max_runtime_ms: 4_000 })
             .then(contentOf, (error) => error);
-          expect(ended, task_id).toBeInstanceOf(ProverError);
+          expect(ended, taskId).toBeInstanceOf(ProverError);
         }
         const patient = serve(entry, { system });
         expect(contentOf(await patient.prove({ ...TASK, task_id: "0-none" }))).toBe(WHOLE);
@@ -111,9 +111,9 @@ test.runIf(process.platform === "linux")(
   },
 );
 
-const has_python = spawnSync("python3", ["--version"]).status === 0;
+const hasPython = spawnSync("python3", ["--version"]).status === 0;
 const linked = scriptedProvers({ behind_link: true });
-test.runIf(has_python && process.platform === "linux").concurrent.for([
+test.runIf(hasPython && process.platform === "linux").concurrent.for([
   ["by its path", serve, "path = sys.argv[1]"],
   ["behind a symbolic link", linked.serve, "path = sys.argv[1]"],
   ["by another name", serve, 'path = "other"; open(path, "w").close(); os.link(path, sys.argv[1])'],
@@ -135,12 +135,12 @@ if os.fork() == 0:
   },
 );
 
-test.runIf(has_python && process.platform === "linux")(
+test.runIf(hasPython && process.platform === "linux")(
   "the pool waits for a process that hides its open files",
   (context) => {
-    const folder = mkdtempSync(join(tmpdir(), "troika-hidden-"));
-    context.onTestFinished(() => rmSync(folder, { recursive: true }));
-    chmodSync(folder, 0o755);
+    const directory = mkdtempSync(join(tmpdir(), "troika-hidden-"));
+    context.onTestFinished(() => rmSync(directory, { recursive: true }));
+    chmodSync(directory, 0o755);
     // PR_SET_DUMPABLE is 4. Programs that hold secrets clear it, as ssh-agent does.
     const writer = `
 import ctypes, sys, time
@@ -152,16 +152,16 @@ with open(sys.argv[1], "wb", buffering=0) as file:
     import { spawn } from "node:child_process";
     import { once } from "node:events";
     import { statSync } from "node:fs";
-    import { evidenceOf } from ${JSON.stringify(import.meta.resolve("../../../worker-sim/results/result-completeness.ts"))};
+    import { waitForCompleteResult } from ${JSON.stringify(import.meta.resolve("../../../worker-sim/results/result-completeness.ts"))};
     const [, writer, path] = process.argv;
     const child = spawn("python3", ["-c", writer, path]);
     await once(child.stdout, "data");
     if (process.getuid() === 0) process.setuid(65534);
     const processes = () => (child.exitCode === null ? [child.pid] : []);
     const expected = { paths: [path], read: async () => {} };
-    await evidenceOf({ expected, stdout: () => "", processes, grace_ms: 60_000, is_announced: false });
+    await waitForCompleteResult({ expected, stdout: () => "", processes, grace_ms: 60_000, is_announced: false });
     process.stdout.write(statSync(path).size + " bytes");`;
-    const args = ["--input-type=module", "-e", watcher, writer, join(folder, "output")];
+    const args = ["--input-type=module", "-e", watcher, writer, join(directory, "output")];
     expect(execFileSync(process.execPath, args, { encoding: "utf8" })).toBe("5 bytes");
   },
 );

@@ -30,22 +30,28 @@ const program = (script: string, more = {}, circuit = {}) =>
   );
 const SAY_ID = `printf '%b\\n' "$id"`;
 
-async function resultOf(prover: CommandProver, task_id = "task-1"): Promise<string> {
-  return readFileSync((await prover.prove({ ...TASK, task_id })).output ?? "", "utf8");
+async function resultOf(prover: CommandProver, taskId = "task-1"): Promise<string> {
+  return readFileSync((await prover.prove({ ...TASK, task_id: taskId })).output ?? "", "utf8");
 }
 
 describe.runIf(process.platform === "linux").concurrent("a strict job program", () => {
   test("succeeds and stays loaded if its response contains at most a null error and exit 0", async () => {
     const prover = program(`printf $((++n)) > "$out"; ${SAY_ID}`);
-    const answers = ["{}", "{ }\\r", '{"error":null}', '{"exit":0}', '{\\n "error": null,\\n "exit": 0\\n}'];
-    for (const [index, answer] of answers.entries())
-      expect(await resultOf(prover, answer), answer).toBe(String(index + 1));
+    const responses = [
+      "{}",
+      "{ }\\r",
+      '{"error":null}',
+      '{"exit":0}',
+      '{\\n "error": null,\\n "exit": 0\\n}',
+    ];
+    for (const [index, response] of responses.entries())
+      expect(await resultOf(prover, response), response).toBe(String(index + 1));
     expect(prover.logged).toEqual([]);
   });
 
   test("fails with any other value of error or exit", async () => {
     const prover = program(`printf half > "$out"; ${SAY_ID}`);
-    for (const [answer, code, message] of [
+    for (const [response, code, message] of [
       ['{"error":{}}', "exit-1", '"error": {}'],
       ['{"error":""}', "exit-1", '"error": ""'],
       ['{"error":false,"exit":0}', "exit-1", '"error": false'],
@@ -55,7 +61,7 @@ describe.runIf(process.platform === "linux").concurrent("a strict job program", 
       ['{"error":null,"exit":-9}', "killed-SIGKILL", "-9"],
     ] as const) {
       const failure = { code, message: expect.stringContaining(message) };
-      await expect(resultOf(prover, answer), answer).rejects.toMatchObject(failure);
+      await expect(resultOf(prover, response), response).rejects.toMatchObject(failure);
     }
   });
 
@@ -104,9 +110,9 @@ describe.runIf(process.platform === "linux").concurrent("a strict job program", 
   test.each([
     ["{}", {}],
     ["DONE", { done: "DONE" }],
-  ])("fails if its result is still open when it responds with %s", async (answer, more) => {
+  ])("fails if its result is still open when it responds with %s", async (response, more) => {
     const prover = program(`exec 3> "$out"; printf half >&3; echo $id`, { grace_s: 1, ...more });
-    await expect(resultOf(prover, answer)).rejects.toThrow("still open for writing");
+    await expect(resultOf(prover, response)).rejects.toThrow("still open for writing");
   });
 
   test("fails if its result changes while it is checked", async () => {
@@ -124,15 +130,18 @@ describe.runIf(process.platform === "linux").concurrent("a strict job program", 
     ["a logged error", '{"level":"warn","error":"slow"}', "{}", {}],
     ["an early success", "{}", "{}", {}],
     ["an error before its done text", '{"error":"no leaf"}', "DONE", { done: "DONE" }],
-  ])("doesn't complete the next job with a late response that follows %s", async (_, early, answer, more) => {
-    const late = `${SAY_ID}; IFS=$'\\t' read -r dir id; printf half > "$dir/output"`;
-    const prover = program(
-      `if [ "$id" = next ]; then printf whole > "$out"; else ${late}; fi; echo ${answer}`,
-      { grace_s: 1, ...more },
-    );
-    await expect(resultOf(prover, early)).rejects.toMatchObject({ name: "ProverError" });
-    expect(await resultOf(prover, "next")).toBe("whole");
-  });
+  ])(
+    "doesn't complete the next job with a late response that follows %s",
+    async (_, early, response, more) => {
+      const late = `${SAY_ID}; IFS=$'\\t' read -r dir id; printf half > "$dir/output"`;
+      const prover = program(
+        `if [ "$id" = next ]; then printf whole > "$out"; else ${late}; fi; echo ${response}`,
+        { grace_s: 1, ...more },
+      );
+      await expect(resultOf(prover, early)).rejects.toMatchObject({ name: "ProverError" });
+      expect(await resultOf(prover, "next")).toBe("whole");
+    },
+  );
 
   test("may respond with the result itself", async () => {
     const prover = program(

@@ -18,7 +18,7 @@ import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { promisify } from "node:util";
 import { afterAll, beforeAll, describe, expect, test, vi } from "vitest";
-import { lives } from "../../../process/proc.ts";
+import { isAlive } from "../../../process/proc.ts";
 import { type Client, createClient } from "../../../src/client/index.ts";
 import { seal } from "../../../src/client/sealed.ts";
 import { FIELD_ORDER } from "../../../src/proofs/field.ts";
@@ -73,18 +73,18 @@ const ENTRIES = {
 };
 
 describe.skipIf(!canBuild)("a witness command", () => {
-  let folder: string;
+  let directory: string;
   let cluster: Cluster;
   let client: Client;
   let recipient: string;
   let stopPool: () => Promise<void>;
   const log: unknown[] = [];
-  const at = (name: string) => join(folder, name);
+  const at = (name: string) => join(directory, name);
 
   async function build(name: string): Promise<void> {
     copyFileSync(inProject(`test/circuits/sources/${name}.circom`), at(`${name}.circom`));
     const circom = [inProject("node_modules/circom2/cli.js"), `${name}.circom`, "--c", "--O2"];
-    await execute(process.execPath, circom, { cwd: folder });
+    await execute(process.execPath, circom, { cwd: directory });
     // Reuse these object files, which are the same for all circuits and take most of the build time.
     for (const shared of name === "mul" ? [] : ["main.o", "calcwit.o", "fr.o"])
       copyFileSync(at(`mul_cpp/${shared}`), at(`${name}_cpp/${shared}`));
@@ -99,12 +99,12 @@ describe.skipIf(!canBuild)("a witness command", () => {
     troika("pool", "--provers-file", at("provers.json"), "--try", circuit, text);
 
   beforeAll(async () => {
-    folder = mkdtempSync(join(tmpdir(), "troika witness "));
+    directory = mkdtempSync(join(tmpdir(), "troika witness "));
     for (const name of ["mul", "shapes", "share"]) await build(name);
     cluster = await startCluster();
     await ready(cluster);
     client = createClient({ url: cluster.url });
-    vi.stubEnv("TROIKA_URL", cluster.url).stubEnv("ARTIFACTS_DIR", at("cache")).stubEnv("TMPDIR", folder);
+    vi.stubEnv("TROIKA_URL", cluster.url).stubEnv("ARTIFACTS_DIR", at("cache")).stubEnv("TMPDIR", directory);
     recipient = (await troika("key", at("pool.key"))).output.trim();
     const { zkey, wasm } = circuitFiles("mul");
     const flags: Record<string, string[]> = {
@@ -145,18 +145,21 @@ describe.skipIf(!canBuild)("a witness command", () => {
     await stopPool?.();
     vi.unstubAllEnvs();
     await cluster?.stop();
-    rmSync(folder, { recursive: true });
+    rmSync(directory, { recursive: true });
   });
 
   test.each(["mul", "plonk", "with-run"])(
     "%s receives large integers at full precision, inline and from a file",
     async (name) => {
-      const public_inputs = ["18014398509481986", "2"];
-      const worker_id = name === "with-run" ? "cpu.with-run" : "cpu";
-      expect(await submit(name, '{"p":2,"s":9007199254740993}')).toMatchObject({ public_inputs, worker_id });
+      const publicInputs = ["18014398509481986", "2"];
+      const workerId = name === "with-run" ? "cpu.with-run" : "cpu";
+      expect(await submit(name, '{"p":2,"s":9007199254740993}')).toMatchObject({
+        public_inputs: publicInputs,
+        worker_id: workerId,
+      });
       writeFileSync(at("secret.json"), '\ufeff{"s":9007199254740993}\r\n');
       expect(await submit(name, '{"p":2}', "--file", `input=${at("secret.json")}`)).toMatchObject({
-        public_inputs,
+        public_inputs: publicInputs,
       });
     },
   );
@@ -270,11 +273,11 @@ describe.skipIf(!canBuild)("a witness command", () => {
       if (cause === "cancellation") await client.tasks.cancel(task_id);
       await eventually(
         "the command has ended",
-        async () => !lives(Number(readFileSync(at(task_id), "utf8")), undefined),
+        async () => !isAlive(Number(readFileSync(at(task_id), "utf8")), undefined),
       );
       await eventually(
         "no attempt has a directory",
-        async () => globSync("cache/**/proof-*", { cwd: folder }).length === 0,
+        async () => globSync("cache/**/proof-*", { cwd: directory }).length === 0,
       );
     },
   );

@@ -9,22 +9,22 @@ import { join } from "node:path";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { FIELD_ORDER } from "../../../src/proofs/field.ts";
 import { calculateWitness } from "../../../worker-sim/commands/witness-command.ts";
-import answer from "../../../worker-sim/prover/thread/main.ts";
+import response from "../../../worker-sim/prover/thread/main.ts";
 import type { ThreadJob } from "../../../worker-sim/prover/thread-job.ts";
 import { circuitFiles } from "../../circuits/index.ts";
 
-const folder = mkdtempSync(join(tmpdir(), "troika witness "));
-const at = (name: string) => join(folder, name);
+const directory = mkdtempSync(join(tmpdir(), "troika witness "));
+const at = (name: string) => join(directory, name);
 /**
  * Runs a proving thread's code in the current thread, because `npm run mutate` can't inject faults into other
  * threads.
  */
-const run = (job: ThreadJob) => answer({ ...job, cores: 1, built_in: undefined });
+const run = (job: ThreadJob) => response({ ...job, cores: 1, built_in: undefined });
 const { zkey, wasm } = circuitFiles("mul");
 const JOB = { circuit: "mul", task_id: "a", input: { p: 2, s: 3 }, files: { zkey, wasm } };
 
 beforeAll(async () => void (await run({ ...JOB, witness_file: at("finished") })));
-afterAll(() => rmSync(folder, { recursive: true }));
+afterAll(() => rmSync(directory, { recursive: true }));
 
 /** Runs a fake witness command, which saves a copy of its input and writes the witness for 6 = 2·3. */
 function calculate(job: Partial<ThreadJob>): Promise<string> {

@@ -32,9 +32,9 @@ test.each(keys)(
 // snarkjs would be too slow here, so we verify the proof instead. With this synthetic key, only a correct
 // proof is valid, and the key generator uses independent arithmetic.
 test("proves with a synthetic key that has more long scalars than a sparse MSM copies at a time", async () => {
-  const folder = mkdtempSync(join(tmpdir(), "troika-agreement-"));
-  onTestFinished(() => rmSync(folder, { recursive: true }));
-  const prefix = join(folder, "key");
+  const directory = mkdtempSync(join(tmpdir(), "troika-agreement-"));
+  onTestFinished(() => rmSync(directory, { recursive: true }));
+  const prefix = join(directory, "key");
   await promisify(execFile)(
     process.execPath,
     ["bench/provers/fitted-key.ts", prefix, "20000", "--long", "30"],
@@ -52,9 +52,9 @@ test("more than 4 GiB of terms reach a helper thread intact", async () => {
   const key = await loadKey(zkey, await readProvingKey(zkey));
   // The padding consists of terms for signal 0, which the prover skips when that signal is 0. It is never
   // written to, so it uses no physical memory.
-  const padding_bytes = 44 * Math.ceil(2 ** 32 / 44);
-  const terms = new SharedArrayBuffer(padding_bytes + key.terms.byteLength);
-  new Uint8Array(terms, padding_bytes).set(new Uint8Array(key.terms));
+  const paddingBytes = 44 * Math.ceil(2 ** 32 / 44);
+  const terms = new SharedArrayBuffer(paddingBytes + key.terms.byteLength);
+  new Uint8Array(terms, paddingBytes).set(new Uint8Array(key.terms));
   let signal = 0;
   const { file, expected } = await referenceProof(
     zkey,
@@ -70,9 +70,9 @@ test("more than 4 GiB of terms reach a helper thread intact", async () => {
 test.each(["with", "without"])(
   "proofs match snarkjs on 1, 2, 3 and 16 threads, %s AVX2",
   async (mode) => {
-    const folder = mkdtempSync(join(tmpdir(), "troika-agreement-"));
-    onTestFinished(() => rmSync(folder, { recursive: true }));
-    const [zkey, witness] = [zkeyOf({ circuit: "preimage" }), join(folder, "witness.wtns")];
+    const directory = mkdtempSync(join(tmpdir(), "troika-agreement-"));
+    onTestFinished(() => rmSync(directory, { recursive: true }));
+    const [zkey, witness] = [zkeyOf({ circuit: "preimage" }), join(directory, "witness.wtns")];
     const { file, expected } = await referenceProof(zkey, WITNESSES.edges, 1);
     writeFileSync(witness, file);
     const script = fileURLToPath(new URL("on-threads.ts", import.meta.url));

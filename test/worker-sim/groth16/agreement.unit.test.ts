@@ -19,7 +19,7 @@ import { circuitFiles } from "../../circuits/index.ts";
 import { seeded } from "../../proofs/random.ts";
 import { expectAgreement, referenceProof, startSnarkjsWithoutBlinding, WITNESSES } from "./agreement.ts";
 import { changedKey } from "./changed-keys.ts";
-import { closeHelpers, heldProof, withPrecomputations } from "./on-threads.ts";
+import { closeHelpers, startPausedProof, withPrecomputations } from "./on-threads.ts";
 
 const { Fp } = bn254.fields;
 
@@ -77,7 +77,7 @@ test("proofs match snarkjs when MSMs are split by point range across many thread
   const { file, expected } = await referenceProof(zkey, WITNESSES.edges, 1);
   const witness = await loadWitness(file, plain.header.witness_size);
   for (const key of [plain, withPrecomputations(plain)]) {
-    const { work, release, finish, end } = heldProof(new Helpers(1), key, witness, 100);
+    const { work, release, finish, end } = startPausedProof(new Helpers(1), key, witness, 100);
     onTestFinished(end);
     expect(work.parts.some(({ points }) => points.first > 0)).toBe(true);
     release();
@@ -121,9 +121,9 @@ test("an MSM reads negative scalars with windows of every width", async () => {
   const sum = values.reduce((total, value, i) => total + value * BigInt(11 + i), 0n);
   const { x, y } = Point.BASE.multiply(bn254.fields.Fr.create(sum));
   for (let width = 4; width <= 17; width++) {
-    for (const is_sparse of [false, true]) {
+    for (const isSparse of [false, true]) {
       const windows = { first: 0, end: windowsOf(width) };
-      const part = { width, windows, points: { first: 0, end: values.length }, is_sparse };
+      const part = { width, windows, points: { first: 0, end: values.length }, is_sparse: isSparse };
       const result = emptyBitSums(bases, part);
       computeMsmPart(bases, scalars, part, result);
       expect(totalInG1([result]).getStr(), `width ${width}`).toBe(`1 ${x} ${y}`);

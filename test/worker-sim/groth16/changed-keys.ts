@@ -4,8 +4,8 @@ import { join } from "node:path";
 import { afterAll } from "vitest";
 import { GROTH16_SECTION } from "../../../worker-sim/prover/files/binary-files.ts";
 
-export const folder = mkdtempSync(join(tmpdir(), "troika-groth16-"));
-afterAll(() => rmSync(folder, { recursive: true }));
+export const directory = mkdtempSync(join(tmpdir(), "troika-groth16-"));
+afterAll(() => rmSync(directory, { recursive: true }));
 
 export type SectionOf = (name: keyof typeof GROTH16_SECTION | "header") => Buffer;
 
@@ -25,7 +25,7 @@ export function changedSections<Name extends string>(
   for (let at = 12; at < file.length; at += 12 + file.readUInt32LE(at + 4))
     sections.set(file.readUInt32LE(at), file.subarray(at + 12, at + 12 + file.readUInt32LE(at + 4)));
   change((name) => sections.get(name === "header" ? 2 : ids[name]) ?? Buffer.alloc(0));
-  const path = join(folder, `${crypto.randomUUID()}.zkey`);
+  const path = join(directory, `${crypto.randomUUID()}.zkey`);
   writeFileSync(path, file);
   return path;
 }

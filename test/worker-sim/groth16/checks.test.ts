@@ -3,7 +3,7 @@
 
 import { copyFileSync } from "node:fs";
 import { afterAll, expect, onTestFinished, test } from "vitest";
-import { atOnce } from "../../../src/proofs/steps.ts";
+import { runToCompletion } from "../../../src/proofs/steps.ts";
 import { keyVerifier } from "../../../src/proofs/systems/circom/protocol.ts";
 import { groth16 } from "../../../src/proofs/systems/groth16/protocol.ts";
 import { startThreads } from "../../../worker-sim/prover/dispatch/threads.ts";
@@ -23,7 +23,7 @@ test("two proofs of one input are valid, and differ in all three points", async 
   for (const made of [await threads.run(job), await threads.run(job)]) {
     if (made.type !== "proved") expect.unreachable();
     expect(Object.keys(made).sort()).toEqual(["duration_ms", "proof", "public_inputs", "type"]);
-    expect(atOnce(verify(made.proof, made.public_inputs))).toEqual({ valid: true });
+    expect(runToCompletion(verify(made.proof, made.public_inputs))).toEqual({ valid: true });
     for (const name of ["pi_a", "pi_b", "pi_c"]) points.add(JSON.stringify(made.proof[name]));
   }
   expect([points.size, faults]).toEqual([6, []]);

@@ -137,8 +137,8 @@ async function expectSameProofs(random: Random, key: Groth16Key): Promise<void> 
   for (const name of ["edges", random.pick(["random", "zeros", "minus ones"] as const), "bits"] as const) {
     const witness = witnessOf(random, WITNESSES[name]);
     // The result must be correct even if the MSMs were planned for very different witnesses.
-    const expected_sizes = random.pick([0, Infinity].map((size) => ({ U: size, Q: size })));
-    expect(await unblindedProof({ ...derived, expected_sizes }, witness, 1), name).toBe(
+    const expectedSizes = random.pick([0, Infinity].map((size) => ({ U: size, Q: size })));
+    expect(await unblindedProof({ ...derived, expected_sizes: expectedSizes }, witness, 1), name).toBe(
       await unblindedProof(key, witness, 1),
     );
   }

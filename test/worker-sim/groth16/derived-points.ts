@@ -28,4 +28,4 @@ export function changeFile(path: string, change: (content: Buffer) => Uint8Array
 }
 
 /** Returns points that pass the file's integrity checks, but make every proof invalid. */
-export const spoiled = (derived: DerivedBases): DerivedBases => ({ ...derived, U: derived.Q });
+export const withWrongPoints = (derived: DerivedBases): DerivedBases => ({ ...derived, U: derived.Q });

@@ -11,7 +11,7 @@ test.each([
     true,
   ],
   ["snarkjs may use all cores for a key that the built-in prover does not accept", "unsuited", false],
-] as const)("%s", async (_, type, is_fallback) => {
+] as const)("%s", async (_, type, isFallback) => {
   const seen: unknown[] = [];
   const dispatcher = createDispatcher(async (job) => {
     if (job.load_key) return { type };
@@ -22,7 +22,7 @@ test.each([
   const job = { circuit: "mul", task_id: "task", input: {}, files: circuitFiles("mul") };
   await dispatcher.run(job);
   await dispatcher.run(job);
-  expect(seen).toEqual([is_fallback, is_fallback]);
+  expect(seen).toEqual([isFallback, isFallback]);
 });
 
 test("a key stays loaded between tasks that use a witness command, even with no spare memory", async () => {
@@ -40,8 +40,8 @@ test("a key stays loaded between tasks that use a witness command, even with no 
     { spareBytes: () => 0 },
   );
   onTestFinished(() => dispatcher.close());
-  for (const task_id of ["a", "b", "c"]) {
-    const job = { circuit: "mul", task_id, input: {}, files: circuitFiles("mul") };
+  for (const taskId of ["a", "b", "c"]) {
+    const job = { circuit: "mul", task_id: taskId, input: {}, files: circuitFiles("mul") };
     await dispatcher.run({ ...job, signals_file: { path: "signals.json", order: 7n } });
     await dispatcher.run(job);
   }

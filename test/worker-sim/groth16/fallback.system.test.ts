@@ -5,9 +5,9 @@ import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { fileURLToPath } from "node:url";
 import { expect, onTestFinished, test } from "vitest";
-import { atOnce, circuits } from "../../../src/proofs/index.ts";
+import { runToCompletion, circuits } from "../../../src/proofs/index.ts";
 import { startCoordinator } from "../coordinator.ts";
-import { folder } from "./changed-keys.ts";
+import { directory } from "./changed-keys.ts";
 
 const pathOf = (file: string) => fileURLToPath(new URL(file, import.meta.url));
 const FAULTY = ["--import", pathOf("faulty-arithmetic.js")];
@@ -47,18 +47,20 @@ test.each<Case>([
   { timeout: 300_000 },
   async (_, flags, variables, warning, faults) => {
     const coordinator = await startCoordinator();
-    const statements = ["a", "b", "c"].map((task_id) => {
+    const statements = ["a", "b", "c"].map((taskId) => {
       const input = preimage.input.parse({ preimage: ["1", "2"] });
-      const { public_inputs } = atOnce(preimage.statement({ task_id, input, blinding: "1" }));
+      const { public_inputs } = runToCompletion(
+        preimage.statement({ task_id: taskId, input, blinding: "1" }),
+      );
       coordinator.queue.push({
         circuit: "preimage",
-        task_id,
+        task_id: taskId,
         input: { ...input, blinding: "1", context: public_inputs.at(-1) },
       });
-      return { task_id, public_inputs };
+      return { task_id: taskId, public_inputs };
     });
     const env = {
-      HOME: folder,
+      HOME: directory,
       TROIKA_URL: coordinator.url,
       CONCURRENCY: "1",
       METRICS_PORT: "0",

@@ -33,7 +33,7 @@ describe.each([
   ["Fp", bn254.fields.Fp],
   ["Fr", bn254.fields.Fr],
 ])("in %s", (_, { ORDER: p }) => {
-  test.each(SHAPES)("%s gives the right residue, with weight 1", (_, terms, subtrahend_weights) => {
+  test.each(SHAPES)("%s gives the right residue, with weight 1", (_, terms, subtrahendWeights) => {
     const random = seeded(1);
     const field = new Field(p);
     const weights = new Map<number, number>();
@@ -46,7 +46,7 @@ describe.each([
       const [a = 0, b = a] = factors.map(vector);
       return (sign ? [a, b, sign] : [a, b]) satisfies Product as [number, number, -1?];
     });
-    const subtrahends = subtrahend_weights.map(vector);
+    const subtrahends = subtrahendWeights.map(vector);
     const total = products.reduce((sum, [a, b]) => sum + (weights.get(a) ?? 0) * (weights.get(b) ?? 0), 0);
     expect(total).toBeLessThanOrEqual(WEIGHT_MAX);
     const out = field.reserve();

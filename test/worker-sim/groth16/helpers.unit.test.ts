@@ -28,7 +28,7 @@ import { computeMsms, type Work } from "../../../worker-sim/prover/groth16/proof
 import { quotientWorkspace } from "../../../worker-sim/prover/groth16/quotient.ts";
 import { circuitFiles } from "../../circuits/index.ts";
 import { seeded } from "../../proofs/random.ts";
-import { heldProof, unblindedProof } from "./on-threads.ts";
+import { startPausedProof, unblindedProof } from "./on-threads.ts";
 
 const { zkey } = circuitFiles("bits");
 const key = await loadKey(zkey, await readProvingKey(zkey));
@@ -59,7 +59,7 @@ function helpersFor(cores: number): Helpers {
 test("a running proof takes over the core of a job that finishes", async () => {
   const helpers = helpersFor(2);
   const other = helpers.begin();
-  const proof = heldProof(helpers, key, first, 2);
+  const proof = startPausedProof(helpers, key, first, 2);
   // The offer arrives in the next turn of the event loop.
   for (let turn = 0; turn < 2; turn++) await new Promise(setImmediate);
   expect(workers.size).toBe(0);
@@ -72,7 +72,7 @@ test("a running proof takes over the core of a job that finishes", async () => {
 
 test("a helper gives its core to a new job after its current part", async () => {
   const helpers = helpersFor(2);
-  const proof = heldProof(helpers, key, first, 2);
+  const proof = startPausedProof(helpers, key, first, 2);
   await proof.joinedBy(1);
   const left = Promise.all(Array.from(workers, (worker) => once(worker, "message")));
   helpers.begin();
@@ -84,7 +84,10 @@ test("a helper gives its core to a new job after its current part", async () => 
 
 test("canceling a proof terminates only its own helpers, and other proofs remain correct", async () => {
   const helpers = helpersFor(4);
-  const [cancelled, other] = [heldProof(helpers, key, first, 2), heldProof(helpers, key, second, 2)];
+  const [cancelled, other] = [
+    startPausedProof(helpers, key, first, 2),
+    startPausedProof(helpers, key, second, 2),
+  ];
   await Promise.all([cancelled.joinedBy(1), other.joinedBy(1)]);
   await cancelled.end();
   expect(workers.size).toBe(1);
@@ -93,7 +96,7 @@ test("canceling a proof terminates only its own helpers, and other proofs remain
 });
 
 test("if a helper dies, its proof fails instead of waiting for the lost part", async () => {
-  const proof = heldProof(helpersFor(2), key, first, 2);
+  const proof = startPausedProof(helpersFor(2), key, first, 2);
   await proof.joinedBy(1);
   await Promise.all(Array.from(workers, (worker) => worker.terminate()));
   expect(proof.work.progress.counters[1]).toBeLessThan(0);
@@ -146,9 +149,9 @@ function buffersIn(value: unknown): ArrayBufferLike[] {
 }
 
 test("two proofs share only the key's buffers, and never write to them", async () => {
-  const of_key = new Set(buffersIn(key));
+  const ofKey = new Set(buffersIn(key));
   const contentOfKey = () =>
-    Buffer.concat(Array.from(of_key, (buffer) => new Uint8Array(buffer))).toString("hex");
+    Buffer.concat(Array.from(ofKey, (buffer) => new Uint8Array(buffer))).toString("hex");
   const before = contentOfKey();
   const offers: Work[] = [];
   const file = emptyWitness(key.header).fill(7, WITNESS_HEAD_BYTES);
@@ -156,7 +159,7 @@ test("two proofs share only the key's buffers, and never write to them", async (
     const witness = await loadWitness(file, key.header.witness_size);
     computeMsms(key, witness, { cores: () => 2, offer: (work) => offers.push(work) });
   }
-  const own = offers.flatMap(buffersIn).filter((buffer) => !of_key.has(buffer));
+  const own = offers.flatMap(buffersIn).filter((buffer) => !ofKey.has(buffer));
   expect(own.length).toBeGreaterThan(8);
   expect(new Set(own).size).toBe(own.length);
   expect(contentOfKey() === before).toBe(true);
@@ -165,13 +168,13 @@ test("two proofs share only the key's buffers, and never write to them", async (
 test("data that one witness leaves in a thread's memory doesn't affect the next proof", async () => {
   const memories = [quotientWorkspace().doubles, groupOf(1).doubles];
   await unblindedProof(key, first, 1);
-  const after_first = memories.map((doubles) => doubles.slice());
+  const afterFirst = memories.map((doubles) => doubles.slice());
   await unblindedProof(key, second, 1);
   // Each number that depends on the witness becomes NaN, which would spread to any result that used it.
   let poisoned = 0;
   for (const [m, doubles] of memories.entries()) {
     for (let i = 0; i < doubles.length; i++) {
-      if (Object.is(doubles[i], after_first[m]?.[i])) continue;
+      if (Object.is(doubles[i], afterFirst[m]?.[i])) continue;
       doubles[i] = Number.NaN;
       poisoned++;
     }

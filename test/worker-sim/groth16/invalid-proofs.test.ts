@@ -12,7 +12,7 @@ import {
 } from "../../../worker-sim/prover/files/binary-files.ts";
 import { startThreads } from "../../../worker-sim/prover/dispatch/threads.ts";
 import { CIRCUITS, circuitFiles, SCHEMES } from "../../circuits/index.ts";
-import { folder } from "./changed-keys.ts";
+import { directory } from "./changed-keys.ts";
 
 const threads = startThreads(1, 1);
 afterAll(() => threads.close());
@@ -24,7 +24,7 @@ test.each(SCHEMES)("$protocol on $curve proves 6 = 2·3, and gives no proof of 7
 
   const content = emptyWitness(await readProvingKey(files.zkey));
   for (const [i, value] of [1, 7, 2, 3].entries()) content[WITNESS_HEAD_BYTES + i * ELEMENT_BYTES] = value;
-  const witness = join(folder, "witness.wtns");
+  const witness = join(directory, "witness.wtns");
   writeFileSync(witness, content);
   await expect(threads.run({ ...job, task_files: { witness } })).rejects.toMatchObject({
     code: "no-proof",
@@ -36,14 +36,14 @@ test("snarkjs confirms the failure of each task once, and an interrupted confirm
   const files = circuitFiles("mul");
   const content = emptyWitness(await readProvingKey(files.zkey));
   for (const [i, value] of [1, 6, 2, 4].entries()) content[WITNESS_HEAD_BYTES + i * ELEMENT_BYTES] = value;
-  const witness = join(folder, "repeated.wtns");
+  const witness = join(directory, "repeated.wtns");
   writeFileSync(witness, content);
   const job = { circuit: "mul", task_id: "a", input: CIRCUITS.mul.input, files, task_files: { witness } };
   const stop = new AbortController();
   await expect(threads.run(job, stop.signal, async () => stop.abort())).rejects.toThrow(/abort/i);
   const asked: string[] = [];
-  for (const task_id of ["a", "b", "a", "a", "b"]) {
-    const attempt = threads.run({ ...job, task_id }, undefined, async () => void asked.push(task_id));
+  for (const taskId of ["a", "b", "a", "a", "b"]) {
+    const attempt = threads.run({ ...job, task_id: taskId }, undefined, async () => void asked.push(taskId));
     await expect(attempt).rejects.toMatchObject({ code: "no-proof" });
   }
   expect(asked).toEqual(["a", "b"]);

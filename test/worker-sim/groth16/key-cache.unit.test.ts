@@ -9,23 +9,23 @@ const { zkey } = circuitFiles("bits");
 const loaded = await loadKey(zkey, await readProvingKey(zkey));
 /** Slightly more than the size of the loaded key. */
 const KEY_BYTES = 260_000;
-const msm_sizes = Object.entries({ A: 1, B: 1, C: 1, H: 1_024 });
+const msmSizes = Object.entries({ A: 1, B: 1, C: 1, H: 1_024 });
 
-function open(spare_bytes: number) {
-  const memory = { spare_bytes };
+function open(spareBytes: number) {
+  const memory = { spare_bytes: spareBytes };
   const keys = new KeyCache(() => memory.spare_bytes);
   onTestFinished(() => keys.close());
   /** Simulates a proof. Returns the key on a cache hit, or undefined if it had to be read. */
   async function prove(path: string) {
     const use = await keys.begin(path);
-    let was_read = false;
+    let wasRead = false;
     const key = await keys.load(use, async () => {
-      was_read = true;
+      wasRead = true;
       return loaded;
     });
-    keys.count(path, msm_sizes);
+    keys.count(path, msmSizes);
     keys.end(use);
-    return was_read ? undefined : (key as typeof loaded);
+    return wasRead ? undefined : (key as typeof loaded);
   }
   /** Proves with each key (one letter per path), and returns the letters of the cache hits. */
   async function hits(paths: string): Promise<string> {

@@ -40,9 +40,9 @@ test("a mix of keys, wrong witnesses and cancellations finishes without exceedin
       const { demand } = await estimateOf(kind.files, BUILT_IN);
       // A fallback's fixed overhead would dwarf these tiny keys, so use the ratio that a large key would
       // have.
-      const fallback_bytes = 2 * needed([demand]);
-      const built_in = { ...(demand.built_in ?? expect.unreachable()), fallback_bytes };
-      return { ...kind, demand: { ...demand, built_in } };
+      const fallbackBytes = 2 * needed([demand]);
+      const builtIn = { ...(demand.built_in ?? expect.unreachable()), fallback_bytes: fallbackBytes };
+      return { ...kind, demand: { ...demand, built_in: builtIn } };
     }),
   );
   // The limit fits the largest proof together with one small proof, but not two.
@@ -106,13 +106,13 @@ test("a small container on a large host starts only as many helpers as fit in it
 });
 
 test("the snarkjs memory estimate is used for keys that the built-in prover won't handle", async () => {
-  for (const [zkey, built_in] of [
+  for (const [zkey, builtIn] of [
     [circuitFiles("mul", { protocol: "plonk", curve: "bls12381" }).zkey, true],
     [circuitFiles("mul", { protocol: "fflonk", curve: "bn128" }).zkey, true],
     [circuitFiles("mul", { protocol: "plonk", curve: "bn128" }).zkey, false],
     [mul.zkey, false],
   ] as const) {
-    const { demand, warning } = await estimateOf({ zkey }, { rapidsnark: false, built_in });
+    const { demand, warning } = await estimateOf({ zkey }, { rapidsnark: false, built_in: builtIn });
     expect([demand, warning]).toEqual([{ bytes: 4 * readFileSync(zkey).length }, undefined]);
   }
 });

@@ -40,18 +40,18 @@ export function withPrecomputations(key: Groth16Key): Groth16Key {
 }
 
 /** Begins a proof whose first part is held back. Each helper that joins then claims a part of a later stage, and waits. */
-export function heldProof(helpers: Helpers, key: Groth16Key, witness: Uint32Array, threads: number) {
+export function startPausedProof(helpers: Helpers, key: Groth16Key, witness: Uint32Array, threads: number) {
   const work: Work = { ...createWork(key, witness, msmSizesOf(key, witness), threads), threads_max: threads };
   const { counters, parts } = work.progress;
   const stages = stagesOf(work);
-  const first_stage = stages[0]?.parts ?? 0;
+  const firstStage = stages[0]?.parts ?? 0;
   const { link, end } = helpers.begin();
   Atomics.add(counters, CLAIMED, 1);
   helpThrough(link).offer(work);
   const claimed = () => Atomics.load(counters, CLAIMED);
 
   async function joinedBy(count: number): Promise<void> {
-    while (count > 0 && claimed() < Math.min(parts, first_stage + count)) await setTimeout(1);
+    while (count > 0 && claimed() < Math.min(parts, firstStage + count)) await setTimeout(1);
   }
   /** Runs only the first part, which was held back. */
   function release(): void {
@@ -62,11 +62,11 @@ export function heldProof(helpers: Helpers, key: Groth16Key, witness: Uint32Arra
   /** Runs the parts that are left, and returns the proof as snarkjs would print it. */
   function finish(): string {
     while (runNextPart(stages, work.progress));
-    const verifying_key = key.header.verifying_key as unknown as VerifyingKey;
-    const proof = proofOf(unblinded(resultsOf(work), verifying_key));
-    return JSON.stringify({ proof, publicSignals: publicSignalsOf(witness, verifying_key.nPublic) });
+    const verifyingKey = key.header.verifying_key as unknown as VerifyingKey;
+    const proof = proofOf(unblinded(resultsOf(work), verifyingKey));
+    return JSON.stringify({ proof, publicSignals: publicSignalsOf(witness, verifyingKey.nPublic) });
   }
-  return { work, joinedBy, release, finish, end, joined: () => Math.max(0, claimed() - first_stage) };
+  return { work, joinedBy, release, finish, end, joined: () => Math.max(0, claimed() - firstStage) };
 }
 
 let shared = new Helpers(16);
@@ -81,7 +81,7 @@ export async function unblindedProof(
   witness: Uint32Array,
   threads: number,
 ): Promise<string> {
-  const { joinedBy, release, finish, end } = heldProof(shared, key, witness, threads);
+  const { joinedBy, release, finish, end } = startPausedProof(shared, key, witness, threads);
   try {
     await joinedBy(threads - 1);
     release();

@@ -18,7 +18,7 @@ import { startThreads } from "../../../worker-sim/prover/dispatch/threads.ts";
 import { CIRCUITS, circuitFiles, recorded } from "../../circuits/index.ts";
 import { seeded } from "../../proofs/random.ts";
 import { startSnarkjs } from "../snarkjs.ts";
-import { spoiled, storeIn } from "./derived-points.ts";
+import { withWrongPoints, storeIn } from "./derived-points.ts";
 
 const [THREADS, CORES] = [3, 4];
 /** A job that takes longer than this is considered hung, even on a busy machine. */
@@ -48,9 +48,9 @@ const counts = {
 };
 const failures: string[] = [];
 const avx2 = !flags["no-avx2"] && supportsAvx2();
-const folder = mkdtempSync(join(tmpdir(), "troika-stress-"));
-process.on("exit", () => rmSync(folder, { recursive: true }));
-const disk = storeIn(folder);
+const directory = mkdtempSync(join(tmpdir(), "troika-stress-"));
+process.on("exit", () => rmSync(directory, { recursive: true }));
+const disk = storeIn(directory);
 const { run, forget, close } = startThreads(THREADS, CORES, {
   avx2,
   store: disk.store,
@@ -67,7 +67,7 @@ const { derive } = await import("../../../worker-sim/prover/groth16/derivation.t
 const { loadKey } = await import("../../../worker-sim/prover/groth16/key.ts");
 await startSnarkjs();
 /** This PLONK circuit is large enough for helpers. */
-const helped = await circuitMaker(folder, 8)({ gates: 256, publics: 2, sums: [40] }, Number(flags.seed));
+const helped = await circuitMaker(directory, 8)({ gates: 256, publics: 2, sums: [40] }, Number(flags.seed));
 const switching = circuitFiles("bits").zkey;
 const derived = derive(await loadKey(switching, await readProvingKey(switching)));
 disk.put(switching, derived);
@@ -80,9 +80,9 @@ function jobOf(name: (typeof NAMES)[number]): ThreadJob {
  * Runs a job, and checks that the proof belongs to that job's witness. The threads have already verified the
  * proof itself.
  */
-async function expectProof(job: ThreadJob, public_inputs: readonly string[], signal?: AbortSignal) {
+async function expectProof(job: ThreadJob, publicInputs: readonly string[], signal?: AbortSignal) {
   const made = await run(job, signal);
-  deepEqual(made.type === "proved" && made.public_inputs, public_inputs);
+  deepEqual(made.type === "proved" && made.public_inputs, publicInputs);
 }
 
 async function prove(): Promise<void> {
@@ -144,7 +144,7 @@ async function dropKey(): Promise<void> {
  */
 async function replaceDerivedPoints(): Promise<void> {
   const kind = random.pick(["intact", "intact", "wrong", "truncated", "missing"]);
-  disk.put(switching, kind === "wrong" ? spoiled(derived) : derived);
+  disk.put(switching, kind === "wrong" ? withWrongPoints(derived) : derived);
   if (kind === "wrong") counts.spoiled_files++;
   if (kind === "truncated") truncateSync(disk.pathOf(switching), 1_000);
   if (kind === "missing") rmSync(disk.pathOf(switching), { force: true });

@@ -20,11 +20,11 @@ import { computeMsms, createWork, msmSizesOf } from "../../../worker-sim/prover/
 import { witnessOf } from "../../../worker-sim/prover/thread/job-witness.ts";
 import { estimateOf } from "../../../worker-sim/prover/memory-estimate.ts";
 import { ProverError } from "../../../worker-sim/failures/prover-error.ts";
-import type { ThreadAnswer } from "../../../worker-sim/prover/thread-job.ts";
+import type { ThreadResponse } from "../../../worker-sim/prover/thread-job.ts";
 import { startThreads } from "../../../worker-sim/prover/dispatch/threads.ts";
 import { CIRCUITS, circuitFiles, recorded } from "../../circuits/index.ts";
-import { changedKey, folder } from "./changed-keys.ts";
-import { changeFile, spoiled, storeIn } from "./derived-points.ts";
+import { changedKey, directory } from "./changed-keys.ts";
+import { changeFile, withWrongPoints, storeIn } from "./derived-points.ts";
 
 await mclReady;
 
@@ -33,12 +33,12 @@ const { zkey } = files;
 const job = { circuit: "bits", task_id: "task", input: CIRCUITS.bits.input, files };
 const key = await loadKey(zkey, await readProvingKey(zkey));
 const derived = derive(key);
-const witness_file = (await witnessOf(job)).file;
-const witness = await loadWitness(witness_file, key.header.witness_size);
+const witnessFile = (await witnessOf(job)).file;
+const witness = await loadWitness(witnessFile, key.header.witness_size);
 const counted = computeMsms(key, witness);
-const msm_sizes = Object.entries(counted.msm_sizes);
+const msmSizes = Object.entries(counted.msm_sizes);
 const costs = derivationCosts(key);
-const { on_coset, on_domain } = proofAdditions(key, msm_sizes, counted.domain_sizes);
+const { on_coset, on_domain } = proofAdditions(key, msmSizes, counted.domain_sizes);
 /** The number of proofs whose savings equal the cost of the derivation, excluding thread startup. */
 const BREAK_EVEN = Math.floor(costs.derive.additions / (on_coset - on_domain));
 const KEY_BYTES = [
@@ -47,7 +47,7 @@ const KEY_BYTES = [
 ].reduce((sum, { byteLength }) => sum + byteLength, 0);
 const SLOW = { timeout: 110_000, interval: 5 };
 
-function open(disk = storeIn(folder), machine?: Machine) {
+function open(disk = storeIn(directory), machine?: Machine) {
   const memory = { spare_bytes: Infinity };
   const switches: string[] = [];
   const keys = new KeyCache(() => (machine ?? memory).spare_bytes, {
@@ -58,10 +58,11 @@ function open(disk = storeIn(folder), machine?: Machine) {
   onTestFinished(() => keys.close());
   const read = vi.fn(async () => key);
   /** Simulates the given number of proofs, and returns whether they used derived points. */
-  async function prove(proofs = 1, domain_sizes: DomainSizes = counted.domain_sizes): Promise<boolean> {
+  async function prove(proofs = 1, domainSizes: DomainSizes = counted.domain_sizes): Promise<boolean> {
     const use = await keys.begin(zkey);
     const loaded = (await keys.load(use, read)) ?? expect.unreachable();
-    for (let i = 0; i < proofs; i++) keys.countOnDomain(zkey, { circuit: "bits", msm_sizes, domain_sizes });
+    for (let i = 0; i < proofs; i++)
+      keys.countOnDomain(zkey, { circuit: "bits", msm_sizes: msmSizes, domain_sizes: domainSizes });
     keys.end(use);
     return hasDerivedPoints(loaded);
   }
@@ -69,13 +70,13 @@ function open(disk = storeIn(folder), machine?: Machine) {
 }
 
 function withFile(points = derived) {
-  const disk = storeIn(folder);
+  const disk = storeIn(directory);
   disk.put(zkey, points);
   return disk;
 }
 
 function withFullDisk() {
-  const disk = storeIn(folder);
+  const disk = storeIn(directory);
   return { ...disk, store: { ...disk.store, save: async () => false } };
 }
 
@@ -93,7 +94,7 @@ function nextThreadExit(): Promise<unknown> {
 }
 
 test("points are derived once their savings reach their cost, and the next pool reads them from the disk", async () => {
-  const disk = storeIn(folder);
+  const disk = storeIn(directory);
   const { prove, switches, file } = open(disk);
   const [starts, exit] = [threadStarts(), nextThreadExit()];
   await prove(BREAK_EVEN - 20);
@@ -114,7 +115,7 @@ test("points are derived once their savings reach their cost, and the next pool 
 test("a key that would gain less than a tenth never switches, and one that stops gaining switches back", async () => {
   const { prove, switches } = open(withFile());
   let U = 0;
-  while (proofAdditions(key, msm_sizes, { U, Q: U }).on_domain < 0.92 * on_coset) U++;
+  while (proofAdditions(key, msmSizes, { U, Q: U }).on_domain < 0.92 * on_coset) U++;
   await prove(1_000, { U, Q: U });
   await sleep(200);
   expect(switches).toEqual([]);
@@ -168,11 +169,11 @@ test("a key whose points keep being evicted waits longer and longer before it re
 
 test("the backoff for reloading points shrinks again while the key uses them", async () => {
   const { keys, memory, prove } = open(withFile());
-  const proofs_per_read = Math.ceil(costs.read.additions / (on_coset - on_domain));
+  const proofsPerRead = Math.ceil(costs.read.additions / (on_coset - on_domain));
   for (let evictions = 0; evictions < 6; evictions++) {
-    await prove(4 * proofs_per_read);
+    await prove(4 * proofsPerRead);
     await expect.poll(() => prove(0), { timeout: 10_000 }).toBe(true);
-    await prove(20 * proofs_per_read);
+    await prove(20 * proofsPerRead);
     memory.spare_bytes = 2 * KEY_BYTES;
     keys.end(await keys.begin("another"));
     memory.spare_bytes = Infinity;
@@ -193,8 +194,8 @@ test("points that aren't on disk survive memory pressure that would evict an ord
   /**
    * Briefly reserves all but `spare_bytes` of the memory, as a snarkjs fallback does after a wrong witness.
    */
-  async function reserveAllBut(spare_bytes: number): Promise<void> {
-    memory.spare_bytes = spare_bytes;
+  async function reserveAllBut(spareBytes: number): Promise<void> {
+    memory.spare_bytes = spareBytes;
     keys.end(await keys.begin(undefined));
     memory.spare_bytes = Infinity;
   }
@@ -213,8 +214,8 @@ test("points that aren't on disk survive memory pressure that would evict an ord
 
 const { signal } = new AbortController();
 
-function demandOf(fallback_bytes: number): Demand {
-  return { bytes: 200e6, built_in: { zkey, key_bytes: 0, fallback_bytes } };
+function demandOf(fallbackBytes: number): Demand {
+  return { bytes: 200e6, built_in: { zkey, key_bytes: 0, fallback_bytes: fallbackBytes } };
 }
 
 test("a wrong witness neither stops a derivation nor evicts points that aren't on disk", async () => {
@@ -249,11 +250,11 @@ test("a wrong witness neither stops a derivation nor evicts points that aren't o
 test.each([
   ["doesn't start if snarkjs alone would need its memory", 950e6, 0],
   ["starts if snarkjs is too large ever to run", 1_050e6, 1],
-])("a derivation %s", async (_, fallback_bytes, expected) => {
+])("a derivation %s", async (_, fallbackBytes, expected) => {
   const machine = new Machine({ memory_gb: 1 });
   const { prove } = open(undefined, machine);
   const starts = threadStarts();
-  (await machine.enter(demandOf(fallback_bytes), signal)).leave();
+  (await machine.enter(demandOf(fallbackBytes), signal)).leave();
   await prove(2 * BREAK_EVEN);
   await sleep(200);
   if (expected > 0) await expect.poll(starts, SLOW).not.toBe(0);
@@ -267,9 +268,9 @@ test("an idle key is evicted before a derivation is stopped", async () => {
   await expect.poll(starts, SLOW).toBe(1);
   const read = vi.fn(async () => ({ ...key, terms: new SharedArrayBuffer(30e6) }));
   // The idle key fits in half of 100 MB, but not together with the derivation.
-  for (const spare_bytes of [Infinity, 100e6, Infinity]) {
-    memory.spare_bytes = spare_bytes;
-    const use = await keys.begin(spare_bytes === Infinity ? "idle" : undefined);
+  for (const spareBytes of [Infinity, 100e6, Infinity]) {
+    memory.spare_bytes = spareBytes;
+    const use = await keys.begin(spareBytes === Infinity ? "idle" : undefined);
     if (use.path !== undefined) await keys.load(use, read);
     keys.end(use);
   }
@@ -348,7 +349,7 @@ function openThreads(points = derived) {
 }
 
 test("wrong points cause one retry with the built-in prover, and are then discarded", async () => {
-  const { prove, beforeSnarkjs, file } = openThreads(spoiled(derived));
+  const { prove, beforeSnarkjs, file } = openThreads(withWrongPoints(derived));
   await expect.poll(prove, SLOW).toEqual(["cached", "bad points"]);
   expect(await prove()).toEqual(["cached", "bad points"]);
   expect([existsSync(file), beforeSnarkjs.mock.calls]).toEqual([false, []]);
@@ -358,9 +359,7 @@ test("proofs with derived points are valid, and a wrong witness leaves the point
   const { run, prove, file } = openThreads();
   await expect.poll(prove, SLOW).toEqual(["cached"]);
   const wrong = changedKey(zkey, () => {});
-  changeFile(wrong, () =>
-    Buffer.from(witness_file).fill(7, witness_file.length - 32, witness_file.length - 24),
-  );
+  changeFile(wrong, () => Buffer.from(witnessFile).fill(7, witnessFile.length - 32, witnessFile.length - 24));
   const failing = run({ ...job, input: undefined, task_files: { witness: wrong } });
   await expect(failing).rejects.toMatchObject({ code: "no-proof" });
   expect([await prove(), existsSync(file)]).toEqual([["cached"], true]);
@@ -370,7 +369,7 @@ test("proofs with derived points are valid, and a wrong witness leaves the point
  * Sets up a dispatcher with a fake thread, which calls `fail` whenever it is given derived points. Returns a
  * function that runs proofs and returns the events so far.
  */
-function failingWithPoints(fail: () => ThreadAnswer, store?: DerivedStore) {
+function failingWithPoints(fail: () => ThreadResponse, store?: DerivedStore) {
   const events: string[] = [];
   const dispatcher = createDispatcher(
     async ({ load_key }, given) => {
@@ -404,25 +403,25 @@ test.each(["prover-crashed", "out-of-memory"] as const)(
 );
 
 test("after an allocation failure, the next attempt runs without derived points, even if the retry also failed", async () => {
-  let has_points = false;
-  let has_memory = true;
+  let hasPoints = false;
+  let hasMemory = true;
   const dispatcher = createDispatcher(
     async ({ load_key }, given) => {
       if (load_key) return { type: "loaded", key };
-      has_points ||= given !== undefined && hasDerivedPoints(given);
-      if (!has_memory) throw new ProverError("out-of-memory", "it has failed");
+      hasPoints ||= given !== undefined && hasDerivedPoints(given);
+      if (!hasMemory) throw new ProverError("out-of-memory", "it has failed");
       const sizes = { msm_sizes: [], domain_sizes: counted.domain_sizes };
       return { type: "proved", proof: {}, public_inputs: [], duration_ms: 1, ...sizes };
     },
     { store: withFile().store },
   );
   onTestFinished(() => dispatcher.close());
-  await expect.poll(() => dispatcher.run(job).then(() => has_points), SLOW).toBe(true);
-  has_memory = false;
+  await expect.poll(() => dispatcher.run(job).then(() => hasPoints), SLOW).toBe(true);
+  hasMemory = false;
   await expect(dispatcher.run(job)).rejects.toMatchObject({ code: "out-of-memory" });
-  [has_points, has_memory] = [false, true];
+  [hasPoints, hasMemory] = [false, true];
   await dispatcher.run(job);
-  expect(has_points).toBe(false);
+  expect(hasPoints).toBe(false);
 });
 
 test("bad points are not derived twice", async () => {

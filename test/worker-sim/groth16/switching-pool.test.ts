@@ -16,7 +16,7 @@ import { loadKey } from "../../../worker-sim/prover/groth16/key.ts";
 import { CIRCUITS, circuitFiles, recorded } from "../../circuits/index.ts";
 import { startFileServer } from "../artifacts/file-server.ts";
 import { startCoordinator } from "../coordinator.ts";
-import { folder } from "./changed-keys.ts";
+import { directory } from "./changed-keys.ts";
 import { writeDerived } from "./derived-points.ts";
 
 const SLOW = { timeout: 110_000 };
@@ -41,9 +41,9 @@ test("a restarted pool switches to cached points, and logs and counts the switch
     artifacts,
   });
   await mclReady;
-  mkdirSync(join(folder, "files"));
+  mkdirSync(join(directory, "files"));
   const derived = derive(await loadKey(files.zkey, await readProvingKey(files.zkey)));
-  writeDerived(join(folder, "files", `derived-1-${artifacts.zkey.sha256}`), derived);
+  writeDerived(join(directory, "files", `derived-1-${artifacts.zkey.sha256}`), derived);
 
   const metrics = new PoolMetrics();
   const log: unknown[] = [];
@@ -51,7 +51,7 @@ test("a restarted pool switches to cached points, and logs and counts the switch
     configuration: readPoolConfiguration({
       TROIKA_URL: coordinator.url,
       CONCURRENCY: "1",
-      ARTIFACTS_DIR: folder,
+      ARTIFACTS_DIR: directory,
     }),
     client: createClient({ url: coordinator.url }),
     metrics,
@@ -65,10 +65,10 @@ test("a restarted pool switches to cached points, and logs and counts the switch
     await Promise.all([server.close(), coordinator.close()]);
   });
   async function prove(): Promise<void> {
-    const task_id = crypto.randomUUID();
-    coordinator.queue.push({ circuit: "bits", task_id, input: CIRCUITS.bits.input });
-    await expect.poll(() => coordinator.completed.has(task_id), SLOW).toBe(true);
-    expect(coordinator.completed.get(task_id)?.public_inputs).toEqual(recorded("bits").public_inputs);
+    const taskId = crypto.randomUUID();
+    coordinator.queue.push({ circuit: "bits", task_id: taskId, input: CIRCUITS.bits.input });
+    await expect.poll(() => coordinator.completed.has(taskId), SLOW).toBe(true);
+    expect(coordinator.completed.get(taskId)?.public_inputs).toEqual(recorded("bits").public_inputs);
   }
   await expect.poll(() => prove().then(() => log.length), SLOW).toBe(1);
   await prove();

@@ -18,7 +18,7 @@ import { loadPlonkKey, type PlonkKey } from "../../../worker-sim/prover/plonk/ke
 import { provePlonk } from "../../../worker-sim/prover/plonk/prover.ts";
 import { workspace } from "../../../worker-sim/prover/plonk/workspace.ts";
 import { seeded } from "../../proofs/random.ts";
-import { folder } from "../groth16/changed-keys.ts";
+import { directory } from "../groth16/changed-keys.ts";
 import { startSnarkjs } from "../snarkjs.ts";
 import { type Circuit, circuitMaker, type Shape } from "./circuits.ts";
 
@@ -28,13 +28,13 @@ const r = bn254.fields.Fr.ORDER;
 const FACTORS = 11;
 
 await startSnarkjs();
-const make = circuitMaker(folder, 8);
+const make = circuitMaker(directory, 8);
 const small = await make({ gates: 8, publics: 1 }, 1);
 const large = await make({ gates: 200, publics: 2, sums: [30] }, 2);
 
 const keyOf = async ({ zkey }: Circuit) => loadPlonkKey(zkey, await readProvingKey(zkey));
-const large_key = await keyOf(large);
-const large_witness = await loadWitness(large.witness, large_key.header.witness_size);
+const largeKey = await keyOf(large);
+const largeWitness = await loadWitness(large.witness, largeKey.header.witness_size);
 
 /**
  * Generates a 512-bit number for each blinding factor. A prover that used fewer bits would get different
@@ -108,17 +108,17 @@ test("each proof draws eleven fresh factors, and each factor changes its own com
 const NUMBERS = randomNumbers(3);
 const { proof: expected } = await snarkjsProof(large, NUMBERS);
 const proveLarge = (key: PlonkKey, cores = 1, offer: (work: CommitmentWork) => void = () => {}) =>
-  withNumbers(NUMBERS, () => provePlonk(key, large_witness, { cores: () => cores, offer }));
+  withNumbers(NUMBERS, () => provePlonk(key, largeWitness, { cores: () => cores, offer }));
 
 test.each([1, 2, 16])(
   "the proof is the same on %i cores, with and without precomputed points",
   async (cores) => {
-    const { powers } = large_key.bases;
+    const { powers } = largeKey.bases;
     const precomputed = {
-      ...large_key,
+      ...largeKey,
       bases: { powers: { ...powers, precomputation: precompute(powers, 9) } },
     };
-    expect([await proveLarge(large_key, cores), await proveLarge(precomputed, cores)]).toEqual([
+    expect([await proveLarge(largeKey, cores), await proveLarge(precomputed, cores)]).toEqual([
       expected,
       expected,
     ]);
@@ -127,7 +127,7 @@ test.each([1, 2, 16])(
 
 test("a helper thread joins each round that a proof offers, and computes the same points", async () => {
   const offers: CommitmentWork[] = [];
-  await proveLarge(large_key, 2, (work) => offers.push(work));
+  await proveLarge(largeKey, 2, (work) => offers.push(work));
   expect(offers.length).toBeGreaterThan(1);
   const helpers = new Helpers(2);
   onTestFinished(() => helpers.close());
@@ -145,7 +145,7 @@ test("a helper thread joins each round that a proof offers, and computes the sam
 
 test("a round that has lost a helper is computed again, with the same factors", async () => {
   const offer = vi.fn((work: CommitmentWork) => abandon(work.progress));
-  expect(await proveLarge(large_key, 2, offer)).toEqual(expected);
+  expect(await proveLarge(largeKey, 2, offer)).toEqual(expected);
   expect(offer).toHaveBeenCalled();
 });
 
@@ -165,8 +165,8 @@ test("a key is stored entirely in shared memory, and proofs never write to it", 
 
 test("data that one proof leaves in a thread's memory doesn't affect the next", async () => {
   const { doubles, first_register, fft } = workspace();
-  await proveLarge(large_key);
+  await proveLarge(largeKey);
   // NaN would spread to any result that used it.
   doubles.fill(Number.NaN, first_register / 8, fft.power / 8 + 24);
-  expect(await proveLarge(large_key)).toEqual(expected);
+  expect(await proveLarge(largeKey)).toEqual(expected);
 });

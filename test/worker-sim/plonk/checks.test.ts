@@ -21,11 +21,11 @@ import { loadWitness } from "../../../worker-sim/prover/common/reading.ts";
 import { estimateOf } from "../../../worker-sim/prover/memory-estimate.ts";
 import { violatedGates } from "../../../worker-sim/prover/plonk/gates.ts";
 import { loadPlonkKey } from "../../../worker-sim/prover/plonk/key.ts";
-import answer from "../../../worker-sim/prover/thread/main.ts";
+import response from "../../../worker-sim/prover/thread/main.ts";
 import type { ThreadJob } from "../../../worker-sim/prover/thread-job.ts";
 import { startThreads } from "../../../worker-sim/prover/dispatch/threads.ts";
 import { appendEmptySection } from "../../circuits/trapdoor-key.ts";
-import { changedSections, folder } from "../groth16/changed-keys.ts";
+import { changedSections, directory } from "../groth16/changed-keys.ts";
 import { startSnarkjs } from "../snarkjs.ts";
 import { type Circuit, circuitMaker, HEADER } from "./circuits.ts";
 
@@ -35,7 +35,7 @@ const threads = startThreads(1, 2, { onFault: (circuit) => faults.push(circuit) 
 afterAll(() => threads.close());
 
 await startSnarkjs();
-const make = circuitMaker(folder, 9);
+const make = circuitMaker(directory, 9);
 /** A small circuit with 12 witness signals and 2 additions. */
 const small = await make({ gates: 6, publics: 1, sums: [4] }, 1);
 const large = await make({ gates: 512, publics: 1, sums: [500] }, 2);
@@ -48,7 +48,7 @@ const jobWith = (zkey: string): ThreadJob => ({ ...small.job, task_id: zkey, fil
  * Runs a proving thread's code in the current thread, because `npm run mutate` can't inject faults into other
  * threads. This always proves with snarkjs.
  */
-const inThisThread = (job: ThreadJob) => answer({ ...job, cores: 1 });
+const inThisThread = (job: ThreadJob) => response({ ...job, cores: 1 });
 const noSnarkjs = () => expect.unreachable("snarkjs was asked to prove");
 const flip = (bytes: Buffer, at: number) => bytes.writeUInt8(bytes.readUInt8(at) ^ 1, at);
 
@@ -248,23 +248,23 @@ async function withAllocations<Result>(run: () => Result): Promise<[Awaited<Resu
 const ALONE = { cores: () => 1, offer() {} };
 
 test("the reservation covers all arrays of a key and a proof, even if no garbage is collected", async () => {
-  const { zkey, witness } = await circuitMaker(folder, 12)({ gates: 4_096, publics: 1, sums: [4_000] }, 4);
+  const { zkey, witness } = await circuitMaker(directory, 12)({ gates: 4_096, publics: 1, sums: [4_000] }, 4);
   const header = await readProvingKey(zkey);
   const { demand } = await estimateOf({ zkey }, BUILT_IN);
   const key = await loadPlonkKey(zkey, header);
   const prove = async () => proveUnchecked(key, await loadWitness(witness, header.witness_size), ALONE);
-  const [, load_bytes] = await withAllocations(() => loadPlonkKey(zkey, header));
-  const [, proof_bytes] = await withAllocations(prove);
-  expect(proof_bytes).toBeLessThanOrEqual(demand.bytes);
-  expect(proof_bytes).toBeGreaterThan(0.8 * demand.bytes);
-  expect(load_bytes).toBeLessThanOrEqual(demand.bytes + (demand.built_in?.key_bytes ?? 0));
+  const [, loadBytes] = await withAllocations(() => loadPlonkKey(zkey, header));
+  const [, proofBytes] = await withAllocations(prove);
+  expect(proofBytes).toBeLessThanOrEqual(demand.bytes);
+  expect(proofBytes).toBeGreaterThan(0.8 * demand.bytes);
+  expect(loadBytes).toBeLessThanOrEqual(demand.bytes + (demand.built_in?.key_bytes ?? 0));
 });
 
 test("a key's points are precomputed after some proofs, and the key counts against the spare memory", async () => {
   const key = await loadPlonkKey(large.zkey, await readProvingKey(large.zkey));
   const { msm_sizes } = proveUnchecked(key, await loadWitness(large.witness, key.header.witness_size), ALONE);
-  let spare_bytes = Infinity;
-  const keys = new KeyCache(() => spare_bytes);
+  let spareBytes = Infinity;
+  const keys = new KeyCache(() => spareBytes);
   onTestFinished(() => keys.close());
   async function use(read = async () => key) {
     const used = await keys.begin("key");
@@ -277,8 +277,8 @@ test("a key's points are precomputed after some proofs, and the key counts again
   await expect.poll(() => use(), { timeout: 60_000 }).toBeDefined();
 
   // Idle keys get half of the spare memory.
-  const key_bytes = (await estimateOf({ zkey: large.zkey }, BUILT_IN)).demand.built_in?.key_bytes ?? 0;
-  spare_bytes = 1.8 * key_bytes;
+  const keyBytes = (await estimateOf({ zkey: large.zkey }, BUILT_IN)).demand.built_in?.key_bytes ?? 0;
+  spareBytes = 1.8 * keyBytes;
   await use();
   keys.end(await keys.begin(undefined));
   const read = vi.fn(async () => key);

@@ -105,9 +105,9 @@ function declarePublic(zkey: string, publics: number): void {
   appendEmptySection(zkey, PLONK_SECTION.lagrange, 160 * publics * header.readUInt32LE(HEADER.domain));
 }
 
-/** Returns a function that makes circuits of up to 2^`power` gates in `folder`. Call `startSnarkjs` first. */
+/** Returns a function that makes circuits of up to 2^`power` gates in `directory`. Call `startSnarkjs` first. */
 export function circuitMaker(
-  folder: string,
+  directory: string,
   power: number,
 ): (shape: Shape, seed: number) => Promise<Circuit> {
   const ptau = trapdoorPowers(power);
@@ -115,7 +115,7 @@ export function circuitMaker(
     const { publics } = shape;
     const { values, constraints } = constraintsOf(shape, seeded(seed));
     const circuit = crypto.randomUUID();
-    const [zkey, witness] = [join(folder, `${circuit}.zkey`), join(folder, `${circuit}.wtns`)];
+    const [zkey, witness] = [join(directory, `${circuit}.zkey`), join(directory, `${circuit}.wtns`)];
     if (publics <= WRITTEN_PUBLICS_MAX)
       await plonk.setup(r1csOf(values.length, publics, constraints), ptau, zkey);
     else {

@@ -8,14 +8,14 @@ import { range } from "../../../worker-sim/prover/common/limbs.ts";
 import { startThreads } from "../../../worker-sim/prover/dispatch/threads.ts";
 import { hasEvm, library, startEvm } from "../../clients/evm/evm.ts";
 import { seeded } from "../../proofs/random.ts";
-import { folder } from "../groth16/changed-keys.ts";
+import { directory } from "../groth16/changed-keys.ts";
 import { startSnarkjs } from "../snarkjs.ts";
 import { circuitMaker, type Shape } from "./circuits.ts";
 
 const SEED = Number(process.env.SEED ?? 1);
 
 await startSnarkjs();
-const make = circuitMaker(folder, 12);
+const make = circuitMaker(directory, 12);
 const threads = startThreads(1, 3, { avx2: true });
 afterAll(() => threads.close());
 

@@ -93,12 +93,12 @@ function handleFailure(
 function countFailure(
   slots: Slots,
   slot: Slot,
-  resident: Slot["resident"],
+  longRunning: Slot["resident"],
   fault: ProverError["fault"],
 ): boolean {
   const inCooldown = fault !== "transient" && slots.failed(slot);
-  if (resident === undefined) return inCooldown;
-  resident.failed_at = [...resident.failed_at, performance.now()];
-  if (needsRestart(fault, resident.failed_at.length) || inCooldown) resident.broken = true;
+  if (longRunning === undefined) return inCooldown;
+  longRunning.failed_at = [...longRunning.failed_at, performance.now()];
+  if (needsRestart(fault, longRunning.failed_at.length) || inCooldown) longRunning.broken = true;
   return inCooldown;
 }

@@ -2,7 +2,7 @@ import type { ArtifactCache } from "../../artifacts/cache.ts";
 import type { ProofJob } from "../../contract/proof-job.ts";
 import type { ProveOptions } from "../../contract/prover.ts";
 import type { ThreadProver } from "../../prover/thread-prover.ts";
-import type { Spectator } from "../../subprocess/run-command.ts";
+import type { CommandObserver } from "../../subprocess/run-command.ts";
 import type { CalculatorTrust } from "../calculator-trust.ts";
 import type { CommandCircuits } from "../command-circuits.ts";
 import type { CommandProblems } from "../command-problems.ts";
@@ -23,7 +23,7 @@ export interface CommandContext {
   readonly trust: CalculatorTrust;
   readonly env: NodeJS.ProcessEnv;
   readonly failedOutputs: FailedOutputs | undefined;
-  readonly spectator: Spectator | undefined;
+  readonly spectator: CommandObserver | undefined;
 }
 
 /** One attempt to prove a task. */

@@ -2,7 +2,7 @@
 import { join } from "node:path";
 import { hasResultFile } from "../../../src/proofs/systems/catalog.ts";
 import type { Proved } from "../../contract/prover.ts";
-import { INPUTS_FOLDER, OUTPUT_FILE } from "../../prover/downloads/task-files.ts";
+import { INPUTS_DIRECTORY, OUTPUT_FILE } from "../../prover/downloads/task-files.ts";
 import { externalResult } from "../../results/external-result.ts";
 import type { ExpectedResult } from "../../results/result-completeness.ts";
 import { readResult } from "../../subprocess/read-result.ts";
@@ -38,7 +38,7 @@ export function placeholderValues(
   paths: AttemptPaths,
 ): Readonly<Record<string, string>> {
   const { job, circuit, directory, circuitFiles, taskFiles } = attempt;
-  const files = join(directory, INPUTS_FOLDER);
+  const files = join(directory, INPUTS_DIRECTORY);
   return {
     job: JSON.stringify({
       task_id: job.task_id,

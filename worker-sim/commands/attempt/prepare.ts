@@ -9,7 +9,7 @@ import {
   inputOf,
   type RegisteredCircuit,
 } from "../../prover/downloads/registered-circuit.ts";
-import { fetchTaskFiles, INPUTS_FOLDER } from "../../prover/downloads/task-files.ts";
+import { fetchTaskFiles, INPUTS_DIRECTORY } from "../../prover/downloads/task-files.ts";
 import { withInputFile } from "../../prover/files/input-file.ts";
 import { placeholdersOf } from "../placeholders.ts";
 import type { Command } from "../provers-file.ts";
@@ -37,7 +37,8 @@ export async function prepareAttempt(
   const { circuit, command } = circuits.resolve(job);
   const taskFiles = await fetchTaskFiles(cache, job, directory, signal, turn);
   const names = placeholdersOf(command, circuit);
-  if (names.includes("files")) await mkdir(join(directory, INPUTS_FOLDER), { recursive: true, mode: 0o700 });
+  if (names.includes("files"))
+    await mkdir(join(directory, INPUTS_DIRECTORY), { recursive: true, mode: 0o700 });
   const readsInput =
     names.includes("input") || !names.some((used) => ["witness", "file:input", "files"].includes(used));
   const signalsFile =

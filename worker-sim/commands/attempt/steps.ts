@@ -5,10 +5,10 @@ import type { Proved } from "../../contract/prover.ts";
 import { ProverError } from "../../failures/prover-error.ts";
 import { threadJobOf } from "../../prover/downloads/registered-circuit.ts";
 import { changeSince } from "../../results/result-completeness.ts";
-import { type CommandEnded, type Launch, type Limits, runCommand } from "../../subprocess/run-command.ts";
+import { type CommandOutcome, type Launch, type Limits, runCommand } from "../../subprocess/run-command.ts";
 import type { Calculated } from "../calculator-trust.ts";
-import { failureOf, type StepEnded, timeLimitText } from "../command-failure.ts";
-import { filled, placeholdersOf } from "../placeholders.ts";
+import { failureOf, type StepOutcome, timeLimitText } from "../command-failure.ts";
+import { expandPlaceholders, placeholdersOf } from "../placeholders.ts";
 import type { Command } from "../provers-file.ts";
 import { type Slot, stopLongRunning } from "../slots.ts";
 import { otherProgramError } from "../statement-fields.ts";
@@ -33,7 +33,7 @@ export class AttemptSteps {
    * How each command exited. These are retained until the cluster's verdict, so they omit stdout, which can
    * be large.
    */
-  readonly exits: StepEnded[] = [];
+  readonly exits: StepOutcome[] = [];
   /** Set once the witness command has calculated the witness. */
   calculated: Calculated | undefined;
   /** Extends the time limit if a long-running program has to load its key first. */
@@ -97,10 +97,10 @@ export class AttemptSteps {
   }
 
   /** Proves with the slot's long-running program. */
-  async #sendJob(template: string, values: Placeholders): Promise<CommandEnded> {
+  async #sendJob(template: string, values: Placeholders): Promise<CommandOutcome> {
     const { job, circuit, command, turn } = this.#attempt;
     const launch = this.#launch(command.run, values);
-    const line = filled(template, { ...values, task_id: job.task_id });
+    const line = expandPlaceholders(template, { ...values, task_id: job.task_id });
     const request = { ...this.#limits(), expected: this.#expected, line };
     const send = () => this.#context.longRunning.send(this.#slot, job, circuit.system, launch, request);
     const outcome = await send();
@@ -118,7 +118,7 @@ export class AttemptSteps {
   /**
    * Reads the result, and throws if the prover failed, the result may be incomplete, or `check` rejects it.
    */
-  async #checkedResult(exit: CommandEnded, values: Placeholders): Promise<Omit<Proved, "duration_ms">> {
+  async #checkedResult(exit: CommandOutcome, values: Placeholders): Promise<Omit<Proved, "duration_ms">> {
     const { job, circuit, command, directory, signal } = this.#attempt;
     const limit = timeLimitText(this.#taskLimitMs(), this.loadAllowanceMs ?? 0);
     const failure =
@@ -164,7 +164,7 @@ export class AttemptSteps {
     const { job, command } = this.#attempt;
     const { device } = this.#slot;
     return {
-      run: [filled(program, values), ...args.map((arg) => filled(arg, values))],
+      run: [expandPlaceholders(program, values), ...args.map((arg) => expandPlaceholders(arg, values))],
       grace_ms: command.grace_s * 1_000,
       spectator: this.#context.spectator,
       env: {

@@ -30,7 +30,7 @@ export function demandReader(
   signal: AbortSignal,
 ): (unoffered: readonly string[]) => Promise<CircuitDemand | "hidden"> {
   const options = { signal, retry_for_ms: 0 };
-  let turn = 0;
+  let cursor = 0;
   return async (unoffered) => {
     const { source, now, circuits, circuits_omitted } = await client.overview(options);
     const waiting = new Map<string, Waiting>();
@@ -45,11 +45,11 @@ export function demandReader(
         });
     // The overview lists the busiest circuits. If it includes an idle one, the omitted circuits must be idle
     // too.
-    const is_partial =
+    const isPartial =
       circuits_omitted !== undefined && Object.values(circuits).every((one) => one.waiting + one.leased > 0);
-    const unlisted = is_partial ? unoffered.filter((name) => !Object.hasOwn(circuits, name)) : [];
+    const unlisted = isPartial ? unoffered.filter((name) => !Object.hasOwn(circuits, name)) : [];
     for (let left = Math.min(LOOKUPS_MAX, unlisted.length); left > 0; left--) {
-      const circuit = unlisted[turn++ % unlisted.length] ?? "";
+      const circuit = unlisted[cursor++ % unlisted.length] ?? "";
       const [task] = (await client.tasks.list({ ...options, circuit, status: "pending", limit: 1 })).items;
       if (task !== undefined && !task.paused)
         waiting.set(circuit, {
@@ -57,6 +57,6 @@ export function demandReader(
           has_provers: task.waiting?.for === "turn",
         });
     }
-    return { waiting, is_partial };
+    return { waiting, is_partial: isPartial };
   };
 }

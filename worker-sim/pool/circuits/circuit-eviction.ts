@@ -7,7 +7,7 @@
  * A circuit with tasks stays loaded for at least this multiple of its load time, so the pool spends about a
  * tenth of its time switching circuits.
  */
-const TURN_PER_LOAD = 10;
+const TIME_SLICE_PER_LOAD = 10;
 
 export interface Usage {
   /** Whether the circuit has tasks waiting in the cluster. */
@@ -37,10 +37,10 @@ export function isIdle({ is_wanted, unused_ms }: Usage, { idle_ms }: EvictionTim
  * Whether a circuit has been served long enough to be evicted even though it has tasks. Returns false while
  * its first task is still waiting for a slot.
  */
-export function hasHadTurn(usage: Usage, { turn_ms_min }: EvictionTimeouts): boolean {
+export function hasUsedTimeSlice(usage: Usage, { turn_ms_min }: EvictionTimeouts): boolean {
   const { served_ms, load_ms, unused_ms, is_worker_busy } = usage;
-  const is_over = served_ms >= Math.max(turn_ms_min, TURN_PER_LOAD * load_ms);
-  return is_over && (unused_ms < Infinity || !is_worker_busy);
+  const isOver = served_ms >= Math.max(turn_ms_min, TIME_SLICE_PER_LOAD * load_ms);
+  return isOver && (unused_ms < Infinity || !is_worker_busy);
 }
 
 export interface Holder {
@@ -71,10 +71,10 @@ export function evictionsFor<Circuit extends Holder>(
   let { bytes, hasPlace } = shortage;
   const chosen: Circuit[] = [];
   for (const candidate of candidates) {
-    const frees_place = hasPlace?.(candidate) === true;
-    if (!frees_place && (bytes <= 0 || candidate.files.length === 0)) continue;
+    const freesCapacity = hasPlace?.(candidate) === true;
+    if (!freesCapacity && (bytes <= 0 || candidate.files.length === 0)) continue;
     chosen.push(candidate);
-    if (frees_place) hasPlace = undefined;
+    if (freesCapacity) hasPlace = undefined;
     for (const file of candidate.files) {
       const left = (users.get(file.sha256) ?? 1) - 1;
       users.set(file.sha256, left);

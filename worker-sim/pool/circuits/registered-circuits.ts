@@ -4,7 +4,7 @@
  */
 import { setTimeout as sleep } from "node:timers/promises";
 import { backoff } from "../../../src/client/backoff.ts";
-import { askedPause } from "../../../src/client/errors.ts";
+import { requestedDelayMs } from "../../../src/client/errors.ts";
 import type { Client } from "../../../src/client/index.ts";
 import { ClientError } from "../../../src/client/index.ts";
 import { pagesOf } from "../../../src/client/pages.ts";
@@ -53,14 +53,14 @@ export async function followCircuits(options: FollowOptions): Promise<void> {
 async function followDemand(
   served: ServedCircuits,
   { client, signal }: FollowOptions,
-  every_ms: number,
+  everyMs: number,
 ): Promise<void> {
   const read = demandReader(client, signal);
-  let pause_ms = every_ms;
+  let pauseMs = everyMs;
   for (;;) {
-    await sleep(pause_ms, undefined, { signal }).catch(() => {});
+    await sleep(pauseMs, undefined, { signal }).catch(() => {});
     if (signal.aborted) return;
-    pause_ms = every_ms;
+    pauseMs = everyMs;
     const { dormant } = served;
     if (dormant.length === 0) continue;
     try {
@@ -70,7 +70,7 @@ async function followDemand(
       if (signal.aborted) return;
       // Don't log an outage here, because the pool's other requests already do.
       if (!(error instanceof ClientError)) throw error;
-      pause_ms = Math.max(every_ms, askedPause(error) ?? 0);
+      pauseMs = Math.max(everyMs, requestedDelayMs(error) ?? 0);
     }
   }
 }
@@ -78,49 +78,49 @@ async function followDemand(
 async function followList(
   served: ServedCircuits,
   options: FollowOptions,
-  read_every_ms: number,
+  readEveryMs: number,
 ): Promise<void> {
   const { client, log, signal, messages, nextMessage, wanted = [] } = options;
-  let reported_limit: string | undefined;
+  let reportedLimit: string | undefined;
   function reportLimit(circuits: readonly string[] | undefined, canProveAny: () => boolean): void {
-    const limited_to = circuits?.join(",");
-    if (limited_to === reported_limit) return;
-    reported_limit = limited_to;
+    const limitedTo = circuits?.join(",");
+    if (limitedTo === reportedLimit) return;
+    reportedLimit = limitedTo;
     if (circuits === undefined) return;
     const excluded = wanted.filter((name) => !mayUseCircuit(name, { circuits })).join(",");
     if (!canProveAny())
       log(
         "this pool has nothing to prove, because the token excludes all of its circuits. Unless you are about to register a matching circuit, rotate the token with different --circuits and restart the pool",
-        { ...(excluded !== "" && { excluded }), limited_to },
+        { ...(excluded !== "" && { excluded }), limited_to: limitedTo },
         // It is normal to start a pool before its circuit is registered.
         excluded === "" ? "info" : "warn",
       );
-    else if (excluded === "") log("the token is limited to some circuits", { limited_to });
+    else if (excluded === "") log("the token is limited to some circuits", { limited_to: limitedTo });
     else
       log(
         "the token excludes circuits that this pool could prove. To include them, rotate the token with different --circuits and restart the pool",
-        { excluded, limited_to },
+        { excluded, limited_to: limitedTo },
         "warn",
       );
   }
 
-  let reported_unknown = "";
+  let reportedUnknown = "";
   function reportUnknown(names: ReadonlySet<string>, circuits: readonly string[] | undefined): void {
     const isAllowed = (name: string): boolean => circuits === undefined || mayUseCircuit(name, { circuits });
     // Skip the load-testing circuit, which every pool supports but most clusters disable.
     const unknown = wanted
       .filter((name) => name !== noop.name && isAllowed(name) && !names.has(name))
       .join(",");
-    if (unknown !== "" && unknown !== reported_unknown)
+    if (unknown !== "" && unknown !== reportedUnknown)
       log("the pool's settings list circuits that the cluster does not have yet", { unknown });
-    reported_unknown = unknown;
+    reportedUnknown = unknown;
   }
 
-  let is_connected = false;
-  async function look(): Promise<void> {
+  let isConnected = false;
+  async function refresh(): Promise<void> {
     const { listed, limited_to, all_names } = await registeredCircuits(client, signal);
-    if (!is_connected) log("connected", { listed: listed.length });
-    is_connected = true;
+    if (!isConnected) log("connected", { listed: listed.length });
+    isConnected = true;
     // The cluster lists only the circuits that the token allows.
     reportLimit(
       limited_to,
@@ -138,9 +138,9 @@ async function followList(
       const next = nextMessage();
       if (next === undefined) return;
       // A download can fail during this wait, which brings the next retry forward.
-      const wait_ms = Math.min(served.retry_at - Date.now(), 3 * read_every_ms);
+      const waitMs = Math.min(served.retry_at - Date.now(), 3 * readEveryMs);
       const over = new AbortController();
-      const timer = sleep(wait_ms, undefined, { signal: AbortSignal.any([signal, over.signal]) });
+      const timer = sleep(waitMs, undefined, { signal: AbortSignal.any([signal, over.signal]) });
       await Promise.race([next, timer.catch(() => {})]);
       over.abort();
     }
@@ -150,21 +150,21 @@ async function followList(
   while (!signal.aborted) {
     const seen = messages();
     try {
-      await look();
+      await refresh();
       failures = 0;
     } catch (error) {
       if (signal.aborted) return;
       if (!(error instanceof ClientError)) throw error;
       log("couldn't fetch the list of circuits", { code: error.code, error: error.message }, "warn");
-      const pause_ms = backoff(failures++, {
+      const pauseMs = backoff(failures++, {
         first_ms: 500,
-        max_ms: read_every_ms,
-        retry_after_ms: askedPause(error),
+        max_ms: readEveryMs,
+        retry_after_ms: requestedDelayMs(error),
       });
-      await sleep(pause_ms, undefined, { signal }).catch(() => {});
+      await sleep(pauseMs, undefined, { signal }).catch(() => {});
       continue;
     }
-    await sleep(read_every_ms, undefined, { signal }).catch(() => {});
+    await sleep(readEveryMs, undefined, { signal }).catch(() => {});
     await changed(seen);
   }
 }
@@ -178,18 +178,18 @@ async function registeredCircuits(
   /** The names of all listed circuits, including built-in ones. */
   readonly all_names: ReadonlySet<string>;
 }> {
-  const all_names = new Set<string>();
-  let limited_to: readonly string[] | undefined;
+  const allNames = new Set<string>();
+  let limitedTo: readonly string[] | undefined;
   const found: RegisteredCircuit[] = [];
   for await (const page of pagesOf((from) =>
     client.circuits.list({ signal, retry_for_ms: 0, inputs: true, ...from }),
   )) {
     for (const item of page.items) {
-      all_names.add(item.name);
+      allNames.add(item.name);
       const parsed = registeredCircuit.safeParse(item);
       if (parsed.success) found.push(parsed.data);
     }
-    limited_to = page.limited_to;
+    limitedTo = page.limited_to;
   }
-  return { listed: found, limited_to, all_names };
+  return { listed: found, limited_to: limitedTo, all_names: allNames };
 }

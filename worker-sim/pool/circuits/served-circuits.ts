@@ -8,7 +8,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { backoff } from "../../../src/client/backoff.ts";
 import type { ArtifactCache } from "../../artifacts/cache.ts";
 import { ArtifactProblem } from "../../artifacts/problem.ts";
-import type { Room } from "../../artifacts/eviction.ts";
+import type { CacheSpace } from "../../artifacts/eviction.ts";
 import type { OpenProver } from "../../prover/thread-prover.ts";
 import { ProverError } from "../../failures/prover-error.ts";
 import { filesOf, type RegisteredCircuit } from "../../prover/downloads/registered-circuit.ts";
@@ -17,7 +17,7 @@ import {
   type EvictionTimeouts,
   evictionsFor,
   type Holder,
-  hasHadTurn,
+  hasUsedTimeSlice,
   isIdle,
   type Shortage,
   type Usage,
@@ -66,7 +66,7 @@ export interface ServedOptions {
   readonly timeouts: EvictionTimeouts;
 }
 
-interface Known extends Holder {
+interface CircuitEntry extends Holder {
   /** The circuit's definition as JSON. It is compared with each new listing to detect changes. */
   readonly text: string;
   readonly circuit: RegisteredCircuit;
@@ -90,7 +90,7 @@ const UNTRIED = { retry_at: 0, load_ms: 0, served_at: 0, dropped_at: 0, futile_l
 
 export class ServedCircuits {
   readonly #options: ServedOptions;
-  readonly #known = new Map<string, Known>();
+  readonly #known = new Map<string, CircuitEntry>();
 
   constructor(options: ServedOptions) {
     this.#options = options;
@@ -133,53 +133,53 @@ export class ServedCircuits {
     // Reload an evicted circuit only on demand. Otherwise it would take back the space that it just freed.
     const fresh = this.#in("dormant").filter(({ dropped_at }) => dropped_at === 0);
     if (fresh.length === 0) return;
-    let room = await cache.room();
+    let space = await cache.room();
     // Start with the circuits that have the least to download. That way, a restart doesn't evict cached
     // files, and one large download doesn't delay the rest.
-    for (const entry of fresh.sort((a, b) => room.absent(a.files) - room.absent(b.files))) {
-      if (!this.#isDormant(entry) || this.#shortageOf(entry, room) !== undefined) continue;
+    for (const entry of fresh.sort((a, b) => space.absent(a.files) - space.absent(b.files))) {
+      if (!this.#isDormant(entry) || this.#shortageOf(entry, space) !== undefined) continue;
       await this.#start(entry);
-      room = await cache.room();
+      space = await cache.room();
     }
   }
 
   /** Loads dormant circuits that have tasks, evicting others if necessary. */
   async meet(demand: CircuitDemand): Promise<void> {
     const { cache, timeouts } = this.#options;
-    const waitingOf = ({ circuit }: Known) => demand.waiting.get(circuit.name);
-    const waitedMs = (entry: Known) => waitingOf(entry)?.waited_ms ?? 0;
+    const waitingOf = ({ circuit }: CircuitEntry) => demand.waiting.get(circuit.name);
+    const waitedMs = (entry: CircuitEntry) => waitingOf(entry)?.waited_ms ?? 0;
     const wanted = this.#in("dormant")
       .filter((entry) => waitingOf(entry) !== undefined && Date.now() >= entry.retry_at)
       .filter((entry) => !waitingOf(entry)?.has_provers || waitedMs(entry) >= timeouts.idle_ms)
       .sort((a, b) => a.dropped_at - b.dropped_at || waitedMs(b) - waitedMs(a));
-    const stale_at = Date.now() + timeouts.idle_ms;
-    let room: Room | undefined;
+    const staleAt = Date.now() + timeouts.idle_ms;
+    let space: CacheSpace | undefined;
     /**
      * Set once a circuit is waiting for busy ones to become evictable, so that later circuits can't take the
      * space it needs.
      */
-    let is_reserved = false;
+    let isReserved = false;
     for (const entry of wanted) {
-      room ??= await cache.room();
+      space ??= await cache.room();
       if (!this.#isDormant(entry)) continue;
-      const shortage = this.#shortageOf(entry, room);
-      const may_end_turns = !waitingOf(entry)?.has_provers && this.#in("leaving").length === 0;
+      const shortage = this.#shortageOf(entry, space);
+      const mayPreempt = !waitingOf(entry)?.has_provers && this.#in("leaving").length === 0;
       if (shortage !== undefined) {
-        if (is_reserved) continue;
-        const evicted = this.#evictionsFor(entry, shortage, demand, may_end_turns);
-        is_reserved = evicted === undefined && may_end_turns;
+        if (isReserved) continue;
+        const evicted = this.#evictionsFor(entry, shortage, demand, mayPreempt);
+        isReserved = evicted === undefined && mayPreempt;
         if (evicted === undefined) continue;
         const dropping = Promise.all(evicted.map((other) => this.#drop(other, demand)));
         // Eviction waits for running proofs, which can take hours. In that case, a later call will find the
         // space free.
         if (!(await this.#within(timeouts.idle_ms, dropping))) return;
-        room = await cache.room();
-        if (!this.#isDormant(entry) || this.#shortageOf(entry, room) !== undefined) return;
+        space = await cache.room();
+        if (!this.#isDormant(entry) || this.#shortageOf(entry, space) !== undefined) return;
       }
       entry.is_demanded = true;
       await this.#start(entry);
-      room = undefined;
-      if (Date.now() >= stale_at) return;
+      space = undefined;
+      if (Date.now() >= staleAt) return;
     }
   }
 
@@ -191,15 +191,15 @@ export class ServedCircuits {
     for (const entry of this.#in("dormant")) if (this.#isDormant(entry)) await this.#start(entry, false);
   }
 
-  #in(...states: readonly Known["state"][]): Known[] {
+  #in(...states: readonly CircuitEntry["state"][]): CircuitEntry[] {
     return [...this.#known.values()].filter(({ state }) => states.includes(state));
   }
 
-  #isCurrent(entry: Known): boolean {
+  #isCurrent(entry: CircuitEntry): boolean {
     return this.#known.get(entry.circuit.name) === entry;
   }
 
-  #isDormant(entry: Known): boolean {
+  #isDormant(entry: CircuitEntry): boolean {
     return entry.state === "dormant" && this.#isCurrent(entry) && !this.#options.signal.aborted;
   }
 
@@ -215,11 +215,11 @@ export class ServedCircuits {
    * Starts loading a circuit. A long download continues in the background, so that it doesn't block other
    * circuits.
    */
-  async #start(entry: Known, can_wait = true): Promise<void> {
-    await this.#within(this.#options.pause_ms, this.#prepare(entry, can_wait));
+  async #start(entry: CircuitEntry, canWait = true): Promise<void> {
+    await this.#within(this.#options.pause_ms, this.#prepare(entry, canWait));
   }
 
-  #isFull({ subpool, circuit }: Known): boolean {
+  #isFull({ subpool, circuit }: CircuitEntry): boolean {
     const preparing = this.#in("preparing").filter((other) => other.subpool.prover === subpool.prover);
     const names = new Set(
       [...subpool.prover.circuits, ...preparing.map((one) => one.circuit)].map(({ name }) => name),
@@ -231,7 +231,7 @@ export class ServedCircuits {
    * Returns what must be freed for this circuit to fit. Returns undefined if it already fits, or if evicting
    * others wouldn't help, in which case `#prepare` reports the reason.
    */
-  #shortageOf(entry: Known, room: Room): Shortage<Known> | undefined {
+  #shortageOf(entry: CircuitEntry, space: CacheSpace): Shortage<CircuitEntry> | undefined {
     const { subpool, circuit, files } = entry;
     try {
       if (subpool.missingSetting?.(circuit) !== undefined) return undefined;
@@ -240,22 +240,27 @@ export class ServedCircuits {
       return undefined;
     }
     const coming = this.#in("preparing").flatMap((other) => other.files);
-    const bytes = files.length === 0 ? 0 : room.lacking([...files, ...coming]);
-    const hasPlace = this.#isFull(entry)
-      ? (other: Known) => other.subpool.prover === subpool.prover
+    const bytes = files.length === 0 ? 0 : space.lacking([...files, ...coming]);
+    const countsTowardLimit = this.#isFull(entry)
+      ? (other: CircuitEntry) => other.subpool.prover === subpool.prover
       : undefined;
-    if (bytes <= 0 && hasPlace === undefined) return undefined;
+    if (bytes <= 0 && countsTowardLimit === undefined) return undefined;
     const others = this.#in("preparing", "served", "leaving").filter((other) => other !== entry);
-    return evictionsFor({ bytes, hasPlace }, others, [entry, ...others]) && { bytes, hasPlace };
+    return (
+      evictionsFor({ bytes, hasPlace: countsTowardLimit }, others, [entry, ...others]) && {
+        bytes,
+        hasPlace: countsTowardLimit,
+      }
+    );
   }
 
-  #usageOf({ circuit: { name }, subpool: { pool }, ...entry }: Known, demand: CircuitDemand): Usage {
-    const used_at = pool.usedAt(name) ?? -Infinity;
-    const unused_ms = used_at < entry.served_at ? Infinity : Date.now() - used_at;
+  #usageOf({ circuit: { name }, subpool: { pool }, ...entry }: CircuitEntry, demand: CircuitDemand): Usage {
+    const usedAt = pool.usedAt(name) ?? -Infinity;
+    const unusedMs = usedAt < entry.served_at ? Infinity : Date.now() - usedAt;
     return {
       is_wanted:
-        demand.waiting.has(name) || (demand.is_partial && entry.is_demanded && unused_ms === Infinity),
-      unused_ms,
+        demand.waiting.has(name) || (demand.is_partial && entry.is_demanded && unusedMs === Infinity),
+      unused_ms: unusedMs,
       served_ms: Date.now() - entry.served_at,
       load_ms: entry.load_ms,
       is_worker_busy: pool.held > 0,
@@ -265,22 +270,29 @@ export class ServedCircuits {
   /**
    * Chooses the circuits to evict for `entry`: idle ones before busy ones, and the least recently used first.
    */
-  #evictionsFor(entry: Known, shortage: Shortage<Known>, demand: CircuitDemand, may_end_turns: boolean) {
+  #evictionsFor(
+    entry: CircuitEntry,
+    shortage: Shortage<CircuitEntry>,
+    demand: CircuitDemand,
+    mayPreempt: boolean,
+  ) {
     const { timeouts } = this.#options;
-    const usedAt = ({ subpool, circuit }: Known) => subpool.pool.usedAt(circuit.name) ?? 0;
+    const usedAt = ({ subpool, circuit }: CircuitEntry) => subpool.pool.usedAt(circuit.name) ?? 0;
     const served = this.#in("served").sort((a, b) => usedAt(a) - usedAt(b));
     const idle = served.filter((other) => isIdle(this.#usageOf(other, demand), timeouts));
     const busy = served.filter((other) => {
       const usage = this.#usageOf(other, demand);
       // Use the longer load time. The served circuit may have loaded quickly from the cache, but switching
       // also means downloading the new one.
-      const load_ms = Math.max(usage.load_ms, entry.load_ms);
-      return may_end_turns && !isIdle(usage, timeouts) && hasHadTurn({ ...usage, load_ms }, timeouts);
+      const loadMs = Math.max(usage.load_ms, entry.load_ms);
+      return (
+        mayPreempt && !isIdle(usage, timeouts) && hasUsedTimeSlice({ ...usage, load_ms: loadMs }, timeouts)
+      );
     });
     return evictionsFor(shortage, [...idle, ...busy], [entry, ...this.#in("preparing", "served", "leaving")]);
   }
 
-  async #drop(entry: Known, demand: CircuitDemand): Promise<void> {
+  async #drop(entry: CircuitEntry, demand: CircuitDemand): Promise<void> {
     const { circuit, subpool } = entry;
     const { is_wanted, unused_ms } = this.#usageOf(entry, demand);
     entry.state = "leaving";
@@ -305,22 +317,22 @@ export class ServedCircuits {
    * without the operator. Another download may have taken the space after we measured it. That is harmless if
    * evicting other circuits would free enough, or already has.
    */
-  async #wasOvertaken(entry: Known): Promise<boolean> {
+  async #wasOvertaken(entry: CircuitEntry): Promise<boolean> {
     entry.state = "leaving";
     await this.#releaseFiles(entry);
-    const room = await this.#options.cache.room();
-    if (this.#shortageOf(entry, room) !== undefined) return true;
-    return room.lacking(entry.files) <= 0 && entry.failures++ === 0;
+    const space = await this.#options.cache.room();
+    if (this.#shortageOf(entry, space) !== undefined) return true;
+    return space.lacking(entry.files) <= 0 && entry.failures++ === 0;
   }
 
   /**
    * Downloads a circuit's files and starts offering it. On failure, reports the problem and schedules a
    * retry.
    *
-   * @param can_wait Whether a circuit that runs out of space may stay dormant until it has tasks.
+   * @param canWait Whether a circuit that runs out of space may stay dormant until it has tasks.
    */
-  async #prepare(entry: Known, can_wait: boolean): Promise<void> {
-    const { cache, log, signal, downloading, pause_ms: first_ms } = this.#options;
+  async #prepare(entry: CircuitEntry, canWait: boolean): Promise<void> {
+    const { cache, log, signal, downloading, pause_ms: firstMs } = this.#options;
     const { circuit, subpool } = entry;
     const { name } = circuit;
     const missing = subpool.missingSetting?.(circuit);
@@ -337,7 +349,7 @@ export class ServedCircuits {
       }
       entry.state = "preparing";
       subpool.assertFits?.(name);
-      const began_at = Date.now();
+      const beganAt = Date.now();
       downloading.add(circuit);
       const files = await filesOf(circuit, cache).finally(() => downloading.delete(circuit));
       await subpool.onDownloaded?.(circuit, files);
@@ -346,7 +358,7 @@ export class ServedCircuits {
       subpool.prover.add(circuit);
       entry.state = "served";
       entry.served_at = Date.now();
-      entry.load_ms = entry.served_at - began_at;
+      entry.load_ms = entry.served_at - beganAt;
       log("circuit ready", { circuit: name });
       await subpool.pool.setProblem(name, undefined);
       // Don't wait, so that circuits that become ready in the meantime share the next registration. If the
@@ -354,18 +366,18 @@ export class ServedCircuits {
       subpool.pool.announce().catch(() => {});
     } catch (error) {
       if (signal.aborted) return;
-      if (can_wait && lacksRoom(error) && (await this.#wasOvertaken(entry).catch(() => false))) {
+      if (canWait && isOutOfSpace(error) && (await this.#wasOvertaken(entry).catch(() => false))) {
         entry.state = "dormant";
         return;
       }
       const message = error instanceof Error ? error.message : String(error);
-      const max_ms = isOfDisk(error) ? DISK_RETRY_MS_MAX : RETRY_MS_MAX;
-      const pause_ms = backoff(entry.failures++, { first_ms, max_ms });
+      const maxMs = isDiskError(error) ? DISK_RETRY_MS_MAX : RETRY_MS_MAX;
+      const pauseMs = backoff(entry.failures++, { first_ms: firstMs, max_ms: maxMs });
       entry.state = "failed";
-      entry.retry_at = Date.now() + pause_ms;
+      entry.retry_at = Date.now() + pauseMs;
       log(
         "circuit not ready",
-        { circuit: name, error: message, retry_in_s: Math.ceil(pause_ms / 1_000) },
+        { circuit: name, error: message, retry_in_s: Math.ceil(pauseMs / 1_000) },
         "warn",
       );
       // Errors are safe to ignore. If the cluster rejects this worker, its other requests fail too and stop
@@ -380,8 +392,8 @@ export class ServedCircuits {
    * Unpins a circuit's files, except those that other circuits need. If that fails, they stay pinned until
    * the pool exits.
    */
-  async #releaseFiles({ files }: Known): Promise<void> {
-    const needs = ({ state, subpool, circuit }: Known) =>
+  async #releaseFiles({ files }: CircuitEntry): Promise<void> {
+    const needs = ({ state, subpool, circuit }: CircuitEntry) =>
       state === "preparing" || subpool.prover.circuits.some(({ name }) => name === circuit.name);
     for (const { sha256 } of files) {
       const sharing = [...this.#known.values()].filter((other) =>
@@ -391,7 +403,7 @@ export class ServedCircuits {
     }
   }
 
-  async #forget(entry: Known): Promise<void> {
+  async #forget(entry: CircuitEntry): Promise<void> {
     const { circuit, subpool } = entry;
     const { name } = circuit;
     this.#known.delete(name);
@@ -410,7 +422,7 @@ export class ServedCircuits {
   }
 }
 
-function isOfDisk(error: unknown): boolean {
+function isDiskError(error: unknown): boolean {
   return error instanceof Error && error.cause instanceof ArtifactProblem && error.cause.of_disk;
 }
 
@@ -418,6 +430,6 @@ function isOfDisk(error: unknown): boolean {
  * Whether the cache rejected the download because it wouldn't fit. Unlike a failed write, that error has no
  * system error as its cause.
  */
-function lacksRoom(error: unknown): boolean {
-  return isOfDisk(error) && Object(error).cause.cause === undefined;
+function isOutOfSpace(error: unknown): boolean {
+  return isDiskError(error) && Object(error).cause.cause === undefined;
 }

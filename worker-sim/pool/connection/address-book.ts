@@ -26,7 +26,7 @@ const ADVICE_EVERY_MS = 60_000;
 const LEARNED_MAX = 32;
 
 /** The result of probing `/health`. */
-export interface Seen {
+export interface ProbeResult {
   readonly founding_id: string | undefined;
   /** Whether the host can serve requests, which requires it to reach a quorum. */
   readonly serves: boolean;
@@ -42,7 +42,7 @@ export interface AddressBookOptions {
   /**
    * Fetches `/health` without a token. Returns undefined if there is no response, or if it isn't from Troika.
    */
-  readonly probe: (url: string) => Promise<Seen | undefined>;
+  readonly probe: (url: string) => Promise<ProbeResult | undefined>;
   readonly log: PoolLog;
 }
 
@@ -53,14 +53,14 @@ export class AddressBook implements Fallback {
   readonly #options: AddressBookOptions;
   #learned: Learned | undefined;
   /** The learned addresses that are eligible as fallbacks. */
-  #spare: readonly string[] = [];
+  #fallbackUrls: readonly string[] = [];
   /**
    * The learned addresses in use, and when we started checking them. Undefined while the pool is using its
    * configured addresses.
    */
   #checked: { readonly urls: readonly string[]; readonly at: number } | undefined;
   #reviewing: Promise<void> | undefined;
-  readonly #silent_at = new Map<string, number>();
+  readonly #silentAt = new Map<string, number>();
   #advised = { message: "", at: 0 };
 
   constructor(options: AddressBookOptions) {
@@ -70,12 +70,12 @@ export class AddressBook implements Fallback {
 
   get urls(): readonly string[] {
     const { urls = [], at = 0 } = this.#checked ?? {};
-    const valid = isWithin(CHECK_VALID_MS, at) ? urls.filter((url) => this.#spare.includes(url)) : [];
+    const valid = isWithin(CHECK_VALID_MS, at) ? urls.filter((url) => this.#fallbackUrls.includes(url)) : [];
     return valid.length > 0 ? valid : this.#options.configured;
   }
 
   get known(): readonly string[] {
-    return [...this.#options.configured, ...this.#spare];
+    return [...this.#options.configured, ...this.#fallbackUrls];
   }
 
   get founding_id(): string | undefined {
@@ -94,7 +94,7 @@ export class AddressBook implements Fallback {
       return result;
     const untried = (): readonly string[] => this.urls.filter((url) => !tried.includes(url));
     // Another call may have found learned addresses meanwhile.
-    if (!untried().some((url) => this.#spare.includes(url))) await this.review(signal);
+    if (!untried().some((url) => this.#fallbackUrls.includes(url))) await this.review(signal);
     signal?.throwIfAborted();
     return untried().length === 0 ? result : this.#roundAt(untried(), round);
   }
@@ -105,8 +105,8 @@ export class AddressBook implements Fallback {
    */
   async #roundAt(urls: readonly string[], round: Round): Promise<Response | ClientError> {
     const result = await round(urls);
-    const is_configured = urls.some((url) => this.#options.configured.includes(url));
-    if (is_configured || !hasCode(result, "unauthorized")) return result;
+    const isConfigured = urls.some((url) => this.#options.configured.includes(url));
+    if (isConfigured || !hasCode(result, "unauthorized")) return result;
     const others = urls.filter((url) => this.urls.includes(url));
     if (others.length > 0 && others.length < urls.length) return this.#roundAt(others, round);
     return new ClientError({ ...result, message: result.message, retryable: true });
@@ -118,11 +118,11 @@ export class AddressBook implements Fallback {
   }
 
   silent(url: string): void {
-    if (this.#options.configured.includes(url)) this.#silent_at.set(url, Date.now());
+    if (this.#options.configured.includes(url)) this.#silentAt.set(url, Date.now());
   }
 
   async review(signal?: AbortSignal): Promise<void> {
-    if (signal?.aborted || (this.#spare.length === 0 && !this.isAway)) return;
+    if (signal?.aborted || (this.#fallbackUrls.length === 0 && !this.isAway)) return;
     this.#reviewing ??= this.#choose().finally(() => {
       this.#reviewing = undefined;
     });
@@ -138,8 +138,8 @@ export class AddressBook implements Fallback {
    * Discards all learned addresses if the cluster reports a different `founding_id`, because they may point
    * to the old cluster's hosts.
    */
-  noteFounding(founding_id: string | undefined): void {
-    if (founding_id === undefined || (this.founding_id ?? founding_id) === founding_id) return;
+  noteFounding(foundingId: string | undefined): void {
+    if (foundingId === undefined || (this.founding_id ?? foundingId) === foundingId) return;
     this.#options.log(
       "the cluster was restored or recreated, so the pool is discarding its learned addresses",
       {},
@@ -158,15 +158,18 @@ export class AddressBook implements Fallback {
    * Replaces the learned addresses. A replica that reports none keeps its previous ones, unless its peer
    * address has changed.
    */
-  async learn(founding_id: string, members: ClusterView["members"]): Promise<void> {
-    const earlier = this.founding_id === founding_id ? this.#learned?.members : undefined;
+  async learn(foundingId: string, members: ClusterView["members"]): Promise<void> {
+    const earlier = this.founding_id === foundingId ? this.#learned?.members : undefined;
     const entries = members.map(({ node_id, address, client_url, client_urls }) => {
       const key = `${node_id} ${address}`;
       return [key, client_urls ?? earlier?.[key] ?? (client_url === undefined ? [] : [client_url])] as const;
     });
-    const before = this.#spare.join();
-    this.#set({ founding_id, members: Object.fromEntries(entries.filter(([, urls]) => urls.length > 0)) });
-    const urls = this.#spare.join();
+    const before = this.#fallbackUrls.join();
+    this.#set({
+      founding_id: foundingId,
+      members: Object.fromEntries(entries.filter(([, urls]) => urls.length > 0)),
+    });
+    const urls = this.#fallbackUrls.join();
     await this.#options.memory.write(this.#learned);
     if (urls !== before) this.#options.log("learned addresses", { urls });
   }
@@ -183,7 +186,7 @@ export class AddressBook implements Fallback {
       !configured.includes(url);
     if (learned?.founding_id !== this.founding_id) this.#checked &&= { urls: [], at: 0 };
     this.#learned = learned;
-    this.#spare = [...new Set(Object.values(learned?.members ?? {}).flat())]
+    this.#fallbackUrls = [...new Set(Object.values(learned?.members ?? {}).flat())]
       .filter(isUsable)
       .slice(0, LEARNED_MAX);
   }
@@ -192,26 +195,26 @@ export class AddressBook implements Fallback {
    * Probes the configured addresses. Returns "serves" as soon as one is healthy, "cut-off" if only unhealthy
    * ones respond, or "silent" if none do.
    */
-  #askConfigured(): Promise<"serves" | "cut-off" | "silent"> {
+  #probeConfigured(): Promise<"serves" | "cut-off" | "silent"> {
     const { configured, probe } = this.#options;
     return new Promise((resolve) => {
-      const answers = configured.map(async (url) => {
-        const seen = isWithin(SILENCE_VALID_MS, this.#silent_at.get(url) ?? 0) ? undefined : await probe(url);
+      const responses = configured.map(async (url) => {
+        const seen = isWithin(SILENCE_VALID_MS, this.#silentAt.get(url) ?? 0) ? undefined : await probe(url);
         this.noteFounding(seen?.founding_id);
         if (seen?.serves) resolve("serves");
         return seen !== undefined;
       });
-      void Promise.all(answers).then((all) => resolve(all.includes(true) ? "cut-off" : "silent"));
+      void Promise.all(responses).then((all) => resolve(all.includes(true) ? "cut-off" : "silent"));
     });
   }
 
   async #choose(): Promise<void> {
     const { probe, worker_id, log } = this.#options;
-    const state = await this.#askConfigured();
+    const state = await this.#probeConfigured();
     const at = Date.now();
-    const asked = state === "serves" ? [] : this.#spare;
-    const answers = await Promise.all(asked.map(async (url) => ({ url, ...(await probe(url)) })));
-    const founded = answers.filter(({ founding_id }) => founding_id !== undefined);
+    const asked = state === "serves" ? [] : this.#fallbackUrls;
+    const responses = await Promise.all(asked.map(async (url) => ({ url, ...(await probe(url)) })));
+    const founded = responses.filter(({ founding_id }) => founding_id !== undefined);
     const ours = founded.filter(({ founding_id }) => founding_id === this.founding_id);
     const urls = ours.filter(({ serves }) => serves || state === "silent").map(({ url }) => url);
     if (urls.length > 0) {

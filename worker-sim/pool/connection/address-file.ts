@@ -40,7 +40,7 @@ async function readOwn(path: string): Promise<Learned> {
 }
 
 /**
- * Replaces a file atomically. Unlike `writeWhole`, it doesn't preserve the old file's owner or follow a
+ * Replaces a file atomically. Unlike `writeAtomically`, it doesn't preserve the old file's owner or follow a
  * symlink.
  */
 async function replace(path: string, text: string): Promise<void> {
@@ -58,7 +58,7 @@ export function openAddressFile(directory: string, configured: readonly string[]
   const hash = createHash("sha256").update(configured.toSorted().join()).digest("hex");
   const path = join(directory, `addresses-${hash.slice(0, 16)}.json`);
   let writing = Promise.resolve();
-  let is_failing = false;
+  let isFailing = false;
 
   async function write(value: Learned | undefined): Promise<void> {
     try {
@@ -67,15 +67,15 @@ export function openAddressFile(directory: string, configured: readonly string[]
       // deleted it.
       const text = JSON.stringify(value);
       if (text !== JSON.stringify(await readOwn(path).catch(() => undefined))) await replace(path, text);
-      is_failing = false;
+      isFailing = false;
     } catch (error) {
-      if (!is_failing)
+      if (!isFailing)
         log(
           "a restart would lose the learned addresses. Set SPOOL_DIR to a writable directory",
           { error: String(error) },
           "warn",
         );
-      is_failing = true;
+      isFailing = true;
     }
   }
 

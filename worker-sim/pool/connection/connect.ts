@@ -2,14 +2,14 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { health } from "../../../src/api/cluster.ts";
 import { clusterView } from "../../../src/api/members.ts";
-import { startOf } from "../../../src/client/answers.ts";
+import { readErrorBody } from "../../../src/client/answers.ts";
 import { backoff } from "../../../src/client/backoff.ts";
 import { addresses, fetchOf } from "../../../src/client/channel.ts";
 import { createClientWith } from "../../../src/client/create.ts";
 import { type Client, type ClientOptions, createClient } from "../../../src/client/index.ts";
 import type { PoolLog } from "../../log.ts";
 import { spread } from "./spread.ts";
-import { AddressBook, type Seen } from "./address-book.ts";
+import { AddressBook, type ProbeResult } from "./address-book.ts";
 import { openAddressFile } from "./address-file.ts";
 import { reachabilityCheck } from "./reachability.ts";
 
@@ -34,12 +34,18 @@ const report = health.pick({ status: true, host: true }).extend({
   raft: health.shape.raft.pick({ founding_id: true }).optional(),
 });
 
-async function readHealth(send: typeof fetch, url: string, signal: AbortSignal): Promise<Seen | undefined> {
+async function readHealth(
+  send: typeof fetch,
+  url: string,
+  signal: AbortSignal,
+): Promise<ProbeResult | undefined> {
   const ended = new AbortController();
   const timer = setTimeout(() => ended.abort(), pace.probe_ms);
   try {
     const init = { redirect: "manual", signal: AbortSignal.any([signal, ended.signal]) } as const;
-    const { status, raft, host } = report.parse((await startOf(await send(`${url}/health`, init))).value);
+    const { status, raft, host } = report.parse(
+      (await readErrorBody(await send(`${url}/health`, init))).value,
+    );
     return { founding_id: raft?.founding_id, serves: status !== "unhealthy", host };
   } catch {
     return undefined;
@@ -54,7 +60,7 @@ export async function connect(given: ClientOptions, pool: ConnectOptions): Promi
   const options = { ...given, url: "", urls: configured };
   if (pool.learn_addresses === false || given.binding !== undefined) return createClient(options);
   const send = fetchOf(options);
-  const probe = (url: string): Promise<Seen | undefined> => readHealth(send, url, signal);
+  const probe = (url: string): Promise<ProbeResult | undefined> => readHealth(send, url, signal);
   const memory = openAddressFile(directory, configured, log);
   const logUntilStopped: PoolLog = (...line) => signal.aborted || log(...line);
   const learned = await memory.read();
@@ -112,9 +118,9 @@ export async function connect(given: ClientOptions, pool: ConnectOptions): Promi
   void keepReviewing();
   const client = createClientWith(options, book);
   const heartbeat: Client["workers"]["heartbeat"] = async (...request) => {
-    const answer = await client.workers.heartbeat(...request);
-    book.noteFounding(answer.founding_id);
-    return answer;
+    const response = await client.workers.heartbeat(...request);
+    book.noteFounding(response.founding_id);
+    return response;
   };
   return { ...client, workers: { ...client.workers, heartbeat } };
 }

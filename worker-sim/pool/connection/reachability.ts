@@ -3,7 +3,7 @@
  * hosts' own addresses are often unreachable, and several DNS names may still point to one host.
  */
 import type { PoolLog } from "../../log.ts";
-import type { Seen } from "./address-book.ts";
+import type { ProbeResult } from "./address-book.ts";
 
 /** DNS and firewalls change without notice, so a good result also expires. */
 const RECHECK_MS = 300_000;
@@ -19,7 +19,7 @@ export interface Known {
 export function reachabilityCheck(
   configured: readonly string[],
   log: PoolLog,
-): (known: Known, probe: (url: string) => Promise<Seen | undefined>) => Promise<void> {
+): (known: Known, probe: (url: string) => Promise<ProbeResult | undefined>) => Promise<void> {
   let last = { subject: "", result: "", at: 0 };
   return async (known, probe) => {
     const subject = JSON.stringify(known);

@@ -5,7 +5,7 @@
 import { createHash } from "node:crypto";
 
 /** Rotates the list of addresses by a hash of the pool's id. */
-export function spread(urls: readonly string[], worker_id: string): readonly string[] {
-  const first = createHash("sha256").update(worker_id).digest().readUInt32BE() % urls.length;
+export function spread(urls: readonly string[], workerId: string): readonly string[] {
+  const first = createHash("sha256").update(workerId).digest().readUInt32BE() % urls.length;
   return [...urls.slice(first), ...urls.slice(0, first)];
 }

@@ -15,7 +15,7 @@ function read(path: string): string {
  * Explains why the token file is unusable. It includes the path only if that exists, because the user may
  * have passed the token itself by mistake.
  */
-function complaintAbout(path: string, error: unknown): string {
+function describeTokenFileError(path: string, error: unknown): string {
   const inside = join(path, "token");
   switch ((error as NodeJS.ErrnoException).code) {
     case "EISDIR":
@@ -42,7 +42,7 @@ export function tokenFile(path: string): () => string {
   try {
     token = read(path);
   } catch (error) {
-    throw new SettingProblem("TROIKA_TOKEN_FILE", complaintAbout(path, error));
+    throw new SettingProblem("TROIKA_TOKEN_FILE", describeTokenFileError(path, error));
   }
   return () => {
     try {

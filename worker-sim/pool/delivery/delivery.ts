@@ -10,7 +10,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import type { Completed, CompletionRequest, FailureRequest, LeaseOffer } from "../../../src/api/workers.ts";
 import { backoff } from "../../../src/client/backoff.ts";
 import { deferred } from "../../../src/client/deferred.ts";
-import { askedPause } from "../../../src/client/errors.ts";
+import { requestedDelayMs } from "../../../src/client/errors.ts";
 import {
   type Client,
   ClientError,
@@ -20,7 +20,7 @@ import {
 import { tarOf } from "../../results/tar.ts";
 import { afterRefusal } from "../decisions.ts";
 import type { PoolLog } from "../../log.ts";
-import { type Finished, KEPT_MS, type Left, type Spool } from "./spool.ts";
+import { type FinishedProof, SPOOL_RETENTION_MS, type SpooledResult, type Spool } from "./spool.ts";
 
 /**
  * How long the HTTP client retries a request internally. After each such round, we log a warning and start
@@ -33,11 +33,11 @@ const FIRST_ROUND_MS = 3_000;
  * How many results left by an earlier run we send concurrently, so that one stuck delivery doesn't block the
  * rest.
  */
-const SPOOLED_AT_ONCE = 8;
+const REDELIVERY_CONCURRENCY = 8;
 /** The backoff for polling a cluster that is being restored from a backup, until it has imported the lease of a finished result. */
-const KEPT_PAUSES = { first_ms: 500, max_ms: 300_000 };
+const RESTORE_POLL_BACKOFF = { first_ms: 500, max_ms: 300_000 };
 
-interface Repeating {
+interface DeliveryRetryOptions {
   /** Aborting this signal interrupts the backoff and stops the retries. */
   readonly cancelled?: AbortSignal | undefined;
   /** Called with the error message after each failed round of retries. */
@@ -45,13 +45,13 @@ interface Repeating {
 }
 
 /** Retries `attempt` until it succeeds, the cluster permanently rejects it, or `signal` is aborted. */
-export async function untilDefinite<Answer>(
+export async function retryUntilFinal<Reply>(
   what: string,
   log: PoolLog,
   signal: AbortSignal,
-  attempt: (options: { readonly signal: AbortSignal; readonly retry_for_ms: number }) => Promise<Answer>,
-  { cancelled = signal, onTrouble }: Repeating = {},
-): Promise<Answer> {
+  attempt: (options: { readonly signal: AbortSignal; readonly retry_for_ms: number }) => Promise<Reply>,
+  { cancelled = signal, onTrouble }: DeliveryRetryOptions = {},
+): Promise<Reply> {
   for (let failures = 0; ; failures++) {
     try {
       return await attempt({ signal, retry_for_ms: failures === 0 ? FIRST_ROUND_MS : ROUND_MS });
@@ -60,8 +60,8 @@ export async function untilDefinite<Answer>(
       if (!(error instanceof ClientError) || afterRefusal(error.code, true) !== "repeat") throw error;
       log(`${what} hasn't been acknowledged yet`, { code: error.code, error: error.message }, "warn");
       onTrouble?.(error.message);
-      const pause_ms = backoff(failures, { first_ms: 500, retry_after_ms: askedPause(error) });
-      await sleep(pause_ms, undefined, { signal: AbortSignal.any([signal, cancelled]) });
+      const pauseMs = backoff(failures, { first_ms: 500, retry_after_ms: requestedDelayMs(error) });
+      await sleep(pauseMs, undefined, { signal: AbortSignal.any([signal, cancelled]) });
     }
   }
 }
@@ -91,17 +91,19 @@ type Sender = Pick<Delivery, "client" | "log" | "signal">;
  */
 async function uploadResult(
   { files }: Client,
-  lease_id: string,
+  leaseId: string,
   path: string,
   options: TransferOptions,
 ): Promise<StoredFile> {
-  const idempotency_key = createHash("sha256").update(lease_id).digest("hex");
+  const idempotencyKey = createHash("sha256").update(leaseId).digest("hex");
   try {
     const source = (await stat(path)).isDirectory() ? await tarOf(path) : path;
-    return await files.upload(source, { ...options, idempotency_key }).catch((error: ClientError) => {
-      if (error.code !== "file-not-found" && error.code !== "idempotency-key-reused") throw error;
-      return files.upload(source, options);
-    });
+    return await files
+      .upload(source, { ...options, idempotency_key: idempotencyKey })
+      .catch((error: ClientError) => {
+        if (error.code !== "file-not-found" && error.code !== "idempotency-key-reused") throw error;
+        return files.upload(source, options);
+      });
   } catch (cause) {
     if (cause instanceof ClientError || options.signal?.aborted) throw cause;
     // A missing file is final: another pool that shares the directory may have delivered and removed it. Other disk errors may be temporary.
@@ -117,7 +119,7 @@ async function uploadResult(
   }
 }
 
-interface Completing extends Repeating {
+interface CompletionOptions extends DeliveryRetryOptions {
   /** Returns a request for the next task, which is sent along with the completion to save a round trip. */
   readonly next?: () => CompletionRequest["next"];
   readonly peak_memory_bytes?: number | undefined;
@@ -125,8 +127,8 @@ interface Completing extends Repeating {
 
 export async function deliverProof(
   { client, log, signal }: Sender,
-  { worker_id, lease_id, founding_id, proof, public_inputs, duration_ms, calculator, output }: Finished,
-  { next, peak_memory_bytes, ...repeating }: Completing = {},
+  { worker_id, lease_id, founding_id, proof, public_inputs, duration_ms, calculator, output }: FinishedProof,
+  { next, peak_memory_bytes, ...repeating }: CompletionOptions = {},
 ): Promise<Delivered> {
   const { cancelled = signal } = repeating;
   // A zkVM program has no public inputs, because its output is part of the proof. The field is then omitted.
@@ -138,8 +140,8 @@ export async function deliverProof(
       // avoid a pointless upload, each retry first sends a completion with a dummy file ID. The cluster
       // checks the task before the file, so it returns a permanent error if the task has finished.
       if (tries++ > 0 && repeating.cancelled === undefined) {
-        const nothing = { worker_id, proof: { file_id: crypto.randomUUID() } };
-        await client.workers.complete(lease_id, nothing, options).catch((error: ClientError) => {
+        const dummy = { worker_id, proof: { file_id: crypto.randomUUID() } };
+        await client.workers.complete(lease_id, dummy, options).catch((error: ClientError) => {
           if (error.code !== "file-not-found" && error.code !== "proof-mismatch") throw error;
         });
       }
@@ -157,7 +159,7 @@ export async function deliverProof(
   try {
     return {
       type: "completed",
-      answer: await untilDefinite("a completion", log, signal, attempt, repeating),
+      answer: await retryUntilFinal("a completion", log, signal, attempt, repeating),
     };
   } catch (error) {
     signal.throwIfAborted();
@@ -184,14 +186,14 @@ export async function deliverProof(
  * Delivers a spooled result whose lease this pool doesn't hold, and returns whether that completed the task.
  * Never rejects: a result that can't be delivered stays on disk for the pool's next run.
  */
-async function deliverLeft(sender: Sender, spool: Spool, result: Left): Promise<boolean> {
+async function deliverSpooled(sender: Sender, spool: Spool, result: SpooledResult): Promise<boolean> {
   const { log, signal } = sender;
   const { task_id, lease_id } = result;
   try {
-    if (result.foreign && !isKnown(await askForLease(sender, result))) return false;
+    if (result.foreign && !isKnown(await probeLease(sender, result))) return false;
     const delivered = await deliverProof(sender, result);
     if (delivered.type === "kept") {
-      keep(sender, spool, result, delivered);
+      keepUntilImported(sender, spool, result, delivered);
       return false;
     }
     // The request was never sent, for example because the token isn't a valid header value.
@@ -211,7 +213,12 @@ async function deliverLeft(sender: Sender, spool: Spool, result: Left): Promise<
  * Keeps a result whose lease the cluster does not know, because the cluster is being restored from a backup. The pool polls, and delivers the
  * result when the cluster has imported the lease or grants this pool the task again.
  */
-export function keep(sender: Sender, spool: Spool, result: Finished, refusal: Delivered): void {
+export function keepUntilImported(
+  sender: Sender,
+  spool: Spool,
+  result: FinishedProof,
+  refusal: Delivered,
+): void {
   const { log, signal } = sender;
   const { task_id, lease_id } = result;
   const kept = { ...result, foreign: false, imported_at: importedAt(refusal) };
@@ -221,16 +228,16 @@ export function keep(sender: Sender, spool: Spool, result: Finished, refusal: De
     "warn",
   );
   spool.kept.set(task_id, kept);
-  async function ask(): Promise<void> {
-    for (let tries = 0; tries * KEPT_PAUSES.max_ms < KEPT_MS; tries++) {
-      await sleep(backoff(tries, KEPT_PAUSES), undefined, { signal, ref: false });
-      const answer = await askForLease(sender, kept);
+  async function poll(): Promise<void> {
+    for (let tries = 0; tries * RESTORE_POLL_BACKOFF.max_ms < SPOOL_RETENTION_MS; tries++) {
+      await sleep(backoff(tries, RESTORE_POLL_BACKOFF), undefined, { signal, ref: false });
+      const response = await probeLease(sender, kept);
       if (spool.kept.get(task_id) !== kept) return;
-      kept.imported_at = importedAt(answer);
-      if (!isKnown(answer)) continue;
+      kept.imported_at = importedAt(response);
+      if (!isKnown(response)) continue;
       spool.kept.delete(task_id);
       // The cluster may now hand the imported lease to this pool. Recording the delivery keeps the pool from proving that task again.
-      const redelivery = { result: kept, completed: deliverLeft(sender, spool, kept) };
+      const redelivery = { result: kept, completed: deliverSpooled(sender, spool, kept) };
       spool.redeliveries.set(task_id, redelivery);
       await redelivery.completed;
       if (spool.redeliveries.get(task_id) === redelivery) spool.redeliveries.delete(task_id);
@@ -240,13 +247,13 @@ export function keep(sender: Sender, spool: Spool, result: Finished, refusal: De
     await spool.remove(kept);
   }
   // `ask` rejects only when the pool shuts down. The result then stays on disk, where the pool's next run finds it.
-  ask().catch(() => {});
+  poll().catch(() => {});
 }
 
 /** Delivers the results that earlier runs of a pool have left on disk, each under the worker id that proved it. It never rejects. */
 export async function deliverSpool(sender: Sender, spool: Spool): Promise<void> {
   const { signal } = sender;
-  const under_way = new Set<Promise<void>>();
+  const inFlight = new Set<Promise<void>>();
   const { redeliveries } = spool;
   await spool.sweep(signal);
   // Record all results before sending any, so that the pool doesn't prove a task again while its result is
@@ -256,16 +263,16 @@ export async function deliverSpool(sender: Sender, spool: Spool): Promise<void> 
     const { promise: completed, resolve } = deferred<boolean>();
     redeliveries.set(result.task_id, { result, completed });
     starts.push(async () => {
-      resolve(!signal.aborted && (await deliverLeft(sender, spool, result)));
+      resolve(!signal.aborted && (await deliverSpooled(sender, spool, result)));
       if (redeliveries.get(result.task_id)?.result === result) redeliveries.delete(result.task_id);
     });
   }
   for (const start of starts) {
-    const delivering = start().finally(() => under_way.delete(delivering));
-    under_way.add(delivering);
-    if (under_way.size >= SPOOLED_AT_ONCE) await Promise.race(under_way);
+    const delivering = start().finally(() => inFlight.delete(delivering));
+    inFlight.add(delivering);
+    if (inFlight.size >= REDELIVERY_CONCURRENCY) await Promise.race(inFlight);
   }
-  await Promise.all(under_way);
+  await Promise.all(inFlight);
   if (!signal.aborted) await spool.removeOld();
 }
 
@@ -274,8 +281,8 @@ export async function deliverSpool(sender: Sender, spool: Spool): Promise<void> 
  * see. We send a completion with a dummy worker ID. That has no effect, and fails with `lease-superseded`
  * only if the lease exists.
  */
-function askForLease(sender: Sender, { lease_id, task_id }: Finished): Promise<Delivered> {
-  const nothing = {
+function probeLease(sender: Sender, { lease_id, task_id }: FinishedProof): Promise<Delivered> {
+  const dummy = {
     lease_id,
     task_id,
     worker_id: crypto.randomUUID(),
@@ -283,16 +290,16 @@ function askForLease(sender: Sender, { lease_id, task_id }: Finished): Promise<D
     public_inputs: [],
     duration_ms: 0,
   };
-  return deliverProof(sender, nothing);
+  return deliverProof(sender, dummy);
 }
 
-function isKnown(answer: Delivered): boolean {
-  return answer.type === "refused" && answer.code === "lease-superseded";
+function isKnown(response: Delivered): boolean {
+  return response.type === "refused" && response.code === "lease-superseded";
 }
 
-function importedAt(answer: Delivered): number | undefined {
-  const age_ms = answer.type === "kept" ? answer.import_age_ms : undefined;
-  return age_ms === undefined ? undefined : performance.now() - age_ms;
+function importedAt(response: Delivered): number | undefined {
+  const ageMs = response.type === "kept" ? response.import_age_ms : undefined;
+  return ageMs === undefined ? undefined : performance.now() - ageMs;
 }
 
 /**
@@ -305,7 +312,7 @@ export async function deliverFailure(
   failure: Omit<FailureRequest, "worker_id">,
 ): Promise<void> {
   try {
-    await untilDefinite("a failure", log, signal, (options) =>
+    await retryUntilFinal("a failure", log, signal, (options) =>
       client.workers.fail(lease.lease_id, { worker_id, ...failure }, options),
     );
   } catch (error) {
@@ -314,12 +321,12 @@ export async function deliverFailure(
   }
 }
 
-export async function giveBack(
+export async function releaseLease(
   { client, worker_id, log, signal }: Delivery,
   lease: LeaseOffer,
 ): Promise<void> {
   try {
-    await untilDefinite("a release", log, signal, (options) =>
+    await retryUntilFinal("a release", log, signal, (options) =>
       client.workers.release(lease.lease_id, { worker_id }, options),
     );
     log("released", { task_id: lease.task_id, lease_id: lease.lease_id });

@@ -30,7 +30,7 @@ import { namesIn } from "../../results/tar.ts";
 import type { PoolLog } from "../../log.ts";
 
 /** Results that no pool delivers, such as damaged ones and those for other clusters, are deleted after this time. */
-export const KEPT_MS = 30 * 24 * 3_600_000;
+export const SPOOL_RETENTION_MS = 30 * 24 * 3_600_000;
 /**
  * A file without a matching `.json` is treated as a leftover from a crash once it has been unchanged for this
  * long.
@@ -53,9 +53,9 @@ const stored = z.object({
   /** The result's path, if it is a file or directory. */
   output: z.string().optional(),
 });
-export type Finished = Readonly<Omit<z.output<typeof stored>, "urls">>;
+export type FinishedProof = Readonly<Omit<z.output<typeof stored>, "urls">>;
 
-export interface Left extends Finished {
+export interface SpooledResult extends FinishedProof {
   /**
    * Whether the result may belong to another cluster, because the pool that wrote it had no cluster address
    * in common with ours.
@@ -63,7 +63,7 @@ export interface Left extends Finished {
   readonly foreign: boolean;
 }
 
-export interface Kept extends Finished {
+export interface RetainedResult extends FinishedProof {
   /**
    * When the cluster finished importing a backup that didn't contain this result's lease, as a
    * `performance.now()` timestamp. An idle pool delays its exit for a while after that, in case it receives
@@ -74,7 +74,7 @@ export interface Kept extends Finished {
 
 /** The delivery of a result from disk. Either an earlier run left the result, or this run kept it while the cluster was being restored. */
 export interface Redelivery {
-  readonly result: Left;
+  readonly result: SpooledResult;
   /** Resolves to whether the delivery completed the task. */
   readonly completed: Promise<boolean>;
 }
@@ -84,14 +84,14 @@ export interface Spool {
    * Writes a result durably, and moves its file `output` into the spool. If the disk fails, the call logs a warning and resolves anyway.
    * The write is then retried in the background, until `remove` is called or `signal` is aborted.
    */
-  put(result: Finished, signal?: AbortSignal): Promise<Finished>;
+  put(result: FinishedProof, signal?: AbortSignal): Promise<FinishedProof>;
   /** Whether a result that was passed to `put` is on disk now. It is false while the write is being retried. */
-  isWritten(result: Finished): boolean;
+  isWritten(result: FinishedProof): boolean;
   /**
    * Results whose lease is unknown to a restored cluster, by task ID. If the pool receives such a task again,
    * it delivers this result instead of proving it again.
    */
-  readonly kept: Map<string, Kept>;
+  readonly kept: Map<string, RetainedResult>;
   /**
    * In-flight deliveries of spooled results, by task ID. If the pool receives such a task again, it waits for
    * that delivery instead of proving it again.
@@ -102,9 +102,9 @@ export interface Spool {
    * during their backoff.
    */
   retryNow(): void;
-  remove(result: Finished): Promise<void>;
+  remove(result: FinishedProof): Promise<void>;
   /** Yields the undelivered results that are on disk now, oldest first. */
-  left(): AsyncIterable<Left>;
+  left(): AsyncIterable<SpooledResult>;
   removeOld(): Promise<void>;
   /** Removes partial files left by a crash, immediately and then periodically until `signal` is aborted. */
   sweep(signal: AbortSignal): Promise<void>;
@@ -117,8 +117,8 @@ export interface Spool {
 export function openSpool(directory: string, urls: readonly string[], log: PoolLog): Spool {
   // Hash the lease ID for the file name. The ID is secret, and it comes from the network, so it isn't safe to
   // use in a path.
-  const pathOf = ({ lease_id }: Finished, ending: "json" | "output" | "partial"): string =>
-    join(directory, `${createHash("sha256").update(lease_id).digest("hex").slice(0, 32)}.${ending}`);
+  const pathOf = ({ lease_id }: FinishedProof, extension: "json" | "output" | "partial"): string =>
+    join(directory, `${createHash("sha256").update(lease_id).digest("hex").slice(0, 32)}.${extension}`);
   let failing = false;
   let pauses = new AbortController();
   /** For each lease whose result could not be written, a function that stops the retries and waits for the current one to end. */
@@ -134,7 +134,7 @@ export function openSpool(directory: string, urls: readonly string[], log: PoolL
     return found.sort((a, b) => a.mtimeMs - b.mtimeMs);
   }
 
-  async function read(path: string): Promise<Left> {
+  async function read(path: string): Promise<SpooledResult> {
     const text = await readFile(path, "utf8");
     try {
       const { urls: theirs, ...result } = stored.parse(JSON.parse(text));
@@ -151,7 +151,7 @@ export function openSpool(directory: string, urls: readonly string[], log: PoolL
   }
 
   /** Writes a result atomically, and returns undefined if that fails. The original `output` file stays, because an upload may be reading it. */
-  async function write(given: Finished): Promise<Finished | undefined> {
+  async function write(given: FinishedProof): Promise<FinishedProof | undefined> {
     const [partial, output] = [pathOf(given, "partial"), pathOf(given, "output")];
     const result = given.output === undefined ? given : { ...given, output };
     try {
@@ -180,11 +180,11 @@ export function openSpool(directory: string, urls: readonly string[], log: PoolL
     }
   }
 
-  async function retry(result: Finished, signal: AbortSignal): Promise<void> {
+  async function retry(result: FinishedProof, signal: AbortSignal): Promise<void> {
     let failures = 0;
     do {
-      const pause_ms = backoff(failures++, { max_ms: RETRY_MS_MAX });
-      await sleep(pause_ms, undefined, { signal: AbortSignal.any([signal, pauses.signal]) }).catch(() => {});
+      const pauseMs = backoff(failures++, { max_ms: RETRY_MS_MAX });
+      await sleep(pauseMs, undefined, { signal: AbortSignal.any([signal, pauses.signal]) }).catch(() => {});
     } while (!signal.aborted && (await write(result)) === undefined);
   }
 
@@ -237,7 +237,8 @@ export function openSpool(directory: string, urls: readonly string[], log: PoolL
       }
     },
     async removeOld() {
-      for (const { path, mtimeMs } of await files()) if (Date.now() - mtimeMs > KEPT_MS) await discard(path);
+      for (const { path, mtimeMs } of await files())
+        if (Date.now() - mtimeMs > SPOOL_RETENTION_MS) await discard(path);
     },
   };
 }
@@ -256,12 +257,12 @@ async function preserve(from: string, to: string): Promise<void> {
     await chmod(to, 0o600).catch(() => {});
     return flush(to);
   }
-  const folders: string[] = [];
+  const directories: string[] = [];
   for (const name of ["", ...(await namesIn(from))]) {
     const [source, target] = [join(from, name), join(to, name)];
     if ((await stat(source)).isDirectory()) {
       await mkdir(target, { mode: 0o700 });
-      folders.push(target);
+      directories.push(target);
       continue;
     }
     await link(source, target).catch(() => copyFile(source, target));
@@ -270,5 +271,5 @@ async function preserve(from: string, to: string): Promise<void> {
     await utimes(to, new Date(), new Date());
     await flush(target);
   }
-  for (const folder of folders) await flush(folder).catch(() => {});
+  for (const directory of directories) await flush(directory).catch(() => {});
 }

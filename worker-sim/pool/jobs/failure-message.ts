@@ -4,7 +4,7 @@
  */
 import { parseExactJson } from "../../../src/api/json-file.ts";
 import { ExactNumber } from "../../../src/proofs/exact-numbers.ts";
-import { shortened } from "../../../src/state-machine/shortened.ts";
+import { truncateMiddle } from "../../../src/state-machine/shortened.ts";
 
 /**
  * We truncate messages to this length ourselves, because older clusters would drop the end of a longer one.
@@ -20,36 +20,36 @@ const PIECE_LENGTH = 16;
  * Replaces each value of the task's input with `[input]`, and truncates the message. Parsers often quote
  * their input in errors.
  */
-export function failureMessage(message: string, input: object, input_json?: string): string {
-  const text = shortened(message, SEARCHED_LENGTH_MAX);
-  const places = new Map<string, number[]>();
+export function failureMessage(message: string, input: object, inputJson?: string): string {
+  const text = truncateMiddle(message, SEARCHED_LENGTH_MAX);
+  const offsets = new Map<string, number[]>();
   for (let length = SECRET_LENGTH_MIN; length <= PIECE_LENGTH; length++) {
     for (let at = 0; at + length <= text.length; at++) {
       const piece = text.slice(at, at + length);
-      if (!places.get(piece)?.push(at)) places.set(piece, [at]);
+      if (!offsets.get(piece)?.push(at)) offsets.set(piece, [at]);
     }
   }
   const hidden = new Uint8Array(text.length);
-  for (const value of valuesOf(input, input_json)) {
+  for (const value of valuesOf(input, inputJson)) {
     const length = Math.min(value.length, PIECE_LENGTH);
     for (let from = 0; from + length <= value.length; from++) {
       const piece = value.slice(from, from + length);
-      for (const at of places.get(piece) ?? []) hidden.fill(1, at, at + length);
-      places.delete(piece);
+      for (const at of offsets.get(piece) ?? []) hidden.fill(1, at, at + length);
+      offsets.delete(piece);
     }
   }
   const shown = Array.from(hidden, (hide, at) => (!hide ? text[at] : hidden[at - 1] ? "" : "[input]"));
-  return shortened(shown.join(""), MESSAGE_LENGTH_MAX);
+  return truncateMiddle(shown.join(""), MESSAGE_LENGTH_MAX);
 }
 
 /**
  * Returns the values to redact: all leaves of the input, both plain and JSON-escaped. An input that only refers to a file by URL and hash is
  * not secret.
  */
-function valuesOf(input: object, input_json: string | undefined): ReadonlySet<string> {
+function valuesOf(input: object, inputJson: string | undefined): ReadonlySet<string> {
   const values = new Set<string>();
   const open: unknown[] = "url" in input && "sha256" in input ? [] : [input];
-  if (input_json !== undefined) open.push(parseExactJson(input_json));
+  if (inputJson !== undefined) open.push(parseExactJson(inputJson));
   while (open.length > 0) {
     const value = open.pop();
     if (typeof value === "object" && value !== null && !(value instanceof ExactNumber))

@@ -5,8 +5,8 @@
 
 import type { Workspace, Workspaces } from "../../artifacts/workspaces.ts";
 import { ProverError } from "../../failures/prover-error.ts";
-import type { Turn } from "../../contract/turn.ts";
-import { startsUnasked } from "../decisions.ts";
+import type { AdmissionHandle } from "../../contract/turn.ts";
+import { canStartUnconfirmed } from "../decisions.ts";
 import type { Delivery } from "../delivery/delivery.ts";
 import type { Job, Jobs } from "./jobs.ts";
 import { type Demand, type Machine, NO_DEMAND, type Reservation } from "../../machine/admission-control.ts";
@@ -24,7 +24,7 @@ const AT_CAPACITY_MS = 2_000;
 const STALLED_MAX = 16;
 
 export interface JobAdmission {
-  turnOf(job: Job): Turn & Pick<Reservation, "fallBack">;
+  turnOf(job: Job): AdmissionHandle & Pick<Reservation, "fallBack">;
   /** Releases the job's disk space reservation. */
   closeWorkspace(job: Job): void;
   readonly free_slots: number;
@@ -53,22 +53,22 @@ export interface JobAdmissionOptions {
 export function createJobAdmission(options: JobAdmissionOptions, giveUp: (job: Job) => void): JobAdmission {
   const { delivery, jobs, threads, machine, memoryOf, knowsPhases, report } = options;
   /** The jobs that currently hold a proving slot. */
-  const in_slot = new Set<Job>();
+  const inSlot = new Set<Job>();
   /**
    * Each job's workspace (its working directory), and the collection that manages it. A job keeps its
    * workspace until its result is delivered.
    */
   const disks = new WeakMap<Job, { readonly own: Workspace; readonly all: Workspaces }>();
   /** Counts the tasks that were released because `MAX_PROOFS` proofs were running. The pool pulls no tasks until a proof could start again. */
-  let released_at_capacity = 0;
+  let releasedAtCapacity = 0;
   const stalled = () => jobs.all.filter((job) => job.stalled === "server").length;
 
   function releaseAtCapacity(job: Job): void {
     giveUp(job);
-    released_at_capacity++;
+    releasedAtCapacity++;
     void machine.enter(NO_DEMAND, delivery.signal).then(
       ({ leave }) => {
-        released_at_capacity--;
+        releasedAtCapacity--;
         leave();
       },
       () => {},
@@ -87,13 +87,13 @@ export function createJobAdmission(options: JobAdmissionOptions, giveUp: (job: J
     options.onResize();
   }
 
-  function turnOf(job: Job): Turn & Pick<Reservation, "fallBack"> {
+  function handleFor(job: Job): AdmissionHandle & Pick<Reservation, "fallBack"> {
     let reservation: Reservation | undefined;
     /**
      * Whether a download of this job has stalled. Its download time then counts as 0 when the pool calculates how many tasks to prefetch,
      * because more prefetching does not help against a full disk or a failing server.
      */
-    let stalled_once = false;
+    let stalledOnce = false;
     function endDownloads(): void {
       jobs.note(job, undefined);
       setStalled(job, undefined);
@@ -104,19 +104,19 @@ export function createJobAdmission(options: JobAdmissionOptions, giveUp: (job: J
       if (own?.state === "proving") own.state = "ended";
       reservation?.leave();
       reservation = undefined;
-      in_slot.delete(job);
+      inSlot.delete(job);
       jobs.wake();
     }
     async function slot(): Promise<void> {
-      if (in_slot.has(job)) return;
+      if (inSlot.has(job)) return;
       jobs.move(job, "waiting");
-      job.fetch_ms = stalled_once ? 0 : performance.now() - job.received_at;
+      job.fetch_ms = stalledOnce ? 0 : performance.now() - job.received_at;
       endDownloads();
-      while (jobs.next(threads() - in_slot.size, in_slot) !== job) {
+      while (jobs.next(threads() - inSlot.size, inSlot) !== job) {
         job.abort.signal.throwIfAborted();
         await jobs.changed();
       }
-      in_slot.add(job);
+      inSlot.add(job);
       jobs.wake();
       const timer =
         machine.max_proofs && !knowsPhases() ? setTimeout(releaseAtCapacity, AT_CAPACITY_MS, job) : undefined;
@@ -129,12 +129,12 @@ export function createJobAdmission(options: JobAdmissionOptions, giveUp: (job: J
       worksIn(directory, all) {
         const own = all.of(directory);
         if (own === undefined) return;
-        const is_urgent = job.keeps_slot || job.lease.ahead_of !== undefined;
-        own.occupant = { circuit: job.lease.circuit, is_urgent, giveUp: () => giveUp(job) };
+        const isUrgent = job.keeps_slot || job.lease.ahead_of !== undefined;
+        own.occupant = { circuit: job.lease.circuit, is_urgent: isUrgent, giveUp: () => giveUp(job) };
         disks.set(job, { own, all });
       },
-      async begin(load_allowance_ms) {
-        job.load_allowance_ms = load_allowance_ms;
+      async begin(loadAllowanceMs) {
+        job.load_allowance_ms = loadAllowanceMs;
         await slot();
         const disk = disks.get(job);
         await disk?.all.begin(disk.own, job.abort.signal, () => {
@@ -144,13 +144,17 @@ export function createJobAdmission(options: JobAdmissionOptions, giveUp: (job: J
         await reservation?.resume();
         jobs.note(job, undefined);
         jobs.move(job, "starting");
-        const held_ms = performance.now() - job.received_at;
+        const heldMs = performance.now() - job.received_at;
         if (
-          !startsUnasked({ phases: knowsPhases(), held_ms, reported_waiting: job.reported_waiting === true })
+          !canStartUnconfirmed({
+            phases: knowsPhases(),
+            held_ms: heldMs,
+            reported_waiting: job.reported_waiting === true,
+          })
         ) {
           report();
           await until(job, () => job.reported?.phase === "proving");
-        } else if (load_allowance_ms !== undefined) {
+        } else if (loadAllowanceMs !== undefined) {
           // Tell the cluster that the prover has to load its key first. Otherwise the load would count toward
           // the circuit's average proving time.
           report();
@@ -159,13 +163,13 @@ export function createJobAdmission(options: JobAdmissionOptions, giveUp: (job: J
         jobs.move(job, "proving");
         job.proving_since = performance.now();
       },
-      loads(load_allowance_ms) {
-        job.load_allowance_ms = load_allowance_ms;
+      loads(loadAllowanceMs) {
+        job.load_allowance_ms = loadAllowanceMs;
         report();
       },
       stalled(reason, by) {
         jobs.note(job, reason);
-        stalled_once ||= by !== undefined;
+        stalledOnce ||= by !== undefined;
         // Keep the job marked as stalled until its downloads finish. Its server may fail again, and every
         // change of this flag alters the worker's lease limit, which requires a new registration.
         if (job.stalled === "server") return;
@@ -184,19 +188,19 @@ export function createJobAdmission(options: JobAdmissionOptions, giveUp: (job: J
   }
 
   return {
-    turnOf,
+    turnOf: handleFor,
     closeWorkspace(job) {
       const disk = disks.get(job);
       disk?.all.close(disk.own);
     },
     get free_slots() {
-      return threads() - in_slot.size;
+      return threads() - inSlot.size;
     },
     get stalled() {
       return stalled();
     },
     get is_at_capacity() {
-      return released_at_capacity > 0;
+      return releasedAtCapacity > 0;
     },
   };
 }

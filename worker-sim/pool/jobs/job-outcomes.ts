@@ -9,17 +9,17 @@ import { sealedMessage } from "../../sealed/failures.ts";
 import type { Unsealing } from "../../sealed/unsealing.ts";
 import type { CircuitPauses } from "./circuit-pauses.ts";
 import { prefetchDepth } from "../decisions.ts";
-import { deliverFailure, deliverProof, keep } from "../delivery/delivery.ts";
+import { deliverFailure, deliverProof, keepUntilImported } from "../delivery/delivery.ts";
 import { failureMessage } from "./failure-message.ts";
 import type { JobAdmissionOptions } from "./job-admission.ts";
 import { hasEnded, type Job } from "./jobs.ts";
 import type { PoolMetrics } from "../metrics.ts";
 import type { Progress } from "./progress.ts";
-import type { Finished, Redelivery, Spool } from "../delivery/spool.ts";
+import type { FinishedProof, Redelivery, Spool } from "../delivery/spool.ts";
 
 export interface JobOutcomes {
-  store(job: Job, proved: Proved): Promise<Finished>;
-  deliver(job: Job, finished: Finished): Promise<void>;
+  store(job: Job, proved: Proved): Promise<FinishedProof>;
+  deliver(job: Job, finished: FinishedProof): Promise<void>;
   awaitRedelivery(job: Job, redelivery: Redelivery): Promise<void>;
   reportFailure(job: Job, error: ProverError): Promise<void>;
   /** Whether the job's result has been written to disk. */
@@ -67,29 +67,29 @@ export function createJobOutcomes(
   const { delivery, jobs, prover, threads, spool, report, metrics } = options;
   const { log, worker_id, boot_id } = delivery;
   /** The results of the jobs that are being delivered. */
-  const results = new WeakMap<Job, Finished>();
+  const results = new WeakMap<Job, FinishedProof>();
   let depth = 1;
-  let last_proof_ms = Infinity;
+  let lastProofMs = Infinity;
 
   /**
    * Pauses a circuit whose prover runs a different program than the registered one, and releases its tasks, whose proofs would be invalid.
-   * Running proofs are stopped only if `stops_proofs` is set.
+   * Running proofs are stopped only if `stopsProofs` is set.
    */
-  async function pauseCircuit(circuit: string, reason: string, stops_proofs: boolean): Promise<void> {
+  async function pauseCircuit(circuit: string, reason: string, stopsProofs: boolean): Promise<void> {
     options.pauses.begin(circuit, reason);
     await options.onMachineFault();
-    const isWasted = (job: Job) => !hasEnded(job) && (stops_proofs || job.state !== "proving");
+    const isWasted = (job: Job) => !hasEnded(job) && (stopsProofs || job.state !== "proving");
     for (const job of jobs.all) if (job.lease.circuit === circuit && isWasted(job)) giveUp(job);
   }
 
-  async function store(job: Job, made: Proved): Promise<Finished> {
+  async function store(job: Job, made: Proved): Promise<FinishedProof> {
     const { lease, founding_id, fetch_ms = 0 } = job;
     const { measured: _m, onVerdict: _v, ...proved } = made;
     job.proved = made;
     const { task_id, lease_id } = lease;
     // The number of tasks to prefetch is based on the shorter of the last two proofs, because a long one may have included loading a key.
-    depth = prefetchDepth(depth, fetch_ms, Math.min(last_proof_ms, proved.duration_ms));
-    last_proof_ms = proved.duration_ms;
+    depth = prefetchDepth(depth, fetch_ms, Math.min(lastProofMs, proved.duration_ms));
+    lastProofMs = proved.duration_ms;
     options.onResize();
     const result = { ...proved, worker_id, task_id, lease_id, founding_id };
     const finished = (await spool?.put(result, delivery.signal)) ?? result;
@@ -103,7 +103,7 @@ export function createJobOutcomes(
    * Sends a result to the cluster and handles the response. The result may have been proved under an earlier
    * lease of the same task.
    */
-  async function deliver(job: Job, finished: Finished): Promise<void> {
+  async function deliver(job: Job, finished: FinishedProof): Promise<void> {
     const { lease, founding_id } = job;
     const { task_id, lease_id } = lease;
     jobs.move(job, "delivering");
@@ -111,7 +111,7 @@ export function createJobOutcomes(
     // Once a heartbeat has reported the upload, this lease no longer counts against the worker's limit, so the pool can pull the next task. A
     // pool that prefetches more than two tasks for each slot has enough work without that heartbeat.
     if (finished.output !== undefined && options.prefetch() <= 2 * threads()) report();
-    const proved_at = Date.now();
+    const provedAt = Date.now();
     const delivered = await deliverProof(
       delivery,
       { ...finished, worker_id, lease_id, founding_id },
@@ -129,7 +129,7 @@ export function createJobOutcomes(
     );
     if (delivered.type === "kept") {
       if (job.lease.lease_id !== lease_id) return deliver(job, finished);
-      if (spool !== undefined) keep(delivery, spool, finished, delivered);
+      if (spool !== undefined) keepUntilImported(delivery, spool, finished, delivered);
       return jobs.suspend(job);
     }
     await spool?.remove(finished);
@@ -139,7 +139,7 @@ export function createJobOutcomes(
       metrics.ended("taken");
       await job.proved?.onVerdict?.(true);
       const late = answer.accepted_late === true ? "yes" : undefined;
-      log("completed", { task_id, lease_id, delivery_ms: Date.now() - proved_at, late });
+      log("completed", { task_id, lease_id, delivery_ms: Date.now() - provedAt, late });
       // Remove the finished job first, so that the leases in the response fit within the worker's limit.
       jobs.remove(job);
       take(answer.leases);

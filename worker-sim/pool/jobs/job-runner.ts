@@ -11,14 +11,14 @@
  */
 
 import { setTimeout as sleep } from "node:timers/promises";
-import type { HeartbeatAnswer, LeaseOffer, PullRequest } from "../../../src/api/workers.ts";
+import type { HeartbeatResponse, LeaseOffer, PullRequest } from "../../../src/api/workers.ts";
 import { withParentFiles } from "../../prover/downloads/parent-results.ts";
 import type { Proved } from "../../contract/prover.ts";
 import { ProverError } from "../../failures/prover-error.ts";
 import { unsealingProver } from "../../sealed/unsealing.ts";
 import { INTERRUPTED } from "../../failures/blame.ts";
 import { afterDirective, leasesToPull } from "../decisions.ts";
-import { giveBack } from "../delivery/delivery.ts";
+import { releaseLease } from "../delivery/delivery.ts";
 import { createJobOutcomes, type JobOutcomesOptions } from "./job-outcomes.ts";
 import { createJobAdmission, type JobAdmissionOptions } from "./job-admission.ts";
 import { hasEnded, isBeforeProof, isUnstarted, type Job } from "./jobs.ts";
@@ -44,7 +44,7 @@ export interface JobRunner {
    * Applies a heartbeat response, for example by stopping canceled proofs. `listing` is what that heartbeat
    * sent.
    */
-  follow(answer: HeartbeatAnswer, listing: Listing): void;
+  follow(response: HeartbeatResponse, listing: Listing): void;
   /**
    * Returns how many leases to request. `ending` is the number of held leases that the same request
    * completes.
@@ -90,7 +90,7 @@ export function createJobRunner(options: JobRunnerOptions): JobRunner {
       if (jobs.continueUnder(lease)) continue;
       const job = closed || options.pauses.has(lease.circuit) ? undefined : jobs.add(lease);
       if (job === undefined) {
-        track(giveBack(delivery, lease));
+        track(releaseLease(delivery, lease));
         continue;
       }
       job.keeps_slot ||= lease.ahead_of !== undefined && admission.free_slots > 0;
@@ -150,10 +150,10 @@ export function createJobRunner(options: JobRunnerOptions): JobRunner {
   function wanted(ending = 0): ReturnType<JobRunner["wanted"]> {
     if (closed || admission.is_at_capacity) return { max: 0 };
     const coming = jobs.all.filter((job) => !hasEnded(job) && job.stalled !== "server");
-    const change_ms = prover.changeCosts ? prover.changeCosts(coming.map(({ lease }) => lease.circuit)) : {};
+    const changeMs = prover.changeCosts ? prover.changeCosts(coming.map(({ lease }) => lease.circuit)) : {};
     // `change_ms` tells the cluster how long each circuit's proving key takes to load. Until the pool has measured that, it does not prefetch,
     // because the cluster would mix circuits as if switching between them were free.
-    const prefetch = change_ms === undefined ? 0 : options.prefetch();
+    const prefetch = changeMs === undefined ? 0 : options.prefetch();
     const max = leasesToPull({
       places: jobs.places - (options.prefetch() - prefetch),
       placed: jobs.places - jobs.free - ending,
@@ -162,7 +162,7 @@ export function createJobRunner(options: JobRunnerOptions): JobRunner {
       prefetch,
       room: room(),
     });
-    return Object.keys(change_ms ?? {}).length === 0 ? { max } : { max, change_ms };
+    return Object.keys(changeMs ?? {}).length === 0 ? { max } : { max, change_ms: changeMs };
   }
 
   function track(doing: Promise<void>): void {
@@ -182,7 +182,7 @@ export function createJobRunner(options: JobRunnerOptions): JobRunner {
     stop(job);
     jobs.remove(job);
     metrics.ended("returned");
-    track(giveBack(delivery, job.lease));
+    track(releaseLease(delivery, job.lease));
   }
 
   function halt(job: Job): void {

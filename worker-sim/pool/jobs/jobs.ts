@@ -67,7 +67,7 @@ export interface Job {
   readonly cancel: AbortController;
 }
 
-const FINISHED_KEPT = 1_000;
+const FINISHED_LEASES_MAX = 1_000;
 
 export class Jobs {
   /** The worker's registered lease limit, which covers both running and prefetched tasks. */
@@ -77,7 +77,7 @@ export class Jobs {
   readonly #jobs = new Map<string, Job>();
   readonly #finished = new Set<string>();
   #changed = deferred<void>();
-  #awaits_lease: NodeJS.Timeout | undefined;
+  #awaitsLease: NodeJS.Timeout | undefined;
 
   constructor(places: number) {
     this.places = places;
@@ -95,12 +95,12 @@ export class Jobs {
     return [...this.#jobs.values()];
   }
 
-  get(lease_id: string): Job | undefined {
-    return this.#jobs.get(lease_id);
+  get(leaseId: string): Job | undefined {
+    return this.#jobs.get(leaseId);
   }
 
-  knows(lease_id: string): boolean {
-    return this.#jobs.has(lease_id) || this.#finished.has(lease_id);
+  knows(leaseId: string): boolean {
+    return this.#jobs.has(leaseId) || this.#finished.has(leaseId);
   }
 
   /**
@@ -114,7 +114,7 @@ export class Jobs {
       received_at: performance.now(),
       founding_id: this.founding_id,
       state: "fetching",
-      keeps_slot: this.#awaits_lease !== undefined,
+      keeps_slot: this.#awaitsLease !== undefined,
       abort: new AbortController(),
       cancel: new AbortController(),
     };
@@ -129,8 +129,8 @@ export class Jobs {
   }
 
   /** Moves `job` ahead of the job with the given lease, unless it is already ahead. */
-  putAhead(job: Job, lease_id: string | undefined): void {
-    const other = this.#jobs.get(lease_id ?? "");
+  putAhead(job: Job, leaseId: string | undefined): void {
+    const other = this.#jobs.get(leaseId ?? "");
     if (other === undefined) return;
     const { all } = this;
     for (const moved of all.slice(all.indexOf(other)).filter((one) => one !== job)) {
@@ -167,20 +167,20 @@ export class Jobs {
   refused(arrived: Job | undefined): void {
     this.#stopAwaiting();
     if (arrived !== undefined) arrived.keeps_slot = true;
-    else this.#awaits_lease = setTimeout(() => this.#stopAwaiting(), FRESH_MS).unref();
+    else this.#awaitsLease = setTimeout(() => this.#stopAwaiting(), FRESH_MS).unref();
   }
 
   #stopAwaiting(): void {
-    clearTimeout(this.#awaits_lease);
-    this.#awaits_lease = undefined;
+    clearTimeout(this.#awaitsLease);
+    this.#awaitsLease = undefined;
     this.wake();
   }
 
   /** Returns the first waiting job, if a slot is left for it after the slots that are reserved for urgent jobs. */
-  next(free_slots: number, has_slot: ReadonlySet<Job>): Job | undefined {
-    let free = free_slots - Number(this.#awaits_lease !== undefined);
+  next(freeSlots: number, hasSlot: ReadonlySet<Job>): Job | undefined {
+    let free = freeSlots - Number(this.#awaitsLease !== undefined);
     for (const job of this.#jobs.values()) {
-      if (job.state === "waiting" && !has_slot.has(job)) return free > 0 ? job : undefined;
+      if (job.state === "waiting" && !hasSlot.has(job)) return free > 0 ? job : undefined;
       if (job.state === "fetching" && job.keeps_slot && job.stalled === undefined) free--;
     }
     return undefined;
@@ -199,9 +199,8 @@ export class Jobs {
     // Attempt numbers are only comparable within one cluster, because a restored cluster resumes counting
     // from its backup.
     const older = lease.attempt < job.lease.attempt && job.founding_id === this.founding_id;
-    const proving_ms = job.state === "proving" ? performance.now() - (job.proving_since ?? 0) : -1;
-    if (older || proving_ms >= (lease.max_runtime_ms ?? Infinity) + (job.load_allowance_ms ?? 0))
-      return false;
+    const provingMs = job.state === "proving" ? performance.now() - (job.proving_since ?? 0) : -1;
+    if (older || provingMs >= (lease.max_runtime_ms ?? Infinity) + (job.load_allowance_ms ?? 0)) return false;
     this.remove(job);
     job.lease = lease;
     job.placeless = false;
@@ -215,7 +214,7 @@ export class Jobs {
     if (!this.#jobs.delete(lease_id)) return;
     this.#finished.add(lease_id);
     const [oldest] = this.#finished;
-    if (this.#finished.size > FINISHED_KEPT && oldest !== undefined) this.#finished.delete(oldest);
+    if (this.#finished.size > FINISHED_LEASES_MAX && oldest !== undefined) this.#finished.delete(oldest);
     this.wake();
   }
 

@@ -12,7 +12,7 @@ import type { Job, Jobs } from "./jobs.ts";
 import type { Progress } from "./progress.ts";
 
 /** How long after a job changes we check whether the last heartbeat is out of date. */
-const LOOK_MS = FRESH_MS / 4;
+const CHECK_DELAY_MS = FRESH_MS / 4;
 
 export type Listing = HeartbeatRequest["leases"];
 
@@ -51,35 +51,36 @@ export function reportPhases({ jobs, progress, freeSlots, report, signal }: Phas
   >();
   let next: { readonly at: number; readonly timer: NodeJS.Timeout } | undefined;
 
-  function lookBy(at: number): void {
+  function scheduleCheck(at: number): void {
     if (signal.aborted || at >= (next?.at ?? Infinity)) return;
     clearTimeout(next?.timer);
-    next = { at, timer: setTimeout(look, at - performance.now()).unref() };
+    next = { at, timer: setTimeout(check, at - performance.now()).unref() };
   }
 
-  function look(): void {
+  function check(): void {
     const now = Math.max(performance.now(), next?.at ?? 0);
     const before = unreported;
-    let is_due = false;
+    let isDue = false;
     next = undefined;
     unreported = new Map();
     for (const [job, phase] of phases()) {
       if (job.reported?.phase === phase && job.reported.note === job.note) continue;
       const seen = before.get(job);
-      const { since, due } = seen?.phase === phase ? seen : { since: now, due: now + FRESH_MS - LOOK_MS };
-      is_due ||= due <= now;
+      const { since, due } =
+        seen?.phase === phase ? seen : { since: now, due: now + FRESH_MS - CHECK_DELAY_MS };
+      isDue ||= due <= now;
       // Back off exponentially while the cluster isn't responding.
       const entry = { phase, since, due: due <= now ? now + (now - since) : due };
       unreported.set(job, entry);
-      lookBy(entry.due);
+      scheduleCheck(entry.due);
     }
-    if (is_due) report();
+    if (isDue) report();
   }
 
   async function watch(): Promise<void> {
     while (!signal.aborted) {
       await jobs.changed();
-      lookBy(performance.now() + LOOK_MS);
+      scheduleCheck(performance.now() + CHECK_DELAY_MS);
     }
   }
   void watch();

@@ -2,7 +2,7 @@
  * Keeps a worker's registration in step with its circuits, problems and capacity, and applies the cluster's
  * responses to registrations and heartbeats. session.ts sends and retries those requests.
  */
-import type { HeartbeatAnswer, Registered } from "../../../src/api/workers.ts";
+import type { HeartbeatResponse, Registered } from "../../../src/api/workers.ts";
 import { deferred } from "../../../src/client/deferred.ts";
 import { type Problems, watchProblems } from "../../machine/problems.ts";
 import type { Listing } from "../jobs/phases.ts";
@@ -101,7 +101,7 @@ export class Registrar {
     this.resize();
   }
 
-  #onHeartbeat(response: HeartbeatAnswer, listing: Listing): void {
+  #onHeartbeat(response: HeartbeatResponse, listing: Listing): void {
     const { lifecycle, cluster, jobs, runner } = this.#context;
     runner.follow(response, listing);
     cluster.recordHeartbeat();

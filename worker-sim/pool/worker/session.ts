@@ -3,13 +3,13 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { sentence } from "../../../process/sentence.ts";
 import type {
-  HeartbeatAnswer,
+  HeartbeatResponse,
   HeartbeatRequest,
   Registered,
   Registration,
 } from "../../../src/api/workers.ts";
 import { backoff } from "../../../src/client/backoff.ts";
-import { askedPause, hasCode, isRefusal } from "../../../src/client/errors.ts";
+import { requestedDelayMs, hasCode, isRefusal } from "../../../src/client/errors.ts";
 import { type Client, ClientError } from "../../../src/client/index.ts";
 import { systemCapabilities } from "../../../src/proofs/systems/index.ts";
 import { LEASE_PERIODS_UNTIL_DEAD } from "../../../src/state-machine/records.ts";
@@ -26,7 +26,7 @@ const HEARTBEAT_RETRY_MS = 500;
  * registration wakes an idle cluster. If the circuit was accepted earlier, the backoff is capped at this many
  * lease periods.
  */
-const AGAIN_PERIODS_MAX = 4;
+const REREGISTER_PERIODS_MAX = 4;
 
 /** A dummy lease ID that no cluster ever grants. */
 const NO_LEASE = "00000000-0000-0000-0000-000000000000.1";
@@ -39,16 +39,16 @@ export class PoolRefused extends Error {
 const TOKEN_ADVICE =
   "Create a prover token with `troika token NAME prover`, and give it to the pool, for example in TROIKA_TOKEN.";
 
-function superseded(worker_id: string): PoolRefused {
+function superseded(workerId: string): PoolRefused {
   return new PoolRefused(
-    `Another process has registered as worker ${worker_id}. Give each pool a different WORKER_ID.`,
+    `Another process has registered as worker ${workerId}. Give each pool a different WORKER_ID.`,
   );
 }
 
 /** Waits after a failed request, or until the signal is aborted. */
 export async function pause(failures: number, signal: AbortSignal, error?: ClientError): Promise<void> {
-  const pause_ms = backoff(failures, { retry_after_ms: error && askedPause(error) });
-  await sleep(pause_ms, undefined, { signal }).catch(() => {});
+  const pauseMs = backoff(failures, { retry_after_ms: error && requestedDelayMs(error) });
+  await sleep(pauseMs, undefined, { signal }).catch(() => {});
 }
 
 export interface Session {
@@ -77,7 +77,7 @@ export interface SessionOptions {
   /** Returns the held leases with their status. It is called once for each heartbeat. */
   readonly listing: () => HeartbeatRequest["leases"];
   readonly onRegistered: (registered: Registered, offer: Offer) => void;
-  readonly onHeartbeat: (answer: HeartbeatAnswer, listing: HeartbeatRequest["leases"]) => void;
+  readonly onHeartbeat: (response: HeartbeatResponse, listing: HeartbeatRequest["leases"]) => void;
   /** Returns false while the pool drains and holds no lease, because it must not register again then. */
   readonly mayRegister: () => boolean;
   /** Whether the periodic heartbeat can be skipped right now. */
@@ -88,22 +88,22 @@ export interface SessionOptions {
 export function createSession(options: SessionOptions): Session {
   const { client, log, registration, signal } = options;
   const { worker_id, boot_id } = registration;
-  let heartbeat_interval_ms = 0;
-  let lease_ms = 0;
-  let confirmed_at = 0;
+  let heartbeatIntervalMs = 0;
+  let leaseMs = 0;
+  let confirmedAt = 0;
   /** When the server's last `Retry-After` expires. Retries and extra heartbeats wait until then. */
-  let quiet_until = 0;
+  let quietUntil = 0;
   /** Limits how often failed heartbeats are logged. They are retried twice a second, which would flood the log during an outage. */
-  let failure_logged_at = -Infinity;
+  let failureLoggedAt = -Infinity;
   /** The circuits that the cluster has accepted in any registration. */
   const accepted = new Set<string>();
   /**
    * When to register again. It is set while the cluster refuses a circuit. Such a cluster may be in the middle of a restore, and then
    * accepts the circuit after it has imported its backup.
    */
-  let again: { readonly at: number; readonly since: number } | undefined;
+  let nextRegistration: { readonly at: number; readonly since: number } | undefined;
   /** Identifies the cluster that last accepted this process. The ID changes when a cluster is restored. */
-  let founding_id: string | undefined;
+  let foundingId: string | undefined;
   let registering: Promise<Registered | undefined> | undefined;
   let sending: Promise<boolean> | undefined;
   let following: Promise<boolean> | undefined;
@@ -121,26 +121,26 @@ export function createSession(options: SessionOptions): Session {
           { signal, retry_for_ms: 0 },
         );
         const { circuits } = registered;
-        lease_ms = registered.lease_ms;
+        leaseMs = registered.lease_ms;
         for (const circuit of circuits) accepted.add(circuit);
         const offered = offer.circuits.map((one) => (typeof one === "string" ? one : one.name));
-        const lacking = offered.filter((name) => !circuits.includes(name));
-        const [now, since] = [Date.now(), again?.since ?? Date.now()];
-        const longest_ms = lacking.some((name) => accepted.has(name))
-          ? AGAIN_PERIODS_MAX * lease_ms
+        const rejectedCircuits = offered.filter((name) => !circuits.includes(name));
+        const [now, since] = [Date.now(), nextRegistration?.since ?? Date.now()];
+        const longestMs = rejectedCircuits.some((name) => accepted.has(name))
+          ? REREGISTER_PERIODS_MAX * leaseMs
           : Infinity;
-        const at = now + Math.min(lease_ms + now - since, longest_ms);
-        again = lacking.length > 0 ? { at, since } : undefined;
-        heartbeat_interval_ms = registered.heartbeat_interval_ms;
+        const at = now + Math.min(leaseMs + now - since, longestMs);
+        nextRegistration = rejectedCircuits.length > 0 ? { at, since } : undefined;
+        heartbeatIntervalMs = registered.heartbeat_interval_ms;
         log("registered", {
           slots: offer.max_concurrent_tasks,
-          lease_ms,
+          lease_ms: leaseMs,
           circuits: circuits.join(","),
         });
         // Don't warn here if the token excludes the circuits. `followCircuits` logs that once, and knows
         // which circuits are configured.
-        const is_limited = registered.warnings?.every((text) => text.includes("is limited to the circuits"));
-        if (circuits.length === 0 && offer.circuits.length > 0 && !is_limited) {
+        const isLimited = registered.warnings?.every((text) => text.includes("is limited to the circuits"));
+        if (circuits.length === 0 && offer.circuits.length > 0 && !isLimited) {
           // Prefer the cluster's warning, because we can't tell whether the circuit is unregistered or was
           // registered with a different key.
           const reason =
@@ -161,12 +161,12 @@ export function createSession(options: SessionOptions): Session {
         if (!(error instanceof ClientError)) throw error;
         // A rejection isn't fatal while there are proofs to finish. Neither is a 401 after an earlier
         // success, because the token file may still be updated.
-        const waits = options.holdsLeases() || (lease_ms > 0 && error.status === 401);
+        const waits = options.holdsLeases() || (leaseMs > 0 && error.status === 401);
         if (isRefusal(error) && !waits) {
           const advice = hasCode(error, "unauthorized", "role-not-allowed") ? ` ${TOKEN_ADVICE}` : "";
           throw new PoolRefused(`${sentence(error.message)}${advice}`);
         }
-        if (failures >= SILENT_FAILURES || !error.retryable || askedPause(error)) {
+        if (failures >= SILENT_FAILURES || !error.retryable || requestedDelayMs(error)) {
           log("not registered yet, retrying", { code: error.code, error: error.message }, "warn");
         }
         await pause(failures, signal, error);
@@ -200,43 +200,43 @@ export function createSession(options: SessionOptions): Session {
       .complete(NO_LEASE, { worker_id, proof: {} }, { signal, retry_for_ms: 0 })
       .catch((error: unknown) => error);
     if (!(refusal instanceof ClientError) || refusal.code !== "lease-unknown") return;
-    const is_restored = founding_id !== undefined && (refusal.founding_id ?? founding_id) !== founding_id;
-    if (!is_restored) throw superseded(worker_id);
+    const isRestored = foundingId !== undefined && (refusal.founding_id ?? foundingId) !== foundingId;
+    if (!isRestored) throw superseded(worker_id);
     if (!options.mayRegister()) return;
     log("the cluster was restored from a backup, so the pool is registering again", {}, "warn");
     await announce();
-    founding_id = refusal.founding_id;
+    foundingId = refusal.founding_id;
   }
 
   /**
    * Caps a server's `Retry-After` at half the time until the leases expire. Once they have expired, the cap is one heartbeat interval, because
    * a heartbeat can still resume them.
    */
-  function longestPause(): number {
-    const left_ms = confirmed_at + LEASE_PERIODS_UNTIL_DEAD * lease_ms - Date.now();
-    return left_ms > 0 ? left_ms / 2 : heartbeat_interval_ms;
+  function maxRetryDelay(): number {
+    const leftMs = confirmedAt + LEASE_PERIODS_UNTIL_DEAD * leaseMs - Date.now();
+    return leftMs > 0 ? leftMs / 2 : heartbeatIntervalMs;
   }
 
   async function sendHeartbeat(): Promise<boolean> {
     const leases = options.listing();
     try {
-      const answer = await client.workers.heartbeat(
+      const response = await client.workers.heartbeat(
         worker_id,
         { boot_id, leases },
         { signal, retry_for_ms: 0 },
       );
-      founding_id = answer.founding_id;
-      options.onHeartbeat(answer, leases);
-      confirmed_at = Date.now();
+      foundingId = response.founding_id;
+      options.onHeartbeat(response, leases);
+      confirmedAt = Date.now();
       return true;
     } catch (error) {
       if (signal.aborted) return true;
       if (!(error instanceof ClientError)) throw error;
-      quiet_until = Date.now() + Math.min(askedPause(error) ?? 0, longestPause());
+      quietUntil = Date.now() + Math.min(requestedDelayMs(error) ?? 0, maxRetryDelay());
       if (error.code === "boot-superseded") await reclaimAfterRestore();
       else if (error.code === "worker-unknown" && options.mayRegister()) await register();
-      else if (Date.now() - failure_logged_at >= heartbeat_interval_ms) {
-        failure_logged_at = Date.now();
+      else if (Date.now() - failureLoggedAt >= heartbeatIntervalMs) {
+        failureLoggedAt = Date.now();
         log("heartbeat failed", { code: error.code, error: error.message }, "warn");
       }
       return false;
@@ -265,25 +265,26 @@ export function createSession(options: SessionOptions): Session {
     register,
     announce,
     async confirmLeases() {
-      if (!options.holdsLeases()) confirmed_at = Date.now();
-      return Date.now() < confirmed_at + lease_ms || (Date.now() >= quiet_until && beat());
+      if (!options.holdsLeases()) confirmedAt = Date.now();
+      return Date.now() < confirmedAt + leaseMs || (Date.now() >= quietUntil && beat());
     },
     async report() {
-      if (Date.now() >= quiet_until) await beat();
+      if (Date.now() >= quietUntil) await beat();
     },
     async sendHeartbeats() {
       const failures: unknown[] = [];
       while (!signal.aborted) {
         if (failures.length > 0) throw failures[0];
-        const asksAgain = again !== undefined && Date.now() >= again.at && registering === undefined;
+        const shouldReregister =
+          nextRegistration !== undefined && Date.now() >= nextRegistration.at && registering === undefined;
         // Don't await the registration. It retries until it gets a response, and the leases still need
         // heartbeats in the meantime.
-        if (asksAgain && options.mayRegister()) register().catch((error) => failures.push(error));
+        if (shouldReregister && options.mayRegister()) register().catch((error) => failures.push(error));
         const answered = options.skipsHeartbeat() || (await beat());
-        const wait_ms = answered
-          ? heartbeat_interval_ms
-          : Math.max(Math.min(HEARTBEAT_RETRY_MS, heartbeat_interval_ms), quiet_until - Date.now());
-        await sleep(wait_ms, undefined, { signal }).catch(() => {});
+        const waitMs = answered
+          ? heartbeatIntervalMs
+          : Math.max(Math.min(HEARTBEAT_RETRY_MS, heartbeatIntervalMs), quietUntil - Date.now());
+        await sleep(waitMs, undefined, { signal }).catch(() => {});
       }
     },
   };

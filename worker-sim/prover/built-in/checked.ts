@@ -7,8 +7,8 @@ import { createRequire } from "node:module";
 import { bn254OnMcl } from "../../../src/proofs/curves/bn254-mcl.ts";
 import { MCL_LOADER, moduleIn } from "../../../src/proofs/curves/mcl-loader.ts";
 import { Malformed } from "../../../src/proofs/malformed.ts";
-import { compiled } from "../../../src/proofs/poseidon/poseidon.ts";
-import { atOnce } from "../../../src/proofs/steps.ts";
+import { compileModule } from "../../../src/proofs/poseidon/poseidon.ts";
+import { runToCompletion } from "../../../src/proofs/steps.ts";
 import { curveOf, type KeyVerifier, keyVerifier } from "../../../src/proofs/systems/circom/protocol.ts";
 import { parseKey } from "../../../src/proofs/systems/groth16/key.ts";
 import { groth16 } from "../../../src/proofs/systems/groth16/protocol.ts";
@@ -22,10 +22,10 @@ import { type LoadedKey, loadAnyKey, type ProofSizes, proveUnchecked } from "./p
 
 const VERIFIERS_MAX = 16;
 /** Matches V8's error messages for a failed buffer or WebAssembly memory allocation. */
-const REFUSED_MEMORY = /allocation failed|(?:could not|cannot) allocate/i;
+const ALLOCATION_FAILED = /allocation failed|(?:could not|cannot) allocate/i;
 
 const loader = readFileSync(createRequire(import.meta.url).resolve(MCL_LOADER), "utf8");
-const bn254 = bn254OnMcl(compiled(Buffer.from(moduleIn(loader), "base64")));
+const bn254 = bn254OnMcl(compileModule(Buffer.from(moduleIn(loader), "base64")));
 const verifiers = new Map<string, KeyVerifier>();
 
 /** Returns a cached verifier for the verifying key inside a proving key. @throws {BadFile} if that verifying key is malformed */
@@ -37,8 +37,8 @@ function verifierOf(header: ProvingKey): KeyVerifier {
   const known = verifiers.get(text);
   if (known !== undefined) return known;
   try {
-    if (protocol === plonk) atOnce(plonk.checkKey(curve, verifying_key));
-    else atOnce(parseKey(curve, verifying_key));
+    if (protocol === plonk) runToCompletion(plonk.checkKey(curve, verifying_key));
+    else runToCompletion(parseKey(curve, verifying_key));
   } catch (error) {
     throw error instanceof Malformed ? new BadFile(`is damaged: ${error.message}`) : error;
   }
@@ -52,7 +52,7 @@ function isValid(
   header: ProvingKey,
   { proof, public_inputs }: Pick<Proved, "proof" | "public_inputs">,
 ): boolean {
-  return atOnce(verifierOf(header)(proof, public_inputs)).valid;
+  return runToCompletion(verifierOf(header)(proof, public_inputs)).valid;
 }
 
 /**
@@ -76,7 +76,7 @@ export function assertValid(
 function dropFault(error: unknown): undefined {
   if (error instanceof BadFile) throw error;
   // If we ran out of memory, fail the proof, because falling back to snarkjs would need even more.
-  if (error instanceof RangeError && REFUSED_MEMORY.test(error.message))
+  if (error instanceof RangeError && ALLOCATION_FAILED.test(error.message))
     throw new ProverError("out-of-memory", "the built-in prover ran out of memory");
   return undefined;
 }

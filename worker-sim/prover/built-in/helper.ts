@@ -10,7 +10,7 @@ import { runNextPart } from "../common/stages.ts";
 import { derive } from "../groth16/derivation.ts";
 import type { DerivedBases } from "../groth16/key.ts";
 import { quotientWorkspace } from "../groth16/quotient.ts";
-import { collectAfter, collectWhenAsked } from "../../machine/garbage-collection.ts";
+import { collectAfter, collectOnRequest } from "../../machine/garbage-collection.ts";
 import type { Request } from "./helpers.ts";
 import { stagesOfWork } from "./protocols.ts";
 
@@ -24,7 +24,7 @@ function lowerPriority(priority: number): void {
   if (process.platform === "linux" && getPriority() < priority) setPriority(priority);
 }
 
-function answer(request: Request): Precomputation | DerivedBases | undefined {
+function handleRequest(request: Request): Precomputation | DerivedBases | undefined {
   if (request.type === "derive") {
     lowerPriority(PRIORITY_LOW);
     return derive(request.source);
@@ -46,8 +46,8 @@ function answer(request: Request): Precomputation | DerivedBases | undefined {
   return undefined;
 }
 
-collectWhenAsked();
+collectOnRequest();
 parentPort?.on("message", async (request: Request) => {
   await mclReady;
-  parentPort?.postMessage(answer(request));
+  parentPort?.postMessage(handleRequest(request));
 });

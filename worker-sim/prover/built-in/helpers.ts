@@ -88,7 +88,7 @@ export class Helpers {
   readonly #jobs = new Set<Job>();
   readonly #running = sharedInteger();
   readonly #helpers = new Set<Helper>();
-  #no_start_before_ms = 0;
+  #noStartBeforeMs = 0;
 
   constructor(cores: number) {
     this.#cores = cores;
@@ -120,7 +120,7 @@ export class Helpers {
   }
 
   async close(): Promise<void> {
-    this.#no_start_before_ms = Infinity;
+    this.#noStartBeforeMs = Infinity;
     await Promise.all(Array.from(this.#helpers, (helper) => this.#terminate(helper)));
   }
 
@@ -150,16 +150,16 @@ export class Helpers {
     const working = [...this.#jobs]
       .flatMap((job) => this.#helpersIn(job))
       .filter(({ recalled }) => recalled[0] === 0);
-    const spare_cores = Math.max(0, this.#cores - this.#jobs.size);
-    for (const { recalled } of working.slice(spare_cores)) Atomics.store(recalled, 0, 1);
-    let idle_cores = spare_cores - working.length;
+    const spareCores = Math.max(0, this.#cores - this.#jobs.size);
+    for (const { recalled } of working.slice(spareCores)) Atomics.store(recalled, 0, 1);
+    let idleCores = spareCores - working.length;
     const idle = this.#helpersIn("idle");
     let missing = -this.#helpersIn("starting").length;
     for (const job of this.#jobs) {
       const { work } = job;
       if (work === undefined || !hasUnclaimedParts(work.progress)) continue;
       const wanted = work.threads_max - 1 - this.#helpersIn(job).length;
-      for (let i = 0; i < wanted && idle_cores > 0; i++, idle_cores--) {
+      for (let i = 0; i < wanted && idleCores > 0; i++, idleCores--) {
         const helper = idle.shift();
         if (helper === undefined) missing++;
         else this.#send(helper, job, work);
@@ -176,7 +176,7 @@ export class Helpers {
   }
 
   #start(): void {
-    if (this.#helpers.size >= this.#cores - 1 || performance.now() < this.#no_start_before_ms) return;
+    if (this.#helpers.size >= this.#cores - 1 || performance.now() < this.#noStartBeforeMs) return;
     const worker = startHelper();
     if (worker === undefined) return;
     const helper: Helper = { worker, recalled: sharedInteger(), state: "starting" };
@@ -190,7 +190,7 @@ export class Helpers {
     worker.on("exit", () => {
       const { state } = helper;
       this.#helpers.delete(helper);
-      if (state === "starting") this.#no_start_before_ms = performance.now() + START_COOLDOWN_MS;
+      if (state === "starting") this.#noStartBeforeMs = performance.now() + START_COOLDOWN_MS;
       // The helper may have died in the middle of a part of the proof. The shared work is cancelled, or other threads would wait for that
       // part forever.
       if (typeof state === "object" && state.work !== undefined) abandon(state.work.progress);

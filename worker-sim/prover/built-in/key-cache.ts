@@ -108,12 +108,13 @@ export class KeyCache {
     const holder: KeyHolder = {
       // Derived points replace H's precomputed points, so that memory counts as available.
       roomForPoints: (path) =>
-        this.#room() + (basesOf(this.#entries.get(path)?.key).H?.precomputation?.points.byteLength ?? 0),
+        this.#remainingBudget() +
+        (basesOf(this.#entries.get(path)?.key).H?.precomputation?.points.byteLength ?? 0),
       roomForDerivation: (path) => {
-        const beside_fallback = options.fallbacks?.bytes_beside_fallback ?? Infinity;
-        const lasting =
-          beside_fallback - this.#costlyBytes() - bytesOf(arraysOf(this.#entries.get(path)?.key));
-        return Math.min(this.#spareBytes() / 2, this.#slack(), lasting);
+        const besideFallback = options.fallbacks?.bytes_beside_fallback ?? Infinity;
+        const fallbackHeadroom =
+          besideFallback - this.#costlyBytes() - bytesOf(arraysOf(this.#entries.get(path)?.key));
+        return Math.min(this.#spareBytes() / 2, this.#slack(), fallbackHeadroom);
       },
       setDerived: (path, derived) => this.#setDerived(path, derived),
     };
@@ -170,7 +171,7 @@ export class KeyCache {
     this.#loading.add(path);
     try {
       use.key = await read();
-      if (use.key !== undefined) this.#keep(path, use.key);
+      if (use.key !== undefined) this.#store(path, use.key);
       return use.key;
     } finally {
       this.#loading.delete(path);
@@ -182,12 +183,12 @@ export class KeyCache {
    * Marks a key as recently used after a proof, and adds up the work that precomputed points would have saved in each of its MSMs. It
    * starts a precomputation once those savings reach its cost, if the points fit into memory and no other precomputation is running.
    */
-  count(path: string, msm_sizes: readonly MsmSize[]): void {
+  count(path: string, msmSizes: readonly MsmSize[]): void {
     const entry = this.#entries.get(path);
     if (entry === undefined) return;
     this.#entries.delete(path);
     this.#entries.set(path, entry);
-    for (const [msm, size] of msm_sizes) {
+    for (const [msm, size] of msmSizes) {
       const bases = basesOf(entry.key)[msm];
       // Derived points can be evicted during a proof.
       if (bases === undefined) continue;
@@ -196,10 +197,14 @@ export class KeyCache {
       const savings = (entry.savings.get(msm) ?? 0) + saved;
       entry.savings.set(msm, savings);
       const bytes = windowsOf(width) * bases.points.byteLength;
-      const pays =
+      const isWorthwhile =
         bases.precomputation === undefined &&
         savings >= START_ADDITIONS + precomputationAdditions(bases.indexes.length);
-      if (pays && this.#building === undefined && bytes <= Math.min(PRECOMPUTATION_BYTES_MAX, this.#room()))
+      if (
+        isWorthwhile &&
+        this.#building === undefined &&
+        bytes <= Math.min(PRECOMPUTATION_BYTES_MAX, this.#remainingBudget())
+      )
         void this.#build(entry, msm, bases, width, bytes);
     }
   }
@@ -215,14 +220,14 @@ export class KeyCache {
 
   /**
    * Drops the derived points of `spoiled` after a proof that used them has failed. They are known to be wrong
-   * only if the proof was invalid and a retry without them succeeded (`were_invalid`). A crash or an
+   * only if the proof was invalid and a retry without them succeeded (`wereInvalid`). A crash or an
    * out-of-memory error may be unrelated, so in that case we evict the points from memory but keep their
    * file.
    */
-  async dropDerived(path: string, spoiled: LoadedKey, circuit: string, were_invalid: boolean): Promise<void> {
+  async dropDerived(path: string, spoiled: LoadedKey, circuit: string, wereInvalid: boolean): Promise<void> {
     // Another proof may already have dropped them.
     if (basesOf(this.#entries.get(path)?.key).U?.points !== basesOf(spoiled).U?.points) return;
-    if (were_invalid) await this.#switches.discard(path, circuit);
+    if (wereInvalid) await this.#switches.discard(path, circuit);
     else this.#switches.evict(path);
   }
 
@@ -256,13 +261,13 @@ export class KeyCache {
    */
   #evict(isProtected: (path: string) => boolean): void {
     for (const path of this.#entries.keys())
-      if (!isProtected(path) && this.#room() < 0) this.#switches.evict(path);
+      if (!isProtected(path) && this.#remainingBudget() < 0) this.#switches.evict(path);
     for (const [other, { key }] of this.#entries) {
-      if (this.#room() >= 0) break;
+      if (this.#remainingBudget() >= 0) break;
       if (!this.#isInUse(other) && !isProtected(other)) this.forget(other);
-      else if (precomputedPointsOf(key).length > 0) this.#keep(other, withPrecomputations(key));
+      else if (precomputedPointsOf(key).length > 0) this.#store(other, withPrecomputations(key));
     }
-    if (this.#room() < 0) void this.#building?.helper.terminate();
+    if (this.#remainingBudget() < 0) void this.#building?.helper.terminate();
   }
 
   #setDerived(path: string, derived: DerivedBases | undefined): void {
@@ -278,7 +283,7 @@ export class KeyCache {
     collectEverywhere();
   }
 
-  #keep(path: string, key: LoadedKey): void {
+  #store(path: string, key: LoadedKey): void {
     if (this.#entries.has(path)) collectEverywhere();
     this.#entries.set(path, { key, savings: new Map() });
   }
@@ -323,10 +328,10 @@ export class KeyCache {
    * its proof's reservation, so we count only its precomputed and derived points.
    */
   #size(further: readonly ArrayBufferView[] = []): number {
-    const kept = Array.from(this.#entries.values(), ({ key }) => key);
+    const cached = Array.from(this.#entries.values(), ({ key }) => key);
     const idle = [...this.#entries].flatMap(([path, { key }]) => (this.#isInUse(path) ? [] : arraysOf(key)));
-    const precomputed = [...kept, ...this.#keysInUse()].flatMap(precomputedPointsOf);
-    const extra = new Set([...precomputed, ...kept.flatMap(derivedArraysOf), ...further]);
+    const precomputed = [...cached, ...this.#keysInUse()].flatMap(precomputedPointsOf);
+    const extra = new Set([...precomputed, ...cached.flatMap(derivedArraysOf), ...further]);
     return bytesOf(idle) + bytesOf(extra) + this.#arrivingBytes();
   }
 
@@ -334,7 +339,7 @@ export class KeyCache {
    * Returns the bytes by which the cache may still grow, or a negative number if it is too large. Its budget is half of the unreserved
    * memory, or less if a derivation needs more than the other half.
    */
-  #room(): number {
+  #remainingBudget(): number {
     return Math.min(Math.max(0, this.#spareBytes()) / 2 - this.#size(), this.#slack());
   }
 

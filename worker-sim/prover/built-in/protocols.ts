@@ -46,9 +46,9 @@ export function proveUnchecked(
     const size: MsmSize = ["powers", key.bases.powers.indexes.length];
     return { proof: provePlonk(key, witness, help), msm_sizes: Array(PLONK_MSMS).fill(size) };
   }
-  const verifying_key = key.header.verifying_key as unknown as VerifyingKey;
+  const verifyingKey = key.header.verifying_key as unknown as VerifyingKey;
   const { msms, msm_sizes, domain_sizes } = computeMsms(key, witness, help);
-  const proof = proofOf(blinded(unblinded(msms, verifying_key), verifying_key));
+  const proof = proofOf(blinded(unblinded(msms, verifyingKey), verifyingKey));
   return { proof, msm_sizes: Object.entries(msm_sizes), domain_sizes };
 }
 

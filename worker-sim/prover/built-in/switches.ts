@@ -203,8 +203,8 @@ export class Switches {
   /** Reads a key's points or derives them, if the savings and the spare memory allow it. A failure only costs time. */
   async #obtain(path: string, source: DerivationSource, tally: Tally, circuit: string): Promise<void> {
     const { read, derive } = derivationCosts(source);
-    const is_due = tally.savings >= Math.min(tally.patience * read.additions, derive.additions);
-    if (!is_due || read.bytes > this.#keys.roomForPoints(path)) return;
+    const isDue = tally.savings >= Math.min(tally.patience * read.additions, derive.additions);
+    if (!isDue || read.bytes > this.#keys.roomForPoints(path)) return;
     const job: Job = { abort: new AbortController(), bytes: read.bytes, derives: false };
     const { signal } = job.abort;
     this.#jobs.set(path, job);
@@ -212,8 +212,8 @@ export class Switches {
     let derived = await this.#read(path, { ...read, ...source.rows }, tally, signal);
     job.bytes = 0;
     const bytes = derive.bytes + THREAD_BYTES;
-    const pays = tally.savings >= START_ADDITIONS + derive.additions;
-    if (derived === undefined && pays && !signal.aborted && this.#mayDerive(path, bytes)) {
+    const isWorthwhile = tally.savings >= START_ADDITIONS + derive.additions;
+    if (derived === undefined && isWorthwhile && !signal.aborted && this.#mayDerive(path, bytes)) {
       Object.assign(job, { bytes, derives: true });
       // A failed attempt is repeated only after further proofs have justified its cost again.
       tally.savings = 0;
@@ -234,8 +234,8 @@ export class Switches {
    * for an extra thread is already allotted to proofs (address-space.ts).
    */
   #mayDerive(path: string, bytes: number): boolean {
-    const is_free = ![...this.#jobs.values()].some(({ derives }) => derives);
-    return is_free && ADDRESS_LIMIT === undefined && bytes <= this.#keys.roomForDerivation(path);
+    const isFree = ![...this.#jobs.values()].some(({ derives }) => derives);
+    return isFree && ADDRESS_LIMIT === undefined && bytes <= this.#keys.roomForDerivation(path);
   }
 
   async #read(

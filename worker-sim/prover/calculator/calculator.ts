@@ -28,7 +28,7 @@ declare const WebAssembly: {
 interface Exports {
   readonly memory: { readonly buffer: ArrayBuffer };
   getSharedRWMemoryStart(): number;
-  init(sanity_check: number): void;
+  init(sanityCheck: number): void;
   getRawPrime(): void;
   getWitnessSize(): number;
   getInputSize(): number;
@@ -86,10 +86,10 @@ export interface Calculator extends WitnessShape {
    * Returns a function that looks up an input signal's position by name, or returns undefined if there is no
    * such input.
    */
-  locator(public_count: number): (name: string) => InputPlace | undefined;
+  locator(publicCount: number): (name: string) => InputPosition | undefined;
 }
 
-export interface InputPlace {
+export interface InputPosition {
   /** The index of the input's first value among the public signals. Undefined for a private input. */
   readonly index: number | undefined;
   /** The number of values in the input. Undefined for early versions of circom 2, which don't report it. */
@@ -213,7 +213,7 @@ function calculate(
  * Creates a function that locates input signals. A calculator stores only hashes of their names, so we set
  * the input to a marker value and search the witness for it.
  */
-function locator(module: object, public_count: number): ReturnType<Calculator["locator"]> {
+function locator(module: object, publicCount: number): ReturnType<Calculator["locator"]> {
   const { wasm, set, element } = instantiate(module);
   let marks = 0;
   return (name) => {
@@ -229,7 +229,7 @@ function locator(module: object, public_count: number): ReturnType<Calculator["l
       if (!(error instanceof NoWitness)) throw error;
     }
     // Search backward, because inputs come after outputs, and an output may be a copy of an input.
-    let index = public_count - 1;
+    let index = publicCount - 1;
     while (index >= 0 && !mark.equals(element(index + 1))) index--;
     return { index: index < 0 ? undefined : index, count: wasm.getInputSignalSize?.(...hash) };
   };
@@ -269,6 +269,6 @@ export async function loadCalculator(
     input_size: wasm.getInputSize(),
     calculate: (signals, onLog) => calculate({ module }, shape, signals, onLog),
     calculateWith: (recompiled, signals) => calculate(recompiled, shape, signals),
-    locator: (public_count) => locator(module, public_count),
+    locator: (publicCount) => locator(module, publicCount),
   };
 }

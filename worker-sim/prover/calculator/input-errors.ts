@@ -1,5 +1,5 @@
 /** Explains why a witness calculator rejected an input. The messages contain names and counts, never values. */
-import { nearMiss } from "../../../src/config/near-miss.ts";
+import { closestMatch } from "../../../src/config/near-miss.ts";
 import { declarationOf, type ListedInput } from "../../../src/proofs/input-list.ts";
 import { rootOf } from "../../../src/proofs/signal-input.ts";
 import type { WrongSignals } from "./calculator.ts";
@@ -39,7 +39,7 @@ export function explainSignals(
     return `${circuit} needs ${values(mistake.expected)} in total, but the input has ${mistake.found}.${advice}`;
   }
   const unknown = `${circuit} has no input ${JSON.stringify(mistake.name)}.`;
-  const closest = nearMiss(mistake.name, missing);
+  const closest = closestMatch(mistake.name, missing);
   if (closest !== undefined) return `${unknown} Did you mean "${closest}"?`;
   if (mistake.name.startsWith("input."))
     return `${unknown} The signals seem to be wrapped in "input" twice. Remove one wrapper.`;

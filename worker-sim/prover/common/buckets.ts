@@ -38,7 +38,7 @@ const free = new Int32Array(CELLS);
 /** For each pair of points in the next batch of additions, the bucket that gets its sum. */
 const targets = new Int32Array(BATCH);
 /** For each pair of the next batch, 1 if its second point is an earlier sum, whose cell goes back to `free` after the addition. */
-const frees_second = new Uint8Array(BATCH);
+const freesSecond = new Uint8Array(BATCH);
 
 /** The positions in the input buffer of the points whose digit is not 0, and those digits. */
 const nonzero = new Int32Array(BATCH);
@@ -98,7 +98,7 @@ export class Buckets {
   addInbox(count: number, digits: Int32Array, base: number): void {
     const { cells: inbox, point_bytes } = this.group;
     let pair = this.#pairs;
-    frees_second.fill(0, pair);
+    freesSecond.fill(0, pair);
     const listed = listNonzero(digits, count);
     // A point is copied into an empty bucket, or else queued for addition to the bucket's point. The loop inlines `add`, with all fields
     // in local variables, because an MSM spends a tenth of its time here.
@@ -161,7 +161,7 @@ export class Buckets {
     firsts[pair] = cells[bucket] ?? 0;
     seconds[pair] = second;
     signs[pair] = sign;
-    frees_second[pair] = frees;
+    freesSecond[pair] = frees;
     targets[pair] = bucket;
     cells[bucket] = 0;
   }
@@ -185,7 +185,7 @@ export class Buckets {
     for (let pair = 0; pair < count; pair++) {
       const sum = firsts[pair] ?? 0;
       const bucket = targets[pair] ?? 0;
-      if (frees_second[pair] === 1) free[this.#freed++] = seconds[pair] ?? 0;
+      if (freesSecond[pair] === 1) free[this.#freed++] = seconds[pair] ?? 0;
       if (vanished[pair] === 1) free[this.#freed++] = sum;
       else if (cells[bucket] === 0) cells[bucket] = sum;
       else this.#pair(bucket, sum, 1, 1);

@@ -27,12 +27,12 @@ export const windowsOf = (width: number): number => Math.ceil(BITS / width);
  * point. Each of the 2^(width − 1) buckets takes about 1.5 more: two in the bucket reduction, less a saving because its first point is only
  * copied. With precomputed points, all windows share one set of buckets.
  */
-export function additions(size: number, width: number, is_precomputed: boolean): number {
-  return windowsOf(width) * size + (is_precomputed ? 1 : windowsOf(width)) * 0.75 * 2 ** width;
+export function additions(size: number, width: number, isPrecomputed: boolean): number {
+  return windowsOf(width) * size + (isPrecomputed ? 1 : windowsOf(width)) * 0.75 * 2 ** width;
 }
 
-export function bestWidth(size: number, is_precomputed: boolean): number {
-  const cost = (width: number) => additions(size, width, is_precomputed);
+export function bestWidth(size: number, isPrecomputed: boolean): number {
+  const cost = (width: number) => additions(size, width, isPrecomputed);
   return WIDTHS.reduce((best, width) => (cost(width) < cost(best) ? width : best));
 }
 
@@ -43,8 +43,8 @@ export function bestWidth(size: number, is_precomputed: boolean): number {
  */
 export function cheapestAdditions(size: number, points: number, degree = 1): number {
   const bytes = windowsOf(bestWidth(size, true)) * points * 2 * degree * LIMBS * 8;
-  const is_precomputed = bytes <= PRECOMPUTATION_BYTES_MAX;
-  return additions(size, bestWidth(size, is_precomputed), is_precomputed) + Math.max(0, points - size) / 2;
+  const isPrecomputed = bytes <= PRECOMPUTATION_BYTES_MAX;
+  return additions(size, bestWidth(size, isPrecomputed), isPrecomputed) + Math.max(0, points - size) / 2;
 }
 
 /** The cost of precomputing the multiples of an MSM's points for all windows: one doubling for each point and each bit of a scalar. */

@@ -53,7 +53,7 @@ const V = VECTOR_BYTES;
 const LIST_STEP = 4 * LANES;
 const element = new mcl.Fp();
 const inverted = new Uint32Array(WORDS);
-const inverted_bytes = new Uint8Array(inverted.buffer);
+const invertedBytes = new Uint8Array(inverted.buffer);
 
 /**
  * Returns the byte offsets within a slot. A slot is the scratch memory in which four point additions, one in each SIMD lane, keep their
@@ -112,24 +112,24 @@ function coordinatesOf(field: Field, degree: Degree) {
  * Generates the WebAssembly routines for G1 or G2. Their lazy reduction is safe: field.ts lets the products of a multiplication sum to 88
  * times a product of reduced elements, and the worst case here is 12 times (3x² times 2y, for a doubling in G2).
  */
-function defineGroup(field: Field, degree: Degree, places: Places): void {
-  const { inverse, point, firsts, seconds, signs, slots } = places;
+function defineGroup(field: Field, degree: Degree, layout: MemoryLayout): void {
+  const { inverse, point, firsts, seconds, signs, slots } = layout;
   const { generator } = field;
   const { add, subtract, multiply } = coordinatesOf(field, degree);
-  const place = slotOf(degree);
+  const offsets = slotOf(degree);
   const [slope, spare, factor] = [field.reserve(degree), field.reserve(degree), field.reserve()];
   const [x, y] = [point, point + degree * V];
   const define = (name: string, body: (...parameters: Address[]) => void) =>
     generator.define(`${name} ${degree}`, body);
   const partsOf = (slot: Address) => {
-    const at = (name: keyof typeof place) => plus(slot, place[name]);
+    const at = (name: keyof typeof offsets) => plus(slot, offsets[name]);
     const [x1, y1, x2, rise, run] = [at("x1"), at("y1"), at("x2"), at("rise"), at("run")];
     return { x1, y1, x2, rise, run, before: at("before"), denominator: at("denominator") };
   };
 
   // Maps the byte offset of four pairs of points in the lists `firsts` and `seconds` to the address of their scratch memory (their slot).
   const slotAt = (offset: Code) =>
-    generator.keepAddress(plus(slots, scaled(offset, place.bytes / LIST_STEP)));
+    generator.keepAddress(plus(slots, scaled(offset, offsets.bytes / LIST_STEP)));
 
   const pointBytes = 2 * degree * NUMBER_BYTES;
   for (const name of ["copy", "copyNegated"]) {
@@ -150,8 +150,8 @@ function defineGroup(field: Field, degree: Degree, places: Places): void {
   );
   // Copies each pair of points into scratch memory, and computes the slope's numerator (`rise` = ±y2 − y1) and denominator
   // (`run` = x2 − x1). The loop does little besides loading, so the processor overlaps its cache misses.
-  generator.define(`chord ${degree}`, (list_bytes) =>
-    generator.loop(0, list_bytes, LIST_STEP, (offset) => {
+  generator.define(`chord ${degree}`, (listBytes) =>
+    generator.loop(0, listBytes, LIST_STEP, (offset) => {
       const { x1, y1, x2, rise, run } = partsOf(slotAt(offset));
       field.gather(x1, plus(firsts, offset), 2 * degree);
       field.gather(x2, plus(seconds, offset), 2 * degree);
@@ -180,10 +180,10 @@ function defineGroup(field: Field, degree: Degree, places: Places): void {
         [run, run],
         [run1, run1],
       ]);
-    field.multiply(plus(before, place.bytes), [[before, denominator]]);
+    field.multiply(plus(before, offsets.bytes), [[before, denominator]]);
   });
-  generator.define(`accumulateAll ${degree}`, (list_bytes) =>
-    generator.loop(0, list_bytes, LIST_STEP, (offset) => accumulate(slotAt(offset))),
+  generator.define(`accumulateAll ${degree}`, (listBytes) =>
+    generator.loop(0, listBytes, LIST_STEP, (offset) => accumulate(slotAt(offset))),
   );
   // One backward step of the batch inversion. It completes the four additions whose scratch memory is `slot`, and writes the sums to the
   // addresses listed at `outs`. On entry, `inverse` is the inverse of the product of all denominators up to and including this slot's. On
@@ -210,9 +210,9 @@ function defineGroup(field: Field, degree: Degree, places: Places): void {
     multiply(y, slope, spare, [y1]);
     field.scatter(point, outs, 2 * degree);
   });
-  generator.define(`finishAll ${degree}`, (list_bytes) =>
-    generator.loop(0, list_bytes, LIST_STEP, (done) => {
-      const offset = generator.keepAddress(plus(plus(list_bytes, -LIST_STEP), scaled(done, -1)));
+  generator.define(`finishAll ${degree}`, (listBytes) =>
+    generator.loop(0, listBytes, LIST_STEP, (done) => {
+      const offset = generator.keepAddress(plus(plus(listBytes, -LIST_STEP), scaled(done, -1)));
       finish(slotAt(offset), plus(firsts, offset));
     }),
   );
@@ -230,11 +230,11 @@ function defineGroup(field: Field, degree: Degree, places: Places): void {
   });
 }
 
-/** Generates the code for both groups, and allocates one thread's memory, with `cell_bytes` for the caller's points. */
-export function openCurve(cell_bytes: number): Readonly<Record<Degree, Group>> {
+/** Generates the code for both groups, and allocates one thread's memory, with `cellBytes` for the caller's points. */
+export function openCurve(cellBytes: number): Readonly<Record<Degree, Group>> {
   const field = new Field(Fp.ORDER);
   const reserveBytes = (bytes: number) => field.reserve(Math.ceil(bytes / V));
-  const places: Places = {
+  const places: MemoryLayout = {
     inverse: field.reserve(),
     point: field.reserve(4),
     spare: field.reserve(4),
@@ -265,8 +265,8 @@ export function openCurve(cell_bytes: number): Readonly<Record<Degree, Group>> {
     field.multiply(spare, [[spare, field.constant(R ** 3n)]]);
     field.multiply(inverse, [[inverse, spare]]);
   });
-  field.generator.define("endomorphism", (list_bytes) =>
-    field.generator.loop(0, list_bytes, LIST_STEP, (offset) => {
+  field.generator.define("endomorphism", (listBytes) =>
+    field.generator.loop(0, listBytes, LIST_STEP, (offset) => {
       const { point, firsts, seconds } = places;
       field.gather(point, plus(seconds, offset), 2);
       field.multiply(point, [[point, field.constant(BETA * R)]]);
@@ -274,16 +274,16 @@ export function openCurve(cell_bytes: number): Readonly<Record<Degree, Group>> {
     }),
   );
   for (const degree of [1, 2] as const) defineGroup(field, degree, places);
-  const instance = field.instantiate(cell_bytes);
+  const instance = field.instantiate(cellBytes);
   const layout = { ...places, one, plain, cells: instance.free, modulus: field.limbs };
   return { 1: new Group(1, instance, layout), 2: new Group(2, instance, layout) };
 }
 
-type Places = Readonly<
+type MemoryLayout = Readonly<
   Record<"inverse" | "point" | "spare" | "firsts" | "seconds" | "signs" | "slots", number>
 >;
 
-type Layout = Places &
+type Layout = MemoryLayout &
   Readonly<Record<"one" | "plain" | "cells", number>> & {
     readonly modulus: readonly number[];
   };
@@ -421,8 +421,8 @@ export class Group {
     const { spare, modulus } = this.#layout;
     this.#run.merge(vector);
     pack(inverted.fill(0), 0, this.doubles, laneAt(spare, 0), modulus);
-    element.setLittleEndianMod(inverted_bytes);
-    inverted_bytes.set(mcl.inv(element).serialize());
+    element.setLittleEndianMod(invertedBytes);
+    invertedBytes.set(mcl.inv(element).serialize());
     for (let lane = 0; lane < LANES; lane++) unpack(this.doubles, laneAt(spare, lane), inverted, 0);
     this.#run.split();
   }

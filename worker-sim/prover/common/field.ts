@@ -125,8 +125,8 @@ export class Field {
     // Computes −1/p modulo 2^44 by Newton's method. Each step doubles the number of correct bits.
     const inverse = range(6).reduce((x) => BigInt.asIntN(LIMB_BITS, x * (2n + order * x)), 1n);
     this.#inverse = Number(inverse);
-    const radix_inverse = (inverse * order + 1n) >> BigInt(LIMB_BITS);
-    this.#folds = range(FOLDED).map((k) => limbsOf(radix_inverse ** BigInt(FOLDED - k) % order));
+    const radixInverse = (inverse * order + 1n) >> BigInt(LIMB_BITS);
+    this.#folds = range(FOLDED).map((k) => limbsOf(radixInverse ** BigInt(FOLDED - k) % order));
   }
 
   /** Reserves WebAssembly memory for this many vectors of four field elements, and returns its address. */

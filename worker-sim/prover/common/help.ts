@@ -37,11 +37,11 @@ export function runWithHelp<Work extends SharedWork>(
   // Offer the work once, as soon as this proof's share exceeds one core. We don't offer it while all cores
   // are busy, because any thread that receives its buffers keeps them alive until that thread's next garbage
   // collection.
-  let unasked = work.threads_max > 1 ? help : undefined;
+  let pendingHelp = work.threads_max > 1 ? help : undefined;
   function offer(): void {
-    if (unasked === undefined || unasked.cores() === 1) return;
-    unasked.offer(work);
-    unasked = undefined;
+    if (pendingHelp === undefined || pendingHelp.cores() === 1) return;
+    pendingHelp.offer(work);
+    pendingHelp = undefined;
   }
   offer();
   meanwhile?.();

@@ -45,9 +45,9 @@ export function writeVector(doubles: Float64Array, vector: number, valueIn: (lan
 export const bufferOf = ({ buffer, byteOffset, byteLength }: Float64Array): Buffer =>
   Buffer.from(buffer, byteOffset, byteLength);
 
-/** Whether all limbs of one field element in a SIMD vector are 0. `lane_at` is the index of its lowest limb. */
-export function isZero(doubles: Float64Array, lane_at: number): boolean {
-  for (let i = 0; i < LIMBS; i++) if (doubles[lane_at + LANES * i] !== 0) return false;
+/** Whether all limbs of one field element in a SIMD vector are 0. `laneAt` is the index of its lowest limb. */
+export function isZero(doubles: Float64Array, laneAt: number): boolean {
+  for (let i = 0; i < LIMBS; i++) if (doubles[laneAt + LANES * i] !== 0) return false;
   return true;
 }
 
@@ -58,18 +58,18 @@ export function isBlank(words: Uint32Array, at: number, count = WORDS): boolean 
 }
 
 /** Splits the 256-bit number at `words[at]` into six unsigned limbs of 44 bits, and writes them into one lane of a SIMD vector. */
-export function unpack(doubles: Float64Array, lane_at: number, words: Uint32Array, at: number): void {
+export function unpack(doubles: Float64Array, laneAt: number, words: Uint32Array, at: number): void {
   const w1 = words[at + 1] ?? 0;
   const w2 = words[at + 2] ?? 0;
   const w4 = words[at + 4] ?? 0;
   const w5 = words[at + 5] ?? 0;
   const w6 = words[at + 6] ?? 0;
-  doubles[lane_at] = (words[at] ?? 0) + (w1 & 0xfff) * 2 ** 32;
-  doubles[lane_at + LANES] = (w1 >>> 12) + (w2 & 0xffffff) * 2 ** 20;
-  doubles[lane_at + 2 * LANES] = (w2 >>> 24) + (words[at + 3] ?? 0) * 2 ** 8 + (w4 & 0xf) * 2 ** 40;
-  doubles[lane_at + 3 * LANES] = (w4 >>> 4) + (w5 & 0xffff) * 2 ** 28;
-  doubles[lane_at + 4 * LANES] = (w5 >>> 16) + (w6 & 0xfffffff) * 2 ** 16;
-  doubles[lane_at + 5 * LANES] = (w6 >>> 28) + (words[at + 7] ?? 0) * 2 ** 4;
+  doubles[laneAt] = (words[at] ?? 0) + (w1 & 0xfff) * 2 ** 32;
+  doubles[laneAt + LANES] = (w1 >>> 12) + (w2 & 0xffffff) * 2 ** 20;
+  doubles[laneAt + 2 * LANES] = (w2 >>> 24) + (words[at + 3] ?? 0) * 2 ** 8 + (w4 & 0xf) * 2 ** 40;
+  doubles[laneAt + 3 * LANES] = (w4 >>> 4) + (w5 & 0xffff) * 2 ** 28;
+  doubles[laneAt + 4 * LANES] = (w5 >>> 16) + (w6 & 0xfffffff) * 2 ** 16;
+  doubles[laneAt + 5 * LANES] = (w6 >>> 28) + (words[at + 7] ?? 0) * 2 ** 4;
 }
 
 /**
@@ -80,21 +80,21 @@ export function pack(
   words: Uint32Array,
   at: number,
   doubles: Float64Array,
-  lane_at: number,
+  laneAt: number,
   modulus: readonly number[],
 ): void {
   let highest = LIMBS - 1;
-  while (highest > 0 && doubles[lane_at + LANES * highest] === 0) highest--;
-  const lowest = doubles[lane_at] ?? 0;
+  while (highest > 0 && doubles[laneAt + LANES * highest] === 0) highest--;
+  const lowest = doubles[laneAt] ?? 0;
   // Fast path for small nonnegative values, which dominate in circuits that operate on bits.
   if (highest === 0 && lowest >= 0) {
     words[at] = lowest;
     words[at + 1] = lowest / 2 ** 32;
     return;
   }
-  const multiple = Number((doubles[lane_at + LANES * highest] ?? 0) < 0);
+  const multiple = Number((doubles[laneAt + LANES * highest] ?? 0) < 0);
   for (let i = 0, carry = 0; i < LIMBS; i++) {
-    const sum = (doubles[lane_at + LANES * i] ?? 0) + multiple * (modulus[i] ?? 0) + carry;
+    const sum = (doubles[laneAt + LANES * i] ?? 0) + multiple * (modulus[i] ?? 0) + carry;
     carry = Math.floor(sum / RADIX);
     const limb = sum - carry * RADIX;
     const word = at + ((LIMB_BITS * i) >> 5);

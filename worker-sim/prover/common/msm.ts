@@ -154,17 +154,17 @@ function distribute(
  * summed by the low half and by the high half of their digit's bits, so that each takes only two additions.
  */
 function reduceBuckets(buckets: Buckets, sets: number, width: number): void {
-  const [set_size, low_bits] = [setSizeOf(width), width >> 1];
-  const lows = 1 << low_bits;
-  const halves = lows + (set_size >> low_bits) + 1;
+  const [setSize, lowBits] = [setSizeOf(width), width >> 1];
+  const lows = 1 << lowBits;
+  const halves = lows + (setSize >> lowBits) + 1;
   const byDigit = buckets.regroup(sets * halves);
   for (let set = 0; set < sets; set++) {
-    for (let digit = 1; digit < set_size; digit++) {
-      const sum = byDigit[set * set_size + digit] ?? 0;
+    for (let digit = 1; digit < setSize; digit++) {
+      const sum = byDigit[set * setSize + digit] ?? 0;
       if (sum === 0) continue;
       const low = digit & (lows - 1);
       if (low > 0) buckets.add(set * halves + low, sum);
-      if (digit >= lows) buckets.add(set * halves + lows + (digit >> low_bits), sum);
+      if (digit >= lows) buckets.add(set * halves + lows + (digit >> lowBits), sum);
     }
   }
   const byHalf = buckets.regroup(sets * width);
@@ -172,7 +172,7 @@ function reduceBuckets(buckets: Buckets, sets: number, width: number): void {
     for (let half = 0; half < halves; half++) {
       const sum = byHalf[set * halves + half] ?? 0;
       if (sum === 0) continue;
-      const value = half < lows ? half : (half - lows) << low_bits;
+      const value = half < lows ? half : (half - lows) << lowBits;
       for (let bit = 0; bit < width; bit++) if ((value >> bit) & 1) buckets.add(set * width + bit, sum);
     }
   }
@@ -234,24 +234,24 @@ export function emptyBitSums({ degree, precomputation }: Bases, { width, windows
 export function computeMsmPart(bases: Bases, scalars: Uint32Array, part: MsmPart, { words }: BitSums): void {
   const { degree, precomputation } = bases;
   const { width, windows, points } = part;
-  const set_size = setSizeOf(width);
-  const together = precomputation ? windows.end - windows.first : Math.ceil(BUCKETS_TOGETHER / set_size);
+  const setSize = setSizeOf(width);
+  const together = precomputation ? windows.end - windows.first : Math.ceil(BUCKETS_TOGETHER / setSize);
   const long = part.is_sparse
     ? longPositions(basesOf(bases, points, 0).indexes, scalars, width)
     : new Uint32Array();
   for (let first = windows.first; first < windows.end; first += together) {
     const count = Math.min(together, windows.end - first);
     const sets = precomputation ? 1 : count;
-    const buckets = new Buckets(degree, sets * set_size);
+    const buckets = new Buckets(degree, sets * setSize);
     const add = (slice: Bases, window: number) =>
-      distribute(buckets, precomputation ? 0 : (window - first) * set_size, slice, scalars, window, width);
-    const all_windows = range(count).map((i) => first + i);
-    const sparse_windows = all_windows.filter((window) => part.is_sparse && window > 0);
-    for (const window of all_windows)
-      if (!sparse_windows.includes(window)) add(basesOf(bases, points, window), window);
+      distribute(buckets, precomputation ? 0 : (window - first) * setSize, slice, scalars, window, width);
+    const allWindows = range(count).map((i) => first + i);
+    const sparseWindows = allWindows.filter((window) => part.is_sparse && window > 0);
+    for (const window of allWindows)
+      if (!sparseWindows.includes(window)) add(basesOf(bases, points, window), window);
     for (let at = 0; at < long.length; at += SELECTION_MAX) {
       let selected: Bases | undefined;
-      for (const window of sparse_windows) {
+      for (const window of sparseWindows) {
         // Reuse the copied points for all windows, unless they are precomputed. In that case, each window has
         // its own multiples, which we must copy separately.
         if (selected === undefined || precomputation)

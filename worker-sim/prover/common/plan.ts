@@ -51,16 +51,19 @@ function sliceOf({ degree, indexes, precomputation }: Bases, size: number, slice
  * `share`.
  * @param share the largest cost, in G1 additions, that a part should have so that all idle threads get work
  */
-function cut<Name>({ msm, bases, size }: Msm<Name>, share: number): PlannedPart<Name>[] {
+function splitMsm<Name>({ msm, bases, size }: Msm<Name>, share: number): PlannedPart<Name>[] {
   const points = bases.indexes.length;
-  const whole = sliceOf(bases, size, 1);
-  const slices = Math.max(1, Math.ceil((whole.cost / windowsOf(whole.width) + whole.short_cost) / share));
+  const unsplit = sliceOf(bases, size, 1);
+  const slices = Math.max(
+    1,
+    Math.ceil((unsplit.cost / windowsOf(unsplit.width) + unsplit.short_cost) / share),
+  );
   const { width, cost, short_cost } = sliceOf(bases, size, slices);
   const windows = windowsOf(width);
   // With precomputed points, all windows share one set of buckets, and each further part repeats the bucket reduction. So such an MSM is
   // split only for idle threads, and PART_COST_MAX does not apply.
-  const cost_max = bases.precomputation === undefined ? Math.min(share, PART_COST_MAX) : share;
-  const groups = Math.min(windows, Math.max(1, Math.ceil((cost + short_cost) / cost_max)));
+  const costMax = bases.precomputation === undefined ? Math.min(share, PART_COST_MAX) : share;
+  const groups = Math.min(windows, Math.max(1, Math.ceil((cost + short_cost) / costMax)));
   const span = (i: number, pieces: number, length: number) => ({
     first: Math.floor((i * length) / pieces),
     end: Math.floor(((i + 1) * length) / pieces),
@@ -78,8 +81,8 @@ function cut<Name>({ msm, bases, size }: Msm<Name>, share: number): PlannedPart<
 }
 
 function totalCost(msms: readonly Msm<unknown>[]): number {
-  const wholes = msms.map(({ bases, size }) => sliceOf(bases, size, 1));
-  return wholes.reduce((total, { cost, short_cost }) => total + cost + short_cost, 0);
+  const estimates = msms.map(({ bases, size }) => sliceOf(bases, size, 1));
+  return estimates.reduce((total, { cost, short_cost }) => total + cost + short_cost, 0);
 }
 
 /** Returns the number of threads that the MSMs can keep busy. With more, waking a thread would take longer than its share of the work. */
@@ -90,5 +93,5 @@ export function usefulThreads(msms: readonly Msm<unknown>[]): number {
 /** Splits all MSMs into parts for threads. The most expensive part comes first, so that the threads finish close together (Graham 1969). */
 export function planMsms<Name>(msms: readonly Msm<Name>[], threads: number): PlannedPart<Name>[] {
   const share = threads === 1 ? Infinity : totalCost(msms) / (threads * PARTS_PER_THREAD);
-  return msms.flatMap((msm) => cut(msm, share)).sort((a, b) => b.cost - a.cost);
+  return msms.flatMap((msm) => splitMsm(msm, share)).sort((a, b) => b.cost - a.cost);
 }

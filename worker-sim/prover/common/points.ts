@@ -48,18 +48,18 @@ function total<Point extends G1 | G2>(
   infinity: Point,
   pointOf: (coordinates: readonly Fp[]) => Point,
 ): Point {
-  const by_exponent: Point[][] = [];
+  const byExponent: Point[][] = [];
   for (const { first_bit, words } of results) {
     const coordinate = (n: number) => elementOf(new Uint8Array(words.buffer, n * NUMBER_BYTES, NUMBER_BYTES));
     for (let i = 0; i * length * WORDS < words.length; i++) {
       if (isBlank(words, i * length * WORDS, length * WORDS)) continue;
-      const points = by_exponent[first_bit + i] ?? [];
+      const points = byExponent[first_bit + i] ?? [];
       points.push(pointOf(Array.from({ length }, (_, n) => coordinate(i * length + n))));
-      by_exponent[first_bit + i] = points;
+      byExponent[first_bit + i] = points;
     }
   }
   let result = infinity;
-  for (const points of by_exponent.toReversed())
+  for (const points of byExponent.toReversed())
     result = (points ?? []).reduce((sum, point) => mcl.add(sum, point), mcl.dbl(result));
   return result;
 }

@@ -31,35 +31,35 @@ function isOnCurve(words: Uint32Array, index: number, degree: Degree): boolean {
 /**
  * Reads and validates the points in one section of a zkey.
  *
- * @param first_index The index of the first point's scalar.
+ * @param firstIndex The index of the first point's scalar.
  * @throws {BadFile} If a point is not on the curve.
  */
 export async function readBases(
   sections: Sections,
   { name, id, degree }: { readonly name: string; readonly id: number; readonly degree: Degree },
-  first_index = 0,
+  firstIndex = 0,
 ): Promise<Bases> {
-  const [point_words, point_doubles] = [2 * degree * WORDS, 2 * degree * LIMBS];
-  const total = sections.length(id) / (4 * point_words);
+  const [pointWords, pointDoubles] = [2 * degree * WORDS, 2 * degree * LIMBS];
+  const total = sections.length(id) / (4 * pointWords);
   // Points at infinity are left out. The unused end of the arrays is never written, so it takes no physical memory.
   const [points, indexes] = [
-    sharedArray(Float64Array, total * point_doubles),
+    sharedArray(Float64Array, total * pointDoubles),
     sharedArray(Uint32Array, total),
   ];
-  const words = new Uint32Array(Math.min(total, POINTS_PER_READ) * point_words);
+  const words = new Uint32Array(Math.min(total, POINTS_PER_READ) * pointWords);
   let count = 0;
   for (let first = 0; first < total; first += POINTS_PER_READ) {
     const length = Math.min(POINTS_PER_READ, total - first);
-    await sections.fill(id, 4 * first * point_words, bytesOf(words, 0, length * point_words));
-    const finite = range(length).filter((i) => !isBlank(words, i * point_words, point_words));
-    const wrong = groupOf(degree).read(words, finite, points.subarray(count * point_doubles));
+    await sections.fill(id, 4 * first * pointWords, bytesOf(words, 0, length * pointWords));
+    const finite = range(length).filter((i) => !isBlank(words, i * pointWords, pointWords));
+    const wrong = groupOf(degree).read(words, finite, points.subarray(count * pointDoubles));
     if (wrong !== undefined) {
       if (isOnCurve(words, wrong, degree)) throw new Error("the curve arithmetic rejected a valid point");
       throw new BadFile(`is damaged: point ${first + wrong} of its section ${name} is not on the curve`);
     }
-    for (const i of finite) indexes[count++] = first_index + first + i;
+    for (const i of finite) indexes[count++] = firstIndex + first + i;
   }
-  return { degree, points: points.subarray(0, count * point_doubles), indexes: indexes.subarray(0, count) };
+  return { degree, points: points.subarray(0, count * pointDoubles), indexes: indexes.subarray(0, count) };
 }
 
 /** Returns the elements of a `.wtns` file, eight words for each. It reduces them, because a user's file may hold larger numbers. */

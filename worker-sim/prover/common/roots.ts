@@ -12,7 +12,7 @@ export const rootOfUnity = (order: number): bigint => Fr.pow(NON_RESIDUE, (Fr.OR
 export const log2 = (power: number): number => 31 - Math.clz32(power);
 
 /** Reverses the bits of an index below `count`, which is a power of 2. */
-export function reversed(index: number, count: number): number {
+export function bitReverse(index: number, count: number): number {
   let result = 0;
   for (let bit = 1; bit < count; bit <<= 1) result = (result << 1) | Number((index & bit) !== 0);
   return result;

@@ -26,8 +26,8 @@ export function selfTest(): string | undefined {
     writeVector(doubles, a, (lane) => Fr.mul(valueIn(lane), R));
     writeVector(doubles, square, (lane) => Fr.mul(Fr.sqr(valueIn(lane)), R));
     routine("test")();
-    const is_right = range(LANES).every((lane) => isZero(doubles, laneAt(a, lane)));
-    return is_right ? undefined : "this processor has no fused multiply-add";
+    const isRight = range(LANES).every((lane) => isZero(doubles, laneAt(a, lane)));
+    return isRight ? undefined : "this processor has no fused multiply-add";
   } catch (error) {
     return `this Node cannot run WebAssembly with relaxed SIMD: ${error}`;
   } finally {

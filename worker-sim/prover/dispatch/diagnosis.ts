@@ -7,7 +7,7 @@ import { randomUUID } from "node:crypto";
 import { hashOf } from "../../artifacts/fetch-file.ts";
 import { builtInFiles, zkeyOf } from "../files/built-in-files.ts";
 import type { Rejection } from "../second-opinion.ts";
-import { damagedCopy } from "../files/damaged-copy.ts";
+import { invalidateDamagedCopy } from "../files/damaged-copy.ts";
 import type { Dispatcher } from "./dispatch.ts";
 import { ProverError } from "../../failures/prover-error.ts";
 import type { ThreadJob, ThreadResult } from "../thread-job.ts";
@@ -63,7 +63,7 @@ export function diagnosingProver(
     if ((await sha256Of(zkey)) !== zkeySha256) {
       suspectKeys.add(zkey);
       forget(zkey);
-      throw await damagedCopy(zkey, `the proving key of ${order.circuit}`);
+      throw await invalidateDamagedCopy(zkey, `the proving key of ${order.circuit}`);
     }
     if (witness !== undefined && (await sha256Of(witness)) !== witnessSha256)
       throw new ProverError("files-missing", "this machine's copy of the task's witness is damaged");

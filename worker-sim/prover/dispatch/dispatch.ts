@@ -19,7 +19,7 @@ import type { SwitchOptions } from "../built-in/switches.ts";
 import { zkeyOf } from "../files/built-in-files.ts";
 import { ProverError, type ProverErrorCode, unsatisfiedKeyError } from "../../failures/prover-error.ts";
 import { RecompiledCalculators, type RecompileOptions } from "./recompiled-calculators.ts";
-import type { ThreadAnswer, ThreadJob, ThreadResult, Unproved } from "../thread-job.ts";
+import type { ThreadResponse, ThreadJob, ThreadResult, Unproved } from "../thread-job.ts";
 
 /**
  * The maximum number of tasks for which we remember that snarkjs confirmed a failure. The oldest are evicted
@@ -36,7 +36,7 @@ export type RunOnThread = (
   job: ThreadJob,
   key: LoadedKey | undefined,
   signal: AbortSignal | undefined,
-) => Promise<ThreadAnswer>;
+) => Promise<ThreadResponse>;
 
 export interface DispatchOptions extends SwitchOptions, RecompileOptions {
   /** Disables the built-in prover, so that snarkjs generates all proofs. */
@@ -75,25 +75,25 @@ export function createDispatcher(runOnThread: RunOnThread, options: DispatchOpti
    * The keys, by path, that must use snarkjs because the built-in prover doesn't support them or has failed
    * with them.
    */
-  const for_snarkjs = new Map<string, "unsuited" | "failed">();
+  const forSnarkjs = new Map<string, "unsuited" | "failed">();
   const confirmed = new Set<string>();
   /** Maps each task ID to the fingerprint that two of its failed proofs shared, oldest first. */
   const diagnosed = new Map<string, string>();
-  const triesBuiltIn = (zkey: string) => !options.off && !for_snarkjs.has(zkey);
+  const triesBuiltIn = (zkey: string) => !options.off && !forSnarkjs.has(zkey);
 
-  async function ask(
+  async function runOrThrow(
     ...[job, ...rest]: Parameters<RunOnThread>
-  ): Promise<Exclude<ThreadAnswer, { type: "failed" | "miscalculated" }>> {
-    const answer = await runOnThread(job, ...rest);
-    if (answer.type === "miscalculated") return ask({ ...job, original_wasm: true }, ...rest);
-    if (answer.type === "failed")
-      throw new ProverError(answer.code, answer.message, { unsatisfiedKey: answer.unsatisfiedKey });
-    return answer;
+  ): Promise<Exclude<ThreadResponse, { type: "failed" | "miscalculated" }>> {
+    const response = await runOnThread(job, ...rest);
+    if (response.type === "miscalculated") return runOrThrow({ ...job, original_wasm: true }, ...rest);
+    if (response.type === "failed")
+      throw new ProverError(response.code, response.message, { unsatisfiedKey: response.unsatisfiedKey });
+    return response;
   }
 
   /** Proves with a loaded key. If a failure could be due to derived points, it retries without them. */
   async function proveWith(job: ThreadJob, key: LoadedKey, signal?: AbortSignal) {
-    const proving = calculators.run(job, signal, (planned, abort) => ask(planned, key, abort));
+    const proving = calculators.run(job, signal, (planned, abort) => runOrThrow(planned, key, abort));
     if (!hasDerivedPoints(key)) return proving;
     const first = await proving.catch(async (error: unknown) => {
       if (!(error instanceof ProverError && PROVER_FAILURES.includes(error.code))) throw error;
@@ -103,7 +103,7 @@ export function createDispatcher(runOnThread: RunOnThread, options: DispatchOpti
       return undefined;
     });
     if (first?.type === "proved") return first;
-    const second = await ask(job, withoutDerivedPoints(key), signal);
+    const second = await runOrThrow(job, withoutDerivedPoints(key), signal);
     if (second.type === "proved") await keys.dropDerived(zkeyOf(job), key, job.circuit, first !== undefined);
     return second;
   }
@@ -118,19 +118,19 @@ export function createDispatcher(runOnThread: RunOnThread, options: DispatchOpti
     const zkey = zkeyOf(job);
     async function load(): Promise<LoadedKey | undefined> {
       if (!triesBuiltIn(zkey)) return undefined;
-      const answer = await ask({ ...job, input: undefined, load_key: true }, undefined, signal);
-      if (answer.type === "unsuited") for_snarkjs.set(zkey, "unsuited");
-      return answer.type === "loaded" ? answer.key : undefined;
+      const response = await runOrThrow({ ...job, input: undefined, load_key: true }, undefined, signal);
+      if (response.type === "unsuited") forSnarkjs.set(zkey, "unsuited");
+      return response.type === "loaded" ? response.key : undefined;
     }
     calculators.shrink();
     const use = await keys.begin(zkey, signal);
     try {
       const key = await (bypassCache ? load() : keys.load(use, load, signal));
       const remainingMs = deadlineMs - performance.now();
-      const answer = key && (await proveWith({ ...job, max_runtime_ms: remainingMs }, key, signal));
-      if (answer?.type === "unproved") return answer;
-      if (answer?.type !== "proved") return undefined;
-      const { msm_sizes, domain_sizes, ...proved } = answer;
+      const response = key && (await proveWith({ ...job, max_runtime_ms: remainingMs }, key, signal));
+      if (response?.type === "unproved") return response;
+      if (response?.type !== "proved") return undefined;
+      const { msm_sizes, domain_sizes, ...proved } = response;
       if (msm_sizes !== undefined) keys.count(zkey, msm_sizes);
       if (msm_sizes !== undefined && domain_sizes !== undefined)
         keys.countOnDomain(zkey, { circuit: job.circuit, msm_sizes, domain_sizes });
@@ -145,13 +145,13 @@ export function createDispatcher(runOnThread: RunOnThread, options: DispatchOpti
     // A job that prepares a witness command's input is followed by the proof, so mark its key as in use to
     // keep it from being evicted.
     const use = await (job.signals_file ? keys.begin(zkeyOf(job), signal) : keys.begin(undefined, signal));
-    const answer = await ask(job, undefined, signal).finally(() => keys.end(use));
-    if (answer.type !== "loaded" && answer.type !== "unsuited") return answer;
-    throw new Error(`a thread answered ${answer.type}`);
+    const response = await runOrThrow(job, undefined, signal).finally(() => keys.end(use));
+    if (response.type !== "loaded" && response.type !== "unsuited") return response;
+    throw new Error(`a thread answered ${response.type}`);
   }
 
-  function rememberFailure(task_id: string): void {
-    const [oldest = ""] = confirmed.add(task_id);
+  function rememberFailure(taskId: string): void {
+    const [oldest = ""] = confirmed.add(taskId);
     if (confirmed.size > CONFIRMED_MAX) confirmed.delete(oldest);
   }
 
@@ -191,21 +191,27 @@ export function createDispatcher(runOnThread: RunOnThread, options: DispatchOpti
         if (second !== undefined) return compare(job, first, second);
       }
       if (triesBuiltIn(zkey) && confirmed.has(job.task_id)) throw unsatisfiedKeyError(job.circuit);
-      const is_fallback = triesBuiltIn(zkey) || for_snarkjs.get(zkey) === "failed";
+      const isFallback = triesBuiltIn(zkey) || forSnarkjs.get(zkey) === "failed";
       await beforeSnarkjs?.();
-      const made = await runWithoutKey({ ...job, is_fallback }, signal).catch((error: unknown) => {
-        // Only an invalid proof confirms the failure. A crash or a cancellation tells us nothing about the
-        // witness.
-        if (error instanceof ProverError && error.code === "no-proof") rememberFailure(job.task_id);
-        throw error;
-      });
+      const made = await runWithoutKey({ ...job, is_fallback: isFallback }, signal).catch(
+        (error: unknown) => {
+          // Only an invalid proof confirms the failure. A crash or a cancellation tells us nothing about the
+          // witness.
+          if (error instanceof ProverError && error.code === "no-proof") rememberFailure(job.task_id);
+          throw error;
+        },
+      );
       if (made.type === "unproved") {
         if (first === undefined && isDiagnosed(job, made)) return made;
-        return compare(job, made, first ?? (await runWithoutKey({ ...job, is_fallback }, signal)));
+        return compare(
+          job,
+          made,
+          first ?? (await runWithoutKey({ ...job, is_fallback: isFallback }, signal)),
+        );
       }
       // If several proofs with the same key fall back concurrently, only the first reports the fault.
       if (triesBuiltIn(zkey)) {
-        for_snarkjs.set(zkey, "failed");
+        forSnarkjs.set(zkey, "failed");
         keys.forget(zkey);
         options.onFault?.(job.circuit);
       }

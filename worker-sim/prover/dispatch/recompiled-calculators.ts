@@ -17,7 +17,7 @@ import { collectEverywhere } from "../../machine/garbage-collection.ts";
 import { builtInFiles } from "../files/built-in-files.ts";
 import { recompileInBackground } from "../recompiler/background.ts";
 import type { Recompiled } from "../recompiler/recompile.ts";
-import type { ThreadAnswer, ThreadJob } from "../thread-job.ts";
+import type { ThreadResponse, ThreadJob } from "../thread-job.ts";
 import { newPlan, reported, STATE, type WitnessPlan } from "../calculator/witness-plan.ts";
 
 /**
@@ -57,7 +57,7 @@ export interface MemoryBudget {
   availableBytes(): number;
 }
 
-type Prove<Answer> = (job: ThreadJob, signal: AbortSignal | undefined) => Promise<Answer>;
+type Prove<Reply> = (job: ThreadJob, signal: AbortSignal | undefined) => Promise<Reply>;
 
 interface Entry {
   readonly wasm: string;
@@ -134,20 +134,20 @@ export class RecompiledCalculators {
    * Runs a job through `prove`, which must verify its proof. A job that fails with the recompiled calculator
    * is rerun with the original, so the caller never sees a failure caused by recompiling.
    */
-  async run<Answer extends ThreadAnswer>(
+  async run<Reply extends ThreadResponse>(
     job: ThreadJob,
     signal: AbortSignal | undefined,
-    prove: Prove<Answer>,
-  ): Promise<Answer> {
+    prove: Prove<Reply>,
+  ): Promise<Reply> {
     const entry = this.#entryFor(job);
     if (entry === undefined) return prove(job, signal);
     const proveWith = async (plan: WitnessPlan, abort = signal) => {
       const startMs = performance.now();
-      const answer = await prove({ ...job, plan }, abort).finally(() =>
+      const response = await prove({ ...job, plan }, abort).finally(() =>
         this.#record(entry, plan, job.circuit),
       );
       entry.slowestJobMs = Math.max(entry.slowestJobMs, performance.now() - startMs);
-      return answer;
+      return response;
     };
     const plan = this.#planFor(entry, job);
     if (plan.recompiled === undefined) return proveWith(plan);

@@ -18,7 +18,7 @@ import { enableAvx2 } from "../common/avx2.ts";
 import { selfTest } from "../common/self-test.ts";
 import { createDispatcher, type Dispatcher, type DispatchOptions } from "./dispatch.ts";
 import { ProverError } from "../../failures/prover-error.ts";
-import type { ThreadAnswer, ThreadJob, ThreadOrder } from "../thread-job.ts";
+import type { ThreadResponse, ThreadJob, ThreadRequest } from "../thread-job.ts";
 
 export type Threads = Dispatcher;
 
@@ -32,7 +32,7 @@ export interface BuiltInOptions extends DispatchOptions {
 }
 
 function startGroup(size: number) {
-  const pool = new Piscina<ThreadOrder, ThreadAnswer>({
+  const pool = new Piscina<ThreadRequest, ThreadResponse>({
     filename: fileURLToPath(import.meta.url.replace(/dispatch\/threads(?=\.[jt]s$)/, "thread/main")),
     ...compileCacheOptions(),
     minThreads: size,
@@ -72,7 +72,7 @@ export function startThreads(
     job: ThreadJob,
     key: LoadedKey | undefined,
     signal: AbortSignal | undefined,
-  ): Promise<ThreadAnswer> {
+  ): Promise<ThreadResponse> {
     const freeGroup = () => groups.find(({ free }) => free > 0);
     let group = freeGroup();
     for (; group === undefined; group = freeGroup()) await once(events, "free", { signal });
@@ -83,9 +83,9 @@ export function startThreads(
       await new Promise(process.nextTick);
       if (closed) throw wasClosed();
       const spread = group === groups[0] && helpers.running < cores;
-      const built_in = key && { key, helpers: link };
+      const builtIn = key && { key, helpers: link };
       return await group.pool.run(
-        { ...job, cores: spread ? cores : 1, built_in },
+        { ...job, cores: spread ? cores : 1, built_in: builtIn },
         { signal: signal ?? null, transferList: key ? [link.port] : [] },
       );
     } catch (cause) {

@@ -21,7 +21,7 @@ export function withParentFiles(job: ProofJob & { readonly after?: Parents | und
  */
 export async function fetchParentResult(
   store: Store | undefined,
-  task_id: string,
+  taskId: string,
   path: string,
   signal: AbortSignal,
 ): Promise<StoredFile | undefined> {
@@ -29,15 +29,15 @@ export async function fetchParentResult(
     throw new ProverError("files-missing", "this pool cannot read the results of parents", {
       fault: "machine",
     });
-  const result = await store.result(task_id, { signal }).catch((cause: unknown) => {
+  const result = await store.result(taskId, { signal }).catch((cause: unknown) => {
     if (!(cause instanceof ClientError)) throw cause;
     // The cluster retains the parents of an unfinished task, so an error here can't be the task's fault.
-    const message = `the result of the parent ${task_id} cannot be read: ${cause.message}`;
+    const message = `the result of the parent ${taskId} cannot be read: ${cause.message}`;
     throw new ProverError("files-missing", message, { cause, fault: "transient" });
   });
   if (result.file !== undefined) return result.file;
   await writeFile(path, JSON.stringify(result), { mode: 0o600 }).catch((cause: Error) => {
-    const message = `the result of the parent ${task_id} cannot be saved: ${cause.message}`;
+    const message = `the result of the parent ${taskId} cannot be saved: ${cause.message}`;
     throw new ProverError("files-missing", message, { cause, fault: "machine" });
   });
   return undefined;

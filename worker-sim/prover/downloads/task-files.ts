@@ -11,16 +11,16 @@ import { asMissingFiles } from "./missing-files.ts";
 import { fetchParentResult } from "./parent-results.ts";
 import { ProverError } from "../../failures/prover-error.ts";
 import { fetchInput } from "./registered-circuit.ts";
-import type { Turn } from "../../contract/turn.ts";
+import type { AdmissionHandle } from "../../contract/turn.ts";
 import type { ProofJob } from "../../contract/proof-job.ts";
 
 /** The subdirectory of the attempt's directory that holds the task's files. */
-export const INPUTS_FOLDER = "files";
+export const INPUTS_DIRECTORY = "files";
 /**
  * Holds links to the task's files, with extensions added. They are kept separate because commands that read
- * INPUTS_FOLDER expect only bare names there.
+ * INPUTS_DIRECTORY expect only bare names there.
  */
-const NAMED_FOLDER = "named";
+const NAMED_DIRECTORY = "named";
 export const OUTPUT_FILE = "output";
 
 /**
@@ -46,7 +46,7 @@ export async function fetchTaskFiles(
   { files = {} }: ProofJob,
   directory: string,
   signal: AbortSignal,
-  turn?: Turn,
+  turn?: AdmissionHandle,
   hashes?: Map<string, string>,
 ): Promise<Readonly<Record<string, string>>> {
   turn?.worksIn(directory, cache.workspaces);
@@ -55,8 +55,8 @@ export async function fetchTaskFiles(
     const { extension, key } = "parent" in named ? {} : named;
     if (!FILE_NAME.test(name) || (extension !== undefined && !FILE_EXTENSION.test(extension)))
       throw new ProverError("invalid-input", "one of the task's files has an invalid name");
-    await mkdir(join(directory, INPUTS_FOLDER), { recursive: true, mode: 0o700 });
-    const path = join(directory, INPUTS_FOLDER, name);
+    await mkdir(join(directory, INPUTS_DIRECTORY), { recursive: true, mode: 0o700 });
+    const path = join(directory, INPUTS_DIRECTORY, name);
     const file = "parent" in named ? await fetchParentResult(cache.store, named.parent, path, signal) : named;
     if (file !== undefined)
       await fetchInput(
@@ -66,12 +66,12 @@ export async function fetchTaskFiles(
         signal,
         turn,
       ).catch((cause: unknown) => {
-        throw "parent" in named ? ofParent(cause, name, named.parent) : cause;
+        throw "parent" in named ? rewordForParent(cause, name, named.parent) : cause;
       });
     const plain = key === undefined ? undefined : hashes && createHash("sha256");
     if (key !== undefined) await decryptInPlace(path, key, signal, plain);
     if (file !== undefined) hashes?.set(name, plain?.digest("hex") ?? file.sha256);
-    paths[name] = extension === undefined ? path : await secondName(path, directory, name + extension);
+    paths[name] = extension === undefined ? path : await linkAs(path, directory, name + extension);
   }
   return paths;
 }
@@ -80,7 +80,7 @@ export async function fetchTaskFiles(
  * Rewords an `input-gone` error for a parent's result. The usual advice is to upload the file again, which
  * isn't possible for a result.
  */
-function ofParent(error: unknown, name: string, parent: string): unknown {
+function rewordForParent(error: unknown, name: string, parent: string): unknown {
   if (!(error instanceof ProverError) || error.code !== "input-gone") return error;
   return error.withMessage(
     `file ${name}: the cluster's store has lost the result of the parent ${parent}. Restore the files from a backup and retry, or delete that parent and submit the pipeline again.`,
@@ -91,8 +91,8 @@ function ofParent(error: unknown, name: string, parent: string): unknown {
  * Makes a file available under a second name. We use a hard link, because some provers resolve symlinks
  * before they check the name.
  */
-async function secondName(path: string, directory: string, name: string): Promise<string> {
-  await mkdir(join(directory, NAMED_FOLDER), { recursive: true, mode: 0o700 });
-  await hardLink(path, join(directory, NAMED_FOLDER, name)).catch(asMissingFiles);
-  return join(directory, NAMED_FOLDER, name);
+async function linkAs(path: string, directory: string, name: string): Promise<string> {
+  await mkdir(join(directory, NAMED_DIRECTORY), { recursive: true, mode: 0o700 });
+  await hardLink(path, join(directory, NAMED_DIRECTORY, name)).catch(asMissingFiles);
+  return join(directory, NAMED_DIRECTORY, name);
 }

@@ -146,31 +146,31 @@ export async function withSections<Result>(
     if (head.toString("latin1", 0, 4) !== kind || head.readUInt32LE(8) > SECTIONS_MAX) {
       throw new BadFile(`is not a ${kind === "zkey" ? "proving key" : "witness"} in snarkjs format`);
     }
-    const places = new Map<number, { readonly at: number; readonly length: number }>();
+    const locations = new Map<number, { readonly at: number; readonly length: number }>();
     for (let left = head.readUInt32LE(8), at = HEAD_BYTES; left > 0; left--) {
       const entry = await read(at, HEAD_BYTES);
       const length = Number(entry.readBigUInt64LE(4));
-      places.set(entry.readUInt32LE(0), { at: at + HEAD_BYTES, length });
+      locations.set(entry.readUInt32LE(0), { at: at + HEAD_BYTES, length });
       at += HEAD_BYTES + length;
       if (at > size) throw new BadFile(`is truncated: it has ${size} bytes, but needs at least ${at}`);
     }
-    if (kind === "zkey" && places.size < KEY_SECTIONS_MIN) {
+    if (kind === "zkey" && locations.size < KEY_SECTIONS_MIN) {
       throw new BadFile(
         "has only some sections of a proving key. It is probably one part of a chunked key, such as NAME.zkeyb. Use the complete key that standard snarkjs writes",
       );
     }
-    const placeOf = (id: number) => places.get(id) ?? { at: 0, length: 0 };
+    const locationOf = (id: number) => locations.get(id) ?? { at: 0, length: 0 };
     return await use({
       file_bytes: size,
-      length: (id) => placeOf(id).length,
+      length: (id) => locationOf(id).length,
       async beginning(id, bytes = READ_BYTES_MAX) {
-        const { at, length } = placeOf(id);
+        const { at, length } = locationOf(id);
         return new Section(await read(at, Math.min(length, bytes)), length);
       },
       async fill(id, offset, target) {
         for (let done = 0; done < target.length; ) {
           const bytes = Math.min(target.length - done, READ_BYTES_MAX);
-          const { bytesRead } = await file.read(target, done, bytes, placeOf(id).at + offset + done);
+          const { bytesRead } = await file.read(target, done, bytes, locationOf(id).at + offset + done);
           if (bytesRead === 0) throw new BadFile("was truncated while it was being read");
           done += bytesRead;
         }
@@ -216,18 +216,18 @@ const isPowerOfTwo = (count: number): boolean => count > 0 && (count & (count - 
 async function checkGroth16Sizes(
   sections: Sections,
   [signals, publics, domain]: readonly [number, number, number],
-  point_bytes: number,
+  pointBytes: number,
 ): Promise<void> {
   if (publics >= signals || !isPowerOfTwo(domain))
     throw new BadFile("is damaged: its header has impossible sizes");
   checkLengths(sections, GROTH16_SECTION, {
-    IC: (publics + 1) * point_bytes,
+    IC: (publics + 1) * pointBytes,
     terms: 4 + (await sections.beginning(GROTH16_SECTION.terms, 4)).count() * TERM_BYTES,
-    A: signals * point_bytes,
-    B1: signals * point_bytes,
-    B: signals * 2 * point_bytes,
-    C: (signals - publics - 1) * point_bytes,
-    H: domain * point_bytes,
+    A: signals * pointBytes,
+    B1: signals * pointBytes,
+    B: signals * 2 * pointBytes,
+    C: (signals - publics - 1) * pointBytes,
+    H: domain * pointBytes,
   });
 }
 
@@ -238,10 +238,10 @@ async function checkGroth16Sizes(
 function checkPlonkSizes(
   sections: Sections,
   [signals, publics, domain, additions, gates]: readonly [number, number, number, number, number],
-  point_bytes: number,
+  pointBytes: number,
 ): void {
-  const has_room = publics + additions < signals && publics + additions <= gates && gates <= domain;
-  if (!has_room || !isPowerOfTwo(domain) || domain < PLONK_DOMAIN_MIN)
+  const sizesFit = publics + additions < signals && publics + additions <= gates && gates <= domain;
+  if (!sizesFit || !isPowerOfTwo(domain) || domain < PLONK_DOMAIN_MIN)
     throw new BadFile("is damaged: its header has impossible sizes");
   const polynomial = PLONK_POLYNOMIAL_ELEMENTS * domain * ELEMENT_BYTES;
   checkLengths(sections, PLONK_SECTION, {
@@ -256,7 +256,7 @@ function checkPlonkSizes(
     Qc: polynomial,
     sigma: 3 * polynomial,
     lagrange: Math.max(1, publics) * polynomial,
-    powers: (domain + 6) * point_bytes,
+    powers: (domain + 6) * pointBytes,
   });
 }
 
@@ -267,7 +267,7 @@ export function readProvingKey(path: string): Promise<ProvingKey> {
     const protocol = PROTOCOLS.get((await section(1)).count());
     if (protocol === undefined) throw new BadFile("is not a Groth16, PLONK or FFLONK key");
     const header = await section(2);
-    const { next: coordinate, bytes: coordinate_bytes } = fieldIn(header);
+    const { next: coordinate, bytes: coordinateBytes } = fieldIn(header);
     const { next: scalar, order } = fieldIn(header);
     const curve = CURVES.get(order);
     if (curve === undefined)
@@ -286,20 +286,27 @@ export function readProvingKey(path: string): Promise<ProvingKey> {
     const [variables, nPublic, domain] = [header.count(), header.count(), header.count()];
     const head = { protocol, curve, nPublic };
     if (protocol === "groth16") {
-      await checkGroth16Sizes(sections, [variables, nPublic, domain], 2 * coordinate_bytes);
+      await checkGroth16Sizes(sections, [variables, nPublic, domain], 2 * coordinateBytes);
       // Only the prover needs beta and delta in G1.
-      const [vk_alpha_1, , vk_beta_2, vk_gamma_2, , vk_delta_2] = [g1(), g1(), g2(), g2(), g1(), g2()];
+      const [vkAlpha1, , vkBeta2, vkGamma2, , vkDelta2] = [g1(), g1(), g2(), g2(), g1(), g2()];
       const points = await section(GROTH16_SECTION.IC);
       const IC: string[][] = [];
       while (IC.length <= nPublic) IC.push(g1(points));
-      const verifying_key = { ...head, vk_alpha_1, vk_beta_2, vk_gamma_2, vk_delta_2, IC };
-      return { order, bytes, domain, witness_size: variables, verifying_key };
+      const verifyingKey = {
+        ...head,
+        vk_alpha_1: vkAlpha1,
+        vk_beta_2: vkBeta2,
+        vk_gamma_2: vkGamma2,
+        vk_delta_2: vkDelta2,
+        IC,
+      };
+      return { order, bytes, domain, witness_size: variables, verifying_key: verifyingKey };
     }
     const [additions, gates] = [header.count(), header.count()];
     if (protocol === "plonk")
-      checkPlonkSizes(sections, [variables, nPublic, domain, additions, gates], 2 * coordinate_bytes);
+      checkPlonkSizes(sections, [variables, nPublic, domain, additions, gates], 2 * coordinateBytes);
     const power = 31 - Math.clz32(domain);
-    const verifying_key = {
+    const verifyingKey = {
       ...head,
       power,
       ...each("k1 k2", scalar),
@@ -308,7 +315,7 @@ export function readProvingKey(path: string): Promise<ProvingKey> {
         : { ...each("w3 w4 w8 wr", scalar), X_2: g2(), C0: g1() }),
       w: String(pow(NON_RESIDUE, (order - 1n) >> BigInt(power), order)),
     };
-    return { order, bytes, domain, witness_size: variables - additions, verifying_key };
+    return { order, bytes, domain, witness_size: variables - additions, verifying_key: verifyingKey };
   });
 }
 
@@ -320,9 +327,9 @@ export interface Witness extends WitnessShape {
 }
 
 /** Reads a `.wtns` file's header and public signals. Throws `BadFile` if the file is malformed. */
-export function readWitness(path: string, public_count: number): Promise<Witness> {
+export function readWitness(path: string, publicCount: number): Promise<Witness> {
   return withSections(path, "wtns", async ({ beginning: section }) =>
-    witnessOf(path, await section(1), await section(2), public_count),
+    witnessOf(path, await section(1), await section(2), publicCount),
   );
 }
 
@@ -330,24 +337,24 @@ export function readWitness(path: string, public_count: number): Promise<Witness
 export const WITNESS_HEAD_BYTES = 3 * HEAD_BYTES + ELEMENT_BYTES + 8;
 
 /** Like {@link readWitness}, but for an in-memory witness written by circom or `emptyWitness`. */
-export function witnessIn(content: Uint8Array, public_count: number): Witness {
+export function parseWitness(content: Uint8Array, publicCount: number): Witness {
   const from = (at: number) =>
     new Section(
       Buffer.from(content.buffer, content.byteOffset + at, content.length - at),
       content.length - at,
     );
-  return witnessOf(content, from(2 * HEAD_BYTES), from(WITNESS_HEAD_BYTES), public_count);
+  return witnessOf(content, from(2 * HEAD_BYTES), from(WITNESS_HEAD_BYTES), publicCount);
 }
 
-function witnessOf(file: Witness["file"], header: Section, elements: Section, public_count: number): Witness {
+function witnessOf(file: Witness["file"], header: Section, elements: Section, publicCount: number): Witness {
   if (header.count() !== ELEMENT_BYTES) throw new BadFile("uses an unsupported field");
-  const [order, witness_size] = [header.integer(ELEMENT_BYTES), header.count()];
-  if (elements.length !== witness_size * ELEMENT_BYTES || elements.integer(ELEMENT_BYTES) !== 1n) {
+  const [order, witnessSize] = [header.integer(ELEMENT_BYTES), header.count()];
+  if (elements.length !== witnessSize * ELEMENT_BYTES || elements.integer(ELEMENT_BYTES) !== 1n) {
     throw new BadFile("is damaged: its elements do not match its header");
   }
-  const length = Math.min(public_count, witness_size - 1);
-  const public_inputs = Array.from({ length }, () => String(elements.integer(ELEMENT_BYTES)));
-  return { file, order, witness_size, public_inputs };
+  const length = Math.min(publicCount, witnessSize - 1);
+  const publicInputs = Array.from({ length }, () => String(elements.integer(ELEMENT_BYTES)));
+  return { file, order, witness_size: witnessSize, public_inputs: publicInputs };
 }
 
 /** A `.wtns` file whose elements are all zero. */
@@ -376,7 +383,7 @@ export function emptyWitness({ order, witness_size }: WitnessShape): Uint8Array 
 }
 
 /** Explains why a witness of this shape doesn't match the key, or returns undefined if it does. */
-export function misfit(witness: WitnessShape, key: ProvingKey): string | undefined {
+export function shapeMismatch(witness: WitnessShape, key: ProvingKey): string | undefined {
   if (witness.order !== key.order) return `it is not for the curve ${key.verifying_key.curve}`;
   if (witness.witness_size === key.witness_size) return undefined;
   return `it has ${witness.witness_size} signals, but the key has ${key.witness_size}`;

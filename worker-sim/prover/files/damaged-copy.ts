@@ -5,7 +5,7 @@ import { ProverError } from "../../failures/prover-error.ts";
  * Makes the cache replace a circuit file that no longer matches its hash, and returns the error to fail the
  * attempt with.
  */
-export async function damagedCopy(path: string, description: string): Promise<ProverError> {
+export async function invalidateDamagedCopy(path: string, description: string): Promise<ProverError> {
   // A new modification time makes the cache check the file, and download it again.
   await utimes(path, new Date(), new Date());
   return new ProverError(

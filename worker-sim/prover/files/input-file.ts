@@ -35,7 +35,7 @@ export async function readInputFile(path: string, parse = parseJson, what = "is 
  *
  * @throws {InvalidField} If the file's signals are invalid, or conflict with the inline ones.
  */
-export function joinedSignals(inline: SignalValues, file: unknown): SignalValues {
+export function mergeSignals(inline: SignalValues, file: unknown): SignalValues {
   const signals = new Map(readSignals(file, FIELD));
   for (const [name, values] of inline) {
     const repeated = signals.get(name);
@@ -80,7 +80,7 @@ export async function withInputFile(
       if (isDeepStrictEqual(value, all[name])) continue;
       // The inline value and the file's value must be the same numbers, though their notation may differ.
       const given = readSignals({ [name]: withQuotedIntegers(all[name]) }, "input");
-      if (joinedSignals(given, { [name]: withQuotedIntegers(value) }).size > given.size)
+      if (mergeSignals(given, { [name]: withQuotedIntegers(value) }).size > given.size)
         throw new InvalidField(`${FIELD}.${name}`, `has fields that are missing from input.${name}`);
     }
     return all;

@@ -56,10 +56,10 @@ export function blinded({ A, B, C }: ProofPoints, key: VerifyingKey): ProofPoint
 /** Returns the proof in the JSON format of snarkjs. mcl writes a point as "1" and its affine coordinates, or as "0" for infinity. */
 export function proofOf({ A, B, C }: ProofPoints): Record<string, unknown> {
   const [z, x0 = "0", x1 = "0", y0 = "1", y1 = "0"] = B.getStr().split(" ");
-  const pi_b = [
+  const piB = [
     [x0, x1],
     [y0, y1],
     [z, "0"],
   ];
-  return { pi_a: jsonOfG1(A), pi_b, pi_c: jsonOfG1(C), protocol: "groth16", curve: "bn128" };
+  return { pi_a: jsonOfG1(A), pi_b: piB, pi_c: jsonOfG1(C), protocol: "groth16", curve: "bn128" };
 }

@@ -34,7 +34,7 @@ import { WORDS } from "../common/limbs.ts";
 import type { Bases } from "../common/msm.ts";
 import { PointList, PointSums } from "../common/point-list.ts";
 import { scale } from "../common/point-scaling.ts";
-import { log2, reversed, rootOfUnity } from "../common/roots.ts";
+import { log2, bitReverse, rootOfUnity } from "../common/roots.ts";
 import type { DerivedBases } from "./key.ts";
 import { HAS_A, HAS_B, type RowCounts, rowKindsOf } from "./rows.ts";
 import { COEFFICIENT, CONSTRAINT, SIDE, SIGNAL, TERM_WORDS } from "./terms.ts";
@@ -42,7 +42,7 @@ import { COEFFICIENT, CONSTRAINT, SIDE, SIGNAL, TERM_WORDS } from "./terms.ts";
 const { Fr } = bn254.fields;
 /** A zkey stores each coefficient times 2^512. */
 const UNSCALE = Fr.inv(Fr.create(1n << 512n));
-const TERMS_AT_ONCE = 8_192;
+const TERMS_PER_BATCH = 8_192;
 
 /** The parts of a key from which its points are derived. */
 export interface DerivationSource {
@@ -69,7 +69,7 @@ function powersOf(base: bigint, count: number, first = 1n): (k: number) => bigin
 function twiddle(points: PointList, half: number, powerOfRoot: (k: number) => bigint): void {
   let factor = 1n;
   scale(points, (i) => {
-    if (i % (2 * half) === half) factor = powerOfRoot(reversed((i - half) / (2 * half), points.length / 2));
+    if (i % (2 * half) === half) factor = powerOfRoot(bitReverse((i - half) / (2 * half), points.length / 2));
     return i & half ? factor : 1n;
   });
 }
@@ -120,10 +120,10 @@ function addTerms(
   terms: Uint32Array,
   targetOf: (at: number) => number | undefined,
 ): void {
-  const products = new PointList(TERMS_AT_ONCE);
+  const products = new PointList(TERMS_PER_BATCH);
   for (let at = 0; at < terms.length; ) {
     const chosen: { readonly to: number; readonly coefficient: bigint }[] = [];
-    for (; at < terms.length && chosen.length < TERMS_AT_ONCE; at += TERM_WORDS) {
+    for (; at < terms.length && chosen.length < TERMS_PER_BATCH; at += TERM_WORDS) {
       const to = targetOf(at);
       if (to === undefined) continue;
       products.copy(chosen.length, source, terms[at + CONSTRAINT] ?? 0);
@@ -141,15 +141,15 @@ function addTerms(
 }
 
 /** Computes the points K, which replace C in a shifted key (see the file header). Overwrites `scratch`. */
-function shifted(source: DerivationSource, U: PointList, scratch: PointList): Bases {
+function deriveShiftedBases(source: DerivationSource, U: PointList, scratch: PointList): Bases {
   const { domain: n, witness_size } = source.header;
   const terms = new Uint32Array(source.terms);
-  const over_n = Fr.inv(BigInt(n));
+  const overN = Fr.inv(BigInt(n));
   const V = scratch.clear();
   const isConstantOfA = (at: number) => terms[at + SIDE] === 0 && terms[at + SIGNAL] === 0;
   addTerms(V, U, terms, (at) => (isConstantOfA(at) ? terms[at + CONSTRAINT] : undefined));
   fft(V);
-  scale(V, (i) => Fr.mul(BigInt(reversed(i, n)), over_n));
+  scale(V, (i) => Fr.mul(BigInt(bitReverse(i, n)), overN));
   inverseFft(V);
   const K = PointList.from(source.bases.C, witness_size);
   addTerms(K, V, terms, (at) => (terms[at + SIDE] === 1 ? terms[at + SIGNAL] : undefined));
@@ -167,13 +167,13 @@ export function derive(source: DerivationSource): DerivedBases {
   const monomials = PointList.from(source.bases.H, n);
   fft(monomials);
   const factorOf = powersOf(rootOfUnity(2 * n), n, Fr.div(Fr.neg(2n), BigInt(n) ** 2n));
-  scale(monomials, (i) => factorOf(reversed(i, n)));
+  scale(monomials, (i) => factorOf(bitReverse(i, n)));
 
   const U = monomials.clone();
   inverseFft(U);
-  scale(monomials, (i) => Fr.neg(BigInt(reversed(i, n))));
+  scale(monomials, (i) => Fr.neg(BigInt(bitReverse(i, n))));
   inverseFft(monomials);
   const Q = monomials.toBases((row) => kinds[row] === (HAS_A | HAS_B));
-  const K = source.rows.is_shifted ? { K: shifted(source, U, monomials) } : {};
+  const K = source.rows.is_shifted ? { K: deriveShiftedBases(source, U, monomials) } : {};
   return { U: U.toBases((row) => kinds[row] !== 0), Q, ...K };
 }

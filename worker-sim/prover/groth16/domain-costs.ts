@@ -20,10 +20,10 @@ const POINT_BYTES = 100;
  */
 export function proofAdditions(
   { header: { domain }, bases, rows }: Groth16Key,
-  msm_sizes: readonly MsmSize[],
+  msmSizes: readonly MsmSize[],
   { U, Q }: DomainSizes,
 ): { readonly on_coset: number; readonly on_domain: number } {
-  const sizes = Object.fromEntries(msm_sizes);
+  const sizes = Object.fromEntries(msmSizes);
   const witness =
     cheapestAdditions(sizes.A ?? 0, bases.A.indexes.length) +
     cheapestAdditions(sizes.B ?? 0, bases.B.indexes.length, 2) * G2_COST +

@@ -31,7 +31,7 @@ import { type Field, R } from "../common/field.ts";
 import { type Instance, plus } from "../common/generator.ts";
 import { bufferOf, LANES, range, VECTOR_BYTES, writeVector } from "../common/limbs.ts";
 import { DOMAIN_MAX } from "../common/limits.ts";
-import { log2, reversed, rootOfUnity } from "../common/roots.ts";
+import { log2, bitReverse, rootOfUnity } from "../common/roots.ts";
 import type { Stage } from "../common/stages.ts";
 
 const { Fr } = bn254.fields;
@@ -139,7 +139,7 @@ export function defineFft(field: Field) {
  */
 export class Fft {
   readonly #kind: Transform;
-  readonly #row_bytes: number;
+  readonly #rowBytes: number;
   readonly #doubles: Float64Array;
   readonly #bytes: Buffer;
   readonly #at;
@@ -149,7 +149,7 @@ export class Fft {
 
   constructor(kind: Transform, { doubles, routine }: Instance, addresses: ReturnType<typeof defineFft>) {
     this.#kind = kind;
-    this.#row_bytes = ROW_BYTES[kind];
+    this.#rowBytes = ROW_BYTES[kind];
     this.#doubles = doubles;
     this.#bytes = bufferOf(doubles);
     this.#at = { ...addresses, ...addresses.crossings[kind] };
@@ -177,9 +177,9 @@ export class Fft {
   #firstPass(rows: Buffer, domain: number, column: number): void {
     const { width, height } = shapeOf(domain);
     const { line, inverse } = this.#at;
-    for (let i = 0; i < height; i++) this.#read(line + i * this.#row_bytes, rows, i * width + column, 1);
+    for (let i = 0; i < height; i++) this.#read(line + i * this.#rowBytes, rows, i * width + column, 1);
     this.#transform(line, height, inverse, 0);
-    for (let i = 0; i < height; i++) this.#write(line + i * this.#row_bytes, rows, i * width + column, 1);
+    for (let i = 0; i < height; i++) this.#write(line + i * this.#rowBytes, rows, i * width + column, 1);
   }
 
   #secondPass(rows: Buffer, domain: number, block: number): void {
@@ -191,12 +191,12 @@ export class Fft {
     this.#transform(line, width, inverse, block);
     // The buffer `line` holds this block's `width` rows, each with one frequency of the inverse FFT. They are in bit-reversed order, so row
     // reversed(i) has the frequency `lowest` + i·height. `cross` needs `factors` for each of these frequencies, beginning with `lowest`.
-    const lowest = reversed(block, height);
+    const lowest = bitReverse(block, height);
     this.#copy(factors, first_factors, LANES);
     for (let t = 0; lowest >> t > 0; t++) if ((lowest >> t) & 1) advance(steps + t * LANES * V);
     const step = steps + log2(height) * LANES * V;
     for (let i = 0; i < width; i++)
-      cross(crossed_line + i * this.#row_bytes, line + reversed(i, width) * this.#row_bytes, step);
+      cross(crossed_line + i * this.#rowBytes, line + bitReverse(i, width) * this.#rowBytes, step);
     this.#transform(crossed_line, width, forward, 0);
     this.#write(crossed_line, rows, block * width, width);
   }
@@ -214,10 +214,11 @@ export class Fft {
     const { width, height } = shapeOf(domain);
     const { line, forward } = this.#at;
     for (let i = 0; i < height; i++)
-      this.#read(line + reversed(i, height) * this.#row_bytes, rows, i * width + column, 1);
+      this.#read(line + bitReverse(i, height) * this.#rowBytes, rows, i * width + column, 1);
     this.#transform(line, height, forward, column);
-    const offset = reversed(column, width);
-    for (let i = 0; i < height; i++) finish(line + reversed(i, height) * this.#row_bytes, i * width + offset);
+    const offset = bitReverse(column, width);
+    for (let i = 0; i < height; i++)
+      finish(line + bitReverse(i, height) * this.#rowBytes, i * width + offset);
   }
 
   /**
@@ -228,30 +229,30 @@ export class Fft {
     if (count === 1) return;
     const { one, leading, twiddle } = this.#at;
     const { multiply, butterflies } = this.#run;
-    const last_round = log2(count) - 1;
+    const lastRound = log2(count) - 1;
     if (block > 0) {
-      const last = leading + last_round * V;
+      const last = leading + lastRound * V;
       this.#copy(last, one, 1);
       for (let k = 0; block >> k > 0; k++)
-        if ((block >> k) & 1) multiply(last, last, roots + (k + last_round) * V);
+        if ((block >> k) & 1) multiply(last, last, roots + (k + lastRound) * V);
       for (let at = last; at > leading; at -= V) multiply(at - V, at, at);
     }
     // The recursion is depth first, so that the later rounds work in the cache.
     const split = (at: number, round: number, index: number): void => {
-      const half = (count * this.#row_bytes) >> (round + 1);
+      const half = (count * this.#rowBytes) >> (round + 1);
       if (block > 0) multiply(twiddle, leading + round * V, table + index * V);
       butterflies(at, half, block > 0 ? twiddle : table + index * V);
-      if (round === last_round) return;
+      if (round === lastRound) return;
       split(at, round + 1, 2 * index);
       split(at + half, round + 1, 2 * index + 1);
     };
     split(first, 0, 0);
   }
 
-  #fillTwiddles({ roots, table }: Twiddles, finest_root: bigint): void {
+  #fillTwiddles({ roots, table }: Twiddles, finestRoot: bigint): void {
     const { multiply } = this.#run;
     const finest = roots + (ROUNDS_MAX - 1) * V;
-    writeVector(this.#doubles, finest, () => Fr.mul(finest_root, R));
+    writeVector(this.#doubles, finest, () => Fr.mul(finestRoot, R));
     for (let at = finest; at > roots; at -= V) multiply(at - V, at, at);
     this.#copy(table, this.#at.one, 1);
     for (let block = 1; block < LINE_ROWS_MAX / 2; block++) {
@@ -266,18 +267,18 @@ export class Fft {
     const g = rootOfUnity(2 * domain);
     const powerOfG = (exponent: number) => Fr.pow(g, BigInt(exponent & (2 * domain - 1)));
     const scale = Fr.mul(Fr.inv(BigInt(domain)), R);
-    const is_coset = this.#kind === "coset";
+    const isCoset = this.#kind === "coset";
     for (const d of range(LANES)) {
-      const e = (lane: number) => Number(is_coset) + 2 * (lane - ((lane + d) % LANES));
+      const e = (lane: number) => Number(isCoset) + 2 * (lane - ((lane + d) % LANES));
       const term = (lane: number, t: number) =>
-        BigInt(is_coset ? 1 : t * count) * powerOfG(e(lane) * t * count);
+        BigInt(isCoset ? 1 : t * count) * powerOfG(e(lane) * t * count);
       const c = (lane: number) => range(domain / count).reduce((sum, t) => sum + term(lane, t), 0n);
       writeVector(this.#doubles, first_factors + d * V, (lane) => Fr.mul(c(lane), scale));
       writeVector(this.#doubles, steps + d * V, (lane) => Fr.mul(powerOfG(e(lane)), R));
     }
     for (let at = steps; at < steps + (ROUNDS_MAX - 1) * LANES * V; at += V)
       this.#run.multiply(at + LANES * V, at, at);
-    for (const t of is_coset ? [] : range(ROUNDS_MAX))
+    for (const t of isCoset ? [] : range(ROUNDS_MAX))
       writeVector(this.#doubles, steps + t * LANES * V, () => Fr.mul(Fr.neg(4n << BigInt(t)), scale));
     this.#domain = domain;
   }
@@ -287,10 +288,10 @@ export class Fft {
   }
 
   #read(address: number, rows: Buffer, first: number, count: number): void {
-    rows.copy(this.#bytes, address, first * this.#row_bytes, (first + count) * this.#row_bytes);
+    rows.copy(this.#bytes, address, first * this.#rowBytes, (first + count) * this.#rowBytes);
   }
 
   #write(address: number, rows: Buffer, first: number, count: number): void {
-    this.#bytes.copy(rows, first * this.#row_bytes, address, address + count * this.#row_bytes);
+    this.#bytes.copy(rows, first * this.#rowBytes, address, address + count * this.#rowBytes);
   }
 }

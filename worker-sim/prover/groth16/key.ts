@@ -52,8 +52,8 @@ export interface Groth16Key {
   readonly expected_sizes?: DomainSizes | undefined;
 }
 
-const readPoints = (sections: Sections, name: SectionName, first_index = 0): Promise<Bases> =>
-  readBases(sections, { name, id: GROTH16_SECTION[name], degree: name === "B" ? 2 : 1 }, first_index);
+const readPoints = (sections: Sections, name: SectionName, firstIndex = 0): Promise<Bases> =>
+  readBases(sections, { name, id: GROTH16_SECTION[name], degree: name === "B" ? 2 : 1 }, firstIndex);
 
 async function readTerms(
   sections: Sections,

@@ -66,36 +66,31 @@ export function msmSizesOf({ bases, expected_sizes }: Groth16Key, witness: Uint3
   };
 }
 
-const msmsOf = (key: Groth16Key, msm_sizes: MsmSizes) =>
-  (Object.entries(msm_sizes) as [MsmName, number][]).map(([msm, size]) => ({
+const msmsOf = (key: Groth16Key, msmSizes: MsmSizes) =>
+  (Object.entries(msmSizes) as [MsmName, number][]).map(([msm, size]) => ({
     msm,
     bases: basesOf(key, msm),
     size,
   }));
 
 /** Returns how many threads to split a proof across, given the available cores. */
-export const threadsFor = (key: Groth16Key, msm_sizes: MsmSizes, cores: number): number =>
-  Math.min(cores, usefulThreads(msmsOf(key, msm_sizes)));
+export const threadsFor = (key: Groth16Key, msmSizes: MsmSizes, cores: number): number =>
+  Math.min(cores, usefulThreads(msmsOf(key, msmSizes)));
 
 /**
  * Plans the MSMs of one proof, and allocates the buffers that its threads share.
  * @param witness must be in shared memory if helper threads are to join
  * @param threads the number of threads among which the MSMs are split
  */
-export function createWork(
-  key: Groth16Key,
-  witness: Uint32Array,
-  msm_sizes: MsmSizes,
-  threads: number,
-): Work {
+export function createWork(key: Groth16Key, witness: Uint32Array, msmSizes: MsmSizes, threads: number): Work {
   const { header } = key;
-  const parts = planMsms(msmsOf(key, msm_sizes), threads);
+  const parts = planMsms(msmsOf(key, msmSizes), threads);
   const work = {
     key,
     witness,
     ...createQuotient(key),
     parts: parts.map((part) => ({ ...part, result: emptyBitSums(basesOf(key, part.msm), part) })),
-    threads_max: threadsFor(key, msm_sizes, Infinity),
+    threads_max: threadsFor(key, msmSizes, Infinity),
     scalar_count: header.domain + header.witness_size,
   };
   return { ...work, progress: createProgress(stagesOf(work)) };
@@ -117,8 +112,8 @@ export function computeMsms(
   readonly msm_sizes: MsmSizes;
   readonly domain_sizes: DomainSizes;
 } {
-  const msm_sizes = msmSizesOf(key, witness);
-  const work = createWork(key, witness, msm_sizes, threadsFor(key, msm_sizes, help?.cores() ?? 1));
+  const msmSizes = msmSizesOf(key, witness);
+  const work = createWork(key, witness, msmSizes, threadsFor(key, msmSizes, help?.cores() ?? 1));
   if (!runWithHelp(work, stagesOf(work), help)) return computeMsms(key, witness);
-  return { msms: resultsOf(work), msm_sizes, domain_sizes: domainSizesOf(work.quotient) };
+  return { msms: resultsOf(work), msm_sizes: msmSizes, domain_sizes: domainSizesOf(work.quotient) };
 }

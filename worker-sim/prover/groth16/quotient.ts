@@ -72,8 +72,8 @@ export interface Quotient {
 function createWorkspace() {
   const field = new Field(bn254.fields.Fr.ORDER);
   const [left, right, one] = [field.reserve(), field.reserve(), field.constant(R)];
-  const chunk_rows = field.reserve(SUMS * CHUNK_ROWS);
-  const fft_addresses = defineFft(field);
+  const chunkRows = field.reserve(SUMS * CHUNK_ROWS);
+  const fftAddresses = defineFft(field);
   const sides = (row: Address) => [row, plus(row, V), plus(row, 2 * V)] as const;
   // Prepares the values of A and B at four constraints for the FFT, and computes C = A·B. A zkey stores coefficients times 2^512, so after
   // one Montgomery multiplication A and B carry the factor 2^512/R = R/2^16. This leaves A and C without a factor, and B in Montgomery
@@ -113,14 +113,14 @@ function createWorkspace() {
     right,
     one,
     unscale,
-    chunk_rows,
+    chunk_rows: chunkRows,
     modulus: field.limbs,
     multiply: routine("multiply"),
     begin: routine("begin"),
     end: routine("end"),
     endOnDomain: routine("end on domain"),
-    coset: new Fft("coset", instance, fft_addresses),
-    derivative: new Fft("derivative", instance, fft_addresses),
+    coset: new Fft("coset", instance, fftAddresses),
+    derivative: new Fft("derivative", instance, fftAddresses),
   };
 }
 
@@ -172,8 +172,8 @@ function sumTerms(
   isShifted: boolean,
 ): Float64Array {
   const { doubles, left, right, chunk_rows } = quotientWorkspace();
-  const row_count = Math.min(CHUNK_ROWS, Math.ceil(domain / LANES));
-  const values = doubles.subarray(chunk_rows / 8, (chunk_rows + row_count * SUMS * V) / 8);
+  const rowCount = Math.min(CHUNK_ROWS, Math.ceil(domain / LANES));
+  const values = doubles.subarray(chunk_rows / 8, (chunk_rows + rowCount * SUMS * V) / 8);
   values.fill(0);
   weights.fill(0);
   const constants = isShifted ? CONSTANTS : 0;
@@ -196,9 +196,9 @@ function sumTerms(
 }
 
 /** Returns the approximate bit length of a reduced element's magnitude. */
-function bitsAt(doubles: Float64Array, lane_at: number): number {
+function bitsAt(doubles: Float64Array, laneAt: number): number {
   for (let i = LIMBS - 1; i >= 0; i--) {
-    const limb = Math.abs(doubles[lane_at + LANES * i] ?? 0);
+    const limb = Math.abs(doubles[laneAt + LANES * i] ?? 0);
     if (limb >= 2 ** 32) return LIMB_BITS * i + 64 - Math.clz32(limb / 2 ** 32);
     if (limb > 0) return LIMB_BITS * i + 32 - Math.clz32(limb);
   }
@@ -222,24 +222,24 @@ function storeChunk(
   chunk: number,
 ): void {
   const { doubles, bytes, begin, multiply, left, unscale, modulus, chunk_rows } = quotientWorkspace();
-  const on_domain = U.length > 0;
+  const onDomain = U.length > 0;
   // With derived points, the FFT doesn't need C, so we omit it from the end of each row.
-  const rowBytes = ROW_BYTES[on_domain ? "derivative" : "coset"];
-  let [nonzero_rows, product_bits] = [0, 0];
+  const rowBytes = ROW_BYTES[onDomain ? "derivative" : "coset"];
+  let [nonzeroRows, productBits] = [0, 0];
   for (let i = 0; i < values.length / ((SUMS * V) / 8); i++) {
     const [a, row] = [chunk_rows + i * SUMS * V, chunk * CHUNK_ROWS + i];
     for (let lane = 0; lane < LANES; lane++)
-      if (!isZero(doubles, laneAt(a, lane)) || !isZero(doubles, laneAt(a + V, lane))) nonzero_rows++;
-    if (on_domain) multiply(left, a, unscale);
+      if (!isZero(doubles, laneAt(a, lane)) || !isZero(doubles, laneAt(a + V, lane))) nonzeroRows++;
+    if (onDomain) multiply(left, a, unscale);
     begin(a);
-    for (let lane = 0; lane < LANES; lane++) product_bits += bitsAt(doubles, laneAt(a + 2 * V, lane));
+    for (let lane = 0; lane < LANES; lane++) productBits += bitsAt(doubles, laneAt(a + 2 * V, lane));
     bytes.copy(matrix, row * rowBytes, a, a + rowBytes);
-    if (!on_domain) continue;
+    if (!onDomain) continue;
     packRow(U, row, left, modulus);
     packRow(side_b, row, a + V, modulus);
     packRow(Q, row, a + 2 * V, SIGNED);
   }
-  sizes.set([nonzero_rows, product_bits / BITS], 2 * chunk);
+  sizes.set([nonzeroRows, productBits / BITS], 2 * chunk);
 }
 
 /** Allocates the FFT's matrix and the other buffers of one proof. */
@@ -247,16 +247,16 @@ export function createQuotient({ header: { domain }, bases }: Groth16Key): {
   readonly matrix: Float64Array;
   readonly quotient: Quotient;
 } {
-  const on_domain = bases.U !== undefined;
-  const scalars = (is_needed: boolean) =>
-    sharedArray(Uint32Array, is_needed ? Math.max(domain, LANES) * WORDS : 0);
+  const onDomain = bases.U !== undefined;
+  const scalars = (isNeeded: boolean) =>
+    sharedArray(Uint32Array, isNeeded ? Math.max(domain, LANES) * WORDS : 0);
   return {
-    matrix: sharedArray(Float64Array, matrixDoubles(on_domain ? "derivative" : "coset", domain)),
+    matrix: sharedArray(Float64Array, matrixDoubles(onDomain ? "derivative" : "coset", domain)),
     quotient: {
-      H: scalars(!on_domain),
-      U: scalars(on_domain),
-      Q: scalars(on_domain),
-      side_b: scalars(on_domain),
+      H: scalars(!onDomain),
+      U: scalars(onDomain),
+      Q: scalars(onDomain),
+      side_b: scalars(onDomain),
       sizes: sharedArray(Float64Array, 2 * chunksOf(domain)),
     },
   };

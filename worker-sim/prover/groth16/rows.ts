@@ -36,13 +36,13 @@ export function rowKindsOf(terms: Uint32Array, domain: number, signal?: number):
 export function countRows(terms: Uint32Array, domain: number): RowCounts {
   // Signal 0 is the constant 1.
   const [kinds, constants] = [rowKindsOf(terms, domain), rowKindsOf(terms, domain, 0)];
-  let [used, products, shiftable, b_terms] = [0, 0, 0, 0];
+  let [used, products, shiftable, bTerms] = [0, 0, 0, 0];
   for (let row = 0; row < domain; row++) {
     if (kinds[row] !== 0) used++;
     if (kinds[row] !== (HAS_A | HAS_B)) continue;
     products++;
     if (constants[row] === HAS_A) shiftable++;
   }
-  for (let at = 0; at < terms.length; at += TERM_WORDS) b_terms += terms[at + SIDE] ?? 0;
-  return { used, products, b_terms, is_shifted: shiftable > SHIFTED_SHARE_MIN * used };
+  for (let at = 0; at < terms.length; at += TERM_WORDS) bTerms += terms[at + SIDE] ?? 0;
+  return { used, products, b_terms: bTerms, is_shifted: shiftable > SHIFTED_SHARE_MIN * used };
 }

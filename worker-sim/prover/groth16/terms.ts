@@ -39,9 +39,9 @@ export function groupByChunk(terms: Uint32Array, domain: number): void {
   for (const [chunk, end] of ends.entries()) {
     for (let term = next[chunk] ?? 0; term < end; term = next[chunk] ?? 0) {
       const home = chunkOf(terms, term);
-      const place = next[home] ?? 0;
-      next[home] = place + 1;
-      if (place !== term) swap(terms, term * TERM_WORDS, place * TERM_WORDS);
+      const position = next[home] ?? 0;
+      next[home] = position + 1;
+      if (position !== term) swap(terms, term * TERM_WORDS, position * TERM_WORDS);
     }
   }
 }

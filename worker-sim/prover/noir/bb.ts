@@ -62,7 +62,7 @@ export interface Bb {
 /**
  * Redacts numbers from bb's stderr. bb prints both sides of a failed assertion, which may be witness values.
  */
-function withoutNumbers(stderr: string): string {
+function redactNumbers(stderr: string): string {
   return stderr
     .replaceAll(/^Scheme is.*\n?| ?\(mem: [^)]*\)/gm, "")
     .replaceAll(/\b\w*\d\w*|\b[a-f]{8,}\b/gi, "…");
@@ -80,7 +80,7 @@ export async function openBb({ target, program, crs, directory, cores, signal }:
   const native = {
     title: "bb",
     program: await bbPath(),
-    clean: withoutNumbers,
+    clean: redactNumbers,
     env: {
       ...Object.fromEntries(VARIABLES.map((name) => [name, process.env[name]])),
       ...(crs !== undefined && { CRS_PATH: at("crs") }),
@@ -88,10 +88,10 @@ export async function openBb({ target, program, crs, directory, cores, signal }:
       TMPDIR: at("."),
     },
   };
-  const folder = crs === undefined ? [] : ["-c", at("crs")];
+  const crsArgs = crs === undefined ? [] : ["-c", at("crs")];
   const run = (command: string, ...args: readonly string[]): Promise<string> =>
     execute(native, [command, "-t", target, ...args], signal);
-  const written = (name: string): Promise<Buffer> =>
+  const readOutput = (name: string): Promise<Buffer> =>
     readFile(at(name)).catch((cause: unknown) => {
       throw new ProverError("no-proof", `bb didn't write its ${name} file; the disk may be full`, {
         cause,
@@ -111,8 +111,8 @@ export async function openBb({ target, program, crs, directory, cores, signal }:
       throw new ProverError("files-missing", message);
     },
     async writeKey() {
-      await run("write_vk", "-b", at("program.json"), "-o", at("."), ...folder);
-      return written("vk");
+      await run("write_vk", "-b", at("program.json"), "-o", at("."), ...crsArgs);
+      return readOutput("vk");
     },
     async prove(witness, key) {
       if (key !== undefined) await writeFile(at("vk"), key);
@@ -126,17 +126,17 @@ export async function openBb({ target, program, crs, directory, cores, signal }:
         "-o",
         at("."),
         ...keyed,
-        ...folder,
+        ...crsArgs,
       );
       return {
-        proof: await written("proof"),
-        public_inputs: numbersIn(await written("public_inputs")).map(String),
-        key: key ?? (await written("vk")),
+        proof: await readOutput("proof"),
+        public_inputs: numbersIn(await readOutput("public_inputs")).map(String),
+        key: key ?? (await readOutput("vk")),
       };
     },
     async verifies() {
       try {
-        await run("verify", "-k", at("vk"), "-p", at("proof"), "-i", at("public_inputs"), ...folder);
+        await run("verify", "-k", at("vk"), "-p", at("proof"), "-i", at("public_inputs"), ...crsArgs);
         return true;
       } catch (error) {
         if (error instanceof ProverError && error.code === "exit-1") return false;

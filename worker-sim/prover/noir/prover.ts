@@ -66,12 +66,19 @@ export function noirJobOf(
   circuit: RegisteredCircuit,
   job: ProofJob,
   { program, crs }: Readonly<Record<string, string>>,
-  task_files: TaskFiles | undefined,
+  taskFiles: TaskFiles | undefined,
 ): NoirJob {
   const { name, vk_hash } = circuit;
   if (program === undefined)
     throw new ProverError("files-missing", `circuit ${name} is registered without its program file`);
-  return { ...threadJobOf(circuit, job), task_files, target: requireNoir(circuit), vk_hash, program, crs };
+  return {
+    ...threadJobOf(circuit, job),
+    task_files: taskFiles,
+    target: requireNoir(circuit),
+    vk_hash,
+    program,
+    crs,
+  };
 }
 
 /** Creates a Noir prover that divides `cores` among its concurrent proofs. */
@@ -86,15 +93,16 @@ export function createNoirProver(run: Threads["run"], cores: number = usableCore
 
   const prove: ProveNoir = async (job, directory, signal) => {
     const { circuit, target, vk_hash, program, crs, task_files, expected = [] } = job;
-    const began_ms = performance.now();
-    const witness_file = task_files?.witness ?? join(directory, "witness.gz");
-    if (task_files?.witness === undefined) await run({ ...job, noir: program, witness_file }, signal);
+    const beganMs = performance.now();
+    const witnessFile = task_files?.witness ?? join(directory, "witness.gz");
+    if (task_files?.witness === undefined)
+      await run({ ...job, noir: program, witness_file: witnessFile }, signal);
     const share = Math.max(1, Math.floor(cores / running));
     const bb = await openBb({ target, program, crs, directory, cores: share, signal });
     const identity = [vk_hash, program, crs].join();
     const known = keys.get(identity);
     if (known === undefined && crs !== undefined) await bb.countPoints();
-    const { proof, public_inputs, key } = await bb.prove(witness_file, known);
+    const { proof, public_inputs, key } = await bb.prove(witnessFile, known);
     if (verifyingKeyHash({ system: "noir", bb: BB_FORMAT, target, verifying_key: hexOf(key) }) !== vk_hash)
       throw new ProverError(
         "key-mismatch",
@@ -114,7 +122,7 @@ export function createNoirProver(run: Threads["run"], cores: number = usableCore
     return {
       proof: { proof: hexOf(proof) },
       public_inputs,
-      duration_ms: Math.round(performance.now() - began_ms),
+      duration_ms: Math.round(performance.now() - beganMs),
     };
   };
 

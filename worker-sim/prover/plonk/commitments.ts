@@ -42,15 +42,15 @@ function createWork(
     size,
     scalars: scalarsOf(polynomial),
   }));
-  const threads_max = usefulThreads(msms);
-  const plan = planMsms(msms, Math.min(cores, threads_max));
+  const threadsMax = usefulThreads(msms);
+  const plan = planMsms(msms, Math.min(cores, threadsMax));
   const parts = plan.flatMap((part) =>
     msms
       .filter(({ msm }) => msm === part.msm)
       .map(({ scalars }) => ({ ...part, scalars, result: emptyBitSums(powers, part) })),
   );
   const progress = createProgress(commitmentStages({ powers, parts }));
-  return { powers, parts, threads_max, scalar_count: size * msms.length, progress };
+  return { powers, parts, threads_max: threadsMax, scalar_count: size * msms.length, progress };
 }
 
 /**

@@ -11,7 +11,7 @@
 
 import { bn254 } from "@noble/curves/bn254.js";
 import { range, VECTOR_BYTES } from "../common/limbs.ts";
-import { log2, reversed, rootOfUnity } from "../common/roots.ts";
+import { log2, bitReverse, rootOfUnity } from "../common/roots.ts";
 import { type Lanes, setRegister, store, VECTOR_DOUBLES, workspace } from "./workspace.ts";
 
 const { Fr } = bn254.fields;
@@ -41,7 +41,7 @@ function fillRoots(count: number, root: bigint): void {
   const { multiply, fft } = workspace();
   setRegister(fft.factor, root);
   setRegister(fft.roots, 1n);
-  const entry = (exponent: number) => fft.roots + reversed(exponent, count / 2) * V;
+  const entry = (exponent: number) => fft.roots + bitReverse(exponent, count / 2) * V;
   for (let i = 1; i < count / 2; i++) multiply(entry(i), entry(i - 1), fft.factor);
 }
 
@@ -89,17 +89,17 @@ function transform(
     for (let row = 0; row < height; row++) store(matrix, row * width + column, line + row * V);
   }
 
-  const places = Int32Array.from(range(width), (i) => line + reversed(i, width) * V);
+  const addresses = Int32Array.from(range(width), (i) => line + bitReverse(i, width) * V);
   setRegister(fft.shift, shift);
   setRegister(factor, scale);
   setRegister(fft.step, root);
   for (let low = 0; low < height; low++, multiply(fft.shift, fft.shift, fft.step)) {
-    const first = reversed(low, height) * width * VECTOR_DOUBLES;
+    const first = bitReverse(low, height) * width * VECTOR_DOUBLES;
     doubles.set(matrix.subarray(first, first + width * VECTOR_DOUBLES), line >> 3);
     fillTwiddles(width);
     transformLine(width);
     for (let high = 0; high < width; high++) {
-      multiply(power, places[high] ?? 0, factor);
+      multiply(power, addresses[high] ?? 0, factor);
       write(high * height + low, power);
     }
   }

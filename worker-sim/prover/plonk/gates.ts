@@ -46,11 +46,11 @@ async function readSignals(key: Sections, { file, order, witness_size }: Witness
   );
   const signalAt = (indexes: Buffer, at: number): bigint => signals[indexes.readUInt32LE(at)] ?? 0n;
   const additions = await read(key, PLONK_SECTION.additions);
-  const from_montgomery = invert(1n << 256n, order);
+  const fromMontgomery = invert(1n << 256n, order);
   for (let at = 0; at < additions.length; at += ADDITION_BYTES) {
     const term = (k: number) =>
       signalAt(additions, at + 4 * k) * elementAt(additions, at + 8 + k * ELEMENT_BYTES);
-    signals.push(((term(0) + term(1)) * from_montgomery) % order);
+    signals.push(((term(0) + term(1)) * fromMontgomery) % order);
   }
   return signalAt;
 }

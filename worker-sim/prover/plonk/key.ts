@@ -77,10 +77,10 @@ export async function readWords(sections: Sections, id: number): Promise<Uint32A
   return words;
 }
 
-async function readAdditions(sections: Sections, witness_size: number): Promise<Uint32Array> {
+async function readAdditions(sections: Sections, witnessSize: number): Promise<Uint32Array> {
   const words = await readWords(sections, PLONK_SECTION.additions);
   for (let at = 0, i = 0; at < words.length; at += ADDITION_WORDS, i++) {
-    if (Math.max(words[at] ?? 0, words[at + 1] ?? 0) >= witness_size + i)
+    if (Math.max(words[at] ?? 0, words[at + 1] ?? 0) >= witnessSize + i)
       throw new BadFile(`is damaged: its addition ${i} has an index that is too large`);
   }
   return words;
@@ -159,8 +159,8 @@ export function loadPlonkKey(path: string, header: ProvingKey): Promise<PlonkKey
       evaluateOnCosets(domain, polynomial, cosets);
       return cosets;
     }
-    const sigmas_at_gates = byWire(() => sharedColumn(n));
-    evaluateAtGates(domain, sigmas, sigmas_at_gates);
+    const sigmasAtGates = byWire(() => sharedColumn(n));
+    evaluateAtGates(domain, sigmas, sigmasAtGates);
     return {
       header,
       additions,
@@ -168,7 +168,7 @@ export function loadPlonkKey(path: string, header: ProvingKey): Promise<PlonkKey
       selectors,
       selector_cosets: [onCosets(qm), onCosets(ql), onCosets(qr), onCosets(qo)],
       sigmas,
-      sigmas_at_gates,
+      sigmas_at_gates: sigmasAtGates,
       sigma_cosets: byWire((k) => onCosets(sigmas[k])),
       first_lagrange: onCosets(firstLagrange(domain)),
       bases: { powers },

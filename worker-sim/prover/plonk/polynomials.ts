@@ -116,12 +116,12 @@ export function evaluateOnCosets(domain: Domain, polynomial: Column, out: Cosets
   fft(domain, shift, read, (i, register) => store(out, i, register));
 }
 
-/** Runs Horner's rule on each quarter, beginning with `start`, and returns the four results. `partial_sums` gets the sum before each step. */
-function horner(polynomial: Column, x: bigint, start: Lanes, partial_sums?: Column): bigint[] {
+/** Runs Horner's rule on each quarter, beginning with `start`, and returns the four results. `partialSums` gets the sum before each step. */
+function horner(polynomial: Column, x: bigint, start: Lanes, partialSums?: Column): bigint[] {
   const { multiply, add } = workspace();
   const { sum, factor, term } = registers({ sum: start, factor: x, term: 0n });
   for (let i = vectorsIn(polynomial) - 1; i >= 0; i--) {
-    if (partial_sums !== undefined) store(partial_sums, i, sum);
+    if (partialSums !== undefined) store(partialSums, i, sum);
     multiply(sum, sum, factor);
     add(sum, sum, load(term, polynomial, i));
   }

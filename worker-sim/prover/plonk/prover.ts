@@ -62,9 +62,9 @@ export function provePlonk(
   interpolate(domain, [...values.wires, values.inputs], [...wires, inputs]);
   for (const wire of wires) blind(wire, n, 2);
   const [a, b, c] = wires;
-  const wire_cosets = byWire(() => emptyCosets(n));
+  const wireCosets = byWire(() => emptyCosets(n));
   const { A, B, C } = commit(powers, { A: a, B: b, C: c }, help, () =>
-    byWire((k) => evaluateOnCosets(domain, wires[k], wire_cosets[k])),
+    byWire((k) => evaluateOnCosets(domain, wires[k], wireCosets[k])),
   );
 
   // Round 2: the permutation.
@@ -73,45 +73,52 @@ export function provePlonk(
   const beta = challenge(bn254.fields, [...circuit, ...signals, A, B, C]);
   const gamma = hash(beta);
   const ks = [1n, BigInt(String(verifying_key.k1)), BigInt(String(verifying_key.k2))] as const;
-  const [z, z_cosets] = [emptyColumn(n), emptyCosets(n)];
+  const [z, zCosets] = [emptyColumn(n), emptyCosets(n)];
   interpolate(domain, [grandProduct(domain, values.wires, key.sigmas_at_gates, { beta, gamma, ks })], [z]);
   blind(z, n, 3);
-  const { Z } = commit(powers, { Z: z }, help, () => evaluateOnCosets(domain, z, z_cosets));
+  const { Z } = commit(powers, { Z: z }, help, () => evaluateOnCosets(domain, z, zCosets));
 
   // Round 3: the quotient.
   const alpha = hash(beta, gamma, Z);
-  const t = quotient(domain, key, { alpha, beta, gamma, ks, wires: wire_cosets, z: z_cosets, inputs });
+  const t = quotient(domain, key, { alpha, beta, gamma, ks, wires: wireCosets, z: zCosets, inputs });
   blindQuotient(t, n);
   const { T1, T2, T3 } = commit(powers, { T1: t[0], T2: t[1], T3: t[2] }, help);
 
   // Round 4: the evaluations.
   const xi = hash(alpha, T1, T2, T3);
-  const xi_w = Fr.mul(xi, domain.root);
+  const xiW = Fr.mul(xi, domain.root);
   const [sigma1, sigma2, sigma3] = key.sigmas;
-  const at_xi = byWire((k) => evaluate(wires[k], xi));
-  const [eval_a, eval_b, eval_c] = at_xi;
-  const [eval_s1, eval_s2, eval_zw] = [evaluate(sigma1, xi), evaluate(sigma2, xi), evaluate(z, xi_w)];
-  const evaluations = { eval_a, eval_b, eval_c, eval_s1, eval_s2, eval_zw };
+  const atXi = byWire((k) => evaluate(wires[k], xi));
+  const [evalA, evalB, evalC] = atXi;
+  const [evalS1, evalS2, evalZw] = [evaluate(sigma1, xi), evaluate(sigma2, xi), evaluate(z, xiW)];
+  const evaluations = {
+    eval_a: evalA,
+    eval_b: evalB,
+    eval_c: evalC,
+    eval_s1: evalS1,
+    eval_s2: evalS2,
+    eval_zw: evalZw,
+  };
 
   // Round 5: the openings. The paper's constant terms only make the remainders 0, and `divide` drops a remainder anyway.
   const v = hash(xi, ...Object.values(evaluations));
-  const xi_to_n = Fr.pow(xi, BigInt(n));
-  const first_lagrange = Fr.div(Fr.sub(xi_to_n, 1n), Fr.create(BigInt(n) * (xi - 1n)));
-  const identity = byWire((k) => at_xi[k] + beta * ks[k] * xi + gamma).reduce((all, factor) => all * factor);
-  const permuted = (eval_a + beta * eval_s1 + gamma) * (eval_b + beta * eval_s2 + gamma);
+  const xiToN = Fr.pow(xi, BigInt(n));
+  const firstLagrange = Fr.div(Fr.sub(xiToN, 1n), Fr.create(BigInt(n) * (xi - 1n)));
+  const identity = byWire((k) => atXi[k] + beta * ks[k] * xi + gamma).reduce((all, factor) => all * factor);
+  const permuted = (evalA + beta * evalS1 + gamma) * (evalB + beta * evalS2 + gamma);
   const [qm, ql, qr, qo, qc] = key.selectors;
   const opened = combine(n, [
-    [qm, eval_a * eval_b],
-    [ql, eval_a],
-    [qr, eval_b],
-    [qo, eval_c],
+    [qm, evalA * evalB],
+    [ql, evalA],
+    [qr, evalB],
+    [qo, evalC],
     [qc, 1n],
-    [z, alpha * identity + alpha ** 2n * first_lagrange],
-    [sigma3, -alpha * beta * eval_zw * permuted],
-    ...t.map((part, i) => [part, (1n - xi_to_n) * xi_to_n ** BigInt(i)] as const),
+    [z, alpha * identity + alpha ** 2n * firstLagrange],
+    [sigma3, -alpha * beta * evalZw * permuted],
+    ...t.map((part, i) => [part, (1n - xiToN) * xiToN ** BigInt(i)] as const),
     ...[a, b, c, sigma1, sigma2].map((polynomial, i) => [polynomial, v ** BigInt(i + 1)] as const),
   ]);
-  const { Wxi, Wxiw } = commit(powers, { Wxi: divide(opened, xi), Wxiw: divide(z, xi_w) }, help);
+  const { Wxi, Wxiw } = commit(powers, { Wxi: divide(opened, xi), Wxiw: divide(z, xiW) }, help);
 
   const texts = Object.fromEntries(Object.entries(evaluations).map(([name, value]) => [name, String(value)]));
   return { A, B, C, Z, T1, T2, T3, Wxi, Wxiw, ...texts, protocol: "plonk", curve: "bn128" };

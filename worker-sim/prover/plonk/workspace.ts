@@ -102,13 +102,13 @@ export function registers<Name extends string>(values: Record<Name, Lanes>): Rec
   return Object.fromEntries(entries);
 }
 
-/** Copies one vector. `to_at` and `from_at` count doubles. */
-function copyVector(to: Float64Array, to_at: number, from: Float64Array, from_at: number): void {
+/** Copies one vector. `toAt` and `fromAt` count doubles. */
+function copyVector(to: Float64Array, toAt: number, from: Float64Array, fromAt: number): void {
   for (let i = 0; i < VECTOR_DOUBLES; i += LANES) {
-    to[to_at + i] = from[from_at + i] ?? 0;
-    to[to_at + i + 1] = from[from_at + i + 1] ?? 0;
-    to[to_at + i + 2] = from[from_at + i + 2] ?? 0;
-    to[to_at + i + 3] = from[from_at + i + 3] ?? 0;
+    to[toAt + i] = from[fromAt + i] ?? 0;
+    to[toAt + i + 1] = from[fromAt + i + 1] ?? 0;
+    to[toAt + i + 2] = from[fromAt + i + 2] ?? 0;
+    to[toAt + i + 3] = from[fromAt + i + 3] ?? 0;
   }
 }
 
@@ -122,16 +122,16 @@ export function store(vectors: Float64Array, index: number, register: number): v
   copyVector(vectors, index * VECTOR_DOUBLES, workspace().doubles, register >> 3);
 }
 
-/** Copies one element between lanes. `to_at` and `from_at` are the indexes of its lowest limb. */
-export function copyElement(to: Float64Array, to_at: number, from: Float64Array, from_at: number): void {
-  for (let i = 0; i < VECTOR_DOUBLES; i += LANES) to[to_at + i] = from[from_at + i] ?? 0;
+/** Copies one element between lanes. `toAt` and `fromAt` are the indexes of its lowest limb. */
+export function copyElement(to: Float64Array, toAt: number, from: Float64Array, fromAt: number): void {
+  for (let i = 0; i < VECTOR_DOUBLES; i += LANES) to[toAt + i] = from[fromAt + i] ?? 0;
 }
 
 /** Copies one element into all lanes of a register, and returns the register. */
-export function broadcast(register: number, from: Float64Array, from_at: number): number {
+export function broadcast(register: number, from: Float64Array, fromAt: number): number {
   const { doubles } = workspace();
   for (let i = 0, at = register >> 3; i < VECTOR_DOUBLES; i += LANES, at += LANES) {
-    const limb = from[from_at + i] ?? 0;
+    const limb = from[fromAt + i] ?? 0;
     doubles[at] = doubles[at + 1] = doubles[at + 2] = doubles[at + 3] = limb;
   }
   return register;

@@ -16,8 +16,8 @@ export function assertExpected(
   const wrong = expected.find(({ value }, i) => value !== null && value !== public_inputs[i]);
   if (wrong === undefined) return;
   const reason = `the public signal ${wrong.name} differs from the value that the task expects`;
-  const is_misplaced = wrong.is_input && public_inputs.includes(wrong.value ?? "");
-  if (!is_misplaced) throw invalidInput(reason);
+  const isMisplaced = wrong.is_input && public_inputs.includes(wrong.value ?? "");
+  if (!isMisplaced) throw invalidInput(reason);
   // A calculator always puts each input in the right position, so the client can be at fault only if it
   // supplied the witness.
   if (task_files?.witness !== undefined)

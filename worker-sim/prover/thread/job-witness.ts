@@ -14,15 +14,15 @@ import {
   withQuotedIntegers,
 } from "../../../src/proofs/signal-input.ts";
 import { ADDRESS_LIMIT } from "../../machine/address-space.ts";
-import { BadFile, readWitness, type Witness, witnessIn } from "../files/binary-files.ts";
+import { BadFile, readWitness, type Witness, parseWitness } from "../files/binary-files.ts";
 import { collectAfter } from "../../machine/garbage-collection.ts";
 import { builtInContent, builtInFiles } from "../files/built-in-files.ts";
 import { type Calculator, loadCalculator, NoWitness, WrongSignals } from "../calculator/calculator.ts";
 import { withLogFile } from "../calculator/circuit-log.ts";
-import { damagedCopy } from "../files/damaged-copy.ts";
+import { invalidateDamagedCopy } from "../files/damaged-copy.ts";
 import { assertExpected } from "./expected-signals.ts";
 import { explainSignals, explainTrace } from "../calculator/input-errors.ts";
-import { joinedSignals, readInputFile } from "../files/input-file.ts";
+import { mergeSignals, readInputFile } from "../files/input-file.ts";
 import { invalidInput } from "../../failures/prover-error.ts";
 import { loadSnarkjs } from "./snarkjs.ts";
 import type { ThreadJob } from "../thread-job.ts";
@@ -33,7 +33,7 @@ import { calculateAsPlanned } from "../calculator/witness-plan.ts";
  * The maximum total size of the wasm files whose calculators a thread caches, excluding the most recently
  * used one.
  */
-const KEPT_BYTES_MAX = 32_000_000;
+const CACHE_BYTES_MAX = 32_000_000;
 /** Caches calculators by path, least recently used first. A registered file's path contains its hash. */
 const calculators = new Map<
   string,
@@ -80,7 +80,7 @@ async function expectedWitness(job: ThreadJob): Promise<Witness> {
   try {
     const witness =
       task_files?.witness === undefined
-        ? witnessIn(await calculate(job), expected.length)
+        ? parseWitness(await calculate(job), expected.length)
         : await readWitness(task_files.witness, expected.length).catch((error: unknown) => {
             throw error instanceof BadFile ? new InvalidField("files.witness", error.message) : error;
           });
@@ -119,7 +119,7 @@ async function signalsOf(job: ThreadJob, parse?: typeof parseExactJson): Promise
   const inline = readSignals(job.files === undefined ? witnessInput(job) : job.input, "input");
   const path = job.task_files?.input;
   if (path === undefined) return inline;
-  return joinedSignals(inline, await readInputFile(path, parse));
+  return mergeSignals(inline, await readInputFile(path, parse));
 }
 
 /**
@@ -142,26 +142,26 @@ async function originalCalculator(
   if (wasm_sha256 === undefined || createHash("sha256").update(code).digest("hex") === wasm_sha256)
     return loadCalculator(code, { original: true });
   calculators.delete(wasm);
-  throw await damagedCopy(wasm, `the wasm of ${circuit}`);
+  throw await invalidateDamagedCopy(wasm, `the wasm of ${circuit}`);
 }
 
 async function cachedCalculator(
   { circuit, files }: ThreadJob,
   wasm: string,
 ): Promise<Calculator | undefined> {
-  let kept = calculators.get(wasm);
+  let cached = calculators.get(wasm);
   calculators.delete(wasm);
-  if (kept === undefined) {
+  if (cached === undefined) {
     let bytes = 0;
     for (const [path, other] of [...calculators].reverse()) {
       bytes += other.bytes;
-      if (bytes > KEPT_BYTES_MAX) calculators.delete(path);
+      if (bytes > CACHE_BYTES_MAX) calculators.delete(path);
     }
     const code = await (files === undefined ? builtInContent(circuit, "wasm") : readFile(wasm));
-    kept = { calculator: await loadCalculator(code), bytes: code.length };
+    cached = { calculator: await loadCalculator(code), bytes: code.length };
   }
-  calculators.set(wasm, kept);
-  return kept.calculator;
+  calculators.set(wasm, cached);
+  return cached.calculator;
 }
 
 async function calculate(job: ThreadJob): Promise<Uint8Array> {

@@ -6,10 +6,16 @@
 
 import { copyFile, readFile, writeFile } from "node:fs/promises";
 import { constants, getPriority, setPriority } from "node:os";
-import { compiled, installPoseidon } from "../../../src/proofs/poseidon/poseidon.ts";
-import { BadFile, misfit, type ProvingKey, readProvingKey, type Witness } from "../files/binary-files.ts";
+import { compileModule, installPoseidon } from "../../../src/proofs/poseidon/poseidon.ts";
+import {
+  BadFile,
+  shapeMismatch,
+  type ProvingKey,
+  readProvingKey,
+  type Witness,
+} from "../files/binary-files.ts";
 import { assertValid, loadChecked, proveBuiltIn } from "../built-in/checked.ts";
-import { collectAfter, collectWhenAsked } from "../../machine/garbage-collection.ts";
+import { collectAfter, collectOnRequest } from "../../machine/garbage-collection.ts";
 import { scalarCountOf } from "../built-in/protocols.ts";
 import { builtInContent, zkeyOf } from "../files/built-in-files.ts";
 import { fits } from "../common/limits.ts";
@@ -19,8 +25,8 @@ import { fingerprintOf } from "./fingerprint.ts";
 import { isMiscalculated, witnessOf, writeSignals } from "./job-witness.ts";
 import { violatedGates } from "../plonk/gates.ts";
 import { isUnsatisfiedKey, ProverError, unsatisfiedKeyError } from "../../failures/prover-error.ts";
-import { closingFiles, loadSnarkjs } from "./snarkjs.ts";
-import type { ThreadAnswer, ThreadOrder, ThreadProof } from "../thread-job.ts";
+import { withFileCleanup, loadSnarkjs } from "./snarkjs.ts";
+import type { ThreadResponse, ThreadRequest, ThreadProof } from "../thread-job.ts";
 
 /**
  * Proving runs at a lower priority, so that it doesn't delay the heartbeats of a cluster on the same machine.
@@ -30,12 +36,12 @@ const PRIORITY = constants.priority.PRIORITY_BELOW_NORMAL;
  * The smallest witness for which snarkjs uses multiple threads. Below this, messaging between threads takes
  * longer than the work.
  */
-const SPREAD_SIGNALS_MIN = 500;
+const PARALLEL_SIGNALS_MIN = 500;
 /**
  * The largest key for which we keep snarkjs's engine cached. A larger proof leaves the engine holding a lot
  * of memory, and takes far longer than rebuilding it.
  */
-const KEPT_ENGINE_KEY_BYTES_MAX = 20e6;
+const CACHED_ENGINE_KEY_BYTES_MAX = 20e6;
 /**
  * Matches the errors that snarkjs's PLONK and FFLONK provers throw when a witness doesn't satisfy the key.
  */
@@ -45,16 +51,16 @@ const POSEIDON = new URL("../../../src/proofs/poseidon/poseidon.wasm", import.me
 // Silence the console, because snarkjs prints signal values for circom 1 circuits, and inputs must never be
 // logged.
 Object.assign(console, { log() {}, error() {} });
-const ready = Promise.all([mclReady, readFile(POSEIDON).then(compiled).then(installPoseidon)]);
+const ready = Promise.all([mclReady, readFile(POSEIDON).then(compileModule).then(installPoseidon)]);
 // On Linux, this affects only this thread and those that it starts later. That excludes libuv's file I/O
 // threads, which the line above has already started. On other systems, it affects the entire process.
 if (getPriority() < PRIORITY) setPriority(PRIORITY);
-collectWhenAsked();
+collectOnRequest();
 
-export default async function answer(order: ThreadOrder): Promise<ThreadAnswer> {
+export default async function handleJob(order: ThreadRequest): Promise<ThreadResponse> {
   await ready;
   try {
-    return await carryOut(order);
+    return await execute(order);
   } catch (error) {
     if (error instanceof ProverError)
       return {
@@ -72,7 +78,7 @@ export default async function answer(order: ThreadOrder): Promise<ThreadAnswer> 
   }
 }
 
-async function carryOut(order: ThreadOrder): Promise<ThreadAnswer> {
+async function execute(order: ThreadRequest): Promise<ThreadResponse> {
   const { circuit, witness_file, noir, to_verify, built_in } = order;
   if (noir !== undefined && witness_file !== undefined) {
     // Import this module lazily, because it depends on an optional package.
@@ -89,7 +95,7 @@ async function carryOut(order: ThreadOrder): Promise<ThreadAnswer> {
     return { type: "written" };
   }
   if (order.load_key) return load(order);
-  const began_ms = performance.now();
+  const beganMs = performance.now();
   const witness = await witnessOf(order);
   const { file } = witness;
   if (witness_file !== undefined) {
@@ -99,7 +105,8 @@ async function carryOut(order: ThreadOrder): Promise<ThreadAnswer> {
   }
   const header = built_in?.key.header ?? (await readHeader(order));
   // A calculated witness of the wrong size is evidence of mismatched files, just as an invalid proof is.
-  const wrongSize = order.diagnose && order.task_files?.witness === undefined && misfit(witness, header);
+  const wrongSize =
+    order.diagnose && order.task_files?.witness === undefined && shapeMismatch(witness, header);
   if (wrongSize)
     return (await isMiscalculated(order, witness))
       ? { type: "miscalculated" }
@@ -120,10 +127,10 @@ async function carryOut(order: ThreadOrder): Promise<ThreadAnswer> {
     if (!order.diagnose) return { type: "unproved" };
     return { type: "unproved", fingerprint: await fingerprintOf(zkeyOf(order), header, witness, unverified) };
   }
-  return { type: "proved", ...made, duration_ms: Math.round(performance.now() - began_ms) };
+  return { type: "proved", ...made, duration_ms: Math.round(performance.now() - beganMs) };
 }
 
-async function load(order: ThreadOrder): Promise<ThreadAnswer> {
+async function load(order: ThreadRequest): Promise<ThreadResponse> {
   const header = await readHeader(order);
   if (!fits(header)) return { type: "unsuited" };
   const key = await loadChecked(zkeyOf(order), header).finally(() => collectAfter(scalarCountOf(header)));
@@ -131,7 +138,7 @@ async function load(order: ThreadOrder): Promise<ThreadAnswer> {
 }
 
 async function proveWithSnarkjs(
-  order: ThreadOrder,
+  order: ThreadRequest,
   header: ProvingKey,
   witness: Witness,
   onProof: (made: ThreadProof) => void,
@@ -148,30 +155,30 @@ async function proveWithSnarkjs(
     );
   }
   const snarkjs = await loadSnarkjs();
-  const engine_cores = is_fallback || witness.witness_size < SPREAD_SIGNALS_MIN ? 1 : cores;
-  const drops_engine = is_fallback || header.bytes > KEPT_ENGINE_KEY_BYTES_MAX;
-  await useEngine(curve, engine_cores);
+  const engineCores = is_fallback || witness.witness_size < PARALLEL_SIGNALS_MIN ? 1 : cores;
+  const dropsEngine = is_fallback || header.bytes > CACHED_ENGINE_KEY_BYTES_MAX;
+  await useEngine(curve, engineCores);
   const zkey = files?.zkey ?? (await builtInContent(circuit, "zkey"));
-  const { proof, publicSignals } = await closingFiles(() => snarkjs[protocol].prove(zkey, witness.file))
+  const { proof, publicSignals } = await withFileCleanup(() => snarkjs[protocol].prove(zkey, witness.file))
     .catch((error: unknown) => {
       throw UNSATISFIED.test(String(error)) ? unsatisfiedKeyError(circuit) : error;
     })
-    .finally(() => drops_engine && dropEngine(curve, engine_cores));
+    .finally(() => dropsEngine && dropEngine(curve, engineCores));
   // A witness file may hold numbers above the field's order, which snarkjs returns as they are.
-  const public_inputs = publicSignals.map((signal) => String(BigInt(signal) % header.order));
-  onProof({ proof, public_inputs });
-  if (protocol !== "fflonk") assertValid(circuit, header, { proof, public_inputs });
-  return { proof, public_inputs };
+  const publicInputs = publicSignals.map((signal) => String(BigInt(signal) % header.order));
+  onProof({ proof, public_inputs: publicInputs });
+  if (protocol !== "fflonk") assertValid(circuit, header, { proof, public_inputs: publicInputs });
+  return { proof, public_inputs: publicInputs };
 }
 
-async function readHeader(order: ThreadOrder): Promise<ProvingKey> {
+async function readHeader(order: ThreadRequest): Promise<ProvingKey> {
   // Loading a built-in key checks its hash against the manifest.
   if (order.files === undefined) await builtInContent(order.circuit, "zkey");
   return readProvingKey(zkeyOf(order));
 }
 
-function assertFits({ circuit, task_files }: ThreadOrder, header: ProvingKey, witness: Witness): void {
-  const reason = misfit(witness, header);
+function assertFits({ circuit, task_files }: ThreadRequest, header: ProvingKey, witness: Witness): void {
+  const reason = shapeMismatch(witness, header);
   if (reason === undefined) return;
   const code = task_files?.witness === undefined ? "key-mismatch" : "invalid-input";
   throw new ProverError(code, `the witness does not match the proving key of ${circuit}: ${reason}`);

@@ -40,9 +40,9 @@ function parseJsonOrToml(source: Uint8Array | string): unknown {
  */
 function parameterWords({ parameters }: Abi, input: unknown, file: unknown): bigint[] {
   return parameters.flatMap(({ name, type }) => {
-    const [inline, filed] = [fieldOf(input, name), fieldOf(file, name)];
-    if (filed === undefined) return valueWords(type, inline, `input.${name}`);
-    const words = valueWords(type, filed, `${FILE}.${name}`);
+    const [inline, fromFile] = [fieldOf(input, name), fieldOf(file, name)];
+    if (fromFile === undefined) return valueWords(type, inline, `input.${name}`);
+    const words = valueWords(type, fromFile, `${FILE}.${name}`);
     if (inline === undefined || isDeepStrictEqual(words, valueWords(type, inline, `input.${name}`)))
       return words;
     throw new InvalidField(`${FILE}.${name}`, `differs from input.${name}`);
@@ -53,8 +53,8 @@ function reasonOf(error: ExecutionError, { compiled }: Program): string {
   const message = compiled.abi.error_types[error.rawAssertionPayload?.selector ?? ""]?.string;
   const [, builtin] = /blackbox function: ([a-z][a-z0-9_]*)/.exec(error.message) ?? [];
   const calls = (error.noirCallStack ?? []).slice(-CALLS_SHOWN).map((call) => {
-    const [, source = call, place = ""] = /^at (.*) \((?:.*[\\/])?([^\\/]+)\)$/s.exec(call) ?? [];
-    return ` at \`${source.replaceAll(/\s+/g, " ").slice(0, CALL_LENGTH_MAX)}\` (${place})`;
+    const [, source = call, location = ""] = /^at (.*) \((?:.*[\\/])?([^\\/]+)\)$/s.exec(call) ?? [];
+    return ` at \`${source.replaceAll(/\s+/g, " ").slice(0, CALL_LENGTH_MAX)}\` (${location})`;
   });
   const what = builtin === undefined ? "an assertion failed" : `the function ${builtin} failed`;
   return `${what}${message === undefined ? "" : ` with "${message}"`}${calls.reverse().join(", called")}`;
@@ -73,14 +73,14 @@ async function execute(program: Program, words: readonly bigint[], refusal: (rea
     error_types: {},
   };
   let oracle: string | undefined;
-  const answer = async (name: string): Promise<[]> => {
+  const handleOracle = async (name: string): Promise<[]> => {
     if (name === "print") return [];
     oracle = name;
     throw new Error("no such oracle");
   };
   try {
     const noir = new Noir({ ...program.compiled, abi } as unknown as CompiledCircuit);
-    const { witness, returnValue } = await noir.execute({ words: words.map(String) }, answer);
+    const { witness, returnValue } = await noir.execute({ words: words.map(String) }, handleOracle);
     return { witness, returned: ((returnValue ?? []) as readonly string[]).map(BigInt) };
   } catch (thrown) {
     const error = thrown as ExecutionError;
@@ -108,7 +108,7 @@ async function execute(program: Program, words: readonly bigint[], refusal: (rea
  * Executes the Noir program at `path`, checks its return value, and writes the witness. Throws `ProverError`,
  * or `BadFile` if the program is invalid.
  */
-export async function writeNoirWitness(job: ThreadJob, path: string, witness_file: string): Promise<void> {
+export async function writeNoirWitness(job: ThreadJob, path: string, witnessFile: string): Promise<void> {
   const { circuit, input, task_files, expected = [] } = job;
   const refusal = (reason: string) =>
     new ProverError("invalid-input", `${circuit} rejected the input: ${reason}`);
@@ -125,7 +125,7 @@ export async function writeNoirWitness(job: ThreadJob, path: string, witness_fil
     for (const pinned of [stated, ...given])
       if (pinned.some((word, i) => word !== null && BigInt(word) !== returned[i]))
         throw refusal("the program's return value differs from the one that the task expects");
-    await writeFile(witness_file, witness, { mode: 0o600 });
+    await writeFile(witnessFile, witness, { mode: 0o600 });
   } catch (error) {
     throw error instanceof InvalidField ? refusal(error.message) : error;
   }

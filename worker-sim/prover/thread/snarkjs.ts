@@ -21,7 +21,7 @@ export function loadSnarkjs(): Promise<typeof import("snarkjs")> {
  * example on a wrong PLONK witness. On Node 26, garbage-collecting an open file handle kills the thread,
  * which would fail a later task.
  */
-export async function closingFiles<Result>(run: () => Promise<Result>): Promise<Result> {
+export async function withFileCleanup<Result>(run: () => Promise<Result>): Promise<Result> {
   const { open } = fs.promises;
   const opened: fs.promises.FileHandle[] = [];
   fs.promises.open = async (...parameters) => {

@@ -73,7 +73,7 @@ export function listFilter({ unmatched, attempted, ...rest }: Filter): TaskFilte
 }
 
 /** Returns whether the bulk API supports this filter. It accepts fewer conditions than the list API. */
-export function fitsBulk({ id, name, unmatched, attempted }: Filter): boolean {
+export function supportsBulk({ id, name, unmatched, attempted }: Filter): boolean {
   return id === undefined && name === undefined && unmatched === undefined && attempted === undefined;
 }
 

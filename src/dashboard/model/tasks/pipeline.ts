@@ -37,10 +37,10 @@ const parentsOf = ({ after = {} }: PipelineStep): readonly string[] => Object.va
  */
 function levelsOf(steps: readonly PipelineStep[]): readonly (readonly PipelineStep[])[] {
   const levels: PipelineStep[][] = [];
-  const level_of = new Map<string, number>();
+  const levelOf = new Map<string, number>();
   for (const step of steps) {
-    const level = 1 + Math.max(-1, ...parentsOf(step).map((id) => level_of.get(id) ?? -1));
-    level_of.set(step.task_id, level);
+    const level = 1 + Math.max(-1, ...parentsOf(step).map((id) => levelOf.get(id) ?? -1));
+    levelOf.set(step.task_id, level);
     if (levels[level]?.push(step) === undefined) levels[level] = [step];
   }
   return levels;
@@ -92,26 +92,26 @@ export function layoutOf(
     return { levels, folded, boxes: folded ? [all] : all.map((step) => [step]) };
   });
   // Each box is keyed by the ID of its first task.
-  const box_of = new Map<string, string>();
-  const last_row = new Map<string, number>();
+  const boxOf = new Map<string, string>();
+  const lastRow = new Map<string, number>();
   const boxRows = bands.map(({ boxes }, row) =>
     boxes.map((box) => {
       const key = box[0]?.task_id ?? "";
-      const sources = new Set(box.flatMap(parentsOf).flatMap((id) => box_of.get(id) ?? []));
-      for (const { task_id } of box) box_of.set(task_id, key);
-      for (const source of sources) last_row.set(source, row);
+      const sources = new Set(box.flatMap(parentsOf).flatMap((id) => boxOf.get(id) ?? []));
+      for (const { task_id } of box) boxOf.set(task_id, key);
+      for (const source of sources) lastRow.set(source, row);
       return { key, steps: box, sources: [...sources] };
     }),
   );
   let above = new Map<string, number>();
   return bands.map(({ levels, folded }, row) => {
-    const lanes = [...above.keys()].filter((key) => (last_row.get(key) ?? 0) > row);
-    const lane_weight = Math.min(LANE_WEIGHT, 1 / lanes.length);
+    const lanes = [...above.keys()].filter((key) => (lastRow.get(key) ?? 0) > row);
+    const laneWeight = Math.min(LANE_WEIGHT, 1 / lanes.length);
     const items = [...(boxRows[row] ?? []), ...lanes.map((key) => ({ key, steps: [], sources: [key] }))]
       .map(({ key, steps: box, sources }) => {
         const from = sources.flatMap((source) => above.get(source) ?? []);
         const middle = from.reduce((sum, x) => sum + x, 0) / Math.max(1, from.length);
-        const weight = box.length === 0 ? lane_weight : folded ? columns : 1;
+        const weight = box.length === 0 ? laneWeight : folded ? columns : 1;
         return { key, steps: box, from, middle, weight };
       })
       .sort((a, b) => a.middle - b.middle);

@@ -34,7 +34,7 @@ const ENDS_MAX = 20;
  */
 export async function countRun(
   read: (cursor: string | undefined) => Promise<List<Counted>>,
-  pages_max: number,
+  pagesMax: number,
   before: Run | undefined,
 ): Promise<Run> {
   const tasks: Partial<Record<TaskStatus, number>> = {};
@@ -43,7 +43,7 @@ export async function countRun(
   const circuits = new Set<string>();
   let fault: Run["fault"];
   let cursor: string | undefined;
-  for (let page = 0; page < pages_max; page++) {
+  for (let page = 0; page < pagesMax; page++) {
     const { items, next_cursor } = await read(cursor);
     for (const { task_id, status, completed_at, circuit = "", waiting, error } of items) {
       tasks[status] = (tasks[status] ?? 0) + 1;

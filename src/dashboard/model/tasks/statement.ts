@@ -1,5 +1,5 @@
 /** Describes a proof's public signals, and whether the browser can verify it. */
-import type { CircuitAnswer } from "../../../api/circuits.ts";
+import type { CircuitResponse } from "../../../api/circuits.ts";
 import { factsOf } from "../../../proofs/systems/catalog.ts";
 
 export interface Signal {
@@ -9,7 +9,7 @@ export interface Signal {
   readonly isContext: boolean;
 }
 
-type Circuit = Pick<CircuitAnswer, "source"> & Partial<CircuitAnswer>;
+type Circuit = Pick<CircuitResponse, "source"> & Partial<CircuitResponse>;
 
 const sources: Readonly<Record<string, string>> = {
   input: "From the task's input.",
@@ -51,8 +51,8 @@ export interface Forgery {
 }
 
 /** Changes the last digit of the first signal. Returns undefined if there are no signals. */
-export function forge(public_inputs: readonly string[]): Forgery | undefined {
-  const [first, ...others] = public_inputs;
+export function forge(publicInputs: readonly string[]): Forgery | undefined {
+  const [first, ...others] = publicInputs;
   if (first === undefined) return undefined;
   const from = first.slice(-1);
   // Decrement the digit if possible, so that the value stays below the field modulus.

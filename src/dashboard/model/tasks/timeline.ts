@@ -8,7 +8,7 @@ import type { AttemptOutcome, FailureCause } from "../../../state-machine/record
 import { hasEnded } from "../../../state-machine/task-status.ts";
 import { bytes, duration, plural } from "../format.ts";
 import { endings } from "./phases.ts";
-import { type Timed, waitedMs } from "./times.ts";
+import { type Timed, waitingTimeMs } from "./times.ts";
 
 interface Bar {
   readonly from_ms: number;
@@ -73,9 +73,9 @@ const causes: Readonly<Record<string, string>> = {
 /**
  * Builds the timeline from a task and its attempts.
  *
- * @param now_ms The cluster's time at the last refresh. Bars for unfinished steps extend to it.
+ * @param nowMs The cluster's time at the last refresh. Bars for unfinished steps extend to it.
  */
-export function timelineOf(task: Task, recorded: readonly AttemptView[], now_ms: number): Timeline {
+export function timelineOf(task: Task, recorded: readonly AttemptView[], nowMs: number): Timeline {
   const start = Date.parse(task.created_at);
   const since = (time: string): number => Math.max(0, Date.parse(time) - start);
   // Sort by attempt number, because a resumed attempt is recorded after ones that started later.
@@ -83,11 +83,11 @@ export function timelineOf(task: Task, recorded: readonly AttemptView[], now_ms:
   const ended = task.completed_at === undefined ? undefined : since(task.completed_at);
   const waits = ended === undefined && attempts.every(({ outcome }) => outcome !== undefined);
   const seen = attempts.map(({ granted_at, ended_at }) => since(ended_at ?? granted_at));
-  const end = ended ?? Math.max(0, now_ms - start, ...seen);
+  const end = ended ?? Math.max(0, nowMs - start, ...seen);
 
   const rows: TimelineRow[] = [
     { title: "Submitted", tone: "accent", bars: [moment(0)], text: "", entry: task.created_index },
-    waited(attempts, since, end, waits, waitedMs(task, start + end)),
+    waitingRow(attempts, since, end, waits, waitingTimeMs(task, start + end)),
   ];
   for (const attempt of attempts) rows.push(...rowsOf(attempt, since, end));
   if (ended !== undefined && hasEnded(task.status))
@@ -95,8 +95,8 @@ export function timelineOf(task: Task, recorded: readonly AttemptView[], now_ms:
   return { length_ms: end, rows };
 }
 
-function moment(at_ms: number): Bar {
-  return { from_ms: at_ms, to_ms: at_ms };
+function moment(atMs: number): Bar {
+  return { from_ms: atMs, to_ms: atMs };
 }
 
 /**
@@ -111,24 +111,24 @@ function beginOf({ outcome, granted_at, proving_at = granted_at }: AttemptView):
  * Builds the "Waited" row, with bars for the time before the first attempt, between attempts, and since the
  * last one.
  */
-function waited(
+function waitingRow(
   attempts: readonly AttemptView[],
   since: (time: string) => number,
-  end_ms: number,
+  endMs: number,
   open: boolean,
-  waited_ms: number,
+  waitedMs: number,
 ): TimelineRow {
   const bars: Bar[] = [];
-  let from_ms = 0;
+  let fromMs = 0;
   for (const attempt of attempts) {
     const { ended_at } = attempt;
-    bars.push({ from_ms, to_ms: Math.max(from_ms, since(beginOf(attempt))) });
-    from_ms = ended_at === undefined ? end_ms : Math.max(from_ms, since(ended_at));
+    bars.push({ from_ms: fromMs, to_ms: Math.max(fromMs, since(beginOf(attempt))) });
+    fromMs = ended_at === undefined ? endMs : Math.max(fromMs, since(ended_at));
   }
-  if (open || attempts.length === 0) bars.push({ from_ms, to_ms: Math.max(from_ms, end_ms) });
-  const tried_ms = bars.reduce((rest, bar) => rest - (bar.to_ms - bar.from_ms), waited_ms);
+  if (open || attempts.length === 0) bars.push({ from_ms: fromMs, to_ms: Math.max(fromMs, endMs) });
+  const triedMs = bars.reduce((rest, bar) => rest - (bar.to_ms - bar.from_ms), waitedMs);
   const text =
-    duration(waited_ms) + (tried_ms > 0 ? `, of which ${duration(tried_ms)} in earlier attempts` : "");
+    duration(waitedMs) + (triedMs > 0 ? `, of which ${duration(triedMs)} in earlier attempts` : "");
   return { title: "Waited", tone: "waiting", bars, text, open };
 }
 
@@ -138,13 +138,13 @@ function toneOf(outcome: string | undefined): TimelineRow["tone"] {
   return endingOf(outcome)?.tone ?? "muted";
 }
 
-function endOf({ outcome, cause, proved_ms }: AttemptView, took_ms: number): string {
-  const took = duration(took_ms);
+function endOf({ outcome, cause, proved_ms }: AttemptView, tookMs: number): string {
+  const took = duration(tookMs);
   if (outcome === undefined) return `proving for ${took}`;
   if (outcome === "completed") {
     // Clamp the prover's reported time. It comes from a different clock, so it can exceed the attempt's
     // duration.
-    const computing = duration(Math.min(proved_ms ?? took_ms, took_ms));
+    const computing = duration(Math.min(proved_ms ?? tookMs, tookMs));
     return `proved in ${took}${computing === took ? "" : `, of which ${computing} computing`}`;
   }
   const { words = outcome, free = cause !== undefined } = endingOf(outcome) ?? {};
@@ -159,14 +159,14 @@ function rowsOf(attempt: AttemptView, since: (time: string) => number, end: numb
   const { outcome, worker_id, error, verified_ms = 0, peak_memory_bytes, load_allowance_ms } = attempt;
   const load = load_allowance_ms === undefined ? "" : "; this includes loading the key";
   const memory = peak_memory_bytes === undefined ? "" : `; peak memory ${bytes(peak_memory_bytes)}`;
-  const from_ms = since(beginOf(attempt));
-  const ended_ms = attempt.ended_at === undefined ? Math.max(from_ms, end) : since(attempt.ended_at);
-  const to_ms = Math.max(from_ms, ended_ms - verified_ms);
+  const fromMs = since(beginOf(attempt));
+  const endedMs = attempt.ended_at === undefined ? Math.max(fromMs, end) : since(attempt.ended_at);
+  const toMs = Math.max(fromMs, endedMs - verified_ms);
   const row: TimelineRow = {
     title: `Attempt ${attempt.attempt}`,
     tone: toneOf(outcome),
-    bars: [{ from_ms, to_ms }],
-    text: endOf(attempt, ended_ms - from_ms) + load + memory,
+    bars: [{ from_ms: fromMs, to_ms: toMs }],
+    text: endOf(attempt, endedMs - fromMs) + load + memory,
     worker_id,
     // Strip the outcome prefix, which the row's text already shows.
     error: error?.replace(`${outcome}: `, ""),
@@ -174,7 +174,7 @@ function rowsOf(attempt: AttemptView, since: (time: string) => number, end: numb
   };
   if (attempt.verified_ms === undefined) return [row];
   const text = `${duration(verified_ms)}, against the key and the statement of this task`;
-  return [row, { title: "Verified", tone: "done", bars: [{ from_ms: to_ms, to_ms: ended_ms }], text }];
+  return [row, { title: "Verified", tone: "done", bars: [{ from_ms: toMs, to_ms: endedMs }], text }];
 }
 
 const SECOND = 1_000;
@@ -191,19 +191,19 @@ const units = [
 const TICKS_MAX = 5;
 
 /** Returns ticks at round intervals for an axis from 0 to `length_ms`. */
-export function ticksOf(length_ms: number): readonly { readonly at_ms: number; readonly label: string }[] {
+export function ticksOf(lengthMs: number): readonly { readonly at_ms: number; readonly label: string }[] {
   const steps = units.flatMap(({ ms, name, steps }) =>
     steps.map((step) => ({ ms, name, step_ms: step * ms })),
   );
-  const fitting = steps.filter(({ step_ms }) => length_ms / step_ms <= TICKS_MAX);
+  const fitting = steps.filter(({ step_ms }) => lengthMs / step_ms <= TICKS_MAX);
   const { ms, name, step_ms } = fitting.reduce(
     (least, one) => (one.step_ms < least.step_ms ? one : least),
-    fitting[0] ?? { ms: DAY, name: "d", step_ms: Math.ceil(length_ms / DAY / TICKS_MAX) * DAY },
+    fitting[0] ?? { ms: DAY, name: "d", step_ms: Math.ceil(lengthMs / DAY / TICKS_MAX) * DAY },
   );
-  return Array.from({ length: Math.floor(length_ms / step_ms) + 1 }, (_, i) => ({
+  return Array.from({ length: Math.floor(lengthMs / step_ms) + 1 }, (_, i) => ({
     at_ms: i * step_ms,
     // A long axis has labels like `1.5 s` and not `1500 ms`.
-    label: ms === 1 && length_ms >= SECOND ? `${(i * step_ms) / SECOND} s` : `${(i * step_ms) / ms} ${name}`,
+    label: ms === 1 && lengthMs >= SECOND ? `${(i * step_ms) / SECOND} s` : `${(i * step_ms) / ms} ${name}`,
   }));
 }
 
@@ -212,12 +212,12 @@ export function ticksOf(length_ms: number): readonly { readonly at_ms: number; r
  * because their state is unknown.
  */
 export function replicasWith(index: number, replicas: readonly ReplicaOverview[]): string {
-  const answering = replicas.filter((replica) => "role" in replica);
-  const having = answering.filter(({ commit, applied }) => Math.min(commit, applied) >= index).length;
+  const responding = replicas.filter((replica) => "role" in replica);
+  const having = responding.filter(({ commit, applied }) => Math.min(commit, applied) >= index).length;
   // A task only refers to committed entries. If no replica reports this one, our overview is just out of
   // date.
   if (having === 0) return "committed";
-  const silent = replicas.length - answering.length;
+  const silent = replicas.length - responding.length;
   if (silent === 0) return `on ${having} of ${plural(replicas.length, "replica")}`;
   return `on ${plural(having, "replica")}; ${silent} ${silent === 1 ? "does" : "do"} not respond`;
 }

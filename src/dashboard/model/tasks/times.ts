@@ -8,16 +8,19 @@ import { isWaiting } from "../../../state-machine/task-status.ts";
 export type Timed = Pick<TaskView, "status" | "created_at" | "started_at" | "completed_at">;
 
 /**
- * Returns the time from submission until the last attempt started, or until `now_ms` if the task is still
+ * Returns the time from submission until the last attempt started, or until `nowMs` if the task is still
  * waiting.
  */
-export function waitedMs({ status, created_at, started_at, completed_at }: Timed, now_ms: number): number {
+export function waitingTimeMs(
+  { status, created_at, started_at, completed_at }: Timed,
+  nowMs: number,
+): number {
   const end = isWaiting(status) ? undefined : (started_at ?? completed_at);
-  return Math.max(0, (end === undefined ? now_ms : Date.parse(end)) - Date.parse(created_at));
+  return Math.max(0, (end === undefined ? nowMs : Date.parse(end)) - Date.parse(created_at));
 }
 
 /** Returns the time from the start of proving until the proof was verified and accepted. */
-export function provedMs({ status, started_at, completed_at }: Timed): number | undefined {
+export function provingTimeMs({ status, started_at, completed_at }: Timed): number | undefined {
   if (status !== "completed" || started_at === undefined || completed_at === undefined) return undefined;
   return Date.parse(completed_at) - Date.parse(started_at);
 }

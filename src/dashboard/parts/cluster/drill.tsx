@@ -2,10 +2,10 @@
  * The UI for the failover drill, which demonstrates how quickly the cluster recovers from losing its leader.
  */
 import { useSignal } from "@preact/signals";
-import { drill, startAgain, startDrill } from "../../live/drill.ts";
+import { drill, restartOldLeader, startDrill } from "../../live/drill.ts";
 import { overview } from "../../live/overview.ts";
 import { mayAct, session, writesRefused } from "../../live/permission.ts";
-import { drillSteps, provingSentence } from "../../model/drill.ts";
+import { drillSteps, provingSummary } from "../../model/drill.ts";
 import { duration } from "../../model/format.ts";
 import { leaderOf, spareReplicas } from "../../model/verdict.ts";
 import { Button } from "../basics.tsx";
@@ -63,7 +63,7 @@ export function DrillResult() {
   if (seen === undefined) return null;
   const { kind, leader, failure, restarted } = seen;
   const replica = overview.value?.replicas.find(({ node_id }) => node_id === leader);
-  const sentence = seen.writable && provingSentence(seen);
+  const sentence = seen.writable && provingSummary(seen);
   // If the page shows only another replica's view, the old leader isn't listed, so assume that it is still
   // stopped.
   const stopped = replica === undefined || replica.problem === "replica-stopped";
@@ -79,7 +79,7 @@ export function DrillResult() {
       {failure !== undefined && <p class="problem">{failure}</p>}
       {sentence !== undefined && <p>{sentence}</p>}
       {kind === "stop" && restarted !== true && stopped && (
-        <Button onClick={() => startAgain(seen)}>Start {leader} again</Button>
+        <Button onClick={() => restartOldLeader(seen)}>Start {leader} again</Button>
       )}
     </div>
   );

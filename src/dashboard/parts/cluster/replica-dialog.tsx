@@ -7,7 +7,7 @@ import { injectFault } from "../../live/faults.ts";
 import { overview } from "../../live/overview.ts";
 import { session, writesRefused } from "../../live/permission.ts";
 import { clientOf } from "../../live/session.ts";
-import { faultSentence, hasAnswered } from "../../model/replica.ts";
+import { describeFaults, hasResponded } from "../../model/replica.ts";
 import { leaderOf } from "../../model/verdict.ts";
 import { Button } from "../basics.tsx";
 import { Dialog } from "../dialog.tsx";
@@ -46,9 +46,9 @@ function Choice({
 type Inject = typeof injectFault;
 
 function SlowDown({ node_id, inject }: { readonly node_id: string; readonly inject: Inject }) {
-  const delay_ms = useSignal(200);
-  const lost_percent = useSignal(0);
-  const field = (label: string, value: typeof delay_ms, max: number) => (
+  const delayMs = useSignal(200);
+  const lostPercent = useSignal(0);
+  const field = (label: string, value: typeof delayMs, max: number) => (
     <label>
       {label}
       <input
@@ -66,13 +66,11 @@ function SlowDown({ node_id, inject }: { readonly node_id: string; readonly inje
     <Choice
       title="Slow down"
       effect="Its messages to other replicas are delayed or lost."
-      run={() =>
-        inject(node_id, "degrade", { delay_ms: delay_ms.value, drop_rate: lost_percent.value / 100 })
-      }
+      run={() => inject(node_id, "degrade", { delay_ms: delayMs.value, drop_rate: lostPercent.value / 100 })}
     >
       <span class="fields">
-        {field("Delay in ms", delay_ms, DELAY_MS_MAX)}
-        {field("Lost in %", lost_percent, 100)}
+        {field("Delay in ms", delayMs, DELAY_MS_MAX)}
+        {field("Lost in %", lostPercent, 100)}
       </span>
     </Choice>
   );
@@ -88,7 +86,7 @@ function Faults({ replica, inject }: { readonly replica: ReplicaOverview; readon
         run={() => inject(node_id, "start")}
       />
     );
-  const fault = faultSentence(replica);
+  const fault = describeFaults(replica);
   return (
     <>
       {fault !== undefined && (
@@ -133,7 +131,7 @@ export function ReplicaDialog({ node_id, close }: { readonly node_id: string; re
   return (
     <Dialog title={node_id} close={close} closeLabel="Back">
       <ul class="choices">
-        {hasAnswered(replica) && !leads && replica.role !== "learner" && (
+        {hasResponded(replica) && !leads && replica.role !== "learner" && (
           <Choice
             title="Make it the leader"
             effect="The current leader transfers leadership to it. No write is lost."

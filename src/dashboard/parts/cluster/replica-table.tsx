@@ -5,8 +5,8 @@ import { injectFault } from "../../live/faults.ts";
 import { mayAct, session } from "../../live/permission.ts";
 import { bytes, count, day, duration } from "../../model/format.ts";
 import {
-  type AnsweringReplica,
-  hasAnswered,
+  type RespondingReplica,
+  hasResponded,
   lagOf,
   logParts,
   problemOf,
@@ -18,7 +18,7 @@ import { Status } from "../status.tsx";
 import { ReplicaDialog } from "./replica-dialog.tsx";
 
 /** A bar that shows which part of the log a replica stores. All replicas' bars share one scale. */
-function LogStrip({ replica, all }: { readonly replica: AnsweringReplica; readonly all: Overview }) {
+function LogStrip({ replica, all }: { readonly replica: RespondingReplica; readonly all: Overview }) {
   const { first, checkpoint, commit, last } = replica;
   const parts = logParts(replica, all.replicas);
   const width = (part: number) => ({ width: `${100 * part}%` });
@@ -46,12 +46,12 @@ function Problem({ replica }: { readonly replica: ReplicaOverview }) {
 
 /** Shows where the other replicas reach this host, and when its certificate expires. */
 function Host({ replica }: { readonly replica: ReplicaOverview }) {
-  const certificate_expires = hasAnswered(replica) ? replica.certificate_expires : undefined;
+  const certificateExpires = hasResponded(replica) ? replica.certificate_expires : undefined;
   return (
     <>
       {replica.address?.replace(/^https?:\/\//, "") ?? "–"}
-      {certificate_expires !== undefined && (
-        <small>certificate until {day(Date.parse(certificate_expires))}</small>
+      {certificateExpires !== undefined && (
+        <small>certificate until {day(Date.parse(certificateExpires))}</small>
       )}
     </>
   );
@@ -59,7 +59,7 @@ function Host({ replica }: { readonly replica: ReplicaOverview }) {
 
 /** Returns whether any replica reports a region. Self-hosted replicas don't. */
 function hasRegions({ replicas }: Overview): boolean {
-  return replicas.some((replica) => hasAnswered(replica) && replica.region !== undefined);
+  return replicas.some((replica) => hasResponded(replica) && replica.region !== undefined);
 }
 
 function Row({
@@ -74,12 +74,12 @@ function Row({
   readonly choose: () => void;
 }) {
   const { node_id } = replica;
-  const answering = hasAnswered(replica) ? replica : undefined;
+  const responding = hasResponded(replica) ? replica : undefined;
   const leads = node_id === leaderOf(all);
-  const lag = answering && lagOf(answering, all);
+  const lag = responding && lagOf(responding, all);
   const startable = replica.problem === "replica-stopped" && session.value?.faults === true;
   return (
-    <tr class={answering === undefined ? "absent" : undefined}>
+    <tr class={responding === undefined ? "absent" : undefined}>
       <th scope="row">
         {node_id}
         <Problem replica={replica} />
@@ -88,25 +88,27 @@ function Row({
         <Status of={replicaState(replica, all)} />
       </td>
       <td data-label="Term" class="number">
-        {answering?.term ?? "–"}
+        {responding?.term ?? "–"}
       </td>
-      <td data-label="Log">{answering ? <LogStrip replica={answering} all={all} /> : "–"}</td>
+      <td data-label="Log">{responding ? <LogStrip replica={responding} all={all} /> : "–"}</td>
       <td data-label="Lag" class="number">
         {leads || lag === undefined ? "–" : count(lag)}
       </td>
       <td data-label="Last heard" class="number">
-        {answering?.heard_ms_ago === undefined || answering.asleep ? "–" : duration(answering.heard_ms_ago)}
+        {responding?.heard_ms_ago === undefined || responding.asleep
+          ? "–"
+          : duration(responding.heard_ms_ago)}
       </td>
       <td data-label="Database" class="number">
-        {answering ? bytes(answering.database_bytes) : "–"}
+        {responding ? bytes(responding.database_bytes) : "–"}
       </td>
-      <td data-label="Version">{answering?.version ?? "–"}</td>
+      <td data-label="Version">{responding?.version ?? "–"}</td>
       {onHosts && (
         <td data-label="Host">
           <Host replica={replica} />
         </td>
       )}
-      {hasRegions(all) && <td data-label="Region">{answering?.region ?? "–"}</td>}
+      {hasRegions(all) && <td data-label="Region">{responding?.region ?? "–"}</td>}
       {mayAct("operator") && (
         <td class="act">
           {startable ? (

@@ -3,13 +3,13 @@ import { useSignal } from "@preact/signals";
 import type { ComponentChildren } from "preact";
 import { curl } from "../../model/curl.ts";
 import { exactTime, moment } from "../../model/format.ts";
-import type { Word } from "../../model/log.ts";
+import type { Segment } from "../../model/log.ts";
 import { href } from "../../routes.ts";
 import { Id } from "../basics.tsx";
 import { Command } from "../command.tsx";
 import { Icon } from "../icon.tsx";
 
-export function Words({ of }: { readonly of: readonly Word[] }) {
+export function Words({ of }: { readonly of: readonly Segment[] }) {
   return of.map((word, at) => {
     if (typeof word === "string") return word;
     if ("task" in word) return <Id key={at} of={word.task} href={href("tasks", word.task)} />;

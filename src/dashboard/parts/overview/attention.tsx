@@ -12,8 +12,8 @@ import { useQuery } from "../../live/query.ts";
 import { client } from "../../live/session.ts";
 import { detailOf, failureGroups, namesOf } from "../../model/attention.ts";
 import { plural } from "../../model/format.ts";
-import { type Holdup, holdupsOf } from "../../model/holdups.ts";
-import { hasAnswered, problemOf } from "../../model/replica.ts";
+import { type Blocker, blockersOf } from "../../model/holdups.ts";
+import { hasResponded, problemOf } from "../../model/replica.ts";
 import { PROVING, WAITING } from "../../model/tasks/phases.ts";
 import { href } from "../../routes.ts";
 import { Age, Panel } from "../basics.tsx";
@@ -74,7 +74,7 @@ function ReplicaProblem({ replica }: { readonly replica: ReplicaOverview }) {
 function useListOf<Value>(
   key: string,
   numbersOf: (overview: Overview | undefined) => unknown,
-  ask: (signal: AbortSignal) => Promise<Value>,
+  fetchValue: (signal: AbortSignal) => Promise<Value>,
 ): Value | undefined {
   const numbers = (): string => JSON.stringify(numbersOf(overview.peek()));
   const seen = useRef("");
@@ -82,7 +82,7 @@ function useListOf<Value>(
     key,
     (signal) => {
       seen.current = numbers();
-      return ask(signal);
+      return fetchValue(signal);
     },
     () => seen.current === numbers(),
   );
@@ -95,8 +95,13 @@ function Failures() {
     // The overview may omit task counts when tenants are isolated, so fall back on the log index.
     (seen) => seen?.tasks?.failed ?? seen?.applied_index,
     (signal) => {
-      const created_after = new Date(Date.now() - RECENT_MS).toISOString();
-      const filter = { status: "failed", created_after, limit: FAILED_MAX, consistency: "stale" } as const;
+      const createdAfter = new Date(Date.now() - RECENT_MS).toISOString();
+      const filter = {
+        status: "failed",
+        created_after: createdAfter,
+        limit: FAILED_MAX,
+        consistency: "stale",
+      } as const;
       return client.peek().tasks.list({ ...filter, signal });
     },
   );
@@ -156,7 +161,7 @@ function FailedAttempts() {
     });
 }
 
-function SilentProvers() {
+function UnresponsiveWorkers() {
   const silent = useListOf(
     "silent workers",
     (seen) => seen?.workers,
@@ -175,7 +180,7 @@ function SilentProvers() {
   ));
 }
 
-function HeldUp({ kind, circuit, tasks, repair }: Holdup) {
+function BlockerItem({ kind, circuit, tasks, repair }: Blocker) {
   const wait = plural(tasks, `${circuit} task is waiting`, `${circuit} tasks are waiting`);
   const { text, detail } = {
     "no-worker": {
@@ -209,7 +214,7 @@ function HeldUp({ kind, circuit, tasks, repair }: Holdup) {
 
 export function Attention({ seen }: { readonly seen: Overview }) {
   const { tasks, workers, replicas, source } = seen;
-  const absent = replicas.filter((replica) => !hasAnswered(replica));
+  const absent = replicas.filter((replica) => !hasResponded(replica));
   // Each absent replica gets its own item, so skip the warnings that would repeat it.
   const repeated = new Set(absent.flatMap(({ node_id, detail }) => [detail, seen.unresponsive?.[node_id]]));
   const warnings = source === undefined ? [] : seen.warnings.filter((warning) => !repeated.has(warning));
@@ -221,8 +226,8 @@ export function Attention({ seen }: { readonly seen: Overview }) {
             The file store is unavailable
           </Item>
         )}
-        {holdupsOf(seen).map((holdup) => (
-          <HeldUp key={`${holdup.kind} ${holdup.circuit}`} {...holdup} />
+        {blockersOf(seen).map((blocker) => (
+          <BlockerItem key={`${blocker.kind} ${blocker.circuit}`} {...blocker} />
         ))}
         {absent.map((replica) => (
           <Item
@@ -265,7 +270,7 @@ export function Attention({ seen }: { readonly seen: Overview }) {
           ))}
         {source !== undefined && tasks?.failed !== 0 && <Failures />}
         {source !== undefined && seen.backlog?.tasks !== 0 && <FailedAttempts />}
-        {(workers?.suspect ?? 0) > 0 && <SilentProvers />}
+        {(workers?.suspect ?? 0) > 0 && <UnresponsiveWorkers />}
       </ul>
       <p class="nothing muted">Nothing. No task has failed in the last 24 hours.</p>
     </Panel>

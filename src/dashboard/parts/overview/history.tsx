@@ -6,14 +6,14 @@ import { useQuery } from "../../live/query.ts";
 import { client } from "../../live/session.ts";
 import { count, day, plural, shortClock } from "../../model/format.ts";
 import {
-  boundWords,
-  inSteps,
+  formatQuantile,
+  downsample,
   overall,
   quantiles,
   type RangeName,
   ranges,
   sum,
-  together,
+  sumWork,
   type Work,
 } from "../../model/history.ts";
 import { href } from "../../routes.ts";
@@ -22,7 +22,7 @@ import { Plot, type PlotProps, type Series } from "./plot.tsx";
 
 /** The minimum interval between fetches. Longer histories are large and change slowly. */
 const READ_MS_MIN = { hour: 10_000, longer: 60_000 } as const;
-const COLOURS = ["accent", "scheduled", "waiting", "running"] as const;
+const COLORS = ["accent", "scheduled", "waiting", "running"] as const;
 
 function nameOf({ circuit }: { readonly circuit?: string | undefined }): string {
   return circuit ?? "Others";
@@ -47,16 +47,16 @@ function useHistory(range: RangeName) {
  * are stacked on top.
  */
 function throughput({ times, circuits, bounds_ms }: History): Omit<PlotProps, "title"> {
-  const few = circuits.length <= COLOURS.length + 1;
-  const own = few ? circuits : circuits.slice(0, COLOURS.length);
-  const others = { circuit: undefined, ...together(circuits.slice(own.length), bounds_ms) };
+  const few = circuits.length <= COLORS.length + 1;
+  const own = few ? circuits : circuits.slice(0, COLORS.length);
+  const others = { circuit: undefined, ...sumWork(circuits.slice(own.length), bounds_ms) };
   const series: Series[] = (few ? own : [...own, others]).map((one, nth) => ({
     label: nameOf(one),
-    colour: COLOURS[nth] ?? "muted",
+    colour: COLORS[nth] ?? "muted",
     values: one.completed,
     total: count(sum(one.completed)),
   }));
-  const { failed } = together(circuits, bounds_ms);
+  const { failed } = sumWork(circuits, bounds_ms);
   if (sum(failed) > 0)
     series.push({
       label: "Failed, including those retried later",
@@ -69,7 +69,7 @@ function throughput({ times, circuits, bounds_ms }: History): Omit<PlotProps, "t
 
 function timesOf(durations: Work["waiting"], history: History): Omit<PlotProps, "title"> {
   const { times, bounds_ms } = history;
-  const words = (ms: number): string => boundWords(ms, bounds_ms);
+  const words = (ms: number): string => formatQuantile(ms, bounds_ms);
   // Durations in the histogram's overflow bucket are drawn at twice the last bound.
   const top = 2 * (bounds_ms.at(-1) ?? 0);
   const line = (label: string, share: number, colour: string) => {
@@ -86,8 +86,8 @@ function timesOf(durations: Work["waiting"], history: History): Omit<PlotProps, 
 }
 
 function Table({ history, range }: { readonly history: History; readonly range: RangeName }) {
-  const { times, circuits, bounds_ms } = inSteps(history, ranges[range].row);
-  const { completed, failed, waiting, proving } = together(circuits, bounds_ms);
+  const { times, circuits, bounds_ms } = downsample(history, ranges[range].row);
+  const { completed, failed, waiting, proving } = sumWork(circuits, bounds_ms);
   const at = (durations: Work["waiting"], share: number) => quantiles(durations, bounds_ms, share);
   const columns = [at(waiting, 0.5), at(waiting, 0.95), at(proving, 0.5), at(proving, 0.95)];
   const begin = range === "month" ? day : shortClock;
@@ -121,7 +121,7 @@ function Table({ history, range }: { readonly history: History; readonly range: 
                 <td class="number">{count(failed[row] ?? 0)}</td>
                 {columns.map((column, nth) => (
                   <td key={nth} class="number">
-                    {column[row] == null ? "–" : boundWords(column[row], bounds_ms)}
+                    {column[row] == null ? "–" : formatQuantile(column[row], bounds_ms)}
                   </td>
                 ))}
               </tr>
@@ -134,8 +134,8 @@ function Table({ history, range }: { readonly history: History; readonly range: 
 }
 
 function Plots({ history, range }: { readonly history: History; readonly range: RangeName }) {
-  const steps = useMemo(() => inSteps(history, ranges[range].bar), [history, range]);
-  const { completed, failed, waiting, proving } = together(steps.circuits, steps.bounds_ms);
+  const steps = useMemo(() => downsample(history, ranges[range].bar), [history, range]);
+  const { completed, failed, waiting, proving } = sumWork(steps.circuits, steps.bounds_ms);
   return (
     <div class="plots">
       <Plot

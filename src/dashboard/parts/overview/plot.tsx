@@ -46,7 +46,7 @@ function sumsOf(series: readonly Series[], length: number): readonly (readonly n
   return sums;
 }
 
-function Shapes({ series, shape, end, sums }: PlotProps & ReturnType<typeof measured>) {
+function Shapes({ series, shape, end, sums }: PlotProps & ReturnType<typeof computeScale>) {
   return series.map(({ label, colour, values }, nth) => {
     const colourValue = `var(--${colour})`;
     if (shape === "lines")
@@ -61,7 +61,7 @@ function Shapes({ series, shape, end, sums }: PlotProps & ReturnType<typeof meas
   });
 }
 
-function measured({ series, shape, times }: PlotProps) {
+function computeScale({ series, shape, times }: PlotProps) {
   const sums = shape === "stacked" ? sumsOf(series, times.length) : [];
   const highest = shape === "stacked" ? (sums.at(-1) ?? []) : series.flatMap(({ values }) => values);
   const max = Math.max(0, ...highest.map((value) => value ?? 0));
@@ -71,10 +71,10 @@ function measured({ series, shape, times }: PlotProps) {
 export function Plot(props: PlotProps) {
   const { title, list, times, series, shape, words = count } = props;
   const onScale = shape === "stacked" ? count : roundDuration;
-  const pointed = useSignal<number | undefined>(undefined);
-  const measures = measured(props);
+  const hoveredStep = useSignal<number | undefined>(undefined);
+  const measures = computeScale(props);
   const steps = Math.max(1, times.length);
-  const at = pointed.value;
+  const at = hoveredStep.value;
   const time = at === undefined ? undefined : times[at];
   const shown = ({ values, total }: Series): string => {
     if (time === undefined || at === undefined) return total;
@@ -86,7 +86,7 @@ export function Plot(props: PlotProps) {
     clientX,
   }: PointerEvent & { readonly currentTarget: HTMLElement }): void => {
     const { left, width } = currentTarget.getBoundingClientRect();
-    pointed.value = Math.min(steps - 1, Math.max(0, Math.floor((steps * (clientX - left)) / width)));
+    hoveredStep.value = Math.min(steps - 1, Math.max(0, Math.floor((steps * (clientX - left)) / width)));
   };
   const offset = -60 * new Date().getTimezoneOffset();
   return (
@@ -107,7 +107,7 @@ export function Plot(props: PlotProps) {
         aria-hidden="true"
         onPointerMove={point}
         onPointerLeave={() => {
-          pointed.value = undefined;
+          hoveredStep.value = undefined;
         }}
       >
         <svg viewBox={`0 0 ${steps} 100`} preserveAspectRatio="none" aria-hidden="true">

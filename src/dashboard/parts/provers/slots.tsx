@@ -2,7 +2,7 @@ import { useSignal } from "@preact/signals";
 import { useLayoutEffect, useMemo, useRef } from "preact/hooks";
 import type { WorkerView } from "../../../api/workers.ts";
 import { drawSlots, proverAt, slotStates } from "../../model/slots.ts";
-import { go, href } from "../../routes.ts";
+import { navigate, href } from "../../routes.ts";
 
 /**
  * Draws one cell per slot. All cells in the same state share an SVG path, so even thousands of slots need
@@ -40,7 +40,7 @@ export function Slots({ provers }: { readonly provers: readonly WorkerView[] }) 
         }}
         onClick={(event) => {
           const prover = find(event);
-          if (prover !== undefined) go(href("provers", prover));
+          if (prover !== undefined) navigate(href("provers", prover));
         }}
       >
         {slotStates.map((state) => (

@@ -19,12 +19,12 @@ const CIRCUITS_SHOWN = 5;
 const TASKS_SHOWN = 3;
 
 /** Extracts the task ID, which is the first part of a lease ID. */
-function taskOf(lease_id: string): string {
-  return lease_id.split(".")[0] ?? lease_id;
+function taskOf(leaseId: string): string {
+  return leaseId.split(".")[0] ?? leaseId;
 }
 
 /** Shows when we last heard from an unresponsive worker. For healthy workers, it would always be just now. */
-export function Heard({ prover: { state, heard_ms_ago } }: { readonly prover: WorkerView }) {
+export function LastHeard({ prover: { state, heard_ms_ago } }: { readonly prover: WorkerView }) {
   return state === "suspect" && heard_ms_ago !== undefined ? (
     <small>last heard {age(0, heard_ms_ago)}</small>
   ) : null;
@@ -107,7 +107,7 @@ function WorkerCells({ worker }: { readonly worker: WorkerView }) {
     <>
       <td>
         <Status of={stateOf(worker)} />
-        <Heard prover={worker} />
+        <LastHeard prover={worker} />
       </td>
       <td>
         <Busy of={[worker]} />
@@ -212,8 +212,8 @@ export function ProverTable({
           </tr>
         </thead>
         <tbody>
-          {shown.map(([pool_id, workers]) => (
-            <Pool key={pool_id} id={pool_id} workers={workers} changed={mayChange ? changed : undefined} />
+          {shown.map(([poolId, workers]) => (
+            <Pool key={poolId} id={poolId} workers={workers} changed={mayChange ? changed : undefined} />
           ))}
         </tbody>
       </table>

@@ -2,7 +2,7 @@ import type { TaskView } from "../../../api/tasks.ts";
 import { allows, isWaiting } from "../../../state-machine/task-status.ts";
 import { act } from "../../live/actions.ts";
 import { client } from "../../live/session.ts";
-import { go, href } from "../../routes.ts";
+import { navigate, href } from "../../routes.ts";
 import { Actions } from "../actions.tsx";
 import { Button } from "../basics.tsx";
 import { confirm } from "../dialog.tsx";
@@ -40,7 +40,7 @@ export function TaskActions({
     if (!sure) return;
     const run = async (): Promise<void> => {
       await client.peek().tasks.delete(task_id);
-      go(href("tasks"));
+      navigate(href("tasks"));
     };
     await act("Delete", run, "The task was deleted");
   };

@@ -5,12 +5,12 @@
 import { useSignal } from "@preact/signals";
 import type { ComponentChildren } from "preact";
 import { useEffect } from "preact/hooks";
-import type { CircuitAnswer } from "../../../api/circuits.ts";
+import type { CircuitResponse } from "../../../api/circuits.ts";
 import type { TaskView } from "../../../api/tasks.ts";
 import { act } from "../../live/actions.ts";
 import { client } from "../../live/session.ts";
 import { loadVerifier, verifyHere } from "../../live/verifier.ts";
-import { duration, shortened } from "../../model/format.ts";
+import { duration, abbreviate } from "../../model/format.ts";
 import { forge, signalsOf, uncheckable } from "../../model/tasks/statement.ts";
 import type { CheckedProof } from "../../verify.ts";
 import { Button, Panel } from "../basics.tsx";
@@ -19,7 +19,7 @@ import { Icon } from "../icon.tsx";
 
 interface Props {
   readonly task: TaskView;
-  readonly circuit: CircuitAnswer;
+  readonly circuit: CircuitResponse;
 }
 
 function Line({ good, children }: { readonly good: boolean; readonly children: ComponentChildren }) {
@@ -37,7 +37,7 @@ function Result({
   checked,
 }: Props & { readonly checked: CheckedProof & { readonly forged: string | undefined } }) {
   const { valid, reason, took_ms, key_hash, context, forged } = checked;
-  const place = signalsOf(circuit).findIndex(({ isContext }) => isContext);
+  const contextIndex = signalsOf(circuit).findIndex(({ isContext }) => isContext);
   return (
     <ul class="checks" aria-live="polite">
       <Line good={valid}>
@@ -49,11 +49,11 @@ function Result({
         {key_hash === circuit.vk_hash
           ? `The verifying key belongs to ${circuit.name}`
           : "The verifying key's hash differs from the circuit's"}{" "}
-        <code title={key_hash}>{shortened(key_hash)}</code>
+        <code title={key_hash}>{abbreviate(key_hash)}</code>
       </Line>
-      {place >= 0 && (
-        <Line good={task.public_inputs?.[place] === context}>
-          {task.public_inputs?.[place] === context
+      {contextIndex >= 0 && (
+        <Line good={task.public_inputs?.[contextIndex] === context}>
+          {task.public_inputs?.[contextIndex] === context
             ? "The proof's context matches this task, so the proof was made for it"
             : "The proof's context doesn't match this task, so the proof was made for a different one"}
         </Line>

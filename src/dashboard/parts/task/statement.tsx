@@ -1,5 +1,5 @@
 import { useSignal } from "@preact/signals";
-import type { CircuitAnswer } from "../../../api/circuits.ts";
+import type { CircuitResponse } from "../../../api/circuits.ts";
 import type { TaskView } from "../../../api/tasks.ts";
 import { count } from "../../model/format.ts";
 import { signalsOf } from "../../model/tasks/statement.ts";
@@ -21,7 +21,7 @@ export function Statement({
   circuit,
 }: {
   readonly task: TaskView;
-  readonly circuit: CircuitAnswer | undefined;
+  readonly circuit: CircuitResponse | undefined;
 }) {
   const signals = circuit === undefined ? [] : signalsOf(circuit);
   const { public_inputs = [], public_values } = task;

@@ -74,9 +74,9 @@ export function TaskTimeline({
   readonly task: TaskView;
   readonly attempts: readonly AttemptView[];
 }) {
-  const now_ms = Date.parse(overview.value?.now ?? task.created_at);
-  const { rows, length_ms } = timelineOf(task, attempts, now_ms);
-  const place = (ms: number): string => `${length_ms === 0 ? 0 : (100 * ms) / length_ms}%`;
+  const nowMs = Date.parse(overview.value?.now ?? task.created_at);
+  const { rows, length_ms } = timelineOf(task, attempts, nowMs);
+  const toPercent = (ms: number): string => `${length_ms === 0 ? 0 : (100 * ms) / length_ms}%`;
   return (
     <div class="timeline">
       <div class="axis" aria-hidden="true">
@@ -85,7 +85,7 @@ export function TaskTimeline({
             <span
               key={at_ms}
               class={at_ms > 0.9 * length_ms ? "at-end" : undefined}
-              style={{ left: place(at_ms) }}
+              style={{ left: toPercent(at_ms) }}
             >
               {label}
             </span>
@@ -101,7 +101,10 @@ export function TaskTimeline({
                 <i
                   key={from_ms}
                   class={row.open && to_ms === length_ms ? "open" : undefined}
-                  style={{ left: `min(${place(from_ms)}, 100% - 3px)`, width: place(to_ms - from_ms) }}
+                  style={{
+                    left: `min(${toPercent(from_ms)}, 100% - 3px)`,
+                    width: toPercent(to_ms - from_ms),
+                  }}
                 />
               ))}
             </span>

@@ -21,7 +21,7 @@ export interface Progress {
 
 export const progress = signal<Progress | undefined>(undefined);
 
-function ask(action: TaskAction, tasks: number, before = ""): Promise<boolean> {
+function confirmAction(action: TaskAction, tasks: number, before = ""): Promise<boolean> {
   return confirm({
     title: `${actions[action].verb} ${plural(tasks, "task")}?`,
     text: `${before}${actions[action].effect}`,
@@ -36,7 +36,7 @@ const PARALLEL = 8;
 export async function changeSelected(action: TaskAction, selected: readonly TaskView[]): Promise<void> {
   const queue = selected.filter(({ status }) => allows(status, action)).map(({ task_id }) => task_id);
   const total = queue.length;
-  if (actions[action].dangerous && !(await ask(action, total))) return;
+  if (actions[action].dangerous && !(await confirmAction(action, total))) return;
   let changed = 0;
   let problem: unknown;
   const work = async (): Promise<void> => {
@@ -87,7 +87,7 @@ export async function changeAll(action: TaskAction, filter: Filter): Promise<voi
       );
       return;
     }
-    if (!(await ask(action, total, before + warnings.join("")))) return;
+    if (!(await confirmAction(action, total, before + warnings.join("")))) return;
     const stopping = new AbortController();
     const onChanged = (done: number): void => {
       progress.value = { action, changed: done, total, stop: () => stopping.abort() };

@@ -12,7 +12,7 @@ import {
   isChosen,
   tabs,
 } from "../../model/tasks/filter.ts";
-import { go, href } from "../../routes.ts";
+import { navigate, href } from "../../routes.ts";
 import { Button } from "../basics.tsx";
 import { Dialog } from "../dialog.tsx";
 import { Icon } from "../icon.tsx";
@@ -88,7 +88,7 @@ function Editor({ filter, close }: { readonly filter: Filter; readonly close: ()
         return [name, name.startsWith("created") && text !== "" ? new Date(text).toISOString() : text];
       }),
     );
-    go(linkTo({ ...filter, unmatched: "", attempted: "", ...given }));
+    navigate(linkTo({ ...filter, unmatched: "", attempted: "", ...given }));
     close();
   };
   return (

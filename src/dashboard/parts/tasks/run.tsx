@@ -42,12 +42,12 @@ export function RunProgress({ tag }: { readonly tag: string }) {
     }))
     .filter(({ number }) => number > 0);
   const repair = repairOf(run, overview.value);
-  const left_ms = repair ? undefined : timeLeft(run);
+  const leftMs = repair ? undefined : timeLeft(run);
   return (
     <Panel
       name={stale ? "run stale" : "run"}
       title={`${count(run.ended)} of ${plural(run.total, "task")} finished`}
-      aside={left_ms !== undefined && `about ${roughDuration(Math.max(1_000, left_ms))} left`}
+      aside={leftMs !== undefined && `about ${roughDuration(Math.max(1_000, leftMs))} left`}
     >
       <div class="run-bar" aria-hidden="true">
         {shares.map(({ title, number, status = "" }) => (

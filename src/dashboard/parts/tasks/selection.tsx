@@ -4,7 +4,7 @@ import type { TaskView } from "../../../api/tasks.ts";
 import { allows, type TaskAction } from "../../../state-machine/task-status.ts";
 import { count, plural } from "../../model/format.ts";
 import { actions } from "../../model/tasks/actions.ts";
-import { type Filter, fitsBulk } from "../../model/tasks/filter.ts";
+import { type Filter, supportsBulk } from "../../model/tasks/filter.ts";
 import { Actions } from "../actions.tsx";
 import { Button } from "../basics.tsx";
 import { Dialog } from "../dialog.tsx";
@@ -44,7 +44,7 @@ export function Selection({
         ) : (
           <>
             {plural(tasks.length, "task")} selected{" "}
-            {fitsBulk(filter) && (
+            {supportsBulk(filter) && (
               <button type="button" class="link" onClick={selectAll}>
                 Select all that match
               </button>

@@ -3,7 +3,7 @@ import type { TaskView } from "../../../api/tasks.ts";
 import { isLeased } from "../../../state-machine/task-status.ts";
 import { overview } from "../../live/overview.ts";
 import { duration } from "../../model/format.ts";
-import { provedMs, waitedMs } from "../../model/tasks/times.ts";
+import { provingTimeMs, waitingTimeMs } from "../../model/tasks/times.ts";
 import { href } from "../../routes.ts";
 import { Age, TaskLink } from "../basics.tsx";
 import { Labels } from "../labels.tsx";
@@ -16,13 +16,13 @@ import { Tags } from "../tags.tsx";
 const TAGS_SHOWN = 3;
 
 function waited(task: TaskView): string {
-  const waited_ms = waitedMs(task, Date.parse(overview.value?.now ?? ""));
-  return Number.isNaN(waited_ms) ? "–" : duration(waited_ms);
+  const waitedMs = waitingTimeMs(task, Date.parse(overview.value?.now ?? ""));
+  return Number.isNaN(waitedMs) ? "–" : duration(waitedMs);
 }
 
 function proved(task: TaskView): string {
-  const proved_ms = provedMs(task);
-  return proved_ms === undefined ? "–" : duration(proved_ms);
+  const provedMs = provingTimeMs(task);
+  return provedMs === undefined ? "–" : duration(provedMs);
 }
 
 /**
@@ -43,7 +43,7 @@ function Row({
   readonly task: TaskView;
   readonly failed: boolean;
   readonly selected: boolean;
-  readonly select: (task_id: string) => void;
+  readonly select: (taskId: string) => void;
 }) {
   const { task_id, status, circuit, worker_id, created_at, error, priority, tags = [] } = task;
   return (
@@ -108,7 +108,7 @@ export function TaskTable({
   /** Whether the table lists only failed tasks, in which case it shows errors instead of timings. */
   readonly failed: boolean;
   readonly selected: ReadonlySet<string>;
-  readonly select: (task_id: string) => void;
+  readonly select: (taskId: string) => void;
   readonly selectAll: (on: boolean) => void;
 }) {
   return (

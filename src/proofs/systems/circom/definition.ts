@@ -49,12 +49,12 @@ export const inputList = z
  * Validates only the key's header fields, so that a key for the wrong protocol can later be rejected with a
  * clear reason.
  */
-const verifyingKey = z
+const verifyingKeySchema = z
   .looseObject({ protocol: z.string(), curve: z.string(), nPublic: z.int().nonnegative() })
   .refine((key) => isJsonUpTo(KEY_BYTES_MAX, key), { error: `must be at most ${KEY_BYTES_MAX} bytes` });
 
 const keyedDefinition = z.strictObject({
-  verifying_key: verifyingKey,
+  verifying_key: verifyingKeySchema,
   commitment_hash: z
     .enum(COMMITMENT_HASHES)
     .optional()
@@ -109,12 +109,16 @@ export function orIssue(context: z.core.$RefinementCtx, read: () => unknown): un
  */
 function withHashInKey(definition: KeyedDefinition, dialect: Dialect | undefined): KeyedDefinition {
   if (!dialect?.hasCommitments(definition.verifying_key)) return definition;
-  const { commitment_hash: in_key, ...key } = definition.verifying_key;
-  const commitment_hash = definition.commitment_hash ?? COMMITMENT_HASHES.find((name) => name === in_key);
-  if (commitment_hash === undefined && in_key !== undefined) return definition;
-  return commitment_hash === undefined || commitment_hash === "default"
+  const { commitment_hash: inKey, ...key } = definition.verifying_key;
+  const commitmentHash = definition.commitment_hash ?? COMMITMENT_HASHES.find((name) => name === inKey);
+  if (commitmentHash === undefined && inKey !== undefined) return definition;
+  return commitmentHash === undefined || commitmentHash === "default"
     ? { ...definition, commitment_hash: "default", verifying_key: key }
-    : { ...definition, commitment_hash, verifying_key: { ...key, commitment_hash } };
+    : {
+        ...definition,
+        commitment_hash: commitmentHash,
+        verifying_key: { ...key, commitment_hash: commitmentHash },
+      };
 }
 
 /**
@@ -123,7 +127,7 @@ function withHashInKey(definition: KeyedDefinition, dialect: Dialect | undefined
  */
 export function definitionOf<Name extends string>({ name, dialect }: Protocol<Name>): KeyedSchema<Name> {
   const object = z.looseObject({});
-  const verifying_key = (dialect
+  const verifyingKey = (dialect
     ? z.union([object, z.string()], {
         error: "must be the key's JSON object, or gnark's binary key in hexadecimal",
       })
@@ -137,23 +141,23 @@ export function definitionOf<Name extends string>({ name, dialect }: Protocol<Na
         return { ...key, curve: curveNamed(key.curve)?.name ?? key.curve };
       }),
     )
-    .pipe(verifyingKey)
+    .pipe(verifyingKeySchema)
     .describe(
       "The key as snarkjs exports it. For `groth16` and `gnark-plonk`, you can pass gnark's JSON, or `0x` followed by the bytes of its binary file.",
-    ) as unknown as typeof verifyingKey;
+    ) as unknown as typeof verifyingKeySchema;
   const { commitment_hash: _, ...ofSnarkjs } = keyedDefinition.shape;
   const shape = (dialect ? keyedDefinition.shape : ofSnarkjs) as typeof keyedDefinition.shape;
   return z
-    .strictObject({ system: z.literal(name), ...shape, verifying_key })
+    .strictObject({ system: z.literal(name), ...shape, verifying_key: verifyingKey })
     .overwrite((definition) => withHashInKey(definition as KeyedDefinition, dialect) as typeof definition)
     .superRefine((definition, context) => {
       const { verifying_key: key, signals } = definition as KeyedDefinition;
       const order = curveNamed(key.curve)?.Fr.ORDER;
-      const place = signals.findIndex(({ equals = "0" }) => order !== undefined && BigInt(equals) >= order);
-      if (place >= 0)
+      const index = signals.findIndex(({ equals = "0" }) => order !== undefined && BigInt(equals) >= order);
+      if (index >= 0)
         context.addIssue({
           code: "custom",
-          path: ["signals", place, "equals"],
+          path: ["signals", index, "equals"],
           message: `must be below the field order ${order}`,
         });
     });

@@ -5,8 +5,8 @@ import type { Verdict } from "../../circuit.ts";
 import type { Curve } from "../../curves/curve.ts";
 import { curveNamed, fastest } from "../../curves/index.ts";
 import { parseElement } from "../../curves/points.ts";
-import { judged, Malformed } from "../../malformed.ts";
-import { type Steps, shared } from "../../steps.ts";
+import { catchMalformed, Malformed } from "../../malformed.ts";
+import { type Steps, memoizeSteps } from "../../steps.ts";
 
 /** A key or a proof in the format of snarkjs, before it is checked. */
 export type Fields = Readonly<Record<string, unknown>>;
@@ -85,7 +85,7 @@ export type KeyVerifier = (proof: unknown, signals: unknown) => Steps<Verdict>;
  */
 export function keyVerifier(protocol: Protocol, key: object, implementation?: Curve): KeyVerifier {
   const fields = key as Fields;
-  const prepared = shared(function* () {
+  const prepared = memoizeSteps(function* () {
     const curve = implementation ?? curveOf(protocol, fields);
     const equationHolds = yield* protocol.prepare(curve, fields);
     yield;
@@ -99,7 +99,7 @@ export function keyVerifier(protocol: Protocol, key: object, implementation?: Cu
   return function* (proof, signals) {
     if (verify === undefined) yield;
     verify ??= yield* prepared();
-    return yield* judged(verify(proof, signals));
+    return yield* catchMalformed(verify(proof, signals));
   };
 }
 
@@ -112,7 +112,7 @@ export function isEmpty(value: unknown): boolean {
 }
 
 /** Returns `value` if it is an object with no fields other than the listed ones, and throws otherwise. */
-export function only(
+export function strictFields(
   value: unknown,
   name: string,
   required: readonly string[],
@@ -129,7 +129,7 @@ export function only(
 }
 
 function proofFields(protocol: Protocol, key: Fields, curve: Curve, value: unknown): Fields {
-  const proof = only(value, "the proof", protocol.proofFields(key), ["protocol", "curve"]);
+  const proof = strictFields(value, "the proof", protocol.proofFields(key), ["protocol", "curve"]);
   if (proof.protocol !== undefined && proof.protocol !== protocol.name) {
     throw new Malformed(`protocol is not ${protocol.name}`);
   }

@@ -24,7 +24,7 @@ const LISTED_SIGNALS_MAX = 10;
 const NOT_INTEGER = "must contain only integers, without a decimal point or an exponent";
 
 /** Returns the name of the first field in `input` that contains a disallowed number. */
-function fieldWithout(input: unknown, isAllowed: (number: unknown) => boolean): string | undefined {
+function findInvalidField(input: unknown, isAllowed: (number: unknown) => boolean): string | undefined {
   const fits = (value: unknown): boolean => {
     if (typeof value === "number" || value instanceof ExactNumber) return isAllowed(value);
     return typeof value !== "object" || value === null || Object.values(value).every(fits);
@@ -33,15 +33,18 @@ function fieldWithout(input: unknown, isAllowed: (number: unknown) => boolean): 
 }
 
 function integerError(values: unknown): readonly [name: string, message: string] | undefined {
-  const name = fieldWithout(values, isUnquotedInteger);
+  const name = findInvalidField(values, isUnquotedInteger);
   return name === undefined ? undefined : [name, NOT_INTEGER];
 }
 
 function safeIntegerError(values: unknown): ReturnType<typeof integerError> {
-  const large = fieldWithout(values, (number) => Math.abs(Number(String(number))) <= Number.MAX_SAFE_INTEGER);
+  const large = findInvalidField(
+    values,
+    (number) => Math.abs(Number(String(number))) <= Number.MAX_SAFE_INTEGER,
+  );
   if (large !== undefined)
     return [large, "has a value that is 2^53 or larger, so pass it as a decimal string"];
-  const name = fieldWithout(values, Number.isSafeInteger);
+  const name = findInvalidField(values, Number.isSafeInteger);
   return name === undefined ? undefined : [name, NOT_INTEGER];
 }
 
@@ -91,8 +94,11 @@ export function circuitStatement(
   // Circom's tools round numbers above 2^53, so we reject those. A circuit without circom's wasm is proved by
   // a command, such as gnark, which receives every digit.
   const isCircom = "wasm" in definition.artifacts;
-  const inputs = inputValues(definition, isCircom ? unrounded(input) : withQuotedIntegers(input));
-  const pinned = pinnedValues(signals, isCircom ? unrounded(expect, "expect") : withQuotedIntegers(expect));
+  const inputs = inputValues(definition, isCircom ? requireSafeIntegers(input) : withQuotedIntegers(input));
+  const pinned = pinnedValues(
+    signals,
+    isCircom ? requireSafeIntegers(expect, "expect") : withQuotedIntegers(expect),
+  );
   const warnings = [...blankWarnings(input, signals)];
   const elements = (field: string, values: readonly Literal[] | undefined): readonly string[] => {
     if (values === undefined) throw new InvalidField(field, whyMissing(field, input));
@@ -103,17 +109,17 @@ export function circuitStatement(
     }
     return values.map((value) => toElement(value, order).toString());
   };
-  const public_inputs = signals.flatMap(({ name, from, equals, count }): readonly (string | null)[] => {
+  const publicInputs = signals.flatMap(({ name, from, equals, count }): readonly (string | null)[] => {
     if (from === "context") return [context];
     if (from === "input") return elements(`input.${name}`, inputs.get(name));
     return pinned.has(name)
       ? elements(`expect.${name}`, pinned.get(name))
       : Array(count).fill(equals ?? null);
   });
-  return warnings.length === 0 ? { public_inputs } : { public_inputs, warnings };
+  return warnings.length === 0 ? { public_inputs: publicInputs } : { public_inputs: publicInputs, warnings };
 }
 
-function unrounded(values: unknown, field = "input"): unknown {
+function requireSafeIntegers(values: unknown, field = "input"): unknown {
   const error = safeIntegerError(values);
   if (error !== undefined) throw new InvalidField(`${field}.${error[0]}`, error[1]);
   return values;

@@ -73,15 +73,15 @@ export function circuitSystem<Name extends string>(
     verifier({ verifying_key, signals }) {
       const verify = keyVerifier(protocol, verifying_key);
       return function* (statement, { proof: given, public_inputs: submitted = [] }) {
-        const public_inputs = protocol.dialect ? inDecimal(submitted) : submitted;
+        const publicInputs = protocol.dialect ? inDecimal(submitted) : submitted;
         // The statement may contain hex too, because the route that verifies a proof without a task takes it
         // from the caller.
-        const error = signalDifference(signals, inDecimal(statement.public_inputs), public_inputs);
+        const error = signalDifference(signals, inDecimal(statement.public_inputs), publicInputs);
         if (error !== undefined) throw error;
         const proof = protocol.dialect ? yield* protocol.dialect.proof(given, verifying_key) : given;
-        const verdict = yield* verify(proof, public_inputs);
+        const verdict = yield* verify(proof, publicInputs);
         if (!verdict.valid) throw new Malformed(verdict.reason);
-        return { public_inputs: public_inputs as readonly string[], ...(proof !== given && { proof }) };
+        return { public_inputs: publicInputs as readonly string[], ...(proof !== given && { proof }) };
       };
     },
   };

@@ -9,7 +9,7 @@ import { parseG1 } from "../../curves/points.ts";
 import { Malformed } from "../../malformed.ts";
 import { inOneStep } from "../../steps.ts";
 import { affine, proofWords, word } from "../circom/calldata.ts";
-import { type Equation, type Fields, only, type Protocol } from "../circom/protocol.ts";
+import { type Equation, type Fields, strictFields, type Protocol } from "../circom/protocol.ts";
 import { divide, evaluateAt, parsePoints, parseScalars, parseSetup, SETUP_FIELDS } from "../plonk/setup.ts";
 import { challenge } from "../plonk/transcript.ts";
 
@@ -57,9 +57,13 @@ function equationOf(curve: Curve, key: Fields): Equation {
 
   return function* (proof, signals) {
     yield;
-    const texts = only(proof.polynomials, "polynomials", POINTS);
+    const texts = strictFields(proof.polynomials, "polynomials", POINTS);
     const { C1, C2, W1, W2 } = parsePoints(curve, texts, POINTS);
-    const evaluations = parseScalars(curve, only(proof.evaluations, "evaluations", EVALUATIONS), EVALUATIONS);
+    const evaluations = parseScalars(
+      curve,
+      strictFields(proof.evaluations, "evaluations", EVALUATIONS),
+      EVALUATIONS,
+    );
     const { ql, qr, qm, qo, qc, s1, s2, s3, a, b, c, z, zw, t1w, t2w, inv } = evaluations;
 
     const beta = challenge(curve, [key.C0, ...signals, texts.C1]);

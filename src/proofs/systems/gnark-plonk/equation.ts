@@ -54,18 +54,18 @@ export function* equationHolds(
   const zeta = challenge("zeta", H);
   yield;
 
-  const { vanishing, first, inputs: negated_inputs } = evaluateAt(curve, key, zeta, signals);
+  const { vanishing, first, inputs: negatedInputs } = evaluateAt(curve, key, zeta, signals);
   // Each commitment's hash acts as an extra public input, with its own gate.
   const hashes = commitments.map((point) => key.hash(curve.coordinates(point)));
   const inputs = key.commitments.reduce(
     (total, { root }, i) => total + divide(Fr, (hashes[i] ?? 0n) * root * vanishing, n * (zeta - root)),
-    -negated_inputs,
+    -negatedInputs,
   );
   const permuted = alpha * (l + beta * s1 + gamma) * (r + beta * s2 + gamma) * shifted_value;
   const identity =
     alpha * (l + beta * zeta + gamma) * (r + beta * u * zeta + gamma) * (o + beta * u * u * zeta + gamma);
-  const linearised_value = Fr.create(first * alpha ** 2n - inputs - permuted * (o + gamma));
-  if (proof.linearised !== undefined && proof.linearised !== linearised_value) return false;
+  const linearisedValue = Fr.create(first * alpha ** 2n - inputs - permuted * (o + gamma));
+  if (proof.linearised !== undefined && proof.linearised !== linearisedValue) return false;
   // Blinding gives each part of the quotient two more coefficients than there are gates.
   const step = Fr.pow(zeta, n + 2n);
   const linearised = sum([
@@ -83,10 +83,10 @@ export function* equationHolds(
 
   // Fold all polynomials that are opened at zeta into one, using a fresh transcript.
   const digests = [linearised, ...LRO, S[0], S[1], ...Qcp];
-  const claimed = [linearised_value, ...values];
+  const claimed = [linearisedValue, ...values];
   const folding = transcript(curve);
   const v = folding("gamma", [zeta, ...digests, ...claimed, shifted_value]);
-  const folded_value = claimed.reduceRight((total, value) => Fr.create(total * v + value), 0n);
+  const foldedValue = claimed.reduceRight((total, value) => Fr.create(total * v + value), 0n);
   // gnark picks a random weight for the second opening. Hashing both openings and everything before them has
   // the same effect.
   const weight = folding("weight", [opening, shifted_opening]);
@@ -97,7 +97,7 @@ export function* equationHolds(
   const opened = sum([
     ...digests.map((point, i): Term => [point, Fr.pow(v, BigInt(i))]),
     [Z, weight],
-    [kzg.generator, -folded_value - weight * shifted_value],
+    [kzg.generator, -foldedValue - weight * shifted_value],
     [opening, zeta],
     [shifted_opening, weight * zeta * w],
   ]);

@@ -3,7 +3,7 @@
 import type { Curve, G1 } from "../../curves/curve.ts";
 import { parseElement } from "../../curves/points.ts";
 import { affine } from "../circom/calldata.ts";
-import { type Fields, only } from "../circom/protocol.ts";
+import { type Fields, strictFields } from "../circom/protocol.ts";
 import { PLONK_VALUES } from "../gnark/files.ts";
 import { fieldsOf, g1Fields, g1List, listOf, readG1, scalarText } from "../gnark/json.ts";
 import { type Three, three } from "./key.ts";
@@ -34,9 +34,9 @@ export interface PlonkProof {
  * fields.
  */
 export function storedProof(given: unknown, commitments: number): Fields {
-  const proof = only(given, "the proof", PROOF_FIELDS, ["protocol", "curve"]);
-  const batched = only(proof.BatchedProof, "BatchedProof", ["H", "ClaimedValues"]);
-  const shifted = only(proof.ZShiftedOpening, "ZShiftedOpening", ["H", "ClaimedValue"]);
+  const proof = strictFields(given, "the proof", PROOF_FIELDS, ["protocol", "curve"]);
+  const batched = strictFields(proof.BatchedProof, "BatchedProof", ["H", "ClaimedValues"]);
+  const shifted = strictFields(proof.ZShiftedOpening, "ZShiftedOpening", ["H", "ClaimedValue"]);
   return {
     protocol: "gnark-plonk",
     curve: "bn128",
@@ -112,13 +112,13 @@ export function parseContractWords(curve: Curve, words: readonly string[], commi
   const point = (): Fields => ({ X: word(), Y: word() });
   const many = <Item>(length: number, item: () => Item): Item[] => Array.from({ length }, item);
   const [LRO, H, values] = [many(3, point), many(3, point), many(PLONK_VALUES - 1, word)];
-  const [Z, ClaimedValue, opening, shifted_opening] = [point(), word(), point(), point()];
+  const [Z, ClaimedValue, opening, shiftedOpening] = [point(), word(), point(), point()];
   const proof = {
     LRO,
     Z,
     H,
     BatchedProof: { H: opening, ClaimedValues: ["0", ...values, ...many(commitments, word)] },
-    ZShiftedOpening: { H: shifted_opening, ClaimedValue },
+    ZShiftedOpening: { H: shiftedOpening, ClaimedValue },
     Bsb22Commitments: many(commitments, point),
   };
   return { ...parseProof(curve, proof, commitments), linearised: undefined };

@@ -4,7 +4,7 @@ import { inOneStep } from "../../steps.ts";
 import type { Equation, Protocol } from "../circom/protocol.ts";
 import { gnarkCalldata } from "../gnark/calldata.ts";
 import { decodedProof, keyDecoder, plonkKey, plonkProof, publicWitness } from "../gnark/files.ts";
-import { otherHash } from "../gnark/hashes.ts";
+import { commitmentHashError } from "../gnark/hashes.ts";
 import { witnessSignals } from "../gnark/json.ts";
 import { equationHolds } from "./equation.ts";
 import { commitmentCount, KEY_FIELDS, parseKey, storedKey } from "./key.ts";
@@ -33,7 +33,7 @@ export const gnarkPlonk: Protocol<"gnark-plonk"> = {
         yield;
         const valid = yield* equationHolds(curve, key, parseProof(curve, proof, count), signals);
         if (valid || count === 0) return valid;
-        throw otherHash(fields.commitment_hash, "the pairing equation does not hold");
+        throw commitmentHashError(fields.commitment_hash, "the pairing equation does not hold");
       };
     }),
 };

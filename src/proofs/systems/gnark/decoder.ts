@@ -23,17 +23,17 @@ export class Decoder {
   readonly #bytes: Uint8Array;
   readonly #what: string;
   #offset = 0;
-  #roots_left: number;
+  #rootsLeft: number;
 
   /**
    * @param what What to call the data in error messages, such as "the proof".
-   * @param compressed_max The maximum number of compressed points. Each costs a square root, so callers that
+   * @param compressedMax The maximum number of compressed points. Each costs a square root, so callers that
    *   must not block their thread should set this.
    */
-  constructor(bytes: Uint8Array, what: string, compressed_max = Number.POSITIVE_INFINITY) {
+  constructor(bytes: Uint8Array, what: string, compressedMax = Number.POSITIVE_INFINITY) {
     this.#bytes = bytes;
     this.#what = what;
-    this.#roots_left = compressed_max;
+    this.#rootsLeft = compressedMax;
   }
 
   get remaining(): number {
@@ -110,7 +110,7 @@ export class Decoder {
   }
 
   #root<Root>(x: readonly bigint[], compute: () => Root): Root {
-    if (this.#roots_left-- === 0) {
+    if (this.#rootsLeft-- === 0) {
       throw new Malformed(
         `${this.#what} has too many compressed points: write it with WriteRawTo or as JSON, or pass the file to \`troika circuits add --gnark\``,
       );

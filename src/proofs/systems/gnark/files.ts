@@ -4,9 +4,9 @@
 
 import { readBytes } from "../../bytes.ts";
 import { Malformed } from "../../malformed.ts";
-import { inItsOwnTurn, type Steps } from "../../steps.ts";
+import { afterYield, type Steps } from "../../steps.ts";
 import { SIGNALS_MAX } from "../bounds.ts";
-import { type Fields, isObject, only } from "../circom/protocol.ts";
+import { type Fields, isObject, strictFields } from "../circom/protocol.ts";
 import { Decoder, WORD_BYTES } from "./decoder.ts";
 import { COMMITMENTS_MAX } from "./hashes.ts";
 
@@ -36,9 +36,9 @@ export function keyDecoder(text: string): Decoder {
 /** Decodes a binary proof of the form `{"proof": "0x…"}`. Any other value is returned unchanged. */
 export function* decodedProof(proof: unknown, read: (from: Decoder) => Fields): Steps<unknown> {
   if (!isObject(proof) || !("proof" in proof)) return proof;
-  only(proof, "the proof", ["proof"]);
+  strictFields(proof, "the proof", ["proof"]);
   const bytes = readBytes(proof.proof, "proof", PROOF_BYTES_MAX);
-  return yield* inItsOwnTurn(() => read(new Decoder(bytes, "the proof")));
+  return yield* afterYield(() => read(new Decoder(bytes, "the proof")));
 }
 
 /**
@@ -58,12 +58,12 @@ export function groth16Key(from: Decoder): Fields {
     from.list(PUBLIC_WIRES_MAX, () => from.integer(8)),
   );
   // gnark 0.10 and earlier write a single commitment key, without a length prefix.
-  const commitment_keys =
+  const commitmentKeys =
     from.remaining % WORD_BYTES === 0
       ? { CommitmentKey: { G: from.g2(), GRootSigmaNeg: from.g2() } }
       : { CommitmentKeys: from.list(COMMITMENTS_MAX, () => ({ G: from.g2(), GSigmaNeg: from.g2() })) };
   from.end();
-  return { ...key, PublicAndCommitmentCommitted, ...commitment_keys };
+  return { ...key, PublicAndCommitmentCommitted, ...commitmentKeys };
 }
 
 /**
@@ -138,11 +138,11 @@ export function plonkProof(from: Decoder): Fields {
 /** Decodes the signals from a binary public witness, given as 0x-prefixed hex. */
 export function publicWitness(text: string): string[] {
   const from = new Decoder(readBytes(text, "the public witness", WITNESS_BYTES_MAX), "the public witness");
-  const [public_count, secret_count] = [from.integer(4), from.integer(4)];
-  if (secret_count > 0)
+  const [publicCount, secretCount] = [from.integer(4), from.integer(4)];
+  if (secretCount > 0)
     throw new Malformed("the witness contains secret values: write the one that `Public()` returns");
   const signals = from.list(SIGNALS_MAX, () => from.scalar());
-  if (signals.length !== public_count) throw from.refusal("its two length fields disagree");
+  if (signals.length !== publicCount) throw from.refusal("its two length fields disagree");
   from.end();
   return signals;
 }

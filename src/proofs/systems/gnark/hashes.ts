@@ -53,7 +53,7 @@ export function commitmentHash(name: unknown, tag: string): (numbers: readonly b
  * Creates an error that suggests checking `commitment_hash`. We can't tell a hash mismatch from any other
  * invalid proof, but it is by far the most likely cause.
  */
-export function otherHash(name: unknown, what: string): Malformed {
+export function commitmentHashError(name: unknown, what: string): Malformed {
   return new Malformed(
     `${what}; check that the prover hashes its commitments with the circuit's commitment_hash (${name ?? "default"})`,
   );

@@ -4,7 +4,7 @@ import { bn254 } from "../../curves/bn254.ts";
 import type { Curve, G1, G2 } from "../../curves/curve.ts";
 import { parseG1, parseG2 } from "../../curves/points.ts";
 import { Malformed } from "../../malformed.ts";
-import { type Fields, isObject, only } from "../circom/protocol.ts";
+import { type Fields, isObject, strictFields } from "../circom/protocol.ts";
 
 const LEVELS_MAX = 32;
 
@@ -60,14 +60,14 @@ export function g2List(point: unknown): unknown[][] {
 
 /** Normalizes a G1 point's coordinates to strings. Throws `Malformed` if it has unknown fields. */
 export function g1Fields(point: unknown, name: string): Fields {
-  const { X, Y } = only(point, name, ["X", "Y"]);
+  const { X, Y } = strictFields(point, name, ["X", "Y"]);
   return { X: text(X), Y: text(Y) };
 }
 
 export function g2Fields(point: unknown, name: string): Fields {
-  const { X, Y } = only(point, name, ["X", "Y"]);
+  const { X, Y } = strictFields(point, name, ["X", "Y"]);
   const coordinate = (value: unknown): Fields => {
-    const { A0, A1 } = only(value, `a coordinate of ${name}`, ["A0", "A1"]);
+    const { A0, A1 } = strictFields(value, `a coordinate of ${name}`, ["A0", "A1"]);
     return { A0: text(A0), A1: text(A1) };
   };
   return { X: coordinate(X), Y: coordinate(Y) };

@@ -62,20 +62,20 @@ interface Weighted {
 export function batchedEquation(curve: Curve, { alpha, beta, gamma, delta, IC }: KeyPoints): Equation {
   // Don't batch keys with many signals. Summing the signals would dominate the cost, and take too long for
   // one step.
-  const batch_max = IC.length <= POINTS_PER_STEP ? curve.proofsPerStep : 1;
+  const batchMax = IC.length <= POINTS_PER_STEP ? curve.proofsPerStep : 1;
   const waiting = new Set<Claim>();
   const batch = new Map<Claim, Weighted>();
   /**
    * The current batch size limit. A failed batch means verifying all of its proofs again, so each failure
    * halves the limit and each success raises it by one.
    */
-  let batch_size = batch_max;
-  let idle_steps = 0;
-  let opened_at = 0;
+  let batchSize = batchMax;
+  let idleSteps = 0;
+  let openedAt = 0;
   const isOpen = (): boolean =>
-    batch.size < batch_size && idle_steps < IDLE_STEPS_MAX && Date.now() - opened_at < OPEN_MS_MAX;
+    batch.size < batchSize && idleSteps < IDLE_STEPS_MAX && Date.now() - openedAt < OPEN_MS_MAX;
 
-  function holdTogether(weighted: readonly (Claim & Weighted)[]): boolean {
+  function verifyBatch(weighted: readonly (Claim & Weighted)[]): boolean {
     const total = (i: number): bigint =>
       curve.Fr.create(weighted.reduce((sum, { weight, factors }) => sum + weight * (factors[i] ?? 0n), 0n));
     return curve.pairingsCancel([
@@ -98,19 +98,19 @@ export function batchedEquation(curve: Curve, { alpha, beta, gamma, delta, IC }:
 
   /** Moves waiting proofs into the batch. This is a third of the total work, so it gets its own step. */
   function fill(own: Claim): void {
-    if (batch.size === 0) opened_at = Date.now();
-    idle_steps++;
+    if (batch.size === 0) openedAt = Date.now();
+    idleSteps++;
     // Put the caller's proof first. Under overload, the oldest proofs have already been abandoned, and
     // queueing behind them would make every other request miss its deadline too.
     const queue = waiting.has(own) ? new Set([own, ...waiting]) : waiting;
-    for (const claim of [...queue].slice(0, batch_size - batch.size)) {
+    for (const claim of [...queue].slice(0, batchSize - batch.size)) {
       waiting.delete(claim);
       const checked = checkSubgroups(claim);
       if (checked instanceof Malformed) claim.state = checked;
       else {
         const weight = 1n + bytesToField(crypto.getRandomValues(new Uint8Array(WEIGHT_BYTES)));
         batch.set(claim, { weight, a: curve.sum([[claim.a, weight]]) });
-        idle_steps = 0;
+        idleSteps = 0;
       }
     }
   }
@@ -118,19 +118,19 @@ export function batchedEquation(curve: Curve, { alpha, beta, gamma, delta, IC }:
   function decide(): void {
     const members = [...batch];
     batch.clear();
-    idle_steps = 0;
+    idleSteps = 0;
     for (const [claim] of members) claim.state = "alone";
     if (members.length < 2) return;
-    const isValid = holdTogether(members.map(([claim, weighted]) => ({ ...claim, ...weighted })));
+    const isValid = verifyBatch(members.map(([claim, weighted]) => ({ ...claim, ...weighted })));
     if (isValid) for (const [claim] of members) claim.state = "valid";
-    batch_size = Math.min(batch_max, isValid ? batch_size + 1 : Math.max(BATCH_MIN, batch_size >> 1));
+    batchSize = Math.min(batchMax, isValid ? batchSize + 1 : Math.max(BATCH_MIN, batchSize >> 1));
   }
 
   /**
    * Advances verification by one step. Returns false if `own` was the only waiting proof, so that no batch
    * was needed.
    */
-  function takeTurn(own: Claim): boolean {
+  function advance(own: Claim): boolean {
     if (!batch.has(own)) waiting.add(own);
     if (batch.size === 0 && waiting.size === 1) {
       waiting.delete(own);
@@ -151,12 +151,12 @@ export function batchedEquation(curve: Curve, { alpha, beta, gamma, delta, IC }:
       state: "waiting",
     };
     const is = (state: Claim["state"]): boolean => claim.state === state;
-    if (batch_max > 1 && waiting.size < WAITING_MAX) waiting.add(claim);
+    if (batchMax > 1 && waiting.size < WAITING_MAX) waiting.add(claim);
     // Only a valid proof counts as decided. Any other outcome may need more work, such as SP1's retry with a
     // second hash.
     yield () => is("valid");
     if (is("waiting") || is("alone")) yield;
-    while (is("waiting")) if (takeTurn(claim) && !is("valid")) yield;
+    while (is("waiting")) if (advance(claim) && !is("valid")) yield;
     if (claim.state instanceof Malformed) throw claim.state;
     if (is("valid")) return true;
     const statement = yield* sumInSteps(

@@ -5,7 +5,7 @@ import { bn254 } from "../../curves/bn254.ts";
 import type { Curve, G2 } from "../../curves/curve.ts";
 import { isSameOrNegated } from "../../curves/points.ts";
 import { Malformed } from "../../malformed.ts";
-import { inParts, type Steps } from "../../steps.ts";
+import { inChunks, type Steps } from "../../steps.ts";
 import type { Fields } from "../circom/protocol.ts";
 import { checkCommitmentCount, commitmentHash } from "../gnark/hashes.ts";
 import { fieldsOf, g2List, listOf, readG2 } from "../gnark/json.ts";
@@ -43,7 +43,7 @@ export function* parseCommitmentKeys(curve: Curve, key: Fields): Steps<Commitmen
   const keys = listOf(key.CommitmentKeys, "CommitmentKeys", count).map(fieldsOf);
   const base = keys[0]?.G;
   const G = readG2(curve, base, "CommitmentKeys[0].G");
-  const parts = yield* inParts(keys, KEYS_PER_STEP, (part, offset) =>
+  const parts = yield* inChunks(keys, KEYS_PER_STEP, (part, offset) =>
     part.map((own, j) => {
       const i = offset + j;
       const name = `CommitmentKeys[${i}]`;

@@ -13,7 +13,7 @@ import type { Steps } from "../../steps.ts";
 import { affine } from "../circom/calldata.ts";
 import type { Equation, Fields } from "../circom/protocol.ts";
 import { gnarkCalldata } from "../gnark/calldata.ts";
-import { hashToScalar, otherHash, wordsOf } from "../gnark/hashes.ts";
+import { hashToScalar, commitmentHashError, wordsOf } from "../gnark/hashes.ts";
 import { g1List, g2List, listOf, readG1, readG1OrInfinity, readG2 } from "../gnark/json.ts";
 import { parseCommitmentKeys } from "./commitment-keys.ts";
 import { parseKey } from "./key.ts";
@@ -53,7 +53,7 @@ export function* committedEquation(curve: Curve, key: Fields): Steps<Equation> {
       const reason = "CommitmentPok does not prove knowledge of the commitments";
       // With a single commitment, this equation doesn't depend on the hash, so a wrong hash can't be the
       // cause.
-      throw pairs.length > 1 ? otherHash(key.commitment_hash, reason) : new Malformed(reason);
+      throw pairs.length > 1 ? commitmentHashError(key.commitment_hash, reason) : new Malformed(reason);
     }
     yield;
 
@@ -68,7 +68,7 @@ export function* committedEquation(curve: Curve, key: Fields): Steps<Equation> {
       [c, delta],
     ]);
     if (isValid) return true;
-    throw otherHash(key.commitment_hash, "the pairing equation does not hold");
+    throw commitmentHashError(key.commitment_hash, "the pairing equation does not hold");
   };
 }
 

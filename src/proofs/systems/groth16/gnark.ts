@@ -6,7 +6,7 @@ import type { Curve } from "../../curves/curve.ts";
 import { curves } from "../../curves/index.ts";
 import { parseDecimal } from "../../field.ts";
 import { Malformed } from "../../malformed.ts";
-import { type Dialect, type Fields, isEmpty, isObject, only } from "../circom/protocol.ts";
+import { type Dialect, type Fields, isEmpty, isObject, strictFields } from "../circom/protocol.ts";
 import { decodedProof, groth16Key, groth16Proof, keyDecoder, publicWitness } from "../gnark/files.ts";
 import {
   fieldsOf,
@@ -50,7 +50,12 @@ export const gnark: Dialect = {
       CommitmentPok = { X: 0, Y: 0 },
       protocol = "groth16",
       curve = key.curve,
-    } = only(proof, "the proof", ["Ar", "Bs", "Krs"], ["Commitments", "CommitmentPok", "protocol", "curve"]);
+    } = strictFields(
+      proof,
+      "the proof",
+      ["Ar", "Bs", "Krs"],
+      ["Commitments", "CommitmentPok", "protocol", "curve"],
+    );
     const points = {
       Ar: g1Fields(Ar, "Ar"),
       Bs: g2Fields(Bs, "Bs"),

@@ -4,7 +4,7 @@
 import { type Curve, type G1, type G2, POINTS_PER_STEP } from "../../curves/curve.ts";
 import { isSameOrNegated, parseG1, parseG2, parseOnCurve } from "../../curves/points.ts";
 import { Malformed } from "../../malformed.ts";
-import { inParts, type Steps } from "../../steps.ts";
+import { inChunks, type Steps } from "../../steps.ts";
 import { type Fields, isEmpty, NO_FIRST_PHASE } from "../circom/protocol.ts";
 import { COMMITMENT_KEY_FIELDS, commitmentCount, parseCommitmentKeys } from "./commitment-keys.ts";
 
@@ -39,7 +39,7 @@ const NO_SECOND_PHASE =
  * large BLS12-381 key.
  */
 export function* parseKey(curve: Curve, key: Fields): Steps<KeyPoints> {
-  const parts = yield* inParts(signalPoints(key), POINTS_READ_PER_STEP, (part, offset) =>
+  const parts = yield* inChunks(signalPoints(key), POINTS_READ_PER_STEP, (part, offset) =>
     part.map((point, i) => parseOnCurve(curve, point, `IC[${offset + i}]`)),
   );
   return {
@@ -59,7 +59,7 @@ export function* checkKey(curve: Curve, key: Fields): Steps<void> {
   refuseForgeable(curve, key);
   yield* parseKey(curve, key);
   yield;
-  yield* inParts(signalPoints(key), POINTS_PER_STEP, (part, offset) =>
+  yield* inChunks(signalPoints(key), POINTS_PER_STEP, (part, offset) =>
     part.map((point, i) => parseG1(curve, point, `IC[${offset + i}]`)),
   );
 }

@@ -42,7 +42,7 @@ interface Exports {
   _initialize(): void;
   bbmalloc(bytes: number): number;
   bbfree(at: number): void;
-  bbapi(request: number, length: number, answer_at: number, answer_length_at: number): void;
+  bbapi(request: number, length: number, responseAt: number, responseLengthAt: number): void;
 }
 
 const { WebAssembly: wasm } = globalThis as unknown as {
@@ -71,7 +71,7 @@ export const hasBb = (): boolean => globals[MODULE] !== undefined;
 class Bb {
   readonly #memory = new wasm.Memory(MEMORY);
   readonly #exports: Exports;
-  readonly #first: { readonly bytes: Uint8Array; readonly stack: number };
+  readonly #snapshot: { readonly bytes: Uint8Array; readonly stack: number };
 
   constructor(module: object) {
     const own = this.#memory;
@@ -86,7 +86,7 @@ class Bb {
       wasi_snapshot_preview1: {
         random_get: (at: number, length: number) => {
           // bb buffers random bytes. If they ended up in the snapshot, it would reuse them after every reset.
-          if (this.#first === undefined)
+          if (this.#snapshot === undefined)
             throw new Error("bb's WebAssembly module requested randomness during startup");
           crypto.getRandomValues(this.#bytes.subarray(at, at + length));
           return 0;
@@ -102,17 +102,17 @@ class Bb {
     };
     this.#exports = new wasm.Instance(module, imports).exports;
     this.#exports._initialize();
-    const points_buf = concatBytes(wordOf(1n), wordOf(2n));
-    this.call("SrsInitSrs", { points_buf, num_points: 1, g2_point: hexToBytes(IGNITION_G2) });
+    const pointsBuf = concatBytes(wordOf(1n), wordOf(2n));
+    this.call("SrsInitSrs", { points_buf: pointsBuf, num_points: 1, g2_point: hexToBytes(IGNITION_G2) });
     this.#exports.bbfree(this.#exports.bbmalloc(HEAP_BYTES));
-    this.#first = { bytes: this.#bytes.slice(), stack: this.#exports[STACK_POINTER].value };
+    this.#snapshot = { bytes: this.#bytes.slice(), stack: this.#exports[STACK_POINTER].value };
   }
 
   /** Restores the initial snapshot. Returns false if that is impossible because the memory has grown. */
   reset(): boolean {
-    if (this.#bytes.length !== this.#first.bytes.length) return false;
-    this.#bytes.set(this.#first.bytes);
-    this.#exports[STACK_POINTER].value = this.#first.stack;
+    if (this.#bytes.length !== this.#snapshot.bytes.length) return false;
+    this.#bytes.set(this.#snapshot.bytes);
+    this.#exports[STACK_POINTER].value = this.#snapshot.stack;
     return true;
   }
 
@@ -133,14 +133,14 @@ class Bb {
     bbapi(at + head, request.length, at, at + POINTER_BYTES);
     const view = new DataView(this.#memory.buffer);
     const [from, length] = [view.getUint32(at, true), view.getUint32(at + POINTER_BYTES, true)];
-    const [kind, answer] = decode(this.#bytes.slice(from, from + length)) as [
+    const [kind, response] = decode(this.#bytes.slice(from, from + length)) as [
       string,
       Record<string, unknown>,
     ];
     bbfree(from);
     bbfree(at);
-    if (kind === "ErrorResponse") throw new BbError(String(answer.message));
-    return answer;
+    if (kind === "ErrorResponse") throw new BbError(String(response.message));
+    return response;
   }
 }
 
@@ -161,7 +161,7 @@ function startBb(): Bb {
  * Verifies a proof whose lengths the caller has already checked. Throws only if the verifier itself fails,
  * which must not be treated as an invalid proof.
  */
-export function* bbVerifies({ target, key, proof, public_inputs }: Claim): Steps<boolean> {
+export function* verifyWithBb({ target, key, proof, public_inputs }: Claim): Steps<boolean> {
   if (instance === undefined) {
     // Give startup its own step. The runtime compiles functions lazily, so the first startup takes as long as
     // verifying a proof.

@@ -15,23 +15,23 @@ export const VERSIONS = `Troika supports only the format of bb ${BB_FORMAT} (bb 
 
 export const WORD_BYTES = 32;
 
-interface Flavour {
+interface Flavor {
   readonly hash: "keccak" | "poseidon2";
   readonly zero_knowledge: boolean;
   /**
    * Returns a proof's length in words. Recursive proofs are padded to a fixed length, so that one circuit can
    * verify proofs from any other.
    */
-  proofWords(log_size: number): number;
+  proofWords(logSize: number): number;
 }
 
 /** The proof formats, keyed by the value of bb's `--verifier_target` flag. */
 export const TARGETS = {
-  evm: { hash: "keccak", zero_knowledge: true, proofWords: (log_size) => 82 + 12 * log_size },
-  "evm-no-zk": { hash: "keccak", zero_knowledge: false, proofWords: (log_size) => 67 + 11 * log_size },
+  evm: { hash: "keccak", zero_knowledge: true, proofWords: (logSize) => 82 + 12 * logSize },
+  "evm-no-zk": { hash: "keccak", zero_knowledge: false, proofWords: (logSize) => 67 + 11 * logSize },
   "noir-recursive": { hash: "poseidon2", zero_knowledge: true, proofWords: () => 458 },
   "noir-recursive-no-zk": { hash: "poseidon2", zero_knowledge: false, proofWords: () => 410 },
-} as const satisfies Record<string, Flavour>;
+} as const satisfies Record<string, Flavor>;
 export type Target = keyof typeof TARGETS;
 export const TARGET_NAMES = Object.keys(TARGETS) as [Target, ...Target[]];
 
@@ -82,7 +82,7 @@ export function logSizeOf(key: string): number {
  * Checks that a key is well formed and matches the target and the number of public inputs. Throws `Malformed`
  * otherwise.
  */
-export function checkKey(key: string, target: Target, public_words: number): void {
+export function checkKey(key: string, target: Target, publicWords: number): void {
   const words = numbersIn(bytesOf(key));
   const limbs = TARGETS[target].hash === "keccak" ? 1 : 2;
   const length = HEAD_WORDS + 2 * limbs * KEY_POINTS;
@@ -90,12 +90,12 @@ export function checkKey(key: string, target: Target, public_words: number): voi
     throw new Malformed(
       `the key is ${words.length * WORD_BYTES} bytes, but the target ${target} requires ${length * WORD_BYTES}. ${VERSIONS}`,
     );
-  const [, public_count = 0n, first_row, ...rest] = words;
-  if (logSizeOf(key) === 0 || first_row !== BigInt(RESERVED_ROWS))
+  const [, publicCount = 0n, firstRow, ...rest] = words;
+  if (logSizeOf(key) === 0 || firstRow !== BigInt(RESERVED_ROWS))
     throw new Malformed(`the key comes from a different version of bb. ${VERSIONS}`);
-  if (public_count - PAIRING_WORDS !== BigInt(public_words))
+  if (publicCount - PAIRING_WORDS !== BigInt(publicWords))
     throw new Malformed(
-      `the key has ${public_count - PAIRING_WORDS} public inputs, but the ABI has ${public_words}, so they come from different programs`,
+      `the key has ${publicCount - PAIRING_WORDS} public inputs, but the ABI has ${publicWords}, so they come from different programs`,
     );
   const coordinate = (i: number): bigint =>
     rest.slice(i * limbs, (i + 1) * limbs).reduceRight((high, low) => (high << LOW_BITS) + low, 0n);

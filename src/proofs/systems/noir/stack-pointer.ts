@@ -33,8 +33,8 @@ export function withStackPointer(module: Uint8Array): Uint8Array {
     const end = at + size;
     if (section === GLOBAL_SECTION) {
       for (let i = 0, count = next(); i < count; i++) {
-        const [, is_mutable, instruction, , last] = [next(), next(), next(), next(), next()];
-        if (is_mutable === 1 || instruction !== I32_CONST || last !== END) mutable.push(i);
+        const [, isMutable, instruction, , last] = [next(), next(), next(), next(), next()];
+        if (isMutable === 1 || instruction !== I32_CONST || last !== END) mutable.push(i);
       }
     } else if (section === EXPORT_SECTION && mutable.join() === "0") {
       const count = Uint8Array.from(leb128(next() + 1));

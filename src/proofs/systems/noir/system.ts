@@ -12,7 +12,7 @@ import { circuitInput, signalDifference } from "../circom/statement.ts";
 import { commonFields } from "../fields.ts";
 import type { ProofSystem } from "../system.ts";
 import { abi, signalsOf } from "./abi.ts";
-import { bbVerifies, hasBb } from "./bb-wasm.ts";
+import { verifyWithBb, hasBb } from "./bb-wasm.ts";
 import {
   BB_FORMAT,
   bytesOf,
@@ -133,7 +133,7 @@ export const noir: ProofSystem<typeof definition> = {
       const proof = proofBytes(given, submitted);
       yield;
       const { target, verifying_key } = given;
-      if (!(yield* bbVerifies({ target, key: bytesOf(verifying_key), proof, public_inputs: values })))
+      if (!(yield* verifyWithBb({ target, key: bytesOf(verifying_key), proof, public_inputs: values })))
         throw new Malformed(`bb rejected the proof for this key and these public inputs. ${VERSIONS}`);
       return { public_inputs: signals };
     },

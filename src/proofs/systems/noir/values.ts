@@ -29,93 +29,93 @@ function numberIn(value: unknown, signed: boolean): bigint | undefined {
   return BigInt(`${prefix}0${digits}`) * (minus === undefined ? 1n : -1n);
 }
 
-function scalar(type: AbiType, value: unknown, place: string): bigint {
+function scalar(type: AbiType, value: unknown, path: string): bigint {
   const signed = type.kind === "integer" && type.sign === "signed";
   const number = numberIn(value, signed);
   if (type.kind === "boolean") {
     if (typeof value === "boolean") return BigInt(value);
     if (number === 0n || number === 1n) return number;
-    throw new InvalidField(place, "must be true or false");
+    throw new InvalidField(path, "must be true or false");
   }
   const quotes = "Pass values of 2^53 or more as strings";
   if (type.kind !== "integer") {
     // Noir interprets an unquoted negative number modulo the field order.
     if (number !== undefined && number < FIELD_ORDER) return number < 0n ? FIELD_ORDER + number : number;
-    throw new InvalidField(place, `must be a Field: a non-negative integer below the field order. ${quotes}`);
+    throw new InvalidField(path, `must be a Field: a non-negative integer below the field order. ${quotes}`);
   }
   const size = 1n << BigInt(type.width);
   const min = signed ? -size / 2n : 0n;
   if (number !== undefined && number >= min && number < min + size) return BigInt.asUintN(type.width, number);
   const range = `of type ${signed ? "i" : "u"}${type.width}: an integer from ${min} to ${min + size - 1n}`;
-  throw new InvalidField(place, `must be ${range}${type.width > 53 ? `. ${quotes}` : ""}`);
+  throw new InvalidField(path, `must be ${range}${type.width > 53 ? `. ${quotes}` : ""}`);
 }
 
 /** Yields a value's words in order. `absent` supplies the words for any part that is null or missing. */
 function* wordsOf<Gap>(
   type: AbiType,
   value: unknown,
-  place: string,
-  absent: (type: AbiType, place: string) => Iterable<Gap>,
+  path: string,
+  absent: (type: AbiType, path: string) => Iterable<Gap>,
 ): Generator<bigint | Gap> {
-  if (value === undefined || value === null) return yield* absent(type, place);
+  if (value === undefined || value === null) return yield* absent(type, path);
   const list = (length: number): readonly unknown[] => {
     if (Array.isArray(value) && value.length === length) return value;
-    throw new InvalidField(place, `must be a list of length ${length}`);
+    throw new InvalidField(path, `must be a list of length ${length}`);
   };
   switch (type.kind) {
     case "field":
     case "boolean":
     case "integer":
-      yield scalar(type, value, place);
+      yield scalar(type, value, path);
       return;
     case "string": {
       const bytes = typeof value === "string" && value.isWellFormed() ? utf8ToBytes(value) : undefined;
       if (bytes?.length !== type.length)
-        throw new InvalidField(place, `must be a string of ${byteCount(type.length)} in UTF-8`);
+        throw new InvalidField(path, `must be a string of ${byteCount(type.length)} in UTF-8`);
       for (const byte of bytes) yield BigInt(byte);
       return;
     }
     case "array":
       for (const [i, item] of list(type.length).entries())
-        yield* wordsOf(type.type, item, `${place}[${i}]`, absent);
+        yield* wordsOf(type.type, item, `${path}[${i}]`, absent);
       return;
     case "tuple": {
       const items = list(type.fields.length);
       for (const [i, field] of type.fields.entries())
-        yield* wordsOf(field, items[i], `${place}[${i}]`, absent);
+        yield* wordsOf(field, items[i], `${path}[${i}]`, absent);
       return;
     }
     case "struct":
       if (!isTable(value))
         throw new InvalidField(
-          place,
+          path,
           `must be an object with ${type.fields.map(({ name }) => name).join(", ")}`,
         );
       for (const field of type.fields)
-        yield* wordsOf(field.type, fieldOf(value, field.name), `${place}.${field.name}`, absent);
+        yield* wordsOf(field.type, fieldOf(value, field.name), `${path}.${field.name}`, absent);
   }
 }
 
 /** Encodes a value as words. Throws `InvalidField` if any part is missing or invalid. */
-export function valueWords(type: AbiType, value: unknown, place: string): bigint[] {
+export function valueWords(type: AbiType, value: unknown, path: string): bigint[] {
   return [
-    ...wordsOf<never>(type, value, place, (_, part) => {
+    ...wordsOf<never>(type, value, path, (_, part) => {
       throw new InvalidField(part, "is missing");
     }),
   ];
 }
 
-function refuseUnknownFields(type: AbiType, value: unknown, place: string, detail: string): void {
+function refuseUnknownFields(type: AbiType, value: unknown, path: string, detail: string): void {
   if (type.kind === "struct" && isTable(value)) {
     for (const [name, part] of Object.entries(value)) {
       const field = type.fields.find((known) => known.name === name);
-      if (field === undefined) throw new InvalidField(`${place}.${name}`, detail);
-      refuseUnknownFields(field.type, part, `${place}.${name}`, detail);
+      if (field === undefined) throw new InvalidField(`${path}.${name}`, detail);
+      refuseUnknownFields(field.type, part, `${path}.${name}`, detail);
     }
   } else if ((type.kind === "array" || type.kind === "tuple") && Array.isArray(value)) {
     for (const [i, item] of value.entries()) {
       const inner = type.kind === "array" ? type.type : type.fields[i];
-      if (inner !== undefined) refuseUnknownFields(inner, item, `${place}[${i}]`, detail);
+      if (inner !== undefined) refuseUnknownFields(inner, item, `${path}[${i}]`, detail);
     }
   }
 }
@@ -133,10 +133,10 @@ export function refuseSecretFields(abi: Abi, input: unknown, detail: string): vo
  * Encodes `holder.return` as words, with null for each word that it leaves to the prover. Throws
  * `InvalidField` if it is invalid.
  */
-export function pinnedWords({ return_type }: Abi, holder: unknown, place: string): (bigint | null)[] {
+export function pinnedWords({ return_type }: Abi, holder: unknown, path: string): (bigint | null)[] {
   if (return_type === null) return [];
   const open = (type: AbiType): null[] => Array(wordCount(type)).fill(null);
-  return [...wordsOf(return_type.abi_type, fieldOf(holder, RETURN), `${place}.${RETURN}`, open)];
+  return [...wordsOf(return_type.abi_type, fieldOf(holder, RETURN), `${path}.${RETURN}`, open)];
 }
 
 /**

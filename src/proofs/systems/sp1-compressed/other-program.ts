@@ -3,8 +3,8 @@
 
 const REASON = "the proof is of another program than program_vkey";
 
-export function otherProgram(found: string, program_vkey: string): string {
-  return `${REASON}: its key is ${found}, but program_vkey is ${program_vkey}`;
+export function otherProgram(found: string, programVkey: string): string {
+  return `${REASON}: its key is ${found}, but program_vkey is ${programVkey}`;
 }
 
 /** Extracts this message from `text`, if it is there. Routers before 0.6.0 sent it without the two keys. */

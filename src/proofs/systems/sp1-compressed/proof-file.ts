@@ -24,7 +24,7 @@ const RECURSION_KEYS = { count: 185_862, height: 18 };
 /** A generous limit: SP1's recursion tables have only a few hundred columns in total. */
 const COLUMNS_MAX = 10_000;
 /** The offsets of fields within `RecursionPublicValues`. */
-const STATED = { values_digest: 32, program: 136, is_complete: 168, exit_code: 170, end: 187 };
+const PUBLIC_VALUE_OFFSETS = { values_digest: 32, program: 136, is_complete: 168, exit_code: 170, end: 187 };
 
 const malformed = (detail: string): Malformed =>
   new Malformed(`the file is not a compressed proof in the SP1 SDK's format for ${VERSION}: ${detail}`);
@@ -44,14 +44,14 @@ class Reader {
   }
 
   /** Advances by `length` bytes, and returns the offset at which they start. */
-  #pass(length: number): number {
+  #advance(length: number): number {
     if (length > this.#bytes.length - this.at) throw malformed("it is truncated");
     this.at += length;
     return this.at - length;
   }
 
   u32(): number {
-    return this.#view.getUint32(this.#pass(4), true);
+    return this.#view.getUint32(this.#advance(4), true);
   }
 
   /** Reads a 64-bit size. It must fit in 32 bits, because the verifier is a 32-bit program. */
@@ -68,13 +68,13 @@ class Reader {
   }
 
   isSome(): boolean {
-    const tag = this.#view.getUint8(this.#pass(1));
+    const tag = this.#view.getUint8(this.#advance(1));
     this.require(tag <= 1, "an option has an unknown tag");
     return tag === 1;
   }
 
   bytes(): Uint8Array {
-    return this.#bytes.subarray(this.#pass(this.usize()), this.at);
+    return this.#bytes.subarray(this.#advance(this.usize()), this.at);
   }
 
   name(): string {
@@ -237,27 +237,30 @@ export function readProofFile(file: Uint8Array): ProofFile {
   if (kind !== "compressed")
     throw malformed(kind ? `it looks like a ${kind} proof` : "its header is not recognized");
   machineVerifyingKey(reader);
-  reader.require(reader.usize() === STATED.end, "the recursion proof has the wrong number of public values");
-  const stated = Array.from({ length: STATED.end }, () => reader.element());
+  reader.require(
+    reader.usize() === PUBLIC_VALUE_OFFSETS.end,
+    "the recursion proof has the wrong number of public values",
+  );
+  const stated = Array.from({ length: PUBLIC_VALUE_OFFSETS.end }, () => reader.element());
   restOfShardProof(reader);
   const isLeaf = reader.usize() < RECURSION_KEYS.count && list(digest)(reader) === RECURSION_KEYS.height;
   reader.require(isLeaf, "the recursion program is not one of SP1's");
   const proof = file.subarray(0, reader.at);
 
-  const public_values = reader.bytes();
+  const publicValues = reader.bytes();
   const version = reader.name();
   if (version !== VERSION) throw malformed(`it is for ${version}`);
   if (reader.isSome()) throw malformed("it has a tee_proof");
   const extra = file.length - reader.at;
   if (extra > 0) throw malformed(`it has ${extra} trailing ${extra === 1 ? "byte" : "bytes"}`);
-  if (public_values.length > PUBLIC_VALUES_BYTES_MAX)
+  if (publicValues.length > PUBLIC_VALUES_BYTES_MAX)
     throw new Malformed(`the public values are longer than ${PUBLIC_VALUES_BYTES_MAX} bytes`);
   return {
     proof,
-    program: stated.slice(STATED.program, STATED.program + 8),
-    is_complete: stated[STATED.is_complete] === 1,
-    exit_code: Number(stated[STATED.exit_code]),
-    values_digest: stated.slice(STATED.values_digest, STATED.values_digest + 32),
-    public_values,
+    program: stated.slice(PUBLIC_VALUE_OFFSETS.program, PUBLIC_VALUE_OFFSETS.program + 8),
+    is_complete: stated[PUBLIC_VALUE_OFFSETS.is_complete] === 1,
+    exit_code: Number(stated[PUBLIC_VALUE_OFFSETS.exit_code]),
+    values_digest: stated.slice(PUBLIC_VALUE_OFFSETS.values_digest, PUBLIC_VALUE_OFFSETS.values_digest + 32),
+    public_values: publicValues,
   };
 }

@@ -14,7 +14,7 @@ import { type PublicValuesCondition, requireCondition } from "../zkvm/public-val
 import { programId, programSystem } from "../zkvm/system.ts";
 import { otherProgram } from "./other-program.ts";
 import { KOALA_BEAR, readProofFile } from "./proof-file.ts";
-import { hasSp1Verifier, sp1Verifies } from "./verifier-wasm.ts";
+import { hasSp1Verifier, verifyCompressedProof } from "./verifier-wasm.ts";
 
 const NAME = "sp1-compressed";
 const OFF =
@@ -27,8 +27,8 @@ const definition = z.strictObject({ system: z.literal(NAME), program_vkey: progr
  * Unpacks `program_vkey` into the eight field elements of the key's digest. Each takes 31 bits, most
  * significant first.
  */
-function digestOf(program_vkey: string): readonly number[] {
-  const key = BigInt(program_vkey);
+function digestOf(programVkey: string): readonly number[] {
+  const key = BigInt(programVkey);
   const elements = Array.from({ length: 8 }, (_, i) => Number((key >> BigInt(31 * (7 - i))) % 2n ** 31n));
   if (key < 2n ** 248n && elements.every((element) => element < KOALA_BEAR)) return elements;
   throw new Malformed("program_vkey is not a valid SP1 6 program key");
@@ -40,14 +40,14 @@ function keyOf(digest: readonly number[]): string {
 }
 
 function verifyFile(
-  program_vkey: string,
+  programVkey: string,
   condition: PublicValuesCondition | undefined,
   file: unknown,
 ): Accepted {
   if (!(file instanceof Uint8Array)) throw new Malformed("the proof must be a file");
   const { proof, program, is_complete, exit_code, values_digest, public_values } = readProofFile(file);
-  const expected = digestOf(program_vkey);
-  if (program.join() !== expected.join()) throw new Malformed(otherProgram(keyOf(program), program_vkey));
+  const expected = digestOf(programVkey);
+  if (program.join() !== expected.join()) throw new Malformed(otherProgram(keyOf(program), programVkey));
   if (!is_complete) throw new Malformed("the proof is incomplete: it covers only a part of the execution");
   if (exit_code !== 0) throw new Malformed(`the program failed with exit code ${exit_code}`);
   const digest = sha256(public_values);
@@ -56,7 +56,7 @@ function verifyFile(
   if (values_digest.join() !== digest.join() && values_digest.join() !== blake3(public_values).join())
     throw new Malformed("the public values in the file differ from those that the program committed");
   requireCondition(condition, public_values, digest, "public_values");
-  if (!sp1Verifies(proof, expected)) throw new Malformed("SP1's verifier rejected the proof");
+  if (!verifyCompressedProof(proof, expected)) throw new Malformed("SP1's verifier rejected the proof");
   return { public_inputs: [], public_values: `0x${bytesToHex(public_values)}` };
 }
 

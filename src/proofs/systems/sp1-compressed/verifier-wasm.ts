@@ -16,7 +16,7 @@ interface Exports {
   readonly memory: { readonly buffer: ArrayBuffer };
   __wbindgen_malloc(bytes: number, alignment: number): number;
   /** Returns 1 if the proof is valid. Frees both the proof and key buffers. */
-  verify_stark(proof: number, proof_bytes: number, key: number, key_bytes: number): number;
+  verify_stark(proof: number, proofBytes: number, key: number, keyBytes: number): number;
 }
 
 const { WebAssembly: wasm } = globalThis as unknown as {
@@ -58,16 +58,16 @@ function copyInto({ memory, __wbindgen_malloc }: Exports, bytes: Uint8Array): [a
  * the verifier itself fails, which must not be treated as an invalid proof.
  * @param program The digest of the program's key.
  */
-export function sp1Verifies(proof: Uint8Array, program: readonly number[]): boolean {
+export function verifyCompressedProof(proof: Uint8Array, program: readonly number[]): boolean {
   const exports = instance ?? start();
   // Discard the instance unless the call returns normally.
   instance = undefined;
   const key = new Uint8Array(Uint32Array.from(program).buffer);
   const claim = [...copyInto(exports, proof), ...copyInto(exports, key)] as const;
   try {
-    const is_valid = exports.verify_stark(...claim) === 1;
+    const isValid = exports.verify_stark(...claim) === 1;
     instance = exports;
-    return is_valid;
+    return isValid;
   } catch (error) {
     if (error instanceof wasm.RuntimeError) return false;
     throw error;

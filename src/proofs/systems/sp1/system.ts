@@ -88,22 +88,22 @@ export function* verifySp1<Key>(
     signals.push(0n, BigInt(`0x${vkRoot}`), BigInt(`0x${nonce}`));
   }
   requireCondition(condition, values, digest, "public_values");
-  let public_inputs: readonly string[];
+  let publicInputs: readonly string[];
   try {
-    public_inputs = yield* wrap.require(version, body.subarray(head), signals);
+    publicInputs = yield* wrap.require(version, body.subarray(head), signals);
   } catch (error) {
     if (!(error instanceof Malformed)) throw error;
     // Programs built with SP1's `blake3` feature use BLAKE3 instead of SHA-256. The proof doesn't say which,
     // so retry with BLAKE3.
     yield;
-    public_inputs = yield* wrap.require(
+    publicInputs = yield* wrap.require(
       version,
       body.subarray(head),
       signals.with(1, bytesToField(blake3(values)) & DIGEST_MASK),
     );
   }
   return {
-    public_inputs,
+    public_inputs: publicInputs,
     public_values: `0x${bytesToHex(values)}`,
     proof: { proof: `0x${bytesToHex(proof)}` },
   };

@@ -86,7 +86,7 @@ export function programSystem<Schema extends z.ZodType<Program>>(zkvm: Zkvm<Sche
     capability: () => undefined,
     // Ignore the URL when detecting duplicates. URLs change and expire, and the hash already identifies the
     // file.
-    content: (input) => (namesFile(input) ? { ...input, url: "" } : input),
+    content: (input) => (isFileReference(input) ? { ...input, url: "" } : input),
     statement: (_, task) => programStatement(task),
     verifier: (definition) =>
       function* (statement, { proof, public_inputs }) {
@@ -103,12 +103,12 @@ export function programSystem<Schema extends z.ZodType<Program>>(zkvm: Zkvm<Sche
  * Whether an input is a file reference. Programs accept any input, but an object with `url` and `sha256` is
  * treated as a reference.
  */
-function namesFile(input: unknown): input is CanonicalInput {
+function isFileReference(input: unknown): input is CanonicalInput {
   return typeof input === "object" && input !== null && "url" in input && "sha256" in input;
 }
 
 function programStatement({ input, expect }: TaskRequest): RegisteredStatement {
-  if (namesFile(input) && !inputFile.safeParse(input).success) {
+  if (isFileReference(input) && !inputFile.safeParse(input).success) {
     throw new InvalidField(
       "input",
       `refers to a file, so it must have exactly these fields: url (https), sha256 (64 lowercase hexadecimal digits) and bytes (at most ${INPUT_BYTES_MAX})`,

@@ -112,12 +112,12 @@ export function* requireProof(
     ],
     pi_c: [word(6), word(7), "1"],
   };
-  const public_inputs = signals.map(String);
+  const publicInputs = signals.map(String);
   const verify = verifiers.get(key) ?? keyVerifier(groth16, replacement?.(key.nPublic) ?? key);
   verifiers.set(key, verify);
-  const verdict = yield* verify(proof, public_inputs);
+  const verdict = yield* verify(proof, publicInputs);
   if (!verdict.valid) throw new Malformed(verdict.reason);
-  return public_inputs;
+  return publicInputs;
 }
 
 /** Decodes a proof object, which must have exactly the two given hex fields. */

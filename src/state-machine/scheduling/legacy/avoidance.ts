@@ -43,7 +43,7 @@ type StoredKey = readonly [
  * Workers are ranked for a retry, lowest first. This is the highest rank, except for workers that {@link comesLast} puts after it. Each
  * value of `TURN` has two ranks, so that workers whose last task failed can be put after the others.
  */
-const LAST_PLACE = 2 * TURN.latest + 1;
+const LAST_RANK = 2 * TURN.latest + 1;
 
 /**
  * Whether this worker ranks behind the others for a task's last attempt, because it used up an attempt, ran
@@ -65,9 +65,9 @@ export function avoidingByRules9(avoids: Avoidance): Avoiding {
   ]);
   const pauses = [backoff_until, ...workers.map((one) => one.rest_until)].filter((at) => at !== undefined);
   const times = awaits_until === undefined ? pauses : [...pauses, awaits_until];
-  const is_free = pauses.length === 0 && awaits === "";
+  const isFree = pauses.length === 0 && awaits === "";
   return {
-    key: is_free ? "" : JSON.stringify([Number(backoff_until !== undefined), awaits, ...listed]),
+    key: isFree ? "" : JSON.stringify([Number(backoff_until !== undefined), awaits, ...listed]),
     ...(times.length > 0 && { step_at: Math.min(...times) }),
     ...(queued_at !== undefined && { queued_at }),
   };
@@ -75,7 +75,7 @@ export function avoidingByRules9(avoids: Avoidance): Avoiding {
 
 /** Returns a task's exclusions without the backoffs, cooldowns and waits that have ended by `now`. */
 export function avoidanceAt(avoids: Avoidance, now: Instant): Avoidance {
-  const { backoff_until = now, awaits, awaits_until, ...lasting } = avoids;
+  const { backoff_until = now, awaits, awaits_until, ...rest } = avoids;
   const workers = avoids.workers.flatMap(({ rest_until = now, ...rested }): FailedWorker[] => {
     if (rest_until > now) return [{ ...rested, rest_until }];
     // In the last round, each worker gets a final try before the task fails. A worker that is due for its try is dropped from the list of
@@ -83,7 +83,7 @@ export function avoidanceAt(avoids: Avoidance, now: Instant): Avoidance {
     return avoids.last_round && rested.earlier ? [] : [rested];
   });
   return {
-    ...lasting,
+    ...rest,
     workers,
     ...(backoff_until > now && { backoff_until }),
     ...(awaits && awaits_until === undefined && { awaits }),
@@ -95,22 +95,27 @@ export function avoidanceAt(avoids: Avoidance, now: Instant): Avoidance {
 export class AvoidedByRules9 {
   readonly doubted = false;
   readonly awaits: StoredKey[1];
-  readonly #backs_off: boolean;
+  readonly #backsOff: boolean;
   readonly #failed = new Map<
     string,
     FailedWorker & { readonly rests: boolean; readonly comes_last: boolean }
   >();
 
   constructor(key: string) {
-    const [backs_off, awaits, ...workers] = JSON.parse(key) as StoredKey;
-    this.#backs_off = backs_off === 1;
+    const [backsOff, awaits, ...workers] = JSON.parse(key) as StoredKey;
+    this.#backsOff = backsOff === 1;
     this.awaits = awaits;
-    for (const [worker_id, earlier, rests, comes_last, recovered_at] of workers) {
+    for (const [workerId, earlier, rests, comesLast, recoveredAt] of workers) {
       const marks = {
         ...(earlier === 1 && { earlier: true as const }),
-        ...(recovered_at !== undefined && { recovered_at }),
+        ...(recoveredAt !== undefined && { recovered_at: recoveredAt }),
       };
-      this.#failed.set(worker_id, { worker_id, rests: rests === 1, comes_last: comes_last === 1, ...marks });
+      this.#failed.set(workerId, {
+        worker_id: workerId,
+        rests: rests === 1,
+        comes_last: comesLast === 1,
+        ...marks,
+      });
     }
   }
 
@@ -125,12 +130,12 @@ export class AvoidedByRules9 {
   ): "backoff" | "rest" | "rival" | undefined {
     if (rules >= RULE.blamesByEvidence) return undefined;
     const failed = this.#failed.get(worker.worker_id);
-    if (failed !== undefined && this.#backs_off) return "backoff";
+    if (failed !== undefined && this.#backsOff) return "backoff";
     if (failed?.rests) return "rest";
-    const place = this.#placeOf(worker);
-    if (this.awaits === "" || place === 0) return undefined;
+    const rank = this.#rankOf(worker);
+    if (this.awaits === "" || rank === 0) return undefined;
     for (const rival of rivals.working())
-      if (this.#placeOf(rival) < place && (this.awaits !== "idle" || rivals.isIdle(rival))) return "rival";
+      if (this.#rankOf(rival) < rank && (this.awaits !== "idle" || rivals.isIdle(rival))) return "rival";
     return undefined;
   }
 
@@ -138,15 +143,15 @@ export class AvoidedByRules9 {
    * Ranks a worker for a retry of this task; the lowest goes first. A worker in its cooldown ranks last. For a task's last attempt (`trusted`),
    * a worker ranks later if its last task failed, and later still if {@link comesLast} holds, so that a broken machine does not use it up.
    */
-  #placeOf(worker: WorkerRecord): number {
+  #rankOf(worker: WorkerRecord): number {
     const failed = this.#failed.get(worker.worker_id);
-    const is_doubted = this.awaits === "trusted" && worker.failures !== undefined;
-    const place = failed?.rests ? LAST_PLACE : 2 * turnOf(failed, worker) + Number(is_doubted);
-    return failed?.comes_last ? LAST_PLACE + 1 + place : place;
+    const isDoubted = this.awaits === "trusted" && worker.failures !== undefined;
+    const rank = failed?.rests ? LAST_RANK : 2 * turnOf(failed, worker) + Number(isDoubted);
+    return failed?.comes_last ? LAST_RANK + 1 + rank : rank;
   }
 }
 
 /** Returns the end of the backoff or cooldown that excludes this worker from the task. */
-export function barredUntilByRules9({ workers, backoff_until = 0 }: Avoidance, worker_id: string): Instant {
-  return Math.max(backoff_until, workers.find((one) => one.worker_id === worker_id)?.rest_until ?? 0);
+export function barredUntilByRules9({ workers, backoff_until = 0 }: Avoidance, workerId: string): Instant {
+  return Math.max(backoff_until, workers.find((one) => one.worker_id === workerId)?.rest_until ?? 0);
 }
