@@ -21,7 +21,7 @@ import type { Candidacy, ReplicaState } from "./replica-state.ts";
 /** Starts an election, unless this replica isn't a voter. Must not be called on the leader. */
 export function campaign<Command>(state: ReplicaState<Command>): void {
   if (!state.isVoter) return;
-  if (state.options.preVote && !state.mayBeginTerm) requestPreVotes(state);
+  if (state.options.preVote && !state.canSkipPreVote) requestPreVotes(state);
   else requestVotes(state, false);
 }
 
@@ -70,7 +70,7 @@ export function onPreVoteRequest<Command>(state: ReplicaState<Command>, request:
   const { from: to, term, lastLog } = request;
   const hasVote = term > state.term || (term === state.term && canVoteFor(state, to));
   const mayWin = isUpToDate(state, lastLog);
-  const granted = hasVote && mayWin && !state.hasActiveLeaderBeside(to);
+  const granted = hasVote && mayWin && !state.hasActiveLeaderOtherThan(to);
   const response = { type: "pre-vote-response", from: state.id, to, granted } as const;
   state.outbox.sendNow({ ...response, term: granted ? term : state.term });
   if (granted) state.yieldTo(to);
@@ -92,7 +92,7 @@ export function onVoteRequest<Command>(state: ReplicaState<Command>, request: Vo
   const { from, term, lastLog, transfer } = request;
   if (term > state.term) {
     // Ignore the request while we have a live leader. Responding in the new term could depose that leader.
-    if (state.options.checkQuorum && !transfer && state.hasActiveLeaderBeside(from)) return;
+    if (state.options.checkQuorum && !transfer && state.hasActiveLeaderOtherThan(from)) return;
     state.becomeFollower(term, undefined);
   }
   const granted = term === state.term && canVoteFor(state, from) && isUpToDate(state, lastLog);

@@ -116,7 +116,7 @@ export class ReplicaState<Command> {
    * election can't depose anyone: it only advances to the next term, and any newer leader has already reached
    * that term.
    */
-  get mayBeginTerm(): boolean {
+  get canSkipPreVote(): boolean {
     return this.term === this.#ledTerm;
   }
 
@@ -186,7 +186,7 @@ export class ReplicaState<Command> {
    * Whether we know of a live leader other than `candidate`. If the leader itself is campaigning, it must
    * have stepped down.
    */
-  hasActiveLeaderBeside(candidate: ReplicaId): boolean {
+  hasActiveLeaderOtherThan(candidate: ReplicaId): boolean {
     if (this.role.type === "leader") return true;
     return (
       this.leader !== undefined && this.leader !== candidate && this.now < this.#stickyUntil + this.slack

@@ -241,7 +241,8 @@ export class Engine {
     const calls = status.role !== "follower" && status.role !== "learner";
     raft.tick(this.#clock.read(), logClock.update(raft.entryTime, calls ? status.configuration : undefined));
     // Workers had no chance to send heartbeats during the skipped time, so restart their timeouts.
-    if (logClock.takeLeap() > this.#options.configuration.lease_ms / 2) this.#leader?.restartLiveness();
+    if (logClock.takeForwardJump() > this.#options.configuration.lease_ms / 2)
+      this.#leader?.restartLiveness();
   }
 
   /** Performs the Raft core's pending work, and then lets each component react to the changes. */
@@ -417,7 +418,7 @@ export class Engine {
   }
 
   /** Whether the group is idle although its leader's alarm should have woken it. */
-  get hasOverslept(): boolean {
+  get isAlarmOverdue(): boolean {
     if (!this.quiescence.idle) return false;
     const due = nextJobAt(this.stateMachine, this.#options.configuration);
     return due !== undefined && due < this.logClock.estimate();
@@ -582,7 +583,7 @@ export class Engine {
         this.members.onQuiesced();
         const time = this.logClock.estimate();
         if (this.#leader) this.#alarm.setForTasks(this.stateMachine, time);
-        else if (configuration.hosts?.own !== undefined) this.#alarm.setAsReserve(this.stateMachine, time);
+        else if (configuration.hosts?.own !== undefined) this.#alarm.setAsFallback(this.stateMachine, time);
       },
       onWoken: (quiescedMs) => {
         log(`raft: woken after_ms=${quiescedMs}`);

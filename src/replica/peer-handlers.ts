@@ -108,7 +108,7 @@ const MEMBER: {
     ),
   "/peer/rouse"({ sleeps_at }, { engine, store }) {
     store.assertCurrentInstance();
-    if (sleeps_at !== undefined) return { v, roused: false, sleeps: engine.quiescence.sleepsAt(sleeps_at) };
+    if (sleeps_at !== undefined) return { v, roused: false, sleeps: engine.quiescence.isIdleAt(sleeps_at) };
     return { v, roused: engine.quiescence.wokenByPeer() };
   },
   "/peer/transfer"({ from, request }, { engine, store, now }) {
@@ -153,7 +153,7 @@ function metadataOf({ engine }: MemberCallContext): ResponseMetadata {
   return {
     time: Date.now(),
     listening,
-    cannot_call: engine.linkCheck.missesLeader,
+    cannot_call: engine.linkCheck.cannotCallLeader,
     lost_entries: engine.members.lostEntries.found,
     heartbeat_ms: engine.peers.ownHeartbeat_ms,
     ...(outcomes === undefined ? {} : { outcomes }),

@@ -11,7 +11,7 @@ const hosts = [1, 2, 3].map((nth) =>
 test("the command includes the CA and all hosts if they use a private CA", () => {
   expect(poolCommand("https://10.0.0.1:8443", hosts, true)).toEqual({
     text: "TROIKA_TOKEN=… NODE_EXTRA_CA_CERTS=ca.pem TROIKA_URL=https://10.0.0.1:8443,https://10.0.0.2:8443,https://10.0.0.3:8443 troika pool",
-    ownAuthority: true,
+    hasPrivateCa: true,
   });
 });
 
@@ -26,6 +26,6 @@ test("the command needs only the address on Cloudflare and on localhost", () => 
   for (const url of ["https://troika.example", "http://localhost:8080"])
     expect(poolCommand(url, replicas, false)).toEqual({
       text: `TROIKA_URL=${url} troika pool`,
-      ownAuthority: false,
+      hasPrivateCa: false,
     });
 });

@@ -219,5 +219,5 @@ test("on Cloudflare, a request fails over from a frozen leader within the limit 
   await time.pass(7_000);
   started.fail(leader, "frozen");
   await time.outcome(write());
-  expect(started.mostCallsOfRequest).toBeLessThanOrEqual(6);
+  expect(started.peakCallsPerRequest).toBeLessThanOrEqual(6);
 });

@@ -41,7 +41,7 @@ export class World {
   /** Whether sockets can be opened. */
   upgrades = true;
   /** The peak number of open or queued replica calls for a single request. Tracked only on Cloudflare. */
-  mostCallsOfRequest = 0;
+  peakCallsPerRequest = 0;
   readonly #variables: Readonly<Record<string, string>>;
   readonly #routers = new Map<string, Record<string, unknown>>();
   readonly #resets = new Set<{ readonly ends: readonly string[]; readonly run: () => void }>();
@@ -252,7 +252,7 @@ export class World {
         return connection.bring(run());
       };
       if (this.onHosts) return untilAborted(travel(), signal);
-      this.mostCallsOfRequest = Math.max(this.mostCallsOfRequest, connections.open + 1);
+      this.peakCallsPerRequest = Math.max(this.peakCallsPerRequest, connections.open + 1);
       return untilAborted(connections.use(travel, signal), signal);
     };
     return {

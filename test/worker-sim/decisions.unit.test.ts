@@ -66,8 +66,8 @@ test("a lease that the cluster may have revoked doesn't start without permission
 });
 
 test("a pull is limited by lease capacity, machine capacity and the maximum heartbeat size", () => {
-  const idle = { places: 4, placed: 0, held: 0, unstarted: 0, prefetch: 2, room: Infinity };
-  const changes = [{}, { placed: 3 }, { room: 0 }, { room: 0, unstarted: 3 }, { held: 999 }];
+  const idle = { leaseLimit: 4, counted: 0, held: 0, unstarted: 0, prefetch: 2, room: Infinity };
+  const changes = [{}, { counted: 3 }, { room: 0 }, { room: 0, unstarted: 3 }, { held: 999 }];
   expect(changes.map((change) => leasesToPull({ ...idle, ...change }))).toEqual([4, 1, 2, 0, 1]);
 });
 

@@ -183,7 +183,7 @@ export async function evictToFit(
   const [stored, spare] = [sum([...files, ...parts]), sum(unused)];
   const free = (await freeBytes(directory)) - promised;
   const noSpaceError = (why: string) =>
-    new ArtifactProblem(url, `not enough space for ${formatSize(bytes)}: ${why}.`, { of_disk: true });
+    new ArtifactProblem(url, `not enough space for ${formatSize(bytes)}: ${why}.`, { isDiskError: true });
   if (stored - spare + bytes > bytes_max)
     return noSpaceError(
       `files in use take up ${formatSize(stored - spare)} of ${formatSize(bytes_max)}. Raise ARTIFACTS_GB, or set CIRCUITS to fewer circuits`,

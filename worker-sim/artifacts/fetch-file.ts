@@ -158,6 +158,6 @@ function diskError(url: string, cause: unknown): ArtifactProblem {
     : `couldn't save the download: ${describeError(cause, "the download directory")}. Fix that`;
   return new ArtifactProblem(url, `${what}, or set ARTIFACTS_DIR to another disk.`, {
     cause,
-    of_disk: true,
+    isDiskError: true,
   });
 }

@@ -4,7 +4,7 @@ export interface ProblemOptions {
   /** The default is `machine`. */
   readonly fault?: FailureCause;
   readonly gone?: boolean;
-  readonly of_disk?: boolean;
+  readonly isDiskError?: boolean;
   readonly retry_after_ms?: number | undefined;
   readonly cause?: unknown;
 }
@@ -20,14 +20,14 @@ export class ArtifactProblem extends Error {
   /** Whether the server rejected the URL or returned a different file. */
   readonly gone: boolean;
   /** Whether this machine's disk is full or isn't writable. */
-  readonly of_disk: boolean;
+  readonly isDiskError: boolean;
   readonly retry_after_ms: number | undefined;
 
   constructor(url: string, detail: string, options: ProblemOptions = {}) {
     super(`${withoutSecrets(url)}: ${detail}`, { cause: options.cause });
     this.fault = options.fault ?? "machine";
     this.gone = options.gone ?? this.fault === "task";
-    this.of_disk = options.of_disk ?? false;
+    this.isDiskError = options.isDiskError ?? false;
     this.retry_after_ms = options.retry_after_ms;
   }
 }

@@ -26,7 +26,7 @@ export function failureOf(
 ): ProverError | undefined {
   const failure = statedFailureOf(ended, command, limit, field);
   if (failure?.fault !== "task") return failure;
-  const judged = (ended.private_words ?? []).map(
+  const judged = (ended.privateStderr ?? []).map(
     (words) => new ProverError(failure.code, failure.message, { output: words }),
   );
   return judged.find(({ fault }) => fault === "machine") ?? failure;

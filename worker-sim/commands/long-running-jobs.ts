@@ -42,10 +42,10 @@ export class LongRunningJobs {
     { circuit, sealed }: ProofJob,
     system: string,
     launch: Omit<Launch, "directory">,
-    request: Omit<LongRunningJob, "must_answer" | "answers_as_documented">,
+    request: Omit<LongRunningJob, "mustRespond" | "respondsAsDocumented">,
   ): ReturnType<LongRunningProgram["prove"]> {
     const { circuits, cache, warnOnce } = this.#options;
-    if (slot.resident === undefined) {
+    if (slot.longRunning === undefined) {
       const directory = await mkdtemp(join(cache.scratch, "program-"));
       const { done, strict } = circuits.commandOf(circuit) ?? {};
       const responses = {
@@ -53,28 +53,28 @@ export class LongRunningJobs {
         onIgnored: () => warnOnce(circuit, "ignored"),
       };
       const program = startLongRunning({ ...launch, directory }, done, strict ? responses : undefined);
-      slot.resident = { circuit, directory, program, failed_at: [], used: false };
+      slot.longRunning = { circuit, directory, program, failed_at: [], used: false };
     }
-    const { resident } = slot;
-    if (sealed !== undefined) resident.knows_secrets = true;
+    const { longRunning } = slot;
+    if (sealed !== undefined) longRunning.knows_secrets = true;
     const sentAt = performance.now();
     // Programs built on our clients' helpers take `{job}`, and always respond.
     const usesHelper =
       circuits.commandOf(circuit)?.job?.trim() === "{job}" && !circuits.served.get(circuit)?.artifacts.job;
-    const outcome = await resident.program.prove({
+    const outcome = await longRunning.program.prove({
       ...request,
-      must_answer: usesHelper || this.#responding.has(circuit),
-      answers_as_documented: this.#documented.has(circuit),
+      mustRespond: usesHelper || this.#responding.has(circuit),
+      respondsAsDocumented: this.#documented.has(circuit),
     });
-    if (resident.program.answers_jobs) this.#responding.add(circuit);
+    if (longRunning.program.respondsToJobs) this.#responding.add(circuit);
     if (outcome.documented) this.#documented.add(circuit);
     for (const behavior of ["undocumented", "left_open", "one_shot"] as const)
       if (outcome[behavior]) warnOnce(circuit, behavior);
-    const timing = { [resident.used ? "later_ms" : "first_ms"]: performance.now() - sentAt };
-    if ((outcome.code === 0 && !outcome.retired) || !resident.used)
+    const timing = { [longRunning.used ? "later_ms" : "first_ms"]: performance.now() - sentAt };
+    if ((outcome.code === 0 && !outcome.retired) || !longRunning.used)
       this.#timings.set(circuit, { ...this.#timings.get(circuit), ...timing });
     // A program may reject a task before it loads its key, so only a success shows that the key is loaded.
-    resident.used ||= outcome.code === 0;
+    longRunning.used ||= outcome.code === 0;
     return outcome;
   }
 

@@ -32,12 +32,12 @@ export interface LongRunningJob extends Limits {
   readonly onProgress: OnProgress;
   readonly expected: ExpectedResult;
   /** Whether the program is known to respond to jobs. If so, exiting without a response isn't a success. */
-  readonly must_answer: boolean;
+  readonly mustRespond: boolean;
   /**
    * Whether the program is known to report success in a documented format. If so, an unrecognized line before
    * it exits is treated as a log line.
    */
-  readonly answers_as_documented: boolean;
+  readonly respondsAsDocumented: boolean;
 }
 
 /** The program's behavior during a job, as observed by the pool. */
@@ -61,7 +61,7 @@ export interface LongRunningProgram {
    * Whether we are sure that the program responds to jobs, as opposed to just printing logs and exiting after
    * one job.
    */
-  readonly answers_jobs: boolean;
+  readonly respondsToJobs: boolean;
   /**
    * Runs a job, and reports its outcome in the same form as a one-shot command's. Only one job may run at a
    * time.
@@ -214,7 +214,7 @@ export function startLongRunning(
    */
   async function checkResult(
     { line, undocumented }: ParsedResponse,
-    { expected, must_answer, answers_as_documented }: LongRunningJob,
+    { expected, mustRespond, respondsAsDocumented }: LongRunningJob,
     behavior: ObservedBehavior,
   ): Promise<Concluded | undefined> {
     const { processes, grace_ms } = program;
@@ -226,7 +226,7 @@ export function startLongRunning(
       processes,
       grace_ms,
       is_announced: isAnnounced,
-      isMoot: isCanceled,
+      isCanceled,
     };
     let evidence = await waitForCompleteResult({ ...watch, is_announced: isAnnounced && !hasNewOrphan() });
     if (evidence.writer === "open" && isAnnounced) {
@@ -239,9 +239,9 @@ export function startLongRunning(
     const { flaw, waited } = evidence;
     if (waited && isCanceled()) return undefined;
     if (hasExited()) {
-      if (undocumented && answers_as_documented) return undefined;
+      if (undocumented && respondsAsDocumented) return undefined;
       // The program kept writing its result after this line and then exited, so the line wasn't its response.
-      if (must_answer && !isAnnounced && evidence.changed) return undefined;
+      if (mustRespond && !isAnnounced && evidence.changed) return undefined;
       // Exiting also closes the result, so check how the program exited. A crash after it finished is
       // harmless, but a stop signal may have interrupted the write.
       const outcome = await afterExit(expected, line);
@@ -266,13 +266,13 @@ export function startLongRunning(
         await pipesRead();
         const privateStderr = tail.blamingWith(found.failure.stderr);
         if (found.may_be_log || found.oversized) await end();
-        return { ...behavior, ...found.failure, private_words: privateStderr, stdout: found.line };
+        return { ...behavior, ...found.failure, privateStderr, stdout: found.line };
       }
       if (!found.undocumented) behavior.documented = true;
       const outcome = await (strict ? checkResultStrictly(found, job) : checkResult(found, job, behavior));
       if (outcome !== undefined) return { ...behavior, ...outcome, stdout: found.line };
     }
-    const isOneShot = !strict && !hasResponded && !job.must_answer;
+    const isOneShot = !strict && !hasResponded && !job.mustRespond;
     const outcome = await afterExit(isOneShot ? job.expected : undefined, "");
     if (outcome.code !== 0) return outcome;
     if (isOneShot) return { ...outcome, one_shot: true };
@@ -283,7 +283,7 @@ export function startLongRunning(
     get runs() {
       return runs;
     },
-    get answers_jobs() {
+    get respondsToJobs() {
       return respondsToJobs;
     },
     async prove(job) {

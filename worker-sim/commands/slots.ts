@@ -29,7 +29,7 @@ const REQUEST_INTERVAL_MS_MAX = 5_000;
 
 export interface Slot {
   readonly device: string | undefined;
-  resident?: {
+  longRunning?: {
     /** The circuit that this program was started for. It never receives jobs for any other. */
     readonly circuit: string;
     /** The program's working directory, which is removed after it exits. */
@@ -50,7 +50,7 @@ export interface Slot {
   failed_at: readonly number[];
   /** The number of cooldowns since the last accepted proof. */
   rests: number;
-  resting?: NodeJS.Timeout;
+  cooldownTimer?: NodeJS.Timeout;
   busy_since?: number;
   idle_since: number;
   /** When another pool first and last asked for the GPU. */
@@ -92,10 +92,10 @@ export interface Slots {
 
 /** Stops the slot's long-running program and removes its directory, without releasing the GPU. */
 export async function stopLongRunning(slot: Slot): Promise<void> {
-  if (slot.resident === undefined) return;
-  await slot.resident.program.end();
-  await rm(slot.resident.directory, { recursive: true, force: true });
-  delete slot.resident;
+  if (slot.longRunning === undefined) return;
+  await slot.longRunning.program.end();
+  await rm(slot.longRunning.directory, { recursive: true, force: true });
+  delete slot.longRunning;
 }
 
 /** Creates one slot for each item of `devices`, which is the slot's GPU, or undefined if it has none. */
@@ -121,9 +121,15 @@ export function createSlots(
   }
 
   async function release(slot: Slot, yields = false): Promise<void> {
-    const { resident, wanted } = slot;
+    const { longRunning, wanted } = slot;
     const isOverdue = wanted !== undefined && wanted.at - wanted.since >= TIME_SLICE_MS;
-    if (yields || isOverdue || !resident?.program.runs || resident.broken || !isServed(resident.circuit))
+    if (
+      yields ||
+      isOverdue ||
+      !longRunning?.program.runs ||
+      longRunning.broken ||
+      !isServed(longRunning.circuit)
+    )
       await vacate(slot);
     delete slot.busy_since;
     free.push(slot);
@@ -159,10 +165,13 @@ export function createSlots(
 
   function startCooldown(slot: Slot): void {
     const wake = () => {
-      delete slot.resting;
+      delete slot.cooldownTimer;
       waiting.shift()?.();
     };
-    slot.resting = setTimeout(wake, Math.min(COOLDOWN_FIRST_MS * 2 ** slot.rests++, COOLDOWN_MS_MAX)).unref();
+    slot.cooldownTimer = setTimeout(
+      wake,
+      Math.min(COOLDOWN_FIRST_MS * 2 ** slot.rests++, COOLDOWN_MS_MAX),
+    ).unref();
   }
 
   /**
@@ -170,36 +179,38 @@ export function createSlots(
    * has this circuit's key loaded, and then an empty one.
    */
   function bestFor(circuit: string): number {
-    const rank = ({ failed_at, resident }: Slot): number =>
-      3 * failed_at.length + (resident === undefined ? 1 : resident.circuit === circuit ? 0 : 2);
-    const [best] = free.filter(({ resting }) => resting === undefined).sort((a, b) => rank(a) - rank(b));
+    const rank = ({ failed_at, longRunning }: Slot): number =>
+      3 * failed_at.length + (longRunning === undefined ? 1 : longRunning.circuit === circuit ? 0 : 2);
+    const [best] = free
+      .filter(({ cooldownTimer }) => cooldownTimer === undefined)
+      .sort((a, b) => rank(a) - rank(b));
     return best === undefined ? -1 : free.indexOf(best);
   }
 
   return {
     count: devices.length,
     get gpusInCooldown() {
-      return all.flatMap(({ device = "", resting }) => (resting === undefined ? [] : device));
+      return all.flatMap(({ device = "", cooldownTimer }) => (cooldownTimer === undefined ? [] : device));
     },
     failed(slot) {
       // Slots without a GPU are interchangeable, so a cooldown wouldn't help.
       if (slot.device === undefined) return false;
       slot.failed_at = [...slot.failed_at, performance.now()].slice(-FAILURES_UNTIL_COOLDOWN);
       const [since = 0] = slot.failed_at;
-      const proves = ({ resting, failed_at, busy_since = Infinity }: Slot): boolean =>
-        resting === undefined && (failed_at.length === 0 || busy_since < since);
+      const proves = ({ cooldownTimer, failed_at, busy_since = Infinity }: Slot): boolean =>
+        cooldownTimer === undefined && (failed_at.length === 0 || busy_since < since);
       const isAlone = all.some((other) => other.device !== slot.device && proves(other));
-      if (slot.failed_at.length === FAILURES_UNTIL_COOLDOWN && isAlone && slot.resting === undefined)
+      if (slot.failed_at.length === FAILURES_UNTIL_COOLDOWN && isAlone && slot.cooldownTimer === undefined)
         startCooldown(slot);
-      return slot.resting !== undefined;
+      return slot.cooldownTimer !== undefined;
     },
     accepted(slot, provedAt) {
       slot.rests = 0;
-      for (const failing of [slot, slot.resident])
+      for (const failing of [slot, slot.longRunning])
         if (failing) failing.failed_at = failing.failed_at.filter((at) => at > provedAt);
     },
     get loaded() {
-      return all.flatMap(({ resident }) => resident?.circuit ?? []);
+      return all.flatMap(({ longRunning }) => longRunning?.circuit ?? []);
     },
     async with(waiter, use) {
       const { circuit, signal } = waiter;
@@ -209,8 +220,9 @@ export function createSlots(
       slot.busy_since = performance.now();
       try {
         signal.throwIfAborted();
-        const { resident } = slot;
-        if (!resident?.program.runs || resident.broken || resident.circuit !== circuit) await vacate(slot);
+        const { longRunning } = slot;
+        if (!longRunning?.program.runs || longRunning.broken || longRunning.circuit !== circuit)
+          await vacate(slot);
         if (slot.device !== undefined) slot.unlock ??= await lock(slot, slot.device, waiter);
         return await use(slot);
       } finally {

@@ -84,12 +84,12 @@ export const LEASES_MAX = 1_000;
 
 export interface LeaseCounts {
   /** The worker's registered lease limit: one lease per proving slot, plus those for prefetched tasks. */
-  readonly places: number;
+  readonly leaseLimit: number;
   /**
    * The number of leases that count toward that limit. A lease stops counting once its result is on disk and
    * the cluster knows that it is being delivered.
    */
-  readonly placed: number;
+  readonly counted: number;
   /** The total number of leases that the worker holds. */
   readonly held: number;
   /** The number of leases whose proof hasn't started. */
@@ -100,6 +100,6 @@ export interface LeaseCounts {
   readonly room: number;
 }
 
-export function leasesToPull({ places, placed, held, unstarted, prefetch, room }: LeaseCounts): number {
-  return Math.max(0, Math.min(places - placed, room + prefetch - unstarted, LEASES_MAX - held));
+export function leasesToPull({ leaseLimit, counted, held, unstarted, prefetch, room }: LeaseCounts): number {
+  return Math.max(0, Math.min(leaseLimit - counted, room + prefetch - unstarted, LEASES_MAX - held));
 }

@@ -122,7 +122,7 @@ export interface CommandOutcome extends Concluded {
    * For a long-running program, `stderr` holds its error response, and this holds the parts of its actual
    * stderr to search for signs of a machine fault. They must not be shown to clients.
    */
-  readonly private_words?: readonly string[];
+  readonly privateStderr?: readonly string[];
   /** The program key that a long-running program reported with its failure. */
   readonly program_vkey?: string;
   readonly transcript: Transcript;

@@ -33,7 +33,7 @@ export interface Query<Value> {
   /** Refetches immediately, for example after the user has changed something. */
   readonly reload: () => Promise<void>;
   /** Queues a throttled background refetch. */
-  readonly reloadInTurn: () => void;
+  readonly scheduleReload: () => void;
 }
 
 /**
@@ -55,9 +55,9 @@ export function useQuery<Value>(
     stale: true,
   });
   const response = useSignal<QueryState<Value>>(initial());
-  const calls = useRef<Pick<Query<Value>, "reload" | "reloadInTurn">>({
+  const calls = useRef<Pick<Query<Value>, "reload" | "scheduleReload">>({
     reload: async () => {},
-    reloadInTurn: () => {},
+    scheduleReload: () => {},
   });
   useEffect(() => {
     response.value = initial();
@@ -88,7 +88,7 @@ export function useQuery<Value>(
         await running;
         await start();
       },
-      reloadInTurn: () => readLater(start),
+      scheduleReload: () => readLater(start),
     };
     void start();
     let reader = token.peek();
@@ -114,7 +114,7 @@ export function useQuery<Value>(
   return {
     answer: response,
     reload: () => calls.current.reload(),
-    reloadInTurn: () => calls.current.reloadInTurn(),
+    scheduleReload: () => calls.current.scheduleReload(),
   };
 }
 
@@ -123,14 +123,14 @@ export function useQuery<Value>(
  * log entry, such as a task's progress.
  */
 export function useEveryRefresh<Value>(
-  { answer, reloadInTurn }: Query<Value>,
+  { answer, scheduleReload }: Query<Value>,
   needed: (value: Value) => boolean,
 ): void {
   useEffect(() => {
     let last = overview.peek();
     return effect(() => {
       const { value } = answer.peek();
-      if (overview.value !== last && value !== undefined && needed(value)) reloadInTurn();
+      if (overview.value !== last && value !== undefined && needed(value)) scheduleReload();
       last = overview.value;
     });
   }, [answer]);

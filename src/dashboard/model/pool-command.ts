@@ -7,7 +7,7 @@ export interface PoolCommand {
    * True if the hosts' certificates come from the cluster's own CA, which other machines don't trust by
    * default.
    */
-  readonly ownAuthority: boolean;
+  readonly hasPrivateCa: boolean;
 }
 
 /** Builds the pool command for the cluster at the URL `cluster`. */
@@ -33,5 +33,5 @@ export function poolCommand(
     ...(hasPrivateCa ? ["NODE_EXTRA_CA_CERTS=ca.pem"] : []),
     `TROIKA_URL=${urls.includes(page.origin) ? urls.join(",") : cluster}`,
   ];
-  return { text: `${variables.join(" ")} troika pool`, ownAuthority: hasPrivateCa };
+  return { text: `${variables.join(" ")} troika pool`, hasPrivateCa };
 }

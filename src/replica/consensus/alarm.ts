@@ -77,7 +77,7 @@ export class WakeAlarm {
    * set back and delays its alarm. If a job already looks overdue here, we leave it to the others, because
    * our own clock may be the wrong one.
    */
-  setAsReserve(stateMachine: StateMachine, now: number): void {
+  setAsFallback(stateMachine: StateMachine, now: number): void {
     if ((this.#options.nextJobAt(stateMachine) ?? now) > now) this.setForTasks(stateMachine, now);
   }
 

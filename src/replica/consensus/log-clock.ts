@@ -150,7 +150,7 @@ export class LogClock {
   }
 
   /** Returns how far log time has jumped forward since the last call. */
-  takeLeap(): number {
+  takeForwardJump(): number {
     const ms = this.#jumpedMs;
     this.#jumpedMs = 0;
     return ms;

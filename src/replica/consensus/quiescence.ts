@@ -84,7 +84,7 @@ export class Quiescence {
   }
 
   /** Whether this replica is quiescent with the given term and last log index. */
-  sleepsAt({ term, index }: { readonly term: number; readonly index: number }): boolean {
+  isIdleAt({ term, index }: { readonly term: number; readonly index: number }): boolean {
     const { status } = this.#options.raft;
     return this.quiesced && status.term === term && status.lastLog.index === index;
   }

@@ -66,9 +66,9 @@ export class Pulls {
 
   /** The next time at which a pull times out, or a task becomes due while a worker is waiting. */
   get nextDue(): number | undefined {
-    const { firstEnd, circuits } = this.#waiting;
+    const { firstDeadline, circuits } = this.#waiting;
     const task = circuits.length > 0 ? this.#stateMachine.nextDue : undefined;
-    return firstEnd === undefined || task === undefined ? firstEnd : Math.min(firstEnd, task);
+    return firstDeadline === undefined || task === undefined ? firstDeadline : Math.min(firstDeadline, task);
   }
 
   pull(pull: Pull, now: number): Promise<ProposeResponse> {
@@ -83,7 +83,7 @@ export class Pulls {
   offerAll(now: number): void {
     if (this.#waiting.size === 0) return;
     this.#watchWorkers();
-    for (const waiting of this.#waiting.takeEnded(now)) this.#offer(waiting, now);
+    for (const waiting of this.#waiting.takeExpired(now)) this.#offer(waiting, now);
     const changed = this.#changed;
     this.#changed = new Set();
     for (const workerId of changed) this.#offerTo(workerId, now);

@@ -35,7 +35,7 @@ export class WaitingPulls {
   }
 
   /** When the first pull times out. */
-  get firstEnd(): number | undefined {
+  get firstDeadline(): number | undefined {
     return this.#deadlines.first?.at;
   }
 
@@ -105,7 +105,7 @@ export class WaitingPulls {
   }
 
   /** Removes and returns the pulls that have timed out. */
-  takeEnded(now: number): readonly WaitingPull[] {
+  takeExpired(now: number): readonly WaitingPull[] {
     const ended = this.#deadlines.overdue(now).flatMap((workerId) => this.of(workerId));
     const taken = ended.filter(({ until }) => until <= now);
     for (const waiting of taken) this.remove(waiting);

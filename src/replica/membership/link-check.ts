@@ -93,7 +93,7 @@ export class LinkCheck {
    * Whether we are receiving the leader's messages but just failed to call it. We report this only if we can
    * reach a quorum, because otherwise we couldn't take over.
    */
-  get missesLeader(): boolean {
+  get cannotCallLeader(): boolean {
     const { now, raft } = this.#options;
     const missed = this.#missed;
     return (
@@ -179,7 +179,7 @@ export class LinkCheck {
     const { term, lastLog } = raft.status;
     const { ids } = members;
     const measure = async (member: string): Promise<void> => {
-      const call = () => peers.sleepsAt(member, { term, index: lastLog.index }, DISTANT_MS);
+      const call = () => peers.isIdleAt(member, { term, index: lastLog.index }, DISTANT_MS);
       if ((await call()) === undefined) roundTrips.forget((peer) => peer === member);
       else await roundTrips.time(member, call);
     };
@@ -199,7 +199,7 @@ export class LinkCheck {
     const position = { term, index: lastLog.index };
     const asked = members.ids.filter((member) => member !== id);
     const ask = (member: string) => {
-      const call = () => peers.sleepsAt(member, position, LINK_CHECK_TIMEOUT_MS);
+      const call = () => peers.isIdleAt(member, position, LINK_CHECK_TIMEOUT_MS);
       return onHost ? roundTrips.time(member, call) : call();
     };
     const responses = await Promise.all(asked.map(ask));
@@ -214,7 +214,7 @@ export class LinkCheck {
     const sleeps = (member?: string): boolean =>
       member === id || responses[asked.indexOf(member ?? "")] === true;
     const isConfirmed = isQuorum(members.configuration, sleeps) && (!needsLeader || sleeps(leader));
-    if (isConfirmed || !quiesced || !quiescence.sleepsAt(position)) return;
+    if (isConfirmed || !quiesced || !quiescence.isIdleAt(position)) return;
     log(`raft: not all replicas are idle, silent=${this.#unresponsive.map(nameOf).join(",")}`);
     void quiescence.wake();
   }

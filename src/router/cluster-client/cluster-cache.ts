@@ -117,7 +117,7 @@ export class ClusterCache {
   }
 
   /** Returns whether the caller may refresh the list of members now, to look for this unknown name. Refreshes are rate-limited. */
-  asksAbout(name: string): boolean {
+  shouldRefreshFor(name: string): boolean {
     if (!NODE_ID.test(name) || isRecent(this.#askedAt, REFRESH_INTERVAL_MS)) return false;
     this.#askedAt = Date.now();
     return true;

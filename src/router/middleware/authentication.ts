@@ -140,7 +140,7 @@ export const WITHOUT_TOKEN: Authenticated = {
   credential: undefined,
   checkNow: () => Promise.resolve(undefined),
   beforeCall: () => undefined,
-  afterAnswer: () => undefined,
+  afterResponse: () => undefined,
 };
 
 type Valid = Extract<Lookup, { readonly type: "valid" }>;
@@ -200,7 +200,11 @@ class TokenCheck {
     return checked.ok ? undefined : checked.problem;
   }
 
-  afterAnswer(replica: string, hasWaited: boolean, stale: boolean): Promise<Problem | undefined> | undefined {
+  afterResponse(
+    replica: string,
+    hasWaited: boolean,
+    stale: boolean,
+  ): Promise<Problem | undefined> | undefined {
     if (!this.#passed.is_confirmed && !this.#refresher.copy.isLoaded)
       return this.#checkAfterStaleRead(replica);
     return hasWaited ? this.beforeCall(stale) : undefined;
@@ -267,7 +271,7 @@ export async function authenticate(
       expires_at: secret.expires_at,
       checkNow: (stale) => token.checkNow(stale),
       beforeCall: (stale) => token.beforeCall(stale),
-      afterAnswer: (replica, hasWaited, stale) => token.afterAnswer(replica, hasWaited, stale),
+      afterResponse: (replica, hasWaited, stale) => token.afterResponse(replica, hasWaited, stale),
     },
   };
 }

@@ -138,8 +138,8 @@ export const elections: readonly Mutation[] = [
     traps: [14],
     fault: "voters ignore an election that the leader itself asked for",
     file: "src/raft/elections.ts",
-    before: "if (state.options.checkQuorum && !transfer && state.hasActiveLeaderBeside(from)) return;",
-    after: "if (state.options.checkQuorum && state.hasActiveLeaderBeside(from)) return;",
+    before: "if (state.options.checkQuorum && !transfer && state.hasActiveLeaderOtherThan(from)) return;",
+    after: "if (state.options.checkQuorum && state.hasActiveLeaderOtherThan(from)) return;",
     killer: test(TESTS, "trap 14: voters do not ignore an election that the leader itself asked for"),
   },
   {
@@ -159,7 +159,8 @@ export const elections: readonly Mutation[] = [
     traps: [14],
     fault: "voters respond to vote requests while they hear from a leader",
     file: "src/raft/elections.ts",
-    before: "    if (state.options.checkQuorum && !transfer && state.hasActiveLeaderBeside(from)) return;\n",
+    before:
+      "    if (state.options.checkQuorum && !transfer && state.hasActiveLeaderOtherThan(from)) return;\n",
     after: "",
     killer: test(TESTS, "voters that hear from a leader ignore vote requests: no response, no new term"),
   },

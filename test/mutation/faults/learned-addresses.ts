@@ -46,7 +46,7 @@ export const learnedAddresses: readonly Mutation[] = [
     id: "learned-never-left",
     fault: "a pool does not return to its configured address",
     file: "worker-sim/pool/connection/connect.ts",
-    before: "if (book.isAway) await book.review(signal);",
+    before: "if (book.hasFailedOver) await book.review(signal);",
     after: "",
     killer: killer("a pool fails over from a configured host that is %s, and switches back when it recovers"),
   },

@@ -167,7 +167,7 @@ export const pool: readonly Mutation[] = [
     id: "exit-taken-for-answer",
     fault: "a job program that exits with 0 during its first job completes the task with half a result",
     file: "worker-sim/commands/long-running-program.ts",
-    before: "!hasResponded && !job.must_answer;",
+    before: "!hasResponded && !job.mustRespond;",
     after: "!hasResponded;",
     killer: test(
       "test/worker-sim/commands/result-completeness.test.ts",

@@ -71,8 +71,8 @@ test("a JSON log line isn't mistaken for a long-running program's response", asy
     .prove({
       ...options,
       line: "job",
-      must_answer: false,
-      answers_as_documented: false,
+      mustRespond: false,
+      respondsAsDocumented: false,
       onProgress: undefined,
       expected: { paths: [], read: async () => {} },
     })

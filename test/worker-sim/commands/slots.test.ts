@@ -49,9 +49,9 @@ test.runIf(process.platform === "linux").each([
     // The mock clock advances a second on each read, which happens whenever another pool requests the GPU.
     const clock = vi.spyOn(performance, "now").mockImplementation(() => (now += 1_000));
     onTestFinished(() => clock.mockRestore());
-    const program = { runs: true, answers_jobs: true, prove: vi.fn(), end: vi.fn() };
+    const program = { runs: true, respondsToJobs: true, prove: vi.fn(), end: vi.fn() };
     await slots.with({ circuit: "c", signal }, async (slot) => {
-      slot.resident = {
+      slot.longRunning = {
         circuit: "c",
         directory: join(tmpdir(), randomUUID()),
         program,

@@ -46,8 +46,8 @@ async function proveInSlot(
     if (error instanceof ProverError) return error;
     throw error;
   });
-  const { resident } = slot;
-  const isSecret = job.sealed !== undefined || resident?.knows_secrets === true;
+  const { longRunning } = slot;
+  const isSecret = job.sealed !== undefined || longRunning?.knows_secrets === true;
   const measure = (failed: boolean) =>
     measurementsOf(steps.exits, isSecret, failed ? failedOutputs : undefined);
   const measured = await measure(result instanceof ProverError);
@@ -58,7 +58,7 @@ async function proveInSlot(
   async function onVerdict(accepted: boolean): Promise<Measured> {
     if (accepted) steps.calculated?.onAccepted?.();
     if (accepted) slots.accepted(slot, provedAt);
-    else countFailure(slots, slot, resident, "task");
+    else countFailure(slots, slot, longRunning, "task");
     return measure(!accepted);
   }
   const calculator = steps.calculated?.calculator;
@@ -74,13 +74,14 @@ function handleFailure(
 ): ProverError {
   // In these cases the program itself works, and restarting it would only load the same key again.
   if (error.code === "other-program" || error.code === "input-unconfirmed") return error;
-  const { resident } = slot;
+  const { longRunning } = slot;
   if (error.code === "not-started") problems.recordStartFailure(circuit, error.message);
   // A program that responded too early may respond again, which we would mistake for its next job's success.
-  if (resident && circuits.commandOf(circuit)?.strict && error.code === "no-proof") resident.broken = true;
+  if (longRunning && circuits.commandOf(circuit)?.strict && error.code === "no-proof")
+    longRunning.broken = true;
   // A non-retryable error is caused by the input, so it doesn't count against the program or its GPU.
-  const inCooldown = error.retryable && countFailure(slots, slot, resident, error.fault);
-  const message = resident?.knows_secrets && sealed === undefined ? MAY_QUOTE_SECRETS : error.message;
+  const inCooldown = error.retryable && countFailure(slots, slot, longRunning, error.fault);
+  const message = longRunning?.knows_secrets && sealed === undefined ? MAY_QUOTE_SECRETS : error.message;
   // Blame the machine if the GPU seems broken. Otherwise a task could use up all of its attempts on that GPU
   // while the others are busy.
   return error.withMessage(message, inCooldown ? "machine" : error.fault);
@@ -93,7 +94,7 @@ function handleFailure(
 function countFailure(
   slots: Slots,
   slot: Slot,
-  longRunning: Slot["resident"],
+  longRunning: Slot["longRunning"],
   fault: ProverError["fault"],
 ): boolean {
   const inCooldown = fault !== "transient" && slots.failed(slot);

@@ -51,7 +51,7 @@ export class AttemptSteps {
     this.#slot = slot;
     this.#paths = pathsOf(attempt);
     this.#expected = expectedProof(attempt, this.#paths);
-    if (command.job !== undefined && !slot.resident?.used) this.loadAllowanceMs = loadAllowanceOf(command);
+    if (command.job !== undefined && !slot.longRunning?.used) this.loadAllowanceMs = loadAllowanceOf(command);
   }
 
   /** Rejects with `ProverError` if a step fails. */

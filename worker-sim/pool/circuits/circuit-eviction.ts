@@ -50,7 +50,7 @@ export interface Holder {
 export interface Shortage<Circuit> {
   readonly bytes: number;
   /** Set if a worker has reached its circuit limit. Returns whether a circuit counts toward that limit. */
-  readonly hasPlace: ((circuit: Circuit) => boolean) | undefined;
+  readonly countsTowardLimit: ((circuit: Circuit) => boolean) | undefined;
 }
 
 /**
@@ -68,18 +68,18 @@ export function evictionsFor<Circuit extends Holder>(
   const users = new Map<string, number>();
   for (const { sha256 } of holders.flatMap(({ files }) => files))
     users.set(sha256, (users.get(sha256) ?? 0) + 1);
-  let { bytes, hasPlace } = shortage;
+  let { bytes, countsTowardLimit } = shortage;
   const chosen: Circuit[] = [];
   for (const candidate of candidates) {
-    const freesCapacity = hasPlace?.(candidate) === true;
+    const freesCapacity = countsTowardLimit?.(candidate) === true;
     if (!freesCapacity && (bytes <= 0 || candidate.files.length === 0)) continue;
     chosen.push(candidate);
-    if (freesCapacity) hasPlace = undefined;
+    if (freesCapacity) countsTowardLimit = undefined;
     for (const file of candidate.files) {
       const left = (users.get(file.sha256) ?? 1) - 1;
       users.set(file.sha256, left);
       if (left === 0) bytes -= file.bytes;
     }
   }
-  return bytes <= 0 && hasPlace === undefined ? chosen : undefined;
+  return bytes <= 0 && countsTowardLimit === undefined ? chosen : undefined;
 }

@@ -247,9 +247,9 @@ export class ServedCircuits {
     if (bytes <= 0 && countsTowardLimit === undefined) return undefined;
     const others = this.#in("preparing", "served", "leaving").filter((other) => other !== entry);
     return (
-      evictionsFor({ bytes, hasPlace: countsTowardLimit }, others, [entry, ...others]) && {
+      evictionsFor({ bytes, countsTowardLimit }, others, [entry, ...others]) && {
         bytes,
-        hasPlace: countsTowardLimit,
+        countsTowardLimit,
       }
     );
   }
@@ -423,7 +423,7 @@ export class ServedCircuits {
 }
 
 function isDiskError(error: unknown): boolean {
-  return error instanceof Error && error.cause instanceof ArtifactProblem && error.cause.of_disk;
+  return error instanceof Error && error.cause instanceof ArtifactProblem && error.cause.isDiskError;
 }
 
 /**

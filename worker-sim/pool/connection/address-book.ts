@@ -83,7 +83,7 @@ export class AddressBook implements Fallback {
   }
 
   /** Whether the pool has failed over to learned addresses. If so, `review` must be called regularly. */
-  get isAway(): boolean {
+  get hasFailedOver(): boolean {
     return this.#checked !== undefined;
   }
 
@@ -122,7 +122,7 @@ export class AddressBook implements Fallback {
   }
 
   async review(signal?: AbortSignal): Promise<void> {
-    if (signal?.aborted || (this.#fallbackUrls.length === 0 && !this.isAway)) return;
+    if (signal?.aborted || (this.#fallbackUrls.length === 0 && !this.hasFailedOver)) return;
     this.#reviewing ??= this.#choose().finally(() => {
       this.#reviewing = undefined;
     });
@@ -218,7 +218,7 @@ export class AddressBook implements Fallback {
     const ours = founded.filter(({ founding_id }) => founding_id === this.founding_id);
     const urls = ours.filter(({ serves }) => serves || state === "silent").map(({ url }) => url);
     if (urls.length > 0) {
-      if (!this.isAway)
+      if (!this.hasFailedOver)
         log(
           "no configured address is working, so the pool is using learned ones",
           { urls: urls.join() },
@@ -227,7 +227,7 @@ export class AddressBook implements Fallback {
       this.#checked = { urls: spread(urls, worker_id), at };
       return;
     }
-    if (this.isAway && state !== "silent") log("the pool is using its configured addresses again");
+    if (this.hasFailedOver && state !== "silent") log("the pool is using its configured addresses again");
     this.#checked = undefined;
     if (state === "silent" && asked.length > 0) this.#advise(founded.map(({ url }) => url));
   }

@@ -110,7 +110,7 @@ export async function connect(given: ClientOptions, pool: ConnectOptions): Promi
   async function keepReviewing(): Promise<void> {
     while (!signal.aborted) {
       await pause(pace.review_ms);
-      if (book.isAway) await book.review(signal);
+      if (book.hasFailedOver) await book.review(signal);
     }
   }
 

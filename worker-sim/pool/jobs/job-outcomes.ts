@@ -40,7 +40,7 @@ export interface JobOutcomesOptions
    * Called when the cluster reports a completion as a duplicate. That means the first response was lost, and
    * it may have contained a new lease.
    */
-  readonly onLostAnswer: () => void;
+  readonly onLostResponse: () => void;
   /**
    * Checks the machine after a fault, and withdraws the circuits that it cannot prove. It is awaited before the failure is reported, so that a
    * broken machine gets no further task.
@@ -118,7 +118,7 @@ export function createJobOutcomes(
       {
         next() {
           const next = wanted(1);
-          return next.max > 0 && !job.placeless ? { ...next, max: 1, boot_id } : undefined;
+          return next.max > 0 && !job.exemptFromLimit ? { ...next, max: 1, boot_id } : undefined;
         },
         peak_memory_bytes: job.proved?.measured?.peak_memory_bytes,
         cancelled: job.cancel.signal,
@@ -135,7 +135,7 @@ export function createJobOutcomes(
     await spool?.remove(finished);
     if (delivered.type === "completed") {
       const { answer } = delivered;
-      if (answer.duplicate) options.onLostAnswer();
+      if (answer.duplicate) options.onLostResponse();
       metrics.ended("taken");
       await job.proved?.onVerdict?.(true);
       const late = answer.accepted_late === true ? "yes" : undefined;

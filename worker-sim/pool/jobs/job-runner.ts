@@ -155,8 +155,8 @@ export function createJobRunner(options: JobRunnerOptions): JobRunner {
     // because the cluster would mix circuits as if switching between them were free.
     const prefetch = changeMs === undefined ? 0 : options.prefetch();
     const max = leasesToPull({
-      places: jobs.places - (options.prefetch() - prefetch),
-      placed: jobs.places - jobs.free - ending,
+      leaseLimit: jobs.leaseLimit - (options.prefetch() - prefetch),
+      counted: jobs.leaseLimit - jobs.free - ending,
       held: jobs.size - ending,
       unstarted: coming.filter(isUnstarted).length,
       prefetch,
@@ -218,7 +218,7 @@ export function createJobRunner(options: JobRunnerOptions): JobRunner {
         if (directive === "continue" && knowsPhases()) job.lease = { ...job.lease, max_runtime_ms };
         const { phase, note } = listed.get(lease_id) ?? {};
         job.reported = { phase, note };
-        job.placeless = knowsPhases() && phase === "delivering" && outcomes.isSpooled(job);
+        job.exemptFromLimit = knowsPhases() && phase === "delivering" && outcomes.isSpooled(job);
         jobs.putAhead(job, ahead_of);
         if (halted && isBeforeProof(job)) halt(job);
         const verdict = afterDirective(directive, job.founding_id === founding_id);

@@ -48,7 +48,7 @@ export interface Job {
    * Set when the job's result is saved on disk and the cluster knows of its delivery. The job then no longer counts against the number of
    * leases that the worker may hold.
    */
-  placeless?: boolean;
+  exemptFromLimit?: boolean;
   /** Set if the job is urgent and has reserved a free proving slot, so that no later task takes that slot during the job's downloads. */
   keeps_slot: boolean;
   /** How long the job's downloads took. */
@@ -71,7 +71,7 @@ const FINISHED_LEASES_MAX = 1_000;
 
 export class Jobs {
   /** The worker's registered lease limit, which covers both running and prefetched tasks. */
-  places: number;
+  leaseLimit: number;
   /** Identifies the cluster that responded to the last heartbeat. */
   founding_id: string | undefined;
   readonly #jobs = new Map<string, Job>();
@@ -79,8 +79,8 @@ export class Jobs {
   #changed = deferred<void>();
   #awaitsLease: NodeJS.Timeout | undefined;
 
-  constructor(places: number) {
-    this.places = places;
+  constructor(leaseLimit: number) {
+    this.leaseLimit = leaseLimit;
   }
 
   get size(): number {
@@ -88,7 +88,7 @@ export class Jobs {
   }
 
   get free(): number {
-    return this.places - this.all.filter(({ placeless }) => !placeless).length;
+    return this.leaseLimit - this.all.filter(({ exemptFromLimit }) => !exemptFromLimit).length;
   }
 
   get all(): readonly Job[] {
@@ -203,7 +203,7 @@ export class Jobs {
     if (older || provingMs >= (lease.max_runtime_ms ?? Infinity) + (job.load_allowance_ms ?? 0)) return false;
     this.remove(job);
     job.lease = lease;
-    job.placeless = false;
+    job.exemptFromLimit = false;
     delete job.reported;
     this.#jobs.set(lease.lease_id, job);
     return true;

@@ -35,7 +35,7 @@ export async function pullLoop(context: WorkerContext, session: Session): Promis
     const wanted = runner.wanted();
     // The first pull also waits for a pending change to the registered lease limit, so that one pull, and
     // thus one Raft log entry, can fetch all of the worker's tasks.
-    if (wanted.max === 0 || (!cluster.hasPulled && capacity.maxLeases() !== jobs.places)) {
+    if (wanted.max === 0 || (!cluster.hasPulled && capacity.maxLeases() !== jobs.leaseLimit)) {
       await jobs.changed();
       continue;
     }

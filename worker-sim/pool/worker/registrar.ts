@@ -79,7 +79,7 @@ export class Registrar {
   /** Registers again if the number of leases that the worker may hold has changed. */
   resize(): void {
     const { capacity, jobs, lifecycle } = this.#context;
-    if (capacity.maxLeases() !== jobs.places) this.announce().catch(lifecycle.fail);
+    if (capacity.maxLeases() !== jobs.leaseLimit) this.announce().catch(lifecycle.fail);
   }
 
   #offer(): Offer {
@@ -95,7 +95,7 @@ export class Registrar {
   #onRegistered(registered: Registered, offer: Offer): void {
     const { cluster, jobs, runner } = this.#context;
     cluster.recordRegistration(registered);
-    jobs.places = offer.max_concurrent_tasks;
+    jobs.leaseLimit = offer.max_concurrent_tasks;
     jobs.wake();
     runner.take(registered.leases);
     this.resize();

@@ -84,7 +84,7 @@ export function createPoolWorker(options: PoolWorkerOptions): PoolWorker {
       return jobs.size;
     },
     get slots() {
-      return jobs.places;
+      return jobs.leaseLimit;
     },
     async announce() {
       await registrar.problems.check();
@@ -146,7 +146,7 @@ function createParts(options: PoolWorkerOptions): WorkerParts {
     },
     pauses,
     onResize: () => registrar.resize(),
-    onLostAnswer() {
+    onLostResponse() {
       cluster.mayHaveMissedLease = true;
     },
     async onMachineFault() {

@@ -107,10 +107,10 @@ export class KeyCache {
     this.#spareBytes = spareBytes;
     const holder: KeyHolder = {
       // Derived points replace H's precomputed points, so that memory counts as available.
-      roomForPoints: (path) =>
+      memoryForPoints: (path) =>
         this.#remainingBudget() +
         (basesOf(this.#entries.get(path)?.key).H?.precomputation?.points.byteLength ?? 0),
-      roomForDerivation: (path) => {
+      memoryForDerivation: (path) => {
         const besideFallback = options.fallbacks?.bytes_beside_fallback ?? Infinity;
         const fallbackHeadroom =
           besideFallback - this.#costlyBytes() - bytesOf(arraysOf(this.#entries.get(path)?.key));

@@ -55,9 +55,9 @@ export interface Counts {
 /** The operations that `Switches` needs from the key cache. */
 export interface KeyHolder {
   /** Returns the memory available for a key's derived points. */
-  roomForPoints(path: string): number;
+  memoryForPoints(path: string): number;
   /** Returns the memory available for running a derivation. */
-  roomForDerivation(path: string): number;
+  memoryForDerivation(path: string): number;
   /** Attaches derived points to a loaded key, or removes them if `derived` is undefined. */
   setDerived(path: string, derived: DerivedBases | undefined): void;
 }
@@ -204,7 +204,7 @@ export class Switches {
   async #obtain(path: string, source: DerivationSource, tally: Tally, circuit: string): Promise<void> {
     const { read, derive } = derivationCosts(source);
     const isDue = tally.savings >= Math.min(tally.patience * read.additions, derive.additions);
-    if (!isDue || read.bytes > this.#keys.roomForPoints(path)) return;
+    if (!isDue || read.bytes > this.#keys.memoryForPoints(path)) return;
     const job: Job = { abort: new AbortController(), bytes: read.bytes, derives: false };
     const { signal } = job.abort;
     this.#jobs.set(path, job);
@@ -235,7 +235,7 @@ export class Switches {
    */
   #mayDerive(path: string, bytes: number): boolean {
     const isFree = ![...this.#jobs.values()].some(({ derives }) => derives);
-    return isFree && ADDRESS_LIMIT === undefined && bytes <= this.#keys.roomForDerivation(path);
+    return isFree && ADDRESS_LIMIT === undefined && bytes <= this.#keys.memoryForDerivation(path);
   }
 
   async #read(

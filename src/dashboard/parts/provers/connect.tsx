@@ -8,7 +8,7 @@ import { Command } from "../command.tsx";
 /** Shows instructions for connecting a proving machine. */
 export function Connect() {
   const needsToken = token.value !== undefined || session.value?.role !== undefined;
-  const { text, ownAuthority } = poolCommand(CLUSTER, overview.value?.replicas ?? [], needsToken);
+  const { text, hasPrivateCa } = poolCommand(CLUSTER, overview.value?.replicas ?? [], needsToken);
   return (
     <div class="connect">
       <p>Run this on the proving machine to start a pool:</p>
@@ -18,7 +18,7 @@ export function Connect() {
         <code>npm run troika -- pool</code>.
       </p>
       {needsToken && <p>Replace … with a token that has the prover role.</p>}
-      {ownAuthority && (
+      {hasPrivateCa && (
         <p>
           First copy <code>ca.pem</code> from any host, so that the pool trusts the cluster. On an installed
           host, it is in <code>/var/lib/troika/tls</code>.
