@@ -9,7 +9,7 @@
 import { equal, ok } from "node:assert/strict";
 import { setTimeout as pause } from "node:timers/promises";
 import { parseArgs } from "node:util";
-import { ClusterController, REPLICAS } from "../test/support/group.ts";
+import { ClusterController, REPLICAS } from "../test/support/cluster-controller.ts";
 import { freePort } from "../test/support/ports.ts";
 import { startWorkerd } from "../test/support/workerd.ts";
 import { cpuMs, vitalsOf } from "./vitals.ts";

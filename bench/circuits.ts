@@ -44,7 +44,7 @@ import { compareOnJob, compareOnMerkle, measureMemory } from "./provers/compare.
 import { measureOnAllCores, replayOnManyCores } from "./provers/cores.ts";
 import { fittedJob } from "./provers/fitted-job.ts";
 import { compareFrequentKey } from "./provers/frequent-key.ts";
-import { measureWitnessOverhead } from "./provers/hand-over.ts";
+import { measureWitnessOverhead } from "./provers/witness-overhead.ts";
 import { compareLoneProofs } from "./provers/lone-proof.ts";
 import { compareWithOtherCommit } from "./provers/other-commit.ts";
 import { comparePlonkTasks } from "./provers/plonk.ts";

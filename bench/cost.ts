@@ -22,7 +22,7 @@ import { createClient } from "../src/client/index.ts";
 import { parseConfiguration } from "../src/config/configuration.ts";
 import { recordLimits } from "../src/replica/limits.ts";
 import { type Http, HttpError, httpTo } from "../test/support/generator.ts";
-import { REPLICAS } from "../test/support/group.ts";
+import { REPLICAS } from "../test/support/cluster-controller.ts";
 import { startTroika } from "../test/support/troika.ts";
 import type { Workerd } from "../test/support/workerd.ts";
 import type { Counts } from "./counting/counts.ts";

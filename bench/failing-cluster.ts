@@ -1,6 +1,6 @@
 /** Clusters whose leader can be made to fail, in one process or in three. */
 import { eventually } from "../test/cluster/harness.ts";
-import { ClusterController } from "../test/support/group.ts";
+import { ClusterController } from "../test/support/cluster-controller.ts";
 import { type Host, startHosts } from "../test/support/hosts.ts";
 import { linksMissing } from "../test/support/links.ts";
 import { startWorkerd } from "../test/support/workerd.ts";

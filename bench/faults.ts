@@ -17,7 +17,7 @@
  * run exits automatically.
  */
 import { parseArgs } from "node:util";
-import { longestGap, REPLICAS, recovery } from "../test/support/group.ts";
+import { longestGap, REPLICAS, recovery } from "../test/support/cluster-controller.ts";
 import { tryFetchJson, pause, READ_MS, TIMEOUT_MS } from "../test/support/load/clients.ts";
 import { type Findings, startLoad } from "../test/support/load/load.ts";
 import { oneProcess, threeProcesses } from "./failing-cluster.ts";

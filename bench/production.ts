@@ -16,7 +16,7 @@
  */
 import { setTimeout as pause } from "node:timers/promises";
 import { parseArgs } from "node:util";
-import { ClusterController, REPLICAS } from "../test/support/group.ts";
+import { ClusterController, REPLICAS } from "../test/support/cluster-controller.ts";
 import { type Conditions, DEPTH_RULES, type Observed } from "../test/support/production-rules.ts";
 import { startWorkerd } from "../test/support/workerd.ts";
 

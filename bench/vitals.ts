@@ -2,7 +2,7 @@
 import { readdirSync, readFileSync, statSync } from "node:fs";
 import { join } from "node:path";
 import { processIds, statOf } from "../process/proc.ts";
-import { REPLICAS } from "../test/support/group.ts";
+import { REPLICAS } from "../test/support/cluster-controller.ts";
 import type { Workerd } from "../test/support/workerd.ts";
 import { Inspector } from "./inspector.ts";
 

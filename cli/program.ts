@@ -61,14 +61,14 @@ const COMMANDS: Readonly<Record<string, Readonly<Record<string, Entry>>>> = {
       async () => (await import("./commands/tasks.ts")).tasksCommand,
     ],
     proof: ["print or save a task's proof", async () => (await import("./commands/proof.ts")).proofCommand],
-    cancel: ["cancel open tasks", async () => (await import("./commands/interventions.ts")).cancelCommand],
+    cancel: ["cancel open tasks", async () => (await import("./commands/task-actions.ts")).cancelCommand],
     retry: [
       "requeue failed, canceled, expired or scheduled tasks, with the rest of their pipelines",
-      async () => (await import("./commands/interventions.ts")).retryCommand,
+      async () => (await import("./commands/task-actions.ts")).retryCommand,
     ],
     delete: [
       "delete finished tasks with their inputs and proofs",
-      async () => (await import("./commands/interventions.ts")).deleteCommand,
+      async () => (await import("./commands/task-actions.ts")).deleteCommand,
     ],
     circuits: [
       "show the available circuits, or register your own",

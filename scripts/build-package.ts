@@ -1,7 +1,7 @@
 /** Compiles the Node programs into `dist/package`, and bundles the Worker into `dist/worker`. */
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { OPTIONAL_VERIFIERS } from "../cli/worker/switches.ts";
+import { OPTIONAL_VERIFIERS } from "../cli/worker/optional-verifiers.ts";
 import { buildPrograms } from "./build-programs.ts";
 import { ROOT } from "./packing.ts";
 

@@ -5,7 +5,7 @@
 
 import { setTimeout as pause } from "node:timers/promises";
 import { httpTo } from "../../test/support/generator.ts";
-import { ClusterController } from "../../test/support/group.ts";
+import { ClusterController } from "../../test/support/cluster-controller.ts";
 
 const WRITERS = 4;
 const RECOVERY_MS = 30_000;

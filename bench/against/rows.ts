@@ -4,7 +4,7 @@
  */
 
 import { burst, type Http, httpTo, type Send } from "../../test/support/generator.ts";
-import { ClusterController, REPLICAS } from "../../test/support/group.ts";
+import { ClusterController, REPLICAS } from "../../test/support/cluster-controller.ts";
 import type { Workerd } from "../../test/support/workerd.ts";
 import type { Figure } from "../figure.ts";
 import { checkpoint, rowsWritten, fetchVkHash } from "../sections/task-lifecycle.ts";

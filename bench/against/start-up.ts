@@ -5,7 +5,7 @@
  */
 
 import { httpTo } from "../../test/support/generator.ts";
-import { REPLICAS } from "../../test/support/group.ts";
+import { REPLICAS } from "../../test/support/cluster-controller.ts";
 import type { Workerd } from "../../test/support/workerd.ts";
 import { firstWrite, submitBatch, retryWhileBusy } from "../workloads.ts";
 

@@ -5,7 +5,7 @@
 import { randomUUID } from "node:crypto";
 import { setTimeout as sleep } from "node:timers/promises";
 import { eventually } from "../../test/cluster/harness.ts";
-import { openPoolHarness, script } from "../../test/real-fleet/workshop.ts";
+import { openPoolHarness, script } from "../../test/real-fleet/pool-harness.ts";
 
 const WORKERS = 4;
 const BACKLOG = 42;

@@ -4,7 +4,7 @@
  */
 
 import { httpTo } from "../../test/support/generator.ts";
-import { REPLICAS } from "../../test/support/group.ts";
+import { REPLICAS } from "../../test/support/cluster-controller.ts";
 import { startTroika } from "../../test/support/troika.ts";
 import type { Section } from "../figure.ts";
 import { startQueue } from "../peers/queue.ts";

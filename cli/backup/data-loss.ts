@@ -11,7 +11,7 @@ import type { ExportLine } from "../../src/state-machine/export-format.ts";
 import { BACKUP_REPORTS_MAX } from "../../src/state-machine/records.ts";
 import type { Origin } from "./export.ts";
 import { type Contents, EXPORT, linesIn, scanExport } from "./export-file.ts";
-import type { DirectorySettings } from "./folder-settings.ts";
+import type { DirectorySettings } from "./directory-settings.ts";
 import { backupWith, hasGenerationOf } from "./generations.ts";
 import type { LastBackup } from "./last-backup.ts";
 import { WorkCounts } from "./work-counts.ts";

@@ -5,7 +5,7 @@
 import { existsSync, statfsSync } from "node:fs";
 import { Problem } from "../../process/problem.ts";
 import { StoreFull } from "../../src/files/store.ts";
-import { SpaceGuard } from "../disk-store/room.ts";
+import { SpaceGuard } from "../disk-store/space-guard.ts";
 import { PATHS } from "../system/paths.ts";
 
 /** Matches the reserve of a host's disk store. */

@@ -21,7 +21,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { Worker } from "node:worker_threads";
 import { Problem } from "../../process/problem.ts";
 import { hasExited, THIS_PROCESS } from "../../process/proc.ts";
-import { withDirectoryLock } from "../system/folder-lock.ts";
+import { withDirectoryLock } from "../system/directory-lock.ts";
 import { withProgress } from "../terminal/progress.ts";
 
 const PREFIX = ".troika-backup-lease_";

@@ -8,7 +8,7 @@ import { Problem } from "../../process/problem.ts";
 import { shellWord, warn } from "../terminal/output.ts";
 import { EXPORT, headOf } from "./export-file.ts";
 import { UUID } from "./file-copy.ts";
-import { parseSettings, SETTINGS } from "./folder-settings.ts";
+import { parseSettings, SETTINGS } from "./directory-settings.ts";
 import { isMetadata } from "./foreign-entries.ts";
 import { BACKUP_ENTRIES, earlierIn, GENERATIONS } from "./generations.ts";
 import { FOUNDING, readFoundingFile } from "./last-backup.ts";

@@ -5,7 +5,11 @@ import { join } from "node:path";
 import { commandLine } from "../../process/installation.ts";
 import { shellWord, warn } from "../terminal/output.ts";
 import { EXPORT } from "./export-file.ts";
-import { type DirectorySettings, readDirectorySettings, writeDirectorySettings } from "./folder-settings.ts";
+import {
+  type DirectorySettings,
+  readDirectorySettings,
+  writeDirectorySettings,
+} from "./directory-settings.ts";
 import { dayOf, generationsIn } from "./generations.ts";
 import { withLease } from "./lease.ts";
 import { MANIFEST } from "./manifest.ts";

@@ -8,7 +8,7 @@ import { join } from "node:path";
 import { flush } from "../../process/files/flush.ts";
 import { EXPORT, headOf } from "./export-file.ts";
 import { removeTree } from "./file-copy.ts";
-import { SETTINGS } from "./folder-settings.ts";
+import { SETTINGS } from "./directory-settings.ts";
 import { isDirectory } from "./hard-links.ts";
 import { FOUNDING, readFoundingFile } from "./last-backup.ts";
 import type { RequireLease } from "./lease.ts";

@@ -29,7 +29,7 @@ import {
 } from "../tokens/token-options.ts";
 import { removeDirectory } from "../tokens/token-out.ts";
 import { SCRAPE_FILE } from "./scrape-configuration.ts";
-import { isScraper, TokenDirectory } from "./token-folder.ts";
+import { isScraper, TokenDirectory } from "./token-directory.ts";
 import {
   describeUnchecked,
   mayHaveSurvived,

@@ -2,7 +2,7 @@
 import { type Command, Option } from "commander";
 import { Problem, UsageProblem } from "../../process/problem.ts";
 import { exportTo } from "../backup/export.ts";
-import { type BackupFlags, backUp } from "../backup/folder.ts";
+import { type BackupFlags, backUp } from "../backup/run-backup.ts";
 import { abandon, type ImportFlags, importFrom } from "../backup/import.ts";
 import { verify } from "../backup/verify.ts";
 import { orProblem } from "../connection/errors.ts";

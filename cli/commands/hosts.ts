@@ -8,7 +8,7 @@ import { PORT_MAX, integerFlag } from "../connection/flags.ts";
 import { withPublicName } from "../host-settings/public-names.ts";
 import type { InitOptions } from "../hosts/init.ts";
 import type { InstallOptions } from "../install/options.ts";
-import type { Addressee } from "../server/ask-host.ts";
+import type { Addressee } from "../server/call-host.ts";
 import { PATHS } from "../system/paths.ts";
 
 interface InitFlags extends Pick<InitOptions, "publicPort" | "variables" | "from"> {

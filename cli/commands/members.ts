@@ -9,7 +9,7 @@ import { uncheckedByOlderHost } from "../cluster/unchecked-hosts.ts";
 import { asProblem, orProblem } from "../connection/errors.ts";
 import { type TargetFlags, withTarget } from "../connection/flags.ts";
 import { clientFor } from "../connection/target.ts";
-import { FIRST_REPLICA } from "../install/root-folder.ts";
+import { FIRST_REPLICA } from "../install/root-directory.ts";
 import { print, printJson, shellWord, warn } from "../terminal/output.ts";
 import { withProgress } from "../terminal/progress.ts";
 import { withPeer } from "./hosts.ts";

@@ -4,7 +4,7 @@
  */
 import { readFileSync } from "node:fs";
 import { parse, stringify } from "smol-toml";
-import { writeAtomically } from "../../process/files/write-whole.ts";
+import { writeAtomically } from "../../process/files/atomic-write.ts";
 import { Problem } from "../../process/problem.ts";
 import { describeError } from "../../process/system-error.ts";
 import { execWrangler } from "../project/wrangler.ts";

@@ -9,7 +9,7 @@ import { existsSync, mkdirSync, readdirSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { flush } from "../../process/files/flush.ts";
 import { GITIGNORE, ignoreInGit } from "../../process/files/git-ignore.ts";
-import { writePrivate } from "../../process/files/private-folder.ts";
+import { writePrivate } from "../../process/files/write-private.ts";
 import { readText } from "../../process/files/read-json.ts";
 import { commandLine } from "../../process/installation.ts";
 import { Problem } from "../../process/problem.ts";

@@ -23,9 +23,9 @@ import {
   scratchDirectory,
   unlessMissing,
   writeObject,
-} from "./folder.ts";
+} from "./objects.ts";
 import { HeldParts } from "./held-parts.ts";
-import { SpaceGuard } from "./room.ts";
+import { SpaceGuard } from "./space-guard.ts";
 
 /** The space to leave for the Raft log. Matches the default of `MAX_BACKLOG_BYTES`. */
 const RESERVE_BYTES = 2e9;

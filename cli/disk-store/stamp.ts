@@ -10,11 +10,11 @@ import { randomUUID } from "node:crypto";
 import { readFile, rm } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import { flush } from "../../process/files/flush.ts";
-import { writeAtomically } from "../../process/files/write-whole.ts";
+import { writeAtomically } from "../../process/files/atomic-write.ts";
 import { Problem } from "../../process/problem.ts";
 import { sentence } from "../../process/sentence.ts";
 import { describeError } from "../../process/system-error.ts";
-import { unlessMissing } from "./folder.ts";
+import { unlessMissing } from "./objects.ts";
 
 const innerStampPath = (directory: string): string => join(directory, ".stamp");
 const outerStampPath = (directory: string): string => `${directory}.stamp`;

@@ -4,7 +4,7 @@ import { existsSync, mkdirSync } from "node:fs";
 import { isIP } from "node:net";
 import { join } from "node:path";
 import { readText } from "../../process/files/read-json.ts";
-import { writeAtomically } from "../../process/files/write-whole.ts";
+import { writeAtomically } from "../../process/files/atomic-write.ts";
 import { Problem } from "../../process/problem.ts";
 import { DAY_MS } from "../../src/config/variables.ts";
 import { createIdentity, type Identity } from "../system/x509.ts";

@@ -14,7 +14,13 @@ import type { S3Settings } from "../../src/config/file-store.ts";
 import { s3Store } from "../../src/files/s3.ts";
 import type { FileStore } from "../../src/files/store.ts";
 import { PART_MS_MAX } from "../../src/state-machine/file-records.ts";
-import { keysIn, objectPath, scratchDirectory, storeDirectory, unlessMissing } from "../disk-store/folder.ts";
+import {
+  keysIn,
+  objectPath,
+  scratchDirectory,
+  storeDirectory,
+  unlessMissing,
+} from "../disk-store/objects.ts";
 import { removeStamp, requireSameStore } from "../disk-store/stamp.ts";
 import { type HostSettings, readSettings, readVariables } from "../host-settings/settings.ts";
 import { listeningAt } from "../server/host-process.ts";

@@ -1,7 +1,7 @@
 /** `backup --install`: installs the nightly job on any machine, for any cluster. */
 import { existsSync, mkdirSync, rmSync } from "node:fs";
 import { join, resolve } from "node:path";
-import { writePrivate } from "../../process/files/private-folder.ts";
+import { writePrivate } from "../../process/files/write-private.ts";
 import { Problem } from "../../process/problem.ts";
 import { readManifest } from "../backup/manifest.ts";
 import { requireOwnEntries } from "../backup/ownership.ts";

@@ -1,7 +1,7 @@
 /** Configures a bucket for an installed server, and migrates its files from disk. */
-import { writePrivate } from "../../process/files/private-folder.ts";
+import { writePrivate } from "../../process/files/write-private.ts";
 import { Problem } from "../../process/problem.ts";
-import { keysIn, storeDirectory } from "../disk-store/folder.ts";
+import { keysIn, storeDirectory } from "../disk-store/objects.ts";
 import { readVariables } from "../host-settings/settings.ts";
 import { bucketIn } from "../hosts/move-files.ts";
 import { jsonText } from "../hosts/record.ts";

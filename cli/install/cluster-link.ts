@@ -5,7 +5,7 @@ import { type ClusterView, NODE_ID } from "../../src/api/members.ts";
 import { ASK_PREFIX } from "../../src/protocol/remote-replica.ts";
 import type { Change, Changed, ChangeRefused, Declined, Observations } from "../../src/protocol/rpc.ts";
 import type { Introduction } from "../../src/replica/bootstrap.ts";
-import { type Addressee, type Caller, callHost, HostResponseError } from "../server/ask-host.ts";
+import { type Addressee, type Caller, callHost, HostResponseError } from "../server/call-host.ts";
 import type { HostFiles } from "./host-files.ts";
 
 export type Member = ClusterView["members"][number];

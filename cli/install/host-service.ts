@@ -6,7 +6,7 @@ import { Problem } from "../../process/problem.ts";
 import { sentence } from "../../process/sentence.ts";
 import { VERSION } from "../../src/config/version.ts";
 import { localUrl } from "../host-settings/public-names.ts";
-import { callOwnReplica } from "../server/ask-host.ts";
+import { callOwnReplica } from "../server/call-host.ts";
 import { listeningAt } from "../server/host-process.ts";
 import { asOwnerOf } from "../system/ownership.ts";
 import { pathsIn } from "../system/paths.ts";

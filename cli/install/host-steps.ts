@@ -1,7 +1,7 @@
 /** The steps that put a host's files in place and start it. host.ts combines them, and states the invariants that they keep. */
 import { chmodSync, existsSync, mkdirSync, rmSync, statSync } from "node:fs";
 import { dirname, join } from "node:path";
-import { writePrivate } from "../../process/files/private-folder.ts";
+import { writePrivate } from "../../process/files/write-private.ts";
 import { VERSION } from "../../src/config/version.ts";
 import { trustOwnHost } from "../connection/own-host.ts";
 import { type InstallRecord, updateRecord } from "../hosts/record.ts";
@@ -19,7 +19,7 @@ import type { Plan } from "./plan.ts";
 import type { Restore } from "./plan-restore.ts";
 import type { Source } from "./plan-source.ts";
 import { importBackup } from "./restore.ts";
-import { acceptInvitation, adopt, createCluster, FIRST_REPLICA, renewHosts } from "./root-folder.ts";
+import { acceptInvitation, adopt, createCluster, FIRST_REPLICA, renewHosts } from "./root-directory.ts";
 
 /** One run of `hosts install`. */
 export interface Installation {

@@ -16,7 +16,7 @@ import type { Joined } from "./join.ts";
 import { oldClusterIn } from "./old-cluster.ts";
 import type { Plan } from "./plan.ts";
 import { identityAt, probe } from "./probe.ts";
-import { FIRST_REPLICA } from "./root-folder.ts";
+import { FIRST_REPLICA } from "./root-directory.ts";
 
 function printJoined({ settings, variables }: HostFiles, { view, is_voter, has_replaced }: Joined): void {
   if (!is_voter) {

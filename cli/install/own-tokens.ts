@@ -3,7 +3,7 @@
 import { rmSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
-import { writePrivate } from "../../process/files/private-folder.ts";
+import { writePrivate } from "../../process/files/write-private.ts";
 import { Problem } from "../../process/problem.ts";
 import { hasCode } from "../../src/client/errors.ts";
 import { createClient } from "../../src/client/index.ts";

@@ -4,7 +4,7 @@ import { randomBytes } from "node:crypto";
 import { chmodSync, existsSync, mkdirSync, rmSync } from "node:fs";
 import { join, resolve } from "node:path";
 import { parseEnv } from "node:util";
-import { writePrivate } from "../../process/files/private-folder.ts";
+import { writePrivate } from "../../process/files/write-private.ts";
 import { readText } from "../../process/files/read-json.ts";
 import { Problem } from "../../process/problem.ts";
 import { readPoolConfiguration } from "../../worker-sim/pool/configuration.ts";

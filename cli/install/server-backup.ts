@@ -3,7 +3,7 @@ import { existsSync, statSync } from "node:fs";
 import { dirname, join } from "node:path";
 import * as z from "zod";
 import { flush } from "../../process/files/flush.ts";
-import { writePrivate } from "../../process/files/private-folder.ts";
+import { writePrivate } from "../../process/files/write-private.ts";
 import { readJson } from "../../process/files/read-json.ts";
 import { Problem } from "../../process/problem.ts";
 import { BACKUP_STATUS_FILE } from "../../src/config/backup-status.ts";

@@ -2,7 +2,7 @@
 import { copyFileSync, existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
-import { writeAtomically } from "../../process/files/write-whole.ts";
+import { writeAtomically } from "../../process/files/atomic-write.ts";
 import { INSTALLATION, LAUNCHER } from "../../process/installation.ts";
 import { Problem } from "../../process/problem.ts";
 import { pathsIn } from "../system/paths.ts";

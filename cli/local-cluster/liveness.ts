@@ -3,7 +3,7 @@
  * owned the port, all later requests hang.
  */
 import { setTimeout as sleep } from "node:timers/promises";
-import { type Supervisor, type SupervisorOptions, supervise } from "../system/kept-running.ts";
+import { type Supervisor, type SupervisorOptions, supervise } from "../system/supervisor.ts";
 
 const PROBE_MS = 2_000;
 const PROBES_MISSED_MAX = 3;

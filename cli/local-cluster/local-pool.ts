@@ -2,7 +2,7 @@
 
 import { resolve } from "node:path";
 import { LAUNCHER } from "../../process/installation.ts";
-import { type Supervisor, supervise } from "../system/kept-running.ts";
+import { type Supervisor, supervise } from "../system/supervisor.ts";
 import { HOST, type Layout, routerUrl } from "./layout.ts";
 import type { Logs } from "./logs.ts";
 

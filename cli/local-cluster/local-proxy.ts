@@ -26,7 +26,7 @@ import type { HeldParts } from "../disk-store/held-parts.ts";
 import { pipeAndFree } from "../system/chunks.ts";
 import { HOST } from "./layout.ts";
 import { serveLocalFile } from "./local-files.ts";
-import { reserveSpace } from "./store-room.ts";
+import { reserveSpace } from "./upload-space.ts";
 
 export interface LocalProxy {
   readonly port: number;

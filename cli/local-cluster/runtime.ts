@@ -9,7 +9,7 @@ import { join } from "node:path";
 import { clusterFetch } from "../../src/client/node-fetch.ts";
 import { wranglerPath, wranglerProgram } from "../project/wrangler.ts";
 import { restartOnClockJump } from "../system/clock-watch.ts";
-import type { Supervisor } from "../system/kept-running.ts";
+import type { Supervisor } from "../system/supervisor.ts";
 import { HOST, type Layout } from "./layout.ts";
 import { keepResponsive } from "./liveness.ts";
 import { type Logs, logOf } from "./logs.ts";

@@ -6,7 +6,7 @@ import { randomBytes } from "node:crypto";
 import { join } from "node:path";
 import { sharedKey } from "../../src/config/shared-key.ts";
 import { startHost } from "../server/host-process.ts";
-import type { Supervisor } from "../system/kept-running.ts";
+import type { Supervisor } from "../system/supervisor.ts";
 import { freePort } from "../system/ports.ts";
 import { writeWorker } from "../worker/worker.ts";
 import { HOST } from "./layout.ts";

@@ -19,7 +19,7 @@ import * as z from "zod";
 import { ignoreInGit } from "../../process/files/git-ignore.ts";
 import { Problem } from "../../process/problem.ts";
 import { VERSIONS } from "../../src/protocol/versions.ts";
-import { storeDirectory } from "../disk-store/folder.ts";
+import { storeDirectory } from "../disk-store/objects.ts";
 import type { Layout } from "./layout.ts";
 import { localFilesDirectory } from "./local-files.ts";
 import { storedVersion } from "./stored-version.ts";

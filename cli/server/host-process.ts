@@ -11,7 +11,7 @@ import { isLoopback } from "../../src/api/loopback.ts";
 import { ownClientUrls } from "../host-settings/public-names.ts";
 import { HOST_CERTIFICATE, type HostSettings, PUBLIC_CERTIFICATE } from "../host-settings/settings.ts";
 import { restartOnClockJump } from "../system/clock-watch.ts";
-import { type Supervisor, supervise } from "../system/kept-running.ts";
+import { type Supervisor, supervise } from "../system/supervisor.ts";
 import { SERVED_CERTIFICATE } from "../system/paths.ts";
 import { peersOf } from "../worker/scripts.ts";
 import { expiryOf } from "./expiry.ts";

@@ -4,7 +4,7 @@ import { lstatSync } from "node:fs";
 import { rm } from "node:fs/promises";
 import { commandLine } from "../../process/installation.ts";
 import { Problem } from "../../process/problem.ts";
-import { keysIn, scratchDirectory, storeDirectory } from "../disk-store/folder.ts";
+import { keysIn, scratchDirectory, storeDirectory } from "../disk-store/objects.ts";
 import { type DiskStore, serveDiskStore } from "../disk-store/server.ts";
 import { removeStamp, renewStamp, requireSameStore } from "../disk-store/stamp.ts";
 

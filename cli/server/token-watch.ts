@@ -5,7 +5,7 @@
 import { mkdirSync, renameSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { Problem } from "../../process/problem.ts";
-import { TOKENS_FILE } from "../../src/config/token-folder.ts";
+import { TOKENS_FILE } from "../../src/config/token-directory.ts";
 import { readVariables } from "../host-settings/settings.ts";
 import { readTokens } from "../tokens/secrets-file.ts";
 

@@ -32,7 +32,7 @@ import { INPUT_REFUSALS, Journal, type Sent } from "./journal.ts";
 import { type Input, type Plan, planRun } from "./plan.ts";
 import { requestBody, requireSupportedFlags, type TaskFlags } from "./request.ts";
 import { DecryptionFailed, saveResult } from "./result.ts";
-import { ResultDirectory } from "./result-folder.ts";
+import { ResultDirectory } from "./result-directory.ts";
 import { FileChanged, RunFiles } from "./run-files.ts";
 import { type SealFlags, sealingOf } from "./sealing.ts";
 

@@ -7,7 +7,7 @@ import { basename, join } from "node:path";
 import { Problem, UsageProblem } from "../../process/problem.ts";
 import { encodingOf } from "../../src/api/json-file.ts";
 import { shellWord } from "../terminal/output.ts";
-import { visibleIn, warnOfSkipped } from "./folder.ts";
+import { visibleIn, warnOfSkipped } from "./input-directory.ts";
 
 export interface Unparsed {
   /**

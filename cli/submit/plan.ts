@@ -10,10 +10,10 @@ import { warnOnce } from "../connection/target.ts";
 import type { NamedPaths } from "../connection/transfers.ts";
 import { withProgress } from "../terminal/progress.ts";
 import { checkInput } from "./bare-input.ts";
-import { hashFile, type OwnFile } from "./folder.ts";
+import { hashFile, type OwnFile } from "./input-directory.ts";
 import { openInputs, type Unparsed } from "./input-set.ts";
 import { contentOf } from "./request.ts";
-import type { ResultDirectory } from "./result-folder.ts";
+import type { ResultDirectory } from "./result-directory.ts";
 
 export interface Input extends Omit<Unparsed, "content"> {
   readonly given: object;

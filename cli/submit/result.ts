@@ -2,7 +2,7 @@
 
 import { mkdir, rm, stat } from "node:fs/promises";
 import { dirname, join } from "node:path";
-import { writeAtomically } from "../../process/files/write-whole.ts";
+import { writeAtomically } from "../../process/files/atomic-write.ts";
 import { commandLine } from "../../process/installation.ts";
 import { Problem } from "../../process/problem.ts";
 import { sentence } from "../../process/sentence.ts";

@@ -7,7 +7,7 @@ import type { SealedFile } from "../../src/client/sealed.ts";
 import type { NamedPaths } from "../connection/transfers.ts";
 import { noteUpload } from "../connection/uploads.ts";
 import { megabytes, reportingTo } from "../terminal/progress.ts";
-import { type OwnFile, versionOf } from "./folder.ts";
+import { type OwnFile, versionOf } from "./input-directory.ts";
 import { sealFiles } from "./sealing.ts";
 
 interface RunFilesParts {

@@ -4,7 +4,7 @@
  * workerd has no monotonic clock.
  */
 import { LOCAL_STEP_BACK_MS_MAX, STEP_BACK_MS_MAX } from "../../src/replica/consensus/steady-clock.ts";
-import type { Supervisor } from "./kept-running.ts";
+import type { Supervisor } from "./supervisor.ts";
 
 const POLL_MS = 250;
 const READING_MS_MAX = 50;

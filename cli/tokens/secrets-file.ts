@@ -6,7 +6,7 @@ import { dirname } from "node:path";
 import { parseEnv } from "node:util";
 import { flush } from "../../process/files/flush.ts";
 import { readJson, readText } from "../../process/files/read-json.ts";
-import { writeAtomically } from "../../process/files/write-whole.ts";
+import { writeAtomically } from "../../process/files/atomic-write.ts";
 import { Problem } from "../../process/problem.ts";
 import { describeWriteError } from "../../process/system-error.ts";
 import {
@@ -22,7 +22,7 @@ import {
   storedRole,
   type TokenEntry,
 } from "../../src/config/tokens.ts";
-import { withDirectoryLock } from "../system/folder-lock.ts";
+import { withDirectoryLock } from "../system/directory-lock.ts";
 
 type Secrets = Readonly<Record<string, unknown>>;
 

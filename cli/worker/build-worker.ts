@@ -3,7 +3,7 @@ import { readdirSync, rmSync } from "node:fs";
 import { basename, join } from "node:path";
 import { build, type Format, type Plugin, stop } from "esbuild";
 import { dashboardFiles, WASM_FILES } from "../../src/dashboard/build.ts";
-import { OPTIONAL_VERIFIERS } from "./switches.ts";
+import { OPTIONAL_VERIFIERS } from "./optional-verifiers.ts";
 
 /** The entry point for a process that runs a single replica, relative to the project root. */
 export const HOST_WORKER = "src/host-worker.ts";

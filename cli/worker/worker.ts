@@ -6,7 +6,7 @@ import { appendFileSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFile
 import { join } from "node:path";
 import { INSTALLATION, PACKAGED } from "../../process/installation.ts";
 import { buildOrReuse } from "./build-cache.ts";
-import { OPTIONAL_VERIFIERS } from "./switches.ts";
+import { OPTIONAL_VERIFIERS } from "./optional-verifiers.ts";
 
 const PACKAGED_WORKER = join(INSTALLATION, "dist", "worker");
 

@@ -8,7 +8,7 @@ import {
   LEASE_PHASES,
   LEASES_MAX,
 } from "../state-machine/records.ts";
-import { truncateMiddle } from "../state-machine/shortened.ts";
+import { truncateMiddle } from "../state-machine/truncate.ts";
 import type * as shown from "../state-machine/views.ts";
 import { CALCULATOR_DIGITS } from "./constants.ts";
 import {

@@ -1,6 +1,6 @@
 /** Exports and imports a cluster's data as a stream of lines, so that it never has to fit in memory. */
 import type { Imported } from "../api/exports.ts";
-import { ofType } from "./answers.ts";
+import { ofType } from "./responses.ts";
 import type { Channel } from "./channel.ts";
 import type { ClusterCalls, ReadOptions } from "./client.ts";
 import { ClientError, reasonOf } from "./errors.ts";

@@ -2,12 +2,12 @@
 
 import { KEY_CHECK_MS_MAX, MS_PER_SIGNAL } from "../api/constants.ts";
 import type { List, TaskResponse, TaskView } from "../api/tasks.ts";
-import { type Content, readContent, type Expected, isExpected, NO_CONTENT, ofType } from "./answers.ts";
+import { type Content, readContent, type Expected, isExpected, NO_CONTENT, ofType } from "./responses.ts";
 import { backupCalls } from "./backup.ts";
 import { submitInParts } from "./batch-parts.ts";
 import { parseCalldata } from "./calldata.ts";
 import { type Call, createChannel, sendDelete } from "./channel.ts";
-import { createCleartextCheck } from "./clear-checks.ts";
+import { createCleartextCheck } from "./cleartext-checks.ts";
 import type {
   CallOptions,
   Client,
@@ -28,7 +28,7 @@ import { withLeases } from "./leases.ts";
 import { operationCalls } from "./operations.ts";
 import { pagesOf } from "./pages.ts";
 import { at, json, query } from "./paths.ts";
-import { submitStrictIfNeeded } from "./submitting.ts";
+import { submitStrictIfNeeded } from "./strict-submission.ts";
 import { waitForTask, waitForTasks } from "./task-waits.ts";
 import { logWarning } from "./warnings.ts";
 

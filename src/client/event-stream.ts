@@ -3,7 +3,7 @@
  * received.
  */
 import { HEARTBEAT_HEADER } from "../api/constants.ts";
-import { ofType } from "./answers.ts";
+import { ofType } from "./responses.ts";
 import { backoff } from "./backoff.ts";
 import { type Channel, pause } from "./channel.ts";
 import type { EventsOptions, StreamedEvent } from "./client.ts";

@@ -5,7 +5,7 @@ import type { FileCheck, FileUpload, ListedFile, StoredFile } from "../api/files
 import type { TaskResult } from "../api/graphs.ts";
 import type { List } from "../api/tasks.ts";
 import { byteCount } from "../proofs/byte-count.ts";
-import { FILE, hashOf, NO_CONTENT } from "./answers.ts";
+import { FILE, hashOf, NO_CONTENT } from "./responses.ts";
 import { backoff } from "./backoff.ts";
 import { type Channel, sendDelete, pause } from "./channel.ts";
 import { notSent } from "./encode.ts";
@@ -21,7 +21,7 @@ import {
   writeAt,
 } from "./node-files.ts";
 import { at, json, query } from "./paths.ts";
-import { save } from "./saving.ts";
+import { save } from "./save-file.ts";
 import { PartBody, stall } from "./stalls.ts";
 
 export type { FileSource };

@@ -4,7 +4,7 @@
  */
 import type { LeaseOffer } from "../api/workers.ts";
 import { hasExactNumbers, losesDigits, withExactNumbers, writeExactJson } from "../proofs/exact-numbers.ts";
-import { readContent } from "./answers.ts";
+import { readContent } from "./responses.ts";
 
 export interface Lease extends LeaseOffer {
   /** The input as JSON text, with full precision. Present only if a number in `input` had to be rounded. */

@@ -1,5 +1,5 @@
 /** Builds paths and queries, and reads response bodies. */
-import { readContent } from "./answers.ts";
+import { readContent } from "./responses.ts";
 import { ClientError } from "./errors.ts";
 
 export function query(parameters: Readonly<Record<string, string | number | boolean | undefined>>): string {

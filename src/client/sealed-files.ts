@@ -20,7 +20,7 @@ import {
   sourceOf,
   writeAt,
 } from "./node-files.ts";
-import { save } from "./saving.ts";
+import { save } from "./save-file.ts";
 
 /** A file encrypted with its own key. You can use it in any number of tasks. */
 export interface SealedFile {

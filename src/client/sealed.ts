@@ -9,7 +9,7 @@ import { ExactNumber } from "../proofs/exact-numbers.ts";
 import { checkClearSignals, type PublicSignals } from "../proofs/systems/clear-signals.ts";
 import { InvalidField } from "../proofs/systems/system.ts";
 import { encryptText, type Identities, isRecipient, parseIdentities as parseKeyFile } from "./age.ts";
-import { cleartextChecks } from "./clear-checks.ts";
+import { cleartextChecks } from "./cleartext-checks.ts";
 import { encodeBody, notSent } from "./encode.ts";
 import type { SealedUpload } from "./sealed-files.ts";
 

@@ -2,7 +2,7 @@
  * Reads the time of the last successful backup. An installed server's backup job records it in a file, which
  * `troika serve` exposes to the Worker in the same directory as the tokens.
  */
-import type { Directory } from "./token-folder.ts";
+import type { Directory } from "./token-directory.ts";
 
 export const BACKUP_STATUS_FILE = "last-backup.json";
 

@@ -7,11 +7,11 @@
 import { type LogFormat, log } from "../telemetry/log.ts";
 import { type LastBackup, lastBackupIn } from "./backup-status.ts";
 import { S3_VARIABLES, type StoreSettings, storeSettings } from "./file-store.ts";
-import { misspelledVariables } from "./near-miss.ts";
+import { misspelledVariables } from "./closest-match.ts";
 import { PendingSettings } from "./pending-settings.ts";
 import { HINTS_WITHIN, type Jurisdiction } from "./regions.ts";
 import { sharedKey } from "./shared-key.ts";
-import { type CurrentTokens, tokensIn } from "./token-folder.ts";
+import { type CurrentTokens, tokensIn } from "./token-directory.ts";
 import { MORE_TOKENS, type TokenEntry, tokenList, tokensAllowed } from "./tokens.ts";
 import { DAY_MS, type VariableName, type Variables, variables } from "./variables.ts";
 import { VERSION } from "./version.ts";

@@ -2,7 +2,7 @@
  * Reads the changes in a host's `variables.json` that won't take effect until it restarts. `troika serve`
  * writes them to a file next to the tokens.
  */
-import type { Directory } from "./token-folder.ts";
+import type { Directory } from "./token-directory.ts";
 
 export const PENDING_FILE = "pending.json";
 const FRESH_MS = 500;

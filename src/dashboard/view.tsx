@@ -9,10 +9,10 @@ import { route } from "./routes.ts";
 import { useScrolling } from "./scrolling.ts";
 import { OverviewView } from "./views/overview.tsx";
 
-const lazyViews = signal<typeof import("./views/later.tsx") | "failed" | undefined>(undefined);
+const lazyViews = signal<typeof import("./views/lazy-views.tsx") | "failed" | undefined>(undefined);
 
 async function load(): Promise<void> {
-  lazyViews.value = await import("./views/later.tsx").catch(() => "failed" as const);
+  lazyViews.value = await import("./views/lazy-views.tsx").catch(() => "failed" as const);
 }
 
 export function View() {

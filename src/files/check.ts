@@ -8,7 +8,7 @@ import { _SHA256 } from "@noble/hashes/sha2.js";
 import { bytesToHex, hexToBytes } from "@noble/hashes/utils.js";
 import type { CheckProgress, CheckResult, FileRecord } from "../state-machine/file-records.ts";
 import { PartLost, partKey, type StoredFile } from "./parts.ts";
-import { chunksOf } from "./reading.ts";
+import { chunksOf } from "./read-chunks.ts";
 import type { FileStore } from "./store.ts";
 
 /**

@@ -27,7 +27,7 @@ import { metricsOf } from "./status/metrics.ts";
 import { reportOf } from "./status/overview.ts";
 import { tokenTableOf, variableSecretsOf } from "./status/tokens.ts";
 import type { Store } from "./storage/store.ts";
-import { eventsOf, streamExport, streamOperations } from "./streamed-answers.ts";
+import { eventsOf, streamExport, streamOperations } from "./streamed-responses.ts";
 
 export interface CallContext {
   readonly engine: Engine;

@@ -15,7 +15,7 @@ import type { Founding } from "./bootstrap.ts";
 import { Applier } from "./consensus/apply.ts";
 import { recordLimits } from "./limits.ts";
 import type { Store } from "./storage/store.ts";
-import { type ExportSource, streamExport } from "./streamed-answers.ts";
+import { type ExportSource, streamExport } from "./streamed-responses.ts";
 
 export function isFromLeader({ messages }: PeerBody): boolean {
   return messages.some(({ type }) => type === "heartbeat" || type === "append-request");

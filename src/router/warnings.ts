@@ -5,9 +5,9 @@
 import * as z from "zod";
 import type { FieldError, Problem } from "../api/problem.ts";
 import { optionsWith } from "../api/task-options.ts";
-import { unwrapSchema } from "../api/tidy.ts";
+import { unwrapSchema } from "../api/normalize-body.ts";
 import { fieldName, invalid, pointer } from "../api/validation.ts";
-import { lettersOf, closestMatch } from "../config/near-miss.ts";
+import { lettersOf, closestMatch } from "../config/closest-match.ts";
 
 export const WARNINGS_MAX = 20;
 const NAME_LENGTH_MAX = 64;

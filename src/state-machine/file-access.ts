@@ -15,7 +15,7 @@ import { type Refused, refused } from "./outcomes.ts";
 import { type Caller, mayUseCircuit } from "./owners.ts";
 import type { TaskRecord } from "./records.ts";
 import { RULE } from "./rules.ts";
-import { CIRCUITS, resultOf } from "./state/file-register.ts";
+import { CIRCUITS, resultOf } from "./state/file-registry.ts";
 import type { State } from "./state/state.ts";
 import type { VisibleFile, TaskView } from "./views.ts";
 

@@ -3,7 +3,7 @@ import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
-import { allAddresses } from "../../cli/cluster/token-folder.ts";
+import { allAddresses } from "../../cli/cluster/token-directory.ts";
 import { clientUrls } from "../../cli/host-settings/public-names.ts";
 import type { ClusterView } from "../../src/api/members.ts";
 

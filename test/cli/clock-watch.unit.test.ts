@@ -1,6 +1,6 @@
 import { afterEach, expect, test, vi } from "vitest";
 import { restartOnClockJump } from "../../cli/system/clock-watch.ts";
-import type { Supervisor } from "../../cli/system/kept-running.ts";
+import type { Supervisor } from "../../cli/system/supervisor.ts";
 
 afterEach(() => {
   vi.restoreAllMocks();

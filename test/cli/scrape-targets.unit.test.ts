@@ -4,7 +4,7 @@ import type { AddressInfo } from "node:net";
 import { expect, onTestFinished, test } from "vitest";
 import { scrapeFiles } from "../../cli/cluster/scrape-configuration.ts";
 import type { ClusterView } from "../../src/api/members.ts";
-import { captureOutput } from "../install/folder-machine.ts";
+import { captureOutput } from "../install/fake-machine.ts";
 
 async function addressOf(host: string): Promise<string> {
   const server = createServer((_, response) => response.end(JSON.stringify({ host })));

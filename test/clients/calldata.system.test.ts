@@ -10,7 +10,7 @@ import { circuitFiles, recorded, SCHEMES } from "../circuits/index.ts";
 import { gnarkVector } from "../proofs/gnark/vectors.ts";
 import { startSnarkjs } from "../worker-sim/snarkjs.ts";
 import { type Contract, type Evm, hasEvm, library, startEvm } from "./evm/evm.ts";
-import { NON_RETRYABLE_RESPONSES } from "./foreign.ts";
+import { NON_RETRYABLE_RESPONSES } from "./proxy-responses.ts";
 import { ALL, BUILD_MS, hasToolchains, shell } from "./programs.ts";
 import { pythonPath } from "./python-path.ts";
 import type { Fault } from "./relays.ts";

@@ -7,7 +7,7 @@ import { existsSync, mkdtempSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { beforeAll, describe, expect, test } from "vitest";
 import { ProverError } from "../../worker-sim/failures/prover-error.ts";
-import { scriptedProvers, TASK } from "../worker-sim/commands/scripted.ts";
+import { scriptedProvers, TASK } from "../worker-sim/commands/scripted-provers.ts";
 import { BUILD_MS, hasToolchains, inCheckout } from "./programs.ts";
 import { buildProvers, EXTENSIONS, LANGUAGES, type Language } from "./provers/build.ts";
 

@@ -6,7 +6,7 @@ import { randomBytes, randomUUID } from "node:crypto";
 import { describe, expect, test } from "vitest";
 import { eventually } from "../cluster/harness.ts";
 import type { DriverResponse } from "./driver.ts";
-import { edgeError } from "./foreign.ts";
+import { edgeError } from "./proxy-responses.ts";
 import { ALL, hasToolchains } from "./programs.ts";
 import { faultSequence, type Reply } from "./relays.ts";
 import {

@@ -2,7 +2,7 @@
 import { spawnSync } from "node:child_process";
 import { readFileSync } from "node:fs";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
-import { SECRET, type SealedFixture, startSealedFixture } from "./sealed-setting.ts";
+import { SECRET, type SealedFixture, startSealedFixture } from "./sealed-fixture.ts";
 import { sealingShell } from "./sealing-shell.ts";
 
 const hasAge = spawnSync("age", ["--version"]).status === 0;

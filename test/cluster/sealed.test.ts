@@ -19,7 +19,7 @@ import {
   sealFile,
 } from "../../src/client/sealed.ts";
 import { runPool } from "../../worker-sim/pool/library.ts";
-import { SECRET, type SealedFixture, startSealedFixture } from "./sealed-setting.ts";
+import { SECRET, type SealedFixture, startSealedFixture } from "./sealed-fixture.ts";
 
 const INPUT = { preimage: [SECRET, "8"], context: "5" };
 const DIGEST = String(poseidon2([BigInt(SECRET), 8n]));

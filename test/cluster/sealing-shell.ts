@@ -1,7 +1,7 @@
 import { execFile } from "node:child_process";
 import { promisify } from "node:util";
 import { LAUNCHER } from "../../process/installation.ts";
-import type { SealedFixture } from "./sealed-setting.ts";
+import type { SealedFixture } from "./sealed-fixture.ts";
 
 /** Runs a script that can call `troika`, with the recipient in `POOL_KEY`. */
 export async function sealingShell(

@@ -7,7 +7,7 @@ import { build } from "esbuild";
 import { expect, test } from "vitest";
 import { rowKey } from "../../src/replica/storage/row-keys.ts";
 import { oneWorker } from "../support/one-worker.ts";
-import { collidingTaskIds } from "../support/shared-places.ts";
+import { collidingTaskIds } from "../support/row-key-collisions.ts";
 
 const [SHARING = []] = collidingTaskIds(1);
 const OTHER = "019a20c7-e9b1-7abc-8def-000000000000";

@@ -23,7 +23,7 @@ import { CIRCUITS, type CircuitName, circuitFiles, recorded, SCHEMES } from "../
 import { troika } from "../cli/in-process.ts";
 import { eventually } from "../cluster/harness.ts";
 import { corruptProofs } from "../worker-sim/faulty-machine.ts";
-import { type InProcessPool, startPool } from "../worker-sim/own-pool.ts";
+import { type InProcessPool, startPool } from "../worker-sim/in-process-pool.ts";
 
 const dir = mkdtempSync(join(tmpdir(), "troika drop-in "));
 const ON_BN254 = SCHEMES.filter(({ curve }) => curve === "bn128");

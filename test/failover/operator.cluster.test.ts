@@ -8,7 +8,7 @@ import { titleOf } from "./cells.ts";
 import { World } from "./world.ts";
 
 // Import dynamically, so that the client loads after the fake WebSocket has been installed.
-const { variablesOf, FOLLOWER } = await import("./promises.ts");
+const { variablesOf, FOLLOWER } = await import("./guarantees.ts");
 const { runOperatorCell, operatorCells } = await import("./operator.ts");
 
 const { CELLS } = process.env;

@@ -6,7 +6,7 @@
 import { pause } from "../../src/client/channel.ts";
 import { type Client, ClientError, createClient } from "../../src/client/index.ts";
 import { type CellOf, combinationsOf, DIMENSIONS } from "./cells.ts";
-import { BOUNDS, FOLLOWER, LEADER, Scenario, type Stage, THIRD } from "./promises.ts";
+import { BOUNDS, FOLLOWER, LEADER, Scenario, type Stage, THIRD } from "./guarantees.ts";
 import { LEARNER, NEWCOMER } from "./world.ts";
 
 const OPERATOR_DIMENSIONS = {

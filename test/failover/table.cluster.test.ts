@@ -13,7 +13,7 @@ import { allCells, pairsOf, pairwiseCells, titleOf } from "./cells.ts";
 import { LEARNER, NEWCOMER, World } from "./world.ts";
 
 // Import dynamically, so that the client loads after the fake WebSocket has been installed.
-const { Scenario, variablesOf, FOLLOWER } = await import("./promises.ts");
+const { Scenario, variablesOf, FOLLOWER } = await import("./guarantees.ts");
 const { createClient } = await import("../../src/client/index.ts");
 
 const { CELLS } = process.env;

@@ -7,7 +7,7 @@ import { type RouterOptions, route } from "../../src/router/router.ts";
 import { Group, NAMES } from "../replica/harness.ts";
 import { Connections } from "../support/production-rules.ts";
 import type { Cell } from "./cells.ts";
-import type { Stage } from "./promises.ts";
+import type { Stage } from "./guarantees.ts";
 import { ClientSocket, type ServerSocket, stubNodeTimers } from "./sockets.ts";
 
 type Transport = ReturnType<RouterOptions["transport"]>;

@@ -15,7 +15,7 @@ import { type FileHandle, open } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, onTestFinished, test, vi } from "vitest";
-import { scratchDirectory } from "../../cli/disk-store/folder.ts";
+import { scratchDirectory } from "../../cli/disk-store/objects.ts";
 import { type DiskStore, serveDiskStore } from "../../cli/disk-store/server.ts";
 import { checkStep } from "../../src/files/check.ts";
 import { diskStore } from "../../src/files/disk.ts";

@@ -7,7 +7,7 @@ import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { readSettings } from "../../cli/host-settings/settings.ts";
 import { initHosts } from "../../cli/hosts/init.ts";
 import { event, eventually } from "../cluster/harness.ts";
-import { ClusterController, REPLICAS } from "../support/group.ts";
+import { ClusterController, REPLICAS } from "../support/cluster-controller.ts";
 import { ENTRY } from "../support/hosts.ts";
 import { machineOf } from "../support/machines.ts";
 import { freePort } from "../support/ports.ts";

@@ -7,7 +7,7 @@ import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { eventually } from "../cluster/harness.ts";
 import type { Cell } from "../failover/cells.ts";
-import { FOLLOWER, Scenario, variablesOf } from "../failover/promises.ts";
+import { FOLLOWER, Scenario, variablesOf } from "../failover/guarantees.ts";
 import { type BuiltWorker, type Host, startHosts } from "../support/hosts.ts";
 import { dropPackets } from "../support/links.ts";
 

@@ -5,7 +5,7 @@ import { BACKUP_UNIT } from "../../cli/install/backup-job.ts";
 import { readCredentials } from "../../cli/tokens/credentials.ts";
 import { createClient } from "../../src/client/index.ts";
 import { isFirstAdmin } from "../../src/config/tokens.ts";
-import type { FakeMachine } from "../install/folder-machine.ts";
+import type { FakeMachine } from "../install/fake-machine.ts";
 import { type History, pickVictim, type HistoryContext, type Step } from "./history.ts";
 import { InstalledHosts, type Invitation } from "./installed-hosts.ts";
 import { ONE, Operator, THREE, TWO } from "./operator.ts";

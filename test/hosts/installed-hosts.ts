@@ -12,7 +12,7 @@ import { installHost } from "../../cli/install/host.ts";
 import { inviteHost } from "../../cli/install/invite.ts";
 import type { InstallOptions } from "../../cli/install/options.ts";
 import { readCredentials, trustCa } from "../../cli/tokens/credentials.ts";
-import { type FakeMachine, fakeMachine } from "../install/folder-machine.ts";
+import { type FakeMachine, fakeMachine } from "../install/fake-machine.ts";
 import { freePort } from "../support/ports.ts";
 import type { HistoryContext } from "./history.ts";
 import { ONE, type Operator, VARIABLES } from "./operator.ts";

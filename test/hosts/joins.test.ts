@@ -7,7 +7,7 @@ import { rmSync, writeFileSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
 import { afterAll, type TestContext, test, vi } from "vitest";
 import { readSettings, readVariables } from "../../cli/host-settings/settings.ts";
-import { callOwnReplica } from "../../cli/server/ask-host.ts";
+import { callOwnReplica } from "../../cli/server/call-host.ts";
 import { createClient } from "../../src/client/index.ts";
 import { eventually } from "../cluster/harness.ts";
 import { type MemoryBucket, startMemoryBucket } from "../support/memory-bucket.ts";

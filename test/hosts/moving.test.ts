@@ -16,7 +16,7 @@ import { workerdConfiguration } from "../../cli/server/workerd-configuration.ts"
 import { createClient } from "../../src/client/index.ts";
 import { eventually } from "../cluster/harness.ts";
 import { removeOnExit, killOnExit, OWN_SESSION } from "../support/children.ts";
-import { ClusterController, REPLICAS } from "../support/group.ts";
+import { ClusterController, REPLICAS } from "../support/cluster-controller.ts";
 import { buildHostWorker } from "../support/hosts.ts";
 import { startLoad } from "../support/load/load.ts";
 import { copyToMachine, machineOf } from "../support/machines.ts";

@@ -16,7 +16,7 @@ import { type Client, createClient } from "../../src/client/index.ts";
 import { COMMITS } from "../release/releases.ts";
 import { checkOut } from "../support/checkout.ts";
 import { removeOnExit } from "../support/children.ts";
-import { REPLICAS } from "../support/group.ts";
+import { REPLICAS } from "../support/cluster-controller.ts";
 import { type BuiltWorker, buildHostWorker, type Hosts, startHosts } from "../support/hosts.ts";
 
 interface Line {

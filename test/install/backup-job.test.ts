@@ -14,9 +14,9 @@ import { installBackupJob, runBackupJob, writeBackupUnits } from "../../cli/inst
 import { installHost } from "../../cli/install/host.ts";
 import { planInstallation } from "../../cli/install/plan.ts";
 import { completeBackup } from "../../cli/install/server-backup.ts";
-import { writePrivate } from "../../process/files/private-folder.ts";
+import { writePrivate } from "../../process/files/write-private.ts";
 import { freePort } from "../support/ports.ts";
-import { contentsOf, type FakeMachine, fakeMachine, captureOutput } from "./folder-machine.ts";
+import { contentsOf, type FakeMachine, fakeMachine, captureOutput } from "./fake-machine.ts";
 
 let machine: FakeMachine;
 beforeEach(() => {

@@ -4,10 +4,10 @@
  */
 import { expect, test } from "vitest";
 import type { HostLink } from "../../cli/install/cluster-link.ts";
-import { findSettingsMismatch } from "../../cli/install/current-variables.ts";
+import { findSettingsMismatch } from "../../cli/install/settings-check.ts";
 import { configurationIn } from "../../cli/tokens/secrets-file.ts";
 import { sharedSettings } from "../../src/config/shared-settings.ts";
-import { digestOfTokens } from "../../src/config/token-folder.ts";
+import { digestOfTokens } from "../../src/config/token-directory.ts";
 
 const digest = digestOfTokens([]);
 const OF_0_7_0 = { tokens_digest: digest };

@@ -7,7 +7,7 @@ import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { afterEach, beforeEach, expect, onTestFinished, test, vi } from "vitest";
 import { deleteOldVersions } from "../../cli/install/old-versions.ts";
-import { captureOutput } from "./folder-machine.ts";
+import { captureOutput } from "./fake-machine.ts";
 
 const [OLD, CURRENT] = ["troika-0.9.0-x64-0123abcd", "troika-0.10.0-x64-4567abcd"];
 const OLD_NODE = `/usr/local/lib/${OLD}/bin/node`;

@@ -22,7 +22,7 @@ import {
   longRunningScript,
   script,
   type PoolHarness,
-} from "./workshop.ts";
+} from "./pool-harness.ts";
 
 const variables = { LEASE_MS: "3000" };
 const UNHARMED = { status: "completed", attempts_spent: 0 };

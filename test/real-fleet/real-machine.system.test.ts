@@ -13,7 +13,7 @@ import { type ProofRequest, runPool } from "../../worker-sim/pool/library.ts";
 import { openSpool } from "../../worker-sim/pool/delivery/spool.ts";
 import { type Cluster, ready, startCluster } from "../cluster/harness.ts";
 import { until } from "./fleet.ts";
-import { openPoolHarness, longRunningScript, script } from "./workshop.ts";
+import { openPoolHarness, longRunningScript, script } from "./pool-harness.ts";
 
 const UNHARMED = { status: "completed", attempts_spent: 0 };
 const hasPython = spawnSync("python3", ["--version"]).status === 0;

@@ -6,7 +6,7 @@ import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, type TestContext, test } from "vitest";
 import { newIdentity, seal } from "../../src/client/sealed.ts";
 import { type Cluster, eventually, ready, startCluster } from "../cluster/harness.ts";
-import { openPoolHarness, script } from "./workshop.ts";
+import { openPoolHarness, script } from "./pool-harness.ts";
 
 let cluster: Cluster;
 beforeAll(async () => {

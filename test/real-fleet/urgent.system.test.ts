@@ -8,7 +8,7 @@ import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, type TestContext, test } from "vitest";
 import { runPool } from "../../worker-sim/pool/library.ts";
 import { type Cluster, eventually, ready, startCluster } from "../cluster/harness.ts";
-import { openPoolHarness, type RunningPool, script } from "./workshop.ts";
+import { openPoolHarness, type RunningPool, script } from "./pool-harness.ts";
 
 /** A prover that blocks until the file `all` exists. */
 const PROVE = script(

@@ -9,7 +9,7 @@
  */
 import { expect, test } from "vitest";
 import { Group, NAMES } from "./harness.ts";
-import { RoutingClient } from "./routed.ts";
+import { RoutingClient } from "./routing-client.ts";
 
 const FROM = Number(process.env.FROM ?? 1);
 const TO = Number(process.env.TO ?? FROM + 7);

@@ -2,7 +2,7 @@
 import { afterEach, expect, test } from "vitest";
 import type { ProposeResponse } from "../../src/replica/consensus/proposal-queue.ts";
 import { EVENT, Group, type GroupOptions, NAMES } from "./harness.ts";
-import { RoutingClient } from "./routed.ts";
+import { RoutingClient } from "./routing-client.ts";
 
 const MINUTE_MS = 60_000;
 const HOUR_MS = 3_600_000;

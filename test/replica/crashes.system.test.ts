@@ -6,7 +6,7 @@
  */
 import { afterEach, describe, expect, test } from "vitest";
 import { differences, recordsOf } from "../support/records.ts";
-import { CRASH_STEP_PATTERN, CrashTrigger } from "../support/steps.ts";
+import { CRASH_STEP_PATTERN, CrashTrigger } from "../support/crash-points.ts";
 import { type Body, Group, type GroupOptions, NAMES, submission } from "./harness.ts";
 import type { Platform } from "./platform.ts";
 

@@ -2,7 +2,7 @@
 import { afterEach, expect, test } from "vitest";
 import type { ExportLine } from "../../src/state-machine/index.ts";
 import { Group } from "./harness.ts";
-import { RoutingClient } from "./routed.ts";
+import { RoutingClient } from "./routing-client.ts";
 
 let group: Group;
 let routed: RoutingClient;

@@ -3,7 +3,7 @@
  * is still handling a request.
  */
 import { expect, onTestFinished, test } from "vitest";
-import { sendRequest } from "../router/answer.ts";
+import { sendRequest } from "../router/send-request.ts";
 import { applied, fakeGroup } from "../router/fake-group.ts";
 import { Group } from "./harness.ts";
 

@@ -29,7 +29,7 @@ import {
   HIBERNATE_AFTER_MS,
   overloadedError,
 } from "../support/production-rules.ts";
-import { withStepHook } from "../support/steps.ts";
+import { withStepHook } from "../support/crash-points.ts";
 import { VirtualTime } from "./time.ts";
 
 export interface Durable {

@@ -7,7 +7,7 @@ import { parseConfiguration } from "../../src/config/configuration.ts";
 import { stubsOf } from "../../src/protocol/stubs.ts";
 import { recordLimits } from "../../src/replica/limits.ts";
 import { Group, NAMES } from "./harness.ts";
-import { RoutingClient } from "./routed.ts";
+import { RoutingClient } from "./routing-client.ts";
 
 describe("after a deployment", () => {
   let group: Group;

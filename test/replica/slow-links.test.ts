@@ -13,7 +13,7 @@ import { routerTransport } from "../../src/router/cluster-client/transport.ts";
 import { route } from "../../src/router/router.ts";
 import { EVENT, Group, NAMES } from "./harness.ts";
 import type { Call } from "./platform.ts";
-import { RoutingClient } from "./routed.ts";
+import { RoutingClient } from "./routing-client.ts";
 
 const LARGE = { input: { data: "x".repeat(1_000_000) } };
 const isLarge = (text: string): boolean => text.length > 100_000;

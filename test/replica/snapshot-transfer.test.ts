@@ -8,7 +8,7 @@ import { RecordStore } from "../../src/replica/storage/record-store.ts";
 import type { TaskRecord } from "../../src/state-machine/records.ts";
 import { taskOf } from "../state-machine/machine.ts";
 import fc from "../support/properties.ts";
-import { collidingTaskIds } from "../support/shared-places.ts";
+import { collidingTaskIds } from "../support/row-key-collisions.ts";
 import { storageOn } from "./platform.ts";
 import { ReplicaStorage, expectSameRecords, stagedRecords, transfer } from "./storage-pair.ts";
 

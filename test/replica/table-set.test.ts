@@ -8,7 +8,7 @@ import { isTaskAfter, rowKey } from "../../src/replica/storage/row-keys.ts";
 import { FIRST_POSITION, isAfter, positionOf, TableSet } from "../../src/replica/storage/table-set.ts";
 import fc from "../support/properties.ts";
 import { storedRecords } from "../support/records.ts";
-import { collidingTaskIds } from "../support/shared-places.ts";
+import { collidingTaskIds } from "../support/row-key-collisions.ts";
 import { Disk, storageOn } from "./platform.ts";
 
 const ids = collidingTaskIds(4).flat();

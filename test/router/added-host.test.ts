@@ -1,6 +1,6 @@
 /** Tests the router of a host that joined the cluster after it was bootstrapped. */
 import { expect, test } from "vitest";
-import { sendRequest } from "./answer.ts";
+import { sendRequest } from "./send-request.ts";
 import { broken, fakeGroup } from "./fake-group.ts";
 
 test("the router finds its own replica after all the original members have left", async () => {

@@ -2,7 +2,7 @@
 import { expect, test } from "vitest";
 import { createStateMachine } from "../../src/state-machine/index.ts";
 import { createMemoryRecords } from "../support/memory-records.ts";
-import { sendRequest } from "./answer.ts";
+import { sendRequest } from "./send-request.ts";
 import { fakeGroup } from "./fake-group.ts";
 
 test.each([

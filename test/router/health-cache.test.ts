@@ -1,7 +1,7 @@
 /** Public health and readiness checks: how often they query the replicas, and how old a response may be. */
 import { createHash } from "node:crypto";
 import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
-import { sendRequest } from "./answer.ts";
+import { sendRequest } from "./send-request.ts";
 import { type FakeGroup, fakeGroup, NAMES, timed } from "./fake-group.ts";
 
 beforeEach(() => {

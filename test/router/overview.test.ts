@@ -5,7 +5,7 @@ import type { CircuitOverview, Overview } from "../../src/api/overview.ts";
 import type { ReplicaResponse, ReplicaReport } from "../../src/protocol/rpc.ts";
 import { routerTransport } from "../../src/router/cluster-client/transport.ts";
 import { route } from "../../src/router/router.ts";
-import { sendRequest } from "./answer.ts";
+import { sendRequest } from "./send-request.ts";
 import { fakeGroup, NAMES, timed } from "./fake-group.ts";
 
 beforeEach(() => void vi.spyOn(console, "log").mockImplementation(() => undefined));

@@ -4,7 +4,7 @@
  */
 import { afterEach, beforeEach, expect, it, vi } from "vitest";
 import { proofChecks } from "../../src/router/compute/concurrency-limiter.ts";
-import { sendRequest } from "./answer.ts";
+import { sendRequest } from "./send-request.ts";
 import { applied, fakeGroup, timed } from "./fake-group.ts";
 
 beforeEach(() => {

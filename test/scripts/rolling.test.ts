@@ -6,7 +6,7 @@ import { afterEach, beforeEach, expect, test, vi } from "vitest";
 import { deploy } from "../../cli/commands/deploy.ts";
 import { createClient } from "../../src/client/index.ts";
 import { eventually } from "../cluster/harness.ts";
-import { REPLICAS } from "../support/group.ts";
+import { REPLICAS } from "../support/cluster-controller.ts";
 import { type Load, startLoad } from "../support/load/load.ts";
 import { Scripts } from "./scripts.ts";
 

@@ -28,7 +28,7 @@ import {
 } from "../../src/state-machine/index.ts";
 import type { OpenTask } from "../../src/state-machine/record-store.ts";
 import { FRESH_MS } from "../../worker-sim/pool/decisions.ts";
-import { type VirtualClock, START } from "./agenda.ts";
+import { type VirtualClock, START } from "./virtual-clock.ts";
 import type { Cluster } from "./cluster.ts";
 import type { Machine, MachineObserver } from "./machine.ts";
 import { type Choice, movesOf, findSkippedTask } from "./order.ts";

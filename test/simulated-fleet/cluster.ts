@@ -18,7 +18,7 @@ import {
   type StateMachine,
 } from "../../src/state-machine/index.ts";
 import { createMemoryRecords } from "../support/memory-records.ts";
-import type { VirtualClock, Timer } from "./agenda.ts";
+import type { VirtualClock, Timer } from "./virtual-clock.ts";
 import { Follower } from "./follower.ts";
 
 export interface PingedSocket extends WorkerSocket {

@@ -3,7 +3,7 @@
  * of the run.
  */
 import { expect, test } from "vitest";
-import { START } from "./agenda.ts";
+import { START } from "./virtual-clock.ts";
 import { type Options, type Result, simulate } from "./simulation.ts";
 import { HOUR, NEVER, SECOND, type Story, scenarioFrom } from "./stories.ts";
 

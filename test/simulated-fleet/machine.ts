@@ -1,7 +1,7 @@
 /** A machine that runs the real pool. Only its prover, its disk and its network are simulated. */
 import { deliverSpool } from "../../worker-sim/pool/delivery/delivery.ts";
 import { createPoolWorker, type PoolWorker } from "../../worker-sim/pool/worker/worker.ts";
-import type { VirtualClock } from "./agenda.ts";
+import type { VirtualClock } from "./virtual-clock.ts";
 import type { Cluster } from "./cluster.ts";
 import { Disk } from "./disk.ts";
 import { Link } from "./network.ts";

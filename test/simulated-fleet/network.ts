@@ -8,7 +8,7 @@ import { pause, RETRY_FOR_MS } from "../../src/client/channel.ts";
 import { deferred } from "../../src/client/deferred.ts";
 import { type CallOptions, type Client, ClientError } from "../../src/client/index.ts";
 import { type Listener, listenerRefusal, OVER } from "../../src/replica/leader/work-notifications.ts";
-import type { VirtualClock } from "./agenda.ts";
+import type { VirtualClock } from "./virtual-clock.ts";
 import type { Cluster, PingedSocket } from "./cluster.ts";
 import type { Router } from "./router.ts";
 import type { NetworkPlan } from "./scenario.ts";

@@ -8,7 +8,7 @@
  * - It exits only when it is told to.
  */
 import { hasEnded } from "../../src/state-machine/index.ts";
-import type { VirtualClock } from "./agenda.ts";
+import type { VirtualClock } from "./virtual-clock.ts";
 import type { Cluster } from "./cluster.ts";
 import type { Machine } from "./machine.ts";
 import type { Attempt } from "./prover.ts";

@@ -8,7 +8,7 @@ import { changeCosts, type Timings } from "../../worker-sim/commands/decisions.t
 import type { Proved, ProveOptions, Prover } from "../../worker-sim/contract/prover.ts";
 import { ProverError, type ProverErrorCode } from "../../worker-sim/failures/prover-error.ts";
 import type { ProofJob } from "../../worker-sim/contract/proof-job.ts";
-import { START } from "./agenda.ts";
+import { START } from "./virtual-clock.ts";
 import type { Machine, World } from "./machine.ts";
 import type { Cause, TaskPlan } from "./scenario.ts";
 

@@ -15,7 +15,7 @@ import type {
 import { ClientError } from "../../src/client/errors.ts";
 import type { Configuration } from "../../src/config/configuration.ts";
 import { withExtendedWait } from "../../src/replica/leader/fault-wait.ts";
-import { renderAndCacheLeases } from "../../src/router/routes/offers.ts";
+import { renderAndCacheLeases } from "../../src/router/routes/render-leases.ts";
 import { PARENTS_CAPABILITY } from "../../src/state-machine/graph-records.ts";
 import type { CommandBody, LeaseGrant, Outcome, Refused } from "../../src/state-machine/index.ts";
 import type { Cluster } from "./cluster.ts";

@@ -8,7 +8,7 @@ import { RULES_VERSION, type TaskRecord } from "../../src/state-machine/index.ts
 import { AUTOMATIC_RULES } from "../../src/state-machine/rules.ts";
 import { Random } from "../raft/simulation/random.ts";
 import { putCircuit, taskOf } from "../state-machine/machine.ts";
-import { VirtualClock, START, flushMicrotasks } from "./agenda.ts";
+import { VirtualClock, START, flushMicrotasks } from "./virtual-clock.ts";
 import { Checks, type OutcomeCounts, type Violation } from "./checks.ts";
 import { Cluster } from "./cluster.ts";
 import { GraphChecks } from "./graphs.ts";

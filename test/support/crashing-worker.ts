@@ -7,7 +7,7 @@
  * test kills the process.
  */
 import worker, { Replica as Deployed } from "../../src/worker.ts";
-import { CRASH_STEP_PATTERN, type CrashPlan, CrashTrigger, withStepHook } from "./steps.ts";
+import { CRASH_STEP_PATTERN, type CrashPlan, CrashTrigger, withStepHook } from "./crash-points.ts";
 
 const HOLD_MS = 20_000;
 

@@ -1,6 +1,6 @@
 /** Upgrades three hosts one after the other, as docs/hosts.md describes, under a steady, mixed load. */
 
-import { longestGap, REPLICAS } from "./group.ts";
+import { longestGap, REPLICAS } from "./cluster-controller.ts";
 import { type BuiltWorker, ENTRY, type Hosts } from "./hosts.ts";
 import { pause } from "./load/clients.ts";
 import { type Findings, type LoadOptions, startLoad } from "./load/load.ts";

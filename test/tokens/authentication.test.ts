@@ -4,7 +4,7 @@
  */
 import { describe, expect, it, onTestFinished, vi } from "vitest";
 import { isLoopback } from "../../src/api/loopback.ts";
-import { sendRequest } from "../router/answer.ts";
+import { sendRequest } from "../router/send-request.ts";
 import { type FakeGroup, fakeGroup, NAMES, timed } from "../router/fake-group.ts";
 
 function answeringGroup(): FakeGroup {

@@ -14,7 +14,7 @@ import {
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, afterEach, beforeAll, beforeEach, expect, test, vi } from "vitest";
-import { allAddresses } from "../../cli/cluster/token-folder.ts";
+import { allAddresses } from "../../cli/cluster/token-directory.ts";
 import { readCredentials } from "../../cli/tokens/credentials.ts";
 import { readTokens } from "../../cli/tokens/secrets-file.ts";
 import type { ClusterView } from "../../src/api/members.ts";

@@ -7,7 +7,7 @@ import type { Request } from "playwright-core";
 import { afterAll, afterEach, beforeAll, describe, expect, test } from "vitest";
 import { createClient } from "../../src/client/index.ts";
 import { browserMissing, type Visit, visit } from "../browser/browser.ts";
-import { enabledActions } from "../browser/offers.ts";
+import { enabledActions } from "../browser/enabled-actions.ts";
 import { openStage, type Stage } from "../browser/stage.ts";
 import { eventually } from "../cluster/harness.ts";
 import { tokenEntryOf } from "../support/tokens.ts";

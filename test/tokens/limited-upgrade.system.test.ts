@@ -4,7 +4,7 @@
  */
 import { expect, onTestFinished, test } from "vitest";
 import { createClient } from "../../src/client/index.ts";
-import { REPLICAS } from "../support/group.ts";
+import { REPLICAS } from "../support/cluster-controller.ts";
 import { tokenEntryOf } from "../support/tokens.ts";
 import { startOlder } from "../upgrade/older-replicas.ts";
 

@@ -3,7 +3,7 @@ import { expect, onTestFinished, test, vi } from "vitest";
 import { createClient } from "../../src/client/index.ts";
 import { troika } from "../cli/in-process.ts";
 import { BEFORE_STORED_TOKENS } from "../release/releases.ts";
-import { REPLICAS } from "../support/group.ts";
+import { REPLICAS } from "../support/cluster-controller.ts";
 import { tokenEntryOf } from "../support/tokens.ts";
 import { startOlder, switchCode } from "../upgrade/older-replicas.ts";
 

@@ -6,7 +6,7 @@ import { CIRCUITS_MAX } from "../../src/state-machine/apply/circuits.ts";
 import { exportIn, newDirectory } from "../backup/support.ts";
 import { troika } from "../cli/in-process.ts";
 import { BEFORE_STORED_TOKENS } from "../release/releases.ts";
-import { ClusterController, REPLICAS } from "../support/group.ts";
+import { ClusterController, REPLICAS } from "../support/cluster-controller.ts";
 import { startMemoryBucket } from "../support/memory-bucket.ts";
 import { startOlder, switchCode } from "./older-replicas.ts";
 

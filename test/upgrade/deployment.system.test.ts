@@ -9,7 +9,7 @@ import { RULES_VERSION } from "../../src/state-machine/index.ts";
 import { AUTOMATIC_RULES, RULE } from "../../src/state-machine/rules.ts";
 import { recordsIn } from "../cluster/storage.ts";
 import { COMMITS, RELEASES } from "../release/releases.ts";
-import { ClusterController, REPLICAS } from "../support/group.ts";
+import { ClusterController, REPLICAS } from "../support/cluster-controller.ts";
 import { pause } from "../support/load/clients.ts";
 import { startLoad } from "../support/load/load.ts";
 import { differences } from "../support/records.ts";

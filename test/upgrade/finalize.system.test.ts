@@ -6,7 +6,7 @@ import { afterAll, beforeAll, expect, test, vi } from "vitest";
 import { remindToFinalize } from "../../cli/cluster/finalize-reminder.ts";
 import { AUTOMATIC_RULES, RULES_VERSION } from "../../src/state-machine/rules.ts";
 import { BEFORE_FINALIZING } from "../release/releases.ts";
-import { ClusterController, REPLICAS } from "../support/group.ts";
+import { ClusterController, REPLICAS } from "../support/cluster-controller.ts";
 import type { Workerd } from "../support/workerd.ts";
 import { startOlder, switchCode } from "./older-replicas.ts";
 

@@ -18,7 +18,7 @@ import { seededBytes, hashOfStored, TROIKA_TOKENS } from "../files/support.ts";
 import { COMMITS } from "../release/releases.ts";
 import { checkOut } from "../support/checkout.ts";
 import { removeOnExit, killOnExit } from "../support/children.ts";
-import { REPLICAS } from "../support/group.ts";
+import { REPLICAS } from "../support/cluster-controller.ts";
 import { freePort } from "../support/ports.ts";
 import { startS3 } from "../support/s3.ts";
 

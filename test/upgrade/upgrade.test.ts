@@ -12,7 +12,7 @@ import type { IdempotencyRecord } from "../../src/state-machine/records.ts";
 import { databaseOf, recordsIn } from "../cluster/storage.ts";
 import { COMMITS } from "../release/releases.ts";
 import { Disk, storageOn } from "../replica/platform.ts";
-import { ClusterController, REPLICAS } from "../support/group.ts";
+import { ClusterController, REPLICAS } from "../support/cluster-controller.ts";
 import { differences } from "../support/records.ts";
 import { startWorkerd, type Workerd } from "../support/workerd.ts";
 import { EVENTS, type HeldLease, recorded, unpackStorage, VARIABLES } from "./recorded.ts";

@@ -15,7 +15,7 @@ import { loadCalculator } from "../../worker-sim/prover/calculator/calculator.ts
 import { CIRCUITS, circuitFiles } from "../circuits/index.ts";
 import { troika } from "../cli/in-process.ts";
 import { eventually } from "../cluster/harness.ts";
-import { startPool } from "./own-pool.ts";
+import { startPool } from "./in-process-pool.ts";
 
 const directory = mkdtempSync(join(tmpdir(), "troika calculators "));
 const at = (name: string) => join(directory, name);

@@ -14,7 +14,7 @@ import { startCluster, type TestCluster } from "../../testing/index.ts";
 import { CIRCUITS, circuitFiles } from "../circuits/index.ts";
 import { troika } from "../cli/in-process.ts";
 import { startFileServer } from "./artifacts/file-server.ts";
-import { startPool } from "./own-pool.ts";
+import { startPool } from "./in-process-pool.ts";
 
 const directory = mkdtempSync(join(tmpdir(), "troika explained "));
 const at = (name: string) => join(directory, name);

@@ -10,7 +10,7 @@ import { expect, onTestFinished, test } from "vitest";
 import { createClient } from "../../src/client/index.ts";
 import { startCluster } from "../../testing/index.ts";
 import { eventually } from "../cluster/harness.ts";
-import { startPool } from "./own-pool.ts";
+import { startPool } from "./in-process-pool.ts";
 
 const KEY_BYTES = 10_000;
 const names = (count: number) => Array.from({ length: count }, (_, n) => `c-${n}`);

@@ -3,7 +3,7 @@
  * the error first and a long stack trace after it.
  */
 import { stripVTControlCharacters } from "node:util";
-import { truncateMiddle } from "../../src/state-machine/shortened.ts";
+import { truncateMiddle } from "../../src/state-machine/truncate.ts";
 
 /** Matches the first line of a fatal error from Go, Rust, C++ or Node. */
 const FATAL =

@@ -12,7 +12,7 @@ import { pinnedWords } from "../../src/proofs/systems/noir/values.ts";
 import { InvalidField } from "../../src/proofs/systems/system.ts";
 import type { Proved, ProveOptions, Prover } from "../contract/prover.ts";
 import { ProverError } from "../failures/prover-error.ts";
-import type { AdmissionHandle } from "../contract/turn.ts";
+import type { AdmissionHandle } from "../contract/admission-handle.ts";
 import type { ProofJob } from "../contract/proof-job.ts";
 import { openEnvelope } from "./envelope.ts";
 import { sealedError } from "./failures.ts";

@@ -2,7 +2,7 @@
  * Captures bounded parts of a program's output: a short message for the attempt's error, and a longer excerpt
  * for the operator.
  */
-import { truncateMiddle } from "../../src/state-machine/shortened.ts";
+import { truncateMiddle } from "../../src/state-machine/truncate.ts";
 import { FailureReason } from "../failures/failure-reason.ts";
 
 const MESSAGE_BYTES_MAX = 2_000;

@@ -6,7 +6,7 @@ import { effect, type ReadonlySignal, useSignal } from "@preact/signals";
 import { useEffect, useRef } from "preact/hooks";
 import type { ClientError } from "../../client/index.ts";
 import { isLive, overview } from "./overview.ts";
-import { cancelRead, readLater } from "./pace.ts";
+import { cancelRead, readLater } from "./throttle.ts";
 import { noteError, token } from "./session.ts";
 
 export interface QueryState<Value> {

@@ -7,7 +7,7 @@
  */
 
 import type { EphemeralEvent } from "../../protocol/codec.ts";
-import { yieldToEventLoop } from "../../protocol/next-turn.ts";
+import { yieldToEventLoop } from "../../protocol/event-loop.ts";
 import type { FeedCursor, FeedReader } from "../../state-machine/index.ts";
 import { type Caller, maySee } from "../../state-machine/owners.ts";
 import { Timeouts } from "../consensus/timeouts.ts";

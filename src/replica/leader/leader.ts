@@ -8,7 +8,7 @@
  */
 
 import type { Configuration } from "../../config/configuration.ts";
-import { yieldToEventLoop } from "../../protocol/next-turn.ts";
+import { yieldToEventLoop } from "../../protocol/event-loop.ts";
 import type {
   Declined,
   HeartbeatResult,

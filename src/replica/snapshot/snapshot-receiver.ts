@@ -6,7 +6,7 @@
  * reused, because finished tasks don't change.
  */
 
-import { yieldToEventLoop } from "../../protocol/next-turn.ts";
+import { yieldToEventLoop } from "../../protocol/event-loop.ts";
 import { sleep } from "../../protocol/sleep.ts";
 import { Unreadable } from "../../protocol/versions.ts";
 import type { SnapshotOffer } from "../../raft/index.ts";

@@ -5,7 +5,7 @@
 import type { Configuration } from "../../config/configuration.ts";
 import { NOTHING_PENDING } from "../../config/pending-settings.ts";
 import { sharedSettings } from "../../config/shared-settings.ts";
-import { digestOfTokens } from "../../config/token-folder.ts";
+import { digestOfTokens } from "../../config/token-directory.ts";
 import { isInstallerToken } from "../../config/tokens.ts";
 import type { ReplicaReport } from "../../protocol/rpc.ts";
 import { family } from "../../telemetry/prometheus.ts";

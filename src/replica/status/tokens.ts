@@ -1,6 +1,6 @@
 /**
  * Reports the state of a replica's token table to routers, which use it to validate their caches (see
- * `src/router/cluster-client/token-copy.ts`).
+ * `src/router/cluster-client/token-cache.ts`).
  */
 
 import { secretOf } from "../../config/tokens.ts";

@@ -10,7 +10,7 @@ import { isRecent } from "../recent.ts";
 import { knowLeader, type LeaderHint } from "./find-leader.ts";
 import { ObservationCache } from "./observation-cache.ts";
 import { ProposalCoalescer } from "./proposal-coalescer.ts";
-import { TokenCache } from "./token-copy.ts";
+import { TokenCache } from "./token-cache.ts";
 
 const CREATE_MS = 1_000;
 /**

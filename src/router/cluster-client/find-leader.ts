@@ -8,7 +8,7 @@ import type { LogEvent } from "../../telemetry/log.ts";
 import { type AttemptResult, within } from "./call.ts";
 import type { ObservationCache } from "./observation-cache.ts";
 import { observeOnce } from "./replica-request.ts";
-import type { TokenCache } from "./token-copy.ts";
+import type { TokenCache } from "./token-cache.ts";
 import type { Transport } from "./transport.ts";
 
 export interface LeaderHint {

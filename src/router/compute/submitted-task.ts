@@ -9,9 +9,9 @@ import {
   submissionOptions,
   taskName,
 } from "../../api/tasks.ts";
-import { unwrapSchema } from "../../api/tidy.ts";
+import { unwrapSchema } from "../../api/normalize-body.ts";
 import { invalid, validate, validateBody } from "../../api/validation.ts";
-import { closestMatch } from "../../config/near-miss.ts";
+import { closestMatch } from "../../config/closest-match.ts";
 import { factsOf } from "../../proofs/systems/catalog.ts";
 import { isObject } from "../../proofs/systems/circom/protocol.ts";
 import type { Warnings } from "../warnings.ts";

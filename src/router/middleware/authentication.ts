@@ -17,7 +17,7 @@ import { hashedText, hasNewerRights, secretOf, type TokenEntry } from "../../con
 import { type Credential, isValidAt, type TokenSecret } from "../../state-machine/token-records.ts";
 import { ClusterCache } from "../cluster-client/cluster-cache.ts";
 import type { Guard } from "../cluster-client/cluster-client.ts";
-import type { TokenRefresher } from "../cluster-client/token-questions.ts";
+import type { TokenRefresher } from "../cluster-client/token-refresh.ts";
 import { equalDigests, sha256Hex } from "../compute/digest.ts";
 import { isRecent } from "../recent.ts";
 import { callerOf, type Identity } from "./authorization.ts";

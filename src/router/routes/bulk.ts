@@ -8,7 +8,7 @@ import { FIRST_CURSOR } from "../../api/constants.ts";
 import { type Problem, problem, type Result } from "../../api/problem.ts";
 import { withoutUndefined } from "../../api/render.ts";
 import { BULK_TASKS_MAX, bulkDone, bulkRequest } from "../../api/tasks.ts";
-import { yieldToEventLoop } from "../../protocol/next-turn.ts";
+import { yieldToEventLoop } from "../../protocol/event-loop.ts";
 import type { TaskFilter } from "../../protocol/rpc.ts";
 import { FORWARD_MS } from "../cluster-client/cluster-client.ts";
 import { json } from "../reply.ts";

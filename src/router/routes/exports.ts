@@ -10,7 +10,7 @@ import {
 } from "../../api/exports.ts";
 import { type Problem, problem, type Result } from "../../api/problem.ts";
 import { validate } from "../../api/validation.ts";
-import { yieldToEventLoop } from "../../protocol/next-turn.ts";
+import { yieldToEventLoop } from "../../protocol/event-loop.ts";
 import type { ExportLine } from "../../protocol/rpc.ts";
 import { lineVersion } from "../../state-machine/versions.ts";
 import { linesOf, UnreadableBody } from "../middleware/request-body.ts";

@@ -37,7 +37,7 @@ import {
   type Route,
   WRITE_PROBLEMS,
 } from "../route.ts";
-import { renderAndCacheLeases } from "./offers.ts";
+import { renderAndCacheLeases } from "./render-leases.ts";
 import { verifyProofFile } from "./proof-files.ts";
 import { propose } from "./requests.ts";
 import { withTimeoutCause } from "./timeout-cause.ts";

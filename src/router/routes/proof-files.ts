@@ -5,14 +5,14 @@
  */
 import { bytesToHex } from "@noble/hashes/utils.js";
 import { problem, type Result } from "../../api/problem.ts";
-import { chunksOf } from "../../files/reading.ts";
+import { chunksOf } from "../../files/read-chunks.ts";
 import { runToCompletion } from "../../proofs/steps.ts";
 import { PROOF_BYTES_MAX } from "../../proofs/systems/sp1-compressed/proof-file.ts";
 import { sleep } from "../../protocol/sleep.ts";
 import { FORWARD_MS } from "../cluster-client/cluster-client.ts";
 import type { ProofVerdict, TaskCircuit, TaskStatement } from "../compute/circuits.ts";
 import { tooBusy } from "../compute/concurrency-limiter.ts";
-import { BufferSemaphore } from "../compute/places.ts";
+import { BufferSemaphore } from "../compute/buffer-semaphore.ts";
 import { countVerification } from "../http-metrics.ts";
 import type { RequestContext } from "../route.ts";
 import { type Found, findFile, awaitStore } from "./files.ts";

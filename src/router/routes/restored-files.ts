@@ -15,7 +15,7 @@ import {
 import { fileIdSchema } from "../../api/files.ts";
 import { problem, type Result } from "../../api/problem.ts";
 import { withoutUndefined } from "../../api/render.ts";
-import { type BackupObject, markedObjects, restoreObjects, unmarkObjects } from "../../files/restoring.ts";
+import { type BackupObject, markedObjects, restoreObjects, unmarkObjects } from "../../files/restore.ts";
 import type { Bytes } from "../../files/store.ts";
 import { partLength } from "../../state-machine/file-records.ts";
 import type { RestoreQuery, RestoreView } from "../../state-machine/views.ts";

@@ -20,10 +20,10 @@ import {
   submission,
   submissionOptions,
 } from "../../api/tasks.ts";
-import { unwrapSchema } from "../../api/tidy.ts";
+import { unwrapSchema } from "../../api/normalize-body.ts";
 import { extraCharacters, withExactNumbers } from "../../proofs/exact-numbers.ts";
 import { type Circuit, circuits, type Steps } from "../../proofs/index.ts";
-import { yieldToEventLoop } from "../../protocol/next-turn.ts";
+import { yieldToEventLoop } from "../../protocol/event-loop.ts";
 import type { ClientKey, SubmitTask } from "../../state-machine/commands.ts";
 import type { BatchOutcome, Submitted } from "../../state-machine/outcomes.ts";
 import { FORWARD_MS } from "../cluster-client/cluster-client.ts";

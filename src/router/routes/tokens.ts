@@ -21,7 +21,7 @@ import {
   type Route,
   WRITE_PROBLEMS,
 } from "../route.ts";
-import { collectConfiguredTokens, OLDER_RELEASE, type ConfiguredSecret } from "../variable-tokens.ts";
+import { collectConfiguredTokens, OLDER_RELEASE, type ConfiguredSecret } from "../configured-tokens.ts";
 import { propose } from "./requests.ts";
 
 const timeOf = (instant: number | undefined): string | undefined =>

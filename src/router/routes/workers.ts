@@ -28,7 +28,7 @@ import { ITEM_BYTES_MAX } from "../middleware/request-body.ts";
 import { json, NO_CONTENT } from "../reply.ts";
 import { createRoute, READ_HEADERS, READ_PROBLEMS, type Route, WRITE_PROBLEMS } from "../route.ts";
 import { WARNINGS_MAX } from "../warnings.ts";
-import { renderAndCacheLeases } from "./offers.ts";
+import { renderAndCacheLeases } from "./render-leases.ts";
 import { outcomeOf, propose, readHeaders, refusal } from "./requests.ts";
 
 const HEARTBEATS_PER_LEASE = 3;

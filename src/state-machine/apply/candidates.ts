@@ -3,7 +3,7 @@
  * now.
  */
 
-import { firstByRules8 } from "../legacy/kept-retries.ts";
+import { firstByRules8 } from "../legacy/reserved-retries.ts";
 import type { Instant, TaskRecord, WorkerRecord } from "../records.ts";
 import { RULE } from "../rules.ts";
 import { doubtedFor } from "../scheduling/avoidance.ts";

@@ -10,7 +10,7 @@ import { storedIds } from "../file-records.ts";
 import type { Outcome, Refused } from "../outcomes.ts";
 import { refused } from "../outcomes.ts";
 import { RULE } from "../rules.ts";
-import { CIRCUITS } from "../state/file-register.ts";
+import { CIRCUITS } from "../state/file-registry.ts";
 import type { State } from "../state/state.ts";
 import { requeueIfHalted } from "./prefetching.ts";
 

@@ -19,7 +19,7 @@ import type {
 import { fileReferenceRefusal } from "../file-access.ts";
 import { storedIds } from "../file-records.ts";
 import { addChild, deletionRefusal, parentRefusal } from "../graphs/blocking.ts";
-import { raisePriority } from "../graphs/raising.ts";
+import { raisePriority } from "../graphs/priority-inheritance.ts";
 import { type RetryRefusal, retryChild } from "../graphs/retrying.ts";
 import { advanceGraphs } from "../graphs/steps.ts";
 import type { BatchOutcome, Outcome, Refused, Submitted } from "../outcomes.ts";

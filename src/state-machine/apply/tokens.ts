@@ -7,7 +7,7 @@ import type { Command, PutToken, RevokeToken } from "../commands.ts";
 import type { ExportedRecords } from "../export-format.ts";
 import { type Outcome, type Refused, refused, tokenEnded } from "../outcomes.ts";
 import type { State } from "../state/state.ts";
-import { bytesOfToken } from "../state/token-register.ts";
+import { bytesOfToken } from "../state/token-registry.ts";
 import {
   type Credential,
   isValidAt,

@@ -9,7 +9,7 @@ import { type Refused, refused } from "../outcomes.ts";
 import { type Caller, mayUseCircuit } from "../owners.ts";
 import type { TaskRecord } from "../records.ts";
 import { RULE } from "../rules.ts";
-import { RELATIVE_BYTES } from "../state/graph-register.ts";
+import { RELATIVE_BYTES } from "../state/graph-registry.ts";
 import type { State } from "../state/state.ts";
 import { attemptBytesOf, statementBytes } from "../state/statement-bytes.ts";
 import { taskEnd } from "../state/task-lifecycle.ts";

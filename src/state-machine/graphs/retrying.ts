@@ -7,7 +7,7 @@ import { parentIdsOf } from "../graph-records.ts";
 import type { Refused } from "../outcomes.ts";
 import { refused } from "../outcomes.ts";
 import type { TaskRecord } from "../records.ts";
-import { RELATIVE_BYTES } from "../state/graph-register.ts";
+import { RELATIVE_BYTES } from "../state/graph-registry.ts";
 import type { State } from "../state/state.ts";
 import { CHANGED_STATEMENT_BYTES } from "../state/statement-bytes.ts";
 import { retry } from "../state/task-lifecycle.ts";

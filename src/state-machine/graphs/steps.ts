@@ -7,7 +7,7 @@ import type { TaskRecord } from "../records.ts";
 import type { State } from "../state/state.ts";
 import { hasEnded } from "../task-status.ts";
 import { readRelative, notifyChild } from "./blocking.ts";
-import { raisePriority } from "./raising.ts";
+import { raisePriority } from "./priority-inheritance.ts";
 import { reopenChild } from "./reopening.ts";
 import { type RetryRefusal, continueRetry } from "./retrying.ts";
 

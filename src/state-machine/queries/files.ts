@@ -3,7 +3,7 @@
 import { circuitsWith, managedBy } from "../file-access.ts";
 import { type FileRecord, type FileView, partLength } from "../file-records.ts";
 import { type Caller, mayUseCircuit } from "../owners.ts";
-import { CIRCUITS } from "../state/file-register.ts";
+import { CIRCUITS } from "../state/file-registry.ts";
 import type { State } from "../state/state.ts";
 import type { Page } from "../views.ts";
 

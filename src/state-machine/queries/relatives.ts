@@ -2,7 +2,7 @@
 import { leasedParents } from "../file-access.ts";
 import { type Caller, maySee, mayUseCircuit } from "../owners.ts";
 import type { OpenTask } from "../record-store.ts";
-import { resultOf } from "../state/file-register.ts";
+import { resultOf } from "../state/file-registry.ts";
 import type { State } from "../state/state.ts";
 import type { Relative, Relatives, TaskResult } from "../views.ts";
 

@@ -12,7 +12,7 @@ import { Tally } from "../scheduling/tally.ts";
 import { WaitingQueue } from "../scheduling/task-queue.ts";
 import { hasEnded, isQueued } from "../task-status.ts";
 import type { Backlog } from "../views.ts";
-import { DuplicateIndex } from "./open-contents.ts";
+import { DuplicateIndex } from "./duplicate-index.ts";
 import { statementBytes } from "./statement-bytes.ts";
 import { currentAttempt, provingSince } from "./task-lifecycle.ts";
 import type { WorkerCapacity } from "./worker-capacity.ts";

@@ -42,7 +42,7 @@ export const access: readonly Mutation[] = [
   {
     id: "list-of-one-host",
     fault: "the list lacks the tokens of other hosts",
-    file: "src/router/variable-tokens.ts",
+    file: "src/router/configured-tokens.ts",
     before: ", ...responses])",
     after: "])",
     killer: OTHER_HOST,

@@ -16,7 +16,7 @@ export const backups: readonly Mutation[] = [
   {
     id: "backup-dated-by-machine",
     fault: "a wrong date on the backup machine expires generations early",
-    file: "cli/backup/folder.ts",
+    file: "cli/backup/run-backup.ts",
     before: "created_at: origin.created_at,",
     after: "created_at: new Date().toISOString(),",
     killer: test(
@@ -137,7 +137,7 @@ export const backups: readonly Mutation[] = [
   {
     id: "leftovers-include-last-backup",
     fault: "a failed backup deletes the files of the last one",
-    file: "cli/backup/folder.ts",
+    file: "cli/backup/run-backup.ts",
     before: "...(last?.file_ids ?? []), ",
     after: "",
     killer: test(
@@ -163,7 +163,7 @@ export const backups: readonly Mutation[] = [
     before: '"files", GENERATIONS]',
     after: '"files"]',
     killer: test(
-      "test/install/refusals.test.ts",
+      "test/install/preconditions.test.ts",
       "the backup job isn't installed for a directory that a service could modify",
     ),
   },
@@ -200,7 +200,7 @@ export const backups: readonly Mutation[] = [
   {
     id: "backup-keeps-leftovers",
     fault: "files left by a failed run keep the disk full",
-    file: "cli/backup/folder.ts",
+    file: "cli/backup/run-backup.ts",
     before: "return removeOtherFiles(target.folder, needed, requireLease);",
     after: "return Promise.resolve();",
     killer: test(
@@ -270,14 +270,14 @@ export const backups: readonly Mutation[] = [
     before: "seen.get(name)?.size !== size",
     after: "!seen.has(name)",
     killer: test(
-      "test/backup/shared-folder.system.test.ts",
+      "test/backup/shared-directory.system.test.ts",
       "a backup waits for another machine's backup, however long it takes",
     ),
   },
   {
     id: "backup-is-not-reported",
     fault: "the cluster never learns of a backup",
-    file: "cli/backup/folder.ts",
+    file: "cli/backup/run-backup.ts",
     before: "await report(run, collected);",
     after: "",
     killer: test(

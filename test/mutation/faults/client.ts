@@ -63,7 +63,7 @@ export const client: readonly Mutation[] = [
   {
     id: "cut-answer",
     fault: "a task was submitted, and the client reports an unexpected answer",
-    file: "src/client/answers.ts",
+    file: "src/client/responses.ts",
     before: "parseContent(await response.text())",
     after: 'parseContent(await response.text().catch(() => ""))',
     killer: test("test/client/client.test.ts", "retries a call whose response was truncated"),

@@ -5,7 +5,7 @@ export const diskStore: readonly Mutation[] = [
   {
     id: "disk-object-not-synced",
     fault: "a power failure empties a confirmed part",
-    file: "cli/disk-store/folder.ts",
+    file: "cli/disk-store/objects.ts",
     before: "await flush(partial);",
     after: "",
     killer: test(
@@ -16,7 +16,7 @@ export const diskStore: readonly Mutation[] = [
   {
     id: "disk-name-not-synced",
     fault: "a power failure removes a confirmed part",
-    file: "cli/disk-store/folder.ts",
+    file: "cli/disk-store/objects.ts",
     before: "await Promise.all([...parentsOf(directory, key), directory].map(flush));",
     after: "",
     killer: test(
@@ -38,11 +38,11 @@ export const diskStore: readonly Mutation[] = [
   {
     id: "disk-room-counted-twice",
     fault: "concurrent uploads use the disk space reserved for the Raft log",
-    file: "cli/disk-store/room.ts",
+    file: "cli/disk-store/space-guard.ts",
     before: " - this.#writingBytes",
     after: "",
     killer: test(
-      "test/files/disk-room.system.test.ts",
+      "test/files/disk-space.system.test.ts",
       "uploads leave disk space for results and the log, and the cluster reports when it is rejecting them",
     ),
   },

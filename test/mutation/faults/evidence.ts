@@ -140,7 +140,7 @@ export const evidence: readonly Mutation[] = [
   {
     id: "file-forgets-circuits",
     fault: "a limited token gets 404 for its own result",
-    file: "src/state-machine/state/file-register.ts",
+    file: "src/state-machine/state/file-registry.ts",
     before: "if (file.task_circuits !== undefined) return file;",
     after: "",
     killer: test(

@@ -6,7 +6,7 @@ import { type Mutation, test } from "../mutation.ts";
 
 const table = (title: string) => test("test/failover/table.cluster.test.ts", title);
 const operator = (title: string) => test("test/failover/operator.cluster.test.ts", title);
-const changes = (title: string) => test("test/replica/change-evidence.test.ts", title);
+const changes = (title: string) => test("test/replica/membership-preconditions.test.ts", title);
 const CHANGES = "src/replica/membership/membership-changes.ts";
 const FIND_LEADER = "src/router/cluster-client/find-leader.ts";
 const LINK_CHECK = "src/replica/membership/link-check.ts";
@@ -31,7 +31,7 @@ export const failover: readonly Mutation[] = [
   {
     id: "silent-host-not-left",
     fault: "a long poll hangs on a frozen host for a minute",
-    file: "src/client/silent-hosts.ts",
+    file: "src/client/host-prober.ts",
     before: "if (others.length === 0) return",
     after: "if (others.length >= 0) return",
     killer: table("clients fail over from a frozen host"),
@@ -208,7 +208,7 @@ export const failover: readonly Mutation[] = [
     before: "this.#failedAt.set(successor, this.#options.now());",
     after: "{ this.#failedAt.clear(); this.#failedAt.set(successor, this.#options.now()); }",
     killer: test(
-      "test/replica/change-evidence.test.ts",
+      "test/replica/membership-preconditions.test.ts",
       "a transfer without a target skips the voters to which earlier transfers failed",
     ),
   },

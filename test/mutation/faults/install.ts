@@ -1,7 +1,7 @@
 /** Faults in the installers, which run as root. */
 import { type Mutation, test } from "../mutation.ts";
 
-const REFUSALS = "test/install/refusals.test.ts";
+const REFUSALS = "test/install/preconditions.test.ts";
 const LOSSES = "test/install/losses.system.test.ts";
 
 export const install: readonly Mutation[] = [

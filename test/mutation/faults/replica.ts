@@ -299,7 +299,7 @@ export const replica: readonly Mutation[] = [
     before: 'new Set(["pre-vote-request", "vote-request"])',
     after: 'new Set(["pre-vote-request"])',
     killer: test(
-      "test/replica/differing-states.test.ts",
+      "test/replica/state-divergence.test.ts",
       "is not reelected after a restart, even if it was the last leader",
     ),
   },

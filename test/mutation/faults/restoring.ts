@@ -11,7 +11,7 @@ export const restoring: readonly Mutation[] = [
   {
     id: "restore-replaces-object",
     fault: "a restore overwrites an object that has other bytes",
-    file: "src/files/restoring.ts",
+    file: "src/files/restore.ts",
     before: "present === undefined || is_recorded",
     after: "true",
     killer: killer("neither replaces nor deletes the objects that the bucket had before"),

@@ -2,8 +2,8 @@
 import { type Mutation, test } from "../mutation.ts";
 
 const AUTH = "src/router/middleware/authentication.ts";
-const COPY = "src/router/cluster-client/token-copy.ts";
-const QUESTIONS = "src/router/cluster-client/token-questions.ts";
+const COPY = "src/router/cluster-client/token-cache.ts";
+const QUESTIONS = "src/router/cluster-client/token-refresh.ts";
 const RULES = "src/state-machine/apply/tokens.ts";
 const ROUTERS = "test/tokens/routers.cluster.test.ts";
 const MACHINE = "test/tokens/state-machine.test.ts";
@@ -128,7 +128,7 @@ export const tokens: readonly Mutation[] = [
     before: "ids.includes(seen.tokens.id)",
     after: "names.includes(seen.name)",
     killer: test(
-      "test/tokens/token-copy.test.ts",
+      "test/tokens/token-cache.test.ts",
       "a replaced replica that boots from its old disk doesn't count in place of its successor",
     ),
   },

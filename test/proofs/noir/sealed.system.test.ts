@@ -4,7 +4,7 @@ import { join } from "node:path";
 import { compile_program, createFileManager } from "@noir-lang/noir_wasm";
 import { expect, onTestFinished, test } from "vitest";
 import { CRS_FILE } from "../../../worker-sim/prover/noir/bb.ts";
-import { SECRET, startSealedFixture } from "../../cluster/sealed-setting.ts";
+import { SECRET, startSealedFixture } from "../../cluster/sealed-fixture.ts";
 import { sealingShell } from "../../cluster/sealing-shell.ts";
 
 const { NOIR_CRS = "" } = process.env;

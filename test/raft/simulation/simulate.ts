@@ -34,7 +34,7 @@ if (bug !== undefined) {
   console.log(`the fault in the core: ${mutationNamed(bug).fault}`);
 }
 // These modules import the core, so they must be loaded after the mutation is installed.
-const { formatStats } = await import("./figures.ts");
+const { formatStats } = await import("./stats.ts");
 const { minimize } = await import("./minimize.ts");
 const { argumentsOf, commandOf, numbersIn, reportOf, verdictOf } = await import("./report.ts");
 const { STEPS, scenarioOf, FEATURES } = await import("./scenario.ts");

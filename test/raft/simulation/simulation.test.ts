@@ -4,7 +4,7 @@
  * many more seeds.
  */
 import { describe, expect, test } from "vitest";
-import { addStats, emptyStats } from "./figures.ts";
+import { addStats, emptyStats } from "./stats.ts";
 import { commandOf, numbersIn, rangesOf, reportOf } from "./report.ts";
 import { STEPS, scenarioOf } from "./scenario.ts";
 import { simulate } from "./simulation.ts";

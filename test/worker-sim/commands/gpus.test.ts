@@ -5,7 +5,7 @@ import { join } from "node:path";
 import { describe, expect, test } from "vitest";
 import { readProversFile } from "../../../worker-sim/commands/provers-file.ts";
 import { until } from "./processes.ts";
-import { scriptedProvers, TASK } from "./scripted.ts";
+import { scriptedProvers, TASK } from "./scripted-provers.ts";
 
 const { root, serve } = scriptedProvers();
 const gpu = () => `GPU-${randomUUID()}`;

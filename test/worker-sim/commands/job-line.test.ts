@@ -3,7 +3,7 @@ import { createHash } from "node:crypto";
 import { readFileSync } from "node:fs";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { type FileServer, startFileServer } from "../artifacts/file-server.ts";
-import { scriptedProvers, TASK } from "./scripted.ts";
+import { scriptedProvers, TASK } from "./scripted-provers.ts";
 
 const { serve } = scriptedProvers();
 let server: FileServer;

@@ -9,7 +9,7 @@ import { gunzipSync } from "node:zlib";
 import { describe, expect, test } from "vitest";
 import type { CommandProver } from "../../../worker-sim/commands/command-prover.ts";
 import { remainingProcesses, until } from "./processes.ts";
-import { scriptedProvers, TASK } from "./scripted.ts";
+import { scriptedProvers, TASK } from "./scripted-provers.ts";
 
 const { root, serve } = scriptedProvers();
 const NOT_STRICT = expect.stringContaining('neither "strict" nor "check"');

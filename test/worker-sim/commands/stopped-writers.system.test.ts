@@ -11,7 +11,7 @@ import { startGuarded } from "../../../process/guarded.ts";
 import type { Proved } from "../../../worker-sim/contract/prover.ts";
 import { ProverError } from "../../../worker-sim/failures/prover-error.ts";
 import { Random } from "../../raft/simulation/random.ts";
-import { scriptedProvers, TASK } from "./scripted.ts";
+import { scriptedProvers, TASK } from "./scripted-provers.ts";
 
 const SEED = Number(process.env.SEED ?? 1);
 const PIECES = 6;

@@ -8,7 +8,7 @@ import { join } from "node:path";
 import { describe, expect, test } from "vitest";
 import type { CommandProver } from "../../../worker-sim/commands/command-prover.ts";
 import { until } from "./processes.ts";
-import { scriptedProvers, TASK } from "./scripted.ts";
+import { scriptedProvers, TASK } from "./scripted-provers.ts";
 
 const { root, serve } = scriptedProvers();
 

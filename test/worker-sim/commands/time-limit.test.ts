@@ -1,7 +1,7 @@
 /** Tests the error that is reported when the pool stops a command at its time limit. */
 import { expect, test } from "vitest";
 import { ProverError } from "../../../worker-sim/failures/prover-error.ts";
-import { scriptedProvers, TASK } from "./scripted.ts";
+import { scriptedProvers, TASK } from "./scripted-provers.ts";
 
 const { serve } = scriptedProvers();
 

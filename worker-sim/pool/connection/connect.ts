@@ -2,7 +2,7 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { health } from "../../../src/api/cluster.ts";
 import { clusterView } from "../../../src/api/members.ts";
-import { readErrorBody } from "../../../src/client/answers.ts";
+import { readErrorBody } from "../../../src/client/responses.ts";
 import { backoff } from "../../../src/client/backoff.ts";
 import { addresses, fetchOf } from "../../../src/client/channel.ts";
 import { createClientWith } from "../../../src/client/create.ts";

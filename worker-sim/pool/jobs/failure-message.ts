@@ -4,7 +4,7 @@
  */
 import { parseExactJson } from "../../../src/api/json-file.ts";
 import { ExactNumber } from "../../../src/proofs/exact-numbers.ts";
-import { truncateMiddle } from "../../../src/state-machine/shortened.ts";
+import { truncateMiddle } from "../../../src/state-machine/truncate.ts";
 
 /**
  * We truncate messages to this length ourselves, because older clusters would drop the end of a longer one.

@@ -5,7 +5,7 @@
 
 import type { Workspace, Workspaces } from "../../artifacts/workspaces.ts";
 import { ProverError } from "../../failures/prover-error.ts";
-import type { AdmissionHandle } from "../../contract/turn.ts";
+import type { AdmissionHandle } from "../../contract/admission-handle.ts";
 import { canStartUnconfirmed } from "../decisions.ts";
 import type { Delivery } from "../delivery/delivery.ts";
 import type { Job, Jobs } from "./jobs.ts";

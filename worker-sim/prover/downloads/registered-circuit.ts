@@ -15,7 +15,7 @@ import type { CircuitFiles } from "../files/built-in-files.ts";
 import { asMissingFiles } from "./missing-files.ts";
 import { ProverError } from "../../failures/prover-error.ts";
 import type { ThreadJob } from "../thread-job.ts";
-import type { AdmissionHandle } from "../../contract/turn.ts";
+import type { AdmissionHandle } from "../../contract/admission-handle.ts";
 import type { ProofJob } from "../../contract/proof-job.ts";
 
 const artifact = z.object({

@@ -11,7 +11,7 @@ import { asMissingFiles } from "./missing-files.ts";
 import { fetchParentResult } from "./parent-results.ts";
 import { ProverError } from "../../failures/prover-error.ts";
 import { fetchInput } from "./registered-circuit.ts";
-import type { AdmissionHandle } from "../../contract/turn.ts";
+import type { AdmissionHandle } from "../../contract/admission-handle.ts";
 import type { ProofJob } from "../../contract/proof-job.ts";
 
 /** The subdirectory of the attempt's directory that holds the task's files. */

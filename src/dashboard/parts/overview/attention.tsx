@@ -12,7 +12,7 @@ import { useQuery } from "../../live/query.ts";
 import { client } from "../../live/session.ts";
 import { detailOf, failureGroups, namesOf } from "../../model/attention.ts";
 import { plural } from "../../model/format.ts";
-import { type Blocker, blockersOf } from "../../model/holdups.ts";
+import { type Blocker, blockersOf } from "../../model/blockers.ts";
 import { hasResponded, problemOf } from "../../model/replica.ts";
 import { PROVING, WAITING } from "../../model/tasks/phases.ts";
 import { href } from "../../routes.ts";

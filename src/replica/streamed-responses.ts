@@ -2,7 +2,7 @@
 
 import { HEARTBEAT_HEADER } from "../api/constants.ts";
 import { renderOperation, renderTime } from "../api/render.ts";
-import { yieldToEventLoop } from "../protocol/next-turn.ts";
+import { yieldToEventLoop } from "../protocol/event-loop.ts";
 import type { Compacted, Declined, QueryResults, ReadEvents } from "../protocol/rpc.ts";
 import { LazyTimer } from "../runtime/lazy-timer.ts";
 import type { Caller, FeedCursor, FeedReader, StateMachine } from "../state-machine/index.ts";

@@ -3,7 +3,7 @@
  * tasks with the same content.
  */
 import { expect, test } from "vitest";
-import { DuplicateIndex } from "../../src/state-machine/state/open-contents.ts";
+import { DuplicateIndex } from "../../src/state-machine/state/duplicate-index.ts";
 
 test("maps a content hash to its task until it is released", () => {
   const contents = new DuplicateIndex();

@@ -8,7 +8,7 @@ import { sleep } from "../../protocol/sleep.ts";
 import { isRecent } from "../recent.ts";
 import { type Found, type Group, type ProbeOptions, probeLeader } from "./find-leader.ts";
 import { observeOnce } from "./replica-request.ts";
-import type { TokenCache } from "./token-copy.ts";
+import type { TokenCache } from "./token-cache.ts";
 
 /** How long the cache can be used for authentication after it was last confirmed. */
 export const CONFIRMED_MS = 30_000;

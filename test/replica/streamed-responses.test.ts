@@ -1,6 +1,6 @@
 /** Tests how a replica streams the body of `GET /events` in chunks. */
 import { expect, test } from "vitest";
-import { streamEvents } from "../../src/replica/streamed-answers.ts";
+import { streamEvents } from "../../src/replica/streamed-responses.ts";
 import type { Caller } from "../../src/state-machine/index.ts";
 import { Machine, START } from "../state-machine/machine.ts";
 

@@ -9,7 +9,13 @@ import type { AddressInfo } from "node:net";
 import { describe, expect, type TestContext, test } from "vitest";
 import type { StoredFile } from "../../src/client/index.ts";
 import type { Operation } from "./driver.ts";
-import { accessRedirect, edgeError, NON_RETRYABLE_RESPONSES, GATEWAY_BUSY, LOGIN_PAGE } from "./foreign.ts";
+import {
+  accessRedirect,
+  edgeError,
+  NON_RETRYABLE_RESPONSES,
+  GATEWAY_BUSY,
+  LOGIN_PAGE,
+} from "./proxy-responses.ts";
 import { ALL, hasToolchains, OTHERS, shell } from "./programs.ts";
 import { pythonPath } from "./python-path.ts";
 import { faultSequence, startRelays } from "./relays.ts";

@@ -57,7 +57,7 @@ function majorityAt(view: Leadership, responses: readonly Heard[]): number {
 
 export class TokenCache {
   /**
-   * The state that lets concurrent requests share their queries to the replicas. See `token-questions.ts`.
+   * The state that lets concurrent requests share their queries to the replicas. See `token-refresh.ts`.
    */
   readonly question = { beganAt: NEVER, isOpen: false, failedAt: NEVER, loadingSince: NEVER };
   /** Whether the cache has ever been compared with a replica's table. */

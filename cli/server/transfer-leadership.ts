@@ -1,6 +1,6 @@
 /** Transfers leadership before a host stops, by calling its replica through the peer port. */
 import type { Leadership } from "../../src/protocol/rpc.ts";
-import { callOwnReplica, type OwnReplica } from "./ask-host.ts";
+import { callOwnReplica, type OwnReplica } from "./call-host.ts";
 
 const TRANSFER_TIMEOUT_MS = 3_000;
 

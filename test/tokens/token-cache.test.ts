@@ -4,7 +4,7 @@
  */
 import { expect, test } from "vitest";
 import type { Leadership } from "../../src/protocol/rpc.ts";
-import { TokenCache } from "../../src/router/cluster-client/token-copy.ts";
+import { TokenCache } from "../../src/router/cluster-client/token-cache.ts";
 
 const OLD = ["r1.a", "r2.a", "r3.a"];
 const NEW = ["r1.a", "r2.a", "r3.b"];

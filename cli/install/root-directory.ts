@@ -2,7 +2,7 @@
 import { randomBytes } from "node:crypto";
 import { readdirSync, rmSync } from "node:fs";
 import { join } from "node:path";
-import { writePrivate } from "../../process/files/private-folder.ts";
+import { writePrivate } from "../../process/files/write-private.ts";
 import { NODE_ID } from "../../src/api/members.ts";
 import { REHEARSAL_PREFIX } from "../backup/data-loss.ts";
 import { type InitOptions, initHosts } from "../hosts/init.ts";

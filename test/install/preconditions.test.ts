@@ -18,7 +18,7 @@ import { readCredentials } from "../../cli/tokens/credentials.ts";
 import { INSTALLATION } from "../../process/installation.ts";
 import { troika } from "../cli/in-process.ts";
 import { freePort } from "../support/ports.ts";
-import { contentsOf, type FakeMachine, fakeMachine, captureOutput } from "./folder-machine.ts";
+import { contentsOf, type FakeMachine, fakeMachine, captureOutput } from "./fake-machine.ts";
 
 let machine: FakeMachine;
 beforeEach(() => {

@@ -7,7 +7,7 @@
 import type { RecordTypes, Table } from "../record-store.ts";
 import { CALCULATORS_MAX, type CircuitDefinition, type CircuitRecord, type InputList } from "../records.ts";
 import { RULE } from "../rules.ts";
-import { CIRCUITS, type FileRegistry } from "./file-register.ts";
+import { CIRCUITS, type FileRegistry } from "./file-registry.ts";
 
 type CircuitTable = Extract<Table, "circuits" | "circuit_definitions">;
 

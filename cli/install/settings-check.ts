@@ -5,9 +5,9 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import type { ClusterView } from "../../src/api/members.ts";
 import { sharedSettings } from "../../src/config/shared-settings.ts";
-import { digestOfTokens } from "../../src/config/token-folder.ts";
+import { digestOfTokens } from "../../src/config/token-directory.ts";
 import { isFirstAdmin, isInstallerToken } from "../../src/config/tokens.ts";
-import type { Addressee } from "../server/ask-host.ts";
+import type { Addressee } from "../server/call-host.ts";
 import { configurationIn } from "../tokens/secrets-file.ts";
 import { type HostLink, POLL_INTERVAL_MS, isVoter } from "./cluster-link.ts";
 import type { Texts } from "./host-files.ts";

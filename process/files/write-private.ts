@@ -1,6 +1,6 @@
 import { mkdirSync } from "node:fs";
 import { dirname, join } from "node:path";
-import { writeAtomically } from "./write-whole.ts";
+import { writeAtomically } from "./atomic-write.ts";
 
 /** Writes files that only their owner can read, creating parent directories as needed. */
 export async function writePrivate(

@@ -38,7 +38,7 @@ import { mkdir, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { ignoreInGit } from "../../process/files/git-ignore.ts";
 import { Problem } from "../../process/problem.ts";
-import { NO_CONTENT } from "../../src/client/answers.ts";
+import { NO_CONTENT } from "../../src/client/responses.ts";
 import { createChannel } from "../../src/client/channel.ts";
 import { ClientError } from "../../src/client/index.ts";
 import { explainError } from "../connection/errors.ts";
@@ -58,7 +58,7 @@ import {
   readDirectorySettings,
   SETTINGS,
   writeDirectorySettings,
-} from "./folder-settings.ts";
+} from "./directory-settings.ts";
 import { earlierIn, GENERATIONS } from "./generations.ts";
 import { hostReserveIn } from "./host-reserve.ts";
 import { FOUNDING, findLastBackup, type LastBackup } from "./last-backup.ts";

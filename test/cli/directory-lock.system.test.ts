@@ -4,7 +4,7 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect, type TestContext, test } from "vitest";
-import { withDirectoryLock } from "../../cli/system/folder-lock.ts";
+import { withDirectoryLock } from "../../cli/system/directory-lock.ts";
 
 function lockOnDisk(context: TestContext, options: string) {
   const directory = mkdtempSync(join(tmpdir(), "troika-lock-"));

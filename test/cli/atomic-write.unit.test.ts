@@ -16,7 +16,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { beforeEach, expect, onTestFinished, test, vi } from "vitest";
 import { saveOrExplain } from "../../cli/submit/result.ts";
-import { writeAtomically } from "../../process/files/write-whole.ts";
+import { writeAtomically } from "../../process/files/atomic-write.ts";
 import type { TaskView } from "../../src/api/tasks.ts";
 import { createClient } from "../../src/client/index.ts";
 import { troika } from "./in-process.ts";

@@ -7,7 +7,7 @@ import type { Overview } from "../../src/api/overview.ts";
 import { waitUntilApplied } from "../cluster/harness.ts";
 import { submitTask, TestProver } from "../cluster/provers.ts";
 import { browserMissing, type Visit, visit } from "./browser.ts";
-import { enabledActions } from "./offers.ts";
+import { enabledActions } from "./enabled-actions.ts";
 import { openStage, type Stage } from "./stage.ts";
 
 describe.skipIf(browserMissing() !== undefined)("the dashboard without a quorum", () => {
