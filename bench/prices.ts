@@ -1,7 +1,8 @@
 /**
  * Cloudflare's prices of December 2026, Workers Paid, in US dollars a month:
  * https://developers.cloudflare.com/durable-objects/platform/pricing/,
- * https://developers.cloudflare.com/workers/platform/pricing/ and https://developers.cloudflare.com/observability/pricing/
+ * https://developers.cloudflare.com/workers/platform/pricing/ and
+ * https://developers.cloudflare.com/observability/pricing/
  */
 
 interface Price {

@@ -22,7 +22,10 @@ import { startWorkerd } from "../test/support/workerd.ts";
 
 const ENTRY = new URL("../test/support/production-worker.ts", import.meta.url);
 const WAKING_MS_MAX = 15_000;
-/** Five seconds until the group is idle, ten until the router has reported its counts, ten until hibernation, and a margin. */
+/**
+ * Five seconds until the group is idle, ten until the router has reported its counts, ten until hibernation,
+ * and a margin.
+ */
 const HIBERNATED_MS = 32_000;
 const WATCH_MS = 500;
 const FAILOVERS = 9;

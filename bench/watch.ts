@@ -1,6 +1,7 @@
 /**
- * Compares two times: from writing a small circuit's new build until `troika start --watch` has proved it, and
- * from launching plain `troika start` until it is ready. The target is a difference of at most three seconds.
+ * Compares two times: from writing a small circuit's new build until `troika start --watch` has proved it,
+ * and from launching plain `troika start` until it is ready. The target is a difference of at most three
+ * seconds.
  *
  *     npx node bench/watch.ts [--rounds 5]
  */

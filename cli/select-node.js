@@ -24,7 +24,10 @@ export function isNewEnough(/** @type {string} */ version) {
   return major > 24 || (major === 24 && minor >= 5) || (major === 22 && minor >= 19);
 }
 
-/** Returns why this Node cannot run Troika, if it can't. A clone is TypeScript, and some distributions build Node without support for it. */
+/**
+ * Returns why this Node cannot run Troika, if it can't. A clone is TypeScript, and some distributions build
+ * Node without support for it.
+ */
 function shortcoming() {
   if (!isNewEnough(process.versions.node)) return "is too old";
   const inClone = existsSync(new URL("./main.ts", import.meta.url));

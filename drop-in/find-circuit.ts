@@ -31,7 +31,10 @@ export function forgetCircuits(client: Client): void {
   lists.delete(client);
 }
 
-/** Throws `circuit-unknown` if the name now belongs to a different build, as it can under `troika start --watch`. */
+/**
+ * Throws `circuit-unknown` if the name now belongs to a different build, as it can under
+ * `troika start --watch`.
+ */
 export async function assertUnchanged(
   client: Client,
   known: RegisteredCircuit,

@@ -95,8 +95,9 @@ export async function terminateGroup(group: number, graceMs: number): Promise<vo
 }
 
 /**
- * Waits until the listeners have seen every signal that was sent so far. Any thread can receive a signal and pass it to the event
- * loop, so on a busy machine, a child's exit or a message can overtake a signal that came before it.
+ * Waits until the listeners have seen every signal that was sent so far. Any thread can receive a signal and
+ * pass it to the event loop, so on a busy machine, a child's exit or a message can overtake a signal that
+ * came before it.
  */
 async function waitForPendingSignals(): Promise<void> {
   // There is no timeout, because a stalled thread may still have a signal to deliver. The launcher can still

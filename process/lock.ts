@@ -82,7 +82,8 @@ export function acquireLock(directory: string, running: Running): Lock {
           `A cluster is already running on ${directory} (process ${held?.pid ?? "unknown"}, ${held?.router_url ?? "address unknown"}). Stop it with Ctrl-C or \`kill ${held?.pid ?? ""}\` first.`,
         );
       }
-      // The stale lock is moved aside before it is removed, and put back if another launcher has replaced it in between.
+      // The stale lock is moved aside before it is removed, and put back if another launcher has replaced it
+      // in between.
       try {
         renameSync(file, `${own}.stale`);
         const moved = readLock(`${own}.stale`);

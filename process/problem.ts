@@ -17,7 +17,10 @@ export class UsageProblem extends Problem {
   }
 }
 
-/** An invalid setting. The name is kept separately, so that a command can report the flag that the user typed instead. */
+/**
+ * An invalid setting. The name is kept separately, so that a command can report the flag that the user typed
+ * instead.
+ */
 export class SettingProblem extends UsageProblem {
   readonly setting: string;
   /** The rest of the message, such as "must be on or off." */

@@ -11,7 +11,10 @@ const SIGNALS = ["SIGINT", "SIGTERM", "SIGHUP"] as const;
 const SAME_SIGNAL_MS = 1_000;
 const FORWARD_POLL_MS = 100;
 
-/** Waits until a forwarded copy of a signal would have reached the listeners, even if npm or this process stalls. */
+/**
+ * Waits until a forwarded copy of a signal would have reached the listeners, even if npm or this process
+ * stalls.
+ */
 async function waitForForwardedSignals(): Promise<void> {
   const pause = () => sleep(FORWARD_POLL_MS, undefined, { ref: false });
   while (npmMayHoldSignal()) await pause();

@@ -1,4 +1,7 @@
-/** Translates the operating system's errors, whose own messages look like `ENOENT: no such file or directory, open 'x'`. */
+/**
+ * Translates the operating system's errors, whose own messages look like `ENOENT: no such file or directory,
+ * open 'x'`.
+ */
 import { getSystemErrorMap } from "node:util";
 
 const PATH_ERRORS: Readonly<Record<string, (path: string) => string>> = {
@@ -36,7 +39,10 @@ export function describeError(error: unknown, subject?: string): string {
   return (path && PATH_ERRORS[code]?.(path)) || about(path, reason);
 }
 
-/** Like {@link describeError}, for a file that was being created. In that case, it is the directory that can be missing. */
+/**
+ * Like {@link describeError}, for a file that was being created. In that case, it is the directory that can
+ * be missing.
+ */
 export function describeWriteError(error: unknown, path: string): string {
   const isMissing = isSystemError(error) && error.code === "ENOENT";
   return isMissing ? `the directory for ${path} doesn't exist` : describeError(error, path);

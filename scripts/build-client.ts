@@ -1,4 +1,7 @@
-/** `npm run pack:client [FOLDER]`: packs `troika-client`, which is `troika/client` without the rest of the package. */
+/**
+ * `npm run pack:client [FOLDER]`: packs `troika-client`, which is `troika/client` without the rest of the
+ * package.
+ */
 import { cpSync, readFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { build } from "esbuild";

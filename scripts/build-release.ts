@@ -1,4 +1,6 @@
-/** `npm run pack:release -- DIRECTORY`: writes the release archive for each architecture, and their checksums. */
+/**
+ * `npm run pack:release -- DIRECTORY`: writes the release archive for each architecture, and their checksums.
+ */
 import { spawnSync } from "node:child_process";
 import { hash } from "node:crypto";
 import {

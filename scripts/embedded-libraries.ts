@@ -1,7 +1,7 @@
 /**
- * The libraries that are compiled into workerd and bb, whose packages contain no notices for them.
- * They come from the projects' build files and the source paths in the programs, so check both when you upgrade either one.
- * Where a library offers a choice that includes Apache-2.0, Troika takes that.
+ * The libraries that are compiled into workerd and bb, whose packages contain no notices for them. They come
+ * from the projects' build files and the source paths in the programs, so check both when you upgrade either
+ * one. Where a library offers a choice that includes Apache-2.0, Troika takes that.
  */
 
 /** The libraries under one license. */

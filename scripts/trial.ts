@@ -1,4 +1,7 @@
-/** `npm run trial -- NAME [ARGUMENTS]` runs one of the contributors' long trials. Without a name, it lists them. */
+/**
+ * `npm run trial -- NAME [ARGUMENTS]` runs one of the contributors' long trials. Without a name, it lists
+ * them.
+ */
 import { spawnSync } from "node:child_process";
 
 interface Trial {

@@ -42,7 +42,10 @@ export interface TestCluster {
   readonly replicas: readonly string[];
   /** The lines that the Worker and the pool have logged, oldest first. */
   readonly logs: readonly string[];
-  /** Registers a circuit from local files, as `troika circuits add` does. Rejects with the message of that command. */
+  /**
+   * Registers a circuit from local files, as `troika circuits add` does. Rejects with the message of that
+   * command.
+   */
   addCircuit(name: string, files: CircuitFiles): Promise<RegisteredCircuit>;
   /** Waits for a leader, and returns its name. Rejects if the cluster has no quorum. */
   leader(): Promise<string>;

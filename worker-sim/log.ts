@@ -1,4 +1,7 @@
-/** Writes one line for each event of a pool, in the format of the cluster's logs. Inputs, proofs, tokens and complete lease ids are never logged. */
+/**
+ * Writes one line for each event of a pool, in the format of the cluster's logs. Inputs, proofs, tokens and
+ * complete lease ids are never logged.
+ */
 import { pairsOf } from "../src/telemetry/log.ts";
 import { printable } from "../src/telemetry/printable.ts";
 

@@ -1,6 +1,6 @@
 /**
- * The measurements that are compared between two versions. Each version runs on its own clusters and is measured over
- * HTTP.
+ * The measurements that are compared between two versions. Each version runs on its own clusters and is
+ * measured over HTTP.
  */
 
 import { burst, type Http, httpTo, type Send } from "../../test/support/generator.ts";
@@ -65,7 +65,9 @@ export interface Row {
 /** Bursts are short so that both versions see about the same background load. */
 const BURST_S = 0.25;
 const WAITING_TASKS = 30_000;
-/** The group becomes idle after five seconds. The platform evicts an object after ten seconds without events. */
+/**
+ * The group becomes idle after five seconds. The platform evicts an object after ten seconds without events.
+ */
 const ASLEEP_MS = 25_000;
 
 /**

@@ -17,7 +17,10 @@ const T = [
 ] as const;
 
 export interface Verdict {
-  /** The median ratio of speeds, new to old. Below 1 the new version is slower, whether the figure is a rate or a time. */
+  /**
+   * The median ratio of speeds, new to old. Below 1 the new version is slower, whether the figure is a rate
+   * or a time.
+   */
   readonly median: number;
   /** The confidence interval of the mean ratio. */
   readonly interval: readonly [low: number, high: number];

@@ -5,7 +5,8 @@ export interface Counts {
   readonly object_requests: Readonly<Record<string, number>>;
   readonly alarms: number;
   /**
-   * Length of all requests and responses between replicas, in characters. For ASCII text that is the number of bytes.
+   * Length of all requests and responses between replicas, in characters. For ASCII text that is the number
+   * of bytes.
    */
   readonly peer_bytes: number;
   /** The number of incoming WebSocket messages. */

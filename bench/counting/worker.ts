@@ -10,8 +10,8 @@ import worker, { Replica as Deployed } from "../../src/worker.ts";
 import type { Counts } from "./counts.ts";
 
 /**
- * An object that cannot hibernate (because of a timer or a pending request) sends or receives a heartbeat at least this
- * often.
+ * An object that cannot hibernate (because of a timer or a pending request) sends or receives a heartbeat at
+ * least this often.
  */
 const AWAKE_GAP_MS = 1_000;
 

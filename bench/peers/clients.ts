@@ -1,6 +1,7 @@
 /**
- * The client libraries of PostgreSQL, etcd and NATS, which `npm ci --prefix bench/peers` installs. They are loaded on first use,
- * and the few calls that we make are declared here, so that all other benchmarks and `npm run types` work without them.
+ * The client libraries of PostgreSQL, etcd and NATS, which `npm ci --prefix bench/peers` installs. They are
+ * loaded on first use, and the few calls that we make are declared here, so that all other benchmarks and
+ * `npm run types` work without them.
  */
 import { existsSync } from "node:fs";
 import { createRequire } from "node:module";

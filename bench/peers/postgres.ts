@@ -1,6 +1,7 @@
 /**
- * PostgreSQL (Debian's package `postgresql`) on loopback: a primary and two standbys, with fsync on. A transaction is
- * acknowledged when it is on the disks of the primary and of any one standby, so on two of three, a majority.
+ * PostgreSQL (Debian's package `postgresql`) on loopback: a primary and two standbys, with fsync on. A
+ * transaction is acknowledged when it is on the disks of the primary and of any one standby, so on two of
+ * three, a majority.
  */
 import { execFile, execFileSync } from "node:child_process";
 import { existsSync, readdirSync } from "node:fs";

@@ -33,8 +33,8 @@ interface Phases {
 const total = (values: readonly number[]) => values.reduce((sum, value) => sum + value, 0);
 
 /**
- * The kernel updates a thread's CPU time only at its ticks, which are longer than many parts. So this times the parts with the
- * clock, and scales them to the CPU time of their stage.
+ * The kernel updates a thread's CPU time only at its ticks, which are longer than many parts. So this times
+ * the parts with the clock, and scales them to the CPU time of their stage.
  */
 function timeParts(count: number, run: (part: number) => void): number[] {
   const beganMs = threadMs();

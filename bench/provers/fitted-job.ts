@@ -1,4 +1,5 @@
-// A job for the proving threads with a fitted key (fitted-key.ts). The key is made once for each size, and cached.
+// A job for the proving threads with a fitted key (fitted-key.ts). The key is made once for each size, and
+// cached.
 
 import { existsSync, mkdirSync, renameSync } from "node:fs";
 import { join } from "node:path";
@@ -21,7 +22,8 @@ export function fittedJob(constraints: number) {
     circuit,
     task_id: "bench",
     input: {},
-    // The witness file replaces the calculator, so `wasm` is never read. Releases up to 0.5.0 require the field.
+    // The witness file replaces the calculator, so `wasm` is never read. Releases up to 0.5.0 require the
+    // field.
     files: { zkey, wasm: "" },
     task_files: { witness },
     expected: [{ name: "out", value: null }],

@@ -1,9 +1,11 @@
-// Makes a large Groth16 key and one witness in seconds. It needs a C compiler (`cc`), because fitted-key.c writes the large sections.
+// Makes a large Groth16 key and one witness in seconds. It needs a C compiler (`cc`), because fitted-key.c
+// writes the large sections.
 //
 //   node bench/provers/fitted-key.ts PREFIX CONSTRAINTS [--terms 2.2] [--long 3] [--padding-gb 0]
 //
-// The key belongs to no circuit. Its points repeat, and the first point of its verifying key is fitted so that the witness has a valid
-// proof only if the prover gets the quotient and all four MSMs right. A proof costs as much as one with a real key of that size.
+// The key belongs to no circuit. Its points repeat, and the first point of its verifying key is fitted so
+// that the witness has a valid proof only if the prover gets the quotient and all four MSMs right. A proof
+// costs as much as one with a real key of that size.
 
 import { execFileSync } from "node:child_process";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
@@ -106,7 +108,8 @@ export function fittedKey(
   );
   const padding = Math.floor((padding_gb * 1e9) / TERM_BYTES);
   const [a = 0n, b = 0n, c = 0n] = runGenerator([prefix, logDomain, constraints, terms, long, padding]);
-  // In discrete logarithms, the verifier checks (alpha + a)·(beta + b) = alpha·beta + gamma·(ic0 + ic_1) + delta·c.
+  // In discrete logarithms, the verifier checks (alpha + a)·(beta + b) = alpha·beta + gamma·(ic0 + ic_1) +
+  // delta·c.
   const ic0 = Fr.sub(Fr.div(Fr.create((ALPHA + a) * (BETA + b) - ALPHA * BETA - DELTA * c), GAMMA), IC_1);
   writeFileSync(zkey, headerOf(constraints, 2 ** logDomain, ic0), { flag: "r+" });
   return { zkey, witness };

@@ -29,8 +29,9 @@ import {
 import { TASKS_PER_TURN, type TaskPaths, WARM_UP, withTaskPools } from "./whole-task.ts";
 
 /**
- * A pool precomputes multiples of a large key's derived points after about a hundred proofs. Only the pool that competes with rapidsnark is
- * warmed up for that long, so that the pools that are compared with each other have all made the same number of proofs.
+ * A pool precomputes multiples of a large key's derived points after about a hundred proofs. Only the pool
+ * that competes with rapidsnark is warmed up for that long, so that the pools that are compared with each
+ * other have all made the same number of proofs.
  */
 const LONG_WARM_UP = 140;
 

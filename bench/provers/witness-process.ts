@@ -1,5 +1,6 @@
-// Calculates witnesses for witness.ts. Each new instance can trigger a garbage collection, so this process loads
-// no more code than a proving thread does. It responds to each message with the mean CPU time of a witness.
+// Calculates witnesses for witness.ts. Each new instance can trigger a garbage collection, so this process
+// loads no more code than a proving thread does. It responds to each message with the mean CPU time of a
+// witness.
 
 import { execFileSync } from "node:child_process";
 import { hash } from "node:crypto";

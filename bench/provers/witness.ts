@@ -1,6 +1,6 @@
-// The CPU time of one witness from a recompiled calculator, from the original, and from circom's C++ calculator.
-// It includes all threads, and the C++ calculator's process startup. AGAINST selects the commit that runs the
-// original. The run fails unless all witnesses are identical.
+// The CPU time of one witness from a recompiled calculator, from the original, and from circom's C++
+// calculator. It includes all threads, and the C++ calculator's process startup. AGAINST selects the commit
+// that runs the original. The run fails unless all witnesses are identical.
 
 import { fork } from "node:child_process";
 import { once } from "node:events";

@@ -1,6 +1,6 @@
 /**
- * Names and finds the earlier backups in a directory. Each is a complete backup directory of its own, so any release can import it.
- * Nothing here changes the disk: see lifecycle.ts for that.
+ * Names and finds the earlier backups in a directory. Each is a complete backup directory of its own, so any
+ * release can import it. Nothing here changes the disk: see lifecycle.ts for that.
  */
 import { existsSync, readdirSync } from "node:fs";
 import { basename, join } from "node:path";
@@ -68,8 +68,8 @@ export function heldPath(directory: string, { created_at, export_id }: LastBacku
 const headIn = (path: string) => headOf(join(path, EXPORT)).catch(() => undefined);
 
 /**
- * Finds an export in the directory itself, in an earlier backup, or in any subdirectory where an operator has saved another export of
- * the same cluster, such as that of a surviving host.
+ * Finds an export in the directory itself, in an earlier backup, or in any subdirectory where an operator has
+ * saved another export of the same cluster, such as that of a surviving host.
  */
 export async function backupWith(directory: string, exportId: string): Promise<string | undefined> {
   for (const path of [directory, ...earlierIn(directory)])

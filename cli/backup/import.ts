@@ -140,7 +140,8 @@ async function importDirectory(run: Import, backup: OpenedExport): Promise<void>
   const { channel, path, flags } = run;
   const findings = await hashFiles(path, backup);
   if (!flags.acceptLoss) requireIntact(path, backup, findings);
-  // A directory with nothing but an export, such as a surviving host's, relies on the old bucket. `finish` checks that it has the files.
+  // A directory with nothing but an export, such as a surviving host's, relies on the old bucket. `finish`
+  // checks that it has the files.
   const isExportOnly =
     backup.manifest === undefined && !["files", FOUNDING].some((name) => existsSync(join(path, name)));
   if (backup.manifest === undefined && !isExportOnly)

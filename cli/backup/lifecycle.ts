@@ -1,5 +1,6 @@
 /**
- * The life cycle of a generation. Every step that creates, changes or deletes an earlier backup is in this file.
+ * The life cycle of a generation. Every step that creates, changes or deletes an earlier backup is in this
+ * file.
  *
  *     latest ──keep──▶ generation ──expire──▶ spare, or deleted
  *        │               │     └─────evict──▶ deleted
@@ -10,7 +11,8 @@
  * - Expire: after a new backup is published, the generations outside the retention period are deleted.
  * - Evict: if a new backup doesn't fit on the disk, the oldest generations are deleted early.
  * - Spare: an expired generation leaves its links behind, and the next generation starts from them.
- * - Repair: when a damaged file is downloaded again, the earlier backups that share it receive the new copy too.
+ * - Repair: when a damaged file is downloaded again, the earlier backups that share it receive the new copy
+ *   too.
  */
 import { randomUUID } from "node:crypto";
 import { existsSync, readdirSync } from "node:fs";
@@ -85,7 +87,8 @@ async function copyLast({ folder, scratch }: Workspace, last: LastBackup, path: 
   if (last.path !== undefined) await duplicate(last.path, join(partial, EXPORT));
   for (const name of [MANIFEST, FOUNDING, SERVER_FILE])
     if (existsSync(join(folder, name))) await duplicate(join(folder, name), join(partial, name));
-  // The copy must be durable before it gets its name, and that name must be durable before the original is replaced.
+  // The copy must be durable before it gets its name, and that name must be durable before the original is
+  // replaced.
   await flush(partial);
   await mkdir(dirname(path), { recursive: true, mode: 0o700 });
   await rename(partial, path);
@@ -116,7 +119,8 @@ export async function holdGenerationIfLost(
   last: LastBackup | undefined,
 ): Promise<void> {
   if (last?.state.type === "intact" && last.state.has_manifest) return;
-  // The name records which backup caused the hold, so that a retry doesn't hold one more generation each time.
+  // The name records which backup caused the hold, so that a retry doesn't hold one more generation each
+  // time.
   const prefix = `earlier-before${suffixOf(last?.export_id ?? randomUUID())}-`;
   if (heldIn(folder).some((path) => basename(path).startsWith(prefix))) return;
   const isComparable = last?.state.type === "intact";
@@ -237,7 +241,8 @@ async function evict(directory: string, generation: string, bytes: number): Prom
   // We wait for all of the space but settle for half, because other programs write to the disk too.
   const enough = before + Math.ceil(bytes / 2);
   const expected = Math.max(enough, before + bytes - UNFREED_BYTES);
-  // The marker is durable before anything is deleted, so a crash can't make the next run evict another generation.
+  // The marker is durable before anything is deleted, so a crash can't make the next run evict another
+  // generation.
   await rename(generation, join(directory, `${MARKER}${enough}`));
   await flush(directory);
   await settleEviction(directory);

@@ -1,4 +1,7 @@
-/** The manifest lists what a complete backup contains. The export's records have the size and hash of each file. */
+/**
+ * The manifest lists what a complete backup contains. The export's records have the size and hash of each
+ * file.
+ */
 import { readFile } from "node:fs/promises";
 import { join } from "node:path";
 import * as z from "zod";

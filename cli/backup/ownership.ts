@@ -119,9 +119,10 @@ function isDeniedInside(directory: string, error: unknown): error is NodeJS.Errn
 }
 
 /**
- * A backup's files are private to the user who wrote them, so a manual run with sudo locks out a job that runs as an ordinary user.
- * Both runs then print the command that repairs this. Root doesn't run it automatically, because it can't tell whether it is now the
- * regular job itself, and a recursive chown in another user's directory can be redirected with links.
+ * A backup's files are private to the user who wrote them, so a manual run with sudo locks out a job that
+ * runs as an ordinary user. Both runs then print the command that repairs this. Root doesn't run it
+ * automatically, because it can't tell whether it is now the regular job itself, and a recursive chown in
+ * another user's directory can be redirected with links.
  */
 export async function withOwnerAdvice(directory: string, backUp: () => Promise<void>): Promise<void> {
   const ownerOfExport = () => statSync(join(directory, EXPORT), { throwIfNoEntry: false })?.uid;

@@ -2,8 +2,8 @@ import { rename, rm, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 
 /**
- * Replaces a file atomically. Unlike `writeAtomically`, it never writes in place, because generations may have
- * hard links to the file. It also doesn't preserve the owner, which some network shares can't set.
+ * Replaces a file atomically. Unlike `writeAtomically`, it never writes in place, because generations may
+ * have hard links to the file. It also doesn't preserve the owner, which some network shares can't set.
  * @param writer A name that keeps the temporary files of concurrent writers apart.
  */
 export async function replaceFile(

@@ -17,18 +17,21 @@
  *     .incomplete-awaits-N/     an evicted generation whose space isn't free yet
  *     .troika-backup-…          the lock and the lease
  *
- * A run finds the latest backup absent, intact, damaged or renamed (last-backup.ts). It prepares the new one next to it, publishes that
- * with renames (scratch.ts), and then cleans up. Meanwhile, the old one is kept as a generation, or held if the cluster may have lost
- * its data (data-loss.ts). lifecycle.ts has everything that happens to it from then on.
+ * A run finds the latest backup absent, intact, damaged or renamed (last-backup.ts). It prepares the new one
+ * next to it, publishes that with renames (scratch.ts), and then cleans up. Meanwhile, the old one is kept as
+ * a generation, or held if the cluster may have lost its data (data-loss.ts). lifecycle.ts has everything
+ * that happens to it from then on.
  *
  * Invariants:
  *
- * 1. Once a backup has succeeded, the top level is a complete backup at every moment, including after a crash.
+ * 1. Once a backup has succeeded, the top level is a complete backup at every moment, including after a
+ *    crash.
  * 2. A run deletes and overwrites only what a backup has created (ownership.ts, foreign-entries.ts).
- * 3. A backup with data that the cluster may have lost is never deleted, and another cluster's backup is never replaced.
+ * 3. A backup with data that the cluster may have lost is never deleted, and another cluster's backup is
+ *    never replaced.
  * 4. An input that the cluster has erased is gone once the last backup that refers to it has expired.
- * 5. One run at a time changes the directory, even if machines share it (lease.ts). Only server.json is replaced without the
- *    lease, by an atomic rename.
+ * 5. One run at a time changes the directory, even if machines share it (lease.ts). Only server.json is
+ *    replaced without the lease, by an atomic rename.
  * 6. No file is modified in place, because generations share files through hard links.
  */
 
@@ -177,7 +180,8 @@ async function collect(run: Run): Promise<Collected> {
     await removeLeftovers(run, next);
     if (flags.filesFrom) await requireCopied(client, target.folder, next.files);
     const absent = await downloadFiles(client, next.files, target);
-    // During a long download, tasks finish and their inputs are erased. A newer export has their results, and needs few additional files.
+    // During a long download, tasks finish and their inputs are erased. A newer export has their results, and
+    // needs few additional files.
     const isOutdated = !flags.filesFrom && [...absent.values()].includes("deleted");
     if (!isOutdated || round === EXPORTS_MAX) return { next, origin, is_held: isHeld, absent };
     await removeTree(file);
@@ -271,7 +275,8 @@ async function report({ folder, flags, settings }: Run, { next, absent }: Collec
   try {
     const channel = createChannel(clientOptions(flags, REPORT_RETRY_MS));
     await channel({ method: "POST", path: "/api/v1/cluster/backups", body, expects: NO_CONTENT });
-    // Only a confirmed report is recorded, because the next run treats one that the cluster doesn't know as data loss.
+    // Only a confirmed report is recorded, because the next run treats one that the cluster doesn't know as
+    // data loss.
     await writeDirectorySettings(folder, { ...settings, reported_ms: next.head.applied_time });
   } catch (error) {
     // A cluster accepts reports only once its upgrade is finalized, and already warns about that itself.
@@ -304,7 +309,8 @@ function printResult({ folder, flags }: Run, { next, origin, absent }: Collected
 
 /** Runs one backup while holding the lease. The steps are ordered so that a crash at any point is safe. */
 async function replaceBackup(workspace: Workspace, flags: BackupFlags): Promise<void> {
-  // Recover. A killed run's scratch directory may still contain the manifest of the latest export, so it is cleared second.
+  // Recover. A killed run's scratch directory may still contain the manifest of the latest export, so it is
+  // cleared second.
   await finishPublishing(workspace);
   await clearScratch(workspace);
   const run = await begin(workspace, flags);
@@ -324,7 +330,8 @@ async function replaceBackup(workspace: Workspace, flags: BackupFlags): Promise<
     await report(run, collected);
     printResult(run, collected);
   } finally {
-    // A run may always delete its own scratch directory, but their shared parent only while it holds the lease.
+    // A run may always delete its own scratch directory, but their shared parent only while it holds the
+    // lease.
     await removeTree(run.scratch);
     await clearScratch(run);
   }

@@ -1,6 +1,7 @@
 /**
- * A run builds everything in its own scratch directory, and changes the backup by renaming entries out of it. That makes each change atomic.
- * It also fences a run that has lost its lease: the next run deletes the scratch directory first, so the late renames fail.
+ * A run builds everything in its own scratch directory, and changes the backup by renaming entries out of it.
+ * That makes each change atomic. It also fences a run that has lost its lease: the next run deletes the
+ * scratch directory first, so the late renames fail.
  */
 import { existsSync, readdirSync } from "node:fs";
 import { rename } from "node:fs/promises";

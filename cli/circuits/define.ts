@@ -219,7 +219,10 @@ function symbolsName(wasm: string): string {
   return `${basename(isUrl(wasm) ? new URL(wasm).pathname : wasm, ".wasm")}.sym`;
 }
 
-/** Finds the wasm's `.sym` file. circom writes `age.sym` next to the directory `age_js`, which contains `age.wasm`. */
+/**
+ * Finds the wasm's `.sym` file. circom writes `age.sym` next to the directory `age_js`, which contains
+ * `age.wasm`.
+ */
 function symbolsOf({ sym, wasm, key, zkey }: AddOptions): string | undefined {
   if (sym !== undefined || wasm === undefined) return sym;
   return [wasm, isUrl(wasm) ? undefined : dirname(resolve(wasm)), key, zkey]

@@ -1,4 +1,7 @@
-/** Reads a circuit's input list from its `.sym` file. The list is optional, so nothing here fails a registration. */
+/**
+ * Reads a circuit's input list from its `.sym` file. The list is optional, so nothing here fails a
+ * registration.
+ */
 import { commandLine } from "../../process/installation.ts";
 import type { Client } from "../../src/client/index.ts";
 import type { ListedInput } from "../../src/proofs/input-list.ts";
@@ -31,7 +34,10 @@ export async function readInputList(
   }
 }
 
-/** Returns a warning if the list must be left out. Until an upgrade is finalized, an older router might reject it. */
+/**
+ * Returns a warning if the list must be left out. Until an upgrade is finalized, an older router might reject
+ * it.
+ */
 export async function whyNotStored(client: Client): Promise<string | undefined> {
   // If the cluster is unreachable, the registration itself will report that.
   const health = await client.health().catch(() => undefined);

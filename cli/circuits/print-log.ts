@@ -1,7 +1,9 @@
 import { existsSync, readFileSync } from "node:fs";
 import { withoutControls } from "../../src/telemetry/printable.ts";
 
-/** Prints what the circuit logged during a `--try`. It goes to stderr, so that `--json` output stays valid. */
+/**
+ * Prints what the circuit logged during a `--try`. It goes to stderr, so that `--json` output stays valid.
+ */
 export function printCircuitLog(path: string): void {
   const text = existsSync(path) ? readFileSync(path, "utf8").trimEnd() : "";
   if (text === "") return;

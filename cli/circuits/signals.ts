@@ -13,7 +13,10 @@ export interface Signal {
   readonly from?: "input" | "context";
 }
 
-/** Splits a declaration such as `m[2][3]` into its name and its dimensions. The index in `p[0].x` is part of the name. */
+/**
+ * Splits a declaration such as `m[2][3]` into its name and its dimensions. The index in `p[0].x` is part of
+ * the name.
+ */
 const DECLARATION = /^(?:main\.)?([A-Za-z_$][\w$]*(?:(?:\[\d+\])*\.[\w$]+)*)((?:\[\d+\])*)$/;
 const LINE_LENGTH_MAX = 100_000;
 

@@ -1,4 +1,7 @@
-/** `token --move`: moves the entries of a secrets file into the cluster. Their secrets, names and tasks stay the same. */
+/**
+ * `token --move`: moves the entries of a secrets file into the cluster. Their secrets, names and tasks stay
+ * the same.
+ */
 import { Problem } from "../../process/problem.ts";
 import { ignoring } from "../../src/client/errors.ts";
 import type { Client } from "../../src/client/index.ts";

@@ -1,7 +1,7 @@
 /**
- * `npm run deploy`: checks the configuration and the running cluster, then runs `wrangler deploy` with the given arguments. With
- * `--rolling` each replica has a script of its own, and they are deployed one after the other. If the cluster has no tokens yet,
- * the command also creates a token and a bucket.
+ * `npm run deploy`: checks the configuration and the running cluster, then runs `wrangler deploy` with the
+ * given arguments. With `--rolling` each replica has a script of its own, and they are deployed one after the
+ * other. If the cluster has no tokens yet, the command also creates a token and a bucket.
  */
 
 import { spawn } from "node:child_process";
@@ -42,7 +42,9 @@ const ROLLING_FLAG = "--rolling";
 const FIRST_FLAG = "--first";
 const SECRET = /^(?:TROIKA_TOKENS(?:_\d+)?|S3_SECRET_ACCESS_KEY)$/;
 
-/** Runs `wrangler deploy` with these arguments. Returns its targets, like `queue.example.com (custom domain)`. */
+/**
+ * Runs `wrangler deploy` with these arguments. Returns its targets, like `queue.example.com (custom domain)`.
+ */
 export type Wrangler = (args: readonly string[]) => Promise<readonly string[]>;
 
 export interface DeployOptions {

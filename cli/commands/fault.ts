@@ -1,4 +1,6 @@
-/** `stop`, `start` and `restart`: controls one replica of the local cluster through its fault injection API. */
+/**
+ * `stop`, `start` and `restart`: controls one replica of the local cluster through its fault injection API.
+ */
 import { setTimeout as sleep } from "node:timers/promises";
 import type { Command } from "commander";
 import { Problem, UsageProblem } from "../../process/problem.ts";

@@ -3,7 +3,10 @@ import type { Command } from "commander";
 import { Problem } from "../../process/problem.ts";
 import { ClientError } from "../../src/client/errors.ts";
 
-/** Flags whose names differ from their fields. Those with different units, such as --delay, must not be listed. */
+/**
+ * Flags whose names differ from their fields. Those with different units, such as --delay, must not be
+ * listed.
+ */
 const FLAGS: Readonly<Record<string, string>> = { worker_id: "--worker", tags: "--tag" };
 const FIELD_POINTER = /^\/(filter\/)?(\w+)(?:\/(\d+))?$/;
 

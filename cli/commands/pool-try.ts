@@ -236,7 +236,9 @@ function report(beganMs: number, { peak_memory_bytes }: Measured = {}): void {
   console.log(`\nTime: ${((performance.now() - beganMs) / 1_000).toFixed(1)} s.${memory}`);
 }
 
-/** Saves a task's input in the form that snarkjs and other tools read. Its files are already in the directory. */
+/**
+ * Saves a task's input in the form that snarkjs and other tools read. Its files are already in the directory.
+ */
 async function saveInput(input: object, directory: string): Promise<void> {
   const [path, files] = [join(directory, "task-input.json"), join(directory, INPUTS_DIRECTORY)];
   await writeFile(path, `${writeExactJson(input)}\n`, { mode: 0o600 });

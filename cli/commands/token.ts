@@ -1,4 +1,7 @@
-/** `token`: creates, lists, rotates and revokes bearer tokens, in a cluster or with `--file` in a secrets file. */
+/**
+ * `token`: creates, lists, rotates and revokes bearer tokens, in a cluster or with `--file` in a secrets
+ * file.
+ */
 import { Argument, type Command, Option } from "commander";
 import { UsageProblem } from "../../process/problem.ts";
 import { CIRCUIT_PATTERN, PATTERNS_MAX, ROLES, type Role } from "../../src/config/tokens.ts";

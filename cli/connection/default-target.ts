@@ -5,8 +5,8 @@ import { credentialVariables, readCredentials, trustCa } from "../tokens/credent
 import { localClusters } from "./running.ts";
 
 /**
- * Points the environment variables at the credentials in `directory`, unless the user appears to be targeting a
- * different cluster.
+ * Points the environment variables at the credentials in `directory`, unless the user appears to be targeting
+ * a different cluster.
  */
 export function defaultToServer(
   directory: string,

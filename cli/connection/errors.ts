@@ -79,7 +79,8 @@ export function explainError({ code, message, cause }: ClientError): string {
 }
 
 /**
- * Converts an error from the client or the operating system to a {@link Problem}. Other errors are returned unchanged.
+ * Converts an error from the client or the operating system to a {@link Problem}. Other errors are returned
+ * unchanged.
  *
  * @param outcome A sentence to print after the error, such as "Nothing was deployed".
  */

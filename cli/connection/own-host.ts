@@ -1,9 +1,10 @@
 /**
- * Connects an installed host's own commands and backup job to that host, whatever its certificate and DNS say.
+ * Connects an installed host's own commands and backup job to that host, whatever its certificate and DNS
+ * say.
  *
  * They use the host's local address, which a publicly trusted certificate doesn't cover. At that one address,
- * we therefore also accept the exact certificate that the host saved when it started. The TLS handshake proves
- * that the server has its private key. Every other certificate and address is verified as usual.
+ * we therefore also accept the exact certificate that the host saved when it started. The TLS handshake
+ * proves that the server has its private key. Every other certificate and address is verified as usual.
  */
 import { X509Certificate } from "node:crypto";
 import { closeSync, constants, existsSync, openSync, readSync } from "node:fs";
@@ -19,8 +20,9 @@ const HANDSHAKE_MS = 10_000;
 const CERTIFICATE_BYTES_MAX = 65_536;
 
 /**
- * Returns the certificate with which the host last started. The backup job can't switch to the service's user,
- * so root reads the file itself, in a way that is safe even if the service has put a link or a pipe there.
+ * Returns the certificate with which the host last started. The backup job can't switch to the service's
+ * user, so root reads the file itself, in a way that is safe even if the service has put a link or a pipe
+ * there.
  */
 function servedCertificate(paths: Paths): X509Certificate | undefined {
   const { O_RDONLY, O_NOFOLLOW, O_NONBLOCK } = constants;
@@ -73,7 +75,10 @@ function connectToHost(url: URL, paths: Paths): Promise<TLSSocket> {
   });
 }
 
-/** Makes this process accept the host's certificate at the address in root's credentials, which the service can't change. */
+/**
+ * Makes this process accept the host's certificate at the address in root's credentials, which the service
+ * can't change.
+ */
 export function trustOwnHost(paths: Paths): void {
   const file = join(paths.admin, "url");
   const url = existsSync(file) ? URL.parse(readText(file).trim()) : null;

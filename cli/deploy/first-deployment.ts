@@ -1,5 +1,6 @@
 /**
- * Sets up a cluster whose Worker doesn't exist yet, or was uploaded without tokens by a plain `wrangler deploy`.
+ * Sets up a cluster whose Worker doesn't exist yet, or was uploaded without tokens by a plain
+ * `wrangler deploy`.
  *
  * It saves an operator token in a directory next to the configuration before it sends anything, and adds the
  * address only once the cluster is healthy. A directory without an address therefore marks a run to resume.
@@ -40,7 +41,8 @@ async function hasOtherTokens(
 ): Promise<boolean> {
   const isOther = (deployed: Deployed): boolean => hasTokens(deployed) && deployed.vars.DEPLOYMENT !== id;
   if ([...layout.existing.values()].some(isOther)) return true;
-  // A plain `wrangler deploy` removes the bindings to a rolling deployment's other scripts, so look for them by name.
+  // A plain `wrangler deploy` removes the bindings to a rolling deployment's other scripts, so look for them
+  // by name.
   const { existing } = await readLayout(
     async (name) => layout.existing.get(name) ?? read(name),
     script,

@@ -1,6 +1,6 @@
 /**
- * Checks before a deployment that the new code can read the data of the running cluster. Otherwise the replicas would not start,
- * and the whole cluster would stop within minutes.
+ * Checks before a deployment that the new code can read the data of the running cluster. Otherwise the
+ * replicas would not start, and the whole cluster would stop within minutes.
  */
 
 import { Problem } from "../../process/problem.ts";

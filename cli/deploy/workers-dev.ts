@@ -1,6 +1,7 @@
 /**
- * Preserves the state of a Worker's workers.dev address. Unless `workers_dev` is set, wrangler turns that address off when there is a
- * route, which disconnects every pool and client. Without a route it turns the address on, which may bypass Access and firewall rules.
+ * Preserves the state of a Worker's workers.dev address. Unless `workers_dev` is set, wrangler turns that
+ * address off when there is a route, which disconnects every pool and client. Without a route it turns the
+ * address on, which may bypass Access and firewall rules.
  */
 import * as z from "zod";
 import { Problem } from "../../process/problem.ts";
@@ -66,7 +67,8 @@ async function isWorkersDevEnabled(
 }
 
 /**
- * Returns the value of `workers_dev` that keeps the address of an existing Worker as it is, or undefined if the configuration already does.
+ * Returns the value of `workers_dev` that keeps the address of an existing Worker as it is, or undefined if
+ * the configuration already does.
  * @throws {Problem} if the state of the address is unknown
  */
 export async function workersDevToKeep(root: string, target: DeployTarget): Promise<boolean | undefined> {

@@ -1,4 +1,7 @@
-/** Serves a disk store to the Worker (`src/files/disk.ts`). Every request needs a secret, because all local users can reach the port. */
+/**
+ * Serves a disk store to the Worker (`src/files/disk.ts`). Every request needs a secret, because all local
+ * users can reach the port.
+ */
 
 import { hash, randomBytes } from "node:crypto";
 import { once } from "node:events";

@@ -52,7 +52,10 @@ export function clientUrls(settings: Addresses): readonly string[] {
   return [...new Set(all)].map((host) => urlAt(host, settings));
 }
 
-/** The addresses to configure in clients and pools. With a public name for each host, they never need to change. */
+/**
+ * The addresses to configure in clients and pools. With a public name for each host, they never need to
+ * change.
+ */
 export function advertisedUrls(settings: Addresses): readonly string[] {
   const named = (settings.public_names ?? []).map(urlHost).filter((name) => !isLoopback(name));
   const hasOnePerHost = named.length >= Math.max(1, new Set(Object.values(settings.peers)).size);

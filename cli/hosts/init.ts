@@ -1,4 +1,7 @@
-/** `hosts init`: writes a directory for each host, and one for the certificate authority that stays with the operator. */
+/**
+ * `hosts init`: writes a directory for each host, and one for the certificate authority that stays with the
+ * operator.
+ */
 
 import { randomBytes } from "node:crypto";
 import { copyFileSync, existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from "node:fs";

@@ -41,7 +41,10 @@ const record = z.looseObject({
    * knows about it.
    */
   old_cluster: oldCluster.optional(),
-  /** Set if the server only rehearses a restore. `bucket` identifies production's bucket, which it must never use. */
+  /**
+   * Set if the server only rehearses a restore. `bucket` identifies production's bucket, which it must never
+   * use.
+   */
   rehearsal: z.object({ bucket: z.string().optional() }).optional(),
   restore: z
     .object({

@@ -1,4 +1,7 @@
-/** Checks a host's certificates before the installer restarts it, so that a failed renewal can't stop a working server. */
+/**
+ * Checks a host's certificates before the installer restarts it, so that a failed renewal can't stop a
+ * working server.
+ */
 import { createPrivateKey, X509Certificate } from "node:crypto";
 import { lstatSync } from "node:fs";
 import { join } from "node:path";
@@ -22,7 +25,10 @@ function attempt<Result>(action: () => Result): Result | undefined {
   }
 }
 
-/** Explains why a server can't use this certificate and key. Returns undefined if it can, or if there is no certificate. */
+/**
+ * Explains why a server can't use this certificate and key. Returns undefined if it can, or if there is no
+ * certificate.
+ */
 export function keyPairError(tls: Texts, names: KeyPairNames = PUBLIC_CERTIFICATE): string | undefined {
   const [cert, key] = [tls[names.certificate], tls[names.key]];
   if (cert === undefined) return undefined;

@@ -1,4 +1,7 @@
-/** The installer's connection to a cluster's replicas. It authenticates as a host, so it needs no token, and works before this host has joined. */
+/**
+ * The installer's connection to a cluster's replicas. It authenticates as a host, so it needs no token, and
+ * works before this host has joined.
+ */
 import { setTimeout as sleep } from "node:timers/promises";
 import { Problem } from "../../process/problem.ts";
 import { type ClusterView, NODE_ID } from "../../src/api/members.ts";

@@ -1,4 +1,7 @@
-/** The steps that put a host's files in place and start it. host.ts combines them, and states the invariants that they keep. */
+/**
+ * The steps that put a host's files in place and start it. host.ts combines them, and states the invariants
+ * that they keep.
+ */
 import { chmodSync, existsSync, mkdirSync, rmSync, statSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { writePrivate } from "../../process/files/write-private.ts";
@@ -109,7 +112,10 @@ function ownTokens({ paths, plan }: Installation, host: HostFiles): readonly Own
   return plan.backup === undefined ? [admin] : [admin, token(paths.job, "nightly-backup", "backup")];
 }
 
-/** Tests the tokens at the running host, and replaces those that were revoked. A joining host must have joined first. */
+/**
+ * Tests the tokens at the running host, and replaces those that were revoked. A joining host must have joined
+ * first.
+ */
 export async function confirmTokens(installation: Installation): Promise<void> {
   const { paths } = installation;
   trustOwnHost(paths);

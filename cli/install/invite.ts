@@ -90,8 +90,9 @@ async function clusterOf(host: HostFiles) {
 }
 
 /**
- * The tokens that the invited host shares with this one. The first server's `admin` is among them only if the other members have it too:
- * releases up to 0.8.0 left it on one host, or gave each host its own, and an invitation must not spread such a token.
+ * The tokens that the invited host shares with this one. The first server's `admin` is among them only if the
+ * other members have it too: releases up to 0.8.0 left it on one host, or gave each host its own, and an
+ * invitation must not spread such a token.
  */
 async function sharedTokens(
   host: HostFiles,

@@ -1,4 +1,7 @@
-/** Adds this machine's running host to the cluster: it becomes a learner, catches up, and is promoted. Each step checks the cluster first, so a rerun completes an interrupted join. */
+/**
+ * Adds this machine's running host to the cluster: it becomes a learner, catches up, and is promoted. Each
+ * step checks the cluster first, so a rerun completes an interrupted join.
+ */
 import { setTimeout as sleep } from "node:timers/promises";
 import { Problem } from "../../process/problem.ts";
 import type { ClusterView } from "../../src/api/members.ts";
@@ -122,7 +125,8 @@ export async function joinCluster(machine: Machine, { founding_id, replaces }: P
 
   let view = await link.leaderView();
   try {
-    // Both checks precede the first change of membership. `promote` repeats them, because catching up can take minutes.
+    // Both checks precede the first change of membership. `promote` repeats them, because catching up can
+    // take minutes.
     await eviction.check(incarnation);
     const listed = ownIn(view);
     if (listed === undefined || !isVoter(listed)) await requireCurrentVariables(view);

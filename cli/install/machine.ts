@@ -148,8 +148,8 @@ function provideNode({ node }: Machine): readonly Step[] {
 }
 
 /**
- * Files that are unpacked under /usr/local/lib inherit SELinux's label for libraries. systemd would run such a
- * program without executable memory, and Node would abort. `restorecon` labels those in `bin` as programs.
+ * Files that are unpacked under /usr/local/lib inherit SELinux's label for libraries. systemd would run such
+ * a program without executable memory, and Node would abort. `restorecon` labels those in `bin` as programs.
  */
 function labelPrograms({ root, node, run }: Machine): readonly Step[] {
   if (!existsSync(join(root, "sys/fs/selinux/enforce"))) return [];

@@ -1,4 +1,7 @@
-/** Deletes the versions that other release archives have left next to this one, unless something still uses them. */
+/**
+ * Deletes the versions that other release archives have left next to this one, unless something still uses
+ * them.
+ */
 import { existsSync, readdirSync, readFileSync, readlinkSync, rmSync, statSync } from "node:fs";
 import { basename, dirname, join } from "node:path";
 import { describeError } from "../../process/system-error.ts";
@@ -6,7 +9,10 @@ import { requireProtected } from "../system/ownership.ts";
 import { pathsIn } from "../system/paths.ts";
 import { print, warn } from "../terminal/output.ts";
 
-/** Only a release archive creates such a name. The Node that other installers copy is in `lib/troika`, which doesn't match. */
+/**
+ * Only a release archive creates such a name. The Node that other installers copy is in `lib/troika`, which
+ * doesn't match.
+ */
 const VERSION_DIRECTORY = /^troika-\d+\.\d+\.\d+(-[\w.]+)?-(x64|arm64)-[\da-f]{8}$/;
 const UNIT_DIRECTORIES = [
   "etc/systemd/system",
@@ -38,7 +44,10 @@ function unlessAbsent<Value>(read: () => Value): Value | undefined {
   }
 }
 
-/** Yields the link targets and the text of all files at or below `path`. Links to directories are followed only at the top. */
+/**
+ * Yields the link targets and the text of all files at or below `path`. Links to directories are followed
+ * only at the top.
+ */
 function* textsAt(path: string, isTop = true): Generator<string | undefined> {
   const target = unlessAbsent(() => readlinkSync(path));
   yield target;
@@ -72,7 +81,9 @@ function isBeingUnpacked(path: string): boolean {
   return !existsSync(join(path, "package.json")) && statSync(path).ctimeMs > Date.now() - UNPACKING_MS_MAX;
 }
 
-/** Returns the other versions next to `installation` that no launcher, unit, pool setting or process mentions. */
+/**
+ * Returns the other versions next to `installation` that no launcher, unit, pool setting or process mentions.
+ */
 function unusedVersions(root: string, installation: string): readonly string[] {
   const lib = dirname(installation);
   const others = readdirSync(lib, { withFileTypes: true })

@@ -72,7 +72,8 @@ export async function ensureToken(file: string, directory: string, stem: string,
     return created;
   }
   const token = await withTokensLocked(file, () => asOwnerOf(file, add));
-  // The hash is saved before the secret. A crash in between leaves an unused entry, and the next run creates another token.
+  // The hash is saved before the secret. A crash in between leaves an unused entry, and the next run creates
+  // another token.
   if (token !== undefined) await writePrivate(directory, { token });
 }
 

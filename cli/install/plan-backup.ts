@@ -1,4 +1,7 @@
-/** Decides where the nightly backup goes. Two clusters must never share a backup directory, because each would delete the other's files. */
+/**
+ * Decides where the nightly backup goes. Two clusters must never share a backup directory, because each would
+ * delete the other's files.
+ */
 import { join } from "node:path";
 import { Problem } from "../../process/problem.ts";
 import { backupWith } from "../backup/generations.ts";

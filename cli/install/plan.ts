@@ -1,4 +1,7 @@
-/** Decides what `hosts install` will do, and rejects what it must not do. Nothing here changes the machine. host.ts has the overview. */
+/**
+ * Decides what `hosts install` will do, and rejects what it must not do. Nothing here changes the machine.
+ * host.ts has the overview.
+ */
 import { existsSync } from "node:fs";
 import { resolve } from "node:path";
 import { UsageProblem } from "../../process/problem.ts";

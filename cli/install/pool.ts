@@ -1,4 +1,6 @@
-/** `pool --install`: installs the pool as a service, under a user that has no access to a host's directory. */
+/**
+ * `pool --install`: installs the pool as a service, under a user that has no access to a host's directory.
+ */
 
 import { randomBytes } from "node:crypto";
 import { chmodSync, existsSync, mkdirSync, rmSync } from "node:fs";
@@ -43,7 +45,10 @@ const ACCESS: Variables = {
 };
 const PROXY = /^(https?_proxy|no_proxy|node_use_env_proxy)$/i;
 
-/** Sets variables in the text of an `EnvironmentFile`, and removes those that are undefined. Unchanged lines stay where they are. */
+/**
+ * Sets variables in the text of an `EnvironmentFile`, and removes those that are undefined. Unchanged lines
+ * stay where they are.
+ */
 function withVariables(text: string, variables: NodeJS.Dict<string>): string {
   const wanted = Object.entries(variables).flatMap(([name, value]) =>
     value === undefined ? [] : `${name}="${value.replaceAll(/["\\$`]/g, "\\$&")}"`,
@@ -175,7 +180,8 @@ export async function installPool(machine: Machine, directory: string, given: Va
   const unit = unitFor(machine, Number(wanted.DRAIN_MS));
 
   async function writeSettings(): Promise<void> {
-    // This check needs the pool's user, so it can't run earlier. It still precedes any change to a working pool's files.
+    // This check needs the pool's user, so it can't run earlier. It still precedes any change to a working
+    // pool's files.
     await requireAccess(machine, { ...wanted, ...(identity && { TROIKA_IDENTITY_FILE: undefined }) });
     mkdirSync(paths.etc, { recursive: true });
     await writePrivate(paths.pool, files);

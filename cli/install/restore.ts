@@ -52,7 +52,10 @@ export function bucketOf({ S3_URL = "" }: Texts): string | undefined {
   return url === null ? undefined : `${url.host}${url.pathname}`.split(/[./]/).filter(Boolean).sort().join();
 }
 
-/** Returns the old server's settings, overridden by `--variables`. Its bucket is dropped unless it is reused, and so are the tokens of individual hosts. */
+/**
+ * Returns the old server's settings, overridden by `--variables`. Its bucket is dropped unless it is reused,
+ * and so are the tokens of individual hosts.
+ */
 export function restoredVariables(old: Texts, given: Texts, reuseBucket: boolean): Texts {
   if (reuseBucket && !old.S3_URL)
     throw new Problem("The old server had no bucket, so leave out --reuse-bucket.");
@@ -65,7 +68,8 @@ export function restoredVariables(old: Texts, given: Texts, reuseBucket: boolean
     (name.startsWith("TROIKA_TOKENS") && "TROIKA_TOKENS" in given);
   const kept = Object.fromEntries(Object.entries(old).filter(([name]) => !isDropped(name)));
   const tokens = readTokens("the backup", kept).filter(({ name }) => !endsWithHost(name));
-  // The old server may have relied on the default retention, which `hosts init` would replace with a shorter one.
+  // The old server may have relied on the default retention, which `hosts init` would replace with a shorter
+  // one.
   return { INPUT_RETENTION: "until-deleted", ...withTokens(kept, tokens), ...given };
 }
 

@@ -1,4 +1,7 @@
-/** Maintains root's directory, /etc/troika/hosts, from which the installer takes the host's settings and certificate. */
+/**
+ * Maintains root's directory, /etc/troika/hosts, from which the installer takes the host's settings and
+ * certificate.
+ */
 import { randomBytes } from "node:crypto";
 import { readdirSync, rmSync } from "node:fs";
 import { join } from "node:path";

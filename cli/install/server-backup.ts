@@ -1,4 +1,7 @@
-/** `server.json` in a backup contains what a new server needs besides the data. It omits `cluster.key` and the keys derived from it. */
+/**
+ * `server.json` in a backup contains what a new server needs besides the data. It omits `cluster.key` and the
+ * keys derived from it.
+ */
 import { existsSync, statSync } from "node:fs";
 import { dirname, join } from "node:path";
 import * as z from "zod";
@@ -22,7 +25,9 @@ import { keyPairError } from "./certificates.ts";
 import { ownHost, ownView, peersIn } from "./cluster-link.ts";
 import { readHost, readPublicPair, textsIn } from "./host-files.ts";
 
-/** Release 0.7.0 gave a restored export this name during the new server's first backup into the same folder. */
+/**
+ * Release 0.7.0 gave a restored export this name during the new server's first backup into the same folder.
+ */
 const RESTORED_FILE = "restored.jsonl";
 
 const serverBackup = z.object({
@@ -80,7 +85,10 @@ export function readServerBackup(directory: string): ServerBackup {
   return result.data;
 }
 
-/** Tells the host when its last backup was completed. Zero means that a job is installed, and has not succeeded yet. */
+/**
+ * Tells the host when its last backup was completed. Zero means that a job is installed, and has not
+ * succeeded yet.
+ */
 export function reportBackup({ host }: Paths, completedMs: number): Promise<void> {
   return asOwnerOf(host, () =>
     writePrivate(host, { [BACKUP_STATUS_FILE]: jsonText({ completed_ms: completedMs }) }),

@@ -21,7 +21,10 @@ export function unitWord(text: string): string {
   return /^[\w./:=-]+$/.test(text) ? text : `"${text.replaceAll("%", "%%")}"`;
 }
 
-/** The command line of this installation, for `ExecStart`. Every release has its launcher at this path, so the unit survives a rollback. */
+/**
+ * The command line of this installation, for `ExecStart`. Every release has its launcher at this path, so the
+ * unit survives a rollback.
+ */
 export function troikaCommand({ node }: Machine, ...args: readonly string[]): string {
   return [node, ...LAUNCHER, ...args].map(unitWord).join(" ");
 }
@@ -67,7 +70,8 @@ export async function restart<Result>(
   const { run } = machine;
   const property = (name: string) => run("systemctl", "show", "--value", `--property=${name}`, unit);
   await run("systemctl", "enable", unit);
-  // systemd refuses to start a unit that has failed too often. A unit that has never run has nothing to reset.
+  // systemd refuses to start a unit that has failed too often. A unit that has never run has nothing to
+  // reset.
   await run("systemctl", "reset-failed", unit).catch(() => {});
   await run("systemctl", "restart", unit);
   const invocation = await property("InvocationID");

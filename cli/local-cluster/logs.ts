@@ -1,6 +1,6 @@
 /**
- * The logs of a local cluster, one file for each replica. The Worker writes the lines of all replicas to one pipe. Each line names
- * its replica in the field `replica=`. Lines without this field are from wrangler.
+ * The logs of a local cluster, one file for each replica. The Worker writes the lines of all replicas to one
+ * pipe. Each line names its replica in the field `replica=`. Lines without this field are from wrangler.
  */
 import { appendFileSync, mkdirSync, renameSync, statSync } from "node:fs";
 import { join } from "node:path";

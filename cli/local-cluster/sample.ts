@@ -1,6 +1,6 @@
 /**
- * Submits a sample task and prints each step: accepted, assigned, proved, verified, committed. If an earlier run has already
- * proved the sample, it shows that proof, and then submits another task with new content.
+ * Submits a sample task and prints each step: accepted, assigned, proved, verified, committed. If an earlier
+ * run has already proved the sample, it shows that proof, and then submits another task with new content.
  */
 
 import { randomBytes } from "node:crypto";

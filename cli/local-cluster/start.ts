@@ -1,4 +1,7 @@
-/** `npm start` and `npm run demo`: starts a cluster with a worker pool on this machine, and stops all of it at the end. */
+/**
+ * `npm start` and `npm run demo`: starts a cluster with a worker pool on this machine, and stops all of it at
+ * the end.
+ */
 
 import { randomUUID } from "node:crypto";
 import { once } from "node:events";

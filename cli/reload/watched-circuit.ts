@@ -1,4 +1,6 @@
-/** A circuit that `start --watch` follows: finds the files of its current build, checks them, and copies them. */
+/**
+ * A circuit that `start --watch` follows: finds the files of its current build, checks them, and copies them.
+ */
 import { constants, existsSync, statSync } from "node:fs";
 import { copyFile, mkdir, rename } from "node:fs/promises";
 import { basename, dirname, join } from "node:path";

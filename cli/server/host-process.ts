@@ -69,7 +69,9 @@ function listeningAddress(url: string, { hasIpv6 }: HostOptions): string {
   return `${host}:${port}`;
 }
 
-/** The certificates for connections between hosts. Undefined if all hosts are on this machine and use http. */
+/**
+ * The certificates for connections between hosts. Undefined if all hosts are on this machine and use http.
+ */
 function peerTls({ settings, directory, worker }: HostOptions): TlsFiles | undefined {
   if (settings.peers[settings.replica]?.startsWith("https:") !== true) return undefined;
   const path = (name: string) => relative(worker, join(directory, "tls", name));

@@ -118,7 +118,9 @@ function truncateName(label: string): string {
     : label;
 }
 
-/** Only the cluster can fully check these two flags. Each replaces the input's own option, so it is at fault. */
+/**
+ * Only the cluster can fully check these two flags. Each replaces the input's own option, so it is at fault.
+ */
 function rejectionOf({ errors, message }: ClientError, flags: TaskFlags): string {
   const [, field] = errors[0]?.pointer.split("/") ?? [];
   const isFromFlag = (field === "deadline" || field === "requires") && flags[field] !== undefined;

@@ -39,7 +39,10 @@ export class RunFiles {
     for (const file of Object.values((await this.#sealed?.catch(() => undefined)) ?? {})) await file.close();
   }
 
-  /** Takes a hold on each shared file for one task. Once the cluster has the bytes, that costs one request for each file. */
+  /**
+   * Takes a hold on each shared file for one task. Once the cluster has the bytes, that costs one request for
+   * each file.
+   */
   holdShared(): Promise<Record<string, StoredFile>> {
     const held = this.#first?.then(() => this.#uploadShared()) ?? this.#uploadShared();
     this.#first ??= held;

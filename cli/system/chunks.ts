@@ -29,7 +29,10 @@ export async function* chunksIn(
   }
 }
 
-/** Works like `body.pipe(target)`, but frees each chunk once it is written. So `body` must have no other reader. */
+/**
+ * Works like `body.pipe(target)`, but frees each chunk once it is written. So `body` must have no other
+ * reader.
+ */
 export function pipeAndFree(body: IncomingMessage, target: Writable): void {
   const write = (chunk: Buffer<ArrayBuffer>): void => {
     const canWriteMore = target.write(chunk, (error) => {

@@ -35,8 +35,8 @@ export type Paths = ReturnType<typeof pathsIn>;
 export const PATHS: Paths = pathsIn("/");
 
 /**
- * A starting host copies the certificate that it presents to clients to these paths in its directory. The files
- * in `tls` may be renewed while it runs. The key is copied only for a publicly trusted certificate.
+ * A starting host copies the certificate that it presents to clients to these paths in its directory. The
+ * files in `tls` may be renewed while it runs. The key is copied only for a publicly trusted certificate.
  */
 export const SERVED_CERTIFICATE = { key: "run/served.key", certificate: "run/served.pem" } as const;
 

@@ -65,8 +65,9 @@ export async function portStateBy(
 }
 
 /**
- * Chooses a port for a program that is about to start, and reserves it by leaving a connection in TIME_WAIT. For a minute, Linux then
- * doesn't assign the port to any other socket, but a server can still bind it by number with SO_REUSEADDR, as Node and workerd do.
+ * Chooses a port for a program that is about to start, and reserves it by leaving a connection in TIME_WAIT.
+ * For a minute, Linux then doesn't assign the port to any other socket, but a server can still bind it by
+ * number with SO_REUSEADDR, as Node and workerd do.
  */
 export async function freePort(): Promise<number> {
   // The side that closes first enters TIME_WAIT.

@@ -31,7 +31,8 @@ WantedBy=multi-user.target
 
 /**
  * The service of a host whose directory is /var/lib/troika.
- * @param linkTarget The real directory, if that path is a symbolic link, which `StateDirectory` rejects on Debian 12.
+ * @param linkTarget The real directory, if that path is a symbolic link, which `StateDirectory` rejects on
+ *   Debian 12.
  */
 export function hostUnit(name: string, service: Service, linkTarget?: string): string {
   const state =

@@ -13,7 +13,10 @@ export function megabytes(bytes: number): string {
   return `${(bytes / 1e6).toFixed(1)} MB`;
 }
 
-/** Formats a size in the unit that fits. A progress line uses {@link megabytes}, because its unit should not change. */
+/**
+ * Formats a size in the unit that fits. A progress line uses {@link megabytes}, because its unit should not
+ * change.
+ */
 export function fileSize(bytes: number): string {
   if (bytes < 1e3) return `${bytes} B`;
   if (bytes < 1e6) return `${(bytes / 1e3).toFixed(1)} kB`;

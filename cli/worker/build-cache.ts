@@ -98,7 +98,10 @@ async function currentFiles(root: string, build: Builder): Promise<Files> {
   return files;
 }
 
-/** Replaces what is in `outdir` with the files that `build` writes. It calls `build` only if the sources in `root` have changed. */
+/**
+ * Replaces what is in `outdir` with the files that `build` writes. It calls `build` only if the sources in
+ * `root` have changed.
+ */
 export async function buildOrReuse(root: string, outdir: string, build: Builder): Promise<void> {
   const files = await currentFiles(root, build).catch(() => undefined);
   // Fall back to a direct build. It needs neither npm's lockfile nor a temporary directory, and it surfaces

@@ -18,7 +18,10 @@ function ignoreNotReplaceable(error: NodeJS.ErrnoException): false {
   throw error;
 }
 
-/** Writes the next version of `path` to `partial`, with the same owner and mode. Returns false if `path` cannot be replaced. */
+/**
+ * Writes the next version of `path` to `partial`, with the same owner and mode. Returns false if `path`
+ * cannot be replaced.
+ */
 async function stage(path: string, partial: string, content: Content, mode: number): Promise<boolean> {
   const old = await stat(path).catch(() => undefined);
   if (old?.isFile() === false) return false;

@@ -91,8 +91,9 @@ The circuits in worker-sim/circuits use circomlib, which is under the same licen
 }
 
 /**
- * Returns the files of an archive, in their order. The name of the versioned directory contains a hash, so that no other build
- * overwrites the files of a running service. The launchers come last, so that they never point to a partly unpacked version.
+ * Returns the files of an archive, in their order. The name of the versioned directory contains a hash, so
+ * that no other build overwrites the files of a running service. The launchers come last, so that they never
+ * point to a partly unpacked version.
  */
 export function archiveFiles(own: Files, architecture: Architecture, scratch: string): Files {
   const all = new Map([...own, ...thirdPartyFiles(architecture, scratch)]);

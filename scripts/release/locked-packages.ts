@@ -41,7 +41,10 @@ function resolveLocked(name: string, from: string): string {
   return resolveLocked(name, from.slice(0, Math.max(0, from.lastIndexOf("/node_modules/"))));
 }
 
-/** Returns the paths of these packages and of everything that they require. Optional dependencies are left out. */
+/**
+ * Returns the paths of these packages and of everything that they require. Optional dependencies are left
+ * out.
+ */
 export function withDependencies(names: readonly string[]): readonly string[] {
   const paths = new Set(names.map((name) => resolveLocked(name, "")));
   for (const path of paths) {
@@ -52,7 +55,10 @@ export function withDependencies(names: readonly string[]): readonly string[] {
   return [...paths].sort();
 }
 
-/** Returns the directory of a package. If it isn't installed because it is for another platform, npm downloads it into `scratch`. */
+/**
+ * Returns the directory of a package. If it isn't installed because it is for another platform, npm downloads
+ * it into `scratch`.
+ */
 export function directoryOf(path: string, scratch: string): string {
   if (path in INSTALLED) return join(ROOT, path);
   const locked = LOCKED[path];

@@ -1,4 +1,7 @@
-/** Encodes a tar file that depends only on the paths and contents of its files, not on the machine, the user or the time. */
+/**
+ * Encodes a tar file that depends only on the paths and contents of its files, not on the machine, the user
+ * or the time.
+ */
 import { Header } from "tar/header";
 import { Pax } from "tar/pax";
 import type { Files } from "./contents.ts";

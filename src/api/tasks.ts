@@ -136,7 +136,10 @@ export type Submission = z.output<typeof submission>;
 
 const BATCH_ITEMS_MAX = 500;
 
-/** The handler validates each item separately with {@link batchItem}, so that one invalid item does not fail the others. */
+/**
+ * The handler validates each item separately with {@link batchItem}, so that one invalid item does not fail
+ * the others.
+ */
 export const batch = z.object({
   items: z
     .array(z.unknown(), {

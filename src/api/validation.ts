@@ -182,7 +182,10 @@ export function validateBody<Schema extends z.ZodType>(
   return validate(schema, normalizeNulls(value, schema));
 }
 
-/** Maps the names of fields to functions that replace an invalid value. A function that returns undefined drops the field. */
+/**
+ * Maps the names of fields to functions that replace an invalid value. A function that returns undefined
+ * drops the field.
+ */
 export type Repairs = Readonly<Record<string, (invalid: unknown) => unknown>>;
 
 /** Applies `repairs` to the invalid fields of `body` in place, and returns a warning for each repair. */

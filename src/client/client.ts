@@ -323,9 +323,9 @@ export interface OperationCalls {
   /** Iterates over all stored operations in log order. */
   export(options?: ReadOptions): AsyncGenerator<OperationView, void>;
   /**
-   * Yields all operations that were committed after log index `after`, and then new ones, each once and in log order. To
-   * process each operation exactly once, store its `log_index` in the same transaction as its effects, and continue from there
-   * after a crash.
+   * Yields all operations that were committed after log index `after`, and then new ones, each once and in
+   * log order. To process each operation exactly once, store its `log_index` in the same transaction as its
+   * effects, and continue from there after a crash.
    */
   committed(options: CallOptions & { readonly after: number }): AsyncGenerator<CommittedOperation, never>;
   /**

@@ -51,7 +51,10 @@ export class ClientError extends Error {
   }
 }
 
-/** Whether the server's certificate is from an unknown CA. Retrying can't help, because Node loads CAs only at startup. */
+/**
+ * Whether the server's certificate is from an unknown CA. Retrying can't help, because Node loads CAs only at
+ * startup.
+ */
 export function isUntrusted(error: unknown): boolean {
   return connectionFailure(error) === "unknown-ca";
 }

@@ -10,7 +10,10 @@ import type { Fallback } from "./fallback.ts";
 import { nodeOptions } from "./node-fetch.ts";
 import { at, query } from "./paths.ts";
 
-/** The server sends this before it closes the socket, because the runtime reports the end of a connection late. */
+/**
+ * The server sends this before it closes the socket, because the runtime reports the end of a connection
+ * late.
+ */
 const OVER = JSON.stringify({ type: "over" });
 /** The ping interval. The runtime responds to pings without waking the replica. */
 const PING_MS = 3_000;

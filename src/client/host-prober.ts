@@ -20,8 +20,8 @@ export class HostProber {
   }
 
   /**
-   * Calls `onUnresponsive` if this host stops responding while another one still does. If none responds, the problem
-   * is probably on our side and failing over wouldn't help. Returns a function that stops watching.
+   * Calls `onUnresponsive` if this host stops responding while another one still does. If none responds, the
+   * problem is probably on our side and failing over wouldn't help. Returns a function that stops watching.
    */
   watch(url: string, onUnresponsive: (reason: Error) => void): () => void {
     const others = this.#urls().filter((other) => other !== url);

@@ -86,7 +86,9 @@ function forDistantServers(dispatcher: Dispatcher): Dispatcher {
 
 const connectors = new Map<string, () => Dispatcher>();
 
-/** Opens all connections to `origin` with `open`, which must authenticate the server. They bypass any proxy. */
+/**
+ * Opens all connections to `origin` with `open`, which must authenticate the server. They bypass any proxy.
+ */
 export function setConnector(origin: string, open: () => Promise<unknown>): void {
   function connect(_: object, done: (error: unknown, socket?: unknown) => void): void {
     open().then((socket) => done(null, socket), done);
@@ -147,7 +149,10 @@ export function clusterFetch(
   return send;
 }
 
-/** Whether `send` is known to be Node's `fetch`, which accepts a stream as a body and follows the proxy variables. */
+/**
+ * Whether `send` is known to be Node's `fetch`, which accepts a stream as a body and follows the proxy
+ * variables.
+ */
 export function isNodeFetch(send: typeof fetch): boolean {
   return native.has(send);
 }

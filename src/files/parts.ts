@@ -21,7 +21,10 @@ const PAUSE_MS = 5_000;
  * part in flight holds two of these buffers.
  */
 const COPY_BYTES = 2 ** 16;
-/** A read returns only what has arrived, often 4 KiB. If the store allows it, the copy waits for this many bytes instead. */
+/**
+ * A read returns only what has arrived, often 4 KiB. If the store allows it, the copy waits for this many
+ * bytes instead.
+ */
 const COLLECTED_BYTES = 2 ** 18;
 
 export type StoredFile = Pick<FileRecord, "file_id" | "bytes" | "part_bytes" | "parts">;

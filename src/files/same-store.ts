@@ -145,7 +145,9 @@ export function withRemedy(clauses: readonly string[]): string | undefined {
   return clauses.length === 0 ? undefined : `${clauses.join(", and ")}: ${REMEDY}`;
 }
 
-/** Explains why a host cannot join with its store, and what to do. Returns undefined if no reason is known. */
+/**
+ * Explains why a host cannot join with its store, and what to do. Returns undefined if no reason is known.
+ */
 export async function storeDifference(
   ...args: Parameters<typeof compareStores>
 ): Promise<string | undefined> {

@@ -60,7 +60,9 @@ export interface Circuit<Input extends CanonicalInput = CanonicalInput> {
   readonly setup: string;
   /** The public signals, in order. */
   readonly signals: readonly Signal[];
-  /** Validates the circuit's own fields of a submission and makes them canonical; other fields are dropped. */
+  /**
+   * Validates the circuit's own fields of a submission and makes them canonical; other fields are dropped.
+   */
   readonly input: z.ZodType<Input>;
   /**
    * Set if computing the statement takes only microseconds. Other circuits need Poseidon hashes, which take

@@ -40,7 +40,10 @@ export function parseDecimal(text: unknown, bound: bigint): bigint | undefined {
   return value < bound ? value : undefined;
 }
 
-/** Reads bytes as a big-endian number. With more than `ELEMENT_BYTES`, the result can exceed the field's order. */
+/**
+ * Reads bytes as a big-endian number. With more than `ELEMENT_BYTES`, the result can exceed the field's
+ * order.
+ */
 export function bytesToField(bytes: Uint8Array): bigint {
   return BigInt(`0x${bytesToHex(bytes)}`);
 }

@@ -8,7 +8,10 @@ export class Malformed extends Error {
   override readonly name = "Malformed";
 }
 
-/** The proof's public values differ from those that its task requires. Repairing the prover's machine wouldn't help. */
+/**
+ * The proof's public values differ from those that its task requires. Repairing the prover's machine wouldn't
+ * help.
+ */
 export class StatementMismatch extends Malformed {}
 
 export interface Rejection {

@@ -119,7 +119,10 @@ export class Leadership<Command> {
     return this.#tracker.peers.get(replica)?.matched ?? 0;
   }
 
-  /** The highest index that may be committed. Entries of earlier terms are not committed by counting copies (§3.6.2). */
+  /**
+   * The highest index that may be committed. Entries of earlier terms are not committed by counting copies
+   * (§3.6.2).
+   */
   get committable(): LogIndex {
     const agreed = this.#tracker.quorumReached(this.#context.log.durable, ({ matched }) => matched);
     return agreed >= this.#barrier ? agreed : 0;

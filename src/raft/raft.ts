@@ -255,7 +255,9 @@ export interface HardState {
   readonly leader?: ReplicaId | undefined;
 }
 
-/** Synchronous access to the durable log. Entries that are not reported durable yet are in the core's memory. */
+/**
+ * Synchronous access to the durable log. Entries that are not reported durable yet are in the core's memory.
+ */
 export interface LogReader<Command> {
   /** Index of the oldest entry; `lastIndex + 1` if there is none. */
   readonly firstIndex: LogIndex;
@@ -291,7 +293,9 @@ export interface LogReader<Command> {
 export interface Ready<Command> {
   /** The batch's sequence number, starting at 1. */
   readonly sequence: number;
-  /** Messages that do not depend on this replica's disk. Followers can write while the leader does (§10.2.1). */
+  /**
+   * Messages that do not depend on this replica's disk. Followers can write while the leader does (§10.2.1).
+   */
   readonly sendNow: readonly Message<Command>[];
   readonly persist?: Persist<Command>;
   /** Votes, vote requests and acknowledgments. These make promises that must survive a crash. */

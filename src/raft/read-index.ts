@@ -6,8 +6,8 @@
  * response to an earlier round cannot confirm it. One round is open at a time. Reads that arrive
  * meanwhile share the next one, which limits reads to one round of messages per round trip.
  *
- * A read that another replica asks for needs no round if the two are a majority. That replica was in the leader's term after the
- * read had begun, so no majority had elected a later leader by then.
+ * A read that another replica asks for needs no round if the two are a majority. That replica was in the
+ * leader's term after the read had begun, so no majority had elected a later leader by then.
  */
 import type { LogIndex, Round } from "./messages.ts";
 import type { ReadId, ReadResult } from "./raft.ts";

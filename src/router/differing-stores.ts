@@ -1,4 +1,7 @@
-/** Tests this host's file store, and compares it with those of the other members. Each test writes to the bucket, so its result is cached. */
+/**
+ * Tests this host's file store, and compares it with those of the other members. Each test writes to the
+ * bucket, so its result is cached.
+ */
 import { filesUnavailable } from "../api/refusals.ts";
 import type { Configuration } from "../config/configuration.ts";
 import type { Role } from "../config/tokens.ts";

@@ -76,7 +76,10 @@ export class HostMembership {
     });
   }
 
-  /** Returns why the router must not call `stub`, or undefined if it may. Rejects if that host can't be reached. */
+  /**
+   * Returns why the router must not call `stub`, or undefined if it may. Rejects if that host can't be
+   * reached.
+   */
   async refusalAt(peer: ReplicaName, stub: ReplicaStub): Promise<Unavailable | undefined> {
     if (!(stub instanceof RemoteReplica)) return undefined;
     if (hostFounding.incarnation === undefined) await observe(this.#ownStub(), "leadership");

@@ -18,7 +18,10 @@ const REPORT_AFTER_MS = 10_000;
 /** Sends counts to a replica. Returns that replica's new totals, or undefined if delivery failed. */
 type Deliver = (added: readonly Series[]) => Promise<readonly Series[] | undefined>;
 
-/** The counts since the last {@link collect}. They are kept separately, because counting a request must be cheap. */
+/**
+ * The counts since the last {@link collect}. They are kept separately, because counting a request must be
+ * cheap.
+ */
 const fresh = new Map<
   string,
   { readonly name: string; readonly labels: Labels; readonly times: Histogram }

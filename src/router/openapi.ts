@@ -108,7 +108,10 @@ function responseObject(
   };
 }
 
-/** All problems that a route can return: its own, and those that follow from its access, method, body and parameters. */
+/**
+ * All problems that a route can return: its own, and those that follow from its access, method, body and
+ * parameters.
+ */
 export function problemsOf(route: Route): readonly ProblemCode[] {
   const { access, method, query, path, problems = [] } = route;
   const hasBody = (route.documentedBody ?? route.body) !== undefined;

@@ -19,7 +19,10 @@ import type { RequestContext } from "./route.ts";
  * viewer.
  */
 export const REPORT_TIMEOUT_MS = 2_000;
-/** Warn this long before a certificate expires. Certbot renews earlier, so a routine renewal causes no warning. */
+/**
+ * Warn this long before a certificate expires. Certbot renews earlier, so a routine renewal causes no
+ * warning.
+ */
 const CERTIFICATE_WARNING_MS = 14 * 86_400_000;
 
 export async function readOverview({

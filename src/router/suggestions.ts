@@ -39,7 +39,9 @@ export function creatingRoute(collection: string, routes: readonly Route[]): str
   return route && `${route.method} ${route.path.replace(/:(\w+)$/, "{$1}")}`;
 }
 
-/** Adds a suggestion to the error for an unknown circuit. It considers only circuits that the token may use. */
+/**
+ * Adds a suggestion to the error for an unknown circuit. It considers only circuits that the token may use.
+ */
 export async function withSimilarCircuit(
   failure: Problem,
   { params, cluster, configuration, caller }: RequestContext,

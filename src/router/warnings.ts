@@ -11,7 +11,9 @@ import { lettersOf, closestMatch } from "../config/closest-match.ts";
 
 export const WARNINGS_MAX = 20;
 const NAME_LENGTH_MAX = 64;
-/** The number of unknown fields is limited, because each is compared with the known names, which takes time. */
+/**
+ * The number of unknown fields is limited, because each is compared with the known names, which takes time.
+ */
 const UNKNOWN_FIELDS_MAX = 20_000;
 
 /**

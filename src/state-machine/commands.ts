@@ -213,8 +213,8 @@ export interface CompleteLease extends CommandBase {
   readonly calculator?: string;
   readonly peak_memory_bytes?: number | undefined;
   /**
-   * Also grants up to `max` tasks to the worker. The `boot_id` must match, because the other fields of a completion are not
-   * secret, and grants contain private inputs.
+   * Also grants up to `max` tasks to the worker. The `boot_id` must match, because the other fields of a
+   * completion are not secret, and grants contain private inputs.
    */
   readonly next?: Pick<GrantLeases, "max" | "boot_id" | "nonce" | "change_ms">;
 }

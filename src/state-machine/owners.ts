@@ -1,6 +1,6 @@
 /**
- * Ownership of records. The owner is the name of the token that created the record. Without configured tokens, records have no
- * owner, and every caller may see and change them.
+ * Ownership of records. The owner is the name of the token that created the record. Without configured
+ * tokens, records have no owner, and every caller may see and change them.
  */
 
 /** The token with which a request was sent. */

@@ -199,6 +199,9 @@ export interface Records {
     refs: Iterable<Ref>,
     search?: TaskSearch<Ref>,
   ): Iterable<FoundTask<Ref>>;
-  /** Up to `limit` arrivals with a larger `sequence` than `after`, oldest first. Deleted tasks may be included. */
+  /**
+   * Up to `limit` arrivals with a larger `sequence` than `after`, oldest first. Deleted tasks may be
+   * included.
+   */
   arrivals(after: number, limit: number): readonly ArrivalPosition[];
 }

@@ -93,7 +93,10 @@ type QueryBody =
   /** Lists workers, sorted by ID. */
   | (WorkerFilter & { readonly type: "workers"; readonly limit: number; readonly cursor?: string })
   | { readonly type: "worker"; readonly worker_id: string }
-  /** Reads a file that the caller has uploaded or may read. `prover` says whether the caller's token has the prover role. */
+  /**
+   * Reads a file that the caller has uploaded or may read. `prover` says whether the caller's token has the
+   * prover role.
+   */
   | {
       readonly type: "file";
       readonly file_id: string;
@@ -108,7 +111,10 @@ type QueryBody =
   | { readonly type: "nameable-files"; readonly file_ids: readonly string[] }
   | { readonly type: "circuit"; readonly name: string; readonly inputs?: true }
   | { readonly type: "circuits"; readonly limit: number; readonly cursor?: string; readonly inputs?: true }
-  /** Reads the key hashes of registered circuits. A circuit that needs a capability outside `capabilities` is left out. */
+  /**
+   * Reads the key hashes of registered circuits. A circuit that needs a capability outside `capabilities` is
+   * left out.
+   */
   | {
       readonly type: "circuit-keys";
       readonly names: readonly string[];

@@ -30,7 +30,8 @@ test("a backup succeeds when the first address hangs and the third responds late
   await troika("backup", directory, "--url", cluster.url);
   const before = founding();
 
-  // The third address answers the client's probe after the export's headers have arrived, and before its body does.
+  // The third address answers the client's probe after the export's headers have arrived, and before its body
+  // does.
   const [exportBegun, probeAnswered] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
   const silent = await serve(() => {});
   const working = await serve(async ({ url = "" }, response) => {

@@ -1,4 +1,7 @@
-/** Root takes a backup by hand in the directory of a job that runs as an ordinary user. Switching users needs root. */
+/**
+ * Root takes a backup by hand in the directory of a job that runs as an ordinary user. Switching users needs
+ * root.
+ */
 import { execFileSync } from "node:child_process";
 import { chownSync, readFileSync } from "node:fs";
 import { dirname, join } from "node:path";

@@ -26,7 +26,9 @@ const STATUS_NOTE = /^Failed to load resource: (the server responded with a stat
 
 export interface Visit {
   readonly page: Page;
-  /** Errors, console messages, violations of the content policy, and requests to other hosts. Must stay empty. */
+  /**
+   * Errors, console messages, violations of the content policy, and requests to other hosts. Must stay empty.
+   */
   readonly faults: readonly string[];
   /** Method and path of each request to the API. */
   readonly requests: readonly string[];

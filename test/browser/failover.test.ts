@@ -55,7 +55,8 @@ describe.skipIf(browserMissing() !== undefined)("a failover from the dashboard",
       const { assigned = 0, in_progress = 0 } = (await overview()).tasks ?? {};
       return assigned + in_progress > 0;
     });
-    // The drill lists the running tasks before and after the failover, and counts those that are in both lists.
+    // The drill lists the running tasks before and after the failover, and counts those that are in both
+    // lists.
     let lists = 0;
     const listed = page.waitForResponse(
       (response) => response.ok() && response.url().includes("/tasks?") && ++lists === 2,

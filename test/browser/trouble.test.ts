@@ -1,4 +1,7 @@
-/** What an operator sees when something is wrong: a worker that fails all its tasks, a stopped replica, long names and long reasons. */
+/**
+ * What an operator sees when something is wrong: a worker that fails all its tasks, a stopped replica, long
+ * names and long reasons.
+ */
 import type { Page } from "playwright-core";
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } from "vitest";
 import { noop } from "../../src/proofs/noop/circuit.ts";

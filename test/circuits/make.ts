@@ -1,4 +1,5 @@
-// `node test/circuits/make.ts [NAME …]` compiles the test circuits, makes new keys for them, and records one proof under each.
+// `node test/circuits/make.ts [NAME …]` compiles the test circuits, makes new keys for them, and records one
+// proof under each.
 
 import { execFileSync } from "node:child_process";
 import { cpSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";

@@ -154,7 +154,10 @@ export function trapdoorKey(r1cs: Buffer): Buffer {
   return fileOf("zkey", sections);
 }
 
-/** A `.ptau` file for up to 2^`power` gates. It has only the sections that the setups of PLONK and FFLONK read. */
+/**
+ * A `.ptau` file for up to 2^`power` gates. It has only the sections that the setups of PLONK and FFLONK
+ * read.
+ */
 export function trapdoorPowers(power: number): Buffer {
   const g1 = multiplier(1);
   const powers = [1n];

@@ -1,4 +1,7 @@
-/** `git add -A` in a project stages no secret that a command has written there, and still stages the user's own files. */
+/**
+ * `git add -A` in a project stages no secret that a command has written there, and still stages the user's
+ * own files.
+ */
 import { execFileSync } from "node:child_process";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";

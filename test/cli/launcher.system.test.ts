@@ -19,7 +19,10 @@ import { areFree, freeClusterPort } from "../support/cluster-port.ts";
 
 const ROOT = fileURLToPath(new URL("../../", import.meta.url));
 const TROIKA = join(ROOT, "cli/troika.js");
-/** The launcher itself allows 90 s for the cluster and 120 s for the sample task, which a pool of low priority proves. */
+/**
+ * The launcher itself allows 90 s for the cluster and 120 s for the sample task, which a pool of low priority
+ * proves.
+ */
 const UP_MS = 240_000;
 const LONG = { timeout: 600_000 };
 

@@ -1,4 +1,7 @@
-/** Production's settings in wrangler.toml don't reach the local cluster. production-settings.system.test.ts runs such a cluster. */
+/**
+ * Production's settings in wrangler.toml don't reach the local cluster. production-settings.system.test.ts
+ * runs such a cluster.
+ */
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";

@@ -1,4 +1,7 @@
-/** A web page downloads the client, so it must stay small: it shares types with the schemas of the API, but not their code. */
+/**
+ * A web page downloads the client, so it must stay small: it shares types with the schemas of the API, but
+ * not their code.
+ */
 import { build } from "esbuild";
 import { expect, test } from "vitest";
 

@@ -1,4 +1,6 @@
-/** The client over real HTTP: errors are tested with a scripted server, everything else with a real cluster. */
+/**
+ * The client over real HTTP: errors are tested with a scripted server, everything else with a real cluster.
+ */
 import { once } from "node:events";
 import type { ServerResponse } from "node:http";
 import { createServer } from "node:https";

@@ -1,4 +1,7 @@
-/** The drivers of release 0.5.0 are programs written for that release. They must build and work unchanged with today's clients. */
+/**
+ * The drivers of release 0.5.0 are programs written for that release. They must build and work unchanged with
+ * today's clients.
+ */
 import { randomUUID } from "node:crypto";
 import { readFileSync } from "node:fs";
 import { describe, expect, test } from "vitest";

@@ -157,7 +157,8 @@ describe.skipIf(!hasToolchains)("the clients", () => {
       async (language, context) => {
         const [{ ask }, id] = [await connect(language, context), await idleTask()];
         await cluster.client.tasks.cancel(id);
-        // In Go and Rust, a wait has no time limit of its own: the caller cancels it, with a context or with tokio.
+        // In Go and Rust, a wait has no time limit of its own: the caller cancels it, with a context or with
+        // tokio.
         const shortest = language === "go" || language === "rust" ? [] : [0];
         for (const timeoutMs of [...shortest, 3_650 * 86_400_000])
           expect((await ask({ do: "wait", id, timeout_ms: timeoutMs, path: "" })).error?.code).toBe(

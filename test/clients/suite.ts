@@ -93,8 +93,8 @@ export function each(
 }
 
 /**
- * Builds the drivers and starts a cluster for the tests of a file. No worker proves the circuit `idle`. The pool proves `echo`, and
- * one circuit for each language with that language's `job` helper.
+ * Builds the drivers and starts a cluster for the tests of a file. No worker proves the circuit `idle`. The
+ * pool proves `echo`, and one circuit for each language with that language's `job` helper.
  */
 export function useCluster({ replicas = 1, pool = false, build = buildDrivers } = {}): void {
   beforeAll(async () => {

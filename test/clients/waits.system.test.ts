@@ -73,7 +73,8 @@ describe.skipIf(!hasToolchains)("a wait", () => {
     const pollOfTask = (index: number) =>
       eventually("the task is polled", async () => polls.filter(({ ids }) => ids.includes(id))[index]);
 
-    // The other ids fill the three long polls. So the task is in the short poll, and then also in the next long poll.
+    // The other ids fill the three long polls. So the task is in the short poll, and then also in the next
+    // long poll.
     const ended = run<Ended>({
       do: "wait_many",
       ids: [...unknownIds(3 * WAITED_TASKS_MAX), id],

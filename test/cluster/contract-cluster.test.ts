@@ -510,7 +510,8 @@ describe("replacing a lost replica", () => {
       const { body } = await cluster.json(`/replicas/${lost}/health`);
       return body.status === "healthy";
     });
-    // No replica has the first log entries any more, so the new one received a snapshot and the entries after it.
+    // No replica has the first log entries any more, so the new one received a snapshot and the entries after
+    // it.
     const taken = cluster.logs.filter((line) => line.includes(lost) && line.includes("snapshot: installed"));
     expect(taken).not.toEqual([]);
     const { body: own } = await cluster.json(`/replicas/${lost}/status`);

@@ -1,6 +1,6 @@
 /**
- * Causes one failure of each kind under a light, mixed load, and checks that all guarantees of the contract hold.
- * Benchmarks measure how long the group takes to recover.
+ * Causes one failure of each kind under a light, mixed load, and checks that all guarantees of the contract
+ * hold. Benchmarks measure how long the group takes to recover.
  */
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { type Findings, startLoad } from "../support/load/load.ts";
@@ -123,8 +123,8 @@ describe("an isolated leader", () => {
 
     const key = "written-to-new-leader";
     const write = postUntilAcknowledged(cluster, `/replicas/${other}/events`, event("Written", { key }), key);
-    // These reads begin while the isolated replica may still regard itself as the leader. It must not serve them from
-    // its own state.
+    // These reads begin while the isolated replica may still regard itself as the leader. It must not serve
+    // them from its own state.
     const early = Array.from({ length: 5 }, () =>
       cluster.json<Listed>(`/replicas/${isolated}/events?after=${before}`),
     );

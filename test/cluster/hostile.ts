@@ -340,8 +340,8 @@ function difference(before: string, after: string): string {
 }
 
 /**
- * Sends the requests one after the other. Returns a finding for each wrong response and each refused request that
- * changed the state.
+ * Sends the requests one after the other. Returns a finding for each wrong response and each refused request
+ * that changed the state.
  */
 export async function sendAll(cluster: Cluster, requests: readonly HostileRequest[]): Promise<Findings> {
   const statuses: Record<string, number> = {};

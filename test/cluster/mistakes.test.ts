@@ -1,4 +1,7 @@
-/** Ordinary mistakes with the HTTP API get an error that names the cause and the fix, without quoting private values. */
+/**
+ * Ordinary mistakes with the HTTP API get an error that names the cause and the fix, without quoting private
+ * values.
+ */
 import { afterAll, beforeAll, expect, onTestFinished, test, vi } from "vitest";
 import type { ProblemBody } from "../../src/api/problem.ts";
 import { type Client, createClient } from "../../src/client/index.ts";

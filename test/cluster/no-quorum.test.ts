@@ -169,7 +169,8 @@ describe("a stopped replica", () => {
   test("does not interrupt writes and reads", async () => {
     const leader = await leaderOf(cluster);
     await cluster.fault(leader, "stop");
-    // On a busy machine, the election can outlast one request. test/failover checks its duration in virtual time.
+    // On a busy machine, the election can outlast one request. test/failover checks its duration in virtual
+    // time.
     const body = await postUntilAcknowledged(cluster, "/events", event("WithTwo", {}), "with-two");
     expect(body.success).toBe(true);
     expect(await eventKinds()).toContain("WithTwo");

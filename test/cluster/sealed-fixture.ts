@@ -1,4 +1,7 @@
-/** A cluster for sealed tasks, behind a proxy that records every byte that the command line, the client and the pool send to it. */
+/**
+ * A cluster for sealed tasks, behind a proxy that records every byte that the command line, the client and
+ * the pool send to it.
+ */
 import { once } from "node:events";
 import { globSync, mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { type AddressInfo, connect, createServer, type Socket } from "node:net";

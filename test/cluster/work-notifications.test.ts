@@ -1,5 +1,6 @@
 /**
- * `GET /api/v1/workers/{id}/hints`: workers wait for a notification instead of polling, so that the group can be idle.
+ * `GET /api/v1/workers/{id}/hints`: workers wait for a notification instead of polling, so that the group can
+ * be idle.
  */
 import { randomBytes } from "node:crypto";
 import { once } from "node:events";

@@ -1,6 +1,7 @@
 /**
- * `npm run trial -- conformance DIR…`: takes each vector in the folders from registration to a completed task, on the deployed Worker.
- * Then it changes each word of the proof and of its public inputs, and fails if the Worker accepts one or elects a new leader.
+ * `npm run trial -- conformance DIR…`: takes each vector in the folders from registration to a completed
+ * task, on the deployed Worker. Then it changes each word of the proof and of its public inputs, and fails if
+ * the Worker accepts one or elects a new leader.
  */
 import { resolve } from "node:path";
 import type { CircuitDefinition } from "../../src/api/circuits.ts";
@@ -57,7 +58,8 @@ if (found.length === 0 || found.some((one) => one.vectors.length === 0)) {
   );
   process.exit(2);
 }
-// Verifying doesn't keep the replicas awake. Idle ones have no heartbeats to miss, and start a new term after an eviction.
+// Verifying doesn't keep the replicas awake. Idle ones have no heartbeats to miss, and start a new term after
+// an eviction.
 const cluster = await startCluster(
   { variables: { SLEEP_AFTER_MS: "0" } },
   new URL("../support/noir-worker.ts", import.meta.url),

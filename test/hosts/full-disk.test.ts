@@ -1,4 +1,7 @@
-/** `troika serve` on three hosts, one of which has a real disk that becomes full. Mounting the disk needs root. */
+/**
+ * `troika serve` on three hosts, one of which has a real disk that becomes full. Mounting the disk needs
+ * root.
+ */
 
 import { execFileSync, spawn, spawnSync } from "node:child_process";
 import { once } from "node:events";

@@ -1,4 +1,7 @@
-/** A cluster whose replicas share a process moves to three hosts, one replica after the other, while clients write. */
+/**
+ * A cluster whose replicas share a process moves to three hosts, one replica after the other, while clients
+ * write.
+ */
 
 import { type ChildProcess, spawn } from "node:child_process";
 import { readFileSync } from "node:fs";

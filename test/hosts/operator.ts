@@ -35,7 +35,10 @@ export function buildForOperator(): Promise<BuiltWorker> {
   return buildHostWorker(mkdtempSync(join(tmpdir(), "troika-worker-")));
 }
 
-/** The status of a request with this token, or 0 if nothing listens at `url`. By default, the request needs a quorum. */
+/**
+ * The status of a request with this token, or 0 if nothing listens at `url`. By default, the request needs a
+ * quorum.
+ */
 export async function statusAt(
   url: string,
   token: string,

@@ -1,4 +1,7 @@
-/** Publicly trusted certificates and rehearsals, with real hosts and backups. No process trusts the "public" CA. */
+/**
+ * Publicly trusted certificates and rehearsals, with real hosts and backups. No process trusts the "public"
+ * CA.
+ */
 import { execFile } from "node:child_process";
 import { once } from "node:events";
 import { cpSync, readFileSync, rmSync, writeFileSync } from "node:fs";

@@ -15,8 +15,8 @@ const equal = { settings: sharedSettings(configurationIn("none", {})), shared_to
 const longer = { ...equal, settings: { ...equal.settings, RETENTION_MS: "9000000000" } };
 
 /**
- * Runs `findSettingsMismatch` against stub members. Each returns its reports in order and then repeats the last;
- * undefined means no response. The third member is a learner.
+ * Runs `findSettingsMismatch` against stub members. Each returns its reports in order and then repeats the
+ * last; undefined means no response. The third member is a learner.
  */
 function differenceBeside(...reports: (object | undefined)[][]) {
   const members = reports.map((_, nth) => ({ name: `coordinator-${nth + 1}`, address: `${nth}` }));

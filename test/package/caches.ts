@@ -44,8 +44,8 @@ export function copyPackedPool(directory: string): void {
 }
 
 /**
- * Fills an npm cache with the tarballs that `npm ci` has already downloaded. npm verifies their hashes, and downloads any that are missing.
- * Lists of versions are left out, because they may be stale.
+ * Fills an npm cache with the tarballs that `npm ci` has already downloaded. npm verifies their hashes, and
+ * downloads any that are missing. Lists of versions are left out, because they may be stale.
  */
 export function copyLockedTarballs(to: string): void {
   const from = join(execFileSync("npm", ["config", "get", "cache"], { encoding: "utf8" }).trim(), "_cacache");

@@ -145,7 +145,8 @@ describe("installed from the packed file", () => {
     const port = await freePort();
     const dev = `../node_modules/.bin/wrangler dev --ip 127.0.0.1 --port ${port} --inspector-port 0`;
     await project.start(`cd queue && ${NEW_NODE} ${dev}`).prints(/Ready on/);
-    // wrangler is "ready" before the Worker has loaded, and any later election makes the API answer 503 for a moment.
+    // wrangler is "ready" before the Worker has loaded, and any later election makes the API answer 503 for a
+    // moment.
     for (const path of ["/readyz", "/api/v1/tasks"])
       await expect
         .poll(async () => (await fetch(`http://127.0.0.1:${port}${path}`)).status, PATIENTLY)

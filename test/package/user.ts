@@ -34,7 +34,10 @@ export interface StartedProcess {
   readonly child: ChildProcess;
   /** Returns the combined stdout and stderr so far. */
   output(): string;
-  /** Resolves with stdout when all processes have closed it. Rejects with the output unless the exit code is 0. */
+  /**
+   * Resolves with stdout when all processes have closed it. Rejects with the output unless the exit code is
+   * 0.
+   */
   readonly ended: Promise<string>;
   prints(text: RegExp): Promise<void>;
 }
@@ -66,7 +69,8 @@ export class User {
 
   constructor() {
     chownToUser(this.home);
-    // All users of a run share npm's downloads. Everything else that npm keeps, such as the packages of `npm exec`, stays separate.
+    // All users of a run share npm's downloads. Everything else that npm keeps, such as the packages of
+    // `npm exec`, stays separate.
     const downloads = sharedDirectory("npm-downloads", (directory) => {
       copyLockedTarballs(directory);
       for (const path of [".", ...readdirSync(directory, { recursive: true, encoding: "utf8" })])

@@ -1,7 +1,7 @@
 /**
- * Raft and the state machine are pure: they import neither each other nor anything of Cloudflare or a runtime, and get
- * time and randomness only as arguments. This test reads their source; `runtimes.browser.test.ts` checks that the same run
- * gives the same transcript in every runtime.
+ * Raft and the state machine are pure: they import neither each other nor anything of Cloudflare or a
+ * runtime, and get time and randomness only as arguments. This test reads their source;
+ * `runtimes.browser.test.ts` checks that the same run gives the same transcript in every runtime.
  */
 import { readdirSync, readFileSync } from "node:fs";
 import { posix } from "node:path";

@@ -1,4 +1,5 @@
-// Groth16 keys whose secrets are known, so that a proof of any statement takes three multiplications and no circuit.
+// Groth16 keys whose secrets are known, so that a proof of any statement takes three multiplications and no
+// circuit.
 
 import type { BlsCurvePair } from "@noble/curves/abstract/bls.js";
 import { bn254 } from "@noble/curves/bn254.js";

@@ -1,4 +1,7 @@
-/** Part of the `released-pools` trial: the last release's CLI and pool work with a circuit that has an input list. */
+/**
+ * Part of the `released-pools` trial: the last release's CLI and pool work with a circuit that has an input
+ * list.
+ */
 import assert from "node:assert/strict";
 import { execFile, spawn } from "node:child_process";
 import { globSync, mkdtempSync, readFileSync } from "node:fs";

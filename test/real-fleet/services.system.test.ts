@@ -22,7 +22,8 @@ const settings = (name: string): readonly string[] =>
   );
 
 test("the unit runs nvidia-modprobe with full privileges, and still starts if it is missing", () => {
-  // With NoNewPrivileges, CUDA cannot run the setuid program itself. "+" lifts the restrictions, and "-" ignores a failure.
+  // With NoNewPrivileges, CUDA cannot run the setuid program itself. "+" lifts the restrictions, and "-"
+  // ignores a failure.
   expect(settings("NoNewPrivileges")).toEqual(["yes"]);
   expect(settings("ExecStartPre")).toEqual([expect.stringMatching(/^-\+.*nvidia-modprobe -c0 -u/)]);
 });

@@ -1,7 +1,7 @@
 /**
- * Messages can be reworded freely, except for the ones here. A released program matches each of them, or wrote
- * the text that we match, so updating both sides in this repository isn't enough. Don't add to this list: give
- * new code an error code or a field instead.
+ * Messages can be reworded freely, except for the ones here. A released program matches each of them, or
+ * wrote the text that we match, so updating both sides in this repository isn't enough. Don't add to this
+ * list: give new code an error code or a field instead.
  *
  * The errors that the state machine stores are fixed too. The replays in test/state-machine cover those.
  */

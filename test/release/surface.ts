@@ -81,7 +81,10 @@ export function breakingChanges(released: Surface, today: Surface): readonly str
   return [...gone, ...moved, ...claimed];
 }
 
-/** Imports a module together with constants that it does not export, because a release cannot be changed to export them. */
+/**
+ * Imports a module together with constants that it does not export, because a release cannot be changed to
+ * export them.
+ */
 async function withPrivate(file: string, constants: string) {
   const contents = `${readFileSync(file, "utf8")}\nexport { ${constants} };`;
   const { outputFiles } = await build({

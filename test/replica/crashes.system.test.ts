@@ -84,8 +84,8 @@ async function checkpoints(): Promise<readonly number[]> {
 }
 
 /**
- * Waits until all replicas have applied the same log. Their tables must then be equal and contain every acknowledged
- * event once.
+ * Waits until all replicas have applied the same log. Their tables must then be equal and contain every
+ * acknowledged event once.
  */
 async function expectEqualRecords(): Promise<void> {
   await writeMany(1);
@@ -117,8 +117,8 @@ function strikeDown(name: string, at: number, end: End): CrashTrigger {
 }
 
 /**
- * Crashes at the first step, then the second, and so on, until a round has fewer steps. Returns all steps that were
- * reached.
+ * Crashes at the first step, then the second, and so on, until a round has fewer steps. Returns all steps
+ * that were reached.
  */
 async function everyStep(round: (at: number) => Promise<CrashTrigger>): Promise<ReadonlySet<string>> {
   const passed = new Set<string>();

@@ -38,8 +38,8 @@ afterEach(() => {
 });
 
 /**
- * Sends the command as the router does: follows the hint to the leader, and repeats a promotion until the learner has
- * caught up.
+ * Sends the command as the router does: follows the hint to the leader, and repeats a promotion until the
+ * learner has caught up.
  */
 async function change(wanted: Change): Promise<ChangeResponse> {
   const { time } = group;

@@ -132,7 +132,10 @@ export class VirtualTime {
     for (const owner of owners) this.#stalled.set(owner, this.now + ms);
   }
 
-  /** Advances the time by `ms` without running anything, as if all replicas were suspended. Timers then run late. */
+  /**
+   * Advances the time by `ms` without running anything, as if all replicas were suspended. Timers then run
+   * late.
+   */
   skip(ms: number): void {
     this.now += ms;
   }

@@ -16,7 +16,9 @@ afterEach(() => {
   group.release();
 });
 
-/** Registers the worker, and restarts the replicas with its socket. Returns the messages that the socket gets. */
+/**
+ * Registers the worker, and restarts the replicas with its socket. Returns the messages that the socket gets.
+ */
 async function listening(): Promise<string[]> {
   await group.apply({ type: "register-worker", worker: REGISTERED });
   const told: string[] = [];

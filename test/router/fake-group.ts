@@ -1,6 +1,6 @@
 /**
- * Replicas with scripted responses and a fake clock, for tests of the router's decisions and their timing. Tests with
- * real replicas check that real responses have this form.
+ * Replicas with scripted responses and a fake clock, for tests of the router's decisions and their timing.
+ * Tests with real replicas check that real responses have this form.
  */
 import { vi } from "vitest";
 import { encode } from "../../src/protocol/json-text.ts";

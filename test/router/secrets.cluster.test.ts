@@ -1,6 +1,6 @@
 /**
- * A client that may only read gets no secrets and cannot act for a worker. This runs on a real cluster with a real
- * proof, because completions must pass the verifier first.
+ * A client that may only read gets no secrets and cannot act for a worker. This runs on a real cluster with a
+ * real proof, because completions must pass the verifier first.
  */
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { circuits } from "../../src/proofs/index.ts";

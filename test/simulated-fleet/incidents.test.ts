@@ -322,7 +322,8 @@ incident("an urgent task reaches a pool that has prefetched another", {
   bounds: { done_at: 23 * MINUTE + SECOND, commands: 30 },
 });
 
-// The pool is cut off while the cluster is empty, so the import brings back the record of its earlier process.
+// The pool is cut off while the cluster is empty, so the import brings back the record of its earlier
+// process.
 incident("a pool that has restarted since the backup delivers its running proof to the restored cluster", {
   machines: [{}],
   tasks: [{ proof_ms: HOUR }],

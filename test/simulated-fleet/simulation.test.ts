@@ -71,7 +71,8 @@ test("on state machine version 9, the simulator detects urgent tasks waiting beh
 });
 
 test("on state machine version 10, the simulator detects a machine idling while another holds a prefetched task", async () => {
-  // The second machine loses a connection and restarts. Meanwhile the first one prefetches that task behind a long proof.
+  // The second machine loses a connection and restarts. Meanwhile the first one prefetches that task behind a
+  // long proof.
   const story = {
     machines: [{}, { from: 500, ...fault(0, 1_100, "transient") }],
     tasks: [{ proof_ms: HOUR }, { at: 1_000, proof_ms: MINUTE }],

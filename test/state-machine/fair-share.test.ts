@@ -1,4 +1,7 @@
-/** Circuits share the provers' time: tasks with short proofs do not wait for many long ones, and no circuit starves. */
+/**
+ * Circuits share the provers' time: tasks with short proofs do not wait for many long ones, and no circuit
+ * starves.
+ */
 import { describe, expect, test } from "vitest";
 import type { CommandBody } from "../../src/state-machine/index.ts";
 import { CREDIT_MS_MAX, FairShare, PRIORITY_RUN_MS } from "../../src/state-machine/scheduling/fair-share.ts";

@@ -1,6 +1,6 @@
 /**
- * The feed has Critical events and system events in log order. A reader that resumes misses no events, or gets an
- * error.
+ * The feed has Critical events and system events in log order. A reader that resumes misses no events, or
+ * gets an error.
  */
 import { describe, expect, test } from "vitest";
 import type { FeedCursor, FeedReader } from "../../src/state-machine/index.ts";

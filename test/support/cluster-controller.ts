@@ -57,8 +57,9 @@ export class ClusterController {
 }
 
 /**
- * Milliseconds from a failure to the next acknowledgement of a request that was sent after it. A reset takes effect a
- * moment after the request for it, so for resets this is the longest time without an acknowledgement.
+ * Milliseconds from a failure to the next acknowledgement of a request that was sent after it. A reset takes
+ * effect a moment after the request for it, so for resets this is the longest time without an
+ * acknowledgement.
  */
 export async function recovery(
   kind: string,

@@ -1,4 +1,7 @@
-/** A reporter that records how long each test file took, including its imports and hooks. `.ci/run` prints the slowest. */
+/**
+ * A reporter that records how long each test file took, including its imports and hooks. `.ci/run` prints the
+ * slowest.
+ */
 import { appendFileSync } from "node:fs";
 import type { Reporter, TestModule } from "vitest/node";
 

@@ -44,8 +44,8 @@ export async function drive(
 }
 
 /**
- * A closed loop that counts all requests that it sends, and measures until the last one is acknowledged. It suits loads
- * of less than a second, in which a single slow request would otherwise leave nothing to count.
+ * A closed loop that counts all requests that it sends, and measures until the last one is acknowledged. It
+ * suits loads of less than a second, in which a single slow request would otherwise leave nothing to count.
  */
 export async function burst(
   send: Send,
@@ -62,8 +62,8 @@ export async function burst(
 }
 
 /**
- * An open loop: requests become due at a constant rate, even if earlier requests are not finished. Latency is measured
- * from the time at which a request was due, so it includes the wait for a free connection.
+ * An open loop: requests become due at a constant rate, even if earlier requests are not finished. Latency is
+ * measured from the time at which a request was due, so it includes the wait for a free connection.
  */
 export async function paced(
   send: Send,

@@ -234,7 +234,8 @@ class HostProcess implements Host {
     const gone = once(child, "exit");
     child.kill(signal);
     await gone;
-    // Node can report the exit before it has polled the sockets. Until it has, `fetch` would reuse a connection to this process.
+    // Node can report the exit before it has polled the sockets. Until it has, `fetch` would reuse a
+    // connection to this process.
     await setImmediate();
     await setImmediate();
   }

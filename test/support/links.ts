@@ -25,7 +25,9 @@ export interface Links {
    * vde-wirefilter.
    */
   delay(roundTripMs: number): Promise<void>;
-  /** Limits what each host sends and receives. A packet that would wait for longer than `queueMs` is dropped. */
+  /**
+   * Limits what each host sends and receives. A packet that would wait for longer than `queueMs` is dropped.
+   */
   throttle(mbitPerS: number, queueMs: number): void;
   close(): void;
 }

@@ -1,7 +1,7 @@
 /**
- * Finds ports that stay free until a test uses them. They lie below the range that the kernel assigns (from 32768 on Linux), and no two
- * processes search the same ones: each owns one block of every thousand ports. That way it also owns a host's peer port, which is
- * 1,000 above the public one.
+ * Finds ports that stay free until a test uses them. They lie below the range that the kernel assigns (from
+ * 32768 on Linux), and no two processes search the same ones: each owns one block of every thousand ports.
+ * That way it also owns a host's peer port, which is 1,000 above the public one.
  */
 import { portState } from "../../cli/system/ports.ts";
 

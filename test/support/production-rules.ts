@@ -8,7 +8,10 @@ export const CALL_DEPTH_MAX = 16;
 const WAITING_CONNECTIONS_MAX = 6;
 export const HIBERNATE_AFTER_MS = 10_000;
 
-/** Which incoming request a call is charged to: the newest one, or the one that was the newest at the stub's first use. */
+/**
+ * Which incoming request a call is charged to: the newest one, or the one that was the newest at the stub's
+ * first use.
+ */
 export const DEPTH_RULES = ["newest", "first-use"] as const;
 export type DepthRule = (typeof DEPTH_RULES)[number];
 

@@ -1,11 +1,14 @@
 /**
- * Starts the slow files first, so that no worker is still busy with one when the others have finished. Vitest would go project by project,
- * and in a fresh clone it knows only the files' sizes.
+ * Starts the slow files first, so that no worker is still busy with one when the others have finished. Vitest
+ * would go project by project, and in a fresh clone it knows only the files' sizes.
  */
 import { relative } from "node:path";
 import { BaseSequencer, type TestSpecification } from "vitest/node";
 
-/** The files that take more than about a minute, roughly the slowest first. `.ci/run` prints the current times. */
+/**
+ * The files that take more than about a minute, roughly the slowest first. `.ci/run` prints the current
+ * times.
+ */
 export const SLOWEST: readonly string[] = [
   "test/package/package.test.ts",
   "test/install/joining.system.test.ts",

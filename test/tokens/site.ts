@@ -1,4 +1,7 @@
-/** Three hosts in virtual time, each with a real replica and a real router. Links can be cut, and hosts switched off. */
+/**
+ * Three hosts in virtual time, each with a real replica and a real router. Links can be cut, and hosts
+ * switched off.
+ */
 import { createHash } from "node:crypto";
 import { type RouterOptions, route } from "../../src/router/router.ts";
 import "../failover/sockets.ts";

@@ -44,7 +44,9 @@ export async function startOlder(
   }
 }
 
-/** Restarts a replica with the next version's code, or with its oldest code, and waits until it is healthy. */
+/**
+ * Restarts a replica with the next version's code, or with its oldest code, and waits until it is healthy.
+ */
 export async function switchCode(
   url: string,
   client: Client,

@@ -1,6 +1,6 @@
 /**
- * The current code opens the stored state of older code, as docs/deploy.md promises. Each supported commit has a
- * directory here, which `npm run record-release` created.
+ * The current code opens the stored state of older code, as docs/deploy.md promises. Each supported commit
+ * has a directory here, which `npm run record-release` created.
  */
 import { mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";

@@ -113,7 +113,8 @@ test("a canceled fallback doesn't block other proofs", async () => {
   expect(machine.spare_bytes / GB).toBe(2);
 });
 
-// The other pool may have a fallback that waits in the same way, and then neither would ever release its lock.
+// The other pool may have a fallback that waits in the same way, and then neither would ever release its
+// lock.
 test.runIf(process.platform === "linux")(
   "a fallback isn't blocked by a proof that is waiting for another pool's lock",
   async () => {

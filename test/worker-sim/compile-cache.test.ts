@@ -22,7 +22,8 @@ test("proving threads use the command's compile cache, but child processes don't
     console.log("NODE_COMPILE_CACHE" in process.env);
     await close();`,
   );
-  // A thread with its own environment parses Node's options again, and must tolerate those that apply to the process.
+  // A thread with its own environment parses Node's options again, and must tolerate those that apply to the
+  // process.
   const flags = ["--max-old-space-size=1000", "--use-openssl-ca"];
   const env = { NODE_OPTIONS: flags.join(" ") };
   expect(execFileSync(process.execPath, [...flags, script], { env, encoding: "utf8" })).toBe("false\n");

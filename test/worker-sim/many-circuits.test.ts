@@ -93,7 +93,8 @@ test("two busy circuits alternate without thrashing when only one key fits", asy
   const { prove, loads } = await setting(2, 1);
   const beganMs = performance.now();
   const proofs = [0, 0];
-  // Each circuit has tasks until both have had 12 proofs, so neither gets its turn because the other has run out.
+  // Each circuit has tasks until both have had 12 proofs, so neither gets its turn because the other has run
+  // out.
   const keepBusy = async (n: number) => {
     for (; Math.min(...proofs) < 12; proofs[n] = (proofs[n] ?? 0) + 1) await prove(`c-${n}`);
   };

@@ -154,7 +154,8 @@ test("V8 doesn't garbage-collect WebAssembly code during proofs, which can crash
   const module = new URL("../../worker-sim/prover/dispatch/threads.ts", import.meta.url).href;
   const { job } = builtIn("preimage", { preimage: ["1", "2"] });
   const output = `${execFileSync(process.execPath, ["-e", script, module, JSON.stringify(job)])}`;
-  // A collection that began while the modules were loading, before any thread existed, may still report its end.
+  // A collection that began while the modules were loading, before any thread existed, may still report its
+  // end.
   expect(output.match(/Starting GC|proved/g)).toEqual(["proved"]);
 });
 

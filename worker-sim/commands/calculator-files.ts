@@ -41,7 +41,10 @@ export async function fingerprintOf(command: readonly string[]): Promise<string>
   return createHash("sha256").update(JSON.stringify(parts)).digest("hex").slice(0, CALCULATOR_DIGITS);
 }
 
-/** An entry of the `.dat` file's hash map has three words: the hash of an input's name, its first signal, and its size. */
+/**
+ * An entry of the `.dat` file's hash map has three words: the hash of an input's name, its first signal, and
+ * its size.
+ */
 const MAP_ENTRY_WORDS = 3;
 const MAP_ENTRIES_MIN = 256;
 const SIGNALS_MAX = 2n ** 32n;

@@ -1,19 +1,22 @@
-/** Decisions about long-running programs, as pure functions: when to restart one, and what switching circuits costs. */
+/**
+ * Decisions about long-running programs, as pure functions: when to restart one, and what switching circuits
+ * costs.
+ */
 import type { FailureCause } from "../../src/state-machine/records.ts";
 
 const ERRORS_UNTIL_RESTART = 3;
 
 /**
- * Whether to restart a long-running prover process after an error. Its state may be broken: a lost GPU context, for example, fails all later
- * proofs.
+ * Whether to restart a long-running prover process after an error. Its state may be broken: a lost GPU
+ * context, for example, fails all later proofs.
  */
 export function needsRestart(cause: FailureCause, errorsInARow: number): boolean {
   return cause === "machine" || errorsInARow >= ERRORS_UNTIL_RESTART;
 }
 
 /**
- * The proving times of a circuit. `first_ms` is that of a proof for which the prover had to load the proving key, and `later_ms` is that of a
- * proof with the key already loaded.
+ * The proving times of a circuit. `first_ms` is that of a proof for which the prover had to load the proving
+ * key, and `later_ms` is that of a proof with the key already loaded.
  */
 export interface Timings {
   readonly first_ms?: number;

@@ -1,4 +1,7 @@
-/** Calculates the witness of one attempt with the `witness` command of a provers file, such as the program that `circom --c` builds. */
+/**
+ * Calculates the witness of one attempt with the `witness` command of a provers file, such as the program
+ * that `circom --c` builds.
+ */
 
 import { join } from "node:path";
 import { FIELD_ORDER } from "../../src/proofs/field.ts";

@@ -2,7 +2,10 @@
 import type { FailureCause } from "../../src/state-machine/records.ts";
 import { blamingText } from "./failure-reason.ts";
 
-/** The error codes of a prover that was terminated by SIGTERM, SIGINT or SIGHUP. Shells report a signal as 128 plus its number. */
+/**
+ * The error codes of a prover that was terminated by SIGTERM, SIGINT or SIGHUP. Shells report a signal as 128
+ * plus its number.
+ */
 export const INTERRUPTED: readonly string[] = [
   "killed-SIGTERM",
   "killed-SIGINT",
@@ -40,7 +43,8 @@ const MACHINE_CODES: readonly string[] = [
   // An illegal instruction means that the program was built for a different CPU.
   "killed-SIGILL",
   "exit-132",
-  // 71 is EX_OSERR, 126 means that the program cannot be executed, and 127 that the program or a library is missing.
+  // 71 is EX_OSERR, 126 means that the program cannot be executed, and 127 that the program or a library is
+  // missing.
   "exit-71",
   "exit-126",
   "exit-127",

@@ -1,6 +1,6 @@
 /**
- * Extracts the reason for a failure from a program's stderr. The last lines are often not the reason, because Go, Rust and Node print
- * the error first and a long stack trace after it.
+ * Extracts the reason for a failure from a program's stderr. The last lines are often not the reason, because
+ * Go, Rust and Node print the error first and a long stack trace after it.
  */
 import { stripVTControlCharacters } from "node:util";
 import { truncateMiddle } from "../../src/state-machine/truncate.ts";
@@ -8,17 +8,23 @@ import { truncateMiddle } from "../../src/state-machine/truncate.ts";
 /** Matches the first line of a fatal error from Go, Rust, C++ or Node. */
 const FATAL =
   /^(?:panic: |fatal error: |runtime: out of memory|SIG[A-Z]+: |thread '.* panicked at |The application panicked|memory allocation of |terminate called )/i;
-/** On x86 Linux, the zkVM SP1 shows the output of its guest (the program being proved) only in its debug log, after this prefix. */
+/**
+ * On x86 Linux, the zkVM SP1 shows the output of its guest (the program being proved) only in its debug log,
+ * after this prefix.
+ */
 const SP1_LOG = /^.* CHILD sp1_\S+: /;
 /**
- * Matches a panic of a zkVM's guest program. SP1 prefixes the guest's output with `stderr: `, and RISC Zero prints `Guest panicked: `. A guest
- * that runs out of memory panics too.
+ * Matches a panic of a zkVM's guest program. SP1 prefixes the guest's output with `stderr: `, and RISC Zero
+ * prints `Guest panicked: `. A guest that runs out of memory panics too.
  */
 const GUEST_FAILED = /^stderr: (?:thread '.* panicked at |memory allocation of )|Guest panicked: /;
 const NO_REASON = /^std(?:out|err): |warn|fall(?:ing|s)? ?back/i;
 const TRACE_BEGINS =
   /^(?:goroutine \d|runtime stack:|stack backtrace:|-+ Native stack trace|note: run with|\s+at )/i;
-/** Matches a line that continues a stack trace. The last three alternatives are Node's numbered frames, Go's calls, and Go's register dump. */
+/**
+ * Matches a line that continues a stack trace. The last three alternatives are Node's numbered frames, Go's
+ * calls, and Go's register dump.
+ */
 const TRACE_CONTINUES = /^(?:$|\s|created by |note: |\.\.\.|\d+: |\S+\(.*\)$|\w+ +0x)/;
 /**
  * How many lines of a fatal error to keep. Rust and C++ print the message on the second line, followed by its
@@ -27,7 +33,10 @@ const TRACE_CONTINUES = /^(?:$|\s|created by |note: |\.\.\.|\d+: |\S+\(.*\)$|\w+
 const FATAL_LINES = 4;
 const FATAL_LENGTH_MAX = 600;
 const LAST_LINES = 5;
-/** Matches the start of a Python traceback, even after a child's output without a newline. It skips the nested tracebacks of an exception group. */
+/**
+ * Matches the start of a Python traceback, even after a child's output without a newline. It skips the nested
+ * tracebacks of an exception group.
+ */
 const PYTHON_TRACEBACK = /(?: {2}\+ Exception Group |(?<!\| ))Traceback \(most recent call last\):$/;
 const PYTHON_CHAIN = /^(?:During handling of the above exception|The above exception was the direct cause)/;
 const RUST_PANIC = /^thread '.* panicked at /;
@@ -37,10 +46,16 @@ const RUST_PANIC = /^thread '.* panicked at /;
  */
 const REPORT_LINES_MAX = 20;
 
-/** A Python traceback or a Rust panic. It may come from a wrapper that only reports the failure of the real prover, its child process. */
+/**
+ * A Python traceback or a Rust panic. It may come from a wrapper that only reports the failure of the real
+ * prover, its child process.
+ */
 interface Report {
   readonly is_panic: boolean;
-  /** The fatal error or the last lines that were printed before this traceback or panic. They may be the child's real error. */
+  /**
+   * The fatal error or the last lines that were printed before this traceback or panic. They may be the
+   * child's real error.
+   */
   readonly before: string;
   lines: number;
 }
@@ -54,14 +69,18 @@ export class FailureReason {
   #last: string[] = [];
   #report: Report | undefined;
 
-  /** Consumes the next line of stderr, and returns whether it belongs to a fatal error, to a stack trace, or to neither. */
+  /**
+   * Consumes the next line of stderr, and returns whether it belongs to a fatal error, to a stack trace, or
+   * to neither.
+   */
   add(printed: string): "fatal" | "trace" | "other" {
     const line = stripVTControlCharacters(printed).replace(SP1_LOG, "").trimEnd();
     this.#inTrace = TRACE_BEGINS.test(line) || (this.#inTrace && TRACE_CONTINUES.test(line));
     this.#inFatal &&= !this.#inTrace && this.#fatal.length < FATAL_LINES;
     if (this.#inTrace) return "trace";
     const isFrame = this.#followReport(line);
-    // The first fatal error is kept, because later ones usually follow from it. Only a panic of a zkVM's guest program replaces it.
+    // The first fatal error is kept, because later ones usually follow from it. Only a panic of a zkVM's
+    // guest program replaces it.
     const fromGuest = !this.#fromGuest && GUEST_FAILED.test(line);
     if (fromGuest || (this.#fatal.length === 0 && FATAL.test(line))) {
       this.#fromGuest = fromGuest;
@@ -77,7 +96,10 @@ export class FailureReason {
     if (line !== "" && !NO_REASON.test(line)) this.#last = [...this.#last, line].slice(-LAST_LINES);
   }
 
-  /** Tracks the latest Python traceback or Rust panic in `#report`. Returns whether the line is the header or a frame of a Python traceback. */
+  /**
+   * Tracks the latest Python traceback or Rust panic in `#report`. Returns whether the line is the header or
+   * a frame of a Python traceback.
+   */
   #followReport(line: string): boolean {
     const traceback = PYTHON_TRACEBACK.exec(line);
     if (traceback !== null) this.#remember(line.slice(0, traceback.index));

@@ -10,7 +10,10 @@ import { cgroupMemoryLimit } from "../../process/cgroup.ts";
 import { lockOneOf } from "./locks.ts";
 import { ProverError } from "../failures/prover-error.ts";
 
-/** By default, the pool may use this share of the memory. The rest is for the operating system and for external prover commands. */
+/**
+ * By default, the pool may use this share of the memory. The rest is for the operating system and for
+ * external prover commands.
+ */
 const USABLE_SHARE = 0.8;
 
 /** Returns the machine's memory in bytes, or the cgroup's limit if that is lower. */
@@ -59,7 +62,10 @@ export interface Reservation {
    * @throws {ProverError} If snarkjs needs more memory than the pool has.
    */
   fallBack(): Promise<void>;
-  /** Releases the memory while this proof waits for other proofs. Those may need the memory, so keeping it could deadlock. */
+  /**
+   * Releases the memory while this proof waits for other proofs. Those may need the memory, so keeping it
+   * could deadlock.
+   */
   suspend(): void;
   /** Waits to reacquire any memory that `suspend` released. */
   resume(): Promise<void>;
@@ -190,8 +196,9 @@ export class Machine extends EventEmitter<{ change: [] }> {
       while (this.#waiting[0] !== ticket || this.room(demand) < 1) await once(this, "change", { signal });
       this.#proofs++;
       try {
-        // Locks enforce `max_proofs` across the pools of this machine. The lock is taken before the memory is reserved. Otherwise two pools
-        // could deadlock: in each, a proof that holds a lock would wait for memory that a proof without a lock has reserved.
+        // Locks enforce `max_proofs` across the pools of this machine. The lock is taken before the memory is
+        // reserved. Otherwise two pools could deadlock: in each, a proof that holds a lock would wait for
+        // memory that a proof without a lock has reserved.
         const locks = Array.from({ length: this.max_proofs ?? 0 }, (_, index) => `proof-${index}`);
         if (locks.length > 0) unlock = await lockOneOf(locks, signal);
         while (this.#regaining.length > 0 || this.#fitting(demand) < 1)
@@ -235,11 +242,15 @@ export class Machine extends EventEmitter<{ change: [] }> {
     await this.#regain(ticket, { bytes, is_fallback: true }, signal);
   }
 
-  /** Replaces an admitted proof's memory reservation with `demand`. It waits for that memory ahead of all new proofs. */
+  /**
+   * Replaces an admitted proof's memory reservation with `demand`. It waits for that memory ahead of all new
+   * proofs.
+   */
   async #regain(ticket: symbol, demand: Demand, signal: AbortSignal): Promise<void> {
     this.#regaining.push(ticket);
     try {
-      // The old reservation is released first. Two proofs that each kept their memory while waiting for more could deadlock.
+      // The old reservation is released first. Two proofs that each kept their memory while waiting for more
+      // could deadlock.
       this.#hold(ticket, undefined);
       while (this.#regaining[0] !== ticket || this.#fitting(demand) < 1)
         await once(this, "change", { signal });

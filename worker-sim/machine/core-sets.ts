@@ -1,4 +1,7 @@
-/** Sets the CPU affinity of a native prover with `taskset`, to limit it to `size` cores. Each program gets the least used cores. */
+/**
+ * Sets the CPU affinity of a native prover with `taskset`, to limit it to `size` cores. Each program gets the
+ * least used cores.
+ */
 
 import { spawnSync } from "node:child_process";
 

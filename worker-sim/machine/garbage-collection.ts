@@ -34,7 +34,10 @@ function collectSoon(): void {
   setImmediate(collectNow);
 }
 
-/** Records that this thread no longer needs the buffers for `count` scalars, and collects once enough have accumulated. */
+/**
+ * Records that this thread no longer needs the buffers for `count` scalars, and collects once enough have
+ * accumulated.
+ */
 export function collectAfter(count: number): void {
   scalars += count;
   if (scalars > SCALARS_MAX) collectSoon();

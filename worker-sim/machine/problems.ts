@@ -1,6 +1,6 @@
 /**
- * Tracks the reasons why a machine cannot prove, for all circuits or for one. The pool withdraws those circuits from its registration, and
- * sends the reasons instead.
+ * Tracks the reasons why a machine cannot prove, for all circuits or for one. The pool withdraws those
+ * circuits from its registration, and sends the reasons instead.
  */
 import type { PoolLog } from "../log.ts";
 import type { Registration } from "../../src/api/workers.ts";

@@ -34,7 +34,10 @@ export interface PoolConfiguration extends MachineLimits {
   readonly prefetch?: number | undefined;
   /** Names or patterns of the circuits to prove. Defaults to all that the pool can prove. */
   readonly circuits?: readonly string[] | undefined;
-  /** The content of `PROVERS_FILE`: the prover commands that the pool may run, and the hosts from which it may download. */
+  /**
+   * The content of `PROVERS_FILE`: the prover commands that the pool may run, and the hosts from which it may
+   * download.
+   */
   readonly provers?: ProversFile | undefined;
   /** Where the files of registered circuits are kept. */
   readonly artifacts_dir?: string;
@@ -55,9 +58,15 @@ export interface PoolConfiguration extends MachineLimits {
 
 const DEFAULT_URL = "http://localhost:8080";
 const THREADS_MAX = 256;
-/** The limit for `DRAIN_MS`, the time to finish proofs at shutdown. It is a week, which is the longest that a proof may run. */
+/**
+ * The limit for `DRAIN_MS`, the time to finish proofs at shutdown. It is a week, which is the longest that a
+ * proof may run.
+ */
 const DRAIN_MS_MAX = 7 * 24 * 3_600_000;
-/** The lowest `IDLE_EXIT_MS`. A pool needs about a second to get its first task, so a smaller value was probably meant as seconds. */
+/**
+ * The lowest `IDLE_EXIT_MS`. A pool needs about a second to get its first task, so a smaller value was
+ * probably meant as seconds.
+ */
 const IDLE_EXIT_MS_MIN = 1_000;
 /** A worker may have 32 labels, and the pool adds four. */
 const LABELS_MAX = 28;

@@ -55,9 +55,10 @@ export function afterDirective(
 export const FRESH_MS = 1_000;
 
 /**
- * Whether a proof may start without a heartbeat that confirms its lease first. Newer clusters (`phases` is true) know which leases are only
- * prefetched, and can revoke them, to give the task to an idle worker or because its circuit is paused. With such a cluster, only a recent
- * lease that was never reported as waiting may skip the confirmation.
+ * Whether a proof may start without a heartbeat that confirms its lease first. Newer clusters (`phases` is
+ * true) know which leases are only prefetched, and can revoke them, to give the task to an idle worker or
+ * because its circuit is paused. With such a cluster, only a recent lease that was never reported as waiting
+ * may skip the confirmation.
  */
 export function canStartUnconfirmed(lease: {
   readonly phases: boolean;
@@ -72,8 +73,9 @@ const TURNAROUND_MS = 1_000;
 const DEPTH_MAX = 6;
 
 /**
- * Returns how many tasks to prefetch for each proving slot: enough to keep the slot busy until the next task has arrived with its files. The
- * worker must register again for each change, so there is hysteresis: the number falls only when it is four times too high.
+ * Returns how many tasks to prefetch for each proving slot: enough to keep the slot busy until the next task
+ * has arrived with its files. The worker must register again for each change, so there is hysteresis: the
+ * number falls only when it is four times too high.
  */
 export function prefetchDepth(before: number, fetchMs: number, proofMs: number): number {
   const needed = (TURNAROUND_MS + fetchMs) / Math.max(proofMs, 1);

@@ -6,7 +6,10 @@ import { losesDigits, replaceExactNumbers, withExactNumbers } from "../../src/pr
 import type { ProofJob } from "../contract/proof-job.ts";
 import type { PoolLog } from "../log.ts";
 
-/** Returns the input for the user's proving function. Logs a warning if one of its numbers had to be rounded to a JavaScript number. */
+/**
+ * Returns the input for the user's proving function. Logs a warning if one of its numbers had to be rounded
+ * to a JavaScript number.
+ */
 export function functionInput(
   { task_id, input, input_json }: ProofJob,
   exactNumbers: boolean,

@@ -37,7 +37,10 @@ export { PoolRefused } from "./worker/session.ts";
 export interface ProofRequest {
   readonly circuit: string;
   readonly task_id: string;
-  /** The input as it was submitted. For built-in circuits, the cluster adds `context` and the task's secret random number `blinding`. */
+  /**
+   * The input as it was submitted. For built-in circuits, the cluster adds `context` and the task's secret
+   * random number `blinding`.
+   */
   readonly input: Readonly<Record<string, unknown>>;
   /**
    * The input as JSON text, at full precision. Present only if the input contains a number that JavaScript
@@ -57,7 +60,10 @@ export interface ProofRequest {
    * circuits.
    */
   readonly output?: string;
-  /** The public inputs that the proof must have, as decimal strings. Null where the prover determines the value. */
+  /**
+   * The public inputs that the proof must have, as decimal strings. Null where the prover determines the
+   * value.
+   */
   readonly public_inputs: readonly (string | null)[];
   /**
    * The required value of the public signal that the circuit registered with `from: "context"`, if it has
@@ -72,13 +78,17 @@ export interface ProofRequest {
 
 export interface Proof {
   readonly proof: Readonly<Record<string, unknown>>;
-  /** The proof's public inputs. They are required only if the request's `public_inputs` contain a null, which the prover must fill in. */
+  /**
+   * The proof's public inputs. They are required only if the request's `public_inputs` contain a null, which
+   * the prover must fill in.
+   */
   readonly public_inputs?: readonly string[];
 }
 
 /**
- * A function that proves one task. It must not block the thread, which also sends heartbeats, so it should prove in a worker thread or in
- * another process. If it throws anything but `InputError`, the task is retried.
+ * A function that proves one task. It must not block the thread, which also sends heartbeats, so it should
+ * prove in a worker thread or in another process. If it throws anything but `InputError`, the task is
+ * retried.
  */
 export type Prove = (request: ProofRequest) => Promise<Proof>;
 
@@ -135,7 +145,10 @@ export interface PoolOptions extends ClientOptions {
    * `token` is set.
    */
   readonly token_file?: string;
-  /** A file with the private keys that decrypt sealed (end-to-end encrypted) tasks; `TROIKA_IDENTITY_FILE` by default. */
+  /**
+   * A file with the private keys that decrypt sealed (end-to-end encrypted) tasks; `TROIKA_IDENTITY_FILE` by
+   * default.
+   */
   readonly identity_file?: string;
   /**
    * Whether to log the error messages of sealed (end-to-end encrypted) tasks, which may contain private
@@ -292,8 +305,9 @@ const WRITE_GRACE_MS = 10_000;
 class FilesUnread extends Error {}
 
 /**
- * Fails the attempt if the function never reads `request.files`. Such a function has seen only a part of the task's input, so neither its proof
- * nor its `InputError` counts. The property is not enumerable, so that copying the request does not count as reading it.
+ * Fails the attempt if the function never reads `request.files`. Such a function has seen only a part of the
+ * task's input, so neither its proof nor its `InputError` counts. The property is not enumerable, so that
+ * copying the request does not count as reading it.
  */
 async function withFilesRead(
   prove: Prove | Produce,
@@ -315,7 +329,9 @@ async function withFilesRead(
   throw new FilesUnread("the task has files, but the pool's function did not read request.files");
 }
 
-/** Waits until the result is complete, because a function can return while a stream is still writing the file. */
+/**
+ * Waits until the result is complete, because a function can return while a stream is still writing the file.
+ */
 async function whenWritten(output: string, mayBeEmpty: boolean): ReturnType<typeof externalResult> {
   const expected = { paths: [output], read: () => externalResult(output, mayBeEmpty) };
   const watch = { expected, stdout: () => "", processes: () => [process.pid], grace_ms: WRITE_GRACE_MS };

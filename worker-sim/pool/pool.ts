@@ -1,6 +1,7 @@
 /**
- * Runs all workers of one process, each as a `PoolWorker`: one for the provers in threads, and one for each group of external prover commands. Each
- * has its own slots, so that a long queue for one prover does not block the others. They share one watcher of the registered circuits.
+ * Runs all workers of one process, each as a `PoolWorker`: one for the provers in threads, and one for each
+ * group of external prover commands. Each has its own slots, so that a long queue for one prover does not
+ * block the others. They share one watcher of the registered circuits.
  */
 
 import { randomUUID } from "node:crypto";
@@ -42,7 +43,10 @@ export interface PoolOptions {
   readonly client: Client;
   readonly metrics: PoolMetrics;
   readonly log: PoolLog;
-  /** External prover commands get this environment without the pool's secrets, plus the variables that describe their task. */
+  /**
+   * External prover commands get this environment without the pool's secrets, plus the variables that
+   * describe their task.
+   */
   readonly env: NodeJS.ProcessEnv;
   /**
    * The minimum interval between reads of the cluster's circuit list. While a WebSocket is open, the pool
@@ -96,7 +100,8 @@ export async function createPool(options: PoolOptions): Promise<Pool> {
   const isChosen = (name: string) => mayUseCircuit(name, circuits && { circuits });
   const builtIn = servedCircuits.filter(isChosen);
   const { rapidsnark: program, proof_cores: cores } = configuration;
-  // This doesn't use usableCores(), because rapidsnark starts a thread for every core, whatever the CPU quota.
+  // This doesn't use usableCores(), because rapidsnark starts a thread for every core, whatever the CPU
+  // quota.
   const isConfined = program !== undefined && cores !== undefined && cores < availableParallelism();
   const coreSets = isConfined ? openCoreSets(cores) : undefined;
   if (isConfined && coreSets === undefined)
@@ -234,8 +239,8 @@ export async function createPool(options: PoolOptions): Promise<Pool> {
   function subpoolOf(circuit: RegisteredCircuit): Subpool | undefined {
     const { name, system, artifacts, rows = 0, abi } = circuit;
     if (!isChosen(name)) return undefined;
-    // The first estimate of a proof's memory is a lower bound from the size of the proving key, so that a pool with too little memory skips the
-    // download. `onDownloaded` refines the estimate.
+    // The first estimate of a proof's memory is a lower bound from the size of the proving key, so that a
+    // pool with too little memory skips the download. `onDownloaded` refines the estimate.
     if (!demands.has(name))
       demands.set(name, { bytes: (artifacts.zkey?.bytes ?? 0) + MEMORY_PER_ROW * rows });
     if (!isVerified(system)) external.add(name);
@@ -290,8 +295,9 @@ export async function createPool(options: PoolOptions): Promise<Pool> {
       try {
         await Promise.race([Promise.all(subpools.map(({ pool }) => pool.run())), following]);
       } finally {
-        // If the cluster has refused one worker because another process took over its id, that process has the other ids too. The workers
-        // therefore stop without a drain request, which would drain the new process.
+        // If the cluster has refused one worker because another process took over its id, that process has
+        // the other ids too. The workers therefore stop without a drain request, which would drain the new
+        // process.
         for (const { pool } of subpools) pool.stop();
         shutdown.abort();
         for (const { prover } of subpools.toReversed()) await prover.close();

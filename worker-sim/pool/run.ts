@@ -12,8 +12,8 @@ import { PoolRefused } from "./worker/session.ts";
 import { spoolDirectory } from "./storage.ts";
 
 /**
- * Guesses whether the pool runs under `nohup`. Node resets the ignored SIGHUP, so the only sign is that the output goes to a file or to
- * /dev/null.
+ * Guesses whether the pool runs under `nohup`. Node resets the ignored SIGHUP, so the only sign is that the
+ * output goes to a file or to /dev/null.
  */
 function outlivesTerminal(): boolean {
   const output = fstatSync(process.stdout.fd);

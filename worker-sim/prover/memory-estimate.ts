@@ -33,9 +33,15 @@ const [G1_BYTES, G2_BYTES] = [100, 196];
 const BYTES_PER_SIGNAL = 80;
 /** Covers the quotient's three polynomials, the twiddle factors, and the scalars of H. */
 const BYTES_PER_DOMAIN_ELEMENT = 210;
-/** A loaded PLONK key has eleven columns, eight polynomials on cosets, a point, three wires and at most one addition for each gate. */
+/**
+ * A loaded PLONK key has eleven columns, eight polynomials on cosets, a point, three wires and at most one
+ * addition for each gate.
+ */
 const PLONK_KEY_BYTES_PER_GATE = 2_250;
-/** A PLONK proof allocates the FFT's matrix, four polynomials on cosets, 17 columns and the scalars of nine MSMs. */
+/**
+ * A PLONK proof allocates the FFT's matrix, four polynomials on cosets, 17 columns and the scalars of nine
+ * MSMs.
+ */
 const PLONK_PROOF_BYTES_PER_GATE = 2_200;
 /** The memory for summing a PLONK proof's MSM results, which doesn't depend on the circuit's size. */
 const PLONK_SUMS_BYTES = 2e6;

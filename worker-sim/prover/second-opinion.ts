@@ -141,7 +141,8 @@ export async function confirmsWrongWitness(
   signal: AbortSignal,
 ): Promise<boolean> {
   const { task_id, attempt = 1, fingerprint, wasm } = task;
-  // A pool that can't confirm a wrong witness, such as one with rapidsnark, only ever produces an invalid proof or none.
+  // A pool that can't confirm a wrong witness, such as one with rapidsnark, only ever produces an invalid
+  // proof or none.
   const opinions = await opinionsOn(client, workerId, task, signal, true);
   const key = `${workerId} ${task_id}`;
   const isRepeated = wasm === "mismatched" || rejectedHere.get(key) === fingerprint;

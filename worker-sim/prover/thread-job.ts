@@ -47,7 +47,9 @@ export interface ThreadJob extends Pick<ProofJob, "circuit" | "task_id" | "input
   }[];
   /** If set, the thread only writes the witness to this file. */
   readonly witness_file?: string;
-  /** If set, the thread only writes the input for a witness command, with all values reduced modulo `order`. */
+  /**
+   * If set, the thread only writes the input for a witness command, with all values reduced modulo `order`.
+   */
   readonly signals_file?: { readonly path: string; readonly order: bigint };
   /**
    * Checks that the witness matches the zkey before writing it. This is optional, because commands may use
@@ -67,7 +69,10 @@ export interface ThreadJob extends Pick<ProofJob, "circuit" | "task_id" | "input
   readonly diagnose?: boolean;
   /** The wasm and the zkey are known not to match, so a diagnosis doesn't need snarkjs. */
   readonly is_mismatched?: boolean;
-  /** The loaded key may come from a damaged file, so every diagnosis needs snarkjs, which reads the current one. */
+  /**
+   * The loaded key may come from a damaged file, so every diagnosis needs snarkjs, which reads the current
+   * one.
+   */
   readonly is_key_suspect?: boolean;
 }
 
@@ -101,7 +106,9 @@ export type ThreadResponse =
   | { readonly type: "loaded"; readonly key: LoadedKey }
   /** The built-in prover does not accept this key. */
   | { readonly type: "unsuited" }
-  /** There is no proof, but the cached calculator was at fault. The job should be rerun with `original_wasm`. */
+  /**
+   * There is no proof, but the cached calculator was at fault. The job should be rerun with `original_wasm`.
+   */
   | { readonly type: "miscalculated" }
   | {
       readonly type: "failed";

@@ -49,7 +49,10 @@ export interface ProverOptions {
    * and the task is retried.
    */
   readonly confirmsWrongWitness?: ConfirmsWrongWitness;
-  /** Where to write the `log()` output of registered circuits. It contains private values, so only `--try` sets this. */
+  /**
+   * Where to write the `log()` output of registered circuits. It contains private values, so only `--try`
+   * sets this.
+   */
   readonly logFile?: string;
 }
 

@@ -1,4 +1,7 @@
-/** Reads the result of a command: the files that snarkjs, rapidsnark and gnark write, or a JSON object among the lines on stdout. */
+/**
+ * Reads the result of a command: the files that snarkjs, rapidsnark and gnark write, or a JSON object among
+ * the lines on stdout.
+ */
 
 import { isUtf8 } from "node:buffer";
 import { open } from "node:fs/promises";

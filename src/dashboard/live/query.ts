@@ -40,8 +40,8 @@ export interface Query<Value> {
  * Fetches data for a view and keeps it up to date.
  *
  * @param key Identifies the query. Changing it starts a new one.
- * @param fetchValue Fetches the data. It must use `consistency: "stale"`, so that the page doesn't keep an idle
- *   cluster awake.
+ * @param fetchValue Fetches the data. It must use `consistency: "stale"`, so that the page doesn't keep an
+ *   idle cluster awake.
  * @param isFinal Returns true if a result is final and needs no refetching, such as a finished task.
  */
 export function useQuery<Value>(

@@ -12,7 +12,10 @@ export type Fp2 = readonly [bigint, bigint];
 export type Term = readonly [point: G1, scalar: bigint];
 export type Pair = readonly [G1, G2];
 
-/** The part of noble's `IField` that verifiers use. It is declared here, because the client's types include this file but not noble. */
+/**
+ * The part of noble's `IField` that verifiers use. It is declared here, because the client's types include
+ * this file but not noble.
+ */
 interface PrimeField {
   readonly ORDER: bigint;
   /** Reduces any integer to an element. */

@@ -52,7 +52,8 @@ export function* merklePathSteps(leaves: readonly string[], index: number): Step
   const hashes: Hashes = { left: 2 * leaves.length + DEPTH > HASHES_PER_STEP ? 0 : HASHES_PER_STEP };
   let nodes = yield* hashInSteps(hashes, leaves, (each) => poseidon([leafValue(each)]));
   let position = index;
-  // Only the nodes that have a leaf below them are computed; to the right of them, everything is a zero subtree.
+  // Only the nodes that have a leaf below them are computed; to the right of them, everything is a zero
+  // subtree.
   for (const zero of zeros) {
     siblings.push(nodes[position ^ 1] ?? zero);
     nodes = yield* hashInSteps(hashes, pairsOf(nodes, zero), (pair) => poseidon(pair));

@@ -127,7 +127,10 @@ const lite: ReadonlyMap<number, Hash> = new Map([
 ]);
 let hashes = lite;
 
-/** Makes later hashes run in WebAssembly. The entry point passes the module in, because each runtime loads it differently. */
+/**
+ * Makes later hashes run in WebAssembly. The entry point passes the module in, because each runtime loads it
+ * differently.
+ */
 export function installPoseidon(module: WasmModule): void {
   hashes = hashesOf(module);
 }

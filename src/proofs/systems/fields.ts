@@ -28,7 +28,10 @@ export const inputFile = artifact.extend({ bytes: z.int().positive().max(INPUT_B
 
 const BY_URL = ["url", "sha256", "bytes"] as const;
 
-/** Matches an extension like `.json` or `.tar.gz`. It is strict, because it becomes part of a path on a prover's machine. */
+/**
+ * Matches an extension like `.json` or `.tar.gz`. It is strict, because it becomes part of a path on a
+ * prover's machine.
+ */
 export const FILE_EXTENSION = /^(?:\.[A-Za-z0-9_-]{1,16}){1,2}$/;
 
 export const fileExtension = z

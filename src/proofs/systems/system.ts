@@ -123,7 +123,10 @@ export interface ProverOutput {
 
 /** The result that a prover submits. */
 export interface Submission {
-  /** A circuit's proof as snarkjs writes it, SP1's `{proof, public_values}` or RISC Zero's `{seal, journal}`, or the bytes of a verified file. */
+  /**
+   * A circuit's proof as snarkjs writes it, SP1's `{proof, public_values}` or RISC Zero's `{seal, journal}`,
+   * or the bytes of a verified file.
+   */
   readonly proof: unknown;
   /** All public signals, as decimal strings. Optional if the statement has none. */
   readonly public_inputs?: unknown;

@@ -98,7 +98,9 @@ export class Applier {
     this.#advanceTo(this.#checkpointIndex);
   }
 
-  /** Rebuilds the state from the store's checkpoint and the log up to `last`. Outcomes are not reported again. */
+  /**
+   * Rebuilds the state from the store's checkpoint and the log up to `last`. Outcomes are not reported again.
+   */
   replay(last = this.#index, onReplayed: (index: number) => void = () => {}): void {
     this.#skipped = [];
     this.restart();
@@ -151,7 +153,10 @@ export class Applier {
     return undefined;
   }
 
-  /** Restores the checkpoint and applies the log again up to `last`. Entries that were skipped before are skipped again. */
+  /**
+   * Restores the checkpoint and applies the log again up to `last`. Entries that were skipped before are
+   * skipped again.
+   */
   #rebuild(last: number): void {
     this.restart();
     for (const entry of this.#entriesUpTo(last)) {

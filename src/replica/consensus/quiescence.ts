@@ -16,8 +16,8 @@ import type { LeadershipState } from "./leadership.ts";
 import { Timeouts } from "./timeouts.ts";
 
 /**
- * A leader that was interrupted may fail again, so it waits this many heartbeat intervals for another leader before it
- * campaigns. The others notice its silence after 1.5 intervals.
+ * A leader that was interrupted may fail again, so it waits this many heartbeat intervals for another leader
+ * before it campaigns. The others notice its silence after 1.5 intervals.
  */
 const HEARTBEATS_AFTER_INTERRUPTION = 3;
 

@@ -14,7 +14,10 @@
  * wall clock, so such a jump delays every pending timer by the same amount.
  */
 export const STEP_BACK_MS_MAX = 2_000;
-/** A local cluster accepts a longer delay, because WSL steps the clock back by a few seconds about twice a minute. */
+/**
+ * A local cluster accepts a longer delay, because WSL steps the clock back by a few seconds about twice a
+ * minute.
+ */
 export const LOCAL_STEP_BACK_MS_MAX = 10_000;
 
 export interface SteadyClockOptions {

@@ -151,7 +151,8 @@ async function fetchResponse(
 /**
  * Builds the HTTP response to a peer's call.
  *
- * @param responseText The response text, or undefined if fault injection has cut this replica off from its peers.
+ * @param responseText The response text, or undefined if fault injection has cut this replica off from its
+ *   peers.
  */
 export function respond({ url }: Request, responseText: string | undefined): Response {
   if (responseText === undefined) return new Response(null, { status: 503 });

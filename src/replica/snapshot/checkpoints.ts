@@ -57,7 +57,10 @@ export class Checkpoints {
     return this.#options.store.checkpoint?.last.index ?? 0;
   }
 
-  /** Writes a checkpoint or compacts the log if that is due. Called after every event. Returns whether anything was written. */
+  /**
+   * Writes a checkpoint or compacts the log if that is due. Called after every event. Returns whether
+   * anything was written.
+   */
   update(): boolean {
     const { applier, configuration, now } = this.#options;
     const entries = applier.index - this.index;

@@ -53,7 +53,10 @@ export class RowsDigest {
   }
 }
 
-/** Computes two multiply-and-shift hashes over all columns, and mixes each with the other at the end (as in MurmurHash3). */
+/**
+ * Computes two multiply-and-shift hashes over all columns, and mixes each with the other at the end (as in
+ * MurmurHash3).
+ */
 function hash(row: TableRow): readonly [high: number, low: number] {
   let high = 0x9e3779b9;
   let low = 0x85ebca6b;

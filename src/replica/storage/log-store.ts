@@ -252,7 +252,10 @@ export class LogStore implements LogReader<Command> {
     if (this.#cacheBytes > LOG_CACHE_BYTES_MAX) this.#shrinkCache();
   }
 
-  /** Removes entries before `index` from memory. The entry at `index` stays, because a checkpoint may need its term and time. */
+  /**
+   * Removes entries before `index` from memory. The entry at `index` stays, because a checkpoint may need its
+   * term and time.
+   */
   release(index: LogIndex): void {
     this.#uncacheWhile(({ last }) => last < index);
   }

@@ -330,7 +330,9 @@ export class Store {
     return handleOf(this.#generation, index);
   }
 
-  /** Writes the records that have changed since the last checkpoint, atomically with its position in the log. */
+  /**
+   * Writes the records that have changed since the last checkpoint, atomically with its position in the log.
+   */
   writeCheckpoint(
     snapshot: SnapshotDescriptor,
     changed: readonly RecordKey[],

@@ -153,7 +153,10 @@ export class TableSet {
     return [];
   }
 
-  /** Deletes the records after `after`, up to and including `through` or to the end. Returns the number of rows written. */
+  /**
+   * Deletes the records after `after`, up to and including `through` or to the end. Returns the number of
+   * rows written.
+   */
   clearRecords(after: RecordPosition, through: RecordPosition | undefined): number {
     let rows = 0;
     for (const [table, records] of this.#tables) {

@@ -21,8 +21,8 @@ interface Broken {
   readonly type: "broken";
   readonly detail: string;
   /**
-   * Set if Cloudflare reports that the replica is overloaded. With `shed`, it dropped the call before delivery, so the call had no effect. With
-   * `failed`, the outcome is unknown.
+   * Set if Cloudflare reports that the replica is overloaded. With `shed`, it dropped the call before
+   * delivery, so the call had no effect. With `failed`, the outcome is unknown.
    */
   readonly overloaded?: "shed" | "failed";
 }
@@ -95,8 +95,8 @@ function brokenBy(replica: ReplicaName, error: unknown): Broken {
   if (error instanceof HostMismatch) return { type: "broken", detail: error.message };
   const detail = `${replica}: ${error instanceof Error ? error.message : String(error)}`;
   if (!isOverloaded(error)) return { type: "broken", detail };
-  // Cloudflare also sets `overloaded` when it resets a Durable Object that has run out of memory or storage time. That object may have written,
-  // so only the message below proves that the call had no effect.
+  // Cloudflare also sets `overloaded` when it resets a Durable Object that has run out of memory or storage
+  // time. That object may have written, so only the message below proves that the call had no effect.
   return {
     type: "broken",
     detail,

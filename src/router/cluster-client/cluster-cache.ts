@@ -1,7 +1,7 @@
 /**
- * Caches what one router isolate knows about the group: the leader, the members and their addresses, and whether the replicas
- * have been created. All requests of the isolate share the cache, and no request waits for it to be filled. A stale entry only
- * costs a redirect.
+ * Caches what one router isolate knows about the group: the leader, the members and their addresses, and
+ * whether the replicas have been created. All requests of the isolate share the cache, and no request waits
+ * for it to be filled. A stale entry only costs a redirect.
  */
 import { NODE_ID } from "../../api/members.ts";
 import { type Configuration, replicaNames } from "../../config/configuration.ts";
@@ -63,7 +63,9 @@ export class ClusterCache {
     return cache;
   }
 
-  /** The names of the group's members. Until a replica has reported them, the configured replicas are assumed. */
+  /**
+   * The names of the group's members. Until a replica has reported them, the configured replicas are assumed.
+   */
   get names(): readonly ReplicaName[] {
     return this.#members?.names ?? this.#founders;
   }
@@ -116,7 +118,10 @@ export class ClusterCache {
     return this.names.includes(name) || this.#founders.includes(name);
   }
 
-  /** Returns whether the caller may refresh the list of members now, to look for this unknown name. Refreshes are rate-limited. */
+  /**
+   * Returns whether the caller may refresh the list of members now, to look for this unknown name. Refreshes
+   * are rate-limited.
+   */
   shouldRefreshFor(name: string): boolean {
     if (!NODE_ID.test(name) || isRecent(this.#askedAt, REFRESH_INTERVAL_MS)) return false;
     this.#askedAt = Date.now();

@@ -17,8 +17,8 @@ export interface LeaderHint {
   /** The newest term that is known to have had a leader; 0 if none is known. */
   term: number;
   /**
-   * Set while consecutive probes (status queries to all replicas) reach no majority. `since` is the time of the first such probe, and `at` is
-   * that of the latest.
+   * Set while consecutive probes (status queries to all replicas) reach no majority. `since` is the time of
+   * the first such probe, and `at` is that of the latest.
    */
   cutOff?: { readonly since: number; readonly at: number } | undefined;
 }
@@ -34,11 +34,16 @@ export interface Group {
   /** This request's in-flight status queries, keyed by replica. */
   readonly openProbes: Map<ReplicaName, Promise<AttemptResult<Leadership>>>;
   readonly leader_stickiness_ms: number;
-  /** Set if this router runs on one of several self-hosted servers. Its clients can then fail over to another server's router. */
+  /**
+   * Set if this router runs on one of several self-hosted servers. Its clients can then fail over to another
+   * server's router.
+   */
   readonly onHost?: boolean;
   /** The cached leader and term. All requests of the isolate share this object. */
   readonly hint: LeaderHint;
-  /** The status that each replica has reported, at most a second old. All requests of the isolate share it. */
+  /**
+   * The status that each replica has reported, at most a second old. All requests of the isolate share it.
+   */
   readonly observations: ObservationCache;
   /** Called with each replica's response to a probe. */
   readonly learn: (seen: Leadership) => void;

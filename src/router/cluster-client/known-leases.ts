@@ -13,7 +13,9 @@ export type KnownLease = Pick<
   "task_id" | "circuit" | "public_inputs" | "expected_values" | "worker_id"
 >;
 
-/** Estimates the memory of a cached lease from the length of its JSON, including the overhead of its objects. */
+/**
+ * Estimates the memory of a cached lease from the length of its JSON, including the overhead of its objects.
+ */
 const BYTES_PER_CHARACTER = 2;
 
 export class KnownLeases {

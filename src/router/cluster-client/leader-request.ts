@@ -20,7 +20,10 @@ import type { Observed } from "./observation-cache.ts";
 import type { Unanswered } from "./problems.ts";
 
 const PROBE_MS_MIN = 250;
-/** The interval between probes (queries for the leader) while no leader can commit. All requests of the isolate share the probes. */
+/**
+ * The interval between probes (queries for the leader) while no leader can commit. All requests of the
+ * isolate share the probes.
+ */
 const NO_LEADER_PROBE_INTERVAL_MS = 50;
 /**
  * The interval between probes for long polls. There can be thousands of them, so a shorter interval would use
@@ -57,7 +60,10 @@ type Wake<Value> =
   | { readonly type: "probed"; readonly probe: Probed }
   | { readonly type: "timer" };
 
-/** Returns a clock that ignores backward jumps of the wall clock, which would otherwise prolong a backoff or a wait. */
+/**
+ * Returns a clock that ignores backward jumps of the wall clock, which would otherwise prolong a backoff or a
+ * wait.
+ */
 function monotonicClock(): () => number {
   let [last, backMs] = [Date.now(), 0];
   return () => {
@@ -86,7 +92,8 @@ function sharedProbe(
   const graceMs = leader_stickiness_ms / 6;
   const observe = () =>
     probeLeader(group, { request_id, timeout_ms: timeoutMs, grace_ms: graceMs, doubt: search.probe.doubt });
-  // A long poll is expected to stay unanswered for a while, and each probe is billed, so long polls probe less often.
+  // A long poll is expected to stay unanswered for a while, and each probe is billed, so long polls probe
+  // less often.
   return wait_ms > 0 && (!writes || search.failures === 0)
     ? observations.newerThan(
         seen,

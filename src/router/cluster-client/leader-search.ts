@@ -104,7 +104,10 @@ export interface Search {
   readonly overloaded: readonly ReplicaName[];
   /** The replica that was chosen last, and the newest term that was known to have a leader at that time. */
   readonly last: { readonly replica: ReplicaName; readonly term: number };
-  /** The number of redirects since the last backoff. It is limited, because replicas with outdated views can redirect in a cycle. */
+  /**
+   * The number of redirects since the last backoff. It is limited, because replicas with outdated views can
+   * redirect in a cycle.
+   */
   readonly hops: number;
   readonly failures: number;
   /** When the backoff ends. */
@@ -113,7 +116,10 @@ export interface Search {
     readonly at: number;
     readonly pause_ms: number;
     readonly isOpen: boolean;
-    /** Set if the last probe (a query to all replicas) reached no leader. The next probe then tells the followers to check their leader. */
+    /**
+     * Set if the last probe (a query to all replicas) reached no leader. The next probe then tells the
+     * followers to check their leader.
+     */
     readonly doubt: boolean;
   };
   readonly evidence: Evidence;
@@ -154,7 +160,10 @@ export function newSearch({ rules, names, hint, now }: Situation, leaderStickine
   };
 }
 
-/** Returns when the next `timer` event is due: at the deadline, at the end of the backoff, or at the next query for the leader. */
+/**
+ * Returns when the next `timer` event is due: at the deadline, at the end of the backoff, or at the next
+ * query for the leader.
+ */
 export function wakeAt({ retryAt, probe }: Search, { deadline }: SearchRules): number {
   return Math.min(deadline, retryAt, probe.isOpen ? NEVER : probe.at);
 }
@@ -177,8 +186,8 @@ export function decide(search: Search, event: SearchEvent, situation: Situation)
 }
 
 /**
- * Records `replica` as the target and calls it, unless a call to it is in flight, it is overloaded, or a retry would be too close to the
- * deadline.
+ * Records `replica` as the target and calls it, unless a call to it is in flight, it is overloaded, or a
+ * retry would be too close to the deadline.
  */
 function call(search: Decision, replica: ReplicaName, { rules, now }: Situation): Decision {
   const { inFlight, probe, actions } = search;
@@ -193,7 +202,10 @@ function call(search: Decision, replica: ReplicaName, { rules, now }: Situation)
   };
 }
 
-/** Chooses the replica for a retry: the cached leader, or else the next replica in round-robin order that has no call in flight. */
+/**
+ * Chooses the replica for a retry: the cached leader, or else the next replica in round-robin order that has
+ * no call in flight.
+ */
 function candidate({ hint, inFlight, last }: Decision, { rules, names }: Situation): ReplicaName {
   if (rules.only === true) return last.replica;
   if (hint.leader !== undefined && !inFlight.includes(hint.leader)) return hint.leader;
@@ -335,7 +347,8 @@ function afterProbe(before: Decision, found: Found | undefined, situation: Situa
   // reporting a dead leader.
   if (leader === undefined || (search.inFlight.length === 0 && !isReady)) return search;
   const next = withLeader(search, leader, found?.term ?? 0);
-  // If this leader has just declined the request, the backoff continues, unless the leader has been elected in a newer term since.
+  // If this leader has just declined the request, the backoff continues, unless the leader has been elected
+  // in a newer term since.
   if (isAwaited || (leader === next.last.replica && next.hint.term === next.last.term)) return next;
   return call(withLog(next, { from: next.inFlight.join(","), to: leader, overdue: true }), leader, situation);
 }

@@ -60,7 +60,8 @@ export class ObservationCache {
     this.#entries.set(key, known);
     const after = Math.max(seen, Date.now() - periodMs);
     for (;;) {
-      // A timestamp in the future means that the clock was set back. The entry is dropped, or it would stay fresh until the clock caught up.
+      // A timestamp in the future means that the clock was set back. The entry is dropped, or it would stay
+      // fresh until the clock caught up.
       if (Math.max(known.began, known.newest?.began ?? 0) > Date.now() + periodMs) {
         known.began = Number.NEGATIVE_INFINITY;
         delete known.newest;

@@ -20,8 +20,8 @@ const BATCH_CHARACTERS_MAX = 1_000_000;
  */
 const UNBATCHED_MS = 10_000;
 /**
- * Proposals wait in one queue (a `Link`) for each replica and value of `wait_ms`. Clients choose that value, so the number of queues needs a
- * limit.
+ * Proposals wait in one queue (a `Link`) for each replica and value of `wait_ms`. Clients choose that value,
+ * so the number of queues needs a limit.
  */
 const LINKS_MAX = 100;
 
@@ -52,7 +52,10 @@ export interface Proposal {
 export interface ProposalCaller {
   readonly transport: Transport;
   readonly options: CallOptions;
-  /** Cloudflare's `waitUntil`: it keeps the request's invocation alive until the promise settles, even if the client has disconnected. */
+  /**
+   * Cloudflare's `waitUntil`: it keeps the request's invocation alive until the promise settles, even if the
+   * client has disconnected.
+   */
   readonly waitUntil: (promise: Promise<unknown>) => void;
 }
 
@@ -96,7 +99,8 @@ export class ProposalCoalescer {
     if (link === undefined) {
       link = { replica, call: undefined, startedAt: 0, unbatchedSince: 0, waiting: [] };
       this.#links.set(key, link);
-      // Evicting the oldest queue loses nothing, because its calls and its waiting proposals still hold a reference to it.
+      // Evicting the oldest queue loses nothing, because its calls and its waiting proposals still hold a
+      // reference to it.
       const [oldest] = this.#links.keys();
       if (oldest !== undefined && this.#links.size > LINKS_MAX) this.#links.delete(oldest);
     }
@@ -126,7 +130,10 @@ async function untilNextCall(
   }
 }
 
-/** Tells the oldest waiting request to send the next batch. Requests whose client has disconnected get an error and are skipped. */
+/**
+ * Tells the oldest waiting request to send the next batch. Requests whose client has disconnected get an
+ * error and are skipped.
+ */
 function startNext(waiting: Waiting[]): void {
   let next = waiting.shift();
   while (next !== undefined && hasDisconnected(next)) {

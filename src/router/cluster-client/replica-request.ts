@@ -1,6 +1,6 @@
 /**
- * Requests that are meant for one particular replica, and so are never redirected to the leader: reading that replica's own
- * state, and injecting a fault into it.
+ * Requests that are meant for one particular replica, and so are never redirected to the leader: reading that
+ * replica's own state, and injecting a fault into it.
  */
 
 import { problem, type Result } from "../../api/problem.ts";

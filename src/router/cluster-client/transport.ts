@@ -11,7 +11,10 @@ import type { HostMembership } from "../host-membership.ts";
 
 export interface CallOptions {
   readonly request_id: string;
-  /** The region in which Cloudflare should create the replica. Only a replica that is not in the configuration needs it. */
+  /**
+   * The region in which Cloudflare should create the replica. Only a replica that is not in the configuration
+   * needs it.
+   */
   readonly location_hint?: string | undefined;
   /** Overrides the address that the group has recorded for the replica. */
   readonly address?: string | undefined;
@@ -19,7 +22,10 @@ export interface CallOptions {
   readonly arriving?: (bytes: number) => void;
 }
 
-/** Each method makes one call to a replica. If its promise rejects, the call may or may not have had an effect. */
+/**
+ * Each method makes one call to a replica. If its promise rejects, the call may or may not have had an
+ * effect.
+ */
 export interface Transport {
   ask<Path extends keyof ReplicaCalls>(
     replica: ReplicaName,

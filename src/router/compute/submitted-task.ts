@@ -151,7 +151,10 @@ function misplacedProblem(circuit: TaskCircuit, value: unknown, isNested: boolea
   return invalid([{ pointer: isNested ? "" : "/input", detail }]);
 }
 
-/** Explains an `input` that hides all of a built-in circuit's fields, which would otherwise be reported as missing. */
+/**
+ * Explains an `input` that hides all of a built-in circuit's fields, which would otherwise be reported as
+ * missing.
+ */
 function hiddenInputProblem(circuit: TaskCircuit, value: unknown): Problem | undefined {
   if (circuit.registered || !isObject(value)) return undefined;
   const isText = typeof value.input === "string";

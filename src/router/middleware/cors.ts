@@ -1,7 +1,7 @@
 /**
- * Controls which web pages may use the API. If tokens are configured, any page may, because it needs a token. Without tokens,
- * the API trusts every request to the loopback host, and any page in a browser on this machine can send one. So only pages
- * that were loaded from this machine may read responses or write.
+ * Controls which web pages may use the API. If tokens are configured, any page may, because it needs a token.
+ * Without tokens, the API trusts every request to the loopback host, and any page in a browser on this
+ * machine can send one. So only pages that were loaded from this machine may read responses or write.
  */
 import { isLoopback } from "../../api/loopback.ts";
 import { type Problem, problem } from "../../api/problem.ts";

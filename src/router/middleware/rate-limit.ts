@@ -1,7 +1,7 @@
 /**
- * Rate limits for each token and each client address, as token buckets in the memory of this isolate. Isolates share no
- * memory, so the effective limit is this limit times the number of isolates that serve the client. That stops one client from
- * using all capacity, but it is not an exact quota.
+ * Rate limits for each token and each client address, as token buckets in the memory of this isolate.
+ * Isolates share no memory, so the effective limit is this limit times the number of isolates that serve the
+ * client. That stops one client from using all capacity, but it is not an exact quota.
  */
 import { isLoopback } from "../../api/loopback.ts";
 import { type Problem, problem } from "../../api/problem.ts";

@@ -32,8 +32,8 @@ function tooLarge(limit: number): Failure {
 }
 
 /**
- * Reads the rest of a body and drops it. If the server closed the connection while the client is still sending, the client
- * would see a broken pipe instead of the response.
+ * Reads the rest of a body and drops it. If the server closed the connection while the client is still
+ * sending, the client would see a broken pipe instead of the response.
  */
 async function discard(
   reader: ReadableStreamDefaultReader<Uint8Array>,
@@ -120,8 +120,9 @@ export async function readJson(
 }
 
 /**
- * Yields the lines of a body of any length, without line ends. Throws {@link UnreadableBody} if a line is longer than
- * `charactersMax` or the body is not UTF-8. Discards the rest of the body if the caller stops early.
+ * Yields the lines of a body of any length, without line ends. Throws {@link UnreadableBody} if a line is
+ * longer than `charactersMax` or the body is not UTF-8. Discards the rest of the body if the caller stops
+ * early.
  */
 export async function* linesOf(request: Request, charactersMax: number): AsyncGenerator<string> {
   if (request.body === null) return;

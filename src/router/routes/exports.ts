@@ -67,7 +67,8 @@ class Import {
     if (this.#line <= this.imported) return undefined;
     const item = parseLine(text);
     if (!item.ok) {
-      // Import the lines before the invalid one, so that the client can continue there after it has corrected the line.
+      // Import the lines before the invalid one, so that the client can continue there after it has corrected
+      // the line.
       return (await this.send()) ?? this.#invalidLine(item.problem);
     }
     if (item.value.type === "export") this.export_id ??= item.value.export_id;

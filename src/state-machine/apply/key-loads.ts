@@ -72,8 +72,8 @@ export function loadsForRetry(state: State, { worker, now }: PullContext, circui
 }
 
 /**
- * Returns a memoized {@link defersToWarmWorker} for checking many tasks against a free slot. Each check scans the
- * whole fleet, so equivalent tasks share a result.
+ * Returns a memoized {@link defersToWarmWorker} for checking many tasks against a free slot. Each check scans
+ * the whole fleet, so equivalent tasks share a result.
  */
 export function memoizedDeferralCheck(state: State, pull: PullContext): (task: TaskRecord) => boolean {
   const results = new Map<string, boolean>();

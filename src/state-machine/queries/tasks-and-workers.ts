@@ -32,7 +32,10 @@ export function workersPage(
   return { items: page.items };
 }
 
-/** Removes a task's secrets, and the fields that only the state machine and routers need. Only operators see its owner. */
+/**
+ * Removes a task's secrets, and the fields that only the state machine and routers need. Only operators see
+ * its owner.
+ */
 export function withoutHidden(task: TaskRecord, by: Caller | undefined) {
   const {
     registered: _,

@@ -1,6 +1,6 @@
 /**
- * A priority queue of deadlines, by key. A key stays in it after its deadline, until the caller removes it. Equal deadlines are ordered by
- * key, so that all replicas see the same order.
+ * A priority queue of deadlines, by key. A key stays in it after its deadline, until the caller removes it.
+ * Equal deadlines are ordered by key, so that all replicas see the same order.
  */
 import type { Instant } from "../records.ts";
 import { Heap } from "./heap.ts";
@@ -65,7 +65,10 @@ export class Deadlines {
     return this.#at.get(key) === at;
   }
 
-  /** Removed and replaced deadlines stay in the heap as stale entries. This pops those at the top, and rebuilds the heap if there are too many. */
+  /**
+   * Removed and replaced deadlines stay in the heap as stale entries. This pops those at the top, and
+   * rebuilds the heap if there are too many.
+   */
   #dropStale(): void {
     for (let top = this.#heap.peek(); top !== undefined && !this.#isCurrent(top); top = this.#heap.peek())
       this.#heap.pop();

@@ -1,10 +1,11 @@
 /**
- * Shares the workers' time between circuits by start-time fair queueing (Goyal, Vin and Cheng, 1996), so that short proofs do not wait
- * behind hours of long ones. The next task comes from the circuit that has received the least worker time. Each lease is charged the
- * average run time of its circuit, and a task's priority gives its circuit a bonus. The queue decides the order within a circuit.
+ * Shares the workers' time between circuits by start-time fair queueing (Goyal, Vin and Cheng, 1996), so that
+ * short proofs do not wait behind hours of long ones. The next task comes from the circuit that has received
+ * the least worker time. Each lease is charged the average run time of its circuit, and a task's priority
+ * gives its circuit a bonus. The queue decides the order within a circuit.
  *
- * A change of circuit can force a worker to load another key. The worker therefore stays with its circuit until the other circuit is
- * behind its fair share by {@link LEAD_FACTOR} times the cost of that load.
+ * A change of circuit can force a worker to load another key. The worker therefore stays with its circuit
+ * until the other circuit is behind its fair share by {@link LEAD_FACTOR} times the cost of that load.
  */
 import type { KeyLoadCosts } from "../commands.ts";
 import type { CircuitShare, Instant } from "../records.ts";
@@ -12,13 +13,14 @@ import type { CircuitShare, Instant } from "../records.ts";
 /** When circuits compete for a worker, each point of a task's priority gives its circuit this much credit. */
 export const PRIORITY_RUN_MS = 1_000;
 /**
- * Caps the credit of a circuit that has received less worker time than the others. The cap exceeds the largest difference that priorities can
- * make.
+ * Caps the credit of a circuit that has received less worker time than the others. The cap exceeds the
+ * largest difference that priorities can make.
  */
 export const CREDIT_MS_MAX = 300_000;
 /**
- * A worker switches to a circuit whose proving key it must load only if that circuit is behind its fair share by ten times the load time. It
- * switches back when that circuit is ahead by as much. Loading keys therefore takes at most a twentieth of a worker's time.
+ * A worker switches to a circuit whose proving key it must load only if that circuit is behind its fair share
+ * by ten times the load time. It switches back when that circuit is ahead by as much. Loading keys therefore
+ * takes at most a twentieth of a worker's time.
  */
 export const LEAD_FACTOR = 10;
 /** Caps the assumed key load time, because workers report it themselves and could send any value. */
@@ -89,8 +91,8 @@ export class FairShare {
   }
 
   /**
-   * Updates the average of successful proofs. Call it before `recordRun`, because `usualMs` falls back on `run_ms`, which must not include
-   * this attempt yet.
+   * Updates the average of successful proofs. Call it before `recordRun`, because `usualMs` falls back on
+   * `run_ms`, which must not include this attempt yet.
    * @param ms undefined for an attempt that failed or loaded a key, which leaves the average as it is
    */
   recordUsual(circuit: string, ms: number | undefined): void {
@@ -129,15 +131,16 @@ export class Round {
   }
 
   /**
-   * Returns the candidate whose circuit has received the least time. In a tie, the circuit with the shorter run time wins.
+   * Returns the candidate whose circuit has received the least time. In a tie, the circuit with the shorter
+   * run time wins.
    * @param before breaks any remaining tie
    */
   next<Each extends Candidate>(
     candidates: readonly Each[],
     before: (a: Each, b: Each) => boolean,
   ): Each | undefined {
-    // A circuit's credit is capped relative to the circuit that has used the most worker time. That circuit's last lease is subtracted, because
-    // a lease is charged in advance and has not run yet.
+    // A circuit's credit is capped relative to the circuit that has used the most worker time. That circuit's
+    // last lease is subtracted, because a lease is charged in advance and has not run yet.
     const latest = Math.max(
       ...candidates.map(({ circuit }) => this.#served(circuit) - this.#shares.runMs(circuit)),
     );
@@ -160,7 +163,10 @@ export class Round {
     this.#taken.set(circuit, this.#served(circuit) + this.#shares.runMs(circuit));
   }
 
-  /** Takes back the worker time that `grant` has charged to a circuit, for a task that has returned to the queue without running. */
+  /**
+   * Takes back the worker time that `grant` has charged to a circuit, for a task that has returned to the
+   * queue without running.
+   */
   refund(circuit: string): void {
     this.#taken.set(circuit, Math.max(0, this.#served(circuit) - this.#shares.runMs(circuit)));
   }

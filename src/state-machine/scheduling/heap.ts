@@ -1,4 +1,7 @@
-/** A binary heap over a strict order. To remove an item from the middle, the caller marks it as stale and skips it later. */
+/**
+ * A binary heap over a strict order. To remove an item from the middle, the caller marks it as stale and
+ * skips it later.
+ */
 export class Heap<Item> {
   readonly #before: (a: Item, b: Item) => boolean;
   #items: Item[] = [];
@@ -53,7 +56,9 @@ export class Heap<Item> {
     return first;
   }
 
-  /** Traverses the heap from the root, and skips the subtree of each item for which `descend` returns false. */
+  /**
+   * Traverses the heap from the root, and skips the subtree of each item for which `descend` returns false.
+   */
   walk(descend: (item: Item) => boolean): void {
     const waiting = [0];
     for (let at = waiting.pop(); at !== undefined; at = waiting.pop()) {

@@ -1,7 +1,8 @@
 /**
- * Splits the waiting tasks of one circuit into lanes. A lane is a queue of the tasks that have the same tenant and the same needs, which are
- * the labels and capabilities that they require (needs.ts). A pull reads only the lanes whose needs its worker meets, so other tasks do not
- * slow it down. Tenants are served round-robin.
+ * Splits the waiting tasks of one circuit into lanes. A lane is a queue of the tasks that have the same
+ * tenant and the same needs, which are the labels and capabilities that they require (needs.ts). A pull reads
+ * only the lanes whose needs its worker meets, so other tasks do not slow it down. Tenants are served
+ * round-robin.
  */
 
 import { Heap } from "./heap.ts";
@@ -11,15 +12,27 @@ import { Tally } from "./tally.ts";
 
 export interface Lane<Entry> {
   readonly needs: string;
-  /** The owner of the tasks, if its token is marked as a separate tenant. All other tasks share the empty name, and count as one tenant. */
+  /**
+   * The owner of the tasks, if its token is marked as a separate tenant. All other tasks share the empty
+   * name, and count as one tenant.
+   */
   readonly tenant: string;
-  /** The tasks whose delay is over. Removal is lazy: the entry of a removed task stays until it reaches the top. */
+  /**
+   * The tasks whose delay is over. Removal is lazy: the entry of a removed task stays until it reaches the
+   * top.
+   */
   readonly ready: Heap<Entry>;
   /** The number of tasks, including delayed ones. */
   tasks: number;
-  /** The number of tasks that are not delayed. `doubted` counts those that have failed twice, and `promising` the others. */
+  /**
+   * The number of tasks that are not delayed. `doubted` counts those that have failed twice, and `promising`
+   * the others.
+   */
   readonly due: Record<"promising" | "doubted", number>;
-  /** The tasks from which some workers are excluded after a failure, if there are any. They are not in `ready`. */
+  /**
+   * The tasks from which some workers are excluded after a failure, if there are any. They are not in
+   * `ready`.
+   */
   retries?: Retries<Entry> | undefined;
 }
 
@@ -47,7 +60,9 @@ export class Lanes<Entry> {
   readonly #tenantOrder: Map<string, number>;
   readonly #before: (a: Entry, b: Entry) => boolean;
 
-  /** @param tenantOrder The stored round-robin order of tenants, used to rebuild the queue after a restart. */
+  /**
+   * @param tenantOrder The stored round-robin order of tenants, used to rebuild the queue after a restart.
+   */
   constructor(before: (a: Entry, b: Entry) => boolean, tenantOrder: readonly string[] = []) {
     this.#before = before;
     this.#tenantOrder = new Map(tenantOrder.map((tenant) => [tenant, 0]));

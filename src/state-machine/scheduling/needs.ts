@@ -30,7 +30,10 @@ export function needsOf(task: OpenTask): string {
 
 const known = new WeakMap<WorkerTraits, readonly string[]>();
 
-/** Returns a worker's labels and capabilities, each as one line of text, in sorted order. The result is cached. */
+/**
+ * Returns a worker's labels and capabilities, each as one line of text, in sorted order. The result is
+ * cached.
+ */
 export function traitsOf(worker: WorkerTraits): readonly string[] {
   let traits = known.get(worker);
   if (traits === undefined) {

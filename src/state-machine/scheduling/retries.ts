@@ -1,7 +1,8 @@
 /**
- * Holds the waiting tasks that some workers may not take after a failure. Each lane, a queue of the tasks with the same circuit, requirements
- * and tenant, has its own instance. Tasks with the same exclusions form a group (avoidance.ts). If a worker may take none of the tasks, that
- * result is cached until a task arrives or the set of workers changes, so the worker's next pulls do not search again.
+ * Holds the waiting tasks that some workers may not take after a failure. Each lane, a queue of the tasks
+ * with the same circuit, requirements and tenant, has its own instance. Tasks with the same exclusions form a
+ * group (avoidance.ts). If a worker may take none of the tasks, that result is cached until a task arrives or
+ * the set of workers changes, so the worker's next pulls do not search again.
  */
 import type { WorkerRecord } from "../records.ts";
 import { type Avoided, avoidedBy, type Rivals } from "./avoidance.ts";
@@ -10,7 +11,10 @@ import { Heap } from "./heap.ts";
 export interface RetryGroup<Entry> {
   readonly key: string;
   readonly avoided: Avoided;
-  /** The tasks whose delay is over. Removal is lazy: the entry of a removed task stays until it reaches the top. */
+  /**
+   * The tasks whose delay is over. Removal is lazy: the entry of a removed task stays until it reaches the
+   * top.
+   */
   readonly ready: Heap<Entry>;
   /** The number of tasks, including delayed ones. */
   tasks: number;
@@ -30,13 +34,17 @@ const BYTES_PER_KEY_CHARACTER = 6;
 
 export class Retries<Entry> {
   tasks = 0;
-  /** Estimates the memory of the groups. Commands compare it with a limit, so it must be equal on all replicas, and it ignores caches. */
+  /**
+   * Estimates the memory of the groups. Commands compare it with a limit, so it must be equal on all
+   * replicas, and it ignores caches.
+   */
   bytes = 0;
   readonly #groups = new Map<string, RetryGroup<Entry>>();
   readonly #before: (a: Entry, b: Entry) => boolean;
   /**
-   * A negative cache: the ids of the workers for which the last search found no task. The value says whether that search included tasks that
-   * have failed twice. The cache is cleared when a task is added, or when the workers or the rules change (`#revision`).
+   * A negative cache: the ids of the workers for which the last search found no task. The value says whether
+   * that search included tasks that have failed twice. The cache is cleared when a task is added, or when the
+   * workers or the rules change (`#revision`).
    */
   readonly #barred = new Map<string, boolean>();
   #revision = -1;
@@ -49,7 +57,10 @@ export class Retries<Entry> {
     return this.#groups.values();
   }
 
-  /** Counts a new task, and returns the group of tasks with the same excluded workers (`key`), which is created if necessary. */
+  /**
+   * Counts a new task, and returns the group of tasks with the same excluded workers (`key`), which is
+   * created if necessary.
+   */
   enter(key: string): RetryGroup<Entry> {
     let group = this.#groups.get(key);
     if (group === undefined) {
@@ -59,7 +70,8 @@ export class Retries<Entry> {
     }
     group.tasks++;
     this.tasks++;
-    // Each task's in-memory record can hold its own copy of the key, so the key is also counted once for each task.
+    // Each task's in-memory record can hold its own copy of the key, so the key is also counted once for each
+    // task.
     this.bytes += key.length;
     return group;
   }
@@ -94,7 +106,8 @@ export class Retries<Entry> {
     if (barred === true || barred === doubted) return undefined;
     const others = rivals();
     let first: Entry | undefined;
-    // An empty result that depends on which workers are idle must not be cached, because the cache is not cleared when a worker becomes busy.
+    // An empty result that depends on which workers are idle must not be cached, because the cache is not
+    // cleared when a worker becomes busy.
     let isCacheable = true;
     for (const { avoided, ready } of this.#groups.values()) {
       const entry = avoided.doubted && !doubted ? undefined : top(ready);

@@ -72,8 +72,8 @@ export function referencesOf(task: TaskRecord | undefined): readonly string[] {
 
 export class FileRegistry {
   /**
-   * An estimate of the memory of the records changed since the last checkpoint. One small entry that deletes tasks can change
-   * thousands of files.
+   * An estimate of the memory of the records changed since the last checkpoint. One small entry that deletes
+   * tasks can change thousands of files.
    */
   changed_bytes = 0;
   readonly #tables: FileTables;

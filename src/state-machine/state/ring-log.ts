@@ -99,7 +99,10 @@ export class Ring<Entry> {
     return entry;
   }
 
-  /** The first ordinal whose entry `matches`, or the next ordinal if none does. All later entries must match too. */
+  /**
+   * The first ordinal whose entry `matches`, or the next ordinal if none does. All later entries must match
+   * too.
+   */
   search(matches: (entry: Entry) => boolean): number {
     return firstMatch(...this.kept, (ordinal) => matches(this.entry(ordinal)));
   }

@@ -143,7 +143,9 @@ export class TaskIndex {
     this.setTimeLimit(after, current);
   }
 
-  /** Sets when the attempt times out. It must also be called when the limit of the task's circuit has changed. */
+  /**
+   * Sets when the attempt times out. It must also be called when the limit of the task's circuit has changed.
+   */
   setTimeLimit(task: TaskRecord, attempt: AttemptRecord): void {
     const since = provingSince(attempt);
     const limitMs = this.#limitOf(task);

@@ -1,4 +1,7 @@
-/** Compiles the verifiers of snarkjs with solc, and runs them in Foundry's anvil. `npm ci --prefix test/clients/evm` installs both. */
+/**
+ * Compiles the verifiers of snarkjs with solc, and runs them in Foundry's anvil.
+ * `npm ci --prefix test/clients/evm` installs both.
+ */
 import { existsSync, readFileSync } from "node:fs";
 import { createRequire } from "node:module";
 import { createInterface } from "node:readline";

@@ -1,4 +1,5 @@
-// Runs in the guest. Waits until Prometheus reports exactly the replicas in the arguments as down, and nothing else.
+// Runs in the guest. Waits until Prometheus reports exactly the replicas in the arguments as down, and
+// nothing else.
 import assert from "node:assert/strict";
 import { setTimeout as sleep } from "node:timers/promises";
 

@@ -1,4 +1,7 @@
-/** A pool in a separate network and a client keep one `TROIKA_URL` through growth, a replacement and a restore. Only DNS changes. */
+/**
+ * A pool in a separate network and a client keep one `TROIKA_URL` through growth, a replacement and a
+ * restore. Only DNS changes.
+ */
 import { on, type Story } from "./story.ts";
 import { add, storeAndWorkplace } from "./three-hosts.ts";
 

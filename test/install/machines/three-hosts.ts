@@ -14,7 +14,9 @@ export async function storeAndWorkplace(
   return [store, await fresh()];
 }
 
-/** Invites `machine` as the coordinator with this number, and installs it. The installer must print `says`. */
+/**
+ * Invites `machine` as the coordinator with this number, and installs it. The installer must print `says`.
+ */
 export async function add(inviter: Container, nth: number, machine: Container, says: string): Promise<void> {
   await on(inviter, "invite", `${nth}`, machine.name);
   await on(machine, "accept", `${nth}`, says);
@@ -36,7 +38,9 @@ async function check(
   await Promise.all(hosts.map((host) => on(host, "check_host", state)));
 }
 
-/** One server grows to three hosts, loses and replaces the first, revokes a token, upgrades, and is restored. */
+/**
+ * One server grows to three hosts, loses and replaces the first, revokes a token, upgrades, and is restored.
+ */
 export const hosts: Story = async (fresh) => {
   const [store, workplace] = await storeAndWorkplace(fresh);
   const first = await fresh();

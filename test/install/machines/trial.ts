@@ -36,7 +36,10 @@ const STORIES: Readonly<Record<string, Story>> = {
     await second.crash();
   },
 
-  /** A job that cannot save the server's settings fails. Another machine gets a backup job of its own, and reboots. */
+  /**
+   * A job that cannot save the server's settings fails. Another machine gets a backup job of its own, and
+   * reboots.
+   */
   async backup(fresh) {
     const [server, other] = await Promise.all([fresh(), fresh()]);
     await on(server, "backup_server", server.name);
@@ -46,7 +49,10 @@ const STORIES: Readonly<Record<string, Story>> = {
     await Promise.all([server.crash(), other.crash()]);
   },
 
-  /** npm installs the last release, with each prefix. Its server, backup and pool move to the archive, reboot, and are rolled back. */
+  /**
+   * npm installs the last release, with each prefix. Its server, backup and pool move to the archive, reboot,
+   * and are rolled back.
+   */
   async upgrade(fresh) {
     for (const prefix of ["/usr/local", "/usr"]) {
       const machine = await fresh();
@@ -62,7 +68,10 @@ const STORIES: Readonly<Record<string, Story>> = {
     }
   },
 
-  /** The npm package is installed on a machine with Node from snap, no CA bundle, and an address that comes up late. */
+  /**
+   * The npm package is installed on a machine with Node from snap, no CA bundle, and an address that comes up
+   * late.
+   */
   async unusual(fresh) {
     const machine = await fresh();
     await on(machine, "unusual_machine");

@@ -1,4 +1,6 @@
-/** Faults in the recompiler for witness calculators, and in the rules that keep its bugs from affecting tasks. */
+/**
+ * Faults in the recompiler for witness calculators, and in the rules that keep its bugs from affecting tasks.
+ */
 import { type Mutation, test } from "../mutation.ts";
 
 const SUPERVISOR = "worker-sim/prover/dispatch/recompiled-calculators.ts";

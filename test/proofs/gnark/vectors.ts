@@ -1,4 +1,5 @@
-// Keys and proofs that gnark 0.10 and 0.16 made and verified, in its JSON and as the bytes of its files. The circuits are ours:
+// Keys and proofs that gnark 0.10 and 0.16 made and verified, in its JSON and as the bytes of its files. The
+// circuits are ours:
 //
 //   plain             Product = X·Y and Sums = [X + Y, X - Y], with X = 3 and Y = 5. No commitment
 //   range             also `rangecheck` of X and Y, which commits once

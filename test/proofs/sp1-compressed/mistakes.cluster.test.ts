@@ -1,4 +1,7 @@
-/** Mistakes that would waste SP1's proofs, with a real cluster and pool. The prover is a stand-in that copies a recorded proof. */
+/**
+ * Mistakes that would waste SP1's proofs, with a real cluster and pool. The prover is a stand-in that copies
+ * a recorded proof.
+ */
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";

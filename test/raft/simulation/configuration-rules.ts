@@ -1,6 +1,7 @@
 /**
- * Checks the rules for membership changes: who may campaign, which configuration may follow another, one change
- * at a time, none before an entry of the term is committed, and that committed entries are on a quorum.
+ * Checks the rules for membership changes: who may campaign, which configuration may follow another, one
+ * change at a time, none before an entry of the term is committed, and that committed entries are on a
+ * quorum.
  */
 import type { Configuration, Membership, SnapshotDescriptor, Status } from "../../../src/raft/index.ts";
 import type { Disk } from "./disk.ts";

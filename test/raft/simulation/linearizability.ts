@@ -1,7 +1,7 @@
 /**
- * Checks that a history of register operations is linearizable, with the algorithm of Wing and Gong and Lowe's
- * cache of visited states. Each key is checked separately. The search is exponential in the number of concurrent
- * operations, so histories of one key must be short. The npm registry has no such checker.
+ * Checks that a history of register operations is linearizable, with the algorithm of Wing and Gong and
+ * Lowe's cache of visited states. Each key is checked separately. The search is exponential in the number of
+ * concurrent operations, so histories of one key must be short. The npm registry has no such checker.
  */
 
 export interface Operation {

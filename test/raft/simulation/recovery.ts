@@ -70,8 +70,8 @@ function membersNow({ environment, hosts }: Simulation): readonly Host[] {
 }
 
 /**
- * Stops replicas that are not members, as an operator would, and starts them again if a change that was still in
- * flight makes them members after all.
+ * Stops replicas that are not members, as an operator would, and starts them again if a change that was still
+ * in flight makes them members after all.
  */
 function stopRemoved(simulation: Simulation): void {
   const members = membersNow(simulation);

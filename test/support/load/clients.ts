@@ -307,7 +307,9 @@ async function withReregistration<Reply>(
   }
 }
 
-/** Follows the events after `after` at one address. It disconnects after every tenth event and resumes there. */
+/**
+ * Follows the events after `after` at one address. It disconnects after every tenth event and resumes there.
+ */
 export async function followEvents(
   { ledger }: Work,
   stream: StreamLedger,

@@ -121,7 +121,8 @@ test("a part waits until another thread has finished the stage before it", async
     { parts: 1, run: () => void seen.push(written[0]) },
   ];
   const progress = createProgress(stages);
-  // The other thread has claimed the first part, and finishes it only after this thread has claimed the second.
+  // The other thread has claimed the first part, and finishes it only after this thread has claimed the
+  // second.
   progress.counters[0] = 1;
   const script = `const { counters, written } = require("node:worker_threads").workerData;
     while (Atomics.load(counters, 0) < 2);

@@ -39,7 +39,10 @@ export function withPrecomputations(key: Groth16Key): Groth16Key {
   return { ...key, bases: Object.fromEntries(entries) };
 }
 
-/** Begins a proof whose first part is held back. Each helper that joins then claims a part of a later stage, and waits. */
+/**
+ * Begins a proof whose first part is held back. Each helper that joins then claims a part of a later stage,
+ * and waits.
+ */
 export function startPausedProof(helpers: Helpers, key: Groth16Key, witness: Uint32Array, threads: number) {
   const work: Work = { ...createWork(key, witness, msmSizesOf(key, witness), threads), threads_max: threads };
   const { counters, parts } = work.progress;

@@ -1,7 +1,8 @@
-// `npm run trial -- prover-stress [--proofs 10000 --seed 1 --no-avx2]` looks for crashes of V8 and for races between the proving threads.
+// `npm run trial -- prover-stress [--proofs 10000 --seed 1 --no-avx2]` looks for crashes of V8 and for races
+// between the proving threads.
 //
-// Three threads and three helpers prove tiny circuits with changing keys and real witness calculators. A fifth of the proofs use
-// PLONK. Some jobs are cancelled, some have a wrong witness, and some go to snarkjs.
+// Three threads and three helpers prove tiny circuits with changing keys and real witness calculators. A
+// fifth of the proofs use PLONK. Some jobs are cancelled, some have a wrong witness, and some go to snarkjs.
 // One key switches to derived points, whose file on disk is sometimes missing, damaged or wrong.
 // The run fails on a crash, a hang, a wrong result or a needless fallback to snarkjs.
 

@@ -88,7 +88,10 @@ function threadStarts(): () => number {
   return () => onStart.mock.calls.length;
 }
 
-/** Resolves when the next thread to start has exited. A derivation has the lowest priority, so a busy machine can delay it for minutes. */
+/**
+ * Resolves when the next thread to start has exited. A derivation has the lowest priority, so a busy machine
+ * can delay it for minutes.
+ */
 function nextThreadExit(): Promise<unknown> {
   return new Promise((resolve) => process.once("worker", (thread) => thread.once("exit", resolve)));
 }

@@ -96,7 +96,10 @@ export const HEADER = { signals: 72, publics: 76, domain: 80, additions: 84, gat
 /** The size of the header section, which snarkjs writes at the end of the file. */
 const HEADER_SECTION_BYTES = HEADER.Qm + 8 * 64 + 128;
 
-/** Makes the first signals of a key public. snarkjs can verify proofs for the result, but cannot prove with it. */
+/**
+ * Makes the first signals of a key public. snarkjs can verify proofs for the result, but cannot prove with
+ * it.
+ */
 function declarePublic(zkey: string, publics: number): void {
   const content = readFileSync(zkey);
   const header = content.subarray(-HEADER_SECTION_BYTES);
@@ -105,7 +108,9 @@ function declarePublic(zkey: string, publics: number): void {
   appendEmptySection(zkey, PLONK_SECTION.lagrange, 160 * publics * header.readUInt32LE(HEADER.domain));
 }
 
-/** Returns a function that makes circuits of up to 2^`power` gates in `directory`. Call `startSnarkjs` first. */
+/**
+ * Returns a function that makes circuits of up to 2^`power` gates in `directory`. Call `startSnarkjs` first.
+ */
 export function circuitMaker(
   directory: string,
   power: number,

@@ -14,7 +14,10 @@ import type { Random } from "../../proofs/random.ts";
 
 const PACKAGES = join(import.meta.dirname, "../../../node_modules");
 
-/** Returns a program's calculator, whose witness contains every signal. It may include files from `circomlib/`. */
+/**
+ * Returns a program's calculator, whose witness contains every signal. It may include files from
+ * `circomlib/`.
+ */
 export function compileCircom(source: string, compiler = join(PACKAGES, "circom2/cli.js")): Buffer {
   // circom runs in WASI, and can open only files below its working directory.
   const cwd = mkdtempSync(join(tmpdir(), "troika-circom-"));
@@ -36,7 +39,9 @@ export function compileCircom(source: string, compiler = join(PACKAGES, "circom2
 export interface CalculatorPair {
   original(input: object): Uint8Array;
   recompiled(input: object): Uint8Array;
-  /** Describes the first witness value that differs, if any. Throws if either calculator rejects the input. */
+  /**
+   * Describes the first witness value that differs, if any. Throws if either calculator rejects the input.
+   */
   difference(input: object): string | undefined;
 }
 

@@ -1,5 +1,5 @@
-// Generates random circom programs, with loops, branches, functions, arrays, components and buses. They accept
-// every input, so that a comparison always covers the entire program.
+// Generates random circom programs, with loops, branches, functions, arrays, components and buses. They
+// accept every input, so that a comparison always covers the entire program.
 
 import { type Random, seeded } from "../../proofs/random.ts";
 import { calculatorPair, compileCircom, randomElement } from "./differential.ts";
@@ -174,7 +174,9 @@ export interface CompilerOptions {
   readonly buses?: boolean;
 }
 
-/** Compiles the programs of `count` seeds into one calculator, and returns the differences on random inputs. */
+/**
+ * Compiles the programs of `count` seeds into one calculator, and returns the differences on random inputs.
+ */
 export async function compareRandomPrograms(
   firstSeed: number,
   count: number,

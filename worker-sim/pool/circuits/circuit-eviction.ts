@@ -24,7 +24,10 @@ export interface Usage {
 }
 
 export interface EvictionTimeouts {
-  /** A circuit is idle after this time without a lease. It covers the gap between a caller's consecutive tasks. */
+  /**
+   * A circuit is idle after this time without a lease. It covers the gap between a caller's consecutive
+   * tasks.
+   */
   readonly idle_ms: number;
   readonly turn_ms_min: number;
 }

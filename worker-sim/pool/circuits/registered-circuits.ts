@@ -25,7 +25,10 @@ export interface FollowOptions extends Omit<ServedOptions, "pause_ms" | "timeout
   readonly wanted?: readonly string[];
   /** Whether one of the pool's provers already offers this circuit, as they do for built-in ones. */
   readonly offers?: (name: string) => boolean;
-  /** Returns the number of WebSocket messages from the cluster so far. The cluster sends one when the list of circuits has changed. */
+  /**
+   * Returns the number of WebSocket messages from the cluster so far. The cluster sends one when the list of
+   * circuits has changed.
+   */
   readonly messages: () => number;
   /**
    * Returns a promise for the cluster's next WebSocket message. Returns undefined while no socket is open, in
@@ -132,7 +135,10 @@ async function followList(
     await served.follow(listed);
   }
 
-  /** Waits until the cluster signals a change or a failed download is due for a retry. Polling the list would keep waking an idle cluster. */
+  /**
+   * Waits until the cluster signals a change or a failed download is due for a retry. Polling the list would
+   * keep waking an idle cluster.
+   */
   async function changed(seen: number): Promise<void> {
     while (!signal.aborted && messages() === seen && Date.now() < served.retry_at) {
       const next = nextMessage();

@@ -43,7 +43,10 @@ export interface Subpool {
   readonly missingSetting?: (circuit: RegisteredCircuit) => string | undefined;
   /** Throws if the machine has too little memory for the circuit. */
   readonly assertFits?: (circuit: string) => void;
-  /** Called with the paths of the circuit's files after their download, so that the estimate of a proof's memory can be refined. */
+  /**
+   * Called with the paths of the circuit's files after their download, so that the estimate of a proof's
+   * memory can be refined.
+   */
   readonly onDownloaded?: (
     circuit: RegisteredCircuit,
     files: Readonly<Record<string, string>>,

@@ -1,6 +1,7 @@
 /**
- * Probes all addresses that a pool knows, so that its operator learns before an outage whether the pool can fail over. Behind NAT, the
- * hosts' own addresses are often unreachable, and several DNS names may still point to one host.
+ * Probes all addresses that a pool knows, so that its operator learns before an outage whether the pool can
+ * fail over. Behind NAT, the hosts' own addresses are often unreachable, and several DNS names may still
+ * point to one host.
  */
 import type { PoolLog } from "../../log.ts";
 import type { ProbeResult } from "./address-book.ts";

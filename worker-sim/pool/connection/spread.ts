@@ -1,6 +1,6 @@
 /**
- * Spreads pools over the cluster's addresses. A router verifies the proofs that it receives, so if all pools used the first address,
- * one host would verify every proof.
+ * Spreads pools over the cluster's addresses. A router verifies the proofs that it receives, so if all pools
+ * used the first address, one host would verify every proof.
  */
 import { createHash } from "node:crypto";
 

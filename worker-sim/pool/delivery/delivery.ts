@@ -27,14 +27,20 @@ import { type FinishedProof, SPOOL_RETENTION_MS, type SpooledResult, type Spool 
  * another.
  */
 const ROUND_MS = 30_000;
-/** The first round of retries is shorter, so that the task's status soon shows why its result is late. It still outlasts a leader election. */
+/**
+ * The first round of retries is shorter, so that the task's status soon shows why its result is late. It
+ * still outlasts a leader election.
+ */
 const FIRST_ROUND_MS = 3_000;
 /**
  * How many results left by an earlier run we send concurrently, so that one stuck delivery doesn't block the
  * rest.
  */
 const REDELIVERY_CONCURRENCY = 8;
-/** The backoff for polling a cluster that is being restored from a backup, until it has imported the lease of a finished result. */
+/**
+ * The backoff for polling a cluster that is being restored from a backup, until it has imported the lease of
+ * a finished result.
+ */
 const RESTORE_POLL_BACKOFF = { first_ms: 500, max_ms: 300_000 };
 
 interface DeliveryRetryOptions {
@@ -68,7 +74,10 @@ export async function retryUntilFinal<Reply>(
 
 export type Delivered =
   | { readonly type: "completed"; readonly answer: Completed }
-  /** The cluster is being restored from a backup, and does not know the lease. It may still import the lease, so the pool keeps the result. */
+  /**
+   * The cluster is being restored from a backup, and does not know the lease. It may still import the lease,
+   * so the pool keeps the result.
+   */
   | { readonly type: "kept"; readonly import_age_ms: number | undefined }
   | { readonly type: "refused"; readonly code: string; readonly message: string; readonly sent: boolean };
 
@@ -106,7 +115,8 @@ async function uploadResult(
       });
   } catch (cause) {
     if (cause instanceof ClientError || options.signal?.aborted) throw cause;
-    // A missing file is final: another pool that shares the directory may have delivered and removed it. Other disk errors may be temporary.
+    // A missing file is final: another pool that shares the directory may have delivered and removed it.
+    // Other disk errors may be temporary.
     const retryable = (cause as NodeJS.ErrnoException).code !== "ENOENT";
     const message = `the result cannot be read: ${cause}`;
     throw new ClientError({
@@ -210,8 +220,9 @@ async function deliverSpooled(sender: Sender, spool: Spool, result: SpooledResul
 }
 
 /**
- * Keeps a result whose lease the cluster does not know, because the cluster is being restored from a backup. The pool polls, and delivers the
- * result when the cluster has imported the lease or grants this pool the task again.
+ * Keeps a result whose lease the cluster does not know, because the cluster is being restored from a backup.
+ * The pool polls, and delivers the result when the cluster has imported the lease or grants this pool the
+ * task again.
  */
 export function keepUntilImported(
   sender: Sender,
@@ -236,7 +247,8 @@ export function keepUntilImported(
       kept.imported_at = importedAt(response);
       if (!isKnown(response)) continue;
       spool.kept.delete(task_id);
-      // The cluster may now hand the imported lease to this pool. Recording the delivery keeps the pool from proving that task again.
+      // The cluster may now hand the imported lease to this pool. Recording the delivery keeps the pool from
+      // proving that task again.
       const redelivery = { result: kept, completed: deliverSpooled(sender, spool, kept) };
       spool.redeliveries.set(task_id, redelivery);
       await redelivery.completed;
@@ -246,11 +258,15 @@ export function keepUntilImported(
     spool.kept.delete(task_id);
     await spool.remove(kept);
   }
-  // `ask` rejects only when the pool shuts down. The result then stays on disk, where the pool's next run finds it.
+  // `ask` rejects only when the pool shuts down. The result then stays on disk, where the pool's next run
+  // finds it.
   poll().catch(() => {});
 }
 
-/** Delivers the results that earlier runs of a pool have left on disk, each under the worker id that proved it. It never rejects. */
+/**
+ * Delivers the results that earlier runs of a pool have left on disk, each under the worker id that proved
+ * it. It never rejects.
+ */
 export async function deliverSpool(sender: Sender, spool: Spool): Promise<void> {
   const { signal } = sender;
   const inFlight = new Set<Promise<void>>();

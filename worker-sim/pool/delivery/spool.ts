@@ -29,7 +29,10 @@ import { type Entry, entries } from "../../artifacts/eviction.ts";
 import { namesIn } from "../../results/tar.ts";
 import type { PoolLog } from "../../log.ts";
 
-/** Results that no pool delivers, such as damaged ones and those for other clusters, are deleted after this time. */
+/**
+ * Results that no pool delivers, such as damaged ones and those for other clusters, are deleted after this
+ * time.
+ */
 export const SPOOL_RETENTION_MS = 30 * 24 * 3_600_000;
 /**
  * A file without a matching `.json` is treated as a leftover from a crash once it has been unchanged for this
@@ -72,7 +75,10 @@ export interface RetainedResult extends FinishedProof {
   readonly imported_at?: number | undefined;
 }
 
-/** The delivery of a result from disk. Either an earlier run left the result, or this run kept it while the cluster was being restored. */
+/**
+ * The delivery of a result from disk. Either an earlier run left the result, or this run kept it while the
+ * cluster was being restored.
+ */
 export interface Redelivery {
   readonly result: SpooledResult;
   /** Resolves to whether the delivery completed the task. */
@@ -81,11 +87,14 @@ export interface Redelivery {
 
 export interface Spool {
   /**
-   * Writes a result durably, and moves its file `output` into the spool. If the disk fails, the call logs a warning and resolves anyway.
-   * The write is then retried in the background, until `remove` is called or `signal` is aborted.
+   * Writes a result durably, and moves its file `output` into the spool. If the disk fails, the call logs a
+   * warning and resolves anyway. The write is then retried in the background, until `remove` is called or
+   * `signal` is aborted.
    */
   put(result: FinishedProof, signal?: AbortSignal): Promise<FinishedProof>;
-  /** Whether a result that was passed to `put` is on disk now. It is false while the write is being retried. */
+  /**
+   * Whether a result that was passed to `put` is on disk now. It is false while the write is being retried.
+   */
   isWritten(result: FinishedProof): boolean;
   /**
    * Results whose lease is unknown to a restored cluster, by task ID. If the pool receives such a task again,
@@ -121,7 +130,10 @@ export function openSpool(directory: string, urls: readonly string[], log: PoolL
     join(directory, `${createHash("sha256").update(lease_id).digest("hex").slice(0, 32)}.${extension}`);
   let failing = false;
   let pauses = new AbortController();
-  /** For each lease whose result could not be written, a function that stops the retries and waits for the current one to end. */
+  /**
+   * For each lease whose result could not be written, a function that stops the retries and waits for the
+   * current one to end.
+   */
   const retrying = new Map<string, () => Promise<void>>();
   const unwritten = new Set<string>();
 
@@ -150,7 +162,10 @@ export function openSpool(directory: string, urls: readonly string[], log: PoolL
       if (path !== undefined) await rm(path, { force: true, recursive: true }).catch(warn);
   }
 
-  /** Writes a result atomically, and returns undefined if that fails. The original `output` file stays, because an upload may be reading it. */
+  /**
+   * Writes a result atomically, and returns undefined if that fails. The original `output` file stays,
+   * because an upload may be reading it.
+   */
   async function write(given: FinishedProof): Promise<FinishedProof | undefined> {
     const [partial, output] = [pathOf(given, "partial"), pathOf(given, "output")];
     const result = given.output === undefined ? given : { ...given, output };

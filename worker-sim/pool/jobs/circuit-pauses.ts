@@ -1,6 +1,6 @@
 /**
- * A circuit breaker for circuits whose prover runs a different program than the one that is registered. Every attempt would fail and may cost
- * a whole proof, so the pool pauses such a circuit, with exponential backoff.
+ * A circuit breaker for circuits whose prover runs a different program than the one that is registered. Every
+ * attempt would fail and may cost a whole proof, so the pool pauses such a circuit, with exponential backoff.
  */
 import { circuitPauseMs } from "../decisions.ts";
 import type { WorkerProblem } from "../../machine/problems.ts";
@@ -34,7 +34,10 @@ export class CircuitPauses {
     return performance.now() < (this.#pauses.get(circuit)?.until ?? 0);
   }
 
-  /** Returns the reason and the remedy for each of these circuits that is paused now. The pool reports them to the cluster. */
+  /**
+   * Returns the reason and the remedy for each of these circuits that is paused now. The pool reports them to
+   * the cluster.
+   */
   problemsOf(circuits: readonly { readonly name: string }[]): readonly WorkerProblem[] {
     return circuits
       .filter(({ name }) => this.#isPaused(name))

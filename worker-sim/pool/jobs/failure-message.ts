@@ -43,8 +43,8 @@ export function failureMessage(message: string, input: object, inputJson?: strin
 }
 
 /**
- * Returns the values to redact: all leaves of the input, both plain and JSON-escaped. An input that only refers to a file by URL and hash is
- * not secret.
+ * Returns the values to redact: all leaves of the input, both plain and JSON-escaped. An input that only
+ * refers to a file by URL and hash is not secret.
  */
 function valuesOf(input: object, inputJson: string | undefined): ReadonlySet<string> {
   const values = new Set<string>();

@@ -44,9 +44,15 @@ export interface JobAdmissionOptions {
   readonly machine: Machine;
   readonly memoryOf: (circuit: string) => Demand;
   readonly knowsPhases: () => boolean;
-  /** Sends a heartbeat now, if the cluster is new enough to track what each lease is doing (downloading, waiting, proving or delivering). */
+  /**
+   * Sends a heartbeat now, if the cluster is new enough to track what each lease is doing (downloading,
+   * waiting, proving or delivering).
+   */
   readonly report: () => void;
-  /** Called when the number of stalled downloads or of tasks to prefetch may have changed. Both affect how many leases the pool may hold. */
+  /**
+   * Called when the number of stalled downloads or of tasks to prefetch may have changed. Both affect how
+   * many leases the pool may hold.
+   */
   readonly onResize: () => void;
 }
 
@@ -59,7 +65,10 @@ export function createJobAdmission(options: JobAdmissionOptions, giveUp: (job: J
    * workspace until its result is delivered.
    */
   const disks = new WeakMap<Job, { readonly own: Workspace; readonly all: Workspaces }>();
-  /** Counts the tasks that were released because `MAX_PROOFS` proofs were running. The pool pulls no tasks until a proof could start again. */
+  /**
+   * Counts the tasks that were released because `MAX_PROOFS` proofs were running. The pool pulls no tasks
+   * until a proof could start again.
+   */
   let releasedAtCapacity = 0;
   const stalled = () => jobs.all.filter((job) => job.stalled === "server").length;
 
@@ -90,8 +99,9 @@ export function createJobAdmission(options: JobAdmissionOptions, giveUp: (job: J
   function handleFor(job: Job): AdmissionHandle & Pick<Reservation, "fallBack"> {
     let reservation: Reservation | undefined;
     /**
-     * Whether a download of this job has stalled. Its download time then counts as 0 when the pool calculates how many tasks to prefetch,
-     * because more prefetching does not help against a full disk or a failing server.
+     * Whether a download of this job has stalled. Its download time then counts as 0 when the pool calculates
+     * how many tasks to prefetch, because more prefetching does not help against a full disk or a failing
+     * server.
      */
     let stalledOnce = false;
     function endDownloads(): void {

@@ -42,8 +42,8 @@ export interface JobOutcomesOptions
    */
   readonly onLostResponse: () => void;
   /**
-   * Checks the machine after a fault, and withdraws the circuits that it cannot prove. It is awaited before the failure is reported, so that a
-   * broken machine gets no further task.
+   * Checks the machine after a fault, and withdraws the circuits that it cannot prove. It is awaited before
+   * the failure is reported, so that a broken machine gets no further task.
    */
   readonly onMachineFault: () => Promise<void>;
   readonly metrics: PoolMetrics;
@@ -72,8 +72,8 @@ export function createJobOutcomes(
   let lastProofMs = Infinity;
 
   /**
-   * Pauses a circuit whose prover runs a different program than the registered one, and releases its tasks, whose proofs would be invalid.
-   * Running proofs are stopped only if `stopsProofs` is set.
+   * Pauses a circuit whose prover runs a different program than the registered one, and releases its tasks,
+   * whose proofs would be invalid. Running proofs are stopped only if `stopsProofs` is set.
    */
   async function pauseCircuit(circuit: string, reason: string, stopsProofs: boolean): Promise<void> {
     options.pauses.begin(circuit, reason);
@@ -87,7 +87,8 @@ export function createJobOutcomes(
     const { measured: _m, onVerdict: _v, ...proved } = made;
     job.proved = made;
     const { task_id, lease_id } = lease;
-    // The number of tasks to prefetch is based on the shorter of the last two proofs, because a long one may have included loading a key.
+    // The number of tasks to prefetch is based on the shorter of the last two proofs, because a long one may
+    // have included loading a key.
     depth = prefetchDepth(depth, fetch_ms, Math.min(lastProofMs, proved.duration_ms));
     lastProofMs = proved.duration_ms;
     options.onResize();
@@ -108,8 +109,9 @@ export function createJobOutcomes(
     const { task_id, lease_id } = lease;
     jobs.move(job, "delivering");
     results.set(job, finished);
-    // Once a heartbeat has reported the upload, this lease no longer counts against the worker's limit, so the pool can pull the next task. A
-    // pool that prefetches more than two tasks for each slot has enough work without that heartbeat.
+    // Once a heartbeat has reported the upload, this lease no longer counts against the worker's limit, so
+    // the pool can pull the next task. A pool that prefetches more than two tasks for each slot has enough
+    // work without that heartbeat.
     if (finished.output !== undefined && options.prefetch() <= 2 * threads()) report();
     const provedAt = Date.now();
     const delivered = await deliverProof(
@@ -164,8 +166,8 @@ export function createJobOutcomes(
   }
 
   /**
-   * Handles a new lease of a task whose result the pool is already delivering from disk. The pool holds the lease without proving until that
-   * delivery has ended. Otherwise another worker would prove the task again.
+   * Handles a new lease of a task whose result the pool is already delivering from disk. The pool holds the
+   * lease without proving until that delivery has ended. Otherwise another worker would prove the task again.
    */
   async function awaitRedelivery(job: Job, { result, completed }: Redelivery): Promise<void> {
     jobs.move(job, "delivering");

@@ -34,8 +34,8 @@ const SIGNAL_MS = 1_000;
 
 export interface JobRunner {
   /**
-   * Starts a job for each lease that the pool has not seen before, or releases the lease if the pool cannot take it. Returns the number of
-   * unseen leases.
+   * Starts a job for each lease that the pool has not seen before, or releases the lease if the pool cannot
+   * take it. Returns the number of unseen leases.
    */
   take(leases: readonly LeaseOffer[]): number;
   /** Returns the held leases with their status and progress, as a heartbeat lists them. */
@@ -113,13 +113,17 @@ export function createJobRunner(options: JobRunnerOptions): JobRunner {
     if (!(result instanceof ProverError)) return;
     if (INTERRUPTED.includes(result.code) && !isEnding()) await sleep(SIGNAL_MS);
     if (job.abort.signal.aborted) return jobs.remove(job);
-    // The signal that stops the pool has probably killed the prover too, so this failure must not count against the task.
+    // The signal that stops the pool has probably killed the prover too, so this failure must not count
+    // against the task.
     if (result.retryable && isEnding()) return giveUp(job);
     await outcomes.reportFailure(job, result);
     jobs.remove(job);
   }
 
-  /** Runs the prover, and returns its result or its error. If the job was aborted, the caller must not report that error. */
+  /**
+   * Runs the prover, and returns its result or its error. If the job was aborted, the caller must not report
+   * that error.
+   */
   async function prove(job: Job): Promise<Proved | ProverError> {
     const onProgress = (share: number) => {
       job.share = share;
@@ -151,8 +155,9 @@ export function createJobRunner(options: JobRunnerOptions): JobRunner {
     if (closed || admission.is_at_capacity) return { max: 0 };
     const coming = jobs.all.filter((job) => !hasEnded(job) && job.stalled !== "server");
     const changeMs = prover.changeCosts ? prover.changeCosts(coming.map(({ lease }) => lease.circuit)) : {};
-    // `change_ms` tells the cluster how long each circuit's proving key takes to load. Until the pool has measured that, it does not prefetch,
-    // because the cluster would mix circuits as if switching between them were free.
+    // `change_ms` tells the cluster how long each circuit's proving key takes to load. Until the pool has
+    // measured that, it does not prefetch, because the cluster would mix circuits as if switching between
+    // them were free.
     const prefetch = changeMs === undefined ? 0 : options.prefetch();
     const max = leasesToPull({
       leaseLimit: jobs.leaseLimit - (options.prefetch() - prefetch),

@@ -11,7 +11,10 @@ import { FRESH_MS } from "../decisions.ts";
 
 /** The allowed state transitions. An aborted job also ends up in `reporting`, although it reports nothing. */
 const NEXT_STATES = {
-  /** The prover downloads the task's files. A job whose result exists from an earlier lease goes straight to `delivering`. */
+  /**
+   * The prover downloads the task's files. A job whose result exists from an earlier lease goes straight to
+   * `delivering`.
+   */
   fetching: ["waiting", "delivering", "reporting"],
   /** The job waits for a free proving slot, and then for enough memory and disk space. */
   waiting: ["starting", "reporting"],
@@ -21,7 +24,10 @@ const NEXT_STATES = {
    */
   starting: ["proving", "reporting"],
   proving: ["delivering", "reporting"],
-  /** The result exists, and is being sent to the cluster. The job can still fail if the result cannot be encrypted for a sealed task. */
+  /**
+   * The result exists, and is being sent to the cluster. The job can still fail if the result cannot be
+   * encrypted for a sealed task.
+   */
   delivering: ["reporting"],
   /** The attempt has failed, and the pool tells the cluster. */
   reporting: [],
@@ -42,14 +48,20 @@ export interface Job {
   readonly note?: string | undefined;
   /** The phase and note that we sent for this job in the last successful heartbeat. */
   reported?: { readonly phase: LeasePhase | undefined; readonly note: string | undefined };
-  /** Set once a heartbeat has listed the job as waiting. From then on, the cluster may have given its task to another worker. */
+  /**
+   * Set once a heartbeat has listed the job as waiting. From then on, the cluster may have given its task to
+   * another worker.
+   */
   reported_waiting?: boolean;
   /**
-   * Set when the job's result is saved on disk and the cluster knows of its delivery. The job then no longer counts against the number of
-   * leases that the worker may hold.
+   * Set when the job's result is saved on disk and the cluster knows of its delivery. The job then no longer
+   * counts against the number of leases that the worker may hold.
    */
   exemptFromLimit?: boolean;
-  /** Set if the job is urgent and has reserved a free proving slot, so that no later task takes that slot during the job's downloads. */
+  /**
+   * Set if the job is urgent and has reserved a free proving slot, so that no later task takes that slot
+   * during the job's downloads.
+   */
   keeps_slot: boolean;
   /** How long the job's downloads took. */
   fetch_ms?: number;
@@ -57,7 +69,10 @@ export interface Job {
   proving_since?: number;
   /** Set if the prover must load a proving key first. The job's time limit is extended by this much. */
   load_allowance_ms?: number | undefined;
-  /** The prover's measurements, such as peak memory, and its callback for whether the cluster has accepted the proof. */
+  /**
+   * The prover's measurements, such as peak memory, and its callback for whether the cluster has accepted the
+   * proof.
+   */
   proved?: Pick<Proved, "measured" | "onVerdict">;
   /** The proof's progress from 0 to 1, if the prover reports it. */
   share?: number;
@@ -176,7 +191,10 @@ export class Jobs {
     this.wake();
   }
 
-  /** Returns the first waiting job, if a slot is left for it after the slots that are reserved for urgent jobs. */
+  /**
+   * Returns the first waiting job, if a slot is left for it after the slots that are reserved for urgent
+   * jobs.
+   */
   next(freeSlots: number, hasSlot: ReadonlySet<Job>): Job | undefined {
     let free = freeSlots - Number(this.#awaitsLease !== undefined);
     for (const job of this.#jobs.values()) {
@@ -187,8 +205,9 @@ export class Jobs {
   }
 
   /**
-   * Moves a job to a new lease of the same task, so that its work is not repeated. Returns false if the task has no live job, if the lease is
-   * older than the job's, or if the proof has already exceeded the new lease's time limit.
+   * Moves a job to a new lease of the same task, so that its work is not repeated. Returns false if the task
+   * has no live job, if the lease is older than the job's, or if the proof has already exceeded the new
+   * lease's time limit.
    */
   continueUnder(lease: LeaseOffer): boolean {
     const job = this.all.find(

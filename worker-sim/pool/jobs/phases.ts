@@ -1,9 +1,9 @@
 /**
- * Tells the cluster the phase of each lease: `fetching`, `waiting`, `proving` or `delivering`. Every heartbeat lists the phases, and an extra
- * heartbeat is sent when a new phase has lasted about a second.
+ * Tells the cluster the phase of each lease: `fetching`, `waiting`, `proving` or `delivering`. Every
+ * heartbeat lists the phases, and an extra heartbeat is sent when a new phase has lasted about a second.
  *
- * Reporting a shorter wait would delay the proof by a round trip: the cluster may move a waiting task to another worker, so the pool must have
- * such a lease confirmed by another heartbeat before the proof starts.
+ * Reporting a shorter wait would delay the proof by a round trip: the cluster may move a waiting task to
+ * another worker, so the pool must have such a lease confirmed by another heartbeat before the proof starts.
  */
 import type { HeartbeatRequest } from "../../../src/api/workers.ts";
 import type { LeasePhase } from "../../../src/state-machine/records.ts";

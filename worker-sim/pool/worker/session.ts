@@ -1,4 +1,7 @@
-/** Registers a worker with the cluster and sends its heartbeats. The worker registers again when the cluster no longer knows it. */
+/**
+ * Registers a worker with the cluster and sends its heartbeats. The worker registers again when the cluster
+ * no longer knows it.
+ */
 
 import { setTimeout as sleep } from "node:timers/promises";
 import { sentence } from "../../../process/sentence.ts";
@@ -52,11 +55,17 @@ export async function pause(failures: number, signal: AbortSignal, error?: Clien
 }
 
 export interface Session {
-  /** Registers the worker, with retries. Concurrent calls share one registration. Resolves with undefined when `signal` is aborted. */
+  /**
+   * Registers the worker, with retries. Concurrent calls share one registration. Resolves with undefined when
+   * `signal` is aborted.
+   */
   register(): Promise<Registered | undefined>;
   /** Waits for any registration in progress, and then registers again with the current circuits. */
   announce(): Promise<void>;
-  /** Sends a heartbeat if the held leases may have expired, so that the cluster renews them. Returns false if they remain unconfirmed. */
+  /**
+   * Sends a heartbeat if the held leases may have expired, so that the cluster renews them. Returns false if
+   * they remain unconfirmed.
+   */
   confirmLeases(): Promise<boolean>;
   /** Sends a heartbeat now, unless the server has told us to back off. */
   report(): Promise<void>;
@@ -84,7 +93,10 @@ export interface SessionOptions {
   readonly skipsHeartbeat: () => boolean;
 }
 
-/** Creates the registration and heartbeat logic of one worker. The methods reject with {@link PoolRefused} if the cluster refuses the worker. */
+/**
+ * Creates the registration and heartbeat logic of one worker. The methods reject with {@link PoolRefused} if
+ * the cluster refuses the worker.
+ */
 export function createSession(options: SessionOptions): Session {
   const { client, log, registration, signal } = options;
   const { worker_id, boot_id } = registration;
@@ -93,13 +105,16 @@ export function createSession(options: SessionOptions): Session {
   let confirmedAt = 0;
   /** When the server's last `Retry-After` expires. Retries and extra heartbeats wait until then. */
   let quietUntil = 0;
-  /** Limits how often failed heartbeats are logged. They are retried twice a second, which would flood the log during an outage. */
+  /**
+   * Limits how often failed heartbeats are logged. They are retried twice a second, which would flood the log
+   * during an outage.
+   */
   let failureLoggedAt = -Infinity;
   /** The circuits that the cluster has accepted in any registration. */
   const accepted = new Set<string>();
   /**
-   * When to register again. It is set while the cluster refuses a circuit. Such a cluster may be in the middle of a restore, and then
-   * accepts the circuit after it has imported its backup.
+   * When to register again. It is set while the cluster refuses a circuit. Such a cluster may be in the
+   * middle of a restore, and then accepts the circuit after it has imported its backup.
    */
   let nextRegistration: { readonly at: number; readonly since: number } | undefined;
   /** Identifies the cluster that last accepted this process. The ID changes when a cluster is restored. */
@@ -209,8 +224,8 @@ export function createSession(options: SessionOptions): Session {
   }
 
   /**
-   * Caps a server's `Retry-After` at half the time until the leases expire. Once they have expired, the cap is one heartbeat interval, because
-   * a heartbeat can still resume them.
+   * Caps a server's `Retry-After` at half the time until the leases expire. Once they have expired, the cap
+   * is one heartbeat interval, because a heartbeat can still resume them.
    */
   function maxRetryDelay(): number {
     const leftMs = confirmedAt + LEASE_PERIODS_UNTIL_DEAD * leaseMs - Date.now();
@@ -244,8 +259,8 @@ export function createSession(options: SessionOptions): Session {
   }
 
   /**
-   * Sends one heartbeat at a time, so that the cluster sees each lease's changes of status in order. All calls that are made while a heartbeat
-   * is in flight share the next one.
+   * Sends one heartbeat at a time, so that the cluster sees each lease's changes of status in order. All
+   * calls that are made while a heartbeat is in flight share the next one.
    */
   function beat(): Promise<boolean> {
     if (sending === undefined) {

@@ -13,7 +13,10 @@ import { LIMBS } from "../common/limbs.ts";
 import type { Bases } from "../common/msm.ts";
 import type { DerivedBases } from "../groth16/key.ts";
 
-/** Increase this whenever the layout of a point or the meaning of the derived points changes, including the rule for the shift. */
+/**
+ * Increase this whenever the layout of a point or the meaning of the derived points changes, including the
+ * rule for the shift.
+ */
 export const DERIVED_FORMAT = 1;
 /** The file is hashed in chunks of this size, so that the main thread can keep sending heartbeats. */
 const PIECE_BYTES = 2 ** 20;

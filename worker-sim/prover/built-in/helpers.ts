@@ -22,7 +22,10 @@ export const START_ADDITIONS = 500_000;
 
 /** A request to a helper thread, which responds with exactly one message. */
 export type Request =
-  /** Makes a new helper thread allocate its WebAssembly memory. If that fails, the thread exits before any proof depends on it. */
+  /**
+   * Makes a new helper thread allocate its WebAssembly memory. If that fails, the thread exits before any
+   * proof depends on it.
+   */
   | { readonly type: "prepare" }
   | { readonly type: "join"; readonly work: Work; readonly recalled: Int32Array }
   | { readonly type: "precompute"; readonly bases: Bases; readonly width: number }
@@ -39,8 +42,8 @@ export interface HelpLink {
 export interface HelpedJob {
   readonly link: HelpLink;
   /**
-   * Frees the job's core. If its proof is unfinished, this terminates the helper threads that work on it, and resolves once they have
-   * exited.
+   * Frees the job's core. If its proof is unfinished, this terminates the helper threads that work on it, and
+   * resolves once they have exited.
    */
   end(): Promise<void>;
 }
@@ -59,7 +62,10 @@ interface Helper {
 
 const sharedInteger = () => new Int32Array(new SharedArrayBuffer(4));
 
-/** Returns the object through which a proof asks the main thread for helper threads. Call this in the proving thread. */
+/**
+ * Returns the object through which a proof asks the main thread for helper threads. Call this in the proving
+ * thread.
+ */
 export function helpThrough({ port, cores, running }: HelpLink): Help<Work> {
   return {
     cores: () => Math.ceil(cores / Math.max(1, Atomics.load(running, 0))),
@@ -68,8 +74,8 @@ export function helpThrough({ port, cores, running }: HelpLink): Help<Work> {
 }
 
 /**
- * Starts a helper thread. Returns undefined if the system refuses another thread, which is harmless because proofs also finish without
- * helpers.
+ * Starts a helper thread. Returns undefined if the system refuses another thread, which is harmless because
+ * proofs also finish without helpers.
  */
 export function startHelper(): Worker | undefined {
   try {
@@ -99,7 +105,10 @@ export class Helpers {
     return this.#jobs.size;
   }
 
-  /** Counts a new job as occupying one core. Call this for every job of a proving thread, even one that uses no helper threads. */
+  /**
+   * Counts a new job as occupying one core. Call this for every job of a proving thread, even one that uses
+   * no helper threads.
+   */
   begin(): HelpedJob {
     const job: Job = {};
     const { port1, port2 } = new MessageChannel();
@@ -128,8 +137,8 @@ export class Helpers {
     const { work } = job;
     job.work = undefined;
     this.#jobs.delete(job);
-    // The helper threads of a cancelled proof are terminated, because their current part could run for seconds and keep the proof's memory
-    // alive.
+    // The helper threads of a cancelled proof are terminated, because their current part could run for
+    // seconds and keep the proof's memory alive.
     const stopped = work === undefined || isFinished(work.progress) ? [] : this.#helpersIn(job);
     const endings = stopped.map((helper) => this.#terminate(helper));
     this.#assign();
@@ -142,8 +151,9 @@ export class Helpers {
   }
 
   /**
-   * Rebalances the helper threads, so that jobs and helpers together use all cores and no more. Surplus helpers are told to leave their
-   * proofs, idle helpers join the oldest proofs that have work left, and missing helpers are started.
+   * Rebalances the helper threads, so that jobs and helpers together use all cores and no more. Surplus
+   * helpers are told to leave their proofs, idle helpers join the oldest proofs that have work left, and
+   * missing helpers are started.
    */
   #assign(): void {
     Atomics.store(this.#running, 0, this.#jobs.size);
@@ -185,14 +195,15 @@ export class Helpers {
       if (helper.state !== "ending") helper.state = "idle";
       this.#assign();
     });
-    // The error is ignored, because its message could quote a secret of the witness. The "exit" event follows, and handles the failure.
+    // The error is ignored, because its message could quote a secret of the witness. The "exit" event
+    // follows, and handles the failure.
     worker.on("error", () => {});
     worker.on("exit", () => {
       const { state } = helper;
       this.#helpers.delete(helper);
       if (state === "starting") this.#noStartBeforeMs = performance.now() + START_COOLDOWN_MS;
-      // The helper may have died in the middle of a part of the proof. The shared work is cancelled, or other threads would wait for that
-      // part forever.
+      // The helper may have died in the middle of a part of the proof. The shared work is cancelled, or other
+      // threads would wait for that part forever.
       if (typeof state === "object" && state.work !== undefined) abandon(state.work.progress);
       this.#assign();
     });

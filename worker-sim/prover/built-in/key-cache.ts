@@ -41,7 +41,10 @@ export interface KeyUse {
 
 interface Entry {
   key: LoadedKey;
-  /** For each set of points, the additions that precomputed points would have saved in this key's proofs so far. */
+  /**
+   * For each set of points, the additions that precomputed points would have saved in this key's proofs so
+   * far.
+   */
   readonly savings: Map<string, number>;
 }
 
@@ -90,7 +93,10 @@ function withPrecomputations(
   return { ...key, bases: Object.fromEntries(changed) };
 }
 
-/** Caches proving keys by their file paths. The path of a registered circuit's key contains its hash, so a changed key has a new path. */
+/**
+ * Caches proving keys by their file paths. The path of a registered circuit's key contains its hash, so a
+ * changed key has a new path.
+ */
 export class KeyCache {
   /** The cached keys, least recently used first. */
   readonly #entries = new Map<string, Entry>();
@@ -138,8 +144,8 @@ export class KeyCache {
    * precomputed points until the cache fits again.
    */
   async begin(path: string | undefined, signal?: AbortSignal): Promise<KeyUse> {
-    // Precomputed and derived points cannot be freed while a running proof reads them. So the new job waits while those points exceed the
-    // unreserved memory.
+    // Precomputed and derived points cannot be freed while a running proof reads them. So the new job waits
+    // while those points exceed the unreserved memory.
     while (this.#bytesInUse() > Math.max(0, this.#spareBytes()))
       await once(this.#events, "change", { signal });
     const use: KeyUse = { path };
@@ -153,8 +159,8 @@ export class KeyCache {
   }
 
   /**
-   * Returns the key at `use.path` from the cache, or loads it with `read`. Only one caller at a time reads a key, and the others wait for
-   * it. If that read fails or is cancelled, the next caller tries.
+   * Returns the key at `use.path` from the cache, or loads it with `read`. Only one caller at a time reads a
+   * key, and the others wait for it. If that read fails or is cancelled, the next caller tries.
    */
   async load(
     use: KeyUse,
@@ -180,8 +186,9 @@ export class KeyCache {
   }
 
   /**
-   * Marks a key as recently used after a proof, and adds up the work that precomputed points would have saved in each of its MSMs. It
-   * starts a precomputation once those savings reach its cost, if the points fit into memory and no other precomputation is running.
+   * Marks a key as recently used after a proof, and adds up the work that precomputed points would have saved
+   * in each of its MSMs. It starts a precomputation once those savings reach its cost, if the points fit into
+   * memory and no other precomputation is running.
    */
   count(path: string, msmSizes: readonly MsmSize[]): void {
     const entry = this.#entries.get(path);
@@ -234,8 +241,8 @@ export class KeyCache {
   end(use: KeyUse): void {
     const { path = "", key } = use;
     this.#uses.delete(use);
-    // The cached key's precomputed or derived points changed during the proof. All threads collect their garbage to free the version that
-    // the proof used.
+    // The cached key's precomputed or derived points changed during the proof. All threads collect their
+    // garbage to free the version that the proof used.
     if (key !== undefined && key !== this.#entries.get(path)?.key) collectEverywhere();
     this.#events.emit("change");
   }
@@ -296,13 +303,19 @@ export class KeyCache {
     return Array.from(this.#uses, ({ key }) => key);
   }
 
-  /** Returns the bytes of the precomputed and derived points that running proofs read. They stay in memory even after their eviction. */
+  /**
+   * Returns the bytes of the precomputed and derived points that running proofs read. They stay in memory
+   * even after their eviction.
+   */
   #bytesInUse(): number {
     const keys = this.#keysInUse();
     return bytesOf(new Set([...keys.flatMap(precomputedPointsOf), ...keys.flatMap(derivedArraysOf)]));
   }
 
-  /** Returns the bytes that would be expensive to lose: a running derivation, derived points without a file, and the keys of both. */
+  /**
+   * Returns the bytes that would be expensive to lose: a running derivation, derived points without a file,
+   * and the keys of both.
+   */
   #costlyBytes(): number {
     const costly = [...this.#entries].filter(([path]) => this.#switches.isCostly(path));
     const arrays = costly.flatMap(([, { key }]) => [...arraysOf(key), ...derivedArraysOf(key)]);
@@ -336,8 +349,8 @@ export class KeyCache {
   }
 
   /**
-   * Returns the bytes by which the cache may still grow, or a negative number if it is too large. Its budget is half of the unreserved
-   * memory, or less if a derivation needs more than the other half.
+   * Returns the bytes by which the cache may still grow, or a negative number if it is too large. Its budget
+   * is half of the unreserved memory, or less if a derivation needs more than the other half.
    */
   #remainingBudget(): number {
     return Math.min(Math.max(0, this.#spareBytes()) / 2 - this.#size(), this.#slack());
@@ -353,8 +366,8 @@ export class KeyCache {
   }
 
   /**
-   * Precomputes the points of one MSM in a new thread. It first resets the MSM's recorded savings, so that a failed attempt is repeated
-   * only after further proofs have justified its cost again.
+   * Precomputes the points of one MSM in a new thread. It first resets the MSM's recorded savings, so that a
+   * failed attempt is repeated only after further proofs have justified its cost again.
    */
   async #build(entry: Entry, msm: string, bases: Bases, width: number, bytes: number): Promise<void> {
     entry.savings.delete(msm);

@@ -98,7 +98,9 @@ export class Switches {
   readonly #options: SwitchOptions;
   readonly #tallies = new Map<string, Tally>();
   readonly #jobs = new Map<string, Job>();
-  /** The keys for which this process has derived bad points. Deriving them again would give the same result. */
+  /**
+   * The keys for which this process has derived bad points. Deriving them again would give the same result.
+   */
   readonly #barred = new Set<string>();
   /** Resolves when the thread of the latest derivation has exited. */
   #exit: Promise<unknown> = Promise.resolve();
@@ -200,7 +202,10 @@ export class Switches {
     if (file !== undefined) await rm(file, { force: true }).catch(() => {});
   }
 
-  /** Reads a key's points or derives them, if the savings and the spare memory allow it. A failure only costs time. */
+  /**
+   * Reads a key's points or derives them, if the savings and the spare memory allow it. A failure only costs
+   * time.
+   */
   async #obtain(path: string, source: DerivationSource, tally: Tally, circuit: string): Promise<void> {
     const { read, derive } = derivationCosts(source);
     const isDue = tally.savings >= Math.min(tally.patience * read.additions, derive.additions);
@@ -208,7 +213,8 @@ export class Switches {
     const job: Job = { abort: new AbortController(), bytes: read.bytes, derives: false };
     const { signal } = job.abort;
     this.#jobs.set(path, job);
-    // Another pool on this machine can write the file at any time, so each proof looks for it until this pool's own derivation starts.
+    // Another pool on this machine can write the file at any time, so each proof looks for it until this
+    // pool's own derivation starts.
     let derived = await this.#read(path, { ...read, ...source.rows }, tally, signal);
     job.bytes = 0;
     const bytes = derive.bytes + THREAD_BYTES;

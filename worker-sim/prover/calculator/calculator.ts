@@ -78,7 +78,10 @@ export type OnLog = (line: string) => void;
 export interface Calculator extends WitnessShape {
   /** The number of values in an input. */
   readonly input_size: number;
-  /** Returns a `.wtns` file. Throws `WrongSignals`, `NoWitness`, or `RangeError` if there is too little memory. */
+  /**
+   * Returns a `.wtns` file. Throws `WrongSignals`, `NoWitness`, or `RangeError` if there is too little
+   * memory.
+   */
   calculate(signals: SignalValues, onLog?: OnLog): Uint8Array;
   /** Like `calculate`, but runs a recompiled version of this calculator. */
   calculateWith(recompiled: Recompiled, signals: SignalValues): Uint8Array;
@@ -103,7 +106,10 @@ function hashOf(name: string): readonly [high: number, low: number] {
   return [Number(hash >> 32n), Number(hash & 0xffffffffn)];
 }
 
-/** Returns the imports that implement `log()`. A calculator sends each argument separately, and then a newline. */
+/**
+ * Returns the imports that implement `log()`. A calculator sends each argument separately, and then a
+ * newline.
+ */
 function logImports(module: object, onLog: OnLog, message: () => string, element: () => Uint8Array) {
   // In early versions of circom 2, `log()` takes a single number and sends no newline.
   const sendsNewlines = WebAssembly.Module.imports(module).some(({ name }) => name === "writeBufferMessage");

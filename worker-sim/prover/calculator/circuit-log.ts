@@ -1,4 +1,7 @@
-/** Saves a circuit's `log()` output for `--try`. A running pool never does, because it contains private values. */
+/**
+ * Saves a circuit's `log()` output for `--try`. A running pool never does, because it contains private
+ * values.
+ */
 import { writeFileSync } from "node:fs";
 import type { OnLog } from "./calculator.ts";
 

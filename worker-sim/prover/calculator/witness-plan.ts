@@ -1,5 +1,6 @@
-// Runs the calculators that recompiled-calculators.ts has chosen for a job, in its proving thread. In both files,
-// "the original" is the thread's cached calculator, whose rejections job-witness.ts rechecks with the unmodified wasm.
+// Runs the calculators that recompiled-calculators.ts has chosen for a job, in its proving thread. In both
+// files, "the original" is the thread's cached calculator, whose rejections job-witness.ts rechecks with the
+// unmodified wasm.
 
 import { hash } from "node:crypto";
 import { crc32 } from "node:zlib";
@@ -15,7 +16,9 @@ const FIELDS = {
   state: 0,
   /** How long the original calculator took, or 0 if it didn't produce a witness. */
   originalMs: 1,
-  /** The CRC of a `calculated` witness. After a failed proof, it shows whether the calculator was to blame. */
+  /**
+   * The CRC of a `calculated` witness. After a failed proof, it shows whether the calculator was to blame.
+   */
   checksum: 2,
   /** The original's CPU time, which a busy machine doesn't inflate. */
   originalCpuMs: 3,

@@ -1,7 +1,9 @@
-// Makes V8 fuse pairs of 128-bit SIMD instructions into 256-bit instructions of AVX2. field.ts lays out its code for this.
+// Makes V8 fuse pairs of 128-bit SIMD instructions into 256-bit instructions of AVX2. field.ts lays out its
+// code for this.
 //
-// The flag is experimental, and applies to all WebAssembly in the process. So it is set only where it was tested: on x64 Linux, and on
-// these major versions of Node. Run `npm run trial -- prover-stress` before you add another version. A later V8 renames the flag.
+// The flag is experimental, and applies to all WebAssembly in the process. So it is set only where it was
+// tested: on x64 Linux, and on these major versions of Node. Run `npm run trial -- prover-stress` before you
+// add another version. A later V8 renames the flag.
 
 import { readFileSync } from "node:fs";
 import { setFlagsFromString } from "node:v8";
@@ -32,7 +34,10 @@ export function supportsAvx2({ arch, node_version, cpuinfo }: Machine = thisMach
   );
 }
 
-/** Sets the V8 flag on a supported machine, and returns whether it did. Call this before any WebAssembly of the prover is compiled. */
+/**
+ * Sets the V8 flag on a supported machine, and returns whether it did. Call this before any WebAssembly of
+ * the prover is compiled.
+ */
 export function enableAvx2(): boolean {
   if (!supportsAvx2()) return false;
   setFlagsFromString("--experimental-wasm-revectorize");

@@ -1,12 +1,12 @@
 // The buckets of an MSM, which are summed with the batched affine additions of curve.ts.
 //
-// A bucket holds at most one point. When a second point arrives, both leave the bucket and become a pair of the next batch, and their
-// sum is put into the same bucket again. So the pairs of a batch are independent even if all points belong to one bucket, and the
-// points need no sorting.
+// A bucket holds at most one point. When a second point arrives, both leave the bucket and become a pair of
+// the next batch, and their sum is put into the same bucket again. So the pairs of a batch are independent
+// even if all points belong to one bucket, and the points need no sorting.
 //
-// A cell is the memory for one point. Each bucket that is not empty has a cell, and a sum overwrites the cell of its pair's first point. A
-// new point is read in place, either from the input buffer (the inbox) or, after `regroup`, from the cell of an old bucket. It is copied into
-// a cell only if its bucket is empty.
+// A cell is the memory for one point. Each bucket that is not empty has a cell, and a sum overwrites the cell
+// of its pair's first point. A new point is read in place, either from the input buffer (the inbox) or, after
+// `regroup`, from the cell of an old bucket. It is copied into a cell only if its bucket is empty.
 
 import { BATCH, type Degree, type Group, openCurve } from "./curve.ts";
 import { NUMBER_BYTES } from "./limbs.ts";
@@ -25,7 +25,8 @@ export function groupOf(degree: Degree): Group {
   return groups[degree];
 }
 
-// The bookkeeping arrays are module constants, so that V8 compiles their addresses and lengths into the loops.
+// The bookkeeping arrays are module constants, so that V8 compiles their addresses and lengths into the
+// loops.
 
 /** For each bucket, the address of its point, or 0 if the bucket is empty. */
 const cells = new Int32Array(BUCKETS_MAX);
@@ -37,14 +38,20 @@ const signs = new Float64Array(BATCH);
 const free = new Int32Array(CELLS);
 /** For each pair of points in the next batch of additions, the bucket that gets its sum. */
 const targets = new Int32Array(BATCH);
-/** For each pair of the next batch, 1 if its second point is an earlier sum, whose cell goes back to `free` after the addition. */
+/**
+ * For each pair of the next batch, 1 if its second point is an earlier sum, whose cell goes back to `free`
+ * after the addition.
+ */
 const freesSecond = new Uint8Array(BATCH);
 
 /** The positions in the input buffer of the points whose digit is not 0, and those digits. */
 const nonzero = new Int32Array(BATCH);
 const nonzeroDigits = new Int32Array(BATCH);
 
-/** Fills `nonzero`, and returns its length. The loop has no branch, because the processor could not predict which digits are 0. */
+/**
+ * Fills `nonzero`, and returns its length. The loop has no branch, because the processor could not predict
+ * which digits are 0.
+ */
 function listNonzero(digits: Int32Array, count: number): number {
   let listed = 0;
   for (let i = 0; i < count; i++) {
@@ -70,7 +77,10 @@ export class Buckets {
   #count = 0;
   #pairs = 0;
   #freed = 0;
-  /** The address from which new cells (memory for one point each) are allocated. The cells follow an input buffer of BATCH points. */
+  /**
+   * The address from which new cells (memory for one point each) are allocated. The cells follow an input
+   * buffer of BATCH points.
+   */
   #unused: number;
 
   constructor(degree: Degree, count: number) {
@@ -80,7 +90,10 @@ export class Buckets {
     Buckets.newest = this;
   }
 
-  /** The number of points that `addInbox` can take without overflowing the next batch of additions. It is at least 1. */
+  /**
+   * The number of points that `addInbox` can take without overflowing the next batch of additions. It is at
+   * least 1.
+   */
   get room(): number {
     return BATCH - this.#pairs;
   }
@@ -92,16 +105,16 @@ export class Buckets {
   }
 
   /**
-   * Adds point i of the input buffer `inbox` to bucket `base` + |digits[i]|, negated if the digit is negative. A digit of 0 skips its
-   * point.
+   * Adds point i of the input buffer `inbox` to bucket `base` + |digits[i]|, negated if the digit is
+   * negative. A digit of 0 skips its point.
    */
   addInbox(count: number, digits: Int32Array, base: number): void {
     const { cells: inbox, point_bytes } = this.group;
     let pair = this.#pairs;
     freesSecond.fill(0, pair);
     const listed = listNonzero(digits, count);
-    // A point is copied into an empty bucket, or else queued for addition to the bucket's point. The loop inlines `add`, with all fields
-    // in local variables, because an MSM spends a tenth of its time here.
+    // A point is copied into an empty bucket, or else queued for addition to the bucket's point. The loop
+    // inlines `add`, with all fields in local variables, because an MSM spends a tenth of its time here.
     for (let nth = 0; nth < listed; nth++) {
       const i = nonzero[nth] ?? 0;
       const digit = nonzeroDigits[nth] ?? 0;
@@ -117,24 +130,33 @@ export class Buckets {
       targets[pair++] = bucket;
     }
     this.#pairs = pair;
-    // The queued additions read their second points from the input buffer, so they must run before the caller overwrites that buffer.
+    // The queued additions read their second points from the input buffer, so they must run before the caller
+    // overwrites that buffer.
     if (this.#pairs > 0) this.#addPairs();
   }
 
-  /** Runs all queued additions, and returns the address of each bucket's sum, or 0 for the point at infinity. */
+  /**
+   * Runs all queued additions, and returns the address of each bucket's sum, or 0 for the point at infinity.
+   */
   sums(): Int32Array {
     while (this.#pairs > 0) this.#addPairs();
     return cells.slice(0, this.#count);
   }
 
-  /** Replaces the buckets with `count` empty ones. Returns the old buckets' sums, which remain valid as arguments of `add`. */
+  /**
+   * Replaces the buckets with `count` empty ones. Returns the old buckets' sums, which remain valid as
+   * arguments of `add`.
+   */
   regroup(count: number): Int32Array {
     const sums = this.sums();
     this.#clear(count);
     return sums;
   }
 
-  /** Adds the point at the address `point` to a bucket. The addition may be queued, so the point must not change until it has run. */
+  /**
+   * Adds the point at the address `point` to a bucket. The addition may be queued, so the point must not
+   * change until it has run.
+   */
   add(bucket: number, point: number): void {
     if (cells[bucket] === 0) cells[bucket] = this.#copy(point, 1);
     else this.#pair(bucket, point, 1, 0);
@@ -180,8 +202,8 @@ export class Buckets {
     group.signs.set(signs);
     group.addPairs(count);
     this.#pairs = 0;
-    // This loop refills the queue while it reads it. That is safe: each sum queues at most one pair, so only entries already read are
-    // overwritten.
+    // This loop refills the queue while it reads it. That is safe: each sum queues at most one pair, so only
+    // entries already read are overwritten.
     for (let pair = 0; pair < count; pair++) {
       const sum = firsts[pair] ?? 0;
       const bucket = targets[pair] ?? 0;

@@ -4,8 +4,9 @@
 import { LIMBS, range } from "./limbs.ts";
 
 /**
- * One MSM of a proof: the name of its points in the key, and its effective size in full-length scalars. That is the total bit length of its
- * scalars, divided by BITS. It can be far below the number of points, because in many circuits most scalars are 0 or 1.
+ * One MSM of a proof: the name of its points in the key, and its effective size in full-length scalars. That
+ * is the total bit length of its scalars, divided by BITS. It can be far below the number of points, because
+ * in many circuits most scalars are 0 or 1.
  */
 export type MsmSize = readonly [bases: string, size: number];
 
@@ -23,9 +24,10 @@ const WIDTHS = range(14).map((i) => i + 4);
 export const windowsOf = (width: number): number => Math.ceil(BITS / width);
 
 /**
- * Estimates the point additions of a Pippenger MSM of `size` points, with windows of `width` bits. Each window takes one addition for each
- * point. Each of the 2^(width − 1) buckets takes about 1.5 more: two in the bucket reduction, less a saving because its first point is only
- * copied. With precomputed points, all windows share one set of buckets.
+ * Estimates the point additions of a Pippenger MSM of `size` points, with windows of `width` bits. Each
+ * window takes one addition for each point. Each of the 2^(width − 1) buckets takes about 1.5 more: two in
+ * the bucket reduction, less a saving because its first point is only copied. With precomputed points, all
+ * windows share one set of buckets.
  */
 export function additions(size: number, width: number, isPrecomputed: boolean): number {
   return windowsOf(width) * size + (isPrecomputed ? 1 : windowsOf(width)) * 0.75 * 2 ** width;
@@ -47,5 +49,8 @@ export function cheapestAdditions(size: number, points: number, degree = 1): num
   return additions(size, bestWidth(size, isPrecomputed), isPrecomputed) + Math.max(0, points - size) / 2;
 }
 
-/** The cost of precomputing the multiples of an MSM's points for all windows: one doubling for each point and each bit of a scalar. */
+/**
+ * The cost of precomputing the multiples of an MSM's points for all windows: one doubling for each point and
+ * each bit of a scalar.
+ */
 export const precomputationAdditions = (points: number): number => BITS * points;

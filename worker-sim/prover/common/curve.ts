@@ -1,10 +1,11 @@
-// Batched affine addition on BN254, in G1 or G2. All slopes of a batch share one field inversion (Montgomery 1987, section 10.3.1), so an
-// addition in G1 takes six multiplications. A coordinate in G2 is c0 + c1·u with u² = −1. There, the numerator and the denominator of a
-// slope are multiplied by the conjugate of the denominator, so that the inversion is in the base field too.
+// Batched affine addition on BN254, in G1 or G2. All slopes of a batch share one field inversion (Montgomery
+// 1987, section 10.3.1), so an addition in G1 takes six multiplications. A coordinate in G2 is c0 + c1·u with
+// u² = −1. There, the numerator and the denominator of a slope are multiplied by the conjugate of the
+// denominator, so that the inversion is in the base field too.
 //
-// In memory, a point is x and then y, each with `degree` consecutive field elements. These are in Montgomery form, and are reduced like the
-// result of a multiplication (weight 1 in field.ts). The point at infinity is never stored. No point has y = 0, because both curves have an
-// odd order.
+// In memory, a point is x and then y, each with `degree` consecutive field elements. These are in Montgomery
+// form, and are reduced like the result of a multiplication (weight 1 in field.ts). The point at infinity is
+// never stored. No point has y = 0, because both curves have an odd order.
 
 import { bn254 } from "@noble/curves/bn254.js";
 import { Field, PAIR_BYTES, R } from "./field.ts";
@@ -49,25 +50,33 @@ const { Fp } = bn254.fields;
 /** A cube root of unity in the base field. */
 const BETA = 18n * BN_PARAMETER ** 3n + 18n * BN_PARAMETER ** 2n + 9n * BN_PARAMETER + 1n;
 const V = VECTOR_BYTES;
-/** The SIMD code handles four points at a time. Their 32-bit addresses take this many bytes in a list of operands. */
+/**
+ * The SIMD code handles four points at a time. Their 32-bit addresses take this many bytes in a list of
+ * operands.
+ */
 const LIST_STEP = 4 * LANES;
 const element = new mcl.Fp();
 const inverted = new Uint32Array(WORDS);
 const invertedBytes = new Uint8Array(inverted.buffer);
 
 /**
- * Returns the byte offsets within a slot. A slot is the scratch memory in which four point additions, one in each SIMD lane, keep their
- * values across the batch inversion. The slope is `rise` / `run`, and `before` is the product of the denominators of all earlier slots.
+ * Returns the byte offsets within a slot. A slot is the scratch memory in which four point additions, one in
+ * each SIMD lane, keep their values across the batch inversion. The slope is `rise` / `run`, and `before` is
+ * the product of the denominators of all earlier slots.
  */
 function slotOf(degree: Degree) {
   const size = degree * V;
   const [x1, y1, x2, rise, run, before] = [0, size, 2 * size, 3 * size, 4 * size, 5 * size];
-  // The batch inversion works in the base field. So the value to invert is `run` (x2 − x1) in G1, and the norm of `run` in G2.
+  // The batch inversion works in the base field. So the value to invert is `run` (x2 − x1) in G1, and the
+  // norm of `run` in G2.
   const denominator = degree === 1 ? run : before + V;
   return { x1, y1, x2, rise, run, before, denominator, bytes: Math.max(before, denominator) + V };
 }
 
-/** Returns code generators for arithmetic in Fp (degree 1) or Fp2 (degree 2). The result of `multiply` must not overwrite a factor. */
+/**
+ * Returns code generators for arithmetic in Fp (degree 1) or Fp2 (degree 2). The result of `multiply` must
+ * not overwrite a factor.
+ */
 function coordinatesOf(field: Field, degree: Degree) {
   const [left, right] = [field.reserve(), field.reserve()];
   const c1 = (coordinate: Address) => plus(coordinate, V);
@@ -109,8 +118,9 @@ function coordinatesOf(field: Field, degree: Degree) {
 }
 
 /**
- * Generates the WebAssembly routines for G1 or G2. Their lazy reduction is safe: field.ts lets the products of a multiplication sum to 88
- * times a product of reduced elements, and the worst case here is 12 times (3x² times 2y, for a doubling in G2).
+ * Generates the WebAssembly routines for G1 or G2. Their lazy reduction is safe: field.ts lets the products
+ * of a multiplication sum to 88 times a product of reduced elements, and the worst case here is 12 times (3x²
+ * times 2y, for a doubling in G2).
  */
 function defineGroup(field: Field, degree: Degree, layout: MemoryLayout): void {
   const { inverse, point, firsts, seconds, signs, slots } = layout;
@@ -127,7 +137,8 @@ function defineGroup(field: Field, degree: Degree, layout: MemoryLayout): void {
     return { x1, y1, x2, rise, run, before: at("before"), denominator: at("denominator") };
   };
 
-  // Maps the byte offset of four pairs of points in the lists `firsts` and `seconds` to the address of their scratch memory (their slot).
+  // Maps the byte offset of four pairs of points in the lists `firsts` and `seconds` to the address of their
+  // scratch memory (their slot).
   const slotAt = (offset: Code) =>
     generator.keepAddress(plus(slots, scaled(offset, offsets.bytes / LIST_STEP)));
 
@@ -140,16 +151,18 @@ function defineGroup(field: Field, degree: Degree, layout: MemoryLayout): void {
       }
     });
   }
-  // Pulls the first point of each pair into the CPU's cache by reading it, because WebAssembly has no prefetch instruction. Unlike `chord`,
-  // this loop is short enough to have many cache misses in flight. The stores only keep V8 from removing the loads.
+  // Pulls the first point of each pair into the CPU's cache by reading it, because WebAssembly has no
+  // prefetch instruction. Unlike `chord`, this loop is short enough to have many cache misses in flight. The
+  // stores only keep V8 from removing the loads.
   define("prefetch", (listBytes) =>
     generator.loop(firsts, plus(firsts, listBytes), 4, (entry) => {
       const first = generator.keepAddress(loadAddress(entry, 0));
       for (const offset of [0, pointBytes - PAIR_BYTES]) generator.store(spare, offset, load(first, offset));
     }),
   );
-  // Copies each pair of points into scratch memory, and computes the slope's numerator (`rise` = ±y2 − y1) and denominator
-  // (`run` = x2 − x1). The loop does little besides loading, so the processor overlaps its cache misses.
+  // Copies each pair of points into scratch memory, and computes the slope's numerator (`rise` = ±y2 − y1)
+  // and denominator (`run` = x2 − x1). The loop does little besides loading, so the processor overlaps its
+  // cache misses.
   generator.define(`chord ${degree}`, (listBytes) =>
     generator.loop(0, listBytes, LIST_STEP, (offset) => {
       const { x1, y1, x2, rise, run } = partsOf(slotAt(offset));
@@ -162,7 +175,8 @@ function defineGroup(field: Field, degree: Degree, layout: MemoryLayout): void {
       subtract(run, x2, x1);
     }),
   );
-  // Writes the numerator 3·x1² and then the denominator 2·y1 of the tangent's slope to `out`, for a point doubling.
+  // Writes the numerator 3·x1² and then the denominator 2·y1 of the tangent's slope to `out`, for a point
+  // doubling.
   define("tangent", (slot, out) => {
     const { x1, y1 } = partsOf(slot);
     multiply(spare, x1, x1);
@@ -170,8 +184,9 @@ function defineGroup(field: Field, degree: Degree, layout: MemoryLayout): void {
     add(out, out, spare);
     add(plus(out, degree * V), y1, y1);
   });
-  // One forward step of the batch inversion. A slot is the scratch memory of four additions. This multiplies the running product `before`
-  // by the slot's denominators, and stores the result as `before` of the next slot.
+  // One forward step of the batch inversion. A slot is the scratch memory of four additions. This multiplies
+  // the running product `before` by the slot's denominators, and stores the result as `before` of the next
+  // slot.
   const accumulate = define("accumulate", (slot) => {
     const { run, before, denominator } = partsOf(slot);
     const run1 = plus(run, V);
@@ -185,9 +200,10 @@ function defineGroup(field: Field, degree: Degree, layout: MemoryLayout): void {
   generator.define(`accumulateAll ${degree}`, (listBytes) =>
     generator.loop(0, listBytes, LIST_STEP, (offset) => accumulate(slotAt(offset))),
   );
-  // One backward step of the batch inversion. It completes the four additions whose scratch memory is `slot`, and writes the sums to the
-  // addresses listed at `outs`. On entry, `inverse` is the inverse of the product of all denominators up to and including this slot's. On
-  // return it excludes this slot's, so the slots must be finished from last to first.
+  // One backward step of the batch inversion. It completes the four additions whose scratch memory is `slot`,
+  // and writes the sums to the addresses listed at `outs`. On entry, `inverse` is the inverse of the product
+  // of all denominators up to and including this slot's. On return it excludes this slot's, so the slots must
+  // be finished from last to first.
   const finish = define("finish", (slot, outs) => {
     const { x1, y1, x2, rise, run, before, denominator } = partsOf(slot);
     field.multiply(factor, [[inverse, before]]);
@@ -216,7 +232,8 @@ function defineGroup(field: Field, degree: Degree, layout: MemoryLayout): void {
       finish(slotAt(offset), plus(firsts, offset));
     }),
   );
-  // Converts `point` from the Montgomery form of key files, x·2^256, to x·R. `out` gets y² − x³ − b, which is 0 on the curve.
+  // Converts `point` from the Montgomery form of key files, x·2^256, to x·R. `out` gets y² − x³ − b, which is
+  // 0 on the curve.
   define("convert", (out) => {
     const twist = bn254.G2.Point.CURVE().b;
     const b = degree === 1 ? [bn254.G1.Point.CURVE().b] : [twist.c0, twist.c1];
@@ -230,7 +247,10 @@ function defineGroup(field: Field, degree: Degree, layout: MemoryLayout): void {
   });
 }
 
-/** Generates the code for both groups, and allocates one thread's memory, with `cellBytes` for the caller's points. */
+/**
+ * Generates the code for both groups, and allocates one thread's memory, with `cellBytes` for the caller's
+ * points.
+ */
 export function openCurve(cellBytes: number): Readonly<Record<Degree, Group>> {
   const field = new Field(Fp.ORDER);
   const reserveBytes = (bytes: number) => field.reserve(Math.ceil(bytes / V));
@@ -245,8 +265,8 @@ export function openCurve(cellBytes: number): Readonly<Record<Degree, Group>> {
   };
   const [one, plain] = [field.constant(R), field.constant(1n)];
   field.generator.define("multiply", (out, a, b) => field.multiply(out, [[a, b]]));
-  // Lets the four SIMD lanes of `a` share one inversion. Each lane of `inverse` gets the product of the other three lanes of `a`, and each
-  // lane of `spare` gets the product of all four, which the caller then inverts.
+  // Lets the four SIMD lanes of `a` share one inversion. Each lane of `inverse` gets the product of the other
+  // three lanes of `a`, and each lane of `spare` gets the product of all four, which the caller then inverts.
   field.generator.define("merge", (a) => {
     const { inverse, spare } = places;
     field.rotate(spare, a);
@@ -257,9 +277,9 @@ export function openCurve(cellBytes: number): Readonly<Record<Degree, Group>> {
     field.multiply(inverse, [[inverse, spare]]);
     field.multiply(spare, [[inverse, a]]);
   });
-  // Runs after `merge` and the inversion. If x is the product of all lanes, `spare` holds 1/(x·R). A multiplication divides by R, so the
-  // factor R³ gives R/x, the Montgomery form of 1/x. Multiplying that by the product of the other lanes leaves each lane's own inverse in
-  // `inverse`.
+  // Runs after `merge` and the inversion. If x is the product of all lanes, `spare` holds 1/(x·R). A
+  // multiplication divides by R, so the factor R³ gives R/x, the Montgomery form of 1/x. Multiplying that by
+  // the product of the other lanes leaves each lane's own inverse in `inverse`.
   field.generator.define("split", () => {
     const { inverse, spare } = places;
     field.multiply(spare, [[spare, field.constant(R ** 3n)]]);
@@ -288,7 +308,10 @@ type Layout = MemoryLayout &
     readonly modulus: readonly number[];
   };
 
-/** Batched point addition in G1 or G2. Both groups of a thread use the same WebAssembly memory, so only one can work at a time. */
+/**
+ * Batched point addition in G1 or G2. Both groups of a thread use the same WebAssembly memory, so only one
+ * can work at a time.
+ */
 export class Group {
   readonly degree: Degree;
   readonly doubles: Float64Array;
@@ -352,8 +375,8 @@ export class Group {
   }
 
   /**
-   * For each i below `count`, adds `signs[i]` times the point at `seconds[i]` to the point at `firsts[i]`, in place. With `doubling`, both
-   * points of each pair must be the same, and the slope of the tangent is used.
+   * For each i below `count`, adds `signs[i]` times the point at `seconds[i]` to the point at `firsts[i]`, in
+   * place. With `doubling`, both points of each pair must be the same, and the slope of the tangent is used.
    */
   addPairs(count: number, doubling = false): void {
     const { doubles } = this;
@@ -379,12 +402,18 @@ export class Group {
     else this.#run.copyNegated(to, from);
   }
 
-  /** For each i below `count`, writes the point (β·x, y) to `firsts[i]`, where (x, y) is the point of G1 at `seconds[i]` and β³ = 1. */
+  /**
+   * For each i below `count`, writes the point (β·x, y) to `firsts[i]`, where (x, y) is the point of G1 at
+   * `seconds[i]` and β³ = 1.
+   */
   applyEndomorphism(count: number): void {
     this.#run.endomorphism(4 * this.#pad(count));
   }
 
-  /** The SIMD code handles four pairs at a time, so this pads the lists with copies of the last pair, which write the same result again. */
+  /**
+   * The SIMD code handles four pairs at a time, so this pads the lists with copies of the last pair, which
+   * write the same result again.
+   */
   #pad(count: number): number {
     const { firsts, seconds, signs } = this;
     const padded = LANES * Math.ceil(count / LANES);
@@ -400,8 +429,8 @@ export class Group {
   }
 
   /**
-   * If both points of a pair have the same x, the denominator of their slope is 0, and so is the product that the batch must invert. This
-   * recomputes the product, with the slope of the tangent for each such pair.
+   * If both points of a pair have the same x, the denominator of their slope is 0, and so is the product that
+   * the batch must invert. This recomputes the product, with the slope of the tangent for each such pair.
    */
   #replaceVerticalChords(count: number): void {
     const { bytes, before } = this.#slot;
@@ -428,8 +457,9 @@ export class Group {
   }
 
   /**
-   * Handles two points with the same x, whose chord is vertical. Equal points need the slope of the tangent. Opposite points are marked in
-   * `vanished`, because their sum is infinity. They get the tangent's slope too, only so that the batch does not have to invert 0.
+   * Handles two points with the same x, whose chord is vertical. Equal points need the slope of the tangent.
+   * Opposite points are marked in `vanished`, because their sum is infinity. They get the tangent's slope
+   * too, only so that the batch does not have to invert 0.
    */
   #useTangent(slot: number, pair: number, lane: number): void {
     const { doubles, degree } = this;
@@ -442,7 +472,10 @@ export class Group {
     this.#run.accumulate(slot);
   }
 
-  /** Whether the coordinate in one SIMD lane is 0 modulo p. The test reduces the coordinate in place, by multiplying it by 1. */
+  /**
+   * Whether the coordinate in one SIMD lane is 0 modulo p. The test reduces the coordinate in place, by
+   * multiplying it by 1.
+   */
   #isZeroModP(coordinate: number, lane: number): boolean {
     for (let part = coordinate; part < coordinate + this.degree * V; part += V) {
       this.#run.multiply(part, part, this.#layout.one);
@@ -452,8 +485,8 @@ export class Group {
   }
 
   /**
-   * Converts the points at `indexes` from the zkey format in `words` to our limbs in `out`. It stops at the first point that is not on the
-   * curve and returns its index, or returns undefined if all points are valid.
+   * Converts the points at `indexes` from the zkey format in `words` to our limbs in `out`. It stops at the
+   * first point that is not on the curve and returns its index, or returns undefined if all points are valid.
    */
   read(words: Uint32Array, indexes: readonly number[], out: Float64Array): number | undefined {
     const { doubles } = this;
@@ -481,7 +514,10 @@ export class Group {
     return undefined;
   }
 
-  /** Converts the point at the address `cell` out of Montgomery form, and writes it into `words` from index `at`. Those words must be 0. */
+  /**
+   * Converts the point at the address `cell` out of Montgomery form, and writes it into `words` from index
+   * `at`. Those words must be 0.
+   */
   write(cell: number, words: Uint32Array, at: number): void {
     const { doubles } = this;
     const { spare, plain, modulus } = this.#layout;

@@ -1,28 +1,33 @@
 // Arithmetic modulo a prime p of 254 bits, on vectors of four field elements, as generated WebAssembly.
 //
-// Multiplication is Montgomery's with R = 2^264, column by column (Koç, Acar and Kaliski 1996, "finely integrated product scanning").
-// Two fused multiply-adds give the high and the low half of a product of limbs exactly (Emmart, Zheng and Weems 2018).
+// Multiplication is Montgomery's with R = 2^264, column by column (Koç, Acar and Kaliski 1996, "finely
+// integrated product scanning"). Two fused multiply-adds give the high and the low half of a product of limbs
+// exactly (Emmart, Zheng and Weems 2018).
 //
-// The reduction must make the lower six columns 0. Each step of Montgomery's method waits for the one before it, which leaves the processor
-// idle, so only columns 4 and 5 are cleared that way. Columns 0 to 3 are FOLDED: the limb t of column k is removed, and t·c is added from
-// column 4 on, where c = 2^(44·(k − 4)) modulo p. That keeps the residue, and no fold waits for the products of another.
+// The reduction must make the lower six columns 0. Each step of Montgomery's method waits for the one before
+// it, which leaves the processor idle, so only columns 4 and 5 are cleared that way. Columns 0 to 3 are
+// FOLDED: the limb t of column k is removed, and t·c is added from column 4 on, where c = 2^(44·(k − 4))
+// modulo p. That keeps the residue, and no fold waits for the products of another.
 //
-// Reduction is lazy. An element has the WEIGHT w if no limb exceeds w·2^43 in magnitude, and its value does not exceed 2w·p. Its top
-// limb is then below w·2^35. The invariants:
+// Reduction is lazy. An element has the WEIGHT w if no limb exceeds w·2^43 in magnitude, and its value does
+// not exceed 2w·p. Its top limb is then below w·2^35. The invariants:
 //
 // 1. A constant and the result of `multiply` have weight 1. Any 256 bits from a file have weight 3.
 // 2. `add` and `subtract` propagate no carries, so the weights of their arguments add up.
-// 3. In `multiply`, the products of the factors' weights add up to at most WEIGHT_MAX = 88, and so do the subtrahends' weights.
+// 3. In `multiply`, the products of the factors' weights add up to at most WEIGHT_MAX = 88, and so do the
+//    subtrahends' weights.
 //
-// Why invariant 3 gives a result of weight 1. A column has at most five terms for each product, except for the middle column. That has six,
-// but two of them contain a top limb, and are 256 times smaller. The reduction adds at most six terms, one for each lower column.
-// Both factors of such a term are at most 2^43. So a column's sum is at most (5·88 + 6)·2^86, which is below 2^95 − 2^86. ROUNDER plus
-// this sum thus stays between 2^96 and 2^97, where the doubles are the multiples of 2^44.
-// The rounding error of a term is at most 2^43, and is recovered exactly. These errors (at most 30) and the carry (below 2^51) stay below
-// 2^52, so their product with −1/p modulo 2^44 is below 2^95 too. With the subtrahends, which come later, they stay below 2^53.
-// The folds change the result by at most 4·2^43·p/2^88 + 1, and Montgomery's steps by at most (2^87 + 2^43)·p/2^88. So the value is
-// below 88·(2p)²/R + 0.501·p < 0.77·p, because R > 1,354·p. So all limbs of a product that is 0 modulo p are 0.
-// The sum of the subtrahends is first reduced to at most 0.51·p, so a result with subtrahends is below 1.28·p.
+// Why invariant 3 gives a result of weight 1. A column has at most five terms for each product, except for
+// the middle column. That has six, but two of them contain a top limb, and are 256 times smaller. The
+// reduction adds at most six terms, one for each lower column. Both factors of such a term are at most 2^43.
+// So a column's sum is at most (5·88 + 6)·2^86, which is below 2^95 − 2^86. ROUNDER plus this sum thus stays
+// between 2^96 and 2^97, where the doubles are the multiples of 2^44. The rounding error of a term is at most
+// 2^43, and is recovered exactly. These errors (at most 30) and the carry (below 2^51) stay below 2^52, so
+// their product with −1/p modulo 2^44 is below 2^95 too. With the subtrahends, which come later, they stay
+// below 2^53. The folds change the result by at most 4·2^43·p/2^88 + 1, and Montgomery's steps by at most
+// (2^87 + 2^43)·p/2^88. So the value is below 88·(2p)²/R + 0.501·p < 0.77·p, because R > 1,354·p. So all
+// limbs of a product that is 0 modulo p are 0. The sum of the subtrahends is first reduced to at most 0.51·p,
+// so a result with subtrahends is below 1.28·p.
 
 import {
   type Address,
@@ -44,26 +49,33 @@ import { LANES, LIMB_BITS, LIMBS, limbsOf, RADIX, range, VECTOR_BYTES, writeVect
 export const WEIGHT_MAX = 88;
 /** A number x in Montgomery form is x·R modulo p. */
 export const R = 1n << BigInt(LIMBS * LIMB_BITS);
-/** Adding this constant rounds a sum to a multiple of 2^44, because the doubles between 2^96 and 2^97 are that far apart. */
+/**
+ * Adding this constant rounds a sum to a multiple of 2^44, because the doubles between 2^96 and 2^97 are that
+ * far apart.
+ */
 const ROUNDER = 3 * 2 ** 95;
 /**
- * A WebAssembly SIMD instruction works on two doubles, so a vector of four field elements is processed in two halves. The code for the
- * halves is interleaved, so that V8 can fuse each pair of instructions into one AVX2 instruction.
+ * A WebAssembly SIMD instruction works on two doubles, so a vector of four field elements is processed in two
+ * halves. The code for the halves is interleaved, so that V8 can fuse each pair of instructions into one AVX2
+ * instruction.
  */
 const HALVES = [0, 1];
 export const PAIR_BYTES = 16;
 /** The number of columns that the reduction folds. Folding one more could make a result exceed p. */
 const FOLDED = LIMBS - 2;
 
-/** Two factors, and −1 if their product is subtracted. If both factors are the same address, cheaper code for a square is generated. */
+/**
+ * Two factors, and −1 if their product is subtracted. If both factors are the same address, cheaper code for
+ * a square is generated.
+ */
 export type Product = readonly [Address, Address, sign?: -1];
 
 const offsetOf = (limb: number, half: number): number => PAIR_BYTES * (2 * limb + half);
 const limbAt = (vector: Address, limb: number, half: number): Code => load(vector, offsetOf(limb, half));
 
 /**
- * One column of a schoolbook multiplication. Its limb products so far add up to `high` − ROUNDER + `low`, where `high` is rounded to a
- * multiple of 2^44, and `low` collects the rounding errors.
+ * One column of a schoolbook multiplication. Its limb products so far add up to `high` − ROUNDER + `low`,
+ * where `high` is rounded to a multiple of 2^44, and `low` collects the rounding errors.
  */
 interface Column {
   high: Code;
@@ -71,18 +83,24 @@ interface Column {
 }
 
 /**
- * Generates the code that adds one product of two limbs to its column of a multiplication. That code must come after the code that computes
- * the first `needs` multipliers of the reduction.
+ * Generates the code that adds one product of two limbs to its column of a multiplication. That code must
+ * come after the code that computes the first `needs` multipliers of the reduction.
  */
 interface Step {
   readonly needs: number;
   readonly run: (half: Half) => void;
 }
 
-/** Each multiply-add in a column of a multiplication depends on the previous one. This many columns are interleaved to hide that latency. */
+/**
+ * Each multiply-add in a column of a multiplication depends on the previous one. This many columns are
+ * interleaved to hide that latency.
+ */
 const OPEN_COLUMNS = 2;
 
-/** The state of a Montgomery multiplication while its code is generated, for two of the four field elements of a vector. */
+/**
+ * The state of a Montgomery multiplication while its code is generated, for two of the four field elements of
+ * a vector.
+ */
 interface Half {
   readonly index: number;
   /** The sum of the current column is `high` − ROUNDER + `low` + `carry`. */
@@ -90,15 +108,24 @@ interface Half {
   low: Code | undefined;
   carry?: Code;
   readonly columns: Column[];
-  /** For each of the lower six columns: its limb if it is folded, and otherwise the multiple of p that clears it. */
+  /**
+   * For each of the lower six columns: its limb if it is folded, and otherwise the multiple of p that clears
+   * it.
+   */
   readonly multipliers: Code[];
   /** ROUNDER, which is loaded once for the whole multiplication. */
   readonly rounder: Code;
-  /** A multiplication can subtract a sum s from its product. This is k ≈ s/p, an integer: subtracting s − k·p keeps the result small. */
+  /**
+   * A multiplication can subtract a sum s from its product. This is k ≈ s/p, an integer: subtracting s − k·p
+   * keeps the result small.
+   */
   excess?: Code;
 }
 
-/** Each operation appends code to the function that `generator` is defining. An operation's result may overwrite an argument. */
+/**
+ * Each operation appends code to the function that `generator` is defining. An operation's result may
+ * overwrite an argument.
+ */
 export class Field {
   readonly generator = new Generator();
   readonly order: bigint;
@@ -113,9 +140,9 @@ export class Field {
   readonly #constants = new Map<bigint, number>();
   #module: object | undefined;
   /**
-   * A base address for constants. It is 0, but is read from memory so that V8 cannot see its value. V8 does not reorder a load from a
-   * constant address with one from a variable address, and that would keep it from fusing pairs of 128-bit instructions into AVX2
-   * instructions.
+   * A base address for constants. It is 0, but is read from memory so that V8 cannot see its value. V8 does
+   * not reorder a load from a constant address with one from a variable address, and that would keep it from
+   * fusing pairs of 128-bit instructions into AVX2 instructions.
    */
   #origin: Code = [];
 
@@ -143,8 +170,8 @@ export class Field {
   }
 
   /**
-   * Compiles the module, and returns an instance whose memory holds the constants. Call this after the last function is defined. The caller
-   * may use `bytes` bytes of that memory from the address `free`.
+   * Compiles the module, and returns an instance whose memory holds the constants. Call this after the last
+   * function is defined. The caller may use `bytes` bytes of that memory from the address `free`.
    */
   instantiate(bytes: number): Instance & { readonly free: number } {
     this.#module ??= this.generator.compile();
@@ -163,7 +190,10 @@ export class Field {
     this.#limbwise("subtract", subtract)(out, a, b);
   }
 
-  /** out = a·signs − b. `signs` is the address of four doubles, which are 1 or −1: one for each field element of the vector `a`. */
+  /**
+   * out = a·signs − b. `signs` is the address of four doubles, which are 1 or −1: one for each field element
+   * of the vector `a`.
+   */
   subtractFromSigned(out: Address, a: Address, signs: Address, b: Address): void {
     this.generator.define("subtract from signed", (to, left, factors, right) => {
       const sign = HALVES.map((half) => this.generator.keep(limbAt(factors, 0, half)));
@@ -193,8 +223,8 @@ export class Field {
   }
 
   /**
-   * An FFT butterfly in place: x, y = x + y·factor/R, x − y·factor/R. The results are not reduced, so the bound on their size (their
-   * weight) is that of x plus that of one reduced element.
+   * An FFT butterfly in place: x, y = x + y·factor/R, x − y·factor/R. The results are not reduced, so the
+   * bound on their size (their weight) is that of x plus that of one reduced element.
    */
   butterfly(x: Address, y: Address, factor: Address): void {
     const { generator } = this;
@@ -218,7 +248,10 @@ export class Field {
     })(out, a);
   }
 
-  /** Transposes four arrays of `count` field elements into `count` vectors. `list` holds the addresses of the arrays. */
+  /**
+   * Transposes four arrays of `count` field elements into `count` vectors. `list` holds the addresses of the
+   * arrays.
+   */
   gather(vectors: Address, list: Address, count: number): void {
     const { generator } = this;
     generator.define(`gather ${count}`, (to, addresses) =>
@@ -231,8 +264,8 @@ export class Field {
   }
 
   /**
-   * Transposes `count` vectors back into four arrays of `count` field elements, the reverse of `gather`. `list` holds the arrays'
-   * addresses.
+   * Transposes `count` vectors back into four arrays of `count` field elements, the reverse of `gather`.
+   * `list` holds the arrays' addresses.
    */
   scatter(vectors: Address, list: Address, count: number): void {
     const { generator } = this;
@@ -246,7 +279,9 @@ export class Field {
     )(vectors, list);
   }
 
-  /** Visits the blocks of 2 by 2 doubles that a transposition exchanges: two limbs of two arrays at a time. */
+  /**
+   * Visits the blocks of 2 by 2 doubles that a transposition exchanges: two limbs of two arrays at a time.
+   */
   #eachSquare(
     list: Code,
     count: number,
@@ -272,8 +307,9 @@ export class Field {
   }
 
   /**
-   * Stores one limb of a vector with two 128-bit stores. V8 fuses the code that computes them into 256-bit AVX2 instructions only if these
-   * stores are adjacent. It makes the best code if the upper half is stored first.
+   * Stores one limb of a vector with two 128-bit stores. V8 fuses the code that computes them into 256-bit
+   * AVX2 instructions only if these stores are adjacent. It makes the best code if the upper half is stored
+   * first.
    */
   #store(vector: Address, limb: number, values: readonly Code[]): void {
     const kept = values.map((value) => this.generator.keep(value));
@@ -281,7 +317,9 @@ export class Field {
       this.generator.store(vector, offsetOf(limb, half), kept[half] ?? []);
   }
 
-  /** Loads a constant from memory. V8 would build an immediate constant with several instructions at each use. */
+  /**
+   * Loads a constant from memory. V8 would build an immediate constant with several instructions at each use.
+   */
   #double(value: number, { index }: Pick<Half, "index">): Code {
     const address = this.#doubles.get(value) ?? this.reserve();
     this.#doubles.set(value, address);
@@ -293,8 +331,9 @@ export class Field {
   }
 
   /**
-   * Adds the limb product a·b to a column's sum exactly, or subtracts it if `fused` is `multiplySubtract`. The first fused multiply-add
-   * rounds the result into `high`. The second recovers the rounding error, which is added to `low`.
+   * Adds the limb product a·b to a column's sum exactly, or subtracts it if `fused` is `multiplySubtract`.
+   * The first fused multiply-add rounds the result into `high`. The second recovers the rounding error, which
+   * is added to `low`.
    */
   #addTerm(sum: Column, a: Code, b: Code, fused = multiplyAdd): void {
     const { generator } = this;
@@ -306,8 +345,9 @@ export class Field {
   }
 
   /**
-   * Returns the steps that generate the code for one column of a multiplication. Each step adds one product of two limbs. The factors' terms
-   * come first. The terms of the reduction follow, in the order in which their multipliers become known.
+   * Returns the steps that generate the code for one column of a multiplication. Each step adds one product
+   * of two limbs. The factors' terms come first. The terms of the reduction follow, in the order in which
+   * their multipliers become known.
    */
   #stepsOf(products: readonly Product[], column: number): Step[] {
     const sumOf = (half: Half) => (half.columns[column] ??= { high: half.rounder, low: undefined });
@@ -340,8 +380,8 @@ export class Field {
   }
 
   /**
-   * One step of Montgomery reduction. It chooses the next multiplier q so that adding q·p makes the current column a multiple of 2^44,
-   * and carries the whole column into the next one.
+   * One step of Montgomery reduction. It chooses the next multiplier q so that adding q·p makes the current
+   * column a multiple of 2^44, and carries the whole column into the next one.
    */
   #clearColumn(half: Half, low: Code): void {
     const { generator } = this;
@@ -355,7 +395,10 @@ export class Field {
     half.carry = generator.keep(times(sum, this.#double(1 / RADIX, half)));
   }
 
-  /** Returns one limb of s − k·p, where s is the sum of the `subtrahends`. k is s/p, estimated from the top limbs and rounded to an integer. */
+  /**
+   * Returns one limb of s − k·p, where s is the sum of the `subtrahends`. k is s/p, estimated from the top
+   * limbs and rounded to an integer.
+   */
   #subtrahend(half: Half, subtrahends: readonly Address[], limb: number): Code {
     const top = LIMBS - 1;
     const sum = (i: number) => subtrahends.map((s) => limbAt(s, i, half.index)).reduce((a, b) => add(a, b));
@@ -369,8 +412,8 @@ export class Field {
   }
 
   /**
-   * Generates a Montgomery multiplication. It passes each limb of the result to `write` only after the last read of that limb of the
-   * arguments, so the result may overwrite an argument.
+   * Generates a Montgomery multiplication. It passes each limb of the result to `write` only after the last
+   * read of that limb of the arguments, so the result may overwrite an argument.
    */
   #montgomery(
     products: readonly Product[],

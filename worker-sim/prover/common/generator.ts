@@ -6,7 +6,10 @@
 // to the function that is currently being defined.
 
 export type Code = readonly (number | Code)[];
-/** An address in WebAssembly memory: a number if it is known when the code is generated, and otherwise the code that computes it. */
+/**
+ * An address in WebAssembly memory: a number if it is known when the code is generated, and otherwise the
+ * code that computes it.
+ */
 export type Address = number | Code;
 export type Routine = (...addresses: number[]) => void;
 
@@ -69,7 +72,10 @@ export const multiplyAdd = simd(0x107);
 /** c − a·b */
 export const multiplySubtract = simd(0x108);
 
-/** Returns the doubles at the indexes `first` and `second`, where 0 and 1 are the doubles of `a`, and 2 and 3 are those of `b`. */
+/**
+ * Returns the doubles at the indexes `first` and `second`, where 0 and 1 are the doubles of `a`, and 2 and 3
+ * are those of `b`.
+ */
 export function pick(a: Code, b: Code, first: number, second: number): Code {
   const bytesOf = (index: number) => Array.from({ length: 8 }, (_, byte) => 8 * index + byte);
   return [simd(0x0d)(a, b), bytesOf(first), bytesOf(second)];
@@ -98,7 +104,10 @@ interface Definition {
 
 export class Generator {
   readonly #functions: Definition[] = [];
-  /** The stack of functions whose code is being generated. It is a stack because one definition can begin in the middle of another. */
+  /**
+   * The stack of functions whose code is being generated. It is a stack because one definition can begin in
+   * the middle of another.
+   */
   readonly #open: Definition[] = [];
 
   /**
@@ -134,7 +143,10 @@ export class Generator {
     this.#add([simd(0x0b)(codeOf(to), value), 0, unsigned(offset)]);
   }
 
-  /** Generates a do-while loop around the code of `body`. Its address begins at `first`, and grows by `step` while it is below `end`. */
+  /**
+   * Generates a do-while loop around the code of `body`. Its address begins at `first`, and grows by `step`
+   * while it is below `end`.
+   */
   loop(first: Address, end: Address, step: number, body: (address: Code) => void): void {
     const variable = this.#variable(TYPE.i32, codeOf(first));
     const address = [OP.get, variable];

@@ -1,4 +1,5 @@
-// The proving thread's side of sharing work with helper threads. built-in/helpers.ts is the main thread's side.
+// The proving thread's side of sharing work with helper threads. built-in/helpers.ts is the main thread's
+// side.
 
 import { type Progress, runNextPart, type Stage, waitForParts } from "./stages.ts";
 

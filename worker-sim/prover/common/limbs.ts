@@ -1,8 +1,10 @@
-// The layout of field elements in memory, and their conversion from and to the 32 little-endian bytes of files.
+// The layout of field elements in memory, and their conversion from and to the 32 little-endian bytes of
+// files.
 //
-// An element has six signed limbs of 44 bits, and each limb is an integer in a double. A vector holds four elements, which are its lanes.
-// It stores the lowest limbs of all four, then the next limbs, and so on. So the limbs of a lane are 4 doubles apart, while those of an
-// element outside a vector are consecutive. field.ts derives the bounds of the limbs.
+// An element has six signed limbs of 44 bits, and each limb is an integer in a double. A vector holds four
+// elements, which are its lanes. It stores the lowest limbs of all four, then the next limbs, and so on. So
+// the limbs of a lane are 4 doubles apart, while those of an element outside a vector are consecutive.
+// field.ts derives the bounds of the limbs.
 
 export const LIMBS = 6;
 export const LANES = 4;
@@ -26,8 +28,8 @@ export function limbsOf(value: bigint): number[] {
 }
 
 /**
- * A vector interleaves the limbs of four field elements, its lanes. Given the vector's byte address, this returns the index of one lane's
- * lowest limb in a Float64Array of the memory.
+ * A vector interleaves the limbs of four field elements, its lanes. Given the vector's byte address, this
+ * returns the index of one lane's lowest limb in a Float64Array of the memory.
  */
 export const laneAt = (vector: number, lane: number): number => (vector >> 3) + lane;
 
@@ -45,19 +47,26 @@ export function writeVector(doubles: Float64Array, vector: number, valueIn: (lan
 export const bufferOf = ({ buffer, byteOffset, byteLength }: Float64Array): Buffer =>
   Buffer.from(buffer, byteOffset, byteLength);
 
-/** Whether all limbs of one field element in a SIMD vector are 0. `laneAt` is the index of its lowest limb. */
+/**
+ * Whether all limbs of one field element in a SIMD vector are 0. `laneAt` is the index of its lowest limb.
+ */
 export function isZero(doubles: Float64Array, laneAt: number): boolean {
   for (let i = 0; i < LIMBS; i++) if (doubles[laneAt + LANES * i] !== 0) return false;
   return true;
 }
 
-/** Whether the `count` words from index `at` are all 0. By default, these are the words of one field element. */
+/**
+ * Whether the `count` words from index `at` are all 0. By default, these are the words of one field element.
+ */
 export function isBlank(words: Uint32Array, at: number, count = WORDS): boolean {
   for (let i = at + count - 1; i >= at; i--) if (words[i] !== 0) return false;
   return true;
 }
 
-/** Splits the 256-bit number at `words[at]` into six unsigned limbs of 44 bits, and writes them into one lane of a SIMD vector. */
+/**
+ * Splits the 256-bit number at `words[at]` into six unsigned limbs of 44 bits, and writes them into one lane
+ * of a SIMD vector.
+ */
 export function unpack(doubles: Float64Array, laneAt: number, words: Uint32Array, at: number): void {
   const w1 = words[at + 1] ?? 0;
   const w2 = words[at + 2] ?? 0;
@@ -73,8 +82,9 @@ export function unpack(doubles: Float64Array, laneAt: number, words: Uint32Array
 }
 
 /**
- * Writes one field element of a SIMD vector into `words` as its residue from 0 to p − 1. The target words must be 0. The element must be a
- * result of `Field.multiply` with no `subtrahends`: only then is it surely between −p and p, with the sign of its highest nonzero limb.
+ * Writes one field element of a SIMD vector into `words` as its residue from 0 to p − 1. The target words
+ * must be 0. The element must be a result of `Field.multiply` with no `subtrahends`: only then is it surely
+ * between −p and p, with the sign of its highest nonzero limb.
  */
 export function pack(
   words: Uint32Array,
@@ -100,7 +110,8 @@ export function pack(
     const word = at + ((LIMB_BITS * i) >> 5);
     const shift = (LIMB_BITS * i) & 31;
     const above = Math.floor((limb * (1 << shift)) / 2 ** 32);
-    // A store into a Uint32Array keeps only the lowest 32 bits. A limb spans two words, except that the third limb spans three.
+    // A store into a Uint32Array keeps only the lowest 32 bits. A limb spans two words, except that the third
+    // limb spans three.
     words[word] = (words[word] ?? 0) | (limb << shift);
     words[word + 1] = above;
     if (shift + LIMB_BITS > 64 && i < LIMBS - 1) words[word + 2] = above / 2 ** 32;

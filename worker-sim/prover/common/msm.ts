@@ -1,8 +1,10 @@
-// Multi-scalar multiplication (MSM) by Pippenger's bucket method (Bernstein, Doumen, Lange and Oosterwijk 2012, section 4).
+// Multi-scalar multiplication (MSM) by Pippenger's bucket method (Bernstein, Doumen, Lange and Oosterwijk
+// 2012, section 4).
 //
-// A scalar is cut into windows of `width` bits. Its digits are signed by Booth's recoding, which needs no carry from the window below.
-// Each point is added to the bucket of its digit. A precomputation holds each point times the power of 2 of each window, so that all
-// windows share one set of buckets, and can be wider. The running time depends on the scalars, as in snarkjs and rapidsnark.
+// A scalar is cut into windows of `width` bits. Its digits are signed by Booth's recoding, which needs no
+// carry from the window below. Each point is added to the bucket of its digit. A precomputation holds each
+// point times the power of 2 of each window, so that all windows share one set of buckets, and can be wider.
+// The running time depends on the scalars, as in snarkjs and rapidsnark.
 
 import { Buckets, groupOf } from "./buckets.ts";
 import { BITS, windowsOf } from "./costs.ts";
@@ -10,13 +12,14 @@ import { BATCH, type Degree } from "./curve.ts";
 import { bufferOf, LIMBS, range, WORDS } from "./limbs.ts";
 
 /**
- * Several narrow windows are processed at once, with about this many buckets in all. Bucket accumulation and reduction both end with nearly
- * empty batches of additions, each of which costs a field inversion, and windows that are processed at once share those batches.
+ * Several narrow windows are processed at once, with about this many buckets in all. Bucket accumulation and
+ * reduction both end with nearly empty batches of additions, each of which costs a field inversion, and
+ * windows that are processed at once share those batches.
  */
 const BUCKETS_TOGETHER = 2 ** 14;
 /**
- * If most scalars fit the first window, only the other points matter for the higher windows. They are copied into a contiguous buffer, this
- * many at a time, so that each window reads them sequentially.
+ * If most scalars fit the first window, only the other points matter for the higher windows. They are copied
+ * into a contiguous buffer, this many at a time, so that each window reads them sequentially.
  */
 const SELECTION_MAX = 4_096;
 
@@ -27,7 +30,10 @@ export interface Precomputation {
   readonly points: Float64Array;
 }
 
-/** The points of one section of a key, without those at infinity. The arrays are shared between threads, and never change. */
+/**
+ * The points of one section of a key, without those at infinity. The arrays are shared between threads, and
+ * never change.
+ */
 export interface Bases {
   readonly degree: Degree;
   readonly points: Float64Array;
@@ -43,20 +49,24 @@ interface Span {
 }
 
 /**
- * A unit of work for one thread: a range of an MSM's Pippenger windows, over a range of its points. `width` is the number of bits in a
- * window. If the points are precomputed, it must equal the width of the precomputation.
+ * A unit of work for one thread: a range of an MSM's Pippenger windows, over a range of its points. `width`
+ * is the number of bits in a window. If the points are precomputed, it must equal the width of the
+ * precomputation.
  */
 export interface MsmPart {
   readonly width: number;
   readonly windows: Span;
   readonly points: Span;
-  /** Whether most scalars are small, such as 0 or 1, so that the higher windows should skip them. This changes only the speed. */
+  /**
+   * Whether most scalars are small, such as 0 or 1, so that the higher windows should skip them. This changes
+   * only the speed.
+   */
   readonly is_sparse: boolean;
 }
 
 /**
- * The result of one `MsmPart`, as a list of points. Its value is the sum of 2^(first_bit + i) times point i. `words` holds their affine
- * coordinates, not in Montgomery form. The point at infinity is all zeros.
+ * The result of one `MsmPart`, as a list of points. Its value is the sum of 2^(first_bit + i) times point i.
+ * `words` holds their affine coordinates, not in Montgomery form. The point at infinity is all zeros.
  */
 export interface BitSums {
   readonly first_bit: number;
@@ -70,7 +80,10 @@ export function sharedArray<View>(
   return new Type(new SharedArrayBuffer(length * Type.BYTES_PER_ELEMENT));
 }
 
-/** Returns the number of buckets in a window. With `**` instead of a shift, V8 would calculate every bucket's index in floating point. */
+/**
+ * Returns the number of buckets in a window. With `**` instead of a shift, V8 would calculate every bucket's
+ * index in floating point.
+ */
 const setSizeOf = (width: number): number => (1 << (width - 1)) + 1;
 
 /** Returns a scalar's bit length, excluding leading sign bits. */
@@ -100,9 +113,9 @@ const selection = {
 };
 
 /**
- * Writes the signed (Booth) digits of one window into `digits`, for the `count` scalars listed from `indexes[first]`. A digit is the value
- * of the window's bits, plus the bit below them, less 2^width if the window's highest bit is set. So it lies between −2^(width − 1) and
- * 2^(width − 1).
+ * Writes the signed (Booth) digits of one window into `digits`, for the `count` scalars listed from
+ * `indexes[first]`. A digit is the value of the window's bits, plus the bit below them, less 2^width if the
+ * window's highest bit is set. So it lies between −2^(width − 1) and 2^(width − 1).
  */
 function readDigits(
   scalars: Uint32Array,
@@ -149,9 +162,10 @@ function distribute(
 }
 
 /**
- * The bucket reduction, for `sets` independent sets of Pippenger buckets. It replaces each set by `width` buckets, of which bucket b is the
- * sum of the old buckets whose digit has bit b set. The result of the set is then the sum of 2^b times bucket b. The old buckets are first
- * summed by the low half and by the high half of their digit's bits, so that each takes only two additions.
+ * The bucket reduction, for `sets` independent sets of Pippenger buckets. It replaces each set by `width`
+ * buckets, of which bucket b is the sum of the old buckets whose digit has bit b set. The result of the set
+ * is then the sum of 2^b times bucket b. The old buckets are first summed by the low half and by the high
+ * half of their digit's bits, so that each takes only two additions.
  */
 function reduceBuckets(buckets: Buckets, sets: number, width: number): void {
   const [setSize, lowBits] = [setSizeOf(width), width >> 1];
@@ -204,7 +218,10 @@ function select({ degree, indexes, points }: Bases, positions: Uint32Array): Bas
   return { degree, points: copies, indexes: selection.indexes.subarray(0, positions.length) };
 }
 
-/** Returns the positions in `indexes` of the scalars that have a nonzero signed digit above the first window of `width` bits. */
+/**
+ * Returns the positions in `indexes` of the scalars that have a nonzero signed digit above the first window
+ * of `width` bits.
+ */
 function longPositions(indexes: Uint32Array, scalars: Uint32Array, width: number): Uint32Array {
   const positions = new Uint32Array(indexes.length);
   let count = 0;
@@ -214,8 +231,8 @@ function longPositions(indexes: Uint32Array, scalars: Uint32Array, width: number
 }
 
 /**
- * Allocates shared memory for the result of `computeMsmPart`: one point for each bit of each window that the part covers. With precomputed
- * points, all windows share the points of one window.
+ * Allocates shared memory for the result of `computeMsmPart`: one point for each bit of each window that the
+ * part covers. With precomputed points, all windows share the points of one window.
  */
 export function emptyBitSums({ degree, precomputation }: Bases, { width, windows }: MsmPart): BitSums {
   const bits = (precomputation ? 1 : windows.end - windows.first) * width;

@@ -13,7 +13,10 @@ import type { Bases, MsmPart } from "./msm.ts";
  * longer than the work itself.
  */
 const THREAD_COST_MIN = 15_000;
-/** The MSMs are split into about this many units of work for each thread. More units balance the load better, but each has a fixed overhead. */
+/**
+ * The MSMs are split into about this many units of work for each thread. More units balance the load better,
+ * but each has a fixed overhead.
+ */
 const PARTS_PER_THREAD = 3;
 /**
  * The target maximum for a unit of work, in G1 additions (about 0.1 s). A helper thread can give up its core
@@ -40,15 +43,16 @@ function sliceOf({ degree, indexes, precomputation }: Bases, size: number, slice
   return {
     width,
     cost: factor * additions(size / slices, width, precomputation !== undefined),
-    // `size` counts scalars by their bit length, so it nearly ignores small ones such as 0 and 1. Each of these still needs one addition in
-    // the first window unless it is 0, and the estimate assumes that half are 0.
+    // `size` counts scalars by their bit length, so it nearly ignores small ones such as 0 and 1. Each of
+    // these still needs one addition in the first window unless it is 0, and the estimate assumes that half
+    // are 0.
     short_cost: (factor * (indexes.length - size)) / 2 / slices,
   };
 }
 
 /**
- * Splits one MSM into parts for threads, by ranges of windows, and also by ranges of points if a single window would cost more than
- * `share`.
+ * Splits one MSM into parts for threads, by ranges of windows, and also by ranges of points if a single
+ * window would cost more than `share`.
  * @param share the largest cost, in G1 additions, that a part should have so that all idle threads get work
  */
 function splitMsm<Name>({ msm, bases, size }: Msm<Name>, share: number): PlannedPart<Name>[] {
@@ -60,8 +64,8 @@ function splitMsm<Name>({ msm, bases, size }: Msm<Name>, share: number): Planned
   );
   const { width, cost, short_cost } = sliceOf(bases, size, slices);
   const windows = windowsOf(width);
-  // With precomputed points, all windows share one set of buckets, and each further part repeats the bucket reduction. So such an MSM is
-  // split only for idle threads, and PART_COST_MAX does not apply.
+  // With precomputed points, all windows share one set of buckets, and each further part repeats the bucket
+  // reduction. So such an MSM is split only for idle threads, and PART_COST_MAX does not apply.
   const costMax = bases.precomputation === undefined ? Math.min(share, PART_COST_MAX) : share;
   const groups = Math.min(windows, Math.max(1, Math.ceil((cost + short_cost) / costMax)));
   const span = (i: number, pieces: number, length: number) => ({
@@ -85,12 +89,18 @@ function totalCost(msms: readonly Msm<unknown>[]): number {
   return estimates.reduce((total, { cost, short_cost }) => total + cost + short_cost, 0);
 }
 
-/** Returns the number of threads that the MSMs can keep busy. With more, waking a thread would take longer than its share of the work. */
+/**
+ * Returns the number of threads that the MSMs can keep busy. With more, waking a thread would take longer
+ * than its share of the work.
+ */
 export function usefulThreads(msms: readonly Msm<unknown>[]): number {
   return Math.ceil(totalCost(msms) / THREAD_COST_MIN);
 }
 
-/** Splits all MSMs into parts for threads. The most expensive part comes first, so that the threads finish close together (Graham 1969). */
+/**
+ * Splits all MSMs into parts for threads. The most expensive part comes first, so that the threads finish
+ * close together (Graham 1969).
+ */
 export function planMsms<Name>(msms: readonly Msm<Name>[], threads: number): PlannedPart<Name>[] {
   const share = threads === 1 ? Infinity : totalCost(msms) / (threads * PARTS_PER_THREAD);
   return msms.flatMap((msm) => splitMsm(msm, share)).sort((a, b) => b.cost - a.cost);

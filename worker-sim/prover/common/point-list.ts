@@ -8,7 +8,9 @@ import { type Bases, sharedArray } from "./msm.ts";
 /** The number of doubles in one point. */
 export const POINT_DOUBLES = 2 * LIMBS;
 
-/** Copies a point between two arrays, and negates it if `sign` is −1. `to` and `from` are indexes of doubles. */
+/**
+ * Copies a point between two arrays, and negates it if `sign` is −1. `to` and `from` are indexes of doubles.
+ */
 export function movePoint(
   target: Float64Array,
   to: number,
@@ -81,15 +83,18 @@ export class PointList {
 }
 
 /**
- * A queue of additions whose results go into one list. An addition reads its operands when it is queued, and writes its result in `flush`.
- * The queue uses the thread's WebAssembly memory, so no other arithmetic on points may run before `flush`.
+ * A queue of additions whose results go into one list. An addition reads its operands when it is queued, and
+ * writes its result in `flush`. The queue uses the thread's WebAssembly memory, so no other arithmetic on
+ * points may run before `flush`.
  */
 export class PointSums {
   readonly #list: PointList;
   readonly #group = groupOf(1);
   /** For each queued addition, the index of its result. */
   readonly #targets = new Int32Array(BATCH);
-  /** For each queued addition, how many of its two operands are finite. Only those with two need arithmetic. */
+  /**
+   * For each queued addition, how many of its two operands are finite. Only those with two need arithmetic.
+   */
   readonly #operands = new Uint8Array(BATCH);
   readonly #queued: Uint8Array;
   #count = 0;

@@ -29,7 +29,10 @@ function halvesOf(scalar: bigint): readonly bigint[] {
   return [scalar - first * SHORT - second * (LONG + SHORT), first * LONG - second * SHORT];
 }
 
-/** Returns the digits of both halves of a scalar, interleaved and with the lowest first. The last one is not 0. */
+/**
+ * Returns the digits of both halves of a scalar, interleaved and with the lowest first. The last one is not
+ * 0.
+ */
 function digitsOf(scalar: bigint): Int8Array {
   const digits = new Int8Array(2 * DIGITS);
   let length = 0;
@@ -50,7 +53,10 @@ function digitsOf(scalar: bigint): Int8Array {
   return digits.subarray(0, length);
 }
 
-/** Multiplies up to BATCH points of a list at once. The thread's WebAssembly memory holds their tables and their running sums. */
+/**
+ * Multiplies up to BATCH points of a list at once. The thread's WebAssembly memory holds their tables and
+ * their running sums.
+ */
 class Batch {
   readonly #list: PointList;
   readonly #group = groupOf(1);
@@ -183,7 +189,10 @@ class Batch {
   }
 }
 
-/** Multiplies the points in place. `scalarOf` is called once for each index, in order, and must return a reduced scalar. */
+/**
+ * Multiplies the points in place. `scalarOf` is called once for each index, in order, and must return a
+ * reduced scalar.
+ */
 export function scale(list: PointList, scalarOf: (index: number) => bigint): void {
   const batch = new Batch(list);
   // Cache the last scalar's digits, because long runs of points share the same scalar in an FFT.

@@ -67,7 +67,10 @@ function total<Point extends G1 | G2>(
 export const totalInG1 = (results: readonly BitSums[]): G1 => total(results, 2, new mcl.G1(), g1);
 export const totalInG2 = (results: readonly BitSums[]): G2 => total(results, 4, new mcl.G2(), g2);
 
-/** Returns a point in the JSON format of snarkjs. mcl writes it as "1" and its affine coordinates, or as "0" for infinity. */
+/**
+ * Returns a point in the JSON format of snarkjs. mcl writes it as "1" and its affine coordinates, or as "0"
+ * for infinity.
+ */
 export function jsonOfG1(point: G1): readonly string[] {
   const [z = "0", x = "0", y = "1"] = point.getStr().split(" ");
   return [x, y, z];

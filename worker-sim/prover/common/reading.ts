@@ -41,7 +41,8 @@ export async function readBases(
 ): Promise<Bases> {
   const [pointWords, pointDoubles] = [2 * degree * WORDS, 2 * degree * LIMBS];
   const total = sections.length(id) / (4 * pointWords);
-  // Points at infinity are left out. The unused end of the arrays is never written, so it takes no physical memory.
+  // Points at infinity are left out. The unused end of the arrays is never written, so it takes no physical
+  // memory.
   const [points, indexes] = [
     sharedArray(Float64Array, total * pointDoubles),
     sharedArray(Uint32Array, total),
@@ -62,7 +63,10 @@ export async function readBases(
   return { degree, points: points.subarray(0, count * pointDoubles), indexes: indexes.subarray(0, count) };
 }
 
-/** Returns the elements of a `.wtns` file, eight words for each. It reduces them, because a user's file may hold larger numbers. */
+/**
+ * Returns the elements of a `.wtns` file, eight words for each. It reduces them, because a user's file may
+ * hold larger numbers.
+ */
 export async function loadWitness(file: string | Uint8Array, size: number): Promise<Uint32Array> {
   const words = sharedArray(Uint32Array, size * WORDS);
   // A buffer is a `.wtns` file from the witness calculator, which always ends with the elements.

@@ -1,11 +1,12 @@
 // Shares the work of one proof between any number of threads, which may join and leave at any time.
 //
-// The work is a sequence of stages, and each stage has independent parts. All parts are numbered in one sequence, and a thread claims
-// the next number with an atomic addition. The invariants:
+// The work is a sequence of stages, and each stage has independent parts. All parts are numbered in one
+// sequence, and a thread claims the next number with an atomic addition. The invariants:
 //
 // 1. Each part is claimed once, and the thread that claims it finishes it or abandons the whole work.
-// 2. A part starts only when as many parts have finished as the earlier stages have. No later part can be among these, because it
-//    waits for at least the same count. The atomic counter also makes the writes of the earlier stages visible.
+// 2. A part starts only when as many parts have finished as the earlier stages have. No later part can be
+//    among these, because it waits for at least the same count. The atomic counter also makes the writes of
+//    the earlier stages visible.
 // 3. Parts are claimed in order, so the earliest unfinished part never waits, and threads cannot deadlock.
 
 export interface Stage {
@@ -16,7 +17,10 @@ export interface Stage {
   run(part: number): void;
 }
 
-/** The progress of one proof: its total number of parts (units of work), and shared counters of the claimed and the finished parts. */
+/**
+ * The progress of one proof: its total number of parts (units of work), and shared counters of the claimed
+ * and the finished parts.
+ */
 export interface Progress {
   readonly parts: number;
   readonly counters: Int32Array;
@@ -40,7 +44,10 @@ export const isFinished = ({ parts, counters }: Progress): boolean =>
 export const hasUnclaimedParts = ({ parts, counters }: Progress): boolean =>
   Atomics.load(counters, CLAIMED) < parts && Atomics.load(counters, FINISHED) >= 0;
 
-/** Cancels the work. Waiting threads wake up, and each running thread stops after its current part (unit of work). */
+/**
+ * Cancels the work. Waiting threads wake up, and each running thread stops after its current part (unit of
+ * work).
+ */
 export function abandon({ counters }: Progress): void {
   Atomics.store(counters, FINISHED, ABANDONED);
   Atomics.notify(counters, FINISHED);
@@ -72,7 +79,8 @@ export function runNextPart(stages: readonly Stage[], progress: Progress): boole
       abandon(progress);
       throw error;
     }
-    // Only the last part of a stage to finish wakes the other threads, because they wait only for whole stages.
+    // Only the last part of a stage to finish wakes the other threads, because they wait only for whole
+    // stages.
     if (Atomics.add(counters, FINISHED, 1) + 1 === first + stage.parts) Atomics.notify(counters, FINISHED);
     return true;
   }

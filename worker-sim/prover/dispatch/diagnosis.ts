@@ -42,7 +42,10 @@ export function diagnosingProver(
    */
   const suspectKeys = new Set<string>();
 
-  /** Whether this machine can prove a witness that is known to be right. The circuit is tiny, so it needs no memory reservation. */
+  /**
+   * Whether this machine can prove a witness that is known to be right. The circuit is tiny, so it needs no
+   * memory reservation.
+   */
   async function passesSelfTest(signal: AbortSignal): Promise<boolean> {
     const [circuit, input] = ["preimage", { preimage: ["1", "2"], context: "3" }];
     const job = { circuit, task_id: randomUUID(), input, files: builtInFiles(circuit) };

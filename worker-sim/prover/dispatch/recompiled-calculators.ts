@@ -1,5 +1,5 @@
-// Decides when to recompile a witness calculator (recompiler/), and supervises each use of the result. It runs
-// in the pool's main thread, and only for the built-in prover, which verifies every proof.
+// Decides when to recompile a witness calculator (recompiler/), and supervises each use of the result. It
+// runs in the pool's main thread, and only for the built-in prover, which verifies every proof.
 //
 // A calculator is recompiled once its witnesses have taken so long that recompiling would already have paid
 // off (the ski-rental rule). Until then, and whenever memory is short, jobs use the original.
@@ -66,7 +66,10 @@ interface Entry {
   spentMs: number;
   /** The longest time that the original calculator has taken for a witness. */
   slowestMs: number;
-  /** The longest time that a job has taken, including its proof. A timeout doesn't count, or every later limit would look too tight. */
+  /**
+   * The longest time that a job has taken, including its proof. A timeout doesn't count, or every later limit
+   * would look too tight.
+   */
   slowestJobMs: number;
   recompiled: Recompiled | undefined;
   /** Whether `recompiled` has matched the original at least once. */
@@ -74,7 +77,9 @@ interface Entry {
   usesUntilComparison: number;
 }
 
-/** Whether the recompiled calculator caused a job's failure, judging by the original's witness in the rerun. */
+/**
+ * Whether the recompiled calculator caused a job's failure, judging by the original's witness in the rerun.
+ */
 function isToBlame(failed: WitnessPlan, rerun: WitnessPlan, limitMs: number): boolean {
   const [state, originalState] = [reported(failed, "state"), reported(rerun, "state")];
   if (originalState === STATE.rejected) return state === STATE.calculated;
@@ -260,7 +265,8 @@ export class RecompiledCalculators {
         this.#options.onUnrecognized?.(circuit, response.rejection);
       }
     } catch {
-      // The file has left the cache, or the system can't start another thread. Jobs continue with the original.
+      // The file has left the cache, or the system can't start another thread. Jobs continue with the
+      // original.
     } finally {
       this.#build = undefined;
     }

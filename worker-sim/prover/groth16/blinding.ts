@@ -1,15 +1,17 @@
-// Combines the results of the MSMs into a proof, and makes it zero-knowledge by rerandomising it. All arithmetic here is mcl's.
+// Combines the results of the MSMs into a proof, and makes it zero-knowledge by rerandomising it. All
+// arithmetic here is mcl's.
 //
-// The MSMs give the unblinded proof: A = alpha + MSM A, B = beta + MSM B, C = MSM C + MSM H. Derived points give the same C
-// from other MSMs (derivation.ts). That proof is a function of the witness,
-// so whoever sees it can test guesses. IT MUST NEVER LEAVE THE PROCESS. With u ≠ 0 and v from the system's random numbers,
+// The MSMs give the unblinded proof: A = alpha + MSM A, B = beta + MSM B, C = MSM C + MSM H. Derived points
+// give the same C from other MSMs (derivation.ts). That proof is a function of the witness, so whoever sees
+// it can test guesses. IT MUST NEVER LEAVE THE PROCESS. With u ≠ 0 and v from the system's random numbers,
 //
 //   A' = A/u,   B' = u·(B + v·delta),   C' = C + v·A
 //
-// is a valid proof if (A, B, C) is. A' and B' are then uniform and independent, and they determine C', so the result is distributed like a
-// proof with fresh blinding, whatever our arithmetic did before (Baghery, Kohlweiss, Siim and Volkhov 2021, "Another Look at
-// Extraction and Randomization of Groth's zk-SNARK"). That argument needs a VALID proof: in an invalid one, the amount
-// by which the equation fails is not blinded. So the caller verifies the result before anybody sees it.
+// is a valid proof if (A, B, C) is. A' and B' are then uniform and independent, and they determine C', so the
+// result is distributed like a proof with fresh blinding, whatever our arithmetic did before (Baghery,
+// Kohlweiss, Siim and Volkhov 2021, "Another Look at Extraction and Randomization of Groth's zk-SNARK"). That
+// argument needs a VALID proof: in an invalid one, the amount by which the equation fails is not blinded. So
+// the caller verifies the result before anybody sees it.
 
 import { randomBytes } from "node:crypto";
 import type { Fr, G1, G2 } from "mcl-wasm";
@@ -25,7 +27,10 @@ export interface ProofPoints {
   readonly C: G1;
 }
 
-/** A random scalar is reduced from this many bytes, twice its own size, so that the modulo bias is below 2^−256. */
+/**
+ * A random scalar is reduced from this many bytes, twice its own size, so that the modulo bias is below
+ * 2^−256.
+ */
 const RANDOM_BYTES = 64;
 
 export function unblinded(msms: readonly PartialMsm[], key: VerifyingKey): ProofPoints {
@@ -53,7 +58,10 @@ export function blinded({ A, B, C }: ProofPoints, key: VerifyingKey): ProofPoint
   };
 }
 
-/** Returns the proof in the JSON format of snarkjs. mcl writes a point as "1" and its affine coordinates, or as "0" for infinity. */
+/**
+ * Returns the proof in the JSON format of snarkjs. mcl writes a point as "1" and its affine coordinates, or
+ * as "0" for infinity.
+ */
 export function proofOf({ A, B, C }: ProofPoints): Record<string, unknown> {
   const [z, x0 = "0", x1 = "0", y0 = "1", y1 = "0"] = B.getStr().split(" ");
   const piB = [

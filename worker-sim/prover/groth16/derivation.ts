@@ -1,31 +1,34 @@
-// Derives the points with which a proof computes its quotient on the domain itself, instead of on a coset. The derivation reads only the
-// key, and needs no secret of the ceremony and no witness.
+// Derives the points with which a proof computes its quotient on the domain itself, instead of on a coset.
+// The derivation reads only the key, and needs no secret of the ceremony and no witness.
 //
-// The domain consists of the n powers of w. The polynomials A and B interpolate the two sides a_j and b_j of the constraints, C interpolates
-// c_j = a_j·b_j, and the quotient is h = (A·B − C)/(X^n − 1). On the coset of g, where g² = w, the divisor is −2. The key's points H
-// therefore commit to any polynomial f of a degree below n as
+// The domain consists of the n powers of w. The polynomials A and B interpolate the two sides a_j and b_j of
+// the constraints, C interpolates c_j = a_j·b_j, and the quotient is h = (A·B − C)/(X^n − 1). On the coset of
+// g, where g² = w, the divisor is −2. The key's points H therefore commit to any polynomial f of a degree
+// below n as
 //
 //   com(f) = −2·Σ f(g·w^i)·H_i.
 //
-// The proof needs com(h). On the domain, h is 0/0, so l'Hôpital's rule applies. With the operator θ = X·d/dX, which multiplies coefficient k
-// of a polynomial by k,
+// The proof needs com(h). On the domain, h is 0/0, so l'Hôpital's rule applies. With the operator θ = X·d/dX,
+// which multiplies coefficient k of a polynomial by k,
 //
 //   n·h(w^j) = a_j·θB(w^j) + b_j·θA(w^j) − θC(w^j).
 //
-// The last term is linear in the values c_j, so it can move into the points. With the Lagrange polynomials L_j of the domain,
+// The last term is linear in the values c_j, so it can move into the points. With the Lagrange polynomials
+// L_j of the domain,
 //
 //   U_j = com(L_j)/n,   Q_j = −com(θL_j)/n,   com(h) = Σ (a_j·θB(w^j) + b_j·θA(w^j))·U_j + Σ c_j·Q_j.
 //
-// This is the same point as before, for any witness. But C needs no FFT, a row with a_j = b_j = 0 costs nothing, and the scalars c_j are
-// small in circuits that work on bits.
+// This is the same point as before, for any witness. But C needs no FFT, a row with a_j = b_j = 0 costs
+// nothing, and the scalars c_j are small in circuits that work on bits.
 //
-// The shift. A check such as (s − 1)·s = 0 never has a_j = b_j = 0. If a key has many such rows, the constant term a0_j of each a_j moves into
-// the points too, and the scalar of U_j becomes (a_j − a0_j)·θB(w^j) + b_j·θA(w^j). What this leaves out is linear in the values b_m:
+// The shift. A check such as (s − 1)·s = 0 never has a_j = b_j = 0. If a key has many such rows, the constant
+// term a0_j of each a_j moves into the points too, and the scalar of U_j becomes (a_j − a0_j)·θB(w^j) +
+// b_j·θA(w^j). What this leaves out is linear in the values b_m:
 //
 //   Σ_j a0_j·θB(w^j)·U_j = Σ_m b_m·V_m,   V_m = Σ_j a0_j·θL_m(w^j)·U_j.
 //
-// Each b_m is linear in the witness, so the V_m are added to the key's points C, with the coefficients of the matrix B. The result K replaces
-// the points C, and the shift costs a proof nothing.
+// Each b_m is linear in the witness, so the V_m are added to the key's points C, with the coefficients of the
+// matrix B. The result K replaces the points C, and the shift costs a proof nothing.
 //
 // U and Q take three FFTs of points, and K takes two more. domain-costs.ts estimates that work.
 
@@ -52,7 +55,10 @@ export interface DerivationSource {
   readonly bases: { readonly C: Bases; readonly H: Bases };
 }
 
-/** Returns the function that gives first·base^k for any k below `count`. It keeps only two tables of about √count numbers. */
+/**
+ * Returns the function that gives first·base^k for any k below `count`. It keeps only two tables of about
+ * √count numbers.
+ */
 function powersOf(base: bigint, count: number, first = 1n): (k: number) => bigint {
   const bits = log2(count) >> 1;
   function table(start: bigint, step: bigint, length: number): bigint[] {
@@ -86,7 +92,10 @@ function butterflies(points: PointList, half: number): void {
   sums.flush();
 }
 
-/** Computes Σ_i w^(i·k)·points[i] for each k, in place. The result is in bit-reversed order (Cooley and Tukey 1965). */
+/**
+ * Computes Σ_i w^(i·k)·points[i] for each k, in place. The result is in bit-reversed order (Cooley and Tukey
+ * 1965).
+ */
 function fft(points: PointList): void {
   const powerOfRoot = powersOf(rootOfUnity(points.length), points.length);
   for (let half = points.length >> 1; half >= 1; half >>= 1) {
@@ -111,7 +120,8 @@ function coefficientOf(terms: Uint32Array, at: number): bigint {
 }
 
 /**
- * Multiplies the point of each term's constraint in `source` by the term's coefficient, and adds it to a point of `target`.
+ * Multiplies the point of each term's constraint in `source` by the term's coefficient, and adds it to a
+ * point of `target`.
  * @param targetOf returns the index of that point for the term at `at`, or undefined to skip the term
  */
 function addTerms(
@@ -163,7 +173,8 @@ function deriveShiftedBases(source: DerivationSource, U: PointList, scratch: Poi
 export function derive(source: DerivationSource): DerivedBases {
   const n = source.header.domain;
   const kinds = rowKindsOf(new Uint32Array(source.terms), n);
-  // Point k of the FFT, times −2·g^k, is com(X^k). Each of U and Q divides by n once more, and so does the inverse FFT.
+  // Point k of the FFT, times −2·g^k, is com(X^k). Each of U and Q divides by n once more, and so does the
+  // inverse FFT.
   const monomials = PointList.from(source.bases.H, n);
   fft(monomials);
   const factorOf = powersOf(rootOfUnity(2 * n), n, Fr.div(Fr.neg(2n), BigInt(n) ** 2n));

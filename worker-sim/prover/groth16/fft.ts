@@ -42,8 +42,9 @@ export type Transform = "coset" | "derivative";
 export const ROW_BYTES: Readonly<Record<Transform, number>> = { coset: 3 * V, derivative: 2 * V };
 
 /**
- * Returns the shape of the matrix of a four-step FFT. A row holds four consecutive values of each polynomial, and the rows
- * form `height` blocks of `width` rows. Both numbers are powers of 2, and `width` is at least `height`.
+ * Returns the shape of the matrix of a four-step FFT. A row holds four consecutive values of each polynomial,
+ * and the rows form `height` blocks of `width` rows. Both numbers are powers of 2, and `width` is at least
+ * `height`.
  */
 function shapeOf(domain: number): { readonly width: number; readonly height: number } {
   const count = Math.ceil(domain / LANES);
@@ -59,9 +60,9 @@ const LINE_ROWS_MAX = shapeOf(DOMAIN_MAX).width;
 const ROUNDS_MAX = log2(DOMAIN_MAX / LANES);
 
 /**
- * The addresses of the twiddle factors of the forward or the inverse FFT. Round r splits the data into 2^r blocks, and all butterflies of a
- * block share one factor. The halves of block b are the blocks 2b and 2b + 1 of the next round. The factor of block b is the product of
- * `roots[k]` over the set bits k of b.
+ * The addresses of the twiddle factors of the forward or the inverse FFT. Round r splits the data into 2^r
+ * blocks, and all butterflies of a block share one factor. The halves of block b are the blocks 2b and 2b + 1
+ * of the next round. The factor of block b is the product of `roots[k]` over the set bits k of b.
  */
 interface Twiddles {
   /** An array whose entry k is a root of unity of order 2^(k + 2). */
@@ -73,8 +74,8 @@ interface Twiddles {
 /** Defines the routines of the FFT, and returns the addresses that `Fft` uses. */
 export function defineFft(field: Field) {
   const { generator } = field;
-  // Scratch memory for the routine `cross`, which mixes the four SIMD lanes. Entry d of `rotated` is the input vector rotated by d lanes,
-  // and entry d of `factors` is what that rotation is multiplied by.
+  // Scratch memory for the routine `cross`, which mixes the four SIMD lanes. Entry d of `rotated` is the
+  // input vector rotated by d lanes, and entry d of `factors` is what that rotation is multiplied by.
   const [factors, rotated] = [field.reserve(LANES), field.reserve(LANES)];
   generator.define("multiply", (out, a, b) => field.multiply(out, [[a, b]]));
   generator.define("butterflies", (first, distance, twiddle) =>
@@ -83,7 +84,8 @@ export function defineFft(field: Field) {
     ),
   );
   for (const transform of ["coset", "derivative"] as const) {
-    // Moves `factors` to a later frequency. For the derivative, a lane's factor for itself grows by subtracting a negative step.
+    // Moves `factors` to a later frequency. For the derivative, a lane's factor for itself grows by
+    // subtracting a negative step.
     const advance = generator.define(`advance ${transform}`, (steps) => {
       for (const d of range(LANES)) {
         const [factor, step] = [factors + d * V, plus(steps, d * V)];
@@ -92,8 +94,9 @@ export function defineFft(field: Field) {
         else field.multiply(factor, [[factor, step]]);
       }
     });
-    // Each SIMD lane has run its own FFT of a quarter of the values. For one row (one frequency of all polynomials), this replaces each lane
-    // by a linear combination of all four, with the coefficients `factors`. It then advances `factors` by `steps` for the next row.
+    // Each SIMD lane has run its own FFT of a quarter of the values. For one row (one frequency of all
+    // polynomials), this replaces each lane by a linear combination of all four, with the coefficients
+    // `factors`. It then advances `factors` by `steps` for the next row.
     generator.define(`cross ${transform}`, (out, row, steps) => {
       generator.loop(0, ROW_BYTES[transform], V, (offset) => {
         const input = (d: number) => (d === 0 ? plus(row, offset) : rotated + d * V);
@@ -109,7 +112,10 @@ export function defineFft(field: Field) {
   const crossing = () => ({
     /** The value of `factors` at frequency 0. The file's header calls them c(j − l). */
     first_factors: field.reserve(LANES),
-    /** Entry t has four vectors, which advance `factors` by 2^t frequencies. The file's header would write them g^(2^t·e). */
+    /**
+     * Entry t has four vectors, which advance `factors` by 2^t frequencies. The file's header would write
+     * them g^(2^t·e).
+     */
     steps: field.reserve(LANES * ROUNDS_MAX),
   });
   const twiddles = (): Twiddles => ({
@@ -123,8 +129,9 @@ export function defineFft(field: Field) {
     inverse: twiddles(),
     forward: twiddles(),
     /**
-     * Scratch memory for a sub-FFT, whose round r splits its data into 2^r blocks with one twiddle factor each. Entry r is the factor of the
-     * first block. The factor of block i is that entry times entry i of the twiddle `table`, so the table need not cover the whole FFT.
+     * Scratch memory for a sub-FFT, whose round r splits its data into 2^r blocks with one twiddle factor
+     * each. Entry r is the factor of the first block. The factor of block i is that entry times entry i of
+     * the twiddle `table`, so the table need not cover the whole FFT.
      */
     leading: field.reserve(ROUNDS_MAX),
     twiddle: field.reserve(),
@@ -134,8 +141,9 @@ export function defineFft(field: Field) {
 }
 
 /**
- * Runs the three passes of a transform in one thread. Each call copies one column or block of the shared matrix into the thread's buffer
- * `line` and transforms it there, so no call depends on what an earlier one left in that buffer.
+ * Runs the three passes of a transform in one thread. Each call copies one column or block of the shared
+ * matrix into the thread's buffer `line` and transforms it there, so no call depends on what an earlier one
+ * left in that buffer.
  */
 export class Fft {
   readonly #kind: Transform;
@@ -164,7 +172,10 @@ export class Fft {
     this.#fillTwiddles(addresses.inverse, Fr.inv(root));
   }
 
-  /** Returns the three passes as stages. The last calls `finish` for each row of the result, as `#thirdPass` describes. */
+  /**
+   * Returns the three passes as stages. The last calls `finish` for each row of the result, as `#thirdPass`
+   * describes.
+   */
   stages(rows: Buffer, domain: number, finish: (address: number, row: number) => void): Stage[] {
     const { width, height } = shapeOf(domain);
     return [
@@ -189,8 +200,9 @@ export class Fft {
     if (domain !== this.#domain) this.#prepareCrossing(domain);
     this.#read(line, rows, block * width, width);
     this.#transform(line, width, inverse, block);
-    // The buffer `line` holds this block's `width` rows, each with one frequency of the inverse FFT. They are in bit-reversed order, so row
-    // reversed(i) has the frequency `lowest` + i·height. `cross` needs `factors` for each of these frequencies, beginning with `lowest`.
+    // The buffer `line` holds this block's `width` rows, each with one frequency of the inverse FFT. They are
+    // in bit-reversed order, so row reversed(i) has the frequency `lowest` + i·height. `cross` needs
+    // `factors` for each of these frequencies, beginning with `lowest`.
     const lowest = bitReverse(block, height);
     this.#copy(factors, first_factors, LANES);
     for (let t = 0; lowest >> t > 0; t++) if ((lowest >> t) & 1) advance(steps + t * LANES * V);
@@ -202,8 +214,9 @@ export class Fft {
   }
 
   /**
-   * Runs the last rounds of the forward FFT on one column of the matrix. It calls `finish` with the address of each resulting row (four
-   * values of each polynomial), and with the index of that row in natural, not bit-reversed, order.
+   * Runs the last rounds of the forward FFT on one column of the matrix. It calls `finish` with the address
+   * of each resulting row (four values of each polynomial), and with the index of that row in natural, not
+   * bit-reversed, order.
    */
   #thirdPass(
     rows: Buffer,
@@ -222,8 +235,9 @@ export class Fft {
   }
 
   /**
-   * Runs a radix-2 FFT in place on `count` rows from the address `first`, and leaves the result in bit-reversed order. The rows are sub-FFT
-   * number `block` of a larger FFT, which determines their twiddle factors.
+   * Runs a radix-2 FFT in place on `count` rows from the address `first`, and leaves the result in
+   * bit-reversed order. The rows are sub-FFT number `block` of a larger FFT, which determines their twiddle
+   * factors.
    */
   #transform(first: number, count: number, { roots, table }: Twiddles, block: number): void {
     if (count === 1) return;

@@ -15,8 +15,8 @@ import { countRows, type RowCounts } from "./rows.ts";
 import { groupByChunk, TERM_WORDS } from "./terms.ts";
 
 /**
- * Each MSM is named after the zkey section with its points. Only B is in G2. The scalars of H are the values of the quotient polynomial,
- * and those of the other MSMs are the witness.
+ * Each MSM is named after the zkey section with its points. Only B is in G2. The scalars of H are the values
+ * of the quotient polynomial, and those of the other MSMs are the witness.
  */
 type SectionName = "B" | "A" | "C" | "H";
 

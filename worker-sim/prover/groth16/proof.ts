@@ -1,7 +1,8 @@
-// The quotient and the MSMs of a Groth16 proof (Groth 2016, section 3.2, with r = s = 0), on one thread or on several.
+// The quotient and the MSMs of a Groth16 proof (Groth 2016, section 3.2, with r = s = 0), on one thread or on
+// several.
 //
-// Each proof allocates its own buffers, and none is ever reused for another proof. The results of the MSMs reveal the witness, so only
-// blinding.ts may read them.
+// Each proof allocates its own buffers, and none is ever reused for another proof. The results of the MSMs
+// reveal the witness, so only blinding.ts may read them.
 
 import { type Help, runWithHelp, type SharedWork } from "../common/help.ts";
 import { type Bases, type BitSums, computeMsmPart, emptyBitSums, msmSizeOf } from "../common/msm.ts";
@@ -96,13 +97,19 @@ export function createWork(key: Groth16Key, witness: Uint32Array, msmSizes: MsmS
   return { ...work, progress: createProgress(stagesOf(work)) };
 }
 
-/** Blocks until all threads have finished their parts of the proof, and returns the partial results of the MSMs. */
+/**
+ * Blocks until all threads have finished their parts of the proof, and returns the partial results of the
+ * MSMs.
+ */
 export function resultsOf({ parts, progress }: Work): PartialMsm[] {
   if (!waitForParts(progress, progress.parts)) throw new Error("a helper has failed");
   return parts.map(({ msm, result }) => ({ msm, ...result }));
 }
 
-/** Computes the quotient and the MSMs. The calling thread does all work that no helper thread claims, so it needs no helper to finish. */
+/**
+ * Computes the quotient and the MSMs. The calling thread does all work that no helper thread claims, so it
+ * needs no helper to finish.
+ */
 export function computeMsms(
   key: Groth16Key,
   witness: Uint32Array,

@@ -1,8 +1,9 @@
-// Computes the scalars of the quotient's MSMs. The polynomials A and B interpolate the two sides of the constraints, and C interpolates their
-// products. There are two methods, which give the same proof:
+// Computes the scalars of the quotient's MSMs. The polynomials A and B interpolate the two sides of the
+// constraints, and C interpolates their products. There are two methods, which give the same proof:
 //
-// - With the key's own points H, the scalars are the values of A·B − C on the coset, which is the odd powers of a root of unity of twice the
-//   domain's order. The keys of snarkjs have the division by the vanishing polynomial built into their points.
+// - With the key's own points H, the scalars are the values of A·B − C on the coset, which is the odd powers
+//   of a root of unity of twice the domain's order. The keys of snarkjs have the division by the vanishing
+//   polynomial built into their points.
 // - With the derived points U and Q, the scalars are values on the domain itself, as derivation.ts explains.
 //
 // Either way, the work has four stages: the evaluation of the constraints, and the three passes of fft.ts.
@@ -41,14 +42,20 @@ import {
 
 const V = VECTOR_BYTES;
 const CHUNK_ROWS = CHUNK_CONSTRAINTS / LANES;
-/** While a chunk is evaluated, each of its rows has three sums: side A, side B, and the constant terms of side A if the key is shifted. */
+/**
+ * While a chunk is evaluated, each of its rows has three sums: side A, side B, and the constant terms of side
+ * A if the key is shifted.
+ */
 const [SUMS, CONSTANTS] = [3, 2];
 /**
  * The weight limit for each sum (see common/field.ts). Side A adds two sums together, so each gets half of
  * the maximum.
  */
 const SUM_WEIGHT_MAX = WEIGHT_MAX / 2;
-/** With this modulus, `pack` writes a negative number in two's complement, so that a small one stays short in an MSM. */
+/**
+ * With this modulus, `pack` writes a negative number in two's complement, so that a small one stays short in
+ * an MSM.
+ */
 const SIGNED = Array<number>(LIMBS).fill(0);
 
 /**
@@ -56,7 +63,10 @@ const SIGNED = Array<number>(LIMBS).fill(0);
  * empty.
  */
 export interface Quotient {
-  /** The scalars of each MSM. Until the last pass, U holds the values of side A, without their constant terms if the key is shifted. */
+  /**
+   * The scalars of each MSM. Until the last pass, U holds the values of side A, without their constant terms
+   * if the key is shifted.
+   */
   readonly H: Uint32Array;
   readonly U: Uint32Array;
   readonly Q: Uint32Array;
@@ -75,9 +85,9 @@ function createWorkspace() {
   const chunkRows = field.reserve(SUMS * CHUNK_ROWS);
   const fftAddresses = defineFft(field);
   const sides = (row: Address) => [row, plus(row, V), plus(row, 2 * V)] as const;
-  // Prepares the values of A and B at four constraints for the FFT, and computes C = A·B. A zkey stores coefficients times 2^512, so after
-  // one Montgomery multiplication A and B carry the factor 2^512/R = R/2^16. This leaves A and C without a factor, and B in Montgomery
-  // form.
+  // Prepares the values of A and B at four constraints for the FFT, and computes C = A·B. A zkey stores
+  // coefficients times 2^512, so after one Montgomery multiplication A and B carry the factor 2^512/R =
+  // R/2^16. This leaves A and C without a factor, and B in Montgomery form.
   field.generator.define("begin", (row) => {
     const [a, b, c] = sides(row);
     field.add(a, a, c);
@@ -85,8 +95,9 @@ function createWorkspace() {
     field.multiply(b, [[b, field.constant(R << 16n)]]);
     field.multiply(c, [[a, b]]);
   });
-  // Computes A·B − C after the FFT. The FFT reduces lazily, so its results are up to 22 times as large as reduced elements, and a product
-  // of two of them would be inexact. So A is first reduced, by a multiplication by 1.
+  // Computes A·B − C after the FFT. The FFT reduces lazily, so its results are up to 22 times as large as
+  // reduced elements, and a product of two of them would be inexact. So A is first reduced, by a
+  // multiplication by 1.
   field.generator.define("end", (row) => {
     const [a, b, c] = sides(row);
     field.multiply(a, [[a, one]]);
@@ -95,8 +106,8 @@ function createWorkspace() {
       [c, one, -1],
     ]);
   });
-  // Computes a·θB + b·θA, with a in `left` and b in `right`. These are residues from `unpack`, which have weight 2, and the FFT's results have
-  // at most weight 22. So the products add up to WEIGHT_MAX.
+  // Computes a·θB + b·θA, with a in `left` and b in `right`. These are residues from `unpack`, which have
+  // weight 2, and the FFT's results have at most weight 22. So the products add up to WEIGHT_MAX.
   field.generator.define("end on domain", (row) =>
     field.multiply(row, [
       [left, plus(row, V)],
@@ -133,16 +144,21 @@ export function quotientWorkspace(): ReturnType<typeof createWorkspace> {
 }
 
 /**
- * For each sum of a constraint in the current chunk, an upper bound on its weight: the number of reduced values added up in it.
- * The index, called a target, is four times the constraint's position in the chunk, plus the number of the sum.
+ * For each sum of a constraint in the current chunk, an upper bound on its weight: the number of reduced
+ * values added up in it. The index, called a target, is four times the constraint's position in the chunk,
+ * plus the number of the sum.
  */
 const weights = new Uint8Array(4 * CHUNK_CONSTRAINTS);
-/** For each of the four coefficient-times-signal products that are queued in `left` and `right`, the target to which it will be added. */
+/**
+ * For each of the four coefficient-times-signal products that are queued in `left` and `right`, the target to
+ * which it will be added.
+ */
 const targets = new Int32Array(LANES);
 
 /**
- * Multiplies the first `count` queued coefficients (`left`) by their signals (`right`), and adds each product to its sum.
- * A sum of SUM_WEIGHT_MAX products is reduced first, because a larger one could not be multiplied exactly.
+ * Multiplies the first `count` queued coefficients (`left`) by their signals (`right`), and adds each product
+ * to its sum. A sum of SUM_WEIGHT_MAX products is reduced first, because a larger one could not be multiplied
+ * exactly.
  */
 function addProducts(count: number): void {
   const { doubles, multiply, left, right, one, chunk_rows } = quotientWorkspace();
@@ -152,7 +168,8 @@ function addProducts(count: number): void {
     const constraint = target >> 2;
     const vector = chunk_rows + ((constraint >> 2) * SUMS + (target & 3)) * V;
     if (weights[target] === SUM_WEIGHT_MAX) {
-      // Multiplying by 1 reduces all four sums in the SIMD vector. The counts in `weights` for the other three remain valid upper bounds.
+      // Multiplying by 1 reduces all four sums in the SIMD vector. The counts in `weights` for the other
+      // three remain valid upper bounds.
       multiply(vector, vector, one);
       weights[target] = 1;
     }
@@ -164,7 +181,10 @@ function addProducts(count: number): void {
   }
 }
 
-/** Adds up the terms of one chunk of CHUNK_CONSTRAINTS consecutive constraints, and returns the rows with their sums. */
+/**
+ * Adds up the terms of one chunk of CHUNK_CONSTRAINTS consecutive constraints, and returns the rows with
+ * their sums.
+ */
 function sumTerms(
   witness: Uint32Array,
   terms: Uint32Array,
@@ -214,7 +234,10 @@ function packRow(scalars: Uint32Array, row: number, vector: number, modulus: rea
   }
 }
 
-/** Computes A, B and C = A·B from the sums of one chunk of constraints, and stores them as the input of the later stages. */
+/**
+ * Computes A, B and C = A·B from the sums of one chunk of constraints, and stores them as the input of the
+ * later stages.
+ */
 function storeChunk(
   values: Float64Array,
   matrix: Buffer,
@@ -269,7 +292,8 @@ export function domainSizesOf({ sizes }: Quotient): DomainSizes {
 }
 
 /**
- * Returns the four stages that compute the quotient's scalars. The stages run in order, and threads share the parts of each.
+ * Returns the four stages that compute the quotient's scalars. The stages run in order, and threads share the
+ * parts of each.
  * @param matrix and `quotient` come from `createQuotient`, and must not have been used before
  */
 export function quotientStages(
@@ -282,7 +306,8 @@ export function quotientStages(
   const { domain } = key.header;
   const { H, U, side_b } = quotient;
   const rows = bufferOf(matrix);
-  // The hot loops don't receive the key. V8 frees its hidden class after each proof, and would have to optimize them again.
+  // The hot loops don't receive the key. V8 frees its hidden class after each proof, and would have to
+  // optimize them again.
   function evaluateChunk(chunk: number): void {
     const terms = termsOfChunk(new Uint32Array(key.terms), chunk);
     // The buffers start as zeros, which is right for the rows that only pad the domain.

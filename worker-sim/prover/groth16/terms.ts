@@ -1,12 +1,13 @@
 // The terms of a key's constraints, which are the entries of the sparse matrices A and B that are not 0.
 //
-// Threads evaluate the constraints in chunks. A key may list its terms in any order, so they are grouped by chunk when it is loaded.
+// Threads evaluate the constraints in chunks. A key may list its terms in any order, so they are grouped by
+// chunk when it is loaded.
 
 import { WORDS } from "../common/limbs.ts";
 
 /**
- * The offsets of a term's fields, in 32-bit words: its matrix (0 for A, 1 for B), its constraint, its signal, and its coefficient times
- * 2^512.
+ * The offsets of a term's fields, in 32-bit words: its matrix (0 for A, 1 for B), its constraint, its signal,
+ * and its coefficient times 2^512.
  */
 export const [SIDE, CONSTRAINT, SIGNAL, COEFFICIENT] = [0, 1, 2, 3];
 export const TERM_WORDS = COEFFICIENT + WORDS;
@@ -20,8 +21,9 @@ const chunkOf = (terms: Uint32Array, term: number): number =>
   (terms[term * TERM_WORDS + CONSTRAINT] ?? 0) >> CHUNK_BITS;
 
 /**
- * Sorts the terms by chunk, which is a range of CHUNK_CONSTRAINTS constraints, with an in-place counting sort (McIlroy, Bostic and McIlroy
- * 1993). It moves nothing in a key made by snarkjs, whose terms are already in order.
+ * Sorts the terms by chunk, which is a range of CHUNK_CONSTRAINTS constraints, with an in-place counting sort
+ * (McIlroy, Bostic and McIlroy 1993). It moves nothing in a key made by snarkjs, whose terms are already in
+ * order.
  */
 export function groupByChunk(terms: Uint32Array, domain: number): void {
   const count = terms.length / TERM_WORDS;
@@ -54,7 +56,10 @@ function swap(terms: Uint32Array, a: number, b: number): void {
   }
 }
 
-/** Finds the terms of one chunk of consecutive constraints by binary search. `groupByChunk` must have sorted the terms. */
+/**
+ * Finds the terms of one chunk of consecutive constraints by binary search. `groupByChunk` must have sorted
+ * the terms.
+ */
 export function termsOfChunk(terms: Uint32Array, chunk: number): Uint32Array {
   function startOf(wanted: number): number {
     let [low, high] = [0, terms.length / TERM_WORDS];

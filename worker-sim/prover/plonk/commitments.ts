@@ -1,4 +1,5 @@
-// The KZG commitments of one round. Each is an MSM of a polynomial's coefficients with the key's powers, which helper threads can share.
+// The KZG commitments of one round. Each is an MSM of a polynomial's coefficients with the key's powers,
+// which helper threads can share.
 
 import { byName } from "../../../src/proofs/systems/plonk/setup.ts";
 import { type Help, runWithHelp, type SharedWork } from "../common/help.ts";

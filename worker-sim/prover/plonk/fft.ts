@@ -106,8 +106,8 @@ function transform(
 }
 
 /**
- * Turns n coefficients into the values at shift·w^i, which have weight 1. All calls of `read` come before the first of `write`. Both may use
- * the caller's registers.
+ * Turns n coefficients into the values at shift·w^i, which have weight 1. All calls of `read` come before the
+ * first of `write`. Both may use the caller's registers.
  */
 export function fft(domain: Domain, shift: Lanes, read: Transfer, write: Transfer): void {
   transform(domain, shift, 1n, read, write);

@@ -34,7 +34,10 @@ async function read(sections: Sections, id: number, at = 0, length = sections.le
   return bytes;
 }
 
-/** Returns a function that looks up a signal by the index stored at `at`. The key's additions define the signals after the witness. */
+/**
+ * Returns a function that looks up a signal by the index stored at `at`. The key's additions define the
+ * signals after the witness.
+ */
 async function readSignals(key: Sections, { file, order, witness_size }: Witness) {
   const elements =
     typeof file === "string"
@@ -56,8 +59,8 @@ async function readSignals(key: Sections, { file, order, witness_size }: Witness
 }
 
 /**
- * Returns a hash of the gates that the witness violates and of their values, or undefined if it satisfies them all. The copy constraints
- * need no check, because all copies of a signal are read from one place.
+ * Returns a hash of the gates that the witness violates and of their values, or undefined if it satisfies
+ * them all. The copy constraints need no check, because all copies of a signal are read from one place.
  * @throws {BadFile}
  */
 export function violatedGates(

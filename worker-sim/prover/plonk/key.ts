@@ -42,7 +42,10 @@ export const ADDITION_WORDS = 2 + 2 * WORDS;
 
 export interface PlonkKey {
   readonly header: ProvingKey;
-  /** Each addition defines one more signal after those of the witness, as a linear combination of two earlier signals. */
+  /**
+   * Each addition defines one more signal after those of the witness, as a linear combination of two earlier
+   * signals.
+   */
   readonly additions: Uint32Array;
   /** For each wire, the index of its signal in each gate. */
   readonly wires: ByWire<Uint32Array>;

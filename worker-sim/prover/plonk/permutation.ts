@@ -19,9 +19,10 @@ const productOf = (values: readonly bigint[]): bigint =>
   values.reduce((all, value) => Fr.mul(all, value), 1n);
 
 /**
- * Returns the values of z at the gates. z(w^i) is the product of the numerators before gate i, divided by that of the denominators. It is
- * computed as the numerators before gate i, times the denominators from gate i on, over all denominators, which takes one division for each
- * lane. The elements after the last gate cancel out in that fraction, and their own results have no meaning.
+ * Returns the values of z at the gates. z(w^i) is the product of the numerators before gate i, divided by
+ * that of the denominators. It is computed as the numerators before gate i, times the denominators from gate
+ * i on, over all denominators, which takes one division for each lane. The elements after the last gate
+ * cancel out in that fraction, and their own results have no meaning.
  */
 export function grandProduct(
   { n, root }: Domain,

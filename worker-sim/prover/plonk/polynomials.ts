@@ -1,9 +1,10 @@
 // Polynomials over the scalar field, for a domain of n gates. They have two layouts:
 //
-// - A COLUMN is a list of n + 8 elements: a polynomial's coefficients, or its values at the gates. Each of the four SIMD lanes holds a
-//   consecutive quarter of the list, so a sequential computation, such as Horner's rule, runs on all quarters at once.
-// - COSETS are n vectors with a polynomial's 4n values at which the quotient is computed. Lane j of vector i has the value at shift[j]·w^i,
-//   where shift[j] = 5·r^j and r has the order 4n. So no FFT mixes lanes.
+// - A COLUMN is a list of n + 8 elements: a polynomial's coefficients, or its values at the gates. Each of
+//   the four SIMD lanes holds a consecutive quarter of the list, so a sequential computation, such as
+//   Horner's rule, runs on all quarters at once.
+// - COSETS are n vectors with a polynomial's 4n values at which the quotient is computed. Lane j of vector i
+//   has the value at shift[j]·w^i, where shift[j] = 5·r^j and r has the order 4n. So no FFT mixes lanes.
 
 import { bn254 } from "@noble/curves/bn254.js";
 import { LANES, laneAt, pack, WORDS } from "../common/limbs.ts";
@@ -116,7 +117,10 @@ export function evaluateOnCosets(domain: Domain, polynomial: Column, out: Cosets
   fft(domain, shift, read, (i, register) => store(out, i, register));
 }
 
-/** Runs Horner's rule on each quarter, beginning with `start`, and returns the four results. `partialSums` gets the sum before each step. */
+/**
+ * Runs Horner's rule on each quarter, beginning with `start`, and returns the four results. `partialSums`
+ * gets the sum before each step.
+ */
 function horner(polynomial: Column, x: bigint, start: Lanes, partialSums?: Column): bigint[] {
   const { multiply, add } = workspace();
   const { sum, factor, term } = registers({ sum: start, factor: x, term: 0n });
@@ -142,7 +146,10 @@ function tailsAt(polynomial: Column, x: bigint): bigint[] {
 
 export const evaluate = (polynomial: Column, x: bigint): bigint => tailsAt(polynomial, x)[0] ?? 0n;
 
-/** Returns (p(X) − p(x)) / (X − x), whose coefficients are the partial sums of Horner's rule. Their weight is that of p, plus 1. */
+/**
+ * Returns (p(X) − p(x)) / (X − x), whose coefficients are the partial sums of Horner's rule. Their weight is
+ * that of p, plus 1.
+ */
 export function divide(polynomial: Column, x: bigint): Column {
   const [tails, quotient] = [tailsAt(polynomial, x), new Float64Array(polynomial.length)];
   horner(polynomial, x, (lane) => tails[lane + 1] ?? 0n, quotient);

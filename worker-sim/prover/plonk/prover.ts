@@ -1,22 +1,25 @@
 // The PLONK prover for the keys of snarkjs on BN254.
 //
-// Protocol. These are the five rounds of section 8.3 of Gabizon, Williamson and Ciobotaru, "PLONK", https://eprint.iacr.org/2019/953, with
-// KZG commitments, in the revision that also blinds the parts of the quotient. Gate i belongs to w^i, counted from 0, where the paper counts
-// from 1. The layout of keys and the order of the transcript are those of snarkjs 0.7, and the challenges come from the router's verifier
+// Protocol. These are the five rounds of section 8.3 of Gabizon, Williamson and Ciobotaru, "PLONK",
+// https://eprint.iacr.org/2019/953, with KZG commitments, in the revision that also blinds the parts of the
+// quotient. Gate i belongs to w^i, counted from 0, where the paper counts from 1. The layout of keys and the
+// order of the transcript are those of snarkjs 0.7, and the challenges come from the router's verifier
 // (src/proofs/systems/plonk). No code is taken from snarkjs.
 //
-// Blinding. Each proof draws the paper's eleven factors from the system's random numbers, in this order (blinding.ts):
+// Blinding. Each proof draws the paper's eleven factors from the system's random numbers, in this order
+// (blinding.ts):
 //
 //   a(X) += (b1·X + b2)·(X^n − 1)      z(X)     += (b7·X² + b8·X + b9)·(X^n − 1)
 //   b(X) += (b3·X + b4)·(X^n − 1)      t_lo(X)  += b10·X^n
 //   c(X) += (b5·X + b6)·(X^n − 1)      t_mid(X) += b11·X^n − b10,   t_hi(X) −= b11
 //
-// A proof reveals a, b and c at two points each (the setup's secret and ξ), and z at three (also at w times the secret, through t). Each has
-// as many factors. A proof with missing or repeated factors is still valid, but lets others test guesses at the witness. So a test checks
-// that the proof equals that of snarkjs for the same factors.
+// A proof reveals a, b and c at two points each (the setup's secret and ξ), and z at three (also at w times
+// the secret, through t). Each has as many factors. A proof with missing or repeated factors is still valid,
+// but lets others test guesses at the witness. So a test checks that the proof equals that of snarkjs for the
+// same factors.
 //
-// Blinding hides the witness only in a VALID proof, so the caller verifies the result before anybody sees it. The running time depends on
-// the witness, as that of snarkjs does.
+// Blinding hides the witness only in a VALID proof, so the caller verifies the result before anybody sees it.
+// The running time depends on the witness, as that of snarkjs does.
 
 import { bn254 } from "@noble/curves/bn254.js";
 import { challenge } from "../../../src/proofs/systems/plonk/transcript.ts";
@@ -100,7 +103,8 @@ export function provePlonk(
     eval_zw: evalZw,
   };
 
-  // Round 5: the openings. The paper's constant terms only make the remainders 0, and `divide` drops a remainder anyway.
+  // Round 5: the openings. The paper's constant terms only make the remainders 0, and `divide` drops a
+  // remainder anyway.
   const v = hash(xi, ...Object.values(evaluations));
   const xiToN = Fr.pow(xi, BigInt(n));
   const firstLagrange = Fr.div(Fr.sub(xiToN, 1n), Fr.create(BigInt(n) * (xi - 1n)));

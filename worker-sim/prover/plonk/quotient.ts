@@ -1,10 +1,12 @@
 // The quotient t(X) of round 3: the combined constraints, divided by X^n − 1.
 //
-// t has 3n + 6 coefficients, so its 4n values on the cosets determine it. On the coset of lane j, X^n has the constant value c[j]. An inverse
-// FFT of that lane therefore gives the numerator modulo X^n − c[j], whose coefficient i is (c[j] − 1)·(the sum over k of t[i + k·n]·c[j]^k).
-// The four c[j] differ by the fourth roots of unity, so a DFT across the lanes separates the four t[i + k·n].
+// t has 3n + 6 coefficients, so its 4n values on the cosets determine it. On the coset of lane j, X^n has the
+// constant value c[j]. An inverse FFT of that lane therefore gives the numerator modulo X^n − c[j], whose
+// coefficient i is (c[j] − 1)·(the sum over k of t[i + k·n]·c[j]^k). The four c[j] differ by the fourth roots
+// of unity, so a DFT across the lanes separates the four t[i + k·n].
 //
-// The numerator's terms qC(X) + PI(X) have a degree below n. They are added after the inverse FFT, as coefficients, and need no FFT.
+// The numerator's terms qC(X) + PI(X) have a degree below n. They are added after the inverse FFT, as
+// coefficients, and need no FFT.
 
 import { bn254 } from "@noble/curves/bn254.js";
 import { LANES, laneAt } from "../common/limbs.ts";

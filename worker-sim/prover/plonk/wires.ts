@@ -11,7 +11,9 @@ export interface WireValues {
   readonly inputs: Column;
 }
 
-/** Returns the witness, followed by the signals that the key's additions define. None is in Montgomery form. */
+/**
+ * Returns the witness, followed by the signals that the key's additions define. None is in Montgomery form.
+ */
 function allSignals({ additions }: PlonkKey, witness: Uint32Array): Uint32Array {
   const { doubles, multiply, multiplyTwo, from_file, modulus } = workspace();
   const signals = new Uint32Array(witness.length + (additions.length / ADDITION_WORDS) * WORDS);

@@ -10,7 +10,9 @@ import { ANY, match, recognize } from "./decode.ts";
 import { type Code, int32, local, OP, TYPE } from "./instructions.ts";
 import { P, SLOT_BYTES } from "./representation.ts";
 
-/** The positions of functions in circom's library. Those before `copy` work on raw integers instead of slots. */
+/**
+ * The positions of functions in circom's library. Those before `copy` work on raw integers instead of slots.
+ */
 export const LIBRARY = {
   copyLimbs: 0,
   copy: 33,
@@ -48,7 +50,10 @@ export const OPERATORS = {
 export type Operator = keyof typeof OPERATORS;
 export const isUnary = (operator: Operator): boolean => ["negate", "~", "!"].includes(operator);
 
-/** Truncated SHA-256 hashes of the library. They differ because the number of imports shifts the indexes in calls. */
+/**
+ * Truncated SHA-256 hashes of the library. They differ because the number of imports shifts the indexes in
+ * calls.
+ */
 const LIBRARY_HASHES = ["6f86317cec6964d429f0f1861bccab4d", "9262c5d92077f59e7db7468e9b932c1a"];
 const LATEST_MINOR_VERSION = 2;
 const ADDRESS = { stackPointer: 0, prime: 608 };
@@ -120,7 +125,9 @@ function readSegment(reader: Reader): Segment {
   return { address, bytes: reader.sized() };
 }
 
-/** Returns the numbers at each `ANY` in the start of an exported function, or none if there is no such export. */
+/**
+ * Returns the numbers at each `ANY` in the start of an exported function, or none if there is no such export.
+ */
 function matchExport(functions: readonly CircomFunction[], name: string, ...pattern: Code): number[] {
   const body = functions.find(({ exportName }) => exportName === name)?.body;
   const found = body === undefined ? [] : match(new Reader(body), pattern);

@@ -29,7 +29,9 @@ declare const WebAssembly: { readonly Module: new (bytes: Uint8Array) => object 
 /** The flags in the last byte of a slot's header, in circom's format. */
 const FLAG = { long: 0x80, montgomery: 0x40 };
 const FROM_MONTGOMERY = invert(1n << 256n, P);
-/** V8 keeps the machine code of both its compilers, for up to about this many bytes per byte of WebAssembly. */
+/**
+ * V8 keeps the machine code of both its compilers, for up to about this many bytes per byte of WebAssembly.
+ */
 const MACHINE_CODE_RATIO = 10;
 
 /** A recompiled calculator. It can be sent to other threads, which then share its machine code. */

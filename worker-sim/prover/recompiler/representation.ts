@@ -18,8 +18,9 @@
 // Everything up to the constants stays where circom put it. The cells end exactly where the memory does, so a
 // stack overflow traps.
 //
-// This layout causes two known differences from the original. Very deep recursion traps, because the stack can't
-// grow. And circom doesn't check array indexes, so one that points beyond the signals or the stack reads different garbage.
+// This layout causes two known differences from the original. Very deep recursion traps, because the stack
+// can't grow. And circom doesn't check array indexes, so one that points beyond the signals or the stack
+// reads different garbage.
 
 import { PAGE_BYTES } from "../common/wasm-binary.ts";
 
@@ -37,7 +38,8 @@ export const LIMBS_OFFSET = 8;
 export const SLOT_TO_CELL_RATIO = SLOT_BYTES / CELL_BYTES;
 /**
  * The inverse of 5 modulo 2^32. Multiplying by it converts a distance between slots into the distance between
- * their cells. Unlike a division, it distributes over the terms of an address, so most of it is constant-folded.
+ * their cells. Unlike a division, it distributes over the terms of an address, so most of it is
+ * constant-folded.
  */
 export const ONE_FIFTH = 0xcccccccd | 0;
 /** Stack space for recursive calls. With much more, V8 would collect garbage for every new instance. */

@@ -2,7 +2,8 @@
 //
 // Every routine takes two words and the cell of its destination, and returns the result's word, which the
 // caller stores. It writes a large result's limbs to the destination's slot, but only after it has read its
-// operands, which may be in the same slot. Rare cases, including division by zero, call circom's own operator.
+// operands, which may be in the same slot. Rare cases, including division by zero, call circom's own
+// operator.
 
 import { isUnary, LIBRARY, OPERATORS, type Operator } from "./circom-module.ts";
 import { areNatural, FAST_PATHS, isSmall, type Operation } from "./fast-paths.ts";
@@ -74,7 +75,9 @@ import {
 export const ROUTINE_TYPE: Code = [TYPE.function, 3, TYPE.i64, TYPE.i64, TYPE.i32, 1, TYPE.i64];
 const [a, b, destination] = [local(0), local(1), local(2)];
 
-/** `IsZero` and `IsEqual` invert the same small numbers many times, so the inverses nearest to 0 are cached. */
+/**
+ * `IsZero` and `IsEqual` invert the same small numbers many times, so the inverses nearest to 0 are cached.
+ */
 const CACHED_INVERSES = 8_192;
 /** The indexes of the scratch slots. The first three are for calls to circom's library. */
 const SCRATCH = { result: 0, left: 1, right: 2, temporary: 3, inverses: 4 };
@@ -258,9 +261,9 @@ function power(fn: Routine): void {
 }
 
 /**
- * Computes `x ** x` where both operands are the same slot. circom gets that wrong, because converting the exponent
- * in place also takes the base out of Montgomery form. A task's result mustn't depend on which calculator ran, so
- * we let circom make the same mistake.
+ * Computes `x ** x` where both operands are the same slot. circom gets that wrong, because converting the
+ * exponent in place also takes the base out of Montgomery form. A task's result mustn't depend on which
+ * calculator ran, so we let circom make the same mistake.
  */
 function selfPower(fn: Routine): void {
   fn.delegate("**", SCRATCH.left);
@@ -279,8 +282,9 @@ function rightShift(fn: Routine): void {
 }
 
 /**
- * Copies `b` elements in ascending order, starting at the cell `a`, and stores their words itself. Big-integer
- * libraries pass long arrays that contain mostly zeros, so it copies blocks of small numbers where it can.
+ * Copies `b` elements in ascending order, starting at the cell `a`, and stores their words itself.
+ * Big-integer libraries pass long arrays that contain mostly zeros, so it copies blocks of small numbers
+ * where it can.
  */
 function copyArray(fn: Routine): void {
   const [from, to, left] = [a, fn.let(widen(destination)), b];

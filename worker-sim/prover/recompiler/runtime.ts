@@ -52,7 +52,8 @@ export function adaptRuntime(
   const callsExactly = (...positions: number[]) => slotCalls.join() === positions.join();
 
   if (exportName === "setInputSignal") {
-    // circom stores an input as a 32-bit integer if the two are equal, and otherwise copies it. We always copy.
+    // circom stores an input as a 32-bit integer if the two are equal, and otherwise copies it. We always
+    // copy.
     recognize(callsExactly(LIBRARY.toInt, LIBRARY.areEqual, LIBRARY.copy), exportName);
     const patched = instructions.map(({ code }, i) => {
       if (callees[i] === LIBRARY.areEqual) return [OP.drop, OP.drop, int32(0)];

@@ -39,8 +39,8 @@ import { cellAt, type Layout, ONE_FIFTH, SLOT_BYTES } from "./representation.ts"
 import { callRoutine, type Target } from "./routines.ts";
 
 /**
- * The largest functions, in bytes, into which fast paths are inlined. Long stretches without a loop rarely run
- * often, and V8's optimizer needs too much time and memory for very large functions.
+ * The largest functions, in bytes, into which fast paths are inlined. Long stretches without a loop rarely
+ * run often, and V8's optimizer needs too much time and memory for very large functions.
  */
 const INLINING_LIMITS = { everywhere: 4_000, inLoops: 200_000 };
 const OPERATOR_AT = new Map(
@@ -53,7 +53,10 @@ export type Constants = ReadonlyMap<number, bigint>;
 
 /** An operand whose code hasn't been emitted yet. */
 interface Operand extends Linear {
-  /** Set if this is the address of an operator's result. It computes and stores the result, and leaves its word. */
+  /**
+   * Set if this is the address of an operator's result. It computes and stores the result, and leaves its
+   * word.
+   */
   readonly result?: Code;
 }
 
@@ -194,7 +197,8 @@ class Translator {
     const slot = this.#popInteger();
     const [pointer, ...indexes] = slot.terms;
     recognize(pointer?.factor === 1 && indexes.length === 0 && isPure(slot), "destination of an operator");
-    // We read an operand earlier than circom does, which is equivalent only if nothing overwrites it meanwhile.
+    // We read an operand earlier than circom does, which is equivalent only if nothing overwrites it
+    // meanwhile.
     recognize(!liveResults.some(({ offset }) => offset === slot.offset), "reuse of a temporary");
     const cell = this.#cellOf(slot);
     let word = this.#apply(operator, left, right, addressOf(cell));

@@ -31,8 +31,9 @@ export async function fingerprintOf(
 }
 
 /**
- * A Groth16 key has no matrix C, so its constraints can't be checked one by one. Instead, this hashes the factor by which a proof misses the
- * verification equation, in which all blinding cancels out. It doesn't use the verifier, because that may be what is broken.
+ * A Groth16 key has no matrix C, so its constraints can't be checked one by one. Instead, this hashes the
+ * factor by which a proof misses the verification equation, in which all blinding cancels out. It doesn't use
+ * the verifier, because that may be what is broken.
  */
 function residueOf(
   { verifying_key: key, order }: ProvingKey,

@@ -40,7 +40,9 @@ const calculators = new Map<
   { readonly calculator: Calculator | undefined; readonly bytes: number }
 >();
 
-/** Returns the path of the registered wasm, if the job's witness comes from this thread's cached calculator. */
+/**
+ * Returns the path of the registered wasm, if the job's witness comes from this thread's cached calculator.
+ */
 function cachedWasmOf({ files, task_files, original_wasm, plan }: ThreadJob): string | undefined {
   // Don't retry here for a recompiled calculator. The main thread needs to see its failure, and reruns the
   // job itself.
@@ -65,7 +67,9 @@ export async function witnessOf(job: ThreadJob): Promise<Witness> {
   }
 }
 
-/** Checks whether the original wasm calculates a different witness. If so, it discards the cached calculator. */
+/**
+ * Checks whether the original wasm calculates a different witness. If so, it discards the cached calculator.
+ */
 export async function isMiscalculated(job: ThreadJob, { file }: Witness): Promise<boolean> {
   const wasm = cachedWasmOf(job);
   if (wasm === undefined) return false;
@@ -94,8 +98,9 @@ async function expectedWitness(job: ThreadJob): Promise<Witness> {
 }
 
 /**
- * Writes the input for a witness command. Every value becomes a reduced decimal string, because circom's C++ calculator aborts on `true`
- * and `"-3"`, and silently rounds an unquoted number above 2^53. Throws `ProverError`.
+ * Writes the input for a witness command. Every value becomes a reduced decimal string, because circom's C++
+ * calculator aborts on `true` and `"-3"`, and silently rounds an unquoted number above 2^53. Throws
+ * `ProverError`.
  */
 export async function writeSignals(
   job: ThreadJob,

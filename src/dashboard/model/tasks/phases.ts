@@ -1,4 +1,7 @@
-/** Groups of statuses, taken from the table of the state machine so that a new status belongs to its group everywhere. */
+/**
+ * Groups of statuses, taken from the table of the state machine so that a new status belongs to its group
+ * everywhere.
+ */
 import type { TaskView } from "../../../api/tasks.ts";
 import {
   type EndedStatus,

@@ -1,4 +1,7 @@
-/** Lays a pipeline out in rows from top to bottom. A wide level, or a long run of levels, is folded into one box. */
+/**
+ * Lays a pipeline out in rows from top to bottom. A wide level, or a long run of levels, is folded into one
+ * box.
+ */
 import type { PipelineStep } from "../../../api/graphs.ts";
 import { hasEnded } from "../../../state-machine/task-status.ts";
 

@@ -1,4 +1,5 @@
-// gnark's PLONK on BN254, with and without commitments. Its keys and proofs have nothing in common with those of snarkjs.
+// gnark's PLONK on BN254, with and without commitments. Its keys and proofs have nothing in common with those
+// of snarkjs.
 
 import { inOneStep } from "../../steps.ts";
 import type { Equation, Protocol } from "../circom/protocol.ts";

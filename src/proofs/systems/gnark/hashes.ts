@@ -1,4 +1,5 @@
-// How gnark turns points and scalars of BN254 into bytes, and a commitment into an element of the scalar field.
+// How gnark turns points and scalars of BN254 into bytes, and a commitment into an element of the scalar
+// field.
 
 import { expand_message_xmd } from "@noble/curves/abstract/hash-to-curve.js";
 import { sha256 } from "@noble/hashes/sha2.js";

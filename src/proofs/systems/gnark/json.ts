@@ -1,4 +1,5 @@
-// The numbers and points of gnark's JSON, as Go's encoding/json writes them. A point is `{X, Y}`, and infinity is (0, 0).
+// The numbers and points of gnark's JSON, as Go's encoding/json writes them. A point is `{X, Y}`, and
+// infinity is (0, 0).
 
 import { bn254 } from "../../curves/bn254.ts";
 import type { Curve, G1, G2 } from "../../curves/curve.ts";

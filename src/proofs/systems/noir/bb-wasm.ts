@@ -17,7 +17,10 @@ import { STACK_POINTER } from "./stack-pointer.ts";
  */
 const MODULE = Symbol.for("troika.bb");
 
-/** A verifier needs only two points of the CRS: the generator of G1, and this point of G2 from Aztec's Ignition ceremony. */
+/**
+ * A verifier needs only two points of the CRS: the generator of G1, and this point of G2 from Aztec's
+ * Ignition ceremony.
+ */
 const IGNITION_G2 =
   "0118c4d5b837bcc2bc89b5b398b5974e9f5944073b32078b7e231fec938883b0" +
   "260e01b251f6f1c7e7ff4e580791dee8ea51d87a358e038b4efe30fac09383c1" +

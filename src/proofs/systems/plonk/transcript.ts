@@ -1,4 +1,5 @@
-// Fiat-Shamir challenges as snarkjs 0.7 and its contracts derive them: Keccak-256 of big-endian numbers, reduced to a scalar.
+// Fiat-Shamir challenges as snarkjs 0.7 and its contracts derive them: Keccak-256 of big-endian numbers,
+// reduced to a scalar.
 
 import { keccak_256 } from "@noble/hashes/sha3.js";
 import type { Curve } from "../../curves/curve.ts";

@@ -132,7 +132,9 @@ function claimDigest(imageId: Uint8Array, journalDigest: Uint8Array): Uint8Array
   return structDigest("risc0.ReceiptClaim", [ZERO, imageId, HALTED, output], new Uint8Array(8));
 }
 
-/** RISC Zero's hash of a structure: its tag, the digests of its parts, its own data, and the number of parts. */
+/**
+ * RISC Zero's hash of a structure: its tag, the digests of its parts, its own data, and the number of parts.
+ */
 export function structDigest(tag: string, parts: readonly Uint8Array[], data = new Uint8Array()): Uint8Array {
   return sha256(concatBytes(sha256(utf8ToBytes(tag)), ...parts, data, new Uint8Array([parts.length, 0])));
 }

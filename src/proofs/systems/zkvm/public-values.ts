@@ -1,5 +1,5 @@
-// The output of a zkVM program: SP1 calls it public values, RISC Zero calls it the journal. The program's author decides
-// what is in it, and a task may state in advance what it must be.
+// The output of a zkVM program: SP1 calls it public values, RISC Zero calls it the journal. The program's
+// author decides what is in it, and a task may state in advance what it must be.
 
 import { sha256 } from "@noble/hashes/sha2.js";
 import { bytesToHex } from "@noble/hashes/utils.js";

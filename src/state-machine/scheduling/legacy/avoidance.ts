@@ -8,9 +8,10 @@ import type { Avoidance, FailedWorker, Instant, WorkerRecord } from "../../recor
 import { RULE } from "../../rules.ts";
 
 /**
- * Ranks workers for a retry, lowest first, so that they take turns at a failing task in rounds. `untried` workers have not failed the task,
- * `earlier` ones last failed it in an earlier round, and `latest` ones have failed it in the current round. A new round normally begins when a
- * worker fails the task twice in one round.
+ * Ranks workers for a retry, lowest first, so that they take turns at a failing task in rounds. `untried`
+ * workers have not failed the task, `earlier` ones last failed it in an earlier round, and `latest` ones have
+ * failed it in the current round. A new round normally begins when a worker fails the task twice in one
+ * round.
  */
 export const TURN = { untried: 0, earlier: 1, latest: 2 } as const;
 type Turn = (typeof TURN)[keyof typeof TURN];
@@ -40,8 +41,9 @@ type StoredKey = readonly [
 ];
 
 /**
- * Workers are ranked for a retry, lowest first. This is the highest rank, except for workers that {@link comesLast} puts after it. Each
- * value of `TURN` has two ranks, so that workers whose last task failed can be put after the others.
+ * Workers are ranked for a retry, lowest first. This is the highest rank, except for workers that {@link
+ * comesLast} puts after it. Each value of `TURN` has two ranks, so that workers whose last task failed can be
+ * put after the others.
  */
 const LAST_RANK = 2 * TURN.latest + 1;
 
@@ -53,7 +55,10 @@ function comesLast({ cause, rest_until }: FailedWorker): boolean {
   return cause === undefined || (cause === "machine" && rest_until !== undefined);
 }
 
-/** Encodes a task's excluded workers (`avoids`) as the key by which the queue groups tasks. Also returns when that key next changes. */
+/**
+ * Encodes a task's excluded workers (`avoids`) as the key by which the queue groups tasks. Also returns when
+ * that key next changes.
+ */
 export function avoidingByRules9(avoids: Avoidance): Avoiding {
   const { workers, backoff_until, awaits = "", awaits_until, queued_at } = avoids;
   const listed = workers.map((one) => [
@@ -78,8 +83,9 @@ export function avoidanceAt(avoids: Avoidance, now: Instant): Avoidance {
   const { backoff_until = now, awaits, awaits_until, ...rest } = avoids;
   const workers = avoids.workers.flatMap(({ rest_until = now, ...rested }): FailedWorker[] => {
     if (rest_until > now) return [{ ...rested, rest_until }];
-    // In the last round, each worker gets a final try before the task fails. A worker that is due for its try is dropped from the list of
-    // failed workers, so that it ranks as untried and new workers cannot keep going first.
+    // In the last round, each worker gets a final try before the task fails. A worker that is due for its try
+    // is dropped from the list of failed workers, so that it ranks as untried and new workers cannot keep
+    // going first.
     return avoids.last_round && rested.earlier ? [] : [rested];
   });
   return {
@@ -91,7 +97,9 @@ export function avoidanceAt(avoids: Avoidance, now: Instant): Avoidance {
   };
 }
 
-/** The workers that are excluded from a group of failed tasks, parsed from a key of {@link avoidingByRules9}. */
+/**
+ * The workers that are excluded from a group of failed tasks, parsed from a key of {@link avoidingByRules9}.
+ */
 export class AvoidedByRules9 {
   readonly doubted = false;
   readonly awaits: StoredKey[1];
@@ -140,8 +148,9 @@ export class AvoidedByRules9 {
   }
 
   /**
-   * Ranks a worker for a retry of this task; the lowest goes first. A worker in its cooldown ranks last. For a task's last attempt (`trusted`),
-   * a worker ranks later if its last task failed, and later still if {@link comesLast} holds, so that a broken machine does not use it up.
+   * Ranks a worker for a retry of this task; the lowest goes first. A worker in its cooldown ranks last. For
+   * a task's last attempt (`trusted`), a worker ranks later if its last task failed, and later still if
+   * {@link comesLast} holds, so that a broken machine does not use it up.
    */
   #rankOf(worker: WorkerRecord): number {
     const failed = this.#failed.get(worker.worker_id);
