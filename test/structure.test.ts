@@ -199,3 +199,10 @@ test.each([
 test("there are no import cycles outside the tests", () => {
   expect(cyclic(new Map([...imports].filter(([file]) => partOf(file) !== "test")))).toEqual([]);
 });
+
+// Biome checks all other names, but can't tell private fields from those that are stored or public.
+test("private fields use camelCase", () => {
+  const snakeCaseIn = (file: string) =>
+    readFileSync(posix.join(ROOT, file), "utf8").match(/(?<=\.)#[a-z]\w*_\w+/g) ?? [];
+  expect([...imports.keys()].flatMap(snakeCaseIn)).toEqual([]);
+});
