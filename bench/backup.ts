@@ -13,7 +13,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { parseArgs } from "node:util";
 import { INSTALLATION } from "../process/installation.ts";
-import { removeOnExit, killOnExit } from "../test/support/children.ts";
+import { killOnExit, removeOnExit } from "../test/support/children.ts";
 import { freePort } from "../test/support/ports.ts";
 import { untilReady } from "../test/support/troika.ts";
 

@@ -36,7 +36,7 @@ import { fileURLToPath } from "node:url";
 import { build } from "esbuild";
 import { Log, LogLevel, Miniflare } from "miniflare";
 import { taskContext } from "../src/proofs/context.ts";
-import { runToCompletion, circuits, newBlinding } from "../src/proofs/index.ts";
+import { circuits, newBlinding, runToCompletion } from "../src/proofs/index.ts";
 import { sampleOf } from "../test/proofs/samples.ts";
 import type { Proved } from "../worker-sim/contract/prover.ts";
 import { createProver } from "../worker-sim/prover/thread-prover.ts";
@@ -44,7 +44,6 @@ import { compareOnJob, compareOnMerkle, measureMemory } from "./provers/compare.
 import { measureOnAllCores, replayOnManyCores } from "./provers/cores.ts";
 import { fittedJob } from "./provers/fitted-job.ts";
 import { compareFrequentKey } from "./provers/frequent-key.ts";
-import { measureWitnessOverhead } from "./provers/witness-overhead.ts";
 import { compareLoneProofs } from "./provers/lone-proof.ts";
 import { compareWithOtherCommit } from "./provers/other-commit.ts";
 import { comparePlonkTasks } from "./provers/plonk.ts";
@@ -54,6 +53,7 @@ import { sha256Job, sha256Paths } from "./provers/sha256.ts";
 import { compareSystems } from "./provers/systems.ts";
 import { compareWholeTasks } from "./provers/whole-task.ts";
 import { compareWitnesses } from "./provers/witness.ts";
+import { measureWitnessOverhead } from "./provers/witness-overhead.ts";
 
 const PROOFS_OF_EACH = 7;
 

@@ -21,15 +21,15 @@ import { unstable_readConfig } from "wrangler";
 import { createClient } from "../src/client/index.ts";
 import { parseConfiguration } from "../src/config/configuration.ts";
 import { recordLimits } from "../src/replica/limits.ts";
-import { type Http, HttpError, httpTo } from "../test/support/generator.ts";
 import { REPLICAS } from "../test/support/cluster-controller.ts";
+import { type Http, HttpError, httpTo } from "../test/support/generator.ts";
 import { startTroika } from "../test/support/troika.ts";
 import type { Workerd } from "../test/support/workerd.ts";
 import type { Counts } from "./counting/counts.ts";
 import { startPool } from "./pool.ts";
 import { bill, type Meter, MONTH_S, OBJECT_GB, PRICES, type Used } from "./prices.ts";
 import { checkpoint, fetchVkHash } from "./sections/task-lifecycle.ts";
-import { metric, cpuMs } from "./vitals.ts";
+import { cpuMs, metric } from "./vitals.ts";
 import { runLifecycles } from "./workloads.ts";
 
 const MILLIONS = [1, 10, 100] as const;

@@ -18,7 +18,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { parseArgs } from "node:util";
 import { createClient, type FileSource } from "../src/client/index.ts";
 import { hashOfStored } from "../test/files/support.ts";
-import { removeOnExit, killOnExit } from "../test/support/children.ts";
+import { killOnExit, removeOnExit } from "../test/support/children.ts";
 import { freeClusterPort } from "../test/support/cluster-port.ts";
 import { median, rounded } from "./figure.ts";
 import { fittedKey } from "./provers/fitted-key.ts";

@@ -18,7 +18,7 @@
  */
 import { parseArgs } from "node:util";
 import { longestGap, REPLICAS, recovery } from "../test/support/cluster-controller.ts";
-import { tryFetchJson, pause, READ_MS, TIMEOUT_MS } from "../test/support/load/clients.ts";
+import { pause, READ_MS, TIMEOUT_MS, tryFetchJson } from "../test/support/load/clients.ts";
 import { type Findings, startLoad } from "../test/support/load/load.ts";
 import { oneProcess, threeProcesses } from "./failing-cluster.ts";
 import { startRealProofs } from "./real-proofs.ts";

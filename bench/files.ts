@@ -19,7 +19,7 @@ import { text } from "node:stream/consumers";
 import { fileURLToPath } from "node:url";
 import { parseArgs } from "node:util";
 import { createClient, type FileProgress, type FileSource } from "../src/client/index.ts";
-import { removeOnExit, killOnExit } from "../test/support/children.ts";
+import { killOnExit, removeOnExit } from "../test/support/children.ts";
 import { startS3 } from "../test/support/s3.ts";
 import { startWorkerd } from "../test/support/workerd.ts";
 

@@ -22,7 +22,7 @@ import { appendFileSync, mkdirSync, writeFileSync } from "node:fs";
 import { dirname } from "node:path";
 import { parseArgs } from "node:util";
 import { parseConfiguration } from "../src/config/configuration.ts";
-import { type Fault, ClusterController, REPLICAS, recovery } from "../test/support/cluster-controller.ts";
+import { ClusterController, type Fault, REPLICAS, recovery } from "../test/support/cluster-controller.ts";
 import { pause } from "../test/support/load/clients.ts";
 import { type Findings, type Progress, startLoad } from "../test/support/load/load.ts";
 import { type Curve, svgOf } from "../test/support/plot.ts";

@@ -11,7 +11,7 @@ import { fileURLToPath } from "node:url";
 import type { ReplicaCount } from "../cli/connection/running.ts";
 import { layoutOf } from "../cli/local-cluster/layout.ts";
 import { wranglerArguments, wranglerEnvironment } from "../cli/local-cluster/runtime.ts";
-import { removeOnExit, killGroupOnExit, killGroup } from "../test/support/children.ts";
+import { killGroup, killGroupOnExit, removeOnExit } from "../test/support/children.ts";
 import { freePort } from "../test/support/ports.ts";
 import { untilReady } from "../test/support/troika.ts";
 

@@ -10,7 +10,7 @@ import {
   requestedInputs,
   type Signals,
 } from "./clear-inputs.ts";
-import { findCircuit, forgetCircuits, type CircuitQuery } from "./find-circuit.ts";
+import { type CircuitQuery, findCircuit, forgetCircuits } from "./find-circuit.ts";
 import { hashOf, type LocalKey, pathOf, publicValuesOf, readKey, withSource } from "./local-files.ts";
 import { type Order, runTask } from "./run-task.ts";
 import { readSettings, type Settings } from "./settings.ts";

@@ -4,7 +4,7 @@ import { type ChildProcess, spawn } from "node:child_process";
 import { existsSync } from "node:fs";
 import type { Readable, Writable } from "node:stream";
 import { fileURLToPath } from "node:url";
-import { COMPILE_CACHE, terminateGroup, type GuardMessage, type GuardOptions } from "./guard.ts";
+import { COMPILE_CACHE, type GuardMessage, type GuardOptions, terminateGroup } from "./guard.ts";
 
 export interface ExitStatus {
   readonly code: number | null;

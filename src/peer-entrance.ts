@@ -9,7 +9,7 @@ import { NODE_ID } from "./api/members.ts";
 import { parseConfiguration } from "./config/configuration.ts";
 import { FOUNDING_HEADER, hostFounding } from "./protocol/host-founding.ts";
 import { reportRejectedKey } from "./protocol/host-mismatch.ts";
-import { RECIPIENT_HEADER, ASK_PREFIX, KEY_HEADER, SENDER_HEADER } from "./protocol/remote-replica.ts";
+import { ASK_PREFIX, KEY_HEADER, RECIPIENT_HEADER, SENDER_HEADER } from "./protocol/remote-replica.ts";
 import type { Leadership, ReplicaStub, Unavailable } from "./protocol/rpc.ts";
 import { stubsOf } from "./protocol/stubs.ts";
 import type { Env } from "./replica/replica.ts";

@@ -4,8 +4,8 @@
  */
 
 import { setTimeout as pause } from "node:timers/promises";
-import { httpTo } from "../../test/support/generator.ts";
 import { ClusterController } from "../../test/support/cluster-controller.ts";
+import { httpTo } from "../../test/support/generator.ts";
 
 const WRITERS = 4;
 const RECOVERY_MS = 30_000;

@@ -3,18 +3,18 @@
  * measured over HTTP.
  */
 
-import { burst, type Http, httpTo, type Send } from "../../test/support/generator.ts";
 import { ClusterController, REPLICAS } from "../../test/support/cluster-controller.ts";
+import { burst, type Http, httpTo, type Send } from "../../test/support/generator.ts";
 import type { Workerd } from "../../test/support/workerd.ts";
 import type { Figure } from "../figure.ts";
-import { checkpoint, rowsWritten, fetchVkHash } from "../sections/task-lifecycle.ts";
+import { checkpoint, fetchVkHash, rowsWritten } from "../sections/task-lifecycle.ts";
 import { verifiedLoad, WORKERS } from "../verified.ts";
 import { cpuMs } from "../vitals.ts";
 import {
   appendEvent,
   firstWrite,
-  runLifecycles,
   putOperation,
+  runLifecycles,
   submitBatch,
   submitNoop,
 } from "../workloads.ts";

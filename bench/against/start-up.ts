@@ -4,10 +4,10 @@
  * includes process startup and an election.
  */
 
-import { httpTo } from "../../test/support/generator.ts";
 import { REPLICAS } from "../../test/support/cluster-controller.ts";
+import { httpTo } from "../../test/support/generator.ts";
 import type { Workerd } from "../../test/support/workerd.ts";
-import { firstWrite, submitBatch, retryWhileBusy } from "../workloads.ts";
+import { firstWrite, retryWhileBusy, submitBatch } from "../workloads.ts";
 
 const SIZE = 500;
 const CONCURRENCY = 4;

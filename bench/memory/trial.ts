@@ -20,7 +20,7 @@ import { parseArgs } from "node:util";
 import { createClient } from "../../src/client/index.ts";
 import { circuitFiles } from "../../test/circuits/index.ts";
 import { eventually } from "../../test/cluster/harness.ts";
-import { removeOnExit, killGroupOnExit } from "../../test/support/children.ts";
+import { killGroupOnExit, removeOnExit } from "../../test/support/children.ts";
 import { freePort } from "../../test/support/ports.ts";
 import { addCircuit } from "../../testing/add-circuit.ts";
 import { Inspector } from "../inspector.ts";

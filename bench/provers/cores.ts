@@ -6,16 +6,16 @@
 
 import { availableParallelism } from "node:os";
 import type { VerifyingKey } from "../../src/proofs/systems/groth16/key.ts";
-import { readProvingKey } from "../../worker-sim/prover/files/binary-files.ts";
 import { assertValid } from "../../worker-sim/prover/built-in/checked.ts";
 import { enableAvx2 } from "../../worker-sim/prover/common/avx2.ts";
 import { mclReady } from "../../worker-sim/prover/common/mcl.ts";
 import { loadWitness, publicSignalsOf } from "../../worker-sim/prover/common/reading.ts";
+import { startThreads } from "../../worker-sim/prover/dispatch/threads.ts";
+import { readProvingKey } from "../../worker-sim/prover/files/binary-files.ts";
 import { blinded, proofOf, unblinded } from "../../worker-sim/prover/groth16/blinding.ts";
 import { type Groth16Key, loadKey } from "../../worker-sim/prover/groth16/key.ts";
 import { createWork, msmSizesOf, stagesOf, threadsFor } from "../../worker-sim/prover/groth16/proof.ts";
 import type { ThreadJob } from "../../worker-sim/prover/thread-job.ts";
-import { startThreads } from "../../worker-sim/prover/dispatch/threads.ts";
 import { lineOf } from "../figure.ts";
 import { AVX2, ROUNDS } from "./compare.ts";
 import { fittedJob } from "./fitted-job.ts";

@@ -6,8 +6,8 @@
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import type { ThreadJob } from "../../worker-sim/prover/thread-job.ts";
 import { startThreads } from "../../worker-sim/prover/dispatch/threads.ts";
+import type { ThreadJob } from "../../worker-sim/prover/thread-job.ts";
 import { type Contender, forkedContender, printComparison, timeInterleaved } from "./compare.ts";
 import { peerContender, WARM_UP } from "./whole-task.ts";
 

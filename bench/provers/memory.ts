@@ -13,9 +13,9 @@ import { availableParallelism, tmpdir } from "node:os";
 import { join } from "node:path";
 import { parseArgs } from "node:util";
 import { Machine } from "../../worker-sim/machine/admission-control.ts";
+import { startThreads } from "../../worker-sim/prover/dispatch/threads.ts";
 import { WITNESS_HEAD_BYTES } from "../../worker-sim/prover/files/binary-files.ts";
 import { estimateOf, fixedBytes } from "../../worker-sim/prover/memory-estimate.ts";
-import { startThreads } from "../../worker-sim/prover/dispatch/threads.ts";
 
 const SWITCH_PROOFS_MAX = 20;
 const text = { type: "string" } as const;

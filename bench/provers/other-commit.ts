@@ -7,9 +7,9 @@
 import { basename } from "node:path";
 import {
   type Contender,
+  cpuMs,
   otherCheckout,
   printComparison,
-  cpuMs,
   proveMany,
   ROUNDS,
   timeInterleaved,

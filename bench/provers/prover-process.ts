@@ -3,8 +3,8 @@
 // compare.ts forks this file with the checkout's URL and the number of cores. It sends jobs as messages, and
 // we reply to each once it is proved.
 
-import type { ThreadJob } from "../../worker-sim/prover/thread-job.ts";
 import type * as threads from "../../worker-sim/prover/dispatch/threads.ts";
+import type { ThreadJob } from "../../worker-sim/prover/thread-job.ts";
 import { proverModule } from "./prover-module.ts";
 
 const [checkout, cores] = [process.argv[2], Number(process.argv[3])];

@@ -8,11 +8,11 @@ import { readdirSync, readFileSync } from "node:fs";
 import { availableParallelism, constants, loadavg } from "node:os";
 import { setTimeout as sleep } from "node:timers/promises";
 import { CIRCUITS, circuitFiles } from "../../test/circuits/index.ts";
-import { readProvingKey } from "../../worker-sim/prover/files/binary-files.ts";
 import { KeyCache } from "../../worker-sim/prover/built-in/key-cache.ts";
 import { mclReady } from "../../worker-sim/prover/common/mcl.ts";
-import { loadKey } from "../../worker-sim/prover/groth16/key.ts";
 import { startThreads } from "../../worker-sim/prover/dispatch/threads.ts";
+import { readProvingKey } from "../../worker-sim/prover/files/binary-files.ts";
+import { loadKey } from "../../worker-sim/prover/groth16/key.ts";
 import { lineOf } from "../figure.ts";
 import { AVX2, proveMany, ROUNDS } from "./compare.ts";
 

@@ -10,7 +10,7 @@ import { randomUUID } from "node:crypto";
 import { setTimeout as sleep } from "node:timers/promises";
 import { pathToFileURL } from "node:url";
 import { eventually, ready, startCluster } from "../../test/cluster/harness.ts";
-import { openPoolHarness, longRunningScript, script } from "../../test/real-fleet/pool-harness.ts";
+import { longRunningScript, openPoolHarness, script } from "../../test/real-fleet/pool-harness.ts";
 import { checkOut } from "../../test/support/checkout.ts";
 import type { Figure, Section } from "../figure.ts";
 import { measureUrgent, URGENT_TITLE } from "./fleet-urgent.ts";

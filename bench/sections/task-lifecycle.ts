@@ -3,12 +3,12 @@
  * has helpers for counting the rows written.
  */
 
-import { httpTo } from "../../test/support/generator.ts";
 import { REPLICAS } from "../../test/support/cluster-controller.ts";
+import { httpTo } from "../../test/support/generator.ts";
 import { startTroika } from "../../test/support/troika.ts";
 import type { Section } from "../figure.ts";
 import { startQueue } from "../peers/queue.ts";
-import { processTreeCpuMs, metric } from "../vitals.ts";
+import { metric, processTreeCpuMs } from "../vitals.ts";
 import { runLifecycles } from "../workloads.ts";
 
 const PROVERS = 4;

@@ -8,7 +8,7 @@ import { flush } from "../../process/files/flush.ts";
 import { type Client, ClientError } from "../../src/client/index.ts";
 import type { FileRecord } from "../../src/state-machine/file-records.ts";
 import { warn } from "../terminal/output.ts";
-import { findDefect, defectText, isServed, partName, type Transfer, transferEach } from "./file-copy.ts";
+import { defectText, findDefect, isServed, partName, type Transfer, transferEach } from "./file-copy.ts";
 import { moveAside } from "./foreign-entries.ts";
 import { isDirectory } from "./hard-links.ts";
 import type { RequireSpace } from "./host-reserve.ts";

@@ -9,7 +9,7 @@ import type { FileRecord } from "../../src/state-machine/file-records.ts";
 import { refuseRootIn } from "../system/ownership.ts";
 import { withProgress } from "../terminal/progress.ts";
 import { type Contents, DamagedExport, EXPORT, linesIn, scanExport } from "./export-file.ts";
-import { type Defect, findDefect, defectText, partPath, transferEach } from "./file-copy.ts";
+import { type Defect, defectText, findDefect, partPath, transferEach } from "./file-copy.ts";
 import { generationsIn } from "./generations.ts";
 import { type Manifest, manifestOf } from "./manifest.ts";
 

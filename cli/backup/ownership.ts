@@ -6,9 +6,9 @@ import { accessSync, constants, existsSync, readdirSync, statSync } from "node:f
 import { join, resolve } from "node:path";
 import { Problem } from "../../process/problem.ts";
 import { shellWord, warn } from "../terminal/output.ts";
+import { parseSettings, SETTINGS } from "./directory-settings.ts";
 import { EXPORT, headOf } from "./export-file.ts";
 import { UUID } from "./file-copy.ts";
-import { parseSettings, SETTINGS } from "./directory-settings.ts";
 import { isMetadata } from "./foreign-entries.ts";
 import { BACKUP_ENTRIES, earlierIn, GENERATIONS } from "./generations.ts";
 import { FOUNDING, readFoundingFile } from "./last-backup.ts";

@@ -4,12 +4,12 @@ import { mkdir } from "node:fs/promises";
 import { join } from "node:path";
 import { commandLine } from "../../process/installation.ts";
 import { shellWord, warn } from "../terminal/output.ts";
-import { EXPORT } from "./export-file.ts";
 import {
   type DirectorySettings,
   readDirectorySettings,
   writeDirectorySettings,
 } from "./directory-settings.ts";
+import { EXPORT } from "./export-file.ts";
 import { dayOf, generationsIn } from "./generations.ts";
 import { withLease } from "./lease.ts";
 import { MANIFEST } from "./manifest.ts";

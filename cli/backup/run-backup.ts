@@ -41,9 +41,9 @@ import { mkdir, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { ignoreInGit } from "../../process/files/git-ignore.ts";
 import { Problem } from "../../process/problem.ts";
-import { NO_CONTENT } from "../../src/client/responses.ts";
 import { createChannel } from "../../src/client/channel.ts";
 import { ClientError } from "../../src/client/index.ts";
+import { NO_CONTENT } from "../../src/client/responses.ts";
 import { explainError } from "../connection/errors.ts";
 import type { TargetFlags } from "../connection/flags.ts";
 import { clientFor, clientOptions } from "../connection/target.ts";
@@ -51,17 +51,17 @@ import { refuseRootIn } from "../system/ownership.ts";
 import { print, printJson, warn } from "../terminal/output.ts";
 import { fileSize, withProgress } from "../terminal/progress.ts";
 import { type NewExport, reasonToHold, scanNewExport } from "./data-loss.ts";
-import { isDiskFull, mayBeOutOfSpace } from "./disk-space.ts";
-import { type MissingReason, downloadFiles, type Target } from "./download.ts";
-import { fetchExport, type Origin, saveLines } from "./export.ts";
-import { EXPORT, linesIn } from "./export-file.ts";
-import { copyFiles, removeOtherFiles, removeTree, requireCopied } from "./file-copy.ts";
 import {
   type DirectorySettings,
   readDirectorySettings,
   SETTINGS,
   writeDirectorySettings,
 } from "./directory-settings.ts";
+import { isDiskFull, mayBeOutOfSpace } from "./disk-space.ts";
+import { downloadFiles, type MissingReason, type Target } from "./download.ts";
+import { fetchExport, type Origin, saveLines } from "./export.ts";
+import { EXPORT, linesIn } from "./export-file.ts";
+import { copyFiles, removeOtherFiles, removeTree, requireCopied } from "./file-copy.ts";
 import { earlierIn, GENERATIONS } from "./generations.ts";
 import { hostReserveIn } from "./host-reserve.ts";
 import { FOUNDING, findLastBackup, type LastBackup } from "./last-backup.ts";

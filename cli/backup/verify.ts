@@ -7,7 +7,7 @@ import { orProblem } from "../connection/errors.ts";
 import { asOwnerOf, isRootAmongOthers } from "../system/ownership.ts";
 import { print, printJson } from "../terminal/output.ts";
 import { EXPORT } from "./export-file.ts";
-import { findDefect, defectText, partPath } from "./file-copy.ts";
+import { defectText, findDefect, partPath } from "./file-copy.ts";
 import { earlierIn } from "./generations.ts";
 import {
   checkFiles,

@@ -22,21 +22,21 @@ import {
   numbersIn,
   VERSIONS,
 } from "../../src/proofs/systems/noir/format.ts";
-import { BadFile } from "../../worker-sim/prover/files/binary-files.ts";
-import { type BbOptions, CRS_FILE, openBb, POINT_BYTES } from "../../worker-sim/prover/noir/bb.ts";
-import { requireNoirPackages } from "../../worker-sim/prover/noir/packages.ts";
-import { type Program, readProgram } from "../../worker-sim/prover/files/noir-program.ts";
-import { createNoirProver } from "../../worker-sim/prover/noir/prover.ts";
 import { ProverError } from "../../worker-sim/failures/prover-error.ts";
 import { startThreads } from "../../worker-sim/prover/dispatch/threads.ts";
+import { BadFile } from "../../worker-sim/prover/files/binary-files.ts";
+import { type Program, readProgram } from "../../worker-sim/prover/files/noir-program.ts";
+import { type BbOptions, CRS_FILE, openBb, POINT_BYTES } from "../../worker-sim/prover/noir/bb.ts";
+import { requireNoirPackages } from "../../worker-sim/prover/noir/packages.ts";
+import { createNoirProver } from "../../worker-sim/prover/noir/prover.ts";
 import type { Target } from "../connection/target.ts";
 import { withProgress } from "../terminal/progress.ts";
-import { validateDefinition, type Defined } from "./define.ts";
+import { type Defined, validateDefinition } from "./define.ts";
 import { readInput } from "./input.ts";
 import { openNoirSource } from "./noir-source.ts";
 import { downloadLikePool } from "./pool-download.ts";
 import { publish } from "./publish.ts";
-import { openSource, withFileErrors, type Source } from "./source.ts";
+import { openSource, type Source, withFileErrors } from "./source.ts";
 import { registeredSubmission } from "./submission.ts";
 import { trialProblem } from "./trial.ts";
 

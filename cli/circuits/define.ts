@@ -13,23 +13,23 @@ import { sentence } from "../../process/sentence.ts";
 import type { CircuitDefinition } from "../../src/api/circuits.ts";
 import { ignoring } from "../../src/client/errors.ts";
 import { checkDefinition, circuitDefinition } from "../../src/proofs/registered/index.ts";
-import {
-  shapeMismatch,
-  type ProvingKey,
-  readProvingKey,
-} from "../../worker-sim/prover/files/binary-files.ts";
 import { type Calculator, loadCalculator } from "../../worker-sim/prover/calculator/calculator.ts";
 import { sizeWarning } from "../../worker-sim/prover/common/limits.ts";
+import {
+  type ProvingKey,
+  readProvingKey,
+  shapeMismatch,
+} from "../../worker-sim/prover/files/binary-files.ts";
 import { clientFor, type Target } from "../connection/target.ts";
 import { readInputList, whyNotStored } from "./input-list.ts";
 import { publish } from "./publish.ts";
 import {
   assertOrder,
   listedSignals,
+  mergeBusArrays,
   type Signal,
   symbolSignals,
   unnamedSignals,
-  mergeBusArrays,
 } from "./signals.ts";
 import { isUrl, openSource, withFileErrors } from "./source.ts";
 import type { TriedSignal } from "./trial.ts";

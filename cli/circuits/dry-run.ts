@@ -14,7 +14,7 @@ import { isReservedName } from "../../src/proofs/index.ts";
 import { type CircuitDefinition, immutablePart, vkHashOf } from "../../src/proofs/registered/index.ts";
 import type { NamedPaths } from "../connection/transfers.ts";
 import { validateDefinition } from "./define.ts";
-import { requireStore, placeholderFile } from "./publish.ts";
+import { placeholderFile, requireStore } from "./publish.ts";
 import { openSource } from "./source.ts";
 
 export async function describeAll(

@@ -4,7 +4,7 @@ import { join } from "node:path";
 import * as z from "zod";
 import { Problem } from "../../process/problem.ts";
 import { parseJson } from "../../src/api/json-file.ts";
-import { isUrl, openSource, withFileErrors, type Source } from "./source.ts";
+import { isUrl, openSource, type Source, withFileErrors } from "./source.ts";
 
 const wasmOutput = z.object({ program: z.looseObject({ bytecode: z.string() }) });
 

@@ -13,11 +13,11 @@ import {
   vkHashOf,
 } from "../../src/proofs/registered/index.ts";
 import { elementNames, readSignals, rootOf, toElement } from "../../src/proofs/signal-input.ts";
+import { isUnsatisfiedKey, ProverError } from "../../worker-sim/failures/prover-error.ts";
+import { startThreads } from "../../worker-sim/prover/dispatch/threads.ts";
 import { readWitness } from "../../worker-sim/prover/files/binary-files.ts";
 import type { CircuitFiles } from "../../worker-sim/prover/files/built-in-files.ts";
 import { estimateOf } from "../../worker-sim/prover/memory-estimate.ts";
-import { isUnsatisfiedKey, ProverError } from "../../worker-sim/failures/prover-error.ts";
-import { startThreads } from "../../worker-sim/prover/dispatch/threads.ts";
 import { withProgress } from "../terminal/progress.ts";
 import { printCircuitLog } from "./print-log.ts";
 import { type Signal, sizeOf } from "./signals.ts";

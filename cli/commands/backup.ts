@@ -2,8 +2,8 @@
 import { type Command, Option } from "commander";
 import { Problem, UsageProblem } from "../../process/problem.ts";
 import { exportTo } from "../backup/export.ts";
-import { type BackupFlags, backUp } from "../backup/run-backup.ts";
 import { abandon, type ImportFlags, importFrom } from "../backup/import.ts";
+import { type BackupFlags, backUp } from "../backup/run-backup.ts";
 import { verify } from "../backup/verify.ts";
 import { orProblem } from "../connection/errors.ts";
 import { integerFlag, withTarget } from "../connection/flags.ts";

@@ -6,8 +6,8 @@ import { readJson } from "../../process/files/read-json.ts";
 import { commandLine } from "../../process/installation.ts";
 import { Problem, UsageProblem } from "../../process/problem.ts";
 import type {
-  CircuitResponse,
   CircuitDefinition,
+  CircuitResponse,
   CircuitView,
   RegisteredCircuit,
 } from "../../src/api/circuits.ts";
@@ -31,6 +31,7 @@ import {
   type SettingFlags,
   settingsOf,
 } from "../circuits/settings.ts";
+import { rejectSnarkjsKey } from "../circuits/snarkjs-key.ts";
 import { asProblem } from "../connection/errors.ts";
 import { required, type TargetFlags, withTarget } from "../connection/flags.ts";
 import { clientFor } from "../connection/target.ts";
@@ -38,7 +39,6 @@ import { type NamedPaths, namedPath, uploadAll } from "../connection/transfers.t
 import { print, printJson, shellWord, table } from "../terminal/output.ts";
 import { fileSize } from "../terminal/progress.ts";
 import { approximateDuration } from "../terminal/progress-bar.ts";
-import { rejectSnarkjsKey } from "../circuits/snarkjs-key.ts";
 
 interface AddFlags
   extends TargetFlags,

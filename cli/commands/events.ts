@@ -1,7 +1,7 @@
 /** `events`: prints one event per line, as it was submitted. */
 import type { Command } from "commander";
 import { UsageProblem } from "../../process/problem.ts";
-import { type TargetFlags, integerFlag, withTarget } from "../connection/flags.ts";
+import { integerFlag, type TargetFlags, withTarget } from "../connection/flags.ts";
 import { clientFor } from "../connection/target.ts";
 import { print } from "../terminal/output.ts";
 

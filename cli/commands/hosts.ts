@@ -4,7 +4,7 @@ import { resolve } from "node:path";
 import type { Command } from "commander";
 import { UsageProblem } from "../../process/problem.ts";
 import { NODE_ID } from "../../src/api/members.ts";
-import { PORT_MAX, integerFlag } from "../connection/flags.ts";
+import { integerFlag, PORT_MAX } from "../connection/flags.ts";
 import { withPublicName } from "../host-settings/public-names.ts";
 import type { InitOptions } from "../hosts/init.ts";
 import type { InstallOptions } from "../install/options.ts";

@@ -8,7 +8,7 @@ import { type TargetFlags, withTarget } from "../connection/flags.ts";
 import { clientFor } from "../connection/target.ts";
 import { commandFor, saveOrExplain } from "../submit/result.ts";
 import { type IdentityFlag, withIdentity } from "../submit/sealing.ts";
-import { TASK_ARGUMENT, resolveTaskId } from "../tasks/task-id.ts";
+import { resolveTaskId, TASK_ARGUMENT } from "../tasks/task-id.ts";
 import { print, printJson, warn } from "../terminal/output.ts";
 
 interface ProofFlags extends TargetFlags, IdentityFlag {

@@ -21,7 +21,7 @@ import { VERSION } from "../../src/config/version.ts";
 import { printable } from "../../src/telemetry/printable.ts";
 import { describeSplit } from "../cluster/cluster-survey.ts";
 import { explainError } from "../connection/errors.ts";
-import { required, integerFlag, withTimeout } from "../connection/flags.ts";
+import { integerFlag, required, withTimeout } from "../connection/flags.ts";
 import { currentToken } from "../connection/target.ts";
 import { namedPath } from "../connection/transfers.ts";
 import { type ProofOptions, prove, readProof } from "../smoke/smoke-proof.ts";

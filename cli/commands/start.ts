@@ -1,7 +1,7 @@
 /** `start` and `demo`: run a local cluster with a worker pool. */
 import type { Command } from "commander";
 import { UsageProblem } from "../../process/problem.ts";
-import { type ClusterChoice, PORT_MAX, replicaCount, integerFlag } from "../connection/flags.ts";
+import { type ClusterChoice, integerFlag, PORT_MAX, replicaCount } from "../connection/flags.ts";
 import { DEFAULT_PORT } from "../local-cluster/layout.ts";
 import type { Reloader, StartOptions } from "../local-cluster/start.ts";
 import { ROOT, stateRootOf } from "../system/directories.ts";

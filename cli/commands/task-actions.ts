@@ -2,14 +2,14 @@
 import type { Command } from "commander";
 import { UsageProblem } from "../../process/problem.ts";
 import type { BulkRequest, TaskStatus } from "../../src/api/tasks.ts";
-import { type TargetFlags, integerFlag, withTarget } from "../connection/flags.ts";
+import { allows, TASK_STATUSES } from "../../src/state-machine/task-status.ts";
+import { integerFlag, type TargetFlags, withTarget } from "../connection/flags.ts";
 import { clientFor } from "../connection/target.ts";
 import { changeAll } from "../tasks/change-all.ts";
 import { statusOption, warnOfUnknownCircuit } from "../tasks/filter-flags.ts";
 import { resolveTaskId } from "../tasks/task-id.ts";
 import { print, printJson, warn } from "../terminal/output.ts";
 import { withProgress } from "../terminal/progress.ts";
-import { allows, TASK_STATUSES } from "../../src/state-machine/task-status.ts";
 
 type Action = BulkRequest["action"];
 

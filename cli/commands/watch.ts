@@ -17,7 +17,7 @@ import { commandFor, type ResultFlags, saveOrExplain, warnIfOutIsFile } from "..
 import { withIdentity } from "../submit/sealing.ts";
 import { missingWorker, WORKER_MISSING_MS } from "../tasks/missing-worker.ts";
 import { errorWithCause, reproduceHint } from "../tasks/task-error.ts";
-import { TASK_ARGUMENT, titleOf, resolveTaskId } from "../tasks/task-id.ts";
+import { resolveTaskId, TASK_ARGUMENT, titleOf } from "../tasks/task-id.ts";
 import { linesOf, print, printJson, short } from "../terminal/output.ts";
 import { fileSize } from "../terminal/progress.ts";
 

@@ -18,6 +18,7 @@ import { describeError } from "../../process/system-error.ts";
 import { type DiskCall, STATUS_FULL } from "../../src/files/disk.ts";
 import { KEYS_MAX, StoreFull } from "../../src/files/store.ts";
 import { chunksIn } from "../system/chunks.ts";
+import { HeldParts } from "./held-parts.ts";
 import {
   deleteObjects,
   hashObjects,
@@ -27,7 +28,6 @@ import {
   unlessMissing,
   writeObject,
 } from "./objects.ts";
-import { HeldParts } from "./held-parts.ts";
 import { SpaceGuard } from "./space-guard.ts";
 
 /** The space to leave for the Raft log. Matches the default of `MAX_BACKLOG_BYTES`. */

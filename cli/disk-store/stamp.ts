@@ -9,8 +9,8 @@
 import { randomUUID } from "node:crypto";
 import { readFile, rm } from "node:fs/promises";
 import { dirname, join } from "node:path";
-import { flush } from "../../process/files/flush.ts";
 import { writeAtomically } from "../../process/files/atomic-write.ts";
+import { flush } from "../../process/files/flush.ts";
 import { Problem } from "../../process/problem.ts";
 import { sentence } from "../../process/sentence.ts";
 import { describeError } from "../../process/system-error.ts";

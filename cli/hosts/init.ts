@@ -6,8 +6,8 @@
 import { randomBytes } from "node:crypto";
 import { copyFileSync, existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join, resolve } from "node:path";
-import { ignoreInGit } from "../../process/files/git-ignore.ts";
 import { writeAtomically } from "../../process/files/atomic-write.ts";
+import { ignoreInGit } from "../../process/files/git-ignore.ts";
 import { commandLine } from "../../process/installation.ts";
 import { Problem, UsageProblem } from "../../process/problem.ts";
 import { isLoopback } from "../../src/api/loopback.ts";

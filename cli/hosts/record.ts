@@ -5,8 +5,8 @@
 import { existsSync } from "node:fs";
 import { join } from "node:path";
 import * as z from "zod";
-import { writePrivate } from "../../process/files/write-private.ts";
 import { readJson } from "../../process/files/read-json.ts";
+import { writePrivate } from "../../process/files/write-private.ts";
 import { Problem } from "../../process/problem.ts";
 import { pathsIn } from "../system/paths.ts";
 

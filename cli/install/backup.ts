@@ -13,8 +13,8 @@ import { print, warn } from "../terminal/output.ts";
 import { credentialFiles, readCredentials } from "../tokens/credentials.ts";
 import {
   BACKUP_UNIT,
-  resolveBackupDestination,
   requireNoOtherJob,
+  resolveBackupDestination,
   runBackupJob,
   writeBackupUnits,
 } from "./backup-job.ts";

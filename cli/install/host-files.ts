@@ -1,8 +1,8 @@
 /** Reads and writes a host's directory, always as its owner. */
 import { existsSync, mkdirSync } from "node:fs";
 import { join } from "node:path";
-import { writePrivate } from "../../process/files/write-private.ts";
 import { readText } from "../../process/files/read-json.ts";
+import { writePrivate } from "../../process/files/write-private.ts";
 import { INVITED_MARKER } from "../../src/replica/membership/joined-marker.ts";
 import { storeDirectory } from "../disk-store/objects.ts";
 import {

@@ -11,12 +11,12 @@ import type { Addressee } from "../server/call-host.ts";
 import { pathsIn } from "../system/paths.ts";
 import { warn } from "../terminal/output.ts";
 import { withProgress } from "../terminal/progress.ts";
-import { addressees, ClusterLink, type Member, POLL_INTERVAL_MS, peersIn, isVoter } from "./cluster-link.ts";
-import { findSettingsMismatch, otherVoters } from "./settings-check.ts";
+import { addressees, ClusterLink, isVoter, type Member, POLL_INTERVAL_MS, peersIn } from "./cluster-link.ts";
 import { Eviction } from "./eviction.ts";
 import { readHost } from "./host-files.ts";
 import { HOST_UNIT } from "./host-service.ts";
 import type { Machine } from "./machine.ts";
+import { findSettingsMismatch, otherVoters } from "./settings-check.ts";
 
 /**
  * How long to wait for a learner to catch up, which can mean downloading gigabytes. After that, the operator

@@ -8,7 +8,7 @@ import { backupWith } from "../backup/generations.ts";
 import { requireOwnEntries } from "../backup/ownership.ts";
 import { clientUrls } from "../host-settings/public-names.ts";
 import { configurationIn } from "../tokens/secrets-file.ts";
-import { type BackupDestination, resolveBackupDestination, requireNoOtherJob } from "./backup-job.ts";
+import { type BackupDestination, requireNoOtherJob, resolveBackupDestination } from "./backup-job.ts";
 import type { Found } from "./inspect.ts";
 import type { Restore } from "./plan-restore.ts";
 import type { Source } from "./plan-source.ts";

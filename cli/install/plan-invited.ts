@@ -6,11 +6,11 @@ import { keysOf } from "../hosts/init.ts";
 import { listeningAt } from "../server/host-process.ts";
 import { portState } from "../system/ports.ts";
 import { addressees, ClusterLink, ownHost, peersIn } from "./cluster-link.ts";
-import { findSettingsMismatch, otherVoters } from "./settings-check.ts";
 import { Eviction } from "./eviction.ts";
 import { differentHostError, type Found, type Installed } from "./inspect.ts";
 import type { Invitation } from "./invitation.ts";
 import type { InstallOptions } from "./options.ts";
+import { findSettingsMismatch, otherVoters } from "./settings-check.ts";
 
 export interface Invited {
   readonly type: "invited";

@@ -2,7 +2,7 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { Problem } from "../../process/problem.ts";
 import type { Health } from "../../src/api/cluster.ts";
-import { type OwnHost, ownHost, ownView, POLL_INTERVAL_MS, isVoter } from "./cluster-link.ts";
+import { isVoter, type OwnHost, ownHost, ownView, POLL_INTERVAL_MS } from "./cluster-link.ts";
 import type { HostFiles } from "./host-files.ts";
 
 /** How long to let a cluster become healthy after it wakes up or another host restarts. */

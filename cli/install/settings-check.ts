@@ -9,7 +9,7 @@ import { digestOfTokens } from "../../src/config/token-directory.ts";
 import { isFirstAdmin, isInstallerToken } from "../../src/config/tokens.ts";
 import type { Addressee } from "../server/call-host.ts";
 import { configurationIn } from "../tokens/secrets-file.ts";
-import { type HostLink, POLL_INTERVAL_MS, isVoter } from "./cluster-link.ts";
+import { type HostLink, isVoter, POLL_INTERVAL_MS } from "./cluster-link.ts";
 import type { Texts } from "./host-files.ts";
 import { NEW_TOKEN_MS } from "./session.ts";
 

@@ -19,12 +19,12 @@ import { configurationIn } from "../tokens/secrets-file.ts";
 import { writeWorker } from "../worker/worker.ts";
 import { callOwnReplica, type OwnReplica } from "./call-host.ts";
 import { expiryWarnings } from "./expiry.ts";
-import { transferLeadership } from "./transfer-leadership.ts";
 import { logTo } from "./host-log.ts";
 import { certificatesOf, listeningAt, startHost } from "./host-process.ts";
 import { openHostStore } from "./host-store.ts";
 import { watchSettings } from "./settings-watch.ts";
 import { watchTokens } from "./token-watch.ts";
+import { transferLeadership } from "./transfer-leadership.ts";
 
 /**
  * How long in-flight requests have to finish at shutdown. It is short because a stopping workerd leaves new

@@ -7,11 +7,11 @@ import * as z from "zod";
 import { UsageProblem } from "../../process/problem.ts";
 import type { CircuitResponse } from "../../src/api/circuits.ts";
 import { OPTION_NAMES } from "../../src/api/task-options.ts";
-import { lettersOf, closestMatch } from "../../src/config/closest-match.ts";
+import { closestMatch, lettersOf } from "../../src/config/closest-match.ts";
 import { ExactNumber } from "../../src/proofs/exact-numbers.ts";
 import { blankWarnings, rootOf } from "../../src/proofs/signal-input.ts";
 import { factsOf } from "../../src/proofs/systems/catalog.ts";
-import { isSealed, hasFileReferences, hasParentIds, registeredSubmission } from "../circuits/submission.ts";
+import { hasFileReferences, hasParentIds, isSealed, registeredSubmission } from "../circuits/submission.ts";
 import { warnOnce } from "../connection/target.ts";
 
 const OUTPUT_CONDITIONS = ["sha256", "prefix", "equals"];

@@ -16,12 +16,12 @@ import { InvalidField } from "../../src/proofs/systems/system.ts";
 import { withExtensions } from "../circuits/extensions.ts";
 import { isProverToml } from "../circuits/input.ts";
 import { isSealed, registeredSubmission } from "../circuits/submission.ts";
-import { repeated, integerFlag } from "../connection/flags.ts";
+import { integerFlag, repeated } from "../connection/flags.ts";
 import { type NamedPaths, namedPath } from "../connection/transfers.ts";
 import { resolveTaskId } from "../tasks/task-id.ts";
+import { warn } from "../terminal/output.ts";
 import { withReturn } from "./input-file.ts";
 import { narrowToPublicFields } from "./public-names.ts";
-import { warn } from "../terminal/output.ts";
 
 type Labels = Readonly<Record<string, string>>;
 

@@ -4,9 +4,9 @@ import { hash, randomBytes } from "node:crypto";
 import { existsSync } from "node:fs";
 import { dirname } from "node:path";
 import { parseEnv } from "node:util";
+import { writeAtomically } from "../../process/files/atomic-write.ts";
 import { flush } from "../../process/files/flush.ts";
 import { readJson, readText } from "../../process/files/read-json.ts";
-import { writeAtomically } from "../../process/files/atomic-write.ts";
 import { Problem } from "../../process/problem.ts";
 import { describeWriteError } from "../../process/system-error.ts";
 import {

@@ -1,7 +1,7 @@
 /** Validates requests, and turns zod's errors into readable messages that identify the invalid field. */
 import type { z } from "zod";
-import { type FieldError, type Problem, problem, type Result } from "./problem.ts";
 import { normalizeNulls, unwrapSchema } from "./normalize-body.ts";
+import { type FieldError, type Problem, problem, type Result } from "./problem.ts";
 
 const ERRORS_SHOWN_MAX = 20;
 

@@ -1,10 +1,10 @@
 /** Exports and imports a cluster's data as a stream of lines, so that it never has to fit in memory. */
 import type { Imported } from "../api/exports.ts";
-import { ofType } from "./responses.ts";
 import type { Channel } from "./channel.ts";
 import type { ClusterCalls, ReadOptions } from "./client.ts";
 import { ClientError, reasonOf } from "./errors.ts";
 import { bodyOf, json, linesOf, query } from "./paths.ts";
+import { ofType } from "./responses.ts";
 
 /** Limits for a single import request, which has to be resent in full if it fails. */
 const PART_LINES = 1_024;

@@ -5,11 +5,11 @@
  */
 import { isLoopback } from "../api/loopback.ts";
 import { transferTimeMs } from "../api/transfer-time.ts";
-import { readContent, type Expected, errorFrom, isExpected, NO_CONTENT, readErrorBody } from "./responses.ts";
 import { backoff } from "./backoff.ts";
 import { checkHeaders, encodeBody, notSent } from "./encode.ts";
-import { requestedDelayMs, ClientError, hasCode, isUncertain, isUntrusted, unreachable } from "./errors.ts";
+import { ClientError, hasCode, isUncertain, isUntrusted, requestedDelayMs, unreachable } from "./errors.ts";
 import type { Fallback } from "./fallback.ts";
+import { HostProber } from "./host-prober.ts";
 import {
   clusterFetch,
   describeAddress,
@@ -19,7 +19,7 @@ import {
   warnOfWrongScheme,
 } from "./node-fetch.ts";
 import { fetchWithRedirects } from "./redirects.ts";
-import { HostProber } from "./host-prober.ts";
+import { type Expected, errorFrom, isExpected, NO_CONTENT, readContent, readErrorBody } from "./responses.ts";
 import type { PartBody } from "./stalls.ts";
 
 export interface ClientOptions {

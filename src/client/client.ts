@@ -3,7 +3,7 @@
  * signal. Invalid arguments and problems with local files can also throw other errors.
  */
 
-import type { CircuitResponse, CircuitDefinition, CircuitList, CircuitPaused } from "../api/circuits.ts";
+import type { CircuitDefinition, CircuitList, CircuitPaused, CircuitResponse } from "../api/circuits.ts";
 import type {
   Fault,
   FaultAction,
@@ -27,8 +27,8 @@ import type {
   UpgradeFinalized,
 } from "../api/members.ts";
 import type {
-  OperationResponse,
   OperationFound,
+  OperationResponse,
   OperationState,
   OperationSubmission,
   OperationView,
@@ -43,8 +43,8 @@ import type {
   MerkleSubmission,
   proofFiles,
   Submission,
-  TaskResponse,
   TaskChanged,
+  TaskResponse,
   TaskView,
 } from "../api/tasks.ts";
 import type { TokenPut, TokenRequest, TokenRevoked, TokensListed } from "../api/tokens.ts";
@@ -52,8 +52,8 @@ import type {
   Completed,
   CompletionRequest,
   FailureRequest,
-  HeartbeatResponse,
   HeartbeatRequest,
+  HeartbeatResponse,
   LeaseEnded,
   PullRequest,
   Registered,

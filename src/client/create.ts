@@ -2,7 +2,6 @@
 
 import { KEY_CHECK_MS_MAX, MS_PER_SIGNAL } from "../api/constants.ts";
 import type { List, TaskResponse, TaskView } from "../api/tasks.ts";
-import { type Content, readContent, type Expected, isExpected, NO_CONTENT, ofType } from "./responses.ts";
 import { backupCalls } from "./backup.ts";
 import { submitInParts } from "./batch-parts.ts";
 import { parseCalldata } from "./calldata.ts";
@@ -23,11 +22,12 @@ import { followEvents } from "./event-stream.ts";
 import type { Fallback } from "./fallback.ts";
 import { fileCalls } from "./files.ts";
 import { WorkHints } from "./hints.ts";
-import { idsOf, settleHoldsAfter, settleBatchHoldsAfter } from "./holds.ts";
+import { idsOf, settleBatchHoldsAfter, settleHoldsAfter } from "./holds.ts";
 import { withLeases } from "./leases.ts";
 import { operationCalls } from "./operations.ts";
 import { pagesOf } from "./pages.ts";
 import { at, json, query } from "./paths.ts";
+import { type Content, type Expected, isExpected, NO_CONTENT, ofType, readContent } from "./responses.ts";
 import { submitStrictIfNeeded } from "./strict-submission.ts";
 import { waitForTask, waitForTasks } from "./task-waits.ts";
 import { logWarning } from "./warnings.ts";

@@ -3,11 +3,11 @@
  * received.
  */
 import { HEARTBEAT_HEADER } from "../api/constants.ts";
-import { ofType } from "./responses.ts";
 import { backoff } from "./backoff.ts";
 import { type Channel, pause } from "./channel.ts";
 import type { EventsOptions, StreamedEvent } from "./client.ts";
 import { bodyOf, query } from "./paths.ts";
+import { ofType } from "./responses.ts";
 import { type ServerSentEvent, serverSentEvents } from "./server-sent-events.ts";
 
 /** The heartbeat interval to assume for older clusters, which don't report theirs. */

@@ -5,22 +5,22 @@ import type { FileCheck, FileUpload, ListedFile, StoredFile } from "../api/files
 import type { TaskResult } from "../api/graphs.ts";
 import type { List } from "../api/tasks.ts";
 import { byteCount } from "../proofs/byte-count.ts";
-import { FILE, hashOf, NO_CONTENT } from "./responses.ts";
 import { backoff } from "./backoff.ts";
-import { type Channel, sendDelete, pause } from "./channel.ts";
+import { type Channel, pause, sendDelete } from "./channel.ts";
 import { notSent } from "./encode.ts";
-import { requestedDelayMs, ClientError, reasonOf } from "./errors.ts";
+import { ClientError, reasonOf, requestedDelayMs } from "./errors.ts";
 import { forgetHolds, trackHold } from "./holds.ts";
 import {
   type FileSource,
   type Hash,
-  throwNodeRequired,
-  type OpenFile,
   nodeModule,
+  type OpenFile,
   sourceOf,
+  throwNodeRequired,
   writeAt,
 } from "./node-files.ts";
 import { at, json, query } from "./paths.ts";
+import { FILE, hashOf, NO_CONTENT } from "./responses.ts";
 import { save } from "./save-file.ts";
 import { PartBody, stall } from "./stalls.ts";
 

@@ -1,6 +1,7 @@
 /** Builds paths and queries, and reads response bodies. */
-import { readContent } from "./responses.ts";
+
 import { ClientError } from "./errors.ts";
+import { readContent } from "./responses.ts";
 
 export function query(parameters: Readonly<Record<string, string | number | boolean | undefined>>): string {
   const search = new URLSearchParams();

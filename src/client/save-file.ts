@@ -1,6 +1,7 @@
 /** Saves a file in Node so that it only appears once it is complete and verified. */
-import { throwNodeRequired, type OpenFile, nodeModule, sourceOf } from "./node-files.ts";
+
 import { checkDestination } from "./node-fetch.ts";
+import { nodeModule, type OpenFile, sourceOf, throwNodeRequired } from "./node-files.ts";
 
 /**
  * Errors after which we fall back to writing in place. A file can be writable but not replaceable if it is

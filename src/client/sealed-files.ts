@@ -14,10 +14,10 @@ import {
 } from "./files.ts";
 import {
   type FileSource,
-  throwNodeRequired,
-  type OpenFile,
   nodeModule,
+  type OpenFile,
   sourceOf,
+  throwNodeRequired,
   writeAt,
 } from "./node-files.ts";
 import { save } from "./save-file.ts";

@@ -7,8 +7,8 @@ import type { EndedTasks, TaskResponse, TaskView } from "../api/tasks.ts";
 import { type Call, type Channel, pause } from "./channel.ts";
 import { deferred } from "./deferred.ts";
 import { hasCode } from "./errors.ts";
-import { at, json, query } from "./paths.ts";
 import { checkTaskId, checkTaskIds } from "./node-fetch.ts";
+import { at, json, query } from "./paths.ts";
 
 /**
  * A finished task, or a `not-found` placeholder for one that doesn't exist, for example because it was

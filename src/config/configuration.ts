@@ -6,8 +6,8 @@
 
 import { type LogFormat, log } from "../telemetry/log.ts";
 import { type LastBackup, lastBackupIn } from "./backup-status.ts";
-import { S3_VARIABLES, type StoreSettings, storeSettings } from "./file-store.ts";
 import { misspelledVariables } from "./closest-match.ts";
+import { S3_VARIABLES, type StoreSettings, storeSettings } from "./file-store.ts";
 import { PendingSettings } from "./pending-settings.ts";
 import { HINTS_WITHIN, type Jurisdiction } from "./regions.ts";
 import { sharedKey } from "./shared-key.ts";

@@ -11,7 +11,7 @@ import { Icon, type IconName } from "./parts/icon.tsx";
 import { Notices } from "./parts/notices.tsx";
 import { Shortcuts } from "./parts/shortcuts.tsx";
 import { SignIn } from "./parts/sign-in.tsx";
-import { navigate, href, route, type ViewName } from "./routes.ts";
+import { href, navigate, route, type ViewName } from "./routes.ts";
 import { resolveSearch } from "./search.ts";
 import { switchTheme, theme } from "./theme.ts";
 import { View } from "./view.tsx";

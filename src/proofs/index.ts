@@ -14,7 +14,7 @@ export type {
   WitnessInput,
 } from "./circuit.ts";
 export { newBlinding } from "./field.ts";
-export { runToCompletion, type IsDecided, afterYield, type Steps } from "./steps.ts";
+export { afterYield, type IsDecided, runToCompletion, type Steps } from "./steps.ts";
 
 function byName(list: readonly Circuit[]): ReadonlyMap<string, Circuit> {
   return new Map(list.map((circuit) => [circuit.name, circuit]));

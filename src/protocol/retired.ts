@@ -5,7 +5,7 @@
 import type { Configuration } from "../config/configuration.ts";
 import { JURISDICTIONS } from "../config/regions.ts";
 import type { ReplicaName, ReplicaStub } from "./rpc.ts";
-import { type ReplicaBindings, stubsOf, inJurisdiction } from "./stubs.ts";
+import { inJurisdiction, type ReplicaBindings, stubsOf } from "./stubs.ts";
 
 export const RETIRED_PATH = "/retired";
 

@@ -25,7 +25,7 @@ import { ReadIndex } from "./consensus/read-index.ts";
 import { InvocationTimer } from "./consensus/timer.ts";
 import { ClientSlots } from "./events/client-slots.ts";
 import { EventStreams } from "./events/event-streams.ts";
-import { queryWithPending, PendingOperations } from "./events/pending-operations.ts";
+import { PendingOperations, queryWithPending } from "./events/pending-operations.ts";
 import { PendingTokens } from "./events/pending-tokens.ts";
 import { TaskWaits } from "./events/task-waits.ts";
 import { unknownVersion, withVersion } from "./leader/admission.ts";

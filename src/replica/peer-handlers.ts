@@ -3,12 +3,12 @@
 import type { Configuration } from "../config/configuration.ts";
 import { findProbe } from "../files/same-store.ts";
 import {
-  type ResponseMetadata,
   encodeResponse,
   ephemeralEvents,
   type PeerBody,
   type PeerMessage,
   type PeerRefusal,
+  type ResponseMetadata,
 } from "../protocol/codec.ts";
 import type { JsonText } from "../protocol/json-text.ts";
 import { nameOf } from "../protocol/replica-id.ts";

@@ -2,13 +2,13 @@
 
 import { nameOf } from "../protocol/replica-id.ts";
 import type {
-  ReplicaResponse,
   Consistency,
   Declined,
   HeartbeatResult,
   ImportLines,
   Observations,
   ReplicaCalls,
+  ReplicaResponse,
   ReplicaStreams,
 } from "../protocol/rpc.ts";
 import { LIMITED_HEADER } from "../protocol/rpc.ts";

@@ -15,7 +15,7 @@ import type { ClusterView } from "../api/members.ts";
 import { type Problem, problem } from "../api/problem.ts";
 import { hostFounding } from "../protocol/host-founding.ts";
 import { RemoteReplica } from "../protocol/remote-replica.ts";
-import type { ReplicaResponse, Declined, ReplicaName, ReplicaStub, Unavailable } from "../protocol/rpc.ts";
+import type { Declined, ReplicaName, ReplicaResponse, ReplicaStub, Unavailable } from "../protocol/rpc.ts";
 import { isRecent } from "./recent.ts";
 
 /**

@@ -17,7 +17,7 @@ import type { TaskRecord } from "./records.ts";
 import { RULE } from "./rules.ts";
 import { CIRCUITS, resultOf } from "./state/file-registry.ts";
 import type { State } from "./state/state.ts";
-import type { VisibleFile, TaskView } from "./views.ts";
+import type { TaskView, VisibleFile } from "./views.ts";
 
 /**
  * Returns the error for a missing or inaccessible file.

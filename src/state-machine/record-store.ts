@@ -7,16 +7,16 @@ import type { FilePointer, FileRecord } from "./file-records.ts";
 import type { ChildrenRecord, GraphStep } from "./graph-records.ts";
 import type {
   AddressRecord,
-  IdempotencyRecord,
   AttemptRecord,
   BucketRecord,
+  CachedOutcome,
   CircuitDefinitionRecord,
   CircuitRecord,
-  CachedOutcome,
   ContentRecord,
   EndedEntry,
   EventRecord,
   HistoryRecord,
+  IdempotencyRecord,
   InputRecord,
   KeyEntry,
   LocationRecord,

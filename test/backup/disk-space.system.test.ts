@@ -11,10 +11,10 @@ import {
   backupsIn,
   backupsWith,
   deleteWork,
+  disableHardLinks,
   exportIn,
   interceptRequests,
   newCluster,
-  disableHardLinks,
   type Work,
 } from "./support.ts";
 

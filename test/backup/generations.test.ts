@@ -22,11 +22,12 @@ import { initHost, runHost } from "../files/one-host.ts";
 import { hashOfStored, TROIKA_TOKENS } from "../files/support.ts";
 import {
   addWork,
-  convertToLegacyBackup,
   at,
   backupsIn,
   backupsWith,
+  convertToLegacyBackup,
   deleteWork,
+  disableHardLinks,
   exportIn,
   exportOf,
   firstPartIn,
@@ -34,9 +35,8 @@ import {
   interceptRequests,
   newCluster,
   newDirectory,
-  withLocalTime,
-  disableHardLinks,
   type Work,
+  withLocalTime,
 } from "./support.ts";
 
 const datesIn = (directory: string) =>

@@ -13,8 +13,8 @@ import releases from "../release/releases.json" with { type: "json" };
 import { recorded } from "../upgrade/recorded.ts";
 import {
   addWork,
-  convertToLegacyBackup,
   backupsIn,
+  convertToLegacyBackup,
   copyOf,
   deleteWork,
   exportIn,

@@ -20,7 +20,7 @@ import { isDeepStrictEqual, parseEnv, promisify } from "node:util";
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from "vitest";
 import { INSTALLATION as ROOT } from "../../process/installation.ts";
 import { type Client, createClient } from "../../src/client/index.ts";
-import { seededBytes, hashOfStored } from "../files/support.ts";
+import { hashOfStored, seededBytes } from "../files/support.ts";
 import { hasS3, type S3Server, startS3 } from "../support/s3.ts";
 import { startWorkerd, type Workerd } from "../support/workerd.ts";
 

@@ -10,7 +10,7 @@ import { serveDiskStore } from "../../cli/disk-store/server.ts";
 import { createClient } from "../../src/client/index.ts";
 import { troika } from "../cli/in-process.ts";
 import { ready, startCluster } from "../cluster/harness.ts";
-import { seededBytes, hashOfStored } from "../files/support.ts";
+import { hashOfStored, seededBytes } from "../files/support.ts";
 import { hasS3, startS3 } from "../support/s3.ts";
 
 /** A sequence of stores in which every possible transition occurs once. */

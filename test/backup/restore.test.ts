@@ -19,7 +19,7 @@ import type { FileUpload } from "../../src/api/files.ts";
 import { createClient, type StoredFile } from "../../src/client/index.ts";
 import { troika } from "../cli/in-process.ts";
 import { ready, startCluster } from "../cluster/harness.ts";
-import { seededBytes, hashOfStored, sha256Of, TROIKA_TOKENS } from "../files/support.ts";
+import { hashOfStored, seededBytes, sha256Of, TROIKA_TOKENS } from "../files/support.ts";
 import { type MemoryBucket, startMemoryBucket } from "../support/memory-bucket.ts";
 import { interceptRequests } from "./support.ts";
 

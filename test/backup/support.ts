@@ -16,7 +16,7 @@ import { type Client, createClient, type StoredFile } from "../../src/client/ind
 import type { FileRecord } from "../../src/state-machine/file-records.ts";
 import { troika } from "../cli/in-process.ts";
 import { ready, startCluster } from "../cluster/harness.ts";
-import { seededBytes, registerAndPull, sha256Of } from "../files/support.ts";
+import { registerAndPull, seededBytes, sha256Of } from "../files/support.ts";
 import { startMemoryBucket } from "../support/memory-bucket.ts";
 
 export function newDirectory(): string {

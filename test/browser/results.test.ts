@@ -4,7 +4,7 @@ import { afterAll, beforeAll, beforeEach, describe, expect, test } from "vitest"
 import { type Client, createClient } from "../../src/client/index.ts";
 import { systemCapabilities } from "../../src/proofs/systems/index.ts";
 import { recorded, SCHEMES } from "../circuits/index.ts";
-import { seededBytes, registerAndPull } from "../files/support.ts";
+import { registerAndPull, seededBytes } from "../files/support.ts";
 import { browserMissing } from "./browser.ts";
 import { faultlessVisit } from "./faultless-visit.ts";
 import { openStage, type Stage } from "./stage.ts";

@@ -8,12 +8,12 @@ import { wtns } from "snarkjs";
 import { afterAll, describe, expect, test } from "vitest";
 import { listedSignals, symbolSignals } from "../../cli/circuits/signals.ts";
 import { readSignals } from "../../src/proofs/signal-input.ts";
-import { BadFile, readProvingKey, parseWitness } from "../../worker-sim/prover/files/binary-files.ts";
 import { type Calculator, loadCalculator } from "../../worker-sim/prover/calculator/calculator.ts";
 import {
   initialMemoryBytes,
   withFastExponentiation,
 } from "../../worker-sim/prover/calculator/calculator-code.ts";
+import { BadFile, parseWitness, readProvingKey } from "../../worker-sim/prover/files/binary-files.ts";
 import { CIRCUITS, circuitFiles, recorded, SCHEMES } from "./index.ts";
 
 const directory = mkdtempSync(join(tmpdir(), "troika-files-"));

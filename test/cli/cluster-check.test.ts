@@ -4,7 +4,7 @@
 import { afterEach, expect, type TestContext, test, vi } from "vitest";
 import { createClient } from "../../src/client/index.ts";
 import { verdictOf } from "../../src/dashboard/model/verdict.ts";
-import { respondWith, respondWithError, hangUp, scriptedServer } from "../client/scripted-server.ts";
+import { hangUp, respondWith, respondWithError, scriptedServer } from "../client/scripted-server.ts";
 import { eventually, startClusterForTest } from "../cluster/harness.ts";
 import { tokenEntryOf } from "../support/tokens.ts";
 import { troika } from "./in-process.ts";

@@ -9,7 +9,7 @@ import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { afterAll, afterEach, describe, expect, test, vi } from "vitest";
-import { validateConfiguration, deploy } from "../../cli/commands/deploy.ts";
+import { deploy, validateConfiguration } from "../../cli/commands/deploy.ts";
 import {
   addressOf,
   findIncompatibility,

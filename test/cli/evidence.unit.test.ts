@@ -11,7 +11,7 @@ import { servingOldHosts } from "../../cli/install/old-cluster.ts";
 import { pathsIn } from "../../cli/system/paths.ts";
 import { createClient } from "../../src/client/index.ts";
 import { VERSIONS } from "../../src/protocol/versions.ts";
-import { respondWith, respondWithError, hangUp, scriptedServer } from "../client/scripted-server.ts";
+import { hangUp, respondWith, respondWithError, scriptedServer } from "../client/scripted-server.ts";
 import { troika } from "./in-process.ts";
 
 const NAMES = ["coordinator-1", "coordinator-2", "coordinator-3"];

@@ -14,7 +14,7 @@ import { fileURLToPath } from "node:url";
 import { afterAll, afterEach, beforeAll, expect, test } from "vitest";
 import { createClient } from "../../src/client/index.ts";
 import { eventually } from "../cluster/harness.ts";
-import { seededBytes, hashOfStored } from "../files/support.ts";
+import { hashOfStored, seededBytes } from "../files/support.ts";
 import { areFree, freeClusterPort } from "../support/cluster-port.ts";
 
 const ROOT = fileURLToPath(new URL("../../", import.meta.url));

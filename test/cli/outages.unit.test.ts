@@ -2,7 +2,7 @@
 import { afterEach, expect, test, vi } from "vitest";
 import { follow } from "../../cli/commands/watch.ts";
 import { createClient } from "../../src/client/index.ts";
-import { respondWith, respondWithError, hangUp, scriptedServer } from "../client/scripted-server.ts";
+import { hangUp, respondWith, respondWithError, scriptedServer } from "../client/scripted-server.ts";
 
 const taskId = "019b5f3a-0000-7000-8000-000000000000";
 const task = { task_id: taskId, circuit: "blocks", worker_id: "gpu", max_attempts: 4 };

@@ -9,7 +9,7 @@ import { DatabaseSync } from "node:sqlite";
 import { afterEach, beforeEach, describe, expect, test, vi } from "vitest";
 import { type Layout, layoutOf } from "../../cli/local-cluster/layout.ts";
 import { emptyState, openState, requireDirectory } from "../../cli/local-cluster/state.ts";
-import { runningCluster, acquireLock } from "../../process/lock.ts";
+import { acquireLock, runningCluster } from "../../process/lock.ts";
 import { VERSIONS } from "../../src/protocol/versions.ts";
 import { unpackStorage } from "../upgrade/recorded.ts";
 

@@ -11,7 +11,7 @@ import { type Client, createClient } from "../../src/client/index.ts";
 import { circuits } from "../../src/proofs/index.ts";
 import { type Cluster, eventually, followersOf, ready, startCluster } from "../cluster/harness.ts";
 import { timed } from "../router/fake-group.ts";
-import { respondWith, errorOf, respondWithError, hangUp, scriptedServer } from "./scripted-server.ts";
+import { errorOf, hangUp, respondWith, respondWithError, scriptedServer } from "./scripted-server.ts";
 
 const accepted = respondWith(202, {
   success: true,

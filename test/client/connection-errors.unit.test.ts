@@ -10,7 +10,7 @@ import { promisify } from "node:util";
 import { expect, onTestFinished, test } from "vitest";
 import { makeCertificate } from "../../cli/local-cluster/certificate.ts";
 import { createClient } from "../../src/client/index.ts";
-import { respondWith, errorOf, scriptedServer } from "./scripted-server.ts";
+import { errorOf, respondWith, scriptedServer } from "./scripted-server.ts";
 
 async function listening(server: Server): Promise<string> {
   onTestFinished(() => void server.close());

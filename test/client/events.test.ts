@@ -6,7 +6,7 @@ import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { createClient } from "../../src/client/index.ts";
 import { serverSentEvents } from "../../src/client/server-sent-events.ts";
 import { allHealthy, type Cluster, leaderOf, ready, startCluster } from "../cluster/harness.ts";
-import { respondWith, errorOf, respondWithError, hangUp, scriptedServer } from "./scripted-server.ts";
+import { errorOf, hangUp, respondWith, respondWithError, scriptedServer } from "./scripted-server.ts";
 
 /**
  * Returns a handler that streams `text`, and then drops the connection or, if `cut` is false, ends the

@@ -8,7 +8,7 @@ import { expect, test } from "vitest";
 import { backoff, parseRetryAfterMs } from "../../src/client/backoff.ts";
 import { createClient } from "../../src/client/index.ts";
 import { retryUntilFinal } from "../../worker-sim/pool/delivery/delivery.ts";
-import { respondWith, errorOf, scriptedServer } from "./scripted-server.ts";
+import { errorOf, respondWith, scriptedServer } from "./scripted-server.ts";
 
 const list = respondWith(200, { items: [] });
 

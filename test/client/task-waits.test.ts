@@ -4,7 +4,7 @@ import { WAITED_TASKS_MAX } from "../../src/api/constants.ts";
 import type { EndedTasks } from "../../src/api/tasks.ts";
 import { type Client, createClient, type EndedTask } from "../../src/client/index.ts";
 import { type Cluster, eventually, ready, startCluster } from "../cluster/harness.ts";
-import { respondWith, errorOf, respondWithError, scriptedServer } from "./scripted-server.ts";
+import { errorOf, respondWith, respondWithError, scriptedServer } from "./scripted-server.ts";
 
 const PATH = "/api/v1/tasks/batch/wait";
 const UNKNOWN = "00000000-0000-4000-8000-000000000000";

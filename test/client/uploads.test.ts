@@ -7,7 +7,7 @@ import { afterEach, expect, onTestFinished, test, vi } from "vitest";
 import { createClient } from "../../src/client/index.ts";
 import { streamPart } from "../../src/client/part-stream.ts";
 import { PartBody, stall } from "../../src/client/stalls.ts";
-import { respondWith, errorOf, respondWithError } from "./scripted-server.ts";
+import { errorOf, respondWith, respondWithError } from "./scripted-server.ts";
 
 const usualMs = stall.ms;
 afterEach(() => {

@@ -9,14 +9,14 @@ import type { AddressInfo } from "node:net";
 import { describe, expect, type TestContext, test } from "vitest";
 import type { StoredFile } from "../../src/client/index.ts";
 import type { Operation } from "./driver.ts";
+import { ALL, hasToolchains, OTHERS, shell } from "./programs.ts";
 import {
   accessRedirect,
   edgeError,
-  NON_RETRYABLE_RESPONSES,
   GATEWAY_BUSY,
   LOGIN_PAGE,
+  NON_RETRYABLE_RESPONSES,
 } from "./proxy-responses.ts";
-import { ALL, hasToolchains, OTHERS, shell } from "./programs.ts";
 import { pythonPath } from "./python-path.ts";
 import { faultSequence, startRelays } from "./relays.ts";
 import {

@@ -2,7 +2,7 @@
  * Canned responses from proxies and gateways, for the relays to send. The Cloudflare ones are based on its
  * documentation: "Error responses" for the edge, and the pages on Access and challenges.
  */
-import type { Reply, RecordedRequest } from "./relays.ts";
+import type { RecordedRequest, Reply } from "./relays.ts";
 
 const page = (title: string) =>
   `<!DOCTYPE html>\n<html><head><style>${"body { margin: 0 } ".repeat(20)}</style><title>${title}</title></head></html>`;

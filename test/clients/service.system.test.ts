@@ -6,8 +6,8 @@ import { randomBytes, randomUUID } from "node:crypto";
 import { describe, expect, test } from "vitest";
 import { eventually } from "../cluster/harness.ts";
 import type { DriverResponse } from "./driver.ts";
-import { edgeError } from "./proxy-responses.ts";
 import { ALL, hasToolchains } from "./programs.ts";
+import { edgeError } from "./proxy-responses.ts";
 import { faultSequence, type Reply } from "./relays.ts";
 import {
   cluster,

@@ -11,7 +11,7 @@ import { describe, expect, test } from "vitest";
 import { WAITED_TASKS_MAX } from "../../src/api/constants.ts";
 import { eventually } from "../cluster/harness.ts";
 import { ALL, hasToolchains } from "./programs.ts";
-import type { Reply, RecordedRequest } from "./relays.ts";
+import type { RecordedRequest, Reply } from "./relays.ts";
 import { cluster, connect, each, idleTask, useCluster } from "./suite.ts";
 
 const WAIT = /^GET \/api\/v1\/tasks\//;

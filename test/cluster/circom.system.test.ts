@@ -20,7 +20,7 @@ import {
   recorded,
   type Scheme,
 } from "../circuits/index.ts";
-import { SHAPES, randomInput } from "../circuits/random-inputs.ts";
+import { randomInput, SHAPES } from "../circuits/random-inputs.ts";
 import { troika } from "../cli/in-process.ts";
 import { seeded } from "../proofs/random.ts";
 import { type FileServer, startFileServer } from "../worker-sim/artifacts/file-server.ts";

@@ -1,15 +1,15 @@
 /** Tests single-replica and five-replica clusters. */
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import {
-  postUntilAcknowledged,
   allHealthy,
   type Cluster,
   event,
   healthyResponse,
   leaderOf,
+  postUntilAcknowledged,
   ready,
-  waitUntilApplied,
   startCluster,
+  waitUntilApplied,
 } from "./harness.ts";
 import { LONG_LEASES, prove, submitTask, TestProver, taskOf } from "./provers.ts";
 import { prover } from "./shared-prover.ts";

@@ -6,11 +6,11 @@
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import type { ClusterView } from "../../src/api/members.ts";
 import {
-  postUntilAcknowledged,
   type Cluster,
   event,
   eventually,
   healthyResponse,
+  postUntilAcknowledged,
   ready,
   startCluster,
 } from "./harness.ts";

@@ -6,16 +6,16 @@ import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import type { Appended, EventList } from "../../src/api/events.ts";
 import type { ProblemBody } from "../../src/api/problem.ts";
 import {
-  postUntilAcknowledged,
   allHealthy,
   type Cluster,
   event,
   eventually,
   followersOf,
   leaderOf,
+  postUntilAcknowledged,
   ready,
-  waitUntilApplied,
   startCluster,
+  waitUntilApplied,
 } from "./harness.ts";
 import { expectEarlyResponse } from "./long-polls.ts";
 import { openStream, type Received } from "./streams.ts";

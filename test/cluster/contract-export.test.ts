@@ -4,13 +4,13 @@
  */
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import {
-  postUntilAcknowledged,
   type Cluster,
   event,
   leaderOf,
+  postUntilAcknowledged,
   ready,
-  waitUntilApplied,
   startCluster,
+  waitUntilApplied,
 } from "./harness.ts";
 
 const EXPORT = "/api/v1/cluster/export";

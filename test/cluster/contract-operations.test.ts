@@ -9,10 +9,10 @@ import {
   eventually,
   followersOf,
   leaderOf,
-  startClusterForTest,
   ready,
-  waitUntilApplied,
   startCluster,
+  startClusterForTest,
+  waitUntilApplied,
 } from "./harness.ts";
 
 /** Long election timeouts, so that an isolated leader can still receive a request before it steps down. */

@@ -4,7 +4,7 @@ import { afterAll, beforeAll, expect, test } from "vitest";
 import type { LeaseOffer } from "../../src/api/workers.ts";
 import { type Client, createClient } from "../../src/client/index.ts";
 import { troika } from "../cli/in-process.ts";
-import { type Cluster, eventually, ready, waitUntilApplied, startCluster } from "./harness.ts";
+import { type Cluster, eventually, ready, startCluster, waitUntilApplied } from "./harness.ts";
 import { databaseOf } from "./storage.ts";
 
 let cluster: Cluster;

@@ -11,10 +11,10 @@
 import { parseArgs } from "node:util";
 import { Random } from "../raft/simulation/random.ts";
 import { ClusterController, REPLICAS } from "../support/cluster-controller.ts";
+import type { CrashPlan } from "../support/crash-points.ts";
 import { pause } from "../support/load/clients.ts";
 import { startLoad } from "../support/load/load.ts";
 import { differences } from "../support/records.ts";
-import type { CrashPlan } from "../support/crash-points.ts";
 import { startWorkerd } from "../support/workerd.ts";
 import { recordsIn } from "./storage.ts";
 

@@ -5,12 +5,12 @@
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import type { ProblemBody } from "../../src/api/problem.ts";
 import {
-  postUntilAcknowledged,
   type Cluster,
   event,
+  postUntilAcknowledged,
   ready,
-  waitUntilApplied,
   startCluster,
+  waitUntilApplied,
 } from "./harness.ts";
 import { expectProblem } from "./problems.ts";
 

@@ -5,12 +5,12 @@
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { type Findings, startLoad } from "../support/load/load.ts";
 import {
-  postUntilAcknowledged,
   allHealthy,
   type Cluster,
   event,
   eventually,
   leaderOf,
+  postUntilAcknowledged,
   ready,
   startCluster,
 } from "./harness.ts";

@@ -1,5 +1,5 @@
 /** Helpers for checking that a cluster was bootstrapped only once, based on its events and its log output. */
-import { postUntilAcknowledged, type Cluster, event } from "./harness.ts";
+import { type Cluster, event, postUntilAcknowledged } from "./harness.ts";
 
 export async function write(cluster: Cluster, kind: string): Promise<number> {
   return Number((await postUntilAcknowledged(cluster, "/events", event(kind, {}), kind)).seq);

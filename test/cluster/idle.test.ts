@@ -1,12 +1,12 @@
 /** Tests the status that an idle cluster reports, before and after its replicas are evicted from memory. */
 import { afterAll, beforeAll, expect, test } from "vitest";
 import {
-  postUntilAcknowledged,
   type Cluster,
   event,
   eventually,
   followersOf,
   leaderOf,
+  postUntilAcknowledged,
   ready,
   startCluster,
 } from "./harness.ts";

@@ -10,8 +10,8 @@ import {
   followersOf,
   leaderOf,
   ready,
-  waitUntilApplied,
   startCluster,
+  waitUntilApplied,
 } from "./harness.ts";
 import { submitTask, TestProver, taskOf } from "./provers.ts";
 import { rawRequest } from "./raw-request.ts";

@@ -9,8 +9,8 @@ import {
   eventually,
   leaderOf,
   ready,
-  waitUntilApplied,
   startCluster,
+  waitUntilApplied,
 } from "./harness.ts";
 
 let cluster: Cluster;

@@ -6,7 +6,7 @@ import { readFile } from "node:fs/promises";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { metricsPage } from "../../scripts/make-metrics.ts";
 import { taskStatuses } from "../../src/api/constants.ts";
-import { allHealthy, type Cluster, leaderOf, ready, waitUntilApplied, startCluster } from "./harness.ts";
+import { allHealthy, type Cluster, leaderOf, ready, startCluster, waitUntilApplied } from "./harness.ts";
 import { LONG_LEASES, prove, submitTask, TestProver } from "./provers.ts";
 import { prover } from "./shared-prover.ts";
 

@@ -5,15 +5,15 @@
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import type { ProblemBody } from "../../src/api/problem.ts";
 import {
-  postUntilAcknowledged,
   allHealthy,
   type Cluster,
   event,
   eventually,
   leaderOf,
+  postUntilAcknowledged,
   ready,
-  waitUntilApplied,
   startCluster,
+  waitUntilApplied,
 } from "./harness.ts";
 import { submitTask, TestProver, taskOf } from "./provers.ts";
 

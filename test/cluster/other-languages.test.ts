@@ -16,7 +16,7 @@ import { createPool } from "../../worker-sim/pool/pool.ts";
 import { troika } from "../cli/in-process.ts";
 import { exactValueOf, jsonTexts } from "../support/json-texts.ts";
 import fc from "../support/properties.ts";
-import { type Cluster, eventually, startClusterForTest, ready, startCluster } from "./harness.ts";
+import { type Cluster, eventually, ready, startCluster, startClusterForTest } from "./harness.ts";
 
 const BATCH = "/api/v1/tasks/batch";
 const FILE = { url: "https://files.example/trace", bytes: 1, sha256: "2d".repeat(32) };

@@ -12,8 +12,8 @@ import {
   followersOf,
   leaderOf,
   ready,
-  waitUntilApplied,
   startCluster,
+  waitUntilApplied,
 } from "./harness.ts";
 import { LONG_LEASES, submitTask, TestProver, taskOf } from "./provers.ts";
 

@@ -5,7 +5,7 @@
  */
 import { afterAll, beforeAll, expect, test } from "vitest";
 import type { Observed } from "../support/production-rules.ts";
-import { postUntilAcknowledged, type Cluster, event, eventually, ready, startCluster } from "./harness.ts";
+import { type Cluster, event, eventually, postUntilAcknowledged, ready, startCluster } from "./harness.ts";
 
 let cluster: Cluster;
 beforeAll(async () => {

@@ -5,7 +5,7 @@ import { afterAll, beforeAll, describe, expect, onTestFinished, test } from "vit
 import { type Client, createClient, ExactNumber } from "../../src/client/index.ts";
 import { pythonPath } from "../clients/python-path.ts";
 import { freePort } from "../support/ports.ts";
-import { type Cluster, eventually, leaderOf, startClusterForTest, ready, startCluster } from "./harness.ts";
+import { type Cluster, eventually, leaderOf, ready, startCluster, startClusterForTest } from "./harness.ts";
 
 const DIRECTORY = new URL("../../examples/python", import.meta.url);
 const hasPython = spawnSync("python3", ["--version"]).status === 0;

@@ -11,8 +11,8 @@ import {
   eventually,
   leaderOf,
   ready,
-  waitUntilApplied,
   startCluster,
+  waitUntilApplied,
 } from "./harness.ts";
 import { LONG_LEASES, prove, submitTask, TestProver, taskOf } from "./provers.ts";
 import { prover } from "./shared-prover.ts";

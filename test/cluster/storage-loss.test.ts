@@ -7,8 +7,8 @@ import {
   event,
   eventually,
   leaderOf,
-  startClusterForTest,
   ready,
+  startClusterForTest,
   waitUntilApplied,
 } from "./harness.ts";
 import { loseStorage } from "./storage.ts";

@@ -9,7 +9,7 @@ import type { Duplex } from "node:stream";
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from "vitest";
 import { createClient, type WorkHints } from "../../src/client/index.ts";
 import { circuitsOf } from "../../src/proofs/index.ts";
-import { type Cluster, eventually, leaderOf, ready, waitUntilApplied, startCluster } from "./harness.ts";
+import { type Cluster, eventually, leaderOf, ready, startCluster, waitUntilApplied } from "./harness.ts";
 import { TestProver, taskOf } from "./provers.ts";
 
 const LEASE_MS = 1_500;

@@ -2,8 +2,8 @@ import { expect, test } from "vitest";
 import type { CircuitHistory, History } from "../../src/api/history.ts";
 import { detailOf, failureGroups } from "../../src/dashboard/model/attention.ts";
 import {
-  formatQuantile,
   downsample,
+  formatQuantile,
   overall,
   quantile,
   quantiles,

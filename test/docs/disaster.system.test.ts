@@ -15,8 +15,8 @@ import { createClient, type StoredFile } from "../../src/client/index.ts";
 import { type Produce, runPool } from "../../worker-sim/pool/library.ts";
 import { allHealthy, type Cluster, eventually, ready, startCluster } from "../cluster/harness.ts";
 import { loseStorage } from "../cluster/storage.ts";
-import { seededBytes, hashOfStored, sha256Of } from "../files/support.ts";
-import { checkoutCommands, runTranscriptCommand, openShell, parseGuide } from "./guide.ts";
+import { hashOfStored, seededBytes, sha256Of } from "../files/support.ts";
+import { checkoutCommands, openShell, parseGuide, runTranscriptCommand } from "./guide.ts";
 
 const TOKEN = "of-the-operator-in-a-disaster";
 const TROIKA_TOKENS = JSON.stringify([

@@ -14,10 +14,10 @@ import { allHealthy, type Cluster, eventually, ready, startCluster } from "../cl
 import { DEPLOYED_GUIDES, textOf } from "./examples.ts";
 import {
   checkoutCommands,
-  runTranscriptCommand,
   openShell,
   parseGuide,
   patternOf,
+  runTranscriptCommand,
   type Shell,
 } from "./guide.ts";
 import { GuideHosts } from "./guide-hosts.ts";

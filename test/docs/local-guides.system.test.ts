@@ -17,7 +17,7 @@ import { addCircuit, type CircuitFiles } from "../../testing/add-circuit.ts";
 import { pythonPath } from "../clients/python-path.ts";
 import { freeClusterPort } from "../support/cluster-port.ts";
 import { checkOf, commandsOf, type Example, examplesOf, isScript, PAGES } from "./examples.ts";
-import { checkoutCommands, runTranscriptCommand, openShell, parseGuide, type Shell } from "./guide.ts";
+import { checkoutCommands, openShell, parseGuide, runTranscriptCommand, type Shell } from "./guide.ts";
 
 /** The setup that a page assumes before its first example. */
 interface Stage {

@@ -9,9 +9,9 @@ import type { FileUpload } from "../../src/api/files.ts";
 import { type Client, createClient } from "../../src/client/index.ts";
 import { type Cluster, eventually, ready, startCluster } from "../cluster/harness.ts";
 import {
-  seededBytes,
   hashOfStored,
   registerAndPull,
+  seededBytes,
   sha256Of,
   TOKENS,
   type Token,

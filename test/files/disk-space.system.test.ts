@@ -7,7 +7,7 @@ import { expect, test } from "vitest";
 import { serveDiskStore } from "../../cli/disk-store/server.ts";
 import { createClient } from "../../src/client/index.ts";
 import { startCluster } from "../cluster/harness.ts";
-import { seededBytes, hashOfStored, sha256Of, TROIKA_TOKENS } from "./support.ts";
+import { hashOfStored, seededBytes, sha256Of, TROIKA_TOKENS } from "./support.ts";
 
 const FULL = { code: "file-limit", message: expect.stringMatching(/disk .* too full.*free up disk space/) };
 

@@ -7,7 +7,7 @@ import { describe, expect, type TestContext, test } from "vitest";
 import { openLocalProxy } from "../../cli/local-cluster/local-proxy.ts";
 import { type Client, createClient } from "../../src/client/index.ts";
 import { ready, startCluster } from "../cluster/harness.ts";
-import { seededBytes, hashOfStored, sha256Of } from "./support.ts";
+import { hashOfStored, seededBytes, sha256Of } from "./support.ts";
 
 /** Starts a cluster whose store has only 3 MB free until `makeRoom` is called. */
 async function nearlyFull(context: TestContext) {

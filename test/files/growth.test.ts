@@ -20,7 +20,7 @@ import type { StateMachine } from "../../src/state-machine/index.ts";
 import { troika } from "../cli/in-process.ts";
 import { eventually } from "../cluster/harness.ts";
 import { initHost, runHost, setVariables } from "./one-host.ts";
-import { seededBytes, hashOfStored, sha256Of } from "./support.ts";
+import { hashOfStored, seededBytes, sha256Of } from "./support.ts";
 
 const bytes = seededBytes("growth", 1_000);
 const RESTORED_PART = `/api/v1/cluster/import/files/${crypto.randomUUID()}/0.a?export_id=${crypto.randomUUID()}&sha256=${sha256Of(bytes)}`;

@@ -8,13 +8,13 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect, onTestFinished, test, vi } from "vitest";
 import { scratchDirectory } from "../../cli/disk-store/objects.ts";
-import { SpaceGuard } from "../../cli/disk-store/space-guard.ts";
 import { serveDiskStore } from "../../cli/disk-store/server.ts";
+import { SpaceGuard } from "../../cli/disk-store/space-guard.ts";
 import { openLocalProxy } from "../../cli/local-cluster/local-proxy.ts";
 import { createClient } from "../../src/client/index.ts";
 import { StoreFull } from "../../src/files/store.ts";
 import { eventually, startCluster } from "../cluster/harness.ts";
-import { seededBytes, hashOfStored, sha256Of, TROIKA_TOKENS } from "./support.ts";
+import { hashOfStored, seededBytes, sha256Of, TROIKA_TOKENS } from "./support.ts";
 
 const secret = crypto.randomUUID();
 const bytes = seededBytes("held", 5e6);

@@ -7,9 +7,9 @@ import { type Client, ClientError, createClient, type StoredFile } from "../../s
 import { eventually, leaderOf, ready, startCluster } from "../cluster/harness.ts";
 import { Random } from "../raft/simulation/random.ts";
 import {
-  seededBytes,
   hashOfStored,
   registerAndPull,
+  seededBytes,
   sha256Of,
   type Token,
   TROIKA_TOKENS,

@@ -14,7 +14,7 @@ import { afterAll, beforeAll, beforeEach, expect, onTestFinished, test } from "v
 import { troika } from "../cli/in-process.ts";
 import { hasS3, type S3Server, startS3 } from "../support/s3.ts";
 import { initHost, runHost, setVariables } from "./one-host.ts";
-import { seededBytes, hashOfStored, sha256Of } from "./support.ts";
+import { hashOfStored, seededBytes, sha256Of } from "./support.ts";
 
 let s3: S3Server;
 beforeAll(async () => {

@@ -8,7 +8,7 @@ import { createClient } from "../../src/client/index.ts";
 import { circuitFiles } from "../circuits/index.ts";
 import { troika } from "../cli/in-process.ts";
 import { startWorkerd, type Workerd } from "../support/workerd.ts";
-import { seededBytes, hashOfStored, sha256Of } from "./support.ts";
+import { hashOfStored, seededBytes, sha256Of } from "./support.ts";
 
 let plain: Workerd;
 beforeAll(async () => {

@@ -16,7 +16,7 @@ import { circuitFiles } from "../circuits/index.ts";
 import { troika } from "../cli/in-process.ts";
 import { type Cluster, eventually, ready, startCluster } from "../cluster/harness.ts";
 import { examplePath, runExample } from "../support/examples.ts";
-import { seededBytes, hashOfStored, sha256Of, TROIKA_TOKENS } from "./support.ts";
+import { hashOfStored, seededBytes, sha256Of, TROIKA_TOKENS } from "./support.ts";
 
 const directory = mkdtempSync(join(tmpdir(), "troika pools "));
 let cluster: Cluster;

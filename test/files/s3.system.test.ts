@@ -10,7 +10,7 @@ import { eventually } from "../cluster/harness.ts";
 import { hasS3, type S3Server, startS3 } from "../support/s3.ts";
 import { startWorkerd, type Workerd } from "../support/workerd.ts";
 import { callStore, STORE_WORKER, storeSuite } from "./store-suite.ts";
-import { seededBytes, hashOfStored } from "./support.ts";
+import { hashOfStored, seededBytes } from "./support.ts";
 
 let s3: S3Server;
 let worker: Workerd;

@@ -7,8 +7,8 @@ import { afterAll, beforeAll, describe, test } from "vitest";
 import type { BuiltWorker } from "../support/hosts.ts";
 import { hasS3, type S3Server, startS3 } from "../support/s3.ts";
 import { runHistory } from "./history.ts";
-import { ManualHistory } from "./history-manual.ts";
 import { InstalledHistory } from "./history-installed.ts";
+import { ManualHistory } from "./history-manual.ts";
 import { buildForOperator } from "./operator.ts";
 
 /**

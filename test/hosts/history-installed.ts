@@ -6,7 +6,7 @@ import { readCredentials } from "../../cli/tokens/credentials.ts";
 import { createClient } from "../../src/client/index.ts";
 import { isFirstAdmin } from "../../src/config/tokens.ts";
 import type { FakeMachine } from "../install/fake-machine.ts";
-import { type History, pickVictim, type HistoryContext, type Step } from "./history.ts";
+import { type History, type HistoryContext, pickVictim, type Step } from "./history.ts";
 import { InstalledHosts, type Invitation } from "./installed-hosts.ts";
 import { ONE, Operator, THREE, TWO } from "./operator.ts";
 

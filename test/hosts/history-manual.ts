@@ -4,7 +4,7 @@
  */
 import { rmSync } from "node:fs";
 import { join } from "node:path";
-import { type History, pickVictim, type HistoryContext, type Step } from "./history.ts";
+import { type History, type HistoryContext, pickVictim, type Step } from "./history.ts";
 import { Operator } from "./operator.ts";
 
 const NAMES = [1, 2, 3, 4, 5].map((nth) => `coordinator-${nth}`);

@@ -18,7 +18,7 @@ import { writeConfiguration } from "../../cli/server/host-process.ts";
 import { workerdConfiguration } from "../../cli/server/workerd-configuration.ts";
 import { createClient } from "../../src/client/index.ts";
 import { eventually } from "../cluster/harness.ts";
-import { removeOnExit, killOnExit, OWN_SESSION } from "../support/children.ts";
+import { killOnExit, OWN_SESSION, removeOnExit } from "../support/children.ts";
 import { ClusterController, REPLICAS } from "../support/cluster-controller.ts";
 import { buildHostWorker } from "../support/hosts.ts";
 import { startLoad } from "../support/load/load.ts";

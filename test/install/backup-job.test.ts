@@ -16,7 +16,7 @@ import { planInstallation } from "../../cli/install/plan.ts";
 import { completeBackup } from "../../cli/install/server-backup.ts";
 import { writePrivate } from "../../process/files/write-private.ts";
 import { freePort } from "../support/ports.ts";
-import { contentsOf, type FakeMachine, fakeMachine, captureOutput } from "./fake-machine.ts";
+import { captureOutput, contentsOf, type FakeMachine, fakeMachine } from "./fake-machine.ts";
 
 let machine: FakeMachine;
 beforeEach(() => {

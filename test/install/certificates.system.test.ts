@@ -19,7 +19,7 @@ import { credentialVariables } from "../../cli/tokens/credentials.ts";
 import { LAUNCHER } from "../../process/installation.ts";
 import { STEP_MS } from "../support/named-step.ts";
 import { freePort } from "../support/ports.ts";
-import { contentsOf, type FakeMachine, fakeMachine, captureOutput } from "./fake-machine.ts";
+import { captureOutput, contentsOf, type FakeMachine, fakeMachine } from "./fake-machine.ts";
 
 /** No host listens at this public name, as if it pointed to a dead machine. */
 const ELSEWHERE = "127.0.0.9";

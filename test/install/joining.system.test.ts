@@ -19,7 +19,7 @@ import { eventually } from "../cluster/harness.ts";
 import { STEP_MS, step } from "../support/named-step.ts";
 import { freePort } from "../support/ports.ts";
 import { hasS3, startS3 } from "../support/s3.ts";
-import { contentsOf, type FakeMachine, fakeMachine, captureOutput } from "./fake-machine.ts";
+import { captureOutput, contentsOf, type FakeMachine, fakeMachine } from "./fake-machine.ts";
 
 const [ONE, TWO, THREE] = ["coordinator-1", "coordinator-2", "coordinator-3"] as const;
 const UNIT = "troika.service";

@@ -36,7 +36,7 @@ import { LAUNCHER } from "../../process/installation.ts";
 import { lockOneOf } from "../../worker-sim/machine/locks.ts";
 import { troika } from "../cli/in-process.ts";
 import { freePort } from "../support/ports.ts";
-import { contentsOf, type FakeMachine, fakeMachine, captureOutput } from "./fake-machine.ts";
+import { captureOutput, contentsOf, type FakeMachine, fakeMachine } from "./fake-machine.ts";
 
 const authorities = getCACertificates("default");
 let machine: FakeMachine;

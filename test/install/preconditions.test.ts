@@ -11,14 +11,14 @@ import { readSettings } from "../../cli/host-settings/settings.ts";
 import { updateRecord } from "../../cli/hosts/record.ts";
 import { installBackup } from "../../cli/install/backup.ts";
 import { installHost } from "../../cli/install/host.ts";
-import { stableNodePath, requireInstallable } from "../../cli/install/machine.ts";
+import { requireInstallable, stableNodePath } from "../../cli/install/machine.ts";
 import type { InstallOptions } from "../../cli/install/options.ts";
 import { listeningAt } from "../../cli/server/host-process.ts";
 import { readCredentials } from "../../cli/tokens/credentials.ts";
 import { INSTALLATION } from "../../process/installation.ts";
 import { troika } from "../cli/in-process.ts";
 import { freePort } from "../support/ports.ts";
-import { contentsOf, type FakeMachine, fakeMachine, captureOutput } from "./fake-machine.ts";
+import { captureOutput, contentsOf, type FakeMachine, fakeMachine } from "./fake-machine.ts";
 
 let machine: FakeMachine;
 beforeEach(() => {

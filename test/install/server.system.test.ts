@@ -19,7 +19,7 @@ import { type Client, createClient } from "../../src/client/index.ts";
 import { troika } from "../cli/in-process.ts";
 import { STEP_MS, step } from "../support/named-step.ts";
 import { freePort } from "../support/ports.ts";
-import { contentsOf, type FakeMachine, fakeMachine, captureOutput } from "./fake-machine.ts";
+import { captureOutput, contentsOf, type FakeMachine, fakeMachine } from "./fake-machine.ts";
 
 const machines = [fakeMachine(), fakeMachine(), fakeMachine(), fakeMachine()] as const;
 const [prover, server, successor, second] = machines;

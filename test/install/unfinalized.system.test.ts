@@ -6,7 +6,7 @@ import { expect, onTestFinished, test } from "vitest";
 import { installHost } from "../../cli/install/host.ts";
 import { AUTOMATIC_RULES } from "../../src/state-machine/rules.ts";
 import { freePort } from "../support/ports.ts";
-import { fakeMachine, captureOutput } from "./fake-machine.ts";
+import { captureOutput, fakeMachine } from "./fake-machine.ts";
 
 test("the installer reminds the operator to finalize an upgrade, but not a new cluster", async () => {
   const server = fakeMachine();

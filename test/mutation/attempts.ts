@@ -8,7 +8,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { BUNDLES } from "../support/bundles.ts";
-import { removeOnExit, killGroupOnExit, killGroup } from "../support/children.ts";
+import { killGroup, killGroupOnExit, removeOnExit } from "../support/children.ts";
 import type { Killer, Mutation } from "./mutation.ts";
 
 export type Attempt =

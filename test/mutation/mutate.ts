@@ -4,7 +4,7 @@
  * only.
  */
 import { parseArgs } from "node:util";
-import { CONCURRENCY, attempt, found, checkBaseline } from "./attempts.ts";
+import { attempt, CONCURRENCY, checkBaseline, found } from "./attempts.ts";
 import { mutationNamed, mutations } from "./faults/index.ts";
 import type { Mutation } from "./mutation.ts";
 import { lineOf, type Row } from "./table.ts";

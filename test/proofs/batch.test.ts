@@ -15,8 +15,8 @@ import {
   compareVerifiers,
   mcl,
   preparedVerifier,
-  TORSION,
   runConcurrently,
+  TORSION,
 } from "./agreement.ts";
 import { g1Of, g1Text, g2Of, g2Text } from "./points.ts";
 import { seeded } from "./random.ts";

@@ -8,7 +8,7 @@ import { validate } from "../../src/api/validation.ts";
 import { identityCommitment, SUBGROUP_ORDER } from "../../src/proofs/baby-jubjub.ts";
 import { taskContext } from "../../src/proofs/context.ts";
 import { FIELD_ORDER } from "../../src/proofs/field.ts";
-import { runToCompletion, type Circuit, circuits, newBlinding } from "../../src/proofs/index.ts";
+import { type Circuit, circuits, newBlinding, runToCompletion } from "../../src/proofs/index.ts";
 import { issueCredential } from "./issuer.ts";
 import { type Input, sampleOf } from "./samples.ts";
 

@@ -6,7 +6,7 @@ import { poseidon2 } from "poseidon-lite/poseidon2";
 import { poseidon5 } from "poseidon-lite/poseidon5";
 import { describe, expect, test } from "vitest";
 import { FIELD_ORDER, newBlinding } from "../../src/proofs/field.ts";
-import { runToCompletion, circuits } from "../../src/proofs/index.ts";
+import { circuits, runToCompletion } from "../../src/proofs/index.ts";
 import { DEPTH, leafTag, leafValue, merklePath } from "../../src/proofs/merkle/tree.ts";
 import { compileModule, installPoseidon } from "../../src/proofs/poseidon/poseidon.ts";
 

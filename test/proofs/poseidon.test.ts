@@ -6,7 +6,7 @@ import { poseidon2 } from "poseidon-lite/poseidon2";
 import { poseidon5 } from "poseidon-lite/poseidon5";
 import { expect, test } from "vitest";
 import { FIELD_ORDER } from "../../src/proofs/field.ts";
-import { runToCompletion, circuits } from "../../src/proofs/index.ts";
+import { circuits, runToCompletion } from "../../src/proofs/index.ts";
 import { assemble } from "../../src/proofs/poseidon/assemble.ts";
 import { compileModule, hashesOf, installPoseidon, poseidon } from "../../src/proofs/poseidon/poseidon.ts";
 import fc from "../support/properties.ts";

@@ -3,8 +3,6 @@
  * simulation.test.ts covers whole groups under faults.
  */
 import { describe, expect, test } from "vitest";
-import { Random } from "./simulation/random.ts";
-import { ScriptedSimulation } from "./simulation/scripted.ts";
 import { Group } from "./harness/group.ts";
 import {
   append,
@@ -19,6 +17,8 @@ import {
   voteResponse,
 } from "./harness/messages.ts";
 import { log, Replica, TIMING, voters } from "./harness/replica.ts";
+import { Random } from "./simulation/random.ts";
+import { ScriptedSimulation } from "./simulation/scripted.ts";
 
 const HOUR = 3_600_000;
 

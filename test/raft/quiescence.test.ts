@@ -3,8 +3,6 @@
  * it.
  */
 import { describe, expect, test } from "vitest";
-import { NO_FAULTS } from "./simulation/scenario.ts";
-import { ScriptedSimulation } from "./simulation/scripted.ts";
 import { Group } from "./harness/group.ts";
 import {
   append,
@@ -17,6 +15,8 @@ import {
   voteResponse,
 } from "./harness/messages.ts";
 import { command, log, Replica, TIMING, voters } from "./harness/replica.ts";
+import { NO_FAULTS } from "./simulation/scenario.ts";
+import { ScriptedSimulation } from "./simulation/scripted.ts";
 
 const { heartbeatInterval, leaderStickiness, electionTimeout } = TIMING;
 const HOUR = 3_600_000;

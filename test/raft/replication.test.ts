@@ -4,7 +4,6 @@
  */
 import { describe, expect, test } from "vitest";
 import type { AppendRequest, Message } from "../../src/raft/index.ts";
-import { ScriptedSimulation } from "./simulation/scripted.ts";
 import {
   append,
   at,
@@ -16,6 +15,7 @@ import {
   outcomes,
 } from "./harness/messages.ts";
 import { command, LIMITS, log, Replica, TIMING, voters } from "./harness/replica.ts";
+import { ScriptedSimulation } from "./simulation/scripted.ts";
 
 const { heartbeatInterval } = TIMING;
 

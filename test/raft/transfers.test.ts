@@ -3,10 +3,10 @@
  * requests are rejected during a transfer, and what happens if it fails.
  */
 import { describe, expect, test } from "vitest";
-import { Random } from "./simulation/random.ts";
 import { Group } from "./harness/group.ts";
 import { append, at, heartbeat, matched, only, timeoutNow, voteResponse } from "./harness/messages.ts";
 import { log, Replica, TIMING, voters } from "./harness/replica.ts";
+import { Random } from "./simulation/random.ts";
 
 const { heartbeatInterval, leaderStickiness } = TIMING;
 

@@ -10,18 +10,18 @@ import { workerTable } from "../../cli/cluster/worker-table.ts";
 import { createClient } from "../../src/client/index.ts";
 import { systemCapabilities } from "../../src/proofs/systems/index.ts";
 import { deliverSpool } from "../../worker-sim/pool/delivery/delivery.ts";
-import { runPool } from "../../worker-sim/pool/library.ts";
 import { openSpool } from "../../worker-sim/pool/delivery/spool.ts";
+import { runPool } from "../../worker-sim/pool/library.ts";
 import { troika } from "../cli/in-process.ts";
-import { type Cluster, eventually, startClusterForTest, ready, startCluster } from "../cluster/harness.ts";
+import { type Cluster, eventually, ready, startCluster, startClusterForTest } from "../cluster/harness.ts";
 import { preimageBytes, registerPreimage, verifying_key } from "../worker-sim/registered.ts";
 import { startLink } from "./link.ts";
 import {
-  openPoolHarness,
-  type RunningPool,
   longRunningScript,
-  script,
+  openPoolHarness,
   type PoolHarness,
+  type RunningPool,
+  script,
 } from "./pool-harness.ts";
 
 const variables = { LEASE_MS: "3000" };

@@ -9,11 +9,11 @@ import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { afterAll, beforeAll, describe, expect, type TestContext, test } from "vitest";
 import { createClient } from "../../src/client/index.ts";
-import { type ProofRequest, runPool } from "../../worker-sim/pool/library.ts";
 import { openSpool } from "../../worker-sim/pool/delivery/spool.ts";
+import { type ProofRequest, runPool } from "../../worker-sim/pool/library.ts";
 import { type Cluster, ready, startCluster } from "../cluster/harness.ts";
 import { until } from "./fleet.ts";
-import { openPoolHarness, longRunningScript, script } from "./pool-harness.ts";
+import { longRunningScript, openPoolHarness, script } from "./pool-harness.ts";
 
 const UNHARMED = { status: "completed", attempts_spent: 0 };
 const hasPython = spawnSync("python3", ["--version"]).status === 0;

@@ -11,7 +11,7 @@ import { fileURLToPath } from "node:url";
 import { promisify } from "node:util";
 import { startCluster } from "../../testing/index.ts";
 import { circuitFiles } from "../circuits/index.ts";
-import { removeOnExit, killOnExit } from "../support/children.ts";
+import { killOnExit, removeOnExit } from "../support/children.ts";
 
 export async function checkInputLists(released: URL): Promise<void> {
   const cluster = await startCluster({ variables: { REPLICAS: "1" } });

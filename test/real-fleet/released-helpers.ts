@@ -13,7 +13,7 @@ import { type Client, createClient } from "../../src/client/index.ts";
 import { inCheckout } from "../clients/programs.ts";
 import { buildProvers, EXTENSIONS, LANGUAGES } from "../clients/provers/build.ts";
 import { eventually, ready, startCluster } from "../cluster/harness.ts";
-import { removeOnExit, killOnExit } from "../support/children.ts";
+import { killOnExit, removeOnExit } from "../support/children.ts";
 
 const newDirectory = () => removeOnExit(mkdtempSync(join(tmpdir(), "troika-helpers-")));
 

@@ -20,7 +20,7 @@ import { eventually, ready, startCluster } from "../cluster/harness.ts";
 import { sp1Fixture, ZKVM_WORKER } from "../proofs/registered/fixtures.ts";
 import { COMMITS } from "../release/releases.ts";
 import { checkOut } from "../support/checkout.ts";
-import { removeOnExit, killOnExit } from "../support/children.ts";
+import { killOnExit, removeOnExit } from "../support/children.ts";
 import { startWorkerd } from "../support/workerd.ts";
 import { checkInputLists } from "./released-cli.ts";
 import { checkHelpers } from "./released-helpers.ts";

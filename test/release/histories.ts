@@ -10,8 +10,8 @@ import fc from "fast-check";
 import { UnknownCommand } from "../../src/state-machine/index.ts";
 import {
   fileOf,
-  type HistoryEntry,
   type History,
+  type HistoryEntry,
   replay,
   versionsOf,
 } from "../state-machine/reference/history.ts";

@@ -12,7 +12,7 @@ import { circuits } from "../../src/proofs/index.ts";
 import { createProver } from "../../worker-sim/prover/thread-prover.ts";
 import { eventually } from "../cluster/harness.ts";
 import { startWorkerd } from "../support/workerd.ts";
-import { EVENTS, type HeldLease, saveFixture, OPERATIONS, VARIABLES } from "../upgrade/recorded.ts";
+import { EVENTS, type HeldLease, OPERATIONS, saveFixture, VARIABLES } from "../upgrade/recorded.ts";
 
 /**
  * Records the upgrade fixtures for a release.

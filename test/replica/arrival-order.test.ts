@@ -1,6 +1,6 @@
 /** Tests that a replica processes another host's requests in the order in which they were sent. */
 import { afterEach, beforeEach, expect, test, vi } from "vitest";
-import { ArrivalOrder, Sequencer, ORDER_HEADER } from "../../src/replica/peers/arrival-order.ts";
+import { ArrivalOrder, ORDER_HEADER, Sequencer } from "../../src/replica/peers/arrival-order.ts";
 
 beforeEach(() => void vi.useFakeTimers());
 afterEach(() => void vi.useRealTimers());

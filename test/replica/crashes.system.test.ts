@@ -5,8 +5,8 @@
  * same records as the other replicas.
  */
 import { afterEach, describe, expect, test } from "vitest";
-import { differences, recordsOf } from "../support/records.ts";
 import { CRASH_STEP_PATTERN, CrashTrigger } from "../support/crash-points.ts";
+import { differences, recordsOf } from "../support/records.ts";
 import { type Body, Group, type GroupOptions, NAMES, submission } from "./harness.ts";
 import type { Platform } from "./platform.ts";
 

@@ -3,8 +3,8 @@
  * is still handling a request.
  */
 import { expect, onTestFinished, test } from "vitest";
-import { sendRequest } from "../router/send-request.ts";
 import { applied, fakeGroup } from "../router/fake-group.ts";
+import { sendRequest } from "../router/send-request.ts";
 import { Group } from "./harness.ts";
 
 /**

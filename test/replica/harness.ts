@@ -10,7 +10,7 @@
  */
 import { vi } from "vitest";
 import type { PeerMessage } from "../../src/protocol/codec.ts";
-import type { ReplicaResponse, Declined, Fault, Pull } from "../../src/protocol/rpc.ts";
+import type { Declined, Fault, Pull, ReplicaResponse } from "../../src/protocol/rpc.ts";
 import type { ProposeResponse } from "../../src/replica/consensus/proposal-queue.ts";
 import type { Command } from "../../src/state-machine/commands.ts";
 import { RULES_VERSION } from "../../src/state-machine/rules.ts";

@@ -3,7 +3,7 @@
  * change.
  */
 import { afterEach, expect, test } from "vitest";
-import type { ReplicaResponse, Declined } from "../../src/protocol/rpc.ts";
+import type { Declined, ReplicaResponse } from "../../src/protocol/rpc.ts";
 import type { QueryResults } from "../../src/state-machine/index.ts";
 import { taskOf } from "../state-machine/machine.ts";
 import { Group, NAMES } from "./harness.ts";

@@ -2,7 +2,7 @@
 import { describe, expect, test } from "vitest";
 import type { QueryResults } from "../../src/protocol/rpc.ts";
 import type { Configuration, Status } from "../../src/raft/index.ts";
-import { queryWithPending, PendingOperations } from "../../src/replica/events/pending-operations.ts";
+import { PendingOperations, queryWithPending } from "../../src/replica/events/pending-operations.ts";
 import { Store } from "../../src/replica/storage/store.ts";
 import type { Command } from "../../src/state-machine/commands.ts";
 import { createStateMachine } from "../../src/state-machine/index.ts";

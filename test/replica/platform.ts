@@ -18,8 +18,9 @@
  */
 import { AsyncLocalStorage } from "node:async_hooks";
 import { DatabaseSync, type StatementSync } from "node:sqlite";
-import type { PeerResponse, PeerBody, PeerMessage } from "../../src/protocol/codec.ts";
+import type { PeerBody, PeerMessage, PeerResponse } from "../../src/protocol/codec.ts";
 import { RESPONSE_HEADER } from "../../src/replica/peers/transport.ts";
+import { withStepHook } from "../support/crash-points.ts";
 import {
   abortable,
   CALL_DEPTH_MAX,
@@ -29,7 +30,6 @@ import {
   HIBERNATE_AFTER_MS,
   overloadedError,
 } from "../support/production-rules.ts";
-import { withStepHook } from "../support/crash-points.ts";
 import { VirtualTime } from "./time.ts";
 
 export interface Durable {

@@ -9,7 +9,7 @@ import { Store } from "../../src/replica/storage/store.ts";
 import type { Table } from "../../src/state-machine/record-store.ts";
 import { Group } from "./harness.ts";
 import { storageOn } from "./platform.ts";
-import { ReplicaStorage, expectSameRecords, stagedRecords, transfer } from "./storage-pair.ts";
+import { expectSameRecords, ReplicaStorage, stagedRecords, transfer } from "./storage-pair.ts";
 
 const QUOTAS = "quotas" as StoredTable;
 const addKind = () => void Object.assign(RECORD_KINDS, { [QUOTAS]: "text" });

@@ -2,7 +2,7 @@
  * Client and worker operations for a cluster in virtual time. Each call finds the leader and retries, as the
  * router does.
  */
-import type { ReplicaResponse, Declined, TaskView } from "../../src/protocol/rpc.ts";
+import type { Declined, ReplicaResponse, TaskView } from "../../src/protocol/rpc.ts";
 import type { ProposeResponse } from "../../src/replica/consensus/proposal-queue.ts";
 import type { SubmitTask } from "../../src/state-machine/commands.ts";
 import { taskOf } from "../state-machine/machine.ts";

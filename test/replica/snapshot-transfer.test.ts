@@ -10,7 +10,7 @@ import { taskOf } from "../state-machine/machine.ts";
 import fc from "../support/properties.ts";
 import { collidingTaskIds } from "../support/row-key-collisions.ts";
 import { storageOn } from "./platform.ts";
-import { ReplicaStorage, expectSameRecords, stagedRecords, transfer } from "./storage-pair.ts";
+import { expectSameRecords, ReplicaStorage, stagedRecords, transfer } from "./storage-pair.ts";
 
 function openTask(taskId: string): TaskRecord {
   const counts = { attempts_spent: 0, losses: 0, grants: 0 };

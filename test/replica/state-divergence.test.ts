@@ -6,8 +6,8 @@
 import { afterEach, beforeEach, describe, expect, test, vi } from "vitest";
 import type { ProposeResponse } from "../../src/replica/consensus/proposal-queue.ts";
 import type { Outcome } from "../../src/state-machine/index.ts";
-import { differences, recordsOf } from "../support/records.ts";
 import { CrashTrigger } from "../support/crash-points.ts";
+import { differences, recordsOf } from "../support/records.ts";
 import { EVENT, Group, NAMES } from "./harness.ts";
 
 const defect = vi.hoisted(() => ({ outcome: (real: unknown, _nth: number): unknown => real }));

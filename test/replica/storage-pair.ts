@@ -3,8 +3,8 @@ import { expect } from "vitest";
 import { type DownloadOutcome, SnapshotDownload } from "../../src/replica/snapshot/snapshot-download.ts";
 import {
   SnapshotSender,
-  type TransferResponse,
   type TransferRequest,
+  type TransferResponse,
 } from "../../src/replica/snapshot/snapshot-sender.ts";
 import { Store } from "../../src/replica/storage/store.ts";
 import type { RecordKey } from "../../src/state-machine/record-store.ts";

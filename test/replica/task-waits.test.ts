@@ -3,7 +3,7 @@
  * finishes.
  */
 import { afterEach, beforeEach, expect, test } from "vitest";
-import type { ReplicaResponse, Declined, TaskView } from "../../src/protocol/rpc.ts";
+import type { Declined, ReplicaResponse, TaskView } from "../../src/protocol/rpc.ts";
 import { CLIENT_SLOTS_MAX } from "../../src/replica/events/client-slots.ts";
 import { WATCHED_IDS_MAX } from "../../src/replica/events/task-waits.ts";
 import { taskOf } from "../state-machine/machine.ts";

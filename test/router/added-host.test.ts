@@ -1,7 +1,7 @@
 /** Tests the router of a host that joined the cluster after it was bootstrapped. */
 import { expect, test } from "vitest";
-import { sendRequest } from "./send-request.ts";
 import { broken, fakeGroup } from "./fake-group.ts";
+import { sendRequest } from "./send-request.ts";
 
 test("the router finds its own replica after all the original members have left", async () => {
   const fake = fakeGroup();

@@ -8,8 +8,8 @@ import type { BulkDone, BulkRequest } from "../../src/api/tasks.ts";
 import { type Client, ClientError } from "../../src/client/index.ts";
 import { changeExactly, countMatches } from "../../src/dashboard/model/tasks/bulk.ts";
 import { BulkPace } from "../../src/router/routes/bulk-pace.ts";
-import { sendRequest } from "./send-request.ts";
 import { fakeGroup, NAMES } from "./fake-group.ts";
+import { sendRequest } from "./send-request.ts";
 
 beforeEach(() => void vi.useFakeTimers({ toFake: ["setTimeout", "clearTimeout", "Date"] }));
 afterEach(() => void vi.useRealTimers());

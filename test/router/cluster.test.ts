@@ -4,7 +4,7 @@
 import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
 import { parseConfiguration } from "../../src/config/configuration.ts";
 import { Cluster } from "../../src/router/cluster-client/cluster-client.ts";
-import { applied, type FakeGroup, fakeGroup, respondAfter, NAMES, notLeader, timed } from "./fake-group.ts";
+import { applied, type FakeGroup, fakeGroup, NAMES, notLeader, respondAfter, timed } from "./fake-group.ts";
 
 beforeEach(() => {
   vi.useFakeTimers({ toFake: ["setTimeout", "clearTimeout", "Date"] });

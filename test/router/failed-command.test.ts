@@ -2,8 +2,8 @@
 import { expect, test } from "vitest";
 import { createStateMachine } from "../../src/state-machine/index.ts";
 import { createMemoryRecords } from "../support/memory-records.ts";
-import { sendRequest } from "./send-request.ts";
 import { fakeGroup } from "./fake-group.ts";
+import { sendRequest } from "./send-request.ts";
 
 test.each([
   ["PUT", "/api/v1/operations/o", { type: "note", payload: 1 }],

@@ -11,12 +11,12 @@ import {
   broken,
   fakeGroup,
   hang,
-  respondAfter,
   NAMES,
   type Name,
   noLeader,
   notLeader,
   PROPOSE,
+  respondAfter,
   timed,
 } from "./fake-group.ts";
 

@@ -1,8 +1,8 @@
 /** Public health and readiness checks: how often they query the replicas, and how old a response may be. */
 import { createHash } from "node:crypto";
 import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
-import { sendRequest } from "./send-request.ts";
 import { type FakeGroup, fakeGroup, NAMES, timed } from "./fake-group.ts";
+import { sendRequest } from "./send-request.ts";
 
 beforeEach(() => {
   vi.useFakeTimers({ toFake: ["setTimeout", "clearTimeout", "Date"] });

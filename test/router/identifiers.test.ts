@@ -3,8 +3,8 @@
  * stores. The router must therefore reject overlong or malformed identifiers before calling a replica.
  */
 import { expect, test, vi } from "vitest";
-import { sendRequest } from "./send-request.ts";
 import { fakeGroup } from "./fake-group.ts";
+import { sendRequest } from "./send-request.ts";
 
 const TASK = "0193a5b0-7d2c-7000-8000-0123456789ab";
 const CONTROLS = "%01".repeat(5_000);

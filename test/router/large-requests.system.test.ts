@@ -3,7 +3,7 @@
  * in this test.
  */
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
-import { postUntilAcknowledged, allHealthy, type Cluster, ready, startCluster } from "../cluster/harness.ts";
+import { allHealthy, type Cluster, postUntilAcknowledged, ready, startCluster } from "../cluster/harness.ts";
 import { LONG_LEASES, submitTask, TestProver } from "../cluster/provers.ts";
 
 let cluster: Cluster;

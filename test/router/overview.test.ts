@@ -2,11 +2,11 @@
 import { createHash } from "node:crypto";
 import { afterEach, beforeEach, expect, test, vi } from "vitest";
 import type { CircuitOverview, Overview } from "../../src/api/overview.ts";
-import type { ReplicaResponse, ReplicaReport } from "../../src/protocol/rpc.ts";
+import type { ReplicaReport, ReplicaResponse } from "../../src/protocol/rpc.ts";
 import { routerTransport } from "../../src/router/cluster-client/transport.ts";
 import { route } from "../../src/router/router.ts";
-import { sendRequest } from "./send-request.ts";
 import { fakeGroup, NAMES, timed } from "./fake-group.ts";
+import { sendRequest } from "./send-request.ts";
 
 beforeEach(() => void vi.spyOn(console, "log").mockImplementation(() => undefined));
 afterEach(() => void vi.useRealTimers().restoreAllMocks());

@@ -4,8 +4,8 @@
  */
 import { afterEach, beforeEach, expect, it, vi } from "vitest";
 import { proofChecks } from "../../src/router/compute/concurrency-limiter.ts";
-import { sendRequest } from "./send-request.ts";
 import { applied, fakeGroup, timed } from "./fake-group.ts";
+import { sendRequest } from "./send-request.ts";
 
 beforeEach(() => {
   vi.useFakeTimers({ toFake: ["setTimeout", "clearTimeout", "Date"] });

@@ -1,7 +1,7 @@
 /** Tests how much of a request body the router reads when the response doesn't depend on it. */
 import { expect, it } from "vitest";
-import { sendRequest } from "./send-request.ts";
 import { fakeGroup } from "./fake-group.ts";
+import { sendRequest } from "./send-request.ts";
 
 const TOKENS = JSON.stringify([{ name: "o", role: "operator", sha256: "0".repeat(64) }]);
 const MIB = 1_048_576;

@@ -6,8 +6,8 @@ import { createHash } from "node:crypto";
 import { afterEach, beforeEach, expect, test, vi } from "vitest";
 import { VERSION } from "../../src/config/version.ts";
 import { type RouterOptions, route } from "../../src/router/router.ts";
-import { sendRequest } from "./send-request.ts";
 import { fakeGroup, NAMES } from "./fake-group.ts";
+import { sendRequest } from "./send-request.ts";
 
 beforeEach(() => void vi.spyOn(console, "log").mockImplementation(() => undefined));
 afterEach(() => void vi.restoreAllMocks());

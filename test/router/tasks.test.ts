@@ -1,8 +1,8 @@
 /** Tests how the router handles long polls of `GET /api/v1/tasks/{id}?wait=`. */
 import { afterEach, beforeEach, expect, it, vi } from "vitest";
 import type { Read } from "../../src/protocol/rpc.ts";
-import { sendRequest } from "./send-request.ts";
 import { type Behavior, fakeGroup, NAMES, notLeader, timed } from "./fake-group.ts";
+import { sendRequest } from "./send-request.ts";
 
 beforeEach(() => {
   vi.useFakeTimers({ toFake: ["setTimeout", "clearTimeout", "Date"] });

@@ -28,13 +28,13 @@ import {
 } from "../../src/state-machine/index.ts";
 import type { OpenTask } from "../../src/state-machine/record-store.ts";
 import { FRESH_MS } from "../../worker-sim/pool/decisions.ts";
-import { type VirtualClock, START } from "./virtual-clock.ts";
 import type { Cluster } from "./cluster.ts";
 import type { Machine, MachineObserver } from "./machine.ts";
-import { type Choice, movesOf, findSkippedTask } from "./order.ts";
+import { type Choice, findSkippedTask, movesOf } from "./order.ts";
 import { PoolChecks } from "./pool-checks.ts";
 import type { Attempt } from "./prover.ts";
 import type { Cause, Scenario, TaskPlan } from "./scenario.ts";
+import { START, type VirtualClock } from "./virtual-clock.ts";
 import { WasteChecks } from "./waste.ts";
 
 export interface Violation {

@@ -18,8 +18,8 @@ import {
   type StateMachine,
 } from "../../src/state-machine/index.ts";
 import { createMemoryRecords } from "../support/memory-records.ts";
-import type { VirtualClock, Timer } from "./virtual-clock.ts";
 import { Follower } from "./follower.ts";
+import type { Timer, VirtualClock } from "./virtual-clock.ts";
 
 export interface PingedSocket extends WorkerSocket {
   readonly pinged_at: number;

@@ -3,9 +3,9 @@
  * of the run.
  */
 import { expect, test } from "vitest";
-import { START } from "./virtual-clock.ts";
 import { type Options, type Result, simulate } from "./simulation.ts";
 import { HOUR, NEVER, SECOND, type Story, scenarioFrom } from "./stories.ts";
+import { START } from "./virtual-clock.ts";
 
 interface Figures {
   /** Provable tasks that did not complete. */

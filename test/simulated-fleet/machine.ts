@@ -1,13 +1,13 @@
 /** A machine that runs the real pool. Only its prover, its disk and its network are simulated. */
 import { deliverSpool } from "../../worker-sim/pool/delivery/delivery.ts";
 import { createPoolWorker, type PoolWorker } from "../../worker-sim/pool/worker/worker.ts";
-import type { VirtualClock } from "./virtual-clock.ts";
 import type { Cluster } from "./cluster.ts";
 import { Disk } from "./disk.ts";
 import { Link } from "./network.ts";
 import { type Attempt, SimulatedProver } from "./prover.ts";
 import { Router } from "./router.ts";
 import type { Cause, MachinePlan, Scenario, TaskPlan } from "./scenario.ts";
+import type { VirtualClock } from "./virtual-clock.ts";
 
 /** The events that a machine reports to the invariant checks. */
 export interface MachineObserver {

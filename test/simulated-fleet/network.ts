@@ -8,10 +8,10 @@ import { pause, RETRY_FOR_MS } from "../../src/client/channel.ts";
 import { deferred } from "../../src/client/deferred.ts";
 import { type CallOptions, type Client, ClientError } from "../../src/client/index.ts";
 import { type Listener, listenerRefusal, OVER } from "../../src/replica/leader/work-notifications.ts";
-import type { VirtualClock } from "./virtual-clock.ts";
 import type { Cluster, PingedSocket } from "./cluster.ts";
 import type { Router } from "./router.ts";
 import type { NetworkPlan } from "./scenario.ts";
+import type { VirtualClock } from "./virtual-clock.ts";
 
 const TIMEOUT_MS = 10_000;
 /** A pool notices a silent socket after two pings. */

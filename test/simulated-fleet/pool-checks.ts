@@ -8,11 +8,11 @@
  * - It exits only when it is told to.
  */
 import { hasEnded } from "../../src/state-machine/index.ts";
-import type { VirtualClock } from "./virtual-clock.ts";
 import type { Cluster } from "./cluster.ts";
 import type { Machine } from "./machine.ts";
 import type { Attempt } from "./prover.ts";
 import type { Scenario } from "./scenario.ts";
+import type { VirtualClock } from "./virtual-clock.ts";
 
 /**
  * The maximum interval, including jitter, between a pool's attempts to deliver a result to a restored

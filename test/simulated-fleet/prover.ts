@@ -5,12 +5,12 @@
 import { pause } from "../../src/client/channel.ts";
 import type { Lease } from "../../src/client/index.ts";
 import { changeCosts, type Timings } from "../../worker-sim/commands/decisions.ts";
+import type { ProofJob } from "../../worker-sim/contract/proof-job.ts";
 import type { Proved, ProveOptions, Prover } from "../../worker-sim/contract/prover.ts";
 import { ProverError, type ProverErrorCode } from "../../worker-sim/failures/prover-error.ts";
-import type { ProofJob } from "../../worker-sim/contract/proof-job.ts";
-import { START } from "./virtual-clock.ts";
 import type { Machine, World } from "./machine.ts";
 import type { Cause, TaskPlan } from "./scenario.ts";
+import { START } from "./virtual-clock.ts";
 
 /** One call of the prover. */
 export interface Attempt {

@@ -8,12 +8,12 @@ import { RULES_VERSION, type TaskRecord } from "../../src/state-machine/index.ts
 import { AUTOMATIC_RULES } from "../../src/state-machine/rules.ts";
 import { Random } from "../raft/simulation/random.ts";
 import { putCircuit, taskOf } from "../state-machine/machine.ts";
-import { VirtualClock, START, flushMicrotasks } from "./virtual-clock.ts";
 import { Checks, type OutcomeCounts, type Violation } from "./checks.ts";
 import { Cluster } from "./cluster.ts";
 import { GraphChecks } from "./graphs.ts";
 import { Machine, type World } from "./machine.ts";
 import { type Incident, type Scenario, SLOWNESS_MAX, SPREAD_MAX, type TaskPlan } from "./scenario.ts";
+import { flushMicrotasks, START, VirtualClock } from "./virtual-clock.ts";
 
 export interface Result {
   readonly violations: readonly Violation[];

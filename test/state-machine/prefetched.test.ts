@@ -1,7 +1,7 @@
 /** Checks the search trees of prefetched tasks against a linear scan. */
 import { expect, test } from "vitest";
 import type { TaskRecord } from "../../src/state-machine/index.ts";
-import { type SubtreeSummary, earlier, Prefetched } from "../../src/state-machine/scheduling/prefetched.ts";
+import { earlier, Prefetched, type SubtreeSummary } from "../../src/state-machine/scheduling/prefetched.ts";
 import { Random } from "../raft/simulation/random.ts";
 
 const taskOf = (sequence: number, fields: Partial<TaskRecord> = {}) =>

@@ -8,7 +8,7 @@ import { existsSync, mkdtempSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
-import { removeOnExit, killOnExit, runOnExit } from "./children.ts";
+import { killOnExit, removeOnExit, runOnExit } from "./children.ts";
 
 const NETWORK = "10.99.0";
 

@@ -9,7 +9,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { AwsClient } from "aws4fetch";
 import { eventually } from "../cluster/harness.ts";
-import { removeOnExit, killOnExit } from "./children.ts";
+import { killOnExit, removeOnExit } from "./children.ts";
 import { freePort } from "./ports.ts";
 
 const WEED = process.env.WEED ?? "weed";

@@ -10,7 +10,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { workerdConfiguration } from "../../cli/server/workerd-configuration.ts";
 import { bundleWorker } from "./bundle.ts";
-import { removeOnExit, killOnExit, OWN_SESSION } from "./children.ts";
+import { killOnExit, OWN_SESSION, removeOnExit } from "./children.ts";
 import { freePort } from "./ports.ts";
 
 /** The native binary. We bypass its wrapper script, so that killing the child kills workerd itself. */

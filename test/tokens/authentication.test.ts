@@ -4,8 +4,8 @@
  */
 import { describe, expect, it, onTestFinished, vi } from "vitest";
 import { isLoopback } from "../../src/api/loopback.ts";
-import { sendRequest } from "../router/send-request.ts";
 import { type FakeGroup, fakeGroup, NAMES, timed } from "../router/fake-group.ts";
+import { sendRequest } from "../router/send-request.ts";
 
 function answeringGroup(): FakeGroup {
   const fake = fakeGroup();

@@ -20,7 +20,7 @@ import { readTokens } from "../../cli/tokens/secrets-file.ts";
 import type { ClusterView } from "../../src/api/members.ts";
 import { createClient } from "../../src/client/index.ts";
 import { troika } from "../cli/in-process.ts";
-import { type Cluster, startClusterForTest, ready, startCluster } from "../cluster/harness.ts";
+import { type Cluster, ready, startCluster, startClusterForTest } from "../cluster/harness.ts";
 
 const directory = mkdtempSync(join(tmpdir(), "troika tokens "));
 const at = (...names: readonly string[]) => join(directory, ...names);

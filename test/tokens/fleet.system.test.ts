@@ -9,9 +9,9 @@ import { expect, test, vi } from "vitest";
 import { createClient } from "../../src/client/index.ts";
 import { troika } from "../cli/in-process.ts";
 import { ready, startCluster } from "../cluster/harness.ts";
+import { ZKVM_WORKER } from "../proofs/registered/fixtures.ts";
 import { PROVE_SLOWLY, startFleet } from "../real-fleet/fleet.ts";
 import { startLink } from "../real-fleet/link.ts";
-import { ZKVM_WORKER } from "../proofs/registered/fixtures.ts";
 import { tokenEntryOf } from "../support/tokens.ts";
 
 const variables = { TROIKA_TOKENS: JSON.stringify([tokenEntryOf("ops", "operator")]) };

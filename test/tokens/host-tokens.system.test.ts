@@ -10,7 +10,7 @@ import { readTokens, tokenEntry, writeTokens } from "../../cli/tokens/secrets-fi
 import { troika } from "../cli/in-process.ts";
 import { InstalledHosts } from "../hosts/installed-hosts.ts";
 import { buildForOperator, ONE, Operator, statusAt, THREE, TWO } from "../hosts/operator.ts";
-import { type FakeMachine, captureOutput } from "../install/fake-machine.ts";
+import { captureOutput, type FakeMachine } from "../install/fake-machine.ts";
 import type { BuiltWorker } from "../support/hosts.ts";
 
 const ALL = [ONE, TWO, THREE];

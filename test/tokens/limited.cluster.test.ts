@@ -14,7 +14,7 @@ import { PoolMetrics } from "../../worker-sim/pool/metrics.ts";
 import { createPool } from "../../worker-sim/pool/pool.ts";
 import { troika } from "../cli/in-process.ts";
 import { type Cluster, ready, startCluster } from "../cluster/harness.ts";
-import { seededBytes, hashOfStored } from "../files/support.ts";
+import { hashOfStored, seededBytes } from "../files/support.ts";
 import { tokenEntryOf } from "../support/tokens.ts";
 
 const MINE = ["open-*", "preimage"];

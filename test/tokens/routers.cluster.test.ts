@@ -6,7 +6,7 @@ import { afterEach, beforeEach, expect, test } from "vitest";
 import type { ServerSocket } from "../failover/sockets.ts";
 import { NAMES } from "../replica/harness.ts";
 import { tokenEntryOf } from "../support/tokens.ts";
-import { EVENT, hashOf, Site, CONFIGURED_TOKENS } from "./site.ts";
+import { CONFIGURED_TOKENS, EVENT, hashOf, Site } from "./site.ts";
 
 const BOUND_MS = 40_000;
 const STALE = "GET /api/v1/tasks?consistency=stale";

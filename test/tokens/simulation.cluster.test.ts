@@ -8,8 +8,8 @@
  *   without a quorum, if the secret is only in TROIKA_TOKENS or the router started while it was still valid.
  */
 import { afterEach, expect, test } from "vitest";
-import { NAMES } from "../replica/harness.ts";
 import { Random } from "../raft/simulation/random.ts";
+import { NAMES } from "../replica/harness.ts";
 import { EVENT, hashOf, Site } from "./site.ts";
 
 const BOUND_MS = 40_000;

@@ -1,8 +1,8 @@
 /** Tests how a pool shares its memory among proofs. */
 import { setImmediate } from "node:timers/promises";
 import { expect, onTestFinished, test, vi } from "vitest";
-import { lockOneOf } from "../../worker-sim/machine/locks.ts";
 import { type Demand, Machine } from "../../worker-sim/machine/admission-control.ts";
+import { lockOneOf } from "../../worker-sim/machine/locks.ts";
 
 const GB = 1e9;
 const { signal } = new AbortController();

@@ -4,10 +4,10 @@
  */
 import { expect, onTestFinished, test } from "vitest";
 import type { HeartbeatResponse, LeaseOffer } from "../../src/api/workers.ts";
+import { Machine, NO_DEMAND } from "../../worker-sim/machine/admission-control.ts";
 import { CircuitPauses } from "../../worker-sim/pool/jobs/circuit-pauses.ts";
 import { createJobRunner, type JobRunnerOptions } from "../../worker-sim/pool/jobs/job-runner.ts";
 import { Jobs } from "../../worker-sim/pool/jobs/jobs.ts";
-import { Machine, NO_DEMAND } from "../../worker-sim/machine/admission-control.ts";
 import { PoolMetrics } from "../../worker-sim/pool/metrics.ts";
 
 const leaseOf = (id: string, advice: object = {}) =>

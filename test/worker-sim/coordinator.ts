@@ -4,8 +4,8 @@
  */
 import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
-import type { RegisteredCircuit } from "../../worker-sim/prover/downloads/registered-circuit.ts";
 import type { ProofJob } from "../../worker-sim/contract/proof-job.ts";
+import type { RegisteredCircuit } from "../../worker-sim/prover/downloads/registered-circuit.ts";
 
 type Body = Readonly<Record<string, unknown>>;
 

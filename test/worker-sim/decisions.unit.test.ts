@@ -1,15 +1,15 @@
 /** Unit tests for the pool's decision functions. test/real-fleet exercises them in real pools. */
 import { expect, test } from "vitest";
-import { blame } from "../../worker-sim/failures/blame.ts";
 import { changeCosts } from "../../worker-sim/commands/decisions.ts";
+import { blame } from "../../worker-sim/failures/blame.ts";
+import { ProverError } from "../../worker-sim/failures/prover-error.ts";
 import {
   afterDirective,
   afterRefusal,
+  canStartUnconfirmed,
   leasesToPull,
   prefetchDepth,
-  canStartUnconfirmed,
 } from "../../worker-sim/pool/decisions.ts";
-import { ProverError } from "../../worker-sim/failures/prover-error.ts";
 
 test.each([
   "called `Result::unwrap()` on an `Err` value: AllocError",

@@ -5,8 +5,8 @@ import fs from "node:fs";
 import { syncBuiltinESMExports } from "node:module";
 import os from "node:os";
 import { afterEach, expect, test, vi } from "vitest";
+import { allowedMemory, installedMemory, Machine } from "../../worker-sim/machine/admission-control.ts";
 import { readPoolConfiguration } from "../../worker-sim/pool/configuration.ts";
-import { allowedMemory, Machine, installedMemory } from "../../worker-sim/machine/admission-control.ts";
 import { affordableCores, fixedBytes } from "../../worker-sim/prover/memory-estimate.ts";
 
 afterEach(() => {

@@ -1,7 +1,7 @@
 /** Checks that input values printed by a prover are redacted from failure messages. */
 import { expect, test } from "vitest";
-import { createTail } from "../../worker-sim/subprocess/output.ts";
 import { failureMessage } from "../../worker-sim/pool/jobs/failure-message.ts";
+import { createTail } from "../../worker-sim/subprocess/output.ts";
 
 const LONG = Array.from({ length: 2_000 }, (_, nth) => nth.toString(16)).join("");
 

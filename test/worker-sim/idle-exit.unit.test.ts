@@ -3,9 +3,9 @@
  * 100 ms.
  */
 import { expect, test } from "vitest";
+import type { Spool } from "../../worker-sim/pool/delivery/spool.ts";
 import { drainWhenIdle } from "../../worker-sim/pool/idle-exit.ts";
 import { PoolMetrics } from "../../worker-sim/pool/metrics.ts";
-import type { Spool } from "../../worker-sim/pool/delivery/spool.ts";
 
 type Spooled = Pick<Spool, "kept" | "redeliveries">;
 const result = {

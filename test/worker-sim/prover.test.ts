@@ -5,10 +5,10 @@ import { readdirSync, readFileSync } from "node:fs";
 import { constants, getPriority } from "node:os";
 import { groth16 } from "snarkjs";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
-import { runToCompletion, circuits, circuitsOf, newBlinding } from "../../src/proofs/index.ts";
-import { createProver } from "../../worker-sim/prover/thread-prover.ts";
-import { ProverError } from "../../worker-sim/failures/prover-error.ts";
+import { circuits, circuitsOf, newBlinding, runToCompletion } from "../../src/proofs/index.ts";
 import type { ProofJob } from "../../worker-sim/contract/proof-job.ts";
+import { ProverError } from "../../worker-sim/failures/prover-error.ts";
+import { createProver } from "../../worker-sim/prover/thread-prover.ts";
 import { startSnarkjs } from "./snarkjs.ts";
 
 const circuit = circuits.get("merkle");

@@ -4,8 +4,8 @@ import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
 import { createClient } from "../../src/client/index.ts";
 import { openArtifactCache } from "../../worker-sim/artifacts/cache.ts";
-import { fetchTaskFiles } from "../../worker-sim/prover/downloads/task-files.ts";
 import type { ProofJob } from "../../worker-sim/contract/proof-job.ts";
+import { fetchTaskFiles } from "../../worker-sim/prover/downloads/task-files.ts";
 
 test("the error for a lost parent result identifies the parent and explains how to prove it again", async () => {
   const directory = await mkdtemp(join(tmpdir(), "task-files-"));

@@ -10,12 +10,12 @@ import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { build } from "esbuild";
 import { afterAll, describe, expect, onTestFinished, test } from "vitest";
-import { runToCompletion, circuits } from "../../src/proofs/index.ts";
-import { readPoolConfiguration } from "../../worker-sim/pool/configuration.ts";
+import { circuits, runToCompletion } from "../../src/proofs/index.ts";
 import { openCoreSets } from "../../worker-sim/machine/core-sets.ts";
-import { createProver } from "../../worker-sim/prover/thread-prover.ts";
-import { proveNatively } from "../../worker-sim/prover/rapidsnark.ts";
+import { readPoolConfiguration } from "../../worker-sim/pool/configuration.ts";
 import { startThreads } from "../../worker-sim/prover/dispatch/threads.ts";
+import { proveNatively } from "../../worker-sim/prover/rapidsnark.ts";
+import { createProver } from "../../worker-sim/prover/thread-prover.ts";
 import { CIRCUITS, circuitFiles, recorded, SCHEMES } from "../circuits/index.ts";
 import { until } from "./commands/processes.ts";
 

@@ -22,8 +22,8 @@ import { expect, onTestFinished, test, vi } from "vitest";
 import { decryptStream, streamOf } from "../../src/client/age.ts";
 import { newIdentity, seal } from "../../src/client/sealed.ts";
 import type { Abi } from "../../src/proofs/systems/noir/abi.ts";
-import type { Prover } from "../../worker-sim/contract/prover.ts";
 import type { ProofJob } from "../../worker-sim/contract/proof-job.ts";
+import type { Prover } from "../../worker-sim/contract/prover.ts";
 import { unsealingProver } from "../../worker-sim/sealed/unsealing.ts";
 
 const { identity, recipient } = await newIdentity();

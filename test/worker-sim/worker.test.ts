@@ -11,12 +11,12 @@ import { setImmediate } from "node:timers/promises";
 import { afterAll, afterEach, beforeAll, describe, expect, onTestFinished, test, vi } from "vitest";
 import { deferred } from "../../src/client/deferred.ts";
 import { createClient } from "../../src/client/index.ts";
-import type { PoolLog } from "../../worker-sim/log.ts";
-import { createPoolWorker, type PoolWorker } from "../../worker-sim/pool/worker/worker.ts";
-import { openSpool, type Spool } from "../../worker-sim/pool/delivery/spool.ts";
 import type { Prover } from "../../worker-sim/contract/prover.ts";
-import { createProver } from "../../worker-sim/prover/thread-prover.ts";
 import { ProverError } from "../../worker-sim/failures/prover-error.ts";
+import type { PoolLog } from "../../worker-sim/log.ts";
+import { openSpool, type Spool } from "../../worker-sim/pool/delivery/spool.ts";
+import { createPoolWorker, type PoolWorker } from "../../worker-sim/pool/worker/worker.ts";
+import { createProver } from "../../worker-sim/prover/thread-prover.ts";
 import {
   allHealthy,
   type Cluster,

@@ -13,19 +13,19 @@ import { afterAll, beforeEach, expect, test } from "vitest";
 import { encryptStream, newIdentity } from "../../src/client/age.ts";
 import { readSignals } from "../../src/proofs/signal-input.ts";
 import { openArtifactCache } from "../../worker-sim/artifacts/cache.ts";
+import type { ProofJob } from "../../worker-sim/contract/proof-job.ts";
+import type { LoadedKey } from "../../worker-sim/prover/built-in/protocols.ts";
+import { loadCalculator } from "../../worker-sim/prover/calculator/calculator.ts";
 import {
   readProvingKey,
   readWitness,
   WITNESS_HEAD_BYTES,
 } from "../../worker-sim/prover/files/binary-files.ts";
-import type { LoadedKey } from "../../worker-sim/prover/built-in/protocols.ts";
-import { loadCalculator } from "../../worker-sim/prover/calculator/calculator.ts";
 import { violatedGates } from "../../worker-sim/prover/plonk/gates.ts";
 import { createProver } from "../../worker-sim/prover/thread-prover.ts";
-import type { ProofJob } from "../../worker-sim/contract/proof-job.ts";
 import { CIRCUITS, type CircuitName, circuitFiles, SCHEMES } from "../circuits/index.ts";
 import { startFileServer } from "./artifacts/file-server.ts";
-import { interceptThreadJobs, corruptProofs, withFlippedBit } from "./faulty-machine.ts";
+import { corruptProofs, interceptThreadJobs, withFlippedBit } from "./faulty-machine.ts";
 import { changedKey } from "./groth16/changed-keys.ts";
 
 const directory = mkdtempSync(join(tmpdir(), "troika wrong witness "));

@@ -14,7 +14,7 @@ import { join } from "node:path";
 import { ignoreInGit } from "../../process/files/git-ignore.ts";
 import { THIS_PROCESS } from "../../process/proc.ts";
 import { removeAfterExit } from "../../process/remove-after-exit.ts";
-import { isFull, evictToFit, privateDirectory, removeStale, TOUCH_MS } from "./eviction.ts";
+import { evictToFit, isFull, privateDirectory, removeStale, TOUCH_MS } from "./eviction.ts";
 
 /** The probe fills a block, because even a full file system can store a smaller file in its inode. */
 const PROBE_BYTES = 4_096;

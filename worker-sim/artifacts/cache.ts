@@ -10,7 +10,7 @@ import { CacheDirectory } from "./cache-directory.ts";
 import { CircuitFileCache } from "./circuit-files.ts";
 import { createDerivedStore, type DerivedStore } from "./derived-store.ts";
 import { DiskClaims } from "./disk-claims.ts";
-import { removeStale, type CacheSpace, measureCacheSpace } from "./eviction.ts";
+import { type CacheSpace, measureCacheSpace, removeStale } from "./eviction.ts";
 import type { Artifact } from "./fetch-file.ts";
 import type { DownloadRules } from "./hosts.ts";
 import { downloadInput, type OnStall } from "./input-download.ts";

@@ -11,7 +11,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { hasExited } from "../../process/proc.ts";
 import { type CacheContext, POLL_MS } from "./cache-context.ts";
 import { type CacheDirectory, falseIfMissing, touch } from "./cache-directory.ts";
-import { entries, type Entry, isStale, statOf } from "./eviction.ts";
+import { type Entry, entries, isStale, statOf } from "./eviction.ts";
 import { type Artifact, fetchFile, hashOf } from "./fetch-file.ts";
 import { hardLink } from "./links.ts";
 

@@ -10,8 +10,8 @@ import { describeError } from "../../process/system-error.ts";
 import { backoff } from "../../src/client/backoff.ts";
 import { byteCount } from "../../src/proofs/byte-count.ts";
 import { connectionError, type DownloadOptions, download } from "./download.ts";
-import { ArtifactProblem } from "./problem.ts";
 import { isFull } from "./eviction.ts";
+import { ArtifactProblem } from "./problem.ts";
 import { downloadStored, type Store } from "./stored.ts";
 
 export interface Artifact {

@@ -4,7 +4,7 @@ import { parse } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { type CacheContext, POLL_MS } from "./cache-context.ts";
 import { diskBytes, isFull } from "./eviction.ts";
-import { type Artifact, fetchFile, type FetchOptions } from "./fetch-file.ts";
+import { type Artifact, type FetchOptions, fetchFile } from "./fetch-file.ts";
 import { type Fetching, withMinimumSpeed } from "./minimum-speed.ts";
 import { ArtifactProblem, redactFileMessage } from "./problem.ts";
 import type { Workspace } from "./workspaces.ts";

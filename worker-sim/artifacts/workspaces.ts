@@ -6,7 +6,7 @@
  */
 import { sep } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
-import { bytesIn, freeBytes, evictToFit } from "./eviction.ts";
+import { bytesIn, evictToFit, freeBytes } from "./eviction.ts";
 
 const RECENT_PROOFS = 10;
 /**

@@ -8,10 +8,10 @@
  */
 import { join } from "node:path";
 import type { Client } from "../../src/client/index.ts";
-import type { PoolLog } from "../log.ts";
-import { opinionsOn, UNCONFIRMED } from "../prover/second-opinion.ts";
-import { readProvingKey } from "../prover/files/binary-files.ts";
 import { ProverError } from "../failures/prover-error.ts";
+import type { PoolLog } from "../log.ts";
+import { readProvingKey } from "../prover/files/binary-files.ts";
+import { opinionsOn, UNCONFIRMED } from "../prover/second-opinion.ts";
 import { fingerprintOf, witnessSizeOf } from "./calculator-files.ts";
 import { calculateWitness, WITNESS_FILE, type WitnessRun } from "./witness-command.ts";
 

@@ -1,9 +1,9 @@
 /** Turns a command's outcome into an error for its attempt, and collects its peak memory usage and output. */
 
 import { type Measured, ProverError } from "../failures/prover-error.ts";
+import type { CommandOutcome } from "../subprocess/run-command.ts";
 import type { FailedOutputs } from "./failed-outputs.ts";
 import type { Command } from "./provers-file.ts";
-import type { CommandOutcome } from "../subprocess/run-command.ts";
 import { startFailureMessage } from "./startable.ts";
 
 const INPUT_HAS_NO_PROOF = 65;

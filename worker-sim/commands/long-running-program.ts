@@ -8,10 +8,9 @@ import { statOf } from "../../process/proc.ts";
 import { ProverError } from "../failures/prover-error.ts";
 import {
   type ExpectedResult,
-  waitForCompleteResult,
   QUIET_PERIOD_MS,
+  waitForCompleteResult,
 } from "../results/result-completeness.ts";
-import { type ParsedResponse, ResponseReader } from "./response-reader.ts";
 import { createTail, type OnProgress, Transcript } from "../subprocess/output.ts";
 import {
   type CommandOutcome,
@@ -23,6 +22,7 @@ import {
   launch,
   withinLimits,
 } from "../subprocess/run-command.ts";
+import { type ParsedResponse, ResponseReader } from "./response-reader.ts";
 import type { StrictResponses } from "./strict-response.ts";
 
 export interface LongRunningJob extends Limits {

@@ -3,9 +3,9 @@
  * that they refer to.
  */
 import { factsOf, hasResultFile, isVerified } from "../../src/proofs/systems/catalog.ts";
+import type { ProofJob } from "../contract/proof-job.ts";
 import { ProverError } from "../failures/prover-error.ts";
 import type { RegisteredCircuit } from "../prover/downloads/registered-circuit.ts";
-import type { ProofJob } from "../contract/proof-job.ts";
 import type { Command } from "./provers-file.ts";
 
 const PLACEHOLDER = /\{((?:file:)?[a-z][a-z0-9_-]*)\}/g;

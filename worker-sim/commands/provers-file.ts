@@ -12,8 +12,8 @@ import { identifier } from "../../src/api/fields.ts";
 import { parseJson } from "../../src/api/json-file.ts";
 import { closestMatch } from "../../src/config/closest-match.ts";
 import type { AllowedHosts } from "../artifacts/hosts.ts";
-import { servedCircuits } from "../prover/thread-prover.ts";
 import { gpusIn } from "../machine/locks.ts";
+import { servedCircuits } from "../prover/thread-prover.ts";
 
 const PER_PROOF_PLACEHOLDER = /\{(?:input|witness|proof|public|directory|file:[a-z0-9_-]+)\}/;
 

@@ -1,7 +1,8 @@
 /** Extracts responses from a long-running program's stdout. */
-import { parseLenientResponse, type JobResponse } from "./lenient-response.ts";
+
 import { RESULT_BYTES_MAX } from "../subprocess/run-command.ts";
-import { type StrictResponses, parseStrictResponse } from "./strict-response.ts";
+import { type JobResponse, parseLenientResponse } from "./lenient-response.ts";
+import { parseStrictResponse, type StrictResponses } from "./strict-response.ts";
 
 export type ParsedResponse = JobResponse & {
   readonly line: string;

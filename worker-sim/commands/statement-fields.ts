@@ -5,9 +5,9 @@
 
 import { factsOf } from "../../src/proofs/systems/catalog.ts";
 import { conditionOf, expectedPublicValues } from "../../src/proofs/systems/zkvm/public-values.ts";
+import type { ProofJob } from "../contract/proof-job.ts";
 import { ProverError } from "../failures/prover-error.ts";
 import type { RegisteredCircuit } from "../prover/downloads/registered-circuit.ts";
-import type { ProofJob } from "../contract/proof-job.ts";
 
 /**
  * Returns the job's `program_vkey` and `expect` fields. A sealed task contains `expect` exactly as it was

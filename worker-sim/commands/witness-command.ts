@@ -6,21 +6,21 @@
 import { join } from "node:path";
 import { FIELD_ORDER } from "../../src/proofs/field.ts";
 import { withQuotedIntegers } from "../../src/proofs/signal-input.ts";
+import { invalidInput, ProverError } from "../failures/prover-error.ts";
 import {
   BadFile,
-  shapeMismatch,
   readProvingKey,
   readWitness,
+  shapeMismatch,
   type Witness,
 } from "../prover/files/binary-files.ts";
 import { assertExpected } from "../prover/thread/expected-signals.ts";
-import type { ThreadProver } from "../prover/thread-prover.ts";
-import { invalidInput, ProverError } from "../failures/prover-error.ts";
 import type { ThreadJob } from "../prover/thread-job.ts";
+import type { ThreadProver } from "../prover/thread-prover.ts";
+import { type CommandOutcome, type CommandRun, runCommand } from "../subprocess/run-command.ts";
 import { failureOf, type StepOutcome, timeLimitText } from "./command-failure.ts";
 import { expandPlaceholders } from "./placeholders.ts";
 import type { WitnessCommand } from "./provers-file.ts";
-import { type CommandOutcome, type CommandRun, runCommand } from "../subprocess/run-command.ts";
 
 export const WITNESS_FILE = "witness.wtns";
 const SIGNALS_FILE = "signals.json";

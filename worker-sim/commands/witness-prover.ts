@@ -5,13 +5,13 @@
 
 import { stat } from "node:fs/promises";
 import { isProvedByPool } from "../../src/proofs/systems/catalog.ts";
-import type { WorkerProblem } from "../machine/problems.ts";
+import type { ProofJob } from "../contract/proof-job.ts";
 import type { Proved, ProveOptions } from "../contract/prover.ts";
-import type { ThreadProver } from "../prover/thread-prover.ts";
 import { ProverError } from "../failures/prover-error.ts";
+import type { WorkerProblem } from "../machine/problems.ts";
 import { filesOf, type RegisteredCircuit, threadJobOf } from "../prover/downloads/registered-circuit.ts";
 import { assertReadableFiles, fetchTaskFiles } from "../prover/downloads/task-files.ts";
-import type { ProofJob } from "../contract/proof-job.ts";
+import type { ThreadProver } from "../prover/thread-prover.ts";
 import { FULL_TRUST } from "./calculator-trust.ts";
 import { measurementsOf, type StepOutcome } from "./command-failure.ts";
 import type { CommandProver, CommandProverOptions } from "./command-prover.ts";

@@ -1,7 +1,7 @@
 /** The interface between a pool and its provers, whether they run in threads, as commands or as functions. */
 import type { Measured } from "../failures/prover-error.ts";
-import type { ProofJob } from "./proof-job.ts";
 import type { AdmissionHandle } from "./admission-handle.ts";
+import type { ProofJob } from "./proof-job.ts";
 
 export interface Proved {
   /** The proof, in the format of the circuit's proof system. */

@@ -7,8 +7,8 @@
 import { EventEmitter, once } from "node:events";
 import { totalmem } from "node:os";
 import { cgroupMemoryLimit } from "../../process/cgroup.ts";
-import { lockOneOf } from "./locks.ts";
 import { ProverError } from "../failures/prover-error.ts";
+import { lockOneOf } from "./locks.ts";
 
 /**
  * By default, the pool may use this share of the memory. The rest is for the operating system and for

@@ -3,7 +3,7 @@
  * their environment, which we can read only on Linux.
  */
 import { setTimeout as sleep } from "node:timers/promises";
-import { hasExited, readProcList, processIds, THIS_PROCESS } from "../../process/proc.ts";
+import { hasExited, processIds, readProcList, THIS_PROCESS } from "../../process/proc.ts";
 
 export const MARK = "TROIKA_RUN";
 const ROUNDS_MAX = 50;

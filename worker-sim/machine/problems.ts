@@ -2,8 +2,9 @@
  * Tracks the reasons why a machine cannot prove, for all circuits or for one. The pool withdraws those
  * circuits from its registration, and sends the reasons instead.
  */
-import type { PoolLog } from "../log.ts";
+
 import type { Registration } from "../../src/api/workers.ts";
+import type { PoolLog } from "../log.ts";
 
 export type WorkerProblem = NonNullable<Registration["problems"]>[number] & {
   /** Set if the problem affects only one proving slot. The worker then keeps offering its circuits. */

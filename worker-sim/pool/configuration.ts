@@ -6,8 +6,8 @@ import { addresses } from "../../process/addresses.ts";
 import { SettingProblem } from "../../process/problem.ts";
 import { identifier } from "../../src/api/fields.ts";
 import { type ProversFile, readProversFile } from "../commands/provers-file.ts";
-import { affordableThreads } from "../prover/memory-estimate.ts";
 import { allowedMemory, type MachineLimits } from "../machine/admission-control.ts";
+import { affordableThreads } from "../prover/memory-estimate.ts";
 import { tokenFile } from "./connection/token-file.ts";
 
 export interface PoolConfiguration extends MachineLimits {

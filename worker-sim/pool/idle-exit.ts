@@ -4,8 +4,8 @@
  */
 import { setTimeout as sleep } from "node:timers/promises";
 import type { PoolLog } from "../log.ts";
-import type { PoolMetrics } from "./metrics.ts";
 import type { Spool } from "./delivery/spool.ts";
+import type { PoolMetrics } from "./metrics.ts";
 
 const POLL_MS = 100;
 /**

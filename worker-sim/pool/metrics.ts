@@ -3,8 +3,8 @@ import { createServer, type Server } from "node:http";
 import type { AddressInfo } from "node:net";
 import { Histogram } from "../../src/telemetry/histogram.ts";
 import { family, histograms } from "../../src/telemetry/prometheus.ts";
-import { memoryOfCommands } from "../subprocess/memory-meter.ts";
 import { installedMemory } from "../machine/admission-control.ts";
+import { memoryOfCommands } from "../subprocess/memory-meter.ts";
 
 /**
  * How a lease can finish: its proof was accepted (`taken`) or rejected (`refused`), the prover `failed`, or

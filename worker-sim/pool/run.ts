@@ -3,13 +3,13 @@ import { fstatSync } from "node:fs";
 import { Problem } from "../../process/problem.ts";
 import { listenForStop } from "../../process/stop-signal.ts";
 import { misspelledVariables } from "../../src/config/closest-match.ts";
+import { createPoolLog } from "../log.ts";
 import { readPoolConfiguration } from "./configuration.ts";
 import { connect } from "./connection/connect.ts";
-import { createPoolLog } from "../log.ts";
 import { metricsAdvice, PoolMetrics, serveMetrics } from "./metrics.ts";
 import { createPool } from "./pool.ts";
-import { PoolRefused } from "./worker/session.ts";
 import { spoolDirectory } from "./storage.ts";
+import { PoolRefused } from "./worker/session.ts";
 
 /**
  * Guesses whether the pool runs under `nohup`. Node resets the ignored SIGHUP, so the only sign is that the

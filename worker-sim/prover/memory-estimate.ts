@@ -3,11 +3,11 @@
 
 import { open, stat } from "node:fs/promises";
 import { usableCores } from "../../process/cgroup.ts";
+import { ProverError } from "../failures/prover-error.ts";
 import type { Demand } from "../machine/admission-control.ts";
-import { GROTH16_SECTION, type ProvingKey, readProvingKey, withSections } from "./files/binary-files.ts";
 import { initialMemoryBytes } from "./calculator/calculator-code.ts";
 import { fits, sizeWarning } from "./common/limits.ts";
-import { ProverError } from "../failures/prover-error.ts";
+import { GROTH16_SECTION, type ProvingKey, readProvingKey, withSections } from "./files/binary-files.ts";
 import { suitsRapidsnark } from "./rapidsnark.ts";
 import { SLOT_TO_CELL_RATIO } from "./recompiler/representation.ts";
 

@@ -5,14 +5,14 @@
 
 import { mkdir, mkdtemp, rm } from "node:fs/promises";
 import { join, resolve } from "node:path";
-import { type Result, readResult } from "../subprocess/read-result.ts";
-import { isOnBn254, readProvingKey } from "./files/binary-files.ts";
-import { zkeyOf } from "./files/built-in-files.ts";
+import { ProverError } from "../failures/prover-error.ts";
 import type { CoreSets } from "../machine/core-sets.ts";
 import { execute } from "../subprocess/native-program.ts";
-import { ProverError } from "../failures/prover-error.ts";
-import type { ThreadJob } from "./thread-job.ts";
+import { type Result, readResult } from "../subprocess/read-result.ts";
 import type { Threads } from "./dispatch/threads.ts";
+import { isOnBn254, readProvingKey } from "./files/binary-files.ts";
+import { zkeyOf } from "./files/built-in-files.ts";
+import type { ThreadJob } from "./thread-job.ts";
 
 export interface Rapidsnark {
   /** The absolute path of the executable. */

@@ -5,16 +5,16 @@ import { setMaxListeners } from "node:events";
 import { circuitsOf } from "../../src/proofs/index.ts";
 import { noop } from "../../src/proofs/noop/circuit.ts";
 import type { ArtifactCache } from "../artifacts/cache.ts";
-import { type ConfirmsWrongWitness, diagnosingProver } from "./dispatch/diagnosis.ts";
-import { createNoirProver, noirJobOf, requireNoir } from "./noir/prover.ts";
+import { type ProofJob, parseSecrets, witnessInput } from "../contract/proof-job.ts";
+import type { Proved, Prover } from "../contract/prover.ts";
 import { ProverError } from "../failures/prover-error.ts";
-import { proveNatively, type Rapidsnark } from "./rapidsnark.ts";
+import { type ConfirmsWrongWitness, diagnosingProver } from "./dispatch/diagnosis.ts";
+import { type BuiltInOptions, startThreads, type Threads } from "./dispatch/threads.ts";
 import { filesOf, type RegisteredCircuit, threadJobOf } from "./downloads/registered-circuit.ts";
 import { assertReadableFiles, fetchTaskFiles } from "./downloads/task-files.ts";
+import { createNoirProver, noirJobOf, requireNoir } from "./noir/prover.ts";
+import { proveNatively, type Rapidsnark } from "./rapidsnark.ts";
 import type { TaskFiles, ThreadJob } from "./thread-job.ts";
-import { type BuiltInOptions, startThreads, type Threads } from "./dispatch/threads.ts";
-import type { Proved, Prover } from "../contract/prover.ts";
-import { type ProofJob, parseSecrets, witnessInput } from "../contract/proof-job.ts";
 
 /** A prover whose circuits can be added and removed at runtime. */
 export interface OpenProver extends Prover {

@@ -7,8 +7,8 @@ import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { constants, setPriority } from "node:os";
 import { signalGroup } from "../../process/guard.ts";
-import { createTail } from "./output.ts";
 import { ProverError } from "../failures/prover-error.ts";
+import { createTail } from "./output.ts";
 
 export interface NativeProgram {
   /** The program's name in error messages. */

@@ -12,6 +12,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { type ExitStatus, type Guarded, type SpareGuard, startGuarded } from "../../process/guarded.ts";
 import { processIds } from "../../process/proc.ts";
 import type { ProverError } from "../failures/prover-error.ts";
+import { killOrphansOf, MARK, markOf } from "../machine/orphans.ts";
 import {
   changeSince,
   type Evidence,
@@ -19,7 +20,6 @@ import {
   waitForCompleteResult,
 } from "../results/result-completeness.ts";
 import { MemoryMeter } from "./memory-meter.ts";
-import { killOrphansOf, MARK, markOf } from "../machine/orphans.ts";
 import { createTail, type OnProgress, Transcript } from "./output.ts";
 import { followProcesses } from "./program-processes.ts";
 

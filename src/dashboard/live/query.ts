@@ -6,8 +6,8 @@ import { effect, type ReadonlySignal, useSignal } from "@preact/signals";
 import { useEffect, useRef } from "preact/hooks";
 import type { ClientError } from "../../client/index.ts";
 import { isLive, overview } from "./overview.ts";
-import { cancelRead, readLater } from "./throttle.ts";
 import { noteError, token } from "./session.ts";
+import { cancelRead, readLater } from "./throttle.ts";
 
 export interface QueryState<Value> {
   /** The most recent result. It remains available during a refetch and after an error. */

@@ -8,7 +8,7 @@ import { writeExactJson } from "../../proofs/exact-numbers.ts";
 import { dayAndClock, duration } from "../model/format.ts";
 import type { JsonObject } from "../model/schema.ts";
 import { isSelfHosted } from "../model/verdict.ts";
-import { navigate, href } from "../routes.ts";
+import { href, navigate } from "../routes.ts";
 import { notify } from "./actions.ts";
 import { overview, refresh } from "./overview.ts";
 import { client, noteError } from "./session.ts";

@@ -5,8 +5,8 @@
 import type { Overview, ReplicaOverview } from "../../api/overview.ts";
 import { otherRefusals } from "../../api/refusals.ts";
 import type { ClientError } from "../../client/index.ts";
-import { clock, count, moment, plural, roughDuration } from "./format.ts";
 import { type Blocker, blockersOf } from "./blockers.ts";
+import { clock, count, moment, plural, roughDuration } from "./format.ts";
 
 export type Mood = "good" | "busy" | "idle" | "warning" | "bad";
 

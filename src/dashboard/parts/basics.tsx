@@ -3,7 +3,7 @@ import { signal, useSignal } from "@preact/signals";
 import type { ComponentChildren, RenderableProps } from "preact";
 import { useEffect } from "preact/hooks";
 import type { ClientError } from "../../client/index.ts";
-import { age, exactTime, abbreviate } from "../model/format.ts";
+import { abbreviate, age, exactTime } from "../model/format.ts";
 import { href } from "../routes.ts";
 import { Icon, type IconName } from "./icon.tsx";
 

@@ -22,7 +22,7 @@ import {
 import { Button, Empty, Failure, Loading } from "../parts/basics.tsx";
 import { Line, Words } from "../parts/log/line.tsx";
 import { StatusIcon } from "../parts/status.tsx";
-import { navigate, href, route } from "../routes.ts";
+import { href, navigate, route } from "../routes.ts";
 
 const STEP = 100;
 const ROWS_MAX = 500;

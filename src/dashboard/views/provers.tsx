@@ -14,7 +14,7 @@ import { Connect } from "../parts/provers/connect.tsx";
 import { Slots } from "../parts/provers/slots.tsx";
 import { ProverTable } from "../parts/provers/table.tsx";
 import { statusWord } from "../parts/status.tsx";
-import { navigate, href, route } from "../routes.ts";
+import { href, navigate, route } from "../routes.ts";
 
 const PAGE = 500;
 const PROVERS_MAX = 5_000;

@@ -7,7 +7,7 @@
  */
 
 import type { WorkerHeartbeat } from "../../protocol/rpc.ts";
-import type { KeyLoadCosts, CommandBody, LeaseReport } from "../../state-machine/commands.ts";
+import type { CommandBody, KeyLoadCosts, LeaseReport } from "../../state-machine/commands.ts";
 import type { Refused } from "../../state-machine/outcomes.ts";
 import { bootSuperseded, workerUnknown } from "../../state-machine/outcomes.ts";
 import {

@@ -7,12 +7,12 @@ import { nameOf } from "../../protocol/replica-id.ts";
 import type { ReplicaName } from "../../protocol/rpc.ts";
 import {
   type AddressOf,
-  type Endpoint,
   createEndpointResolver,
+  type Endpoint,
   type ReplicaBindings,
   stubsOf,
 } from "../../protocol/stubs.ts";
-import { Sequencer, ORDER_HEADER } from "./arrival-order.ts";
+import { ORDER_HEADER, Sequencer } from "./arrival-order.ts";
 import type { CallDepth } from "./call-depth.ts";
 import type { PeerCalls } from "./calls.ts";
 import { NoConnection } from "./failures.ts";

@@ -4,11 +4,11 @@
  */
 
 import type { Probe, StoreFinding } from "../../files/same-store.ts";
-import type { PeerResponse, PeerBody, PeerRefusal } from "../../protocol/codec.ts";
+import type { PeerBody, PeerRefusal, PeerResponse } from "../../protocol/codec.ts";
 import type { Term } from "../../raft/index.ts";
 import type { Founding, Introduction } from "../bootstrap.ts";
 import type { Grant } from "../consensus/read-index.ts";
-import type { TransferResponse, TransferRequest } from "../snapshot/snapshot-sender.ts";
+import type { TransferRequest, TransferResponse } from "../snapshot/snapshot-sender.ts";
 
 export interface PeerCalls {
   /** Exchanges Raft messages. */

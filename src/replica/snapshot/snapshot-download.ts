@@ -13,7 +13,7 @@ import {
   type TableSet,
 } from "../storage/table-set.ts";
 import { type RowsCheck, RowsDigest } from "./row-digest.ts";
-import type { TransferResponse, TransferRequest, TransferStep } from "./snapshot-sender.ts";
+import type { TransferRequest, TransferResponse, TransferStep } from "./snapshot-sender.ts";
 
 /** How many chunks of records to download between requests for changes. */
 const CHUNKS_BETWEEN_CHANGES = 16;

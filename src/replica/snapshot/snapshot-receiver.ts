@@ -12,7 +12,7 @@ import { Unreadable } from "../../protocol/versions.ts";
 import type { SnapshotOffer } from "../../raft/index.ts";
 import type { Store } from "../storage/store.ts";
 import { SnapshotDownload } from "./snapshot-download.ts";
-import type { TransferResponse, TransferRequest } from "./snapshot-sender.ts";
+import type { TransferRequest, TransferResponse } from "./snapshot-sender.ts";
 
 const ATTEMPTS_MAX = 20;
 const RETRY_DELAY_MS = 100;

@@ -12,7 +12,7 @@ import { RULES_VERSION } from "../../state-machine/rules.ts";
 import type { LogClock } from "../consensus/log-clock.ts";
 import type { Engine } from "../engine.ts";
 import { describeLostEntries } from "../membership/lost-entries.ts";
-import { fileWarnings, capacityWarnings } from "./files.ts";
+import { capacityWarnings, fileWarnings } from "./files.ts";
 import { partitionState, type ReplicaView } from "./health.ts";
 import { refusalsOf } from "./refusals.ts";
 import { tokenPositionOf } from "./tokens.ts";

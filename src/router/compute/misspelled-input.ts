@@ -1,7 +1,7 @@
 /** Points out the unknown field that was probably meant as a built-in circuit's missing input. */
 import type { FieldError } from "../../api/problem.ts";
 import { TASK_OPTIONS } from "../../api/task-options.ts";
-import { lettersOf, closestMatch } from "../../config/closest-match.ts";
+import { closestMatch, lettersOf } from "../../config/closest-match.ts";
 import { isObject } from "../../proofs/systems/circom/protocol.ts";
 
 /**

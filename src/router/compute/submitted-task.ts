@@ -1,5 +1,6 @@
 /** Validates one task of a request: the body of a single submission, or an item of a batch. */
 import * as z from "zod";
+import { unwrapSchema } from "../../api/normalize-body.ts";
 import type { FieldError, Problem, Result } from "../../api/problem.ts";
 import { type OptionName, TASK_OPTIONS } from "../../api/task-options.ts";
 import {
@@ -9,7 +10,6 @@ import {
   submissionOptions,
   taskName,
 } from "../../api/tasks.ts";
-import { unwrapSchema } from "../../api/normalize-body.ts";
 import { invalid, validate, validateBody } from "../../api/validation.ts";
 import { closestMatch } from "../../config/closest-match.ts";
 import { factsOf } from "../../proofs/systems/catalog.ts";

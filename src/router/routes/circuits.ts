@@ -3,11 +3,11 @@
 import * as z from "zod";
 import {
   type BuiltInCircuit,
-  circuitResponse,
   circuitList,
   circuitListParameters,
   circuitParameters,
   circuitPaused,
+  circuitResponse,
   type RegisteredCircuit,
 } from "../../api/circuits.ts";
 import { proofCheck, verdict } from "../../api/cluster.ts";

@@ -5,8 +5,8 @@ import {
   backupReport,
   exportLine,
   exportParameters,
-  importResponse,
   importParameters,
+  importResponse,
 } from "../../api/exports.ts";
 import { type Problem, problem, type Result } from "../../api/problem.ts";
 import { validate } from "../../api/validation.ts";

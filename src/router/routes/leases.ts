@@ -37,8 +37,8 @@ import {
   type Route,
   WRITE_PROBLEMS,
 } from "../route.ts";
-import { renderAndCacheLeases } from "./render-leases.ts";
 import { verifyProofFile } from "./proof-files.ts";
+import { renderAndCacheLeases } from "./render-leases.ts";
 import { propose } from "./requests.ts";
 import { withTimeoutCause } from "./timeout-cause.ts";
 

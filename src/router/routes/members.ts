@@ -18,7 +18,7 @@ import { RULES_VERSION } from "../../state-machine/rules.ts";
 import { withClientUrls } from "../client-urls.ts";
 import { differingStores } from "../differing-stores.ts";
 import { storeRefusals, withRefusals } from "../file-store.ts";
-import { REPORT_TIMEOUT_MS, hostWarnings, toleranceOf } from "../overview.ts";
+import { hostWarnings, REPORT_TIMEOUT_MS, toleranceOf } from "../overview.ts";
 import { json } from "../reply.ts";
 import {
   createRoute,

@@ -2,12 +2,12 @@
 import * as z from "zod";
 import { LIST_LIMIT_DEFAULT } from "../../api/fields.ts";
 import {
-  operationResponse,
   operationFound,
   operationList,
   operationListParameters,
   operationParameters,
   operationReadParameters,
+  operationResponse,
   operationSubmission,
 } from "../../api/operations.ts";
 import { problem, type Result } from "../../api/problem.ts";

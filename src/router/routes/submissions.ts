@@ -2,6 +2,7 @@
 
 import * as z from "zod";
 import { identifier } from "../../api/fields.ts";
+import { unwrapSchema } from "../../api/normalize-body.ts";
 import {
   type Problem,
   type ProblemBody,
@@ -20,7 +21,6 @@ import {
   submission,
   submissionOptions,
 } from "../../api/tasks.ts";
-import { unwrapSchema } from "../../api/normalize-body.ts";
 import { extraCharacters, withExactNumbers } from "../../proofs/exact-numbers.ts";
 import { type Circuit, circuits, type Steps } from "../../proofs/index.ts";
 import { yieldToEventLoop } from "../../protocol/event-loop.ts";
@@ -35,9 +35,9 @@ import {
   type NewTask,
   newTask,
   runOrQueue,
+  splitName,
   type TaskRequest,
   type TaskWithStatement,
-  splitName,
 } from "../compute/new-task.ts";
 import { singleTask, taskOfBatch } from "../compute/submitted-task.ts";
 import { circuitProblem } from "../middleware/authorization.ts";

@@ -2,7 +2,7 @@
 import { problem, type Result } from "../../api/problem.ts";
 import { renderTask } from "../../api/render.ts";
 import { endedTasks, taskWait, taskWaitParameters } from "../../api/tasks.ts";
-import type { ReplicaResponse, Consistency, Query, QueryResults } from "../../protocol/rpc.ts";
+import type { Consistency, Query, QueryResults, ReplicaResponse } from "../../protocol/rpc.ts";
 import { json } from "../reply.ts";
 import { createRoute, READ_HEADERS, READ_PROBLEMS, type RequestContext, type Route } from "../route.ts";
 import { readHeaders } from "./requests.ts";

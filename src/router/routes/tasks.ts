@@ -9,11 +9,11 @@ import {
   attemptList,
   groth16Proof,
   proofParameters,
-  taskResponse,
   taskChanged,
   taskList,
   taskListParameters,
   taskParameters,
+  taskResponse,
 } from "../../api/tasks.ts";
 import { curveNamed } from "../../proofs/curves/index.ts";
 import type { Fields } from "../../proofs/systems/circom/protocol.ts";

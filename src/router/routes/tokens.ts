@@ -12,6 +12,7 @@ import {
 import { isInstallerToken } from "../../config/tokens.ts";
 import type { RevokeToken } from "../../state-machine/commands.ts";
 import { isValidAt } from "../../state-machine/token-records.ts";
+import { type ConfiguredSecret, collectConfiguredTokens, OLDER_RELEASE } from "../configured-tokens.ts";
 import { UNCONFIRMED } from "../middleware/authentication.ts";
 import { json } from "../reply.ts";
 import {
@@ -21,7 +22,6 @@ import {
   type Route,
   WRITE_PROBLEMS,
 } from "../route.ts";
-import { collectConfiguredTokens, OLDER_RELEASE, type ConfiguredSecret } from "../configured-tokens.ts";
 import { propose } from "./requests.ts";
 
 const timeOf = (instant: number | undefined): string | undefined =>

@@ -14,10 +14,10 @@ import {
   registered,
   registration,
   reportRepairs,
-  workerResponse,
   workerList,
   workerListParameters,
   workerParameters,
+  workerResponse,
 } from "../../api/workers.ts";
 import { circuitsOf } from "../../proofs/index.ts";
 import { PARENTS_CAPABILITY } from "../../state-machine/graph-records.ts";

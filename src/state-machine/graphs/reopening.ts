@@ -5,11 +5,11 @@ import { RULE } from "../rules.ts";
 import type { State } from "../state/state.ts";
 import { hasEnded } from "../task-status.ts";
 import {
-  reconcileWithParents,
-  parentFailureOf,
-  failedWith,
   endedWithoutResult,
+  failedWith,
+  parentFailureOf,
   readRelative,
+  reconcileWithParents,
 } from "./blocking.ts";
 import { type RetryRefusal, reopened } from "./retrying.ts";
 

@@ -12,11 +12,11 @@ import type { State } from "../state/state.ts";
 import { CHANGED_STATEMENT_BYTES } from "../state/statement-bytes.ts";
 import { retry } from "../state/task-lifecycle.ts";
 import {
-  reconcileWithParents,
+  endedWithoutResult,
   failedByAncestor,
   failedWith,
-  endedWithoutResult,
   readRelative,
+  reconcileWithParents,
 } from "./blocking.ts";
 
 /** The maximum number of tasks whose parents are read in one slice. */

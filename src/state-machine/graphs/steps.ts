@@ -6,10 +6,10 @@ import { type GraphStep, parentIdsOf } from "../graph-records.ts";
 import type { TaskRecord } from "../records.ts";
 import type { State } from "../state/state.ts";
 import { hasEnded } from "../task-status.ts";
-import { readRelative, notifyChild } from "./blocking.ts";
+import { notifyChild, readRelative } from "./blocking.ts";
 import { raisePriority } from "./priority-inheritance.ts";
 import { reopenChild } from "./reopening.ts";
-import { type RetryRefusal, continueRetry } from "./retrying.ts";
+import { continueRetry, type RetryRefusal } from "./retrying.ts";
 
 /** The next parents or children for a step to visit, and how many there are in total. */
 interface Edges {

@@ -5,7 +5,7 @@ import type { Instant, TaskRecord } from "../records.ts";
 import type { Deadlines } from "../scheduling/deadlines.ts";
 import type { State } from "../state/state.ts";
 import type { LeaseView } from "../views.ts";
-import { withStartAdvice, startAdvice } from "./start-advice.ts";
+import { startAdvice, withStartAdvice } from "./start-advice.ts";
 
 export interface Running {
   /**

@@ -6,7 +6,7 @@
  */
 
 import { Heap } from "./heap.ts";
-import { type WorkerTraits, traitsIn, traitsOf } from "./needs.ts";
+import { traitsIn, traitsOf, type WorkerTraits } from "./needs.ts";
 import type { Retries } from "./retries.ts";
 import { Tally } from "./tally.ts";
 

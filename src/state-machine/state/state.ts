@@ -4,7 +4,7 @@
  * identically.
  */
 
-import type { KeyLoadCosts, EntryPosition } from "../commands.ts";
+import type { EntryPosition, KeyLoadCosts } from "../commands.ts";
 import { digestWith } from "../outcome-digest.ts";
 import type { Outcome } from "../outcomes.ts";
 import type { Owned } from "../owners.ts";

@@ -10,9 +10,9 @@ import { runPool } from "../../../worker-sim/pool/library.ts";
 import { troika } from "../../cli/in-process.ts";
 import { type Cluster, ready, startCluster } from "../../cluster/harness.ts";
 import {
-  seededBytes,
   hashOfStored,
   registerAndPull,
+  seededBytes,
   sha256Of,
   type Token,
   TROIKA_TOKENS,

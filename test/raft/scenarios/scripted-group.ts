@@ -3,9 +3,9 @@
  * flight until the script delivers it. Every write is durable before the next event.
  */
 import type { Configuration, Outcome, Raft } from "../../../src/raft/index.ts";
-import { describe } from "../simulation/transcript.ts";
 import type { DiskStart } from "../harness/disk.ts";
 import { type Overrides, Replica, type TestMessage } from "../harness/replica.ts";
+import { describe } from "../simulation/transcript.ts";
 import { effectsOf, formatOutcome } from "./format.ts";
 
 /** A one-way network link. An `undefined` endpoint matches any replica. */

@@ -6,12 +6,12 @@ import type { Entry, LogPosition, Message, Persist, Raft, Ready, Status } from "
 import { Bounds } from "./bounds.ts";
 import { ConfigurationRules } from "./configuration-rules.ts";
 import { checkDurable } from "./durability.ts";
-import type { RunStats } from "./stats.ts";
 import { History } from "./history.ts";
 import type { Host } from "./host.ts";
 import { Logs } from "./logs.ts";
 import type { Knobs } from "./scenario.ts";
 import type { Command, SimEntry } from "./state-machine.ts";
+import type { RunStats } from "./stats.ts";
 import { Violation } from "./violation.ts";
 
 export class Checks {

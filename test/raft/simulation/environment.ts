@@ -1,12 +1,12 @@
 /** The environment that all processes of a simulation share. */
 import type { Message } from "../../../src/raft/index.ts";
 import type { Checks } from "./checks.ts";
-import type { RunStats } from "./stats.ts";
 import type { Host } from "./host.ts";
 import type { Random } from "./random.ts";
 import type { FaultRates, Knobs } from "./scenario.ts";
 import type { Schedule } from "./schedule.ts";
 import type { Command } from "./state-machine.ts";
+import type { RunStats } from "./stats.ts";
 import type { Transcript } from "./transcript.ts";
 
 export interface Environment {

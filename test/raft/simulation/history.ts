@@ -5,10 +5,10 @@
 import type { LogPosition, Ready } from "../../../src/raft/index.ts";
 import type { ConfigurationRules } from "./configuration-rules.ts";
 import { keyOf, sameEntry } from "./entries.ts";
-import type { RunStats } from "./stats.ts";
 import type { Host } from "./host.ts";
 import type { Knobs } from "./scenario.ts";
 import { type Command, digestAfter, type SimEntry } from "./state-machine.ts";
+import type { RunStats } from "./stats.ts";
 import { Violation } from "./violation.ts";
 
 export class History {

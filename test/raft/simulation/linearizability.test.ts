@@ -1,6 +1,6 @@
 /** Tests the linearizability checker with valid and invalid histories. */
 import { describe, expect, test } from "vitest";
-import { isLinearizable, type Operation, findNonLinearizable } from "./linearizability.ts";
+import { findNonLinearizable, isLinearizable, type Operation } from "./linearizability.ts";
 import { Random } from "./random.ts";
 
 const write = (operation: number, called: number, answered: number): Operation => ({

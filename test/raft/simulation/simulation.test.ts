@@ -4,10 +4,10 @@
  * many more seeds.
  */
 import { describe, expect, test } from "vitest";
-import { addStats, emptyStats } from "./stats.ts";
 import { commandOf, numbersIn, rangesOf, reportOf } from "./report.ts";
 import { STEPS, scenarioOf } from "./scenario.ts";
 import { simulate } from "./simulation.ts";
+import { addStats, emptyStats } from "./stats.ts";
 
 const SEEDS = 300;
 const SEEDS_REPEATED = 40;

@@ -5,11 +5,10 @@
 
 import type { ActionContext } from "./action.ts";
 import { actionsOf, type ScheduledAction } from "./actions.ts";
+import { Foundings } from "./bootstrap.ts";
 import { Checks } from "./checks.ts";
 import { Clients } from "./clients.ts";
 import type { Environment } from "./environment.ts";
-import { type RunStats, emptyStats } from "./stats.ts";
-import { Foundings } from "./bootstrap.ts";
 import { Host } from "./host.ts";
 import { endTermEarly } from "./leader-churn.ts";
 import { findNonLinearizable } from "./linearizability.ts";
@@ -19,6 +18,7 @@ import { Random, streamOf } from "./random.ts";
 import { recover } from "./recovery.ts";
 import { type FaultRates, type Knobs, knobsOf, NO_FAULTS, type Scenario } from "./scenario.ts";
 import { Schedule } from "./schedule.ts";
+import { emptyStats, type RunStats } from "./stats.ts";
 import { Transcript } from "./transcript.ts";
 import { Violation } from "./violation.ts";
 

@@ -7,10 +7,10 @@ import { createHash } from "node:crypto";
 import { appendFileSync, existsSync, mkdirSync, readFileSync } from "node:fs";
 import { dirname } from "node:path";
 import { parseArgs } from "node:util";
-import { addStats, type RunStats, lineOf, emptyStats, formatStats } from "./stats.ts";
 import { reportOf } from "./report.ts";
 import { scenarioOf } from "./scenario.ts";
 import { simulate } from "./simulation.ts";
+import { addStats, emptyStats, formatStats, lineOf, type RunStats } from "./stats.ts";
 
 interface SeedRange {
   readonly from: number;

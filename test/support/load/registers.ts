@@ -8,8 +8,8 @@
  * must never be observed. A write with no response or an unknown outcome may take effect at any later time,
  * or never.
  */
-import { type Operation, findNonLinearizable } from "../../raft/simulation/linearizability.ts";
-import { tryFetchJson, nameOf, pause, READ_MS, type Work } from "./clients.ts";
+import { findNonLinearizable, type Operation } from "../../raft/simulation/linearizability.ts";
+import { nameOf, pause, READ_MS, tryFetchJson, type Work } from "./clients.ts";
 
 const RACERS = 4;
 /** The number of operations per client, chosen to keep a history within the checker's size limit. */

@@ -6,11 +6,11 @@ import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from "vitest";
 import { type ArtifactCache, openArtifactCache } from "../../../worker-sim/artifacts/cache.ts";
 import { createCommandProver } from "../../../worker-sim/commands/command-prover.ts";
-import { MemoryMeter } from "../../../worker-sim/subprocess/memory-meter.ts";
 import { readProversFile } from "../../../worker-sim/commands/provers-file.ts";
-import { failureMessage } from "../../../worker-sim/pool/jobs/failure-message.ts";
-import type { ProverError } from "../../../worker-sim/failures/prover-error.ts";
 import type { ProofJob } from "../../../worker-sim/contract/proof-job.ts";
+import type { ProverError } from "../../../worker-sim/failures/prover-error.ts";
+import { failureMessage } from "../../../worker-sim/pool/jobs/failure-message.ts";
+import { MemoryMeter } from "../../../worker-sim/subprocess/memory-meter.ts";
 
 const root = mkdtempSync(join(tmpdir(), "troika-output-test-"));
 let cache: ArtifactCache;

@@ -3,8 +3,8 @@ import { randomUUID } from "node:crypto";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterEach, beforeEach, expect, onTestFinished, test, vi } from "vitest";
-import { lockGpu } from "../../../worker-sim/machine/locks.ts";
 import { createSlots, type Slot, type Slots } from "../../../worker-sim/commands/slots.ts";
+import { lockGpu } from "../../../worker-sim/machine/locks.ts";
 import { until } from "./processes.ts";
 
 const { signal } = new AbortController();

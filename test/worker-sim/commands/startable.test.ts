@@ -3,7 +3,7 @@ import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, expect, test } from "vitest";
-import { startFailureMessage, findStartError } from "../../../worker-sim/commands/startable.ts";
+import { findStartError, startFailureMessage } from "../../../worker-sim/commands/startable.ts";
 
 const directory = mkdtempSync(join(tmpdir(), "troika startable "));
 afterAll(() => rmSync(directory, { recursive: true }));

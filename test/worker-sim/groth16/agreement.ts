@@ -6,12 +6,12 @@ import { bn254 } from "@noble/curves/bn254.js";
 import { numberToBytesLE } from "@noble/curves/utils.js";
 import { groth16 } from "snarkjs";
 import { expect } from "vitest";
+import { loadWitness } from "../../../worker-sim/prover/common/reading.ts";
 import {
   emptyWitness,
   readProvingKey,
   WITNESS_HEAD_BYTES,
 } from "../../../worker-sim/prover/files/binary-files.ts";
-import { loadWitness } from "../../../worker-sim/prover/common/reading.ts";
 import { loadKey } from "../../../worker-sim/prover/groth16/key.ts";
 import { type Random, seeded } from "../../proofs/random.ts";
 import { startSnarkjs } from "../snarkjs.ts";

@@ -4,7 +4,6 @@
 import { bn254 } from "@noble/curves/bn254.js";
 import { bytesToNumberLE, numberToBytesLE } from "@noble/curves/utils.js";
 import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
-import { readProvingKey } from "../../../worker-sim/prover/files/binary-files.ts";
 import { Helpers } from "../../../worker-sim/prover/built-in/helpers.ts";
 import { Buckets } from "../../../worker-sim/prover/common/buckets.ts";
 import { windowsOf } from "../../../worker-sim/prover/common/costs.ts";
@@ -14,6 +13,7 @@ import { mclReady } from "../../../worker-sim/prover/common/mcl.ts";
 import { computeMsmPart, emptyBitSums } from "../../../worker-sim/prover/common/msm.ts";
 import { totalInG1 } from "../../../worker-sim/prover/common/points.ts";
 import { loadWitness } from "../../../worker-sim/prover/common/reading.ts";
+import { readProvingKey } from "../../../worker-sim/prover/files/binary-files.ts";
 import { loadKey } from "../../../worker-sim/prover/groth16/key.ts";
 import { circuitFiles } from "../../circuits/index.ts";
 import { seeded } from "../../proofs/random.ts";

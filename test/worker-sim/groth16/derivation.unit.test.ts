@@ -5,13 +5,13 @@
 import { bn254 } from "@noble/curves/bn254.js";
 import { bytesToNumberLE, numberToBytesLE } from "@noble/curves/utils.js";
 import { afterAll, expect, test } from "vitest";
-import { readProvingKey } from "../../../worker-sim/prover/files/binary-files.ts";
 import { groupOf } from "../../../worker-sim/prover/common/buckets.ts";
 import { range, WORDS } from "../../../worker-sim/prover/common/limbs.ts";
 import { type Bases, sharedArray } from "../../../worker-sim/prover/common/msm.ts";
 import { movePoint, POINT_DOUBLES, PointList } from "../../../worker-sim/prover/common/point-list.ts";
 import { scale } from "../../../worker-sim/prover/common/point-scaling.ts";
 import { bytesOf } from "../../../worker-sim/prover/common/reading.ts";
+import { readProvingKey } from "../../../worker-sim/prover/files/binary-files.ts";
 import { derive } from "../../../worker-sim/prover/groth16/derivation.ts";
 import { type Groth16Key, loadKey } from "../../../worker-sim/prover/groth16/key.ts";
 import { computeMsms } from "../../../worker-sim/prover/groth16/proof.ts";

@@ -1,7 +1,7 @@
 import { expect, onTestFinished, test } from "vitest";
+import { isUnsatisfiedKey } from "../../../worker-sim/failures/prover-error.ts";
 import type { LoadedKey } from "../../../worker-sim/prover/built-in/protocols.ts";
 import { createDispatcher } from "../../../worker-sim/prover/dispatch/dispatch.ts";
-import { isUnsatisfiedKey } from "../../../worker-sim/failures/prover-error.ts";
 import { circuitFiles } from "../../circuits/index.ts";
 
 test.each([

@@ -4,11 +4,6 @@
 import { once } from "node:events";
 import { Worker } from "node:worker_threads";
 import { afterAll, expect, onTestFinished, test, vi } from "vitest";
-import {
-  emptyWitness,
-  readProvingKey,
-  WITNESS_HEAD_BYTES,
-} from "../../../worker-sim/prover/files/binary-files.ts";
 import { Helpers } from "../../../worker-sim/prover/built-in/helpers.ts";
 import { supportsAvx2 } from "../../../worker-sim/prover/common/avx2.ts";
 import { groupOf } from "../../../worker-sim/prover/common/buckets.ts";
@@ -22,6 +17,11 @@ import {
   isFinished,
   runNextPart,
 } from "../../../worker-sim/prover/common/stages.ts";
+import {
+  emptyWitness,
+  readProvingKey,
+  WITNESS_HEAD_BYTES,
+} from "../../../worker-sim/prover/files/binary-files.ts";
 import { proofOf, unblinded } from "../../../worker-sim/prover/groth16/blinding.ts";
 import { loadKey } from "../../../worker-sim/prover/groth16/key.ts";
 import { computeMsms, type Work } from "../../../worker-sim/prover/groth16/proof.ts";

@@ -4,13 +4,13 @@
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, expect, test } from "vitest";
+import { startThreads } from "../../../worker-sim/prover/dispatch/threads.ts";
 import {
   ELEMENT_BYTES,
   emptyWitness,
   readProvingKey,
   WITNESS_HEAD_BYTES,
 } from "../../../worker-sim/prover/files/binary-files.ts";
-import { startThreads } from "../../../worker-sim/prover/dispatch/threads.ts";
 import { CIRCUITS, circuitFiles, SCHEMES } from "../../circuits/index.ts";
 import { directory } from "./changed-keys.ts";
 

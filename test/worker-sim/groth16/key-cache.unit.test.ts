@@ -1,7 +1,7 @@
 import { setImmediate } from "node:timers/promises";
 import { expect, onTestFinished, test } from "vitest";
-import { readProvingKey } from "../../../worker-sim/prover/files/binary-files.ts";
 import { KeyCache } from "../../../worker-sim/prover/built-in/key-cache.ts";
+import { readProvingKey } from "../../../worker-sim/prover/files/binary-files.ts";
 import { loadKey } from "../../../worker-sim/prover/groth16/key.ts";
 import { circuitFiles } from "../../circuits/index.ts";
 

@@ -2,9 +2,9 @@
 // `ulimit -v`. The pool must not fall back to snarkjs in that case, because snarkjs needs even more.
 
 import { expect, onTestFinished, test, vi } from "vitest";
-import { emptyWitness, readProvingKey } from "../../../worker-sim/prover/files/binary-files.ts";
 import { loadChecked, proveBuiltIn } from "../../../worker-sim/prover/built-in/checked.ts";
 import { Helpers } from "../../../worker-sim/prover/built-in/helpers.ts";
+import { emptyWitness, readProvingKey } from "../../../worker-sim/prover/files/binary-files.ts";
 import { loadKey } from "../../../worker-sim/prover/groth16/key.ts";
 import { circuitFiles } from "../../circuits/index.ts";
 

@@ -3,11 +3,11 @@
 
 import { Worker } from "node:worker_threads";
 import { expect, onTestFinished, test, vi } from "vitest";
-import { readProvingKey } from "../../../worker-sim/prover/files/binary-files.ts";
 import { Helpers, helpThrough } from "../../../worker-sim/prover/built-in/helpers.ts";
 import { KeyCache } from "../../../worker-sim/prover/built-in/key-cache.ts";
 import { WORDS } from "../../../worker-sim/prover/common/limbs.ts";
 import { mclReady } from "../../../worker-sim/prover/common/mcl.ts";
+import { readProvingKey } from "../../../worker-sim/prover/files/binary-files.ts";
 import { loadKey } from "../../../worker-sim/prover/groth16/key.ts";
 import { computeMsms, createWork, msmSizesOf } from "../../../worker-sim/prover/groth16/proof.ts";
 import { circuitFiles } from "../../circuits/index.ts";

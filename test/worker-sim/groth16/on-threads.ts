@@ -6,7 +6,6 @@
 import { setTimeout } from "node:timers/promises";
 import { setFlagsFromString } from "node:v8";
 import type { VerifyingKey } from "../../../src/proofs/systems/groth16/key.ts";
-import { readProvingKey } from "../../../worker-sim/prover/files/binary-files.ts";
 import { Helpers, helpThrough } from "../../../worker-sim/prover/built-in/helpers.ts";
 import { enableAvx2 } from "../../../worker-sim/prover/common/avx2.ts";
 import { bestWidth } from "../../../worker-sim/prover/common/costs.ts";
@@ -14,6 +13,7 @@ import { mclReady } from "../../../worker-sim/prover/common/mcl.ts";
 import { precompute } from "../../../worker-sim/prover/common/msm.ts";
 import { loadWitness, publicSignalsOf } from "../../../worker-sim/prover/common/reading.ts";
 import { runNextPart } from "../../../worker-sim/prover/common/stages.ts";
+import { readProvingKey } from "../../../worker-sim/prover/files/binary-files.ts";
 import { proofOf, unblinded } from "../../../worker-sim/prover/groth16/blinding.ts";
 import { type Groth16Key, loadKey } from "../../../worker-sim/prover/groth16/key.ts";
 import {

@@ -12,14 +12,14 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { parseArgs } from "node:util";
-import { readProvingKey } from "../../../worker-sim/prover/files/binary-files.ts";
 import { supportsAvx2 } from "../../../worker-sim/prover/common/avx2.ts";
-import type { ThreadJob } from "../../../worker-sim/prover/thread-job.ts";
 import { startThreads } from "../../../worker-sim/prover/dispatch/threads.ts";
+import { readProvingKey } from "../../../worker-sim/prover/files/binary-files.ts";
+import type { ThreadJob } from "../../../worker-sim/prover/thread-job.ts";
 import { CIRCUITS, circuitFiles, recorded } from "../../circuits/index.ts";
 import { seeded } from "../../proofs/random.ts";
 import { startSnarkjs } from "../snarkjs.ts";
-import { withWrongPoints, storeIn } from "./derived-points.ts";
+import { storeIn, withWrongPoints } from "./derived-points.ts";
 
 const [THREADS, CORES] = [3, 4];
 /** A job that takes longer than this is considered hung, even on a busy machine. */

@@ -11,19 +11,19 @@ import {
   writeFileSync,
 } from "node:fs";
 import { afterAll, expect, onTestFinished, test, vi } from "vitest";
-import { PLONK_SECTION, readProvingKey, readWitness } from "../../../worker-sim/prover/files/binary-files.ts";
 import { proveBuiltIn } from "../../../worker-sim/prover/built-in/checked.ts";
 import { Helpers } from "../../../worker-sim/prover/built-in/helpers.ts";
 import { KeyCache } from "../../../worker-sim/prover/built-in/key-cache.ts";
 import { proveUnchecked } from "../../../worker-sim/prover/built-in/protocols.ts";
 import { GATES_MAX } from "../../../worker-sim/prover/common/limits.ts";
 import { loadWitness } from "../../../worker-sim/prover/common/reading.ts";
+import { startThreads } from "../../../worker-sim/prover/dispatch/threads.ts";
+import { PLONK_SECTION, readProvingKey, readWitness } from "../../../worker-sim/prover/files/binary-files.ts";
 import { estimateOf } from "../../../worker-sim/prover/memory-estimate.ts";
 import { violatedGates } from "../../../worker-sim/prover/plonk/gates.ts";
 import { loadPlonkKey } from "../../../worker-sim/prover/plonk/key.ts";
 import response from "../../../worker-sim/prover/thread/main.ts";
 import type { ThreadJob } from "../../../worker-sim/prover/thread-job.ts";
-import { startThreads } from "../../../worker-sim/prover/dispatch/threads.ts";
 import { appendEmptySection } from "../../circuits/trapdoor-key.ts";
 import { changedSections, directory } from "../groth16/changed-keys.ts";
 import { startSnarkjs } from "../snarkjs.ts";

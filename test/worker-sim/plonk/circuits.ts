@@ -6,12 +6,12 @@ import { join } from "node:path";
 import { bn254 } from "@noble/curves/bn254.js";
 import { numberToBytesLE } from "@noble/curves/utils.js";
 import { plonk } from "snarkjs";
+import { range } from "../../../worker-sim/prover/common/limbs.ts";
 import {
   emptyWitness,
   PLONK_SECTION,
   WITNESS_HEAD_BYTES,
 } from "../../../worker-sim/prover/files/binary-files.ts";
-import { range } from "../../../worker-sim/prover/common/limbs.ts";
 import type { ThreadJob } from "../../../worker-sim/prover/thread-job.ts";
 import { appendEmptySection, fileOf, integers, trapdoorPowers } from "../../circuits/trapdoor-key.ts";
 import { type Random, seeded } from "../../proofs/random.ts";

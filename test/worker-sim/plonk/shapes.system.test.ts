@@ -3,9 +3,9 @@
 
 import { plonk, zKey } from "snarkjs";
 import { afterAll, describe, expect, test } from "vitest";
-import { PLONK_SECTION, withSections } from "../../../worker-sim/prover/files/binary-files.ts";
 import { range } from "../../../worker-sim/prover/common/limbs.ts";
 import { startThreads } from "../../../worker-sim/prover/dispatch/threads.ts";
+import { PLONK_SECTION, withSections } from "../../../worker-sim/prover/files/binary-files.ts";
 import { hasEvm, library, startEvm } from "../../clients/evm/evm.ts";
 import { seeded } from "../../proofs/random.ts";
 import { directory } from "../groth16/changed-keys.ts";

@@ -9,23 +9,23 @@ import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 
 import { readSignals } from "../../../src/proofs/signal-input.ts";
 import { loadCalculator, NoWitness } from "../../../worker-sim/prover/calculator/calculator.ts";
 import {
-  COMPARE_EVERY,
-  RecompiledCalculators,
-} from "../../../worker-sim/prover/dispatch/recompiled-calculators.ts";
-import { mclReady } from "../../../worker-sim/prover/common/mcl.ts";
-import { createDispatcher } from "../../../worker-sim/prover/dispatch/dispatch.ts";
-import { readProvingKey } from "../../../worker-sim/prover/files/binary-files.ts";
-import { loadKey } from "../../../worker-sim/prover/groth16/key.ts";
-import { recompileInBackground } from "../../../worker-sim/prover/recompiler/background.ts";
-import { type Recompiled, recompile } from "../../../worker-sim/prover/recompiler/recompile.ts";
-import type { ThreadJob } from "../../../worker-sim/prover/thread-job.ts";
-import { type BuiltInOptions, startThreads } from "../../../worker-sim/prover/dispatch/threads.ts";
-import {
   calculateAsPlanned,
   newPlan,
   reported,
   STATE,
 } from "../../../worker-sim/prover/calculator/witness-plan.ts";
+import { mclReady } from "../../../worker-sim/prover/common/mcl.ts";
+import { createDispatcher } from "../../../worker-sim/prover/dispatch/dispatch.ts";
+import {
+  COMPARE_EVERY,
+  RecompiledCalculators,
+} from "../../../worker-sim/prover/dispatch/recompiled-calculators.ts";
+import { type BuiltInOptions, startThreads } from "../../../worker-sim/prover/dispatch/threads.ts";
+import { readProvingKey } from "../../../worker-sim/prover/files/binary-files.ts";
+import { loadKey } from "../../../worker-sim/prover/groth16/key.ts";
+import { recompileInBackground } from "../../../worker-sim/prover/recompiler/background.ts";
+import { type Recompiled, recompile } from "../../../worker-sim/prover/recompiler/recompile.ts";
+import type { ThreadJob } from "../../../worker-sim/prover/thread-job.ts";
 import { circuitFiles } from "../../circuits/index.ts";
 import { eventually } from "../../cluster/harness.ts";
 import { compileCircom } from "./differential.ts";

@@ -2,12 +2,12 @@
 
 import { readFileSync } from "node:fs";
 import { beforeAll, describe, expect, test } from "vitest";
+import { SECTION } from "../../../worker-sim/prover/common/wasm-binary.ts";
 import { builtInFiles } from "../../../worker-sim/prover/files/built-in-files.ts";
 import { LIBRARY, OPERATORS, parseCalculator } from "../../../worker-sim/prover/recompiler/circom-module.ts";
 import { Unrecognized } from "../../../worker-sim/prover/recompiler/decode.ts";
 import { OP } from "../../../worker-sim/prover/recompiler/instructions.ts";
 import { recompile } from "../../../worker-sim/prover/recompiler/recompile.ts";
-import { SECTION } from "../../../worker-sim/prover/common/wasm-binary.ts";
 import { CIRCUITS, type CircuitName, circuitFiles } from "../../circuits/index.ts";
 import { seeded } from "../../proofs/random.ts";
 import {

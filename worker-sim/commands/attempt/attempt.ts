@@ -10,7 +10,7 @@ import { measurementsOf } from "../command-failure.ts";
 import { needsRestart } from "../decisions.ts";
 import type { Slot, Slots } from "../slots.ts";
 import type { Attempt, CommandContext } from "./context.ts";
-import { prepareAttempt, type PreparedAttempt } from "./prepare.ts";
+import { type PreparedAttempt, prepareAttempt } from "./prepare.ts";
 import { AttemptSteps } from "./steps.ts";
 
 const MAY_QUOTE_SECRETS = "The reason is withheld, because the same program has proved sealed tasks.";

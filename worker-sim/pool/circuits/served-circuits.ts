@@ -7,11 +7,13 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { backoff } from "../../../src/client/backoff.ts";
 import type { ArtifactCache } from "../../artifacts/cache.ts";
-import { ArtifactProblem } from "../../artifacts/problem.ts";
 import type { CacheSpace } from "../../artifacts/eviction.ts";
-import type { OpenProver } from "../../prover/thread-prover.ts";
+import { ArtifactProblem } from "../../artifacts/problem.ts";
 import { ProverError } from "../../failures/prover-error.ts";
+import type { PoolLog } from "../../log.ts";
 import { filesOf, type RegisteredCircuit } from "../../prover/downloads/registered-circuit.ts";
+import type { OpenProver } from "../../prover/thread-prover.ts";
+import type { PoolWorker } from "../worker/worker.ts";
 import type { CircuitDemand } from "./circuit-demand.ts";
 import {
   type EvictionTimeouts,
@@ -22,8 +24,6 @@ import {
   type Shortage,
   type Usage,
 } from "./circuit-eviction.ts";
-import type { PoolLog } from "../../log.ts";
-import type { PoolWorker } from "../worker/worker.ts";
 
 /** The backoff after a failed download doubles up to this limit. */
 const RETRY_MS_MAX = 3_600_000;

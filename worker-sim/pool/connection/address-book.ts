@@ -12,8 +12,8 @@ import { deferred } from "../../../src/client/deferred.ts";
 import { ClientError, hasCode, isRefusal } from "../../../src/client/errors.ts";
 import type { Fallback, Round } from "../../../src/client/fallback.ts";
 import type { PoolLog } from "../../log.ts";
+import type { AddressFile, Learned } from "./address-file.ts";
 import { spread } from "./spread.ts";
-import type { Learned, AddressFile } from "./address-file.ts";
 
 /**
  * How long we trust a learned address after checking its `founding_id`. Periodic calls to `review` renew the

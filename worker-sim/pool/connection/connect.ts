@@ -2,16 +2,16 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { health } from "../../../src/api/cluster.ts";
 import { clusterView } from "../../../src/api/members.ts";
-import { readErrorBody } from "../../../src/client/responses.ts";
 import { backoff } from "../../../src/client/backoff.ts";
 import { addresses, fetchOf } from "../../../src/client/channel.ts";
 import { createClientWith } from "../../../src/client/create.ts";
 import { type Client, type ClientOptions, createClient } from "../../../src/client/index.ts";
+import { readErrorBody } from "../../../src/client/responses.ts";
 import type { PoolLog } from "../../log.ts";
-import { spread } from "./spread.ts";
 import { AddressBook, type ProbeResult } from "./address-book.ts";
 import { openAddressFile } from "./address-file.ts";
 import { reachabilityCheck } from "./reachability.ts";
+import { spread } from "./spread.ts";
 
 /**
  * How often a pool fetches the membership, how often it rechecks its configured addresses after a failover,

@@ -17,10 +17,10 @@ import {
   type StoredFile,
   type TransferOptions,
 } from "../../../src/client/index.ts";
+import type { PoolLog } from "../../log.ts";
 import { tarOf } from "../../results/tar.ts";
 import { afterRefusal } from "../decisions.ts";
-import type { PoolLog } from "../../log.ts";
-import { type FinishedProof, SPOOL_RETENTION_MS, type SpooledResult, type Spool } from "./spool.ts";
+import { type FinishedProof, SPOOL_RETENTION_MS, type Spool, type SpooledResult } from "./spool.ts";
 
 /**
  * How long the HTTP client retries a request internally. After each such round, we log a warning and start

@@ -26,8 +26,8 @@ import { flush } from "../../../process/files/flush.ts";
 import { backoff } from "../../../src/client/backoff.ts";
 import { encodeBody } from "../../../src/client/encode.ts";
 import { type Entry, entries } from "../../artifacts/eviction.ts";
-import { namesIn } from "../../results/tar.ts";
 import type { PoolLog } from "../../log.ts";
+import { namesIn } from "../../results/tar.ts";
 
 /**
  * Results that no pool delivers, such as damaged ones and those for other clusters, are deleted after this

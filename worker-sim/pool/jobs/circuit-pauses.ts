@@ -2,8 +2,9 @@
  * A circuit breaker for circuits whose prover runs a different program than the one that is registered. Every
  * attempt would fail and may cost a whole proof, so the pool pauses such a circuit, with exponential backoff.
  */
-import { circuitPauseMs } from "../decisions.ts";
+
 import type { WorkerProblem } from "../../machine/problems.ts";
+import { circuitPauseMs } from "../decisions.ts";
 
 /** Keep this short. The cluster truncates a long reason, which must still show both program keys. */
 const ADVICE = "Restart the pool with the right program, or register this one.";

@@ -4,12 +4,12 @@
  */
 
 import type { Workspace, Workspaces } from "../../artifacts/workspaces.ts";
-import { ProverError } from "../../failures/prover-error.ts";
 import type { AdmissionHandle } from "../../contract/admission-handle.ts";
+import { ProverError } from "../../failures/prover-error.ts";
+import { type Demand, type Machine, NO_DEMAND, type Reservation } from "../../machine/admission-control.ts";
 import { canStartUnconfirmed } from "../decisions.ts";
 import type { Delivery } from "../delivery/delivery.ts";
 import type { Job, Jobs } from "./jobs.ts";
-import { type Demand, type Machine, NO_DEMAND, type Reservation } from "../../machine/admission-control.ts";
 
 /**
  * With an older cluster, we release a task if `MAX_PROOFS` delays it for longer than this. Such a cluster

@@ -7,15 +7,15 @@ import type { Proved, Prover } from "../../contract/prover.ts";
 import type { ProverError } from "../../failures/prover-error.ts";
 import { sealedMessage } from "../../sealed/failures.ts";
 import type { Unsealing } from "../../sealed/unsealing.ts";
-import type { CircuitPauses } from "./circuit-pauses.ts";
 import { prefetchDepth } from "../decisions.ts";
 import { deliverFailure, deliverProof, keepUntilImported } from "../delivery/delivery.ts";
+import type { FinishedProof, Redelivery, Spool } from "../delivery/spool.ts";
+import type { PoolMetrics } from "../metrics.ts";
+import type { CircuitPauses } from "./circuit-pauses.ts";
 import { failureMessage } from "./failure-message.ts";
 import type { JobAdmissionOptions } from "./job-admission.ts";
 import { hasEnded, type Job } from "./jobs.ts";
-import type { PoolMetrics } from "../metrics.ts";
 import type { Progress } from "./progress.ts";
-import type { FinishedProof, Redelivery, Spool } from "../delivery/spool.ts";
 
 export interface JobOutcomes {
   store(job: Job, proved: Proved): Promise<FinishedProof>;

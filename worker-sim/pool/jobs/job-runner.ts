@@ -12,17 +12,17 @@
 
 import { setTimeout as sleep } from "node:timers/promises";
 import type { HeartbeatResponse, LeaseOffer, PullRequest } from "../../../src/api/workers.ts";
-import { withParentFiles } from "../../prover/downloads/parent-results.ts";
 import type { Proved } from "../../contract/prover.ts";
-import { ProverError } from "../../failures/prover-error.ts";
-import { unsealingProver } from "../../sealed/unsealing.ts";
 import { INTERRUPTED } from "../../failures/blame.ts";
+import { ProverError } from "../../failures/prover-error.ts";
+import { NO_DEMAND } from "../../machine/admission-control.ts";
+import { withParentFiles } from "../../prover/downloads/parent-results.ts";
+import { unsealingProver } from "../../sealed/unsealing.ts";
 import { afterDirective, leasesToPull } from "../decisions.ts";
 import { releaseLease } from "../delivery/delivery.ts";
-import { createJobOutcomes, type JobOutcomesOptions } from "./job-outcomes.ts";
 import { createJobAdmission, type JobAdmissionOptions } from "./job-admission.ts";
+import { createJobOutcomes, type JobOutcomesOptions } from "./job-outcomes.ts";
 import { hasEnded, isBeforeProof, isUnstarted, type Job } from "./jobs.ts";
-import { NO_DEMAND } from "../../machine/admission-control.ts";
 import { type Listing, reportPhases } from "./phases.ts";
 import { Progress } from "./progress.ts";
 

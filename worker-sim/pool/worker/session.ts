@@ -6,13 +6,13 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { sentence } from "../../../process/sentence.ts";
 import type {
-  HeartbeatResponse,
   HeartbeatRequest,
+  HeartbeatResponse,
   Registered,
   Registration,
 } from "../../../src/api/workers.ts";
 import { backoff } from "../../../src/client/backoff.ts";
-import { requestedDelayMs, hasCode, isRefusal } from "../../../src/client/errors.ts";
+import { hasCode, isRefusal, requestedDelayMs } from "../../../src/client/errors.ts";
 import { type Client, ClientError } from "../../../src/client/index.ts";
 import { systemCapabilities } from "../../../src/proofs/systems/index.ts";
 import { LEASE_PERIODS_UNTIL_DEAD } from "../../../src/state-machine/records.ts";

@@ -13,10 +13,10 @@ import { curveOf, type KeyVerifier, keyVerifier } from "../../../src/proofs/syst
 import { parseKey } from "../../../src/proofs/systems/groth16/key.ts";
 import { groth16 } from "../../../src/proofs/systems/groth16/protocol.ts";
 import { plonk } from "../../../src/proofs/systems/plonk/protocol.ts";
-import { BadFile, type ProvingKey, type Witness } from "../files/binary-files.ts";
-import { loadWitness, publicSignalsOf } from "../common/reading.ts";
-import { ProverError, unsatisfiedKeyError } from "../../failures/prover-error.ts";
 import type { Proved } from "../../contract/prover.ts";
+import { ProverError, unsatisfiedKeyError } from "../../failures/prover-error.ts";
+import { loadWitness, publicSignalsOf } from "../common/reading.ts";
+import { BadFile, type ProvingKey, type Witness } from "../files/binary-files.ts";
 import { type HelpLink, helpThrough } from "./helpers.ts";
 import { type LoadedKey, loadAnyKey, type ProofSizes, proveUnchecked } from "./protocols.ts";
 

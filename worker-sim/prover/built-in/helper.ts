@@ -3,6 +3,7 @@
 
 import { constants, getPriority, setPriority } from "node:os";
 import { parentPort } from "node:worker_threads";
+import { collectAfter, collectOnRequest } from "../../machine/garbage-collection.ts";
 import { groupOf } from "../common/buckets.ts";
 import { mclReady } from "../common/mcl.ts";
 import { type Precomputation, precompute } from "../common/msm.ts";
@@ -10,7 +11,6 @@ import { runNextPart } from "../common/stages.ts";
 import { derive } from "../groth16/derivation.ts";
 import type { DerivedBases } from "../groth16/key.ts";
 import { quotientWorkspace } from "../groth16/quotient.ts";
-import { collectAfter, collectOnRequest } from "../../machine/garbage-collection.ts";
 import type { Request } from "./helpers.ts";
 import { stagesOfWork } from "./protocols.ts";
 

@@ -8,11 +8,11 @@
 
 import { MessageChannel, type MessagePort, Worker } from "node:worker_threads";
 import { compileCacheOptions } from "../../machine/compile-cache.ts";
+import { collectAfter } from "../../machine/garbage-collection.ts";
 import type { Help } from "../common/help.ts";
 import type { Bases } from "../common/msm.ts";
 import { abandon, hasUnclaimedParts, isFinished } from "../common/stages.ts";
 import type { DerivationSource } from "../groth16/derivation.ts";
-import { collectAfter } from "../../machine/garbage-collection.ts";
 import type { Work } from "./protocols.ts";
 
 /** How long to wait before starting another helper thread after one has died during startup. */

@@ -16,6 +16,7 @@
 
 import { EventEmitter, once } from "node:events";
 import type { Worker } from "node:worker_threads";
+import { collectEverywhere } from "../../machine/garbage-collection.ts";
 import {
   additions,
   bestWidth,
@@ -26,7 +27,6 @@ import {
 } from "../common/costs.ts";
 import type { Bases, Precomputation } from "../common/msm.ts";
 import type { DerivedBases } from "../groth16/key.ts";
-import { collectEverywhere } from "../../machine/garbage-collection.ts";
 import { type Request, START_ADDITIONS, startHelper } from "./helpers.ts";
 import type { LoadedKey } from "./protocols.ts";
 import { type Counts, type KeyHolder, Switches, type SwitchOptions } from "./switches.ts";

@@ -2,10 +2,10 @@
 // directory can treat them alike.
 
 import type { VerifyingKey } from "../../../src/proofs/systems/groth16/key.ts";
-import type { ProvingKey } from "../files/binary-files.ts";
 import type { MsmSize } from "../common/costs.ts";
 import type { Help } from "../common/help.ts";
 import type { Stage } from "../common/stages.ts";
+import type { ProvingKey } from "../files/binary-files.ts";
 import { blinded, proofOf, unblinded } from "../groth16/blinding.ts";
 import { type DomainSizes, type Groth16Key, loadKey } from "../groth16/key.ts";
 import { computeMsms, type Work as Groth16Work, stagesOf } from "../groth16/proof.ts";

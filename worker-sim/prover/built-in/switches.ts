@@ -11,15 +11,15 @@
 import { existsSync } from "node:fs";
 import { rm } from "node:fs/promises";
 import type { DerivedStore } from "../../artifacts/derived-store.ts";
-import type { Machine } from "../../machine/admission-control.ts";
 import { ADDRESS_LIMIT } from "../../machine/address-space.ts";
+import type { Machine } from "../../machine/admission-control.ts";
+import { collectEverywhere } from "../../machine/garbage-collection.ts";
 import type { MsmSize } from "../common/costs.ts";
 import type { Bases } from "../common/msm.ts";
 import type { DerivationSource } from "../groth16/derivation.ts";
 import { derivationCosts, proofAdditions } from "../groth16/domain-costs.ts";
 import type { DerivedBases, DomainSizes, Groth16Key } from "../groth16/key.ts";
 import { DamagedFile, DERIVED_FORMAT, encodeDerived, readDerived } from "./derived-file.ts";
-import { collectEverywhere } from "../../machine/garbage-collection.ts";
 import { type Request, START_ADDITIONS, startHelper } from "./helpers.ts";
 
 const GAIN_MIN = 0.1;

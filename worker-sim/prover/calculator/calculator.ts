@@ -12,9 +12,9 @@ import {
   WITNESS_HEAD_BYTES,
   type WitnessShape,
 } from "../files/binary-files.ts";
-import { withFastExponentiation } from "./calculator-code.ts";
 import { copyWitness, type WitnessLocation } from "../recompiler/read-witness.ts";
 import type { Recompiled } from "../recompiler/recompile.ts";
+import { withFastExponentiation } from "./calculator-code.ts";
 
 /** Declared here because Node's type definitions don't include WebAssembly. */
 declare const WebAssembly: {

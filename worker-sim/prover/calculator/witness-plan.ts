@@ -6,8 +6,8 @@ import { hash } from "node:crypto";
 import { crc32 } from "node:zlib";
 import type { SignalValues } from "../../../src/proofs/signal-input.ts";
 import { collectNow } from "../../machine/garbage-collection.ts";
-import { type Calculator, NoWitness } from "./calculator.ts";
 import type { Recompiled } from "../recompiler/recompile.ts";
+import { type Calculator, NoWitness } from "./calculator.ts";
 
 /** The progress of a job's witness. The last two are the outcomes of a comparison. */
 export const STATE = { notStarted: 0, calculating: 1, calculated: 2, rejected: 3, agreed: 4, disagreed: 5 };

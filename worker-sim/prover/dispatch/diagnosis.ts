@@ -5,13 +5,13 @@
 
 import { randomUUID } from "node:crypto";
 import { hashOf } from "../../artifacts/fetch-file.ts";
-import { builtInFiles, zkeyOf } from "../files/built-in-files.ts";
-import type { Rejection } from "../second-opinion.ts";
-import { invalidateDamagedCopy } from "../files/damaged-copy.ts";
-import type { Dispatcher } from "./dispatch.ts";
-import { ProverError } from "../../failures/prover-error.ts";
-import type { ThreadJob, ThreadResult } from "../thread-job.ts";
 import type { ProofJob } from "../../contract/proof-job.ts";
+import { ProverError } from "../../failures/prover-error.ts";
+import { builtInFiles, zkeyOf } from "../files/built-in-files.ts";
+import { invalidateDamagedCopy } from "../files/damaged-copy.ts";
+import type { Rejection } from "../second-opinion.ts";
+import type { ThreadJob, ThreadResult } from "../thread-job.ts";
+import type { Dispatcher } from "./dispatch.ts";
 
 /** Whether earlier attempts confirm that a task's witness doesn't satisfy the proving key. */
 export type ConfirmsWrongWitness = (rejection: Rejection, signal: AbortSignal) => Promise<boolean>;

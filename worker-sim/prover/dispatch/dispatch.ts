@@ -12,14 +12,14 @@
 // If the failed proof used derived points, the built-in prover first retries without them. They are discarded
 // only if that retry succeeds.
 
-import { hasDerivedPoints, KeyCache, withoutDerivedPoints } from "../built-in/key-cache.ts";
+import { ProverError, type ProverErrorCode, unsatisfiedKeyError } from "../../failures/prover-error.ts";
 import { collectEverywhere } from "../../machine/garbage-collection.ts";
+import { hasDerivedPoints, KeyCache, withoutDerivedPoints } from "../built-in/key-cache.ts";
 import type { LoadedKey } from "../built-in/protocols.ts";
 import type { SwitchOptions } from "../built-in/switches.ts";
 import { zkeyOf } from "../files/built-in-files.ts";
-import { ProverError, type ProverErrorCode, unsatisfiedKeyError } from "../../failures/prover-error.ts";
+import type { ThreadJob, ThreadResponse, ThreadResult, Unproved } from "../thread-job.ts";
 import { RecompiledCalculators, type RecompileOptions } from "./recompiled-calculators.ts";
-import type { ThreadResponse, ThreadJob, ThreadResult, Unproved } from "../thread-job.ts";
 
 /**
  * The maximum number of tasks for which we remember that snarkjs confirmed a failure. The oldest are evicted

@@ -14,11 +14,11 @@
 import { stat } from "node:fs/promises";
 import { ADDRESS_LIMIT } from "../../machine/address-space.ts";
 import { collectEverywhere } from "../../machine/garbage-collection.ts";
+import { newPlan, reported, STATE, type WitnessPlan } from "../calculator/witness-plan.ts";
 import { builtInFiles } from "../files/built-in-files.ts";
 import { recompileInBackground } from "../recompiler/background.ts";
 import type { Recompiled } from "../recompiler/recompile.ts";
-import type { ThreadResponse, ThreadJob } from "../thread-job.ts";
-import { newPlan, reported, STATE, type WitnessPlan } from "../calculator/witness-plan.ts";
+import type { ThreadJob, ThreadResponse } from "../thread-job.ts";
 
 /**
  * How much CPU time the original calculator must use before we recompile it. Recompiling takes up to two

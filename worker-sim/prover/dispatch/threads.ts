@@ -11,14 +11,14 @@ import { fileURLToPath } from "node:url";
 import { setFlagsFromString } from "node:v8";
 import { Piscina } from "piscina";
 import { usableCores } from "../../../process/cgroup.ts";
+import { ProverError } from "../../failures/prover-error.ts";
 import { compileCacheOptions } from "../../machine/compile-cache.ts";
 import { Helpers } from "../built-in/helpers.ts";
 import type { LoadedKey } from "../built-in/protocols.ts";
 import { enableAvx2 } from "../common/avx2.ts";
 import { selfTest } from "../common/self-test.ts";
+import type { ThreadJob, ThreadRequest, ThreadResponse } from "../thread-job.ts";
 import { createDispatcher, type Dispatcher, type DispatchOptions } from "./dispatch.ts";
-import { ProverError } from "../../failures/prover-error.ts";
-import type { ThreadResponse, ThreadJob, ThreadRequest } from "../thread-job.ts";
 
 export type Threads = Dispatcher;
 

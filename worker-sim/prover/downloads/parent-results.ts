@@ -5,8 +5,8 @@ import type { StoredFile } from "../../../src/api/files.ts";
 import { ClientError } from "../../../src/client/errors.ts";
 import type { Parents } from "../../../src/state-machine/graph-records.ts";
 import type { Store } from "../../artifacts/stored.ts";
-import { ProverError } from "../../failures/prover-error.ts";
 import type { ProofJob } from "../../contract/proof-job.ts";
+import { ProverError } from "../../failures/prover-error.ts";
 
 /** Returns the job with its parents' results added to `files`. */
 export function withParentFiles(job: ProofJob & { readonly after?: Parents | undefined }): ProofJob {

@@ -11,12 +11,12 @@ import type { Abi } from "../../../src/proofs/systems/noir/abi.ts";
 import type { Artifact, ArtifactCache } from "../../artifacts/cache.ts";
 import { symbolicLink } from "../../artifacts/links.ts";
 import { ArtifactProblem } from "../../artifacts/problem.ts";
-import type { CircuitFiles } from "../files/built-in-files.ts";
-import { asMissingFiles } from "./missing-files.ts";
-import { ProverError } from "../../failures/prover-error.ts";
-import type { ThreadJob } from "../thread-job.ts";
 import type { AdmissionHandle } from "../../contract/admission-handle.ts";
 import type { ProofJob } from "../../contract/proof-job.ts";
+import { ProverError } from "../../failures/prover-error.ts";
+import type { CircuitFiles } from "../files/built-in-files.ts";
+import type { ThreadJob } from "../thread-job.ts";
+import { asMissingFiles } from "./missing-files.ts";
 
 const artifact = z.object({
   url: z.url(),

@@ -6,13 +6,13 @@ import { join } from "node:path";
 import { FILE_EXTENSION, FILE_NAME } from "../../../src/proofs/systems/fields.ts";
 import type { ArtifactCache } from "../../artifacts/cache.ts";
 import { hardLink } from "../../artifacts/links.ts";
+import type { AdmissionHandle } from "../../contract/admission-handle.ts";
+import type { ProofJob } from "../../contract/proof-job.ts";
+import { ProverError } from "../../failures/prover-error.ts";
 import { decryptInPlace } from "../../sealed/files.ts";
 import { asMissingFiles } from "./missing-files.ts";
 import { fetchParentResult } from "./parent-results.ts";
-import { ProverError } from "../../failures/prover-error.ts";
 import { fetchInput } from "./registered-circuit.ts";
-import type { AdmissionHandle } from "../../contract/admission-handle.ts";
-import type { ProofJob } from "../../contract/proof-job.ts";
 
 /** The subdirectory of the attempt's directory that holds the task's files. */
 export const INPUTS_DIRECTORY = "files";

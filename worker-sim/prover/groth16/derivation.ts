@@ -37,7 +37,7 @@ import { WORDS } from "../common/limbs.ts";
 import type { Bases } from "../common/msm.ts";
 import { PointList, PointSums } from "../common/point-list.ts";
 import { scale } from "../common/point-scaling.ts";
-import { log2, bitReverse, rootOfUnity } from "../common/roots.ts";
+import { bitReverse, log2, rootOfUnity } from "../common/roots.ts";
 import type { DerivedBases } from "./key.ts";
 import { HAS_A, HAS_B, type RowCounts, rowKindsOf } from "./rows.ts";
 import { COEFFICIENT, CONSTRAINT, SIDE, SIGNAL, TERM_WORDS } from "./terms.ts";

@@ -31,7 +31,7 @@ import { type Field, R } from "../common/field.ts";
 import { type Instance, plus } from "../common/generator.ts";
 import { bufferOf, LANES, range, VECTOR_BYTES, writeVector } from "../common/limbs.ts";
 import { DOMAIN_MAX } from "../common/limits.ts";
-import { log2, bitReverse, rootOfUnity } from "../common/roots.ts";
+import { bitReverse, log2, rootOfUnity } from "../common/roots.ts";
 import type { Stage } from "../common/stages.ts";
 
 const { Fr } = bn254.fields;

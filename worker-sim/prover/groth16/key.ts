@@ -2,6 +2,8 @@
 // has already checked the header and the section sizes. We skip section B1 (B in G1), because blinding.ts
 // rerandomizes a finished proof, which doesn't require it.
 
+import type { Bases } from "../common/msm.ts";
+import { bytesOf, readBases } from "../common/reading.ts";
 import {
   BadFile,
   GROTH16_SECTION,
@@ -9,8 +11,6 @@ import {
   type Sections,
   withSections,
 } from "../files/binary-files.ts";
-import type { Bases } from "../common/msm.ts";
-import { bytesOf, readBases } from "../common/reading.ts";
 import { countRows, type RowCounts } from "./rows.ts";
 import { groupByChunk, TERM_WORDS } from "./terms.ts";
 

@@ -7,9 +7,9 @@ import { mkdir, readFile, stat, writeFile } from "node:fs/promises";
 import { join, resolve } from "node:path";
 import { numbersIn, RESERVED_ROWS, TARGETS, type Target } from "../../../src/proofs/systems/noir/format.ts";
 import { symbolicLink } from "../../artifacts/links.ts";
-import { asMissingFiles } from "../downloads/missing-files.ts";
-import { execute } from "../../subprocess/native-program.ts";
 import { ProverError } from "../../failures/prover-error.ts";
+import { execute } from "../../subprocess/native-program.ts";
+import { asMissingFiles } from "../downloads/missing-files.ts";
 import { bbPath } from "./packages.ts";
 
 export const CRS_FILE = "bn254_g1.dat";

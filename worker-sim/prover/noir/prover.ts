@@ -10,11 +10,11 @@ import {
   VERSIONS,
 } from "../../../src/proofs/systems/noir/format.ts";
 import { verifyingKeyHash } from "../../../src/proofs/verifying-key.ts";
+import type { ProofJob } from "../../contract/proof-job.ts";
 import { ProverError } from "../../failures/prover-error.ts";
+import type { Threads } from "../dispatch/threads.ts";
 import { type RegisteredCircuit, threadJobOf } from "../downloads/registered-circuit.ts";
 import type { TaskFiles, ThreadJob } from "../thread-job.ts";
-import type { Threads } from "../dispatch/threads.ts";
-import type { ProofJob } from "../../contract/proof-job.ts";
 import { openBb } from "./bb.ts";
 import { requireNoirPackages } from "./packages.ts";
 

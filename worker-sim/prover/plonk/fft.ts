@@ -11,7 +11,7 @@
 
 import { bn254 } from "@noble/curves/bn254.js";
 import { range, VECTOR_BYTES } from "../common/limbs.ts";
-import { log2, bitReverse, rootOfUnity } from "../common/roots.ts";
+import { bitReverse, log2, rootOfUnity } from "../common/roots.ts";
 import { type Lanes, setRegister, store, VECTOR_DOUBLES, workspace } from "./workspace.ts";
 
 const { Fr } = bn254.fields;

@@ -7,6 +7,9 @@
 
 import { bn254 } from "@noble/curves/bn254.js";
 import { bytesToNumberLE } from "@noble/curves/utils.js";
+import { range, unpack, WORDS } from "../common/limbs.ts";
+import { type Bases, sharedArray } from "../common/msm.ts";
+import { bytesOf, readBases } from "../common/reading.ts";
 import {
   BadFile,
   ELEMENT_BYTES,
@@ -16,9 +19,6 @@ import {
   type Sections,
   withSections,
 } from "../files/binary-files.ts";
-import { range, unpack, WORDS } from "../common/limbs.ts";
-import { type Bases, sharedArray } from "../common/msm.ts";
-import { bytesOf, readBases } from "../common/reading.ts";
 import { createDomain, type Domain } from "./fft.ts";
 import {
   addToElement,

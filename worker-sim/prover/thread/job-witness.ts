@@ -13,21 +13,21 @@ import {
   toElement,
   withQuotedIntegers,
 } from "../../../src/proofs/signal-input.ts";
+import { witnessInput } from "../../contract/proof-job.ts";
+import { invalidInput } from "../../failures/prover-error.ts";
 import { ADDRESS_LIMIT } from "../../machine/address-space.ts";
-import { BadFile, readWitness, type Witness, parseWitness } from "../files/binary-files.ts";
 import { collectAfter } from "../../machine/garbage-collection.ts";
-import { builtInContent, builtInFiles } from "../files/built-in-files.ts";
 import { type Calculator, loadCalculator, NoWitness, WrongSignals } from "../calculator/calculator.ts";
 import { withLogFile } from "../calculator/circuit-log.ts";
-import { invalidateDamagedCopy } from "../files/damaged-copy.ts";
-import { assertExpected } from "./expected-signals.ts";
 import { explainSignals, explainTrace } from "../calculator/input-errors.ts";
-import { mergeSignals, readInputFile } from "../files/input-file.ts";
-import { invalidInput } from "../../failures/prover-error.ts";
-import { loadSnarkjs } from "./snarkjs.ts";
-import type { ThreadJob } from "../thread-job.ts";
-import { witnessInput } from "../../contract/proof-job.ts";
 import { calculateAsPlanned } from "../calculator/witness-plan.ts";
+import { BadFile, parseWitness, readWitness, type Witness } from "../files/binary-files.ts";
+import { builtInContent, builtInFiles } from "../files/built-in-files.ts";
+import { invalidateDamagedCopy } from "../files/damaged-copy.ts";
+import { mergeSignals, readInputFile } from "../files/input-file.ts";
+import type { ThreadJob } from "../thread-job.ts";
+import { assertExpected } from "./expected-signals.ts";
+import { loadSnarkjs } from "./snarkjs.ts";
 
 /**
  * The maximum total size of the wasm files whose calculators a thread caches, excluding the most recently

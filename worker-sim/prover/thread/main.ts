@@ -7,26 +7,26 @@
 import { copyFile, readFile, writeFile } from "node:fs/promises";
 import { constants, getPriority, setPriority } from "node:os";
 import { compileModule, installPoseidon } from "../../../src/proofs/poseidon/poseidon.ts";
-import {
-  BadFile,
-  shapeMismatch,
-  type ProvingKey,
-  readProvingKey,
-  type Witness,
-} from "../files/binary-files.ts";
-import { assertValid, loadChecked, proveBuiltIn } from "../built-in/checked.ts";
+import { isUnsatisfiedKey, ProverError, unsatisfiedKeyError } from "../../failures/prover-error.ts";
 import { collectAfter, collectOnRequest } from "../../machine/garbage-collection.ts";
+import { assertValid, loadChecked, proveBuiltIn } from "../built-in/checked.ts";
 import { scalarCountOf } from "../built-in/protocols.ts";
-import { builtInContent, zkeyOf } from "../files/built-in-files.ts";
 import { fits } from "../common/limits.ts";
 import { mclReady } from "../common/mcl.ts";
+import {
+  BadFile,
+  type ProvingKey,
+  readProvingKey,
+  shapeMismatch,
+  type Witness,
+} from "../files/binary-files.ts";
+import { builtInContent, zkeyOf } from "../files/built-in-files.ts";
+import { violatedGates } from "../plonk/gates.ts";
+import type { ThreadProof, ThreadRequest, ThreadResponse } from "../thread-job.ts";
 import { dropEngine, useEngine } from "./engines.ts";
 import { fingerprintOf } from "./fingerprint.ts";
 import { isMiscalculated, witnessOf, writeSignals } from "./job-witness.ts";
-import { violatedGates } from "../plonk/gates.ts";
-import { isUnsatisfiedKey, ProverError, unsatisfiedKeyError } from "../../failures/prover-error.ts";
-import { withFileCleanup, loadSnarkjs } from "./snarkjs.ts";
-import type { ThreadResponse, ThreadRequest, ThreadProof } from "../thread-job.ts";
+import { loadSnarkjs, withFileCleanup } from "./snarkjs.ts";
 
 /**
  * Proving runs at a lower priority, so that it doesn't delay the heartbeats of a cluster on the same machine.

@@ -12,10 +12,10 @@ import { type Abi, wordCount } from "../../../src/proofs/systems/noir/abi.ts";
 import { VERSIONS } from "../../../src/proofs/systems/noir/format.ts";
 import { fieldOf, pinnedWords, valueWords } from "../../../src/proofs/systems/noir/values.ts";
 import { InvalidField } from "../../../src/proofs/systems/system.ts";
-import { readInputFile } from "../files/input-file.ts";
 import { ProverError } from "../../failures/prover-error.ts";
-import type { ThreadJob } from "../thread-job.ts";
+import { readInputFile } from "../files/input-file.ts";
 import { type Program, readProgram } from "../files/noir-program.ts";
+import type { ThreadJob } from "../thread-job.ts";
 
 const FILE = "files.input";
 const CALLS_SHOWN = 3;

@@ -5,11 +5,11 @@ import { injectFault } from "../../live/faults.ts";
 import { mayAct, session } from "../../live/permission.ts";
 import { bytes, count, day, duration } from "../../model/format.ts";
 import {
-  type RespondingReplica,
   hasResponded,
   lagOf,
   logParts,
   problemOf,
+  type RespondingReplica,
   replicaState,
 } from "../../model/replica.ts";
 import { leaderOf } from "../../model/verdict.ts";

@@ -6,8 +6,8 @@ import { useQuery } from "../../live/query.ts";
 import { client } from "../../live/session.ts";
 import { count, day, plural, shortClock } from "../../model/format.ts";
 import {
-  formatQuantile,
   downsample,
+  formatQuantile,
   overall,
   quantiles,
   type RangeName,

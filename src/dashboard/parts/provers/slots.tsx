@@ -2,7 +2,7 @@ import { useSignal } from "@preact/signals";
 import { useLayoutEffect, useMemo, useRef } from "preact/hooks";
 import type { WorkerView } from "../../../api/workers.ts";
 import { drawSlots, proverAt, slotStates } from "../../model/slots.ts";
-import { navigate, href } from "../../routes.ts";
+import { href, navigate } from "../../routes.ts";
 
 /**
  * Draws one cell per slot. All cells in the same state share an SVG path, so even thousands of slots need

@@ -2,7 +2,7 @@ import type { TaskView } from "../../../api/tasks.ts";
 import { allows, isWaiting } from "../../../state-machine/task-status.ts";
 import { act } from "../../live/actions.ts";
 import { client } from "../../live/session.ts";
-import { navigate, href } from "../../routes.ts";
+import { href, navigate } from "../../routes.ts";
 import { Actions } from "../actions.tsx";
 import { Button } from "../basics.tsx";
 import { confirm } from "../dialog.tsx";

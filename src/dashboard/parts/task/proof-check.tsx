@@ -10,7 +10,7 @@ import type { TaskView } from "../../../api/tasks.ts";
 import { act } from "../../live/actions.ts";
 import { client } from "../../live/session.ts";
 import { loadVerifier, verifyHere } from "../../live/verifier.ts";
-import { duration, abbreviate } from "../../model/format.ts";
+import { abbreviate, duration } from "../../model/format.ts";
 import { forge, signalsOf, uncheckable } from "../../model/tasks/statement.ts";
 import type { CheckedProof } from "../../verify.ts";
 import { Button, Panel } from "../basics.tsx";

@@ -12,7 +12,7 @@ import {
   isChosen,
   tabs,
 } from "../../model/tasks/filter.ts";
-import { navigate, href } from "../../routes.ts";
+import { href, navigate } from "../../routes.ts";
 import { Button } from "../basics.tsx";
 import { Dialog } from "../dialog.tsx";
 import { Icon } from "../icon.tsx";

@@ -6,7 +6,7 @@ import type { Curve } from "../../curves/curve.ts";
 import { curveNamed, fastest } from "../../curves/index.ts";
 import { parseElement } from "../../curves/points.ts";
 import { catchMalformed, Malformed } from "../../malformed.ts";
-import { type Steps, memoizeSteps } from "../../steps.ts";
+import { memoizeSteps, type Steps } from "../../steps.ts";
 
 /** A key or a proof in the format of snarkjs, before it is checked. */
 export type Fields = Readonly<Record<string, unknown>>;

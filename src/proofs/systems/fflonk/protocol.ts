@@ -9,7 +9,7 @@ import { parseG1 } from "../../curves/points.ts";
 import { Malformed } from "../../malformed.ts";
 import { inOneStep } from "../../steps.ts";
 import { affine, proofWords, word } from "../circom/calldata.ts";
-import { type Equation, type Fields, strictFields, type Protocol } from "../circom/protocol.ts";
+import { type Equation, type Fields, type Protocol, strictFields } from "../circom/protocol.ts";
 import { divide, evaluateAt, parsePoints, parseScalars, parseSetup, SETUP_FIELDS } from "../plonk/setup.ts";
 import { challenge } from "../plonk/transcript.ts";
 

@@ -13,7 +13,7 @@ import type { Steps } from "../../steps.ts";
 import { affine } from "../circom/calldata.ts";
 import type { Equation, Fields } from "../circom/protocol.ts";
 import { gnarkCalldata } from "../gnark/calldata.ts";
-import { hashToScalar, commitmentHashError, wordsOf } from "../gnark/hashes.ts";
+import { commitmentHashError, hashToScalar, wordsOf } from "../gnark/hashes.ts";
 import { g1List, g2List, listOf, readG1, readG1OrInfinity, readG2 } from "../gnark/json.ts";
 import { parseCommitmentKeys } from "./commitment-keys.ts";
 import { parseKey } from "./key.ts";

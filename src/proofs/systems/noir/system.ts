@@ -12,7 +12,7 @@ import { circuitInput, signalDifference } from "../circom/statement.ts";
 import { commonFields } from "../fields.ts";
 import type { ProofSystem } from "../system.ts";
 import { abi, signalsOf } from "./abi.ts";
-import { verifyWithBb, hasBb } from "./bb-wasm.ts";
+import { hasBb, verifyWithBb } from "./bb-wasm.ts";
 import {
   BB_FORMAT,
   bytesOf,
