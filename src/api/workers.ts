@@ -160,7 +160,7 @@ const leaseOffer = z
     proved_before: z
       .boolean()
       .optional()
-      .describe("True if the cluster has accepted a proof for this registered circuit."),
+      .describe("True if the cluster has recorded a proving time for this registered circuit."),
     ...startAdvice,
     max_runtime_ms: z.int().optional(),
   })

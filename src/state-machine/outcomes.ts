@@ -45,7 +45,10 @@ export interface LeaseGrant extends StartAdvice {
    * the leader.
    */
   readonly calculators?: readonly string[];
-  /** Whether this registered circuit has had an accepted proof. Added along with `calculators`. */
+  /**
+   * Whether this registered circuit has a recorded proving time, which any accepted proof provides unless it
+   * included a key load. Added along with `calculators`.
+   */
   readonly proved_before?: boolean;
   readonly max_runtime_ms?: number;
 }

@@ -51,7 +51,10 @@ export class TrackedRecords extends RecordStore {
     return this.#trackedIteration(super.live(table));
   }
 
-  /** This also covers `newestTasks`, which does all of its reading here. */
+  /**
+   * This also covers `newestTasks`, which does all of its reading here. An error from `refs` or `search` counts
+   * as a storage error too, so commands should pass only plain arrays.
+   */
   override findTasks<Ref extends { readonly task_id: string }>(
     refs: Iterable<Ref>,
     search?: TaskSearch<Ref>,
