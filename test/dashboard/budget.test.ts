@@ -24,6 +24,6 @@ test("the page needs at most 64 KiB before anything is clicked, and 44 KiB to ve
   const views = Object.keys(files).filter((name) => ![...first, ...verifier].includes(name));
   expect(sizeOf(first)).toBeLessThanOrEqual(64 * KIB);
   expect(sizeOf(verifier)).toBeLessThanOrEqual(44 * KIB);
-  expect(views).toEqual([expect.stringMatching(/^later-/)]);
+  expect(views).toEqual([expect.stringMatching(/^lazy-views-/)]);
   expect(sizeOf(views)).toBeLessThanOrEqual(36 * KIB);
 });
