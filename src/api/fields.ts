@@ -60,16 +60,14 @@ export const consistencyParameter = z
     "`linearizable` reflects all earlier writes. `stale` returns one replica's state, which may be out of date.",
   );
 
-/** A comma-separated list, like `?status=failed,expired`. */
-export function wordsParameter<Word extends string>(
-  words: readonly Word[],
-  synonyms: Readonly<Record<string, Word>> = {},
-) {
-  const word = `(${[...words, ...Object.keys(synonyms)].join("|")})`;
+/** A comma-separated list, like `?status=failed,expired`. It also accepts the spelling `canceled`. */
+export function wordsParameter<Word extends string>(words: readonly Word[]) {
+  const word = `(${words.join("|")})`;
   return z
     .string()
+    .overwrite((text) => text.replaceAll("canceled", "cancelled"))
     .regex(new RegExp(`^${word}(,${word}){0,19}$`), { error: `must be one of ${words.join(", ")}` })
-    .transform((text) => text.split(",").map((given) => synonyms[given] ?? (given as Word)));
+    .transform((text) => text.split(",") as Word[]);
 }
 
 const cursorMessage = "must be the next_cursor of an earlier page";

@@ -491,9 +491,7 @@ export const proofParameters = taskParameters.extend({
 
 export const taskListParameters = z.object({
   consistency: consistencyParameter,
-  status: wordsParameter(taskStatuses, { canceled: "cancelled" })
-    .optional()
-    .describe("One or more statuses, separated by commas."),
+  status: wordsParameter(taskStatuses).optional().describe("One or more statuses, separated by commas."),
   circuit: identifier.optional(),
   worker_id: workerFilter,
   tag: tag.optional(),
