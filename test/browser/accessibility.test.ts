@@ -14,8 +14,8 @@ import { openStage, type Stage } from "./stage.ts";
 
 const AXE = createRequire(import.meta.url).resolve("axe-core/axe.min.js");
 /**
- * Records the animation name from inside the page, because a link in the ring is only highlighted until the
- * next refresh.
+ * A script that records the name of the animation on a highlighted link in the replica diagram. It runs
+ * inside the page, because the highlight lasts only until the next refresh and polling could miss it.
  */
 const NOTE_ANIMATION = `void (globalThis.notedAnimation = new Promise((resolve) => {
   new MutationObserver(() => {
@@ -116,7 +116,8 @@ describe.skipIf(browserMissing() !== undefined)("the dashboard is accessible", (
     const { page, faults } = await visit(stage.browser, stage.cluster.url);
     await page.goto("/dashboard");
     await page.locator(".ring").first().waitFor();
-    // Two keys form a sequence only within a second, so the page's clock is stopped until the reload.
+    // A two-key shortcut must be typed within a second. Freeze the page's clock (until the reload below), so
+    // that a slow machine can't miss that window.
     await page.evaluate("void (Date.now = ((now) => () => now)(Date.now()))");
     await press(page, "g", "t");
     await page.getByRole("heading", { name: "Tasks", exact: true }).waitFor();

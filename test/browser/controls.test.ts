@@ -17,7 +17,7 @@ describe.skipIf(browserMissing() !== undefined)("dashboard controls", () => {
   let page: Page;
 
   beforeAll(async () => {
-    // The provers of this test send no heartbeats.
+    // Use long leases, because this test's workers send no heartbeats.
     stage = await openStage({ variables: { BENCH: "on", SLEEP_AFTER_MS: "300", LEASE_MS: "3600000" } });
     client = createClient({ url: stage.cluster.url });
   });
@@ -108,7 +108,7 @@ describe.skipIf(browserMissing() !== undefined)("dashboard controls", () => {
     await page.locator(".run", { hasText: /3 of 3 tasks finished.*3 cancelled/ }).waitFor();
   });
 
-  test("a task requires a label, and is shown as unmatched until a worker has it", async () => {
+  test("a task that requires a label is shown as unmatched until a worker with that label connects", async () => {
     await connect("small", "merkle", { size: "small" });
     await client.tasks.submit("merkle", { leaves: ["0x01"] });
     await page.goto("/dashboard#/submit/merkle");
@@ -178,7 +178,7 @@ describe.skipIf(browserMissing() !== undefined)("dashboard controls", () => {
     expect((await page.locator(".plot path[style*=failed]").boundingBox())?.height).toBeGreaterThan(10);
   });
 
-  test("the search finds a task by the id that lists show, and a worker whose name looks like one", async () => {
+  test("the search finds a task by its shortened id, and a worker whose name looks like a task id", async () => {
     const taskId = await submit("wanted");
     await connect("c0ffee123456", "range");
     await page.goto("/dashboard#/tasks");
@@ -286,7 +286,7 @@ describe.skipIf(browserMissing() !== undefined)("dashboard controls", () => {
     expect(items.filter(({ worker_id }) => worker_id.startsWith(poolId))).toEqual([]);
   });
 
-  test("other views load lazily, and offer a reload if loading fails", async () => {
+  test("views other than the overview load lazily, and offer a reload if loading fails", async () => {
     await page.goto("/dashboard");
     await page.locator(".ring").waitFor();
     expect(seen.requests.filter((request) => /later|verify/.test(request))).toEqual([]);

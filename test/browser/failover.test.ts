@@ -9,7 +9,7 @@ import { browserMissing, type Visit, visit } from "./browser.ts";
 import { openStage, type Stage } from "./stage.ts";
 
 const PROOF_MS_MAX = 60_000;
-/** Exceeds the pool's slots, so that a proof is always in progress. */
+/** More tasks than the pool has slots, so that a proof is always in progress. */
 const TASKS = 5;
 
 describe.skipIf(browserMissing() !== undefined)("a failover from the dashboard", () => {
@@ -50,7 +50,8 @@ describe.skipIf(browserMissing() !== undefined)("a failover from the dashboard",
     await page.goto("/dashboard#/cluster");
     await page.getByRole("button", { name: "Stop the leader" }).click();
     tasks = await Promise.all(Array.from({ length: TASKS }, () => submitTask(cluster)));
-    // A task is `in_progress` only after the next heartbeat of its worker, and a proof may take less time.
+    // Count `assigned` tasks too. A task becomes `in_progress` only at its worker's next heartbeat, and the
+    // proof may finish before then.
     await eventually("a proof is under way", async () => {
       const { assigned = 0, in_progress = 0 } = (await overview()).tasks ?? {};
       return assigned + in_progress > 0;
@@ -75,7 +76,7 @@ describe.skipIf(browserMissing() !== undefined)("a failover from the dashboard",
     await listed;
   });
 
-  test("the new leader accepts the proofs that were being computed, under the same leases", {
+  test("the new leader accepts proofs that were in progress, under their original leases", {
     timeout: 3 * PROOF_MS_MAX,
   }, async () => {
     await expect

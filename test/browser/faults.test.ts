@@ -6,10 +6,10 @@ import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { browserMissing, launchBrowser, visit } from "./browser.ts";
 
 const HTML = { "content-type": "text/html" };
-/** Resembles the dashboard's real policy, which is tested in `test/router`. */
+/** A Content Security Policy similar to the dashboard's. The real one is tested in `test/router`. */
 const POLICY = "default-src 'none'; script-src 'self'; img-src data:; connect-src *";
 
-describe.skipIf(browserMissing() !== undefined)("a page under test", () => {
+describe.skipIf(browserMissing() !== undefined)("fault detection in visit()", () => {
   let server: Server;
   let browser: Browser;
   let origin: string;
@@ -45,7 +45,7 @@ describe.skipIf(browserMissing() !== undefined)("a page under test", () => {
     ["has an uncaught error", "throw new Error('lost')", "error: lost"],
     ["has an unhandled rejection", "Promise.reject(new Error('lost'))", "error: lost"],
     ["writes to the console", "console.info('here')", "console: here"],
-  ] as const)("is reported when it %s", async ([, text, fault]) => {
+  ] as const)("reports a page that %s", async ([, text, fault]) => {
     script = `addEventListener("load", () => { ${text} });`;
     const { page, faults } = await visit(browser, origin);
     await page.goto("/");
@@ -53,7 +53,7 @@ describe.skipIf(browserMissing() !== undefined)("a page under test", () => {
     await page.context().close();
   });
 
-  test("is not reported when it does nothing wrong", async () => {
+  test("reports nothing for a well-behaved page", async () => {
     script = "document.title = 'well'";
     const { page, faults } = await visit(browser, origin);
     await page.goto("/", { waitUntil: "networkidle" });

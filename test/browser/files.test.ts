@@ -12,7 +12,7 @@ describe.skipIf(browserMissing() !== undefined)("the files on the dashboard", ()
   });
   afterAll(() => stage?.close());
 
-  test("an unused file can be deleted, a used one links to its task, and the page fits narrow screens", async () => {
+  test("the file list can delete an unused file, and links a file in use to its task", async () => {
     const { files, circuits, tasks } = createClient({ url: stage.cluster.url });
     await circuits.put("job", { system: "external" });
     const used = await files.upload(new Uint8Array(5));

@@ -1,4 +1,4 @@
-/** An open page does not keep an idle cluster awake. */
+/** Checks that an open dashboard doesn't keep an idle cluster awake. */
 import type { Page } from "playwright-core";
 import { afterAll, afterEach, beforeAll, describe, expect, test } from "vitest";
 import type { Overview } from "../../src/api/overview.ts";
@@ -51,7 +51,7 @@ describe.skipIf(browserMissing() !== undefined)("the dashboard of an idle cluste
     "cluster",
     "log",
     "submit",
-  ])("it stays idle for five minutes with the view #/%s open", async (view) => {
+  ])("the cluster stays idle for five minutes while #/%s is open", async (view) => {
     await page.goto(`/dashboard#/${view.replace("{id}", taskId)}`);
     await eventually("the cluster is idle", async () => (await overview()).asleep);
     await pass(5_000);

@@ -14,7 +14,7 @@ const WHY = /back of the queue, because pool shutdowns interrupted it 10 times/;
 test.skipIf(browserMissing() !== undefined)(
   "the dashboard and `troika watch` explain why a task moved to the back of the queue",
   async () => {
-    // The provers of this test send no heartbeats.
+    // Use long leases, because this test's workers send no heartbeats.
     const stage = await openStage({ variables: { BENCH: "on", LEASE_MS: "3600000" } });
     onTestFinished(() => stage.close());
     const { url } = stage.cluster;

@@ -1,7 +1,7 @@
 /** Helpers for navigating a page with only the keyboard. */
 import type { Page } from "playwright-core";
 
-/** Exceeds the number of tab stops before the content of any view. */
+/** When to give up pressing Tab. No view has this many tab stops before its content. */
 const TABS_MAX = 80;
 
 export async function press(page: Page, ...keys: readonly string[]): Promise<void> {

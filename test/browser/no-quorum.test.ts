@@ -55,7 +55,8 @@ describe.skipIf(browserMissing() !== undefined)("the dashboard without a quorum"
     await seen.page.getByRole("link", { name: "Overview", exact: true }).click();
     await stage.cluster.fault("coordinator-1", "start");
     await seen.page.getByRole("heading", { name: "cannot tolerate another failure" }).waitFor();
-    // The check that found no actions in the previous test must find them now.
+    // `enabledActions` found nothing in the previous test. Check that it does find actions once there is a
+    // quorum.
     expect(await enabledActions(seen.page, `tasks/${taskId}`)).toEqual(
       expect.arrayContaining(["provers: Drain", "submit/merkle: Prove", `tasks/${taskId}: Cancel`]),
     );

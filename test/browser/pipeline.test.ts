@@ -18,7 +18,7 @@ describe.skipIf(browserMissing() !== undefined)("a pipeline on the dashboard", (
   let inputs = 0;
 
   beforeAll(async () => {
-    // The worker of this test sends only one heartbeat.
+    // Use long leases, because this test's worker sends only one heartbeat.
     stage = await openStage({ variables: { REPLICAS: "1", SLEEP_AFTER_MS: "0", LEASE_MS: "3600000" } });
     client = createClient({ url: stage.cluster.url });
     const signals = [{ name: "o" }, { name: "p", from: "input" }] as const;
@@ -32,7 +32,10 @@ describe.skipIf(browserMissing() !== undefined)("a pipeline on the dashboard", (
     ({ page } = await faultlessVisit(stage));
   });
 
-  /** Submits a tree. Its first leaf is completed, the second has failed, and the third is half proved. */
+  /**
+   * Submits a tree of dependent tasks. Then completes the first leaf, fails the second, and reports 50%
+   * progress on the third.
+   */
   async function tree(leaves: number, fanIn: number): Promise<{ root: string; failed: string }> {
     const submit = async (circuit: string, afters: readonly object[]): Promise<string[]> => {
       const ids: string[] = [];
@@ -78,7 +81,7 @@ describe.skipIf(browserMissing() !== undefined)("a pipeline on the dashboard", (
     return page.evaluate("document.documentElement.scrollWidth - innerWidth");
   }
 
-  test("seven tasks show their statuses and the root cause, whose retry reopens them", async () => {
+  test("a small pipeline shows the root cause of its failure, and retrying that task reopens its dependents", async () => {
     const { root, failed } = await tree(4, 2);
     await page.goto(`/dashboard#/tasks/${root}`);
     const statuses = () => page.locator(".step .status").allTextContents();

@@ -15,7 +15,7 @@ describe.skipIf(browserMissing() !== undefined)("results on the dashboard", () =
   let page: Page;
 
   beforeAll(async () => {
-    // The provers of this test send no heartbeats.
+    // Use long leases, because this test's workers send no heartbeats.
     stage = await openStage({
       variables: { REPLICAS: "1", SLEEP_AFTER_MS: "0", INPUT_RETENTION: "until-proved", LEASE_MS: "3600000" },
     });
@@ -31,7 +31,7 @@ describe.skipIf(browserMissing() !== undefined)("results on the dashboard", () =
     result: { proof: unknown; public_inputs?: unknown },
   ): Promise<void> {
     const lease = await registerAndPull(client, circuit, ["files", ...systemCapabilities]);
-    // The prover reports a duration that is longer than the entire attempt.
+    // Report an impossible proving time, longer than the entire attempt. The page must not show it.
     await client.workers.complete(lease?.lease_id ?? "", {
       worker_id: circuit,
       duration_ms: 600_000,
@@ -65,7 +65,7 @@ describe.skipIf(browserMissing() !== undefined)("results on the dashboard", () =
     await page.locator(".checks .failed", { hasText: /^Not valid/ }).waitFor();
   });
 
-  test("a long statement is collapsed", async () => {
+  test("a long list of public inputs is collapsed", async () => {
     const { verifying_key, proof, public_inputs } = recorded("bits");
     await client.circuits.put("bits", {
       system: "groth16",

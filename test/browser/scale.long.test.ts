@@ -94,7 +94,7 @@ describe.skipIf(browserMissing() !== undefined)("the dashboard of a large cluste
         await eventually("all requests have ended", async () => seen.pending.size === 0);
       }
       const sent = seen.requests.length - before;
-      // The clock of the page also runs between the steps.
+      // Use the elapsed time instead of the loop count, because the page's clock also advances between steps.
       const steps = ((await now()) - began) / STEP_MS;
       expect(sent).toBeLessThanOrEqual(2 * (steps + 1));
       // Make sure that the page was actually polling.

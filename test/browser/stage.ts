@@ -19,7 +19,7 @@ export interface StageOptions extends ClusterOptions {
   /** How many proofs the pool computes concurrently. */
   readonly slots?: number;
   readonly token?: string;
-  /** Sends the pool's requests. */
+  /** The `fetch` implementation for the pool's client. */
   readonly fetch?: typeof fetch;
 }
 

@@ -111,7 +111,7 @@ describe.skipIf(browserMissing() !== undefined)("the dashboard with a worker", (
     await page.locator(".checks .failed", { hasText: "the proof was made for a different one" }).waitFor();
   });
 
-  test("a task is submitted, and its proof verified and forged, by keyboard alone", {
+  test("a user can submit a task, verify its proof and try a forgery with only the keyboard", {
     timeout: 2 * PROOF_MS_MAX,
   }, async () => {
     await page.goto("/dashboard");

@@ -47,7 +47,7 @@ describe.skipIf(browserMissing() !== undefined)("the dashboard of a cluster in t
   let page: Page;
 
   beforeAll(async () => {
-    // The provers of this test send no heartbeats.
+    // Use long leases, because this test's workers send no heartbeats.
     const variables = { BENCH: "on", SLEEP_AFTER_MS: "0", LEASE_MS: "3600000" };
     stage = await openStage({ variables });
     const { cluster } = stage;

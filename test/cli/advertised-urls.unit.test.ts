@@ -1,4 +1,4 @@
-/** Which addresses `token --out` and the installer pass on to other machines. */
+/** Tests which cluster addresses `token --out` and the installer give to other machines. */
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -33,6 +33,7 @@ test.each([
   writeFileSync(join(directory, "host.json"), JSON.stringify(settings));
   const members = Object.values(peers).map((address) => ({ address })) as ClusterView["members"];
   expect(await allAddresses(["https://localhost:8443"], members, directory)).toEqual(urlsOf(expected));
-  // A backup records these, so that a restore can check that the old hosts are gone.
+  // The client URLs must include every host. A backup records them, so that a restore can check that the old
+  // hosts are gone.
   if (hosts.length > 1) expect(clientUrls(settings)).toEqual(expect.arrayContaining(urlsOf(hosts)));
 });

@@ -1,4 +1,4 @@
-/** Results, tokens and keys on a disk that fills up while they are written. */
+/** Tests writing results, tokens and keys when the disk fills up partway through. */
 import {
   chmodSync,
   lstatSync,
@@ -61,7 +61,7 @@ test("a full disk leaves no partial result, and the error shows the command to d
   expect(contents()).toEqual({});
 });
 
-test("an earlier result stays intact if only part of the new one fits", async () => {
+test("a previously saved result stays intact if the disk fills up while it is being replaced", async () => {
   expect(await save("1")).toHaveLength(3);
   const earlier = contents();
   fillDiskAfter(2);

@@ -1,4 +1,7 @@
-/** A Git clone rebuilds its Worker only when a source file has changed, and never runs a stale build. */
+/**
+ * Tests the Worker build cache in a Git checkout. The Worker must be rebuilt only when a source file has
+ * changed, and a stale build must never run.
+ */
 import {
   mkdirSync,
   mkdtempSync,

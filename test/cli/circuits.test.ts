@@ -35,7 +35,7 @@ afterAll(async () => {
 
 afterEach(() => void vi.restoreAllMocks());
 
-/** Returns what the command prints. */
+/** Runs `circuits add`, and returns its output. */
 async function add(
   name: string,
   more: Partial<Record<"url" | "key" | "wasm" | "zkey" | "context" | "sym", string>> = {},

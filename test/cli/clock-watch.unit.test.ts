@@ -7,7 +7,10 @@ afterEach(() => {
   vi.useRealTimers();
 });
 
-/** Returns the reasons for all restarts if the process stalls before its `nth` reading of either clock. */
+/**
+ * Simulates a clock that jumps back by `backMs`, and a process that stalls just before its `nth` call to
+ * `Date.now` or `performance.now`. Returns the reason for each resulting restart.
+ */
 function restartsWithStall(nth: number, backMs: number, isLocal = false): string[] {
   vi.useFakeTimers({ toFake: ["setInterval", "clearInterval"] });
   let [readings, offset] = [0, 1e12];
@@ -24,11 +27,11 @@ function restartsWithStall(nth: number, backMs: number, isLocal = false): string
 
 const READINGS = [2, 3, 4, 5, 6];
 
-test.for(READINGS)("a stall before reading %i doesn't restart workerd", (nth) => {
+test.for(READINGS)("a stall before clock reading %i doesn't restart workerd", (nth) => {
   expect(restartsWithStall(nth, 0)).toEqual([]);
 });
 
-test.for(READINGS)("a stall before reading %i doesn't hide a backward jump", (nth) => {
+test.for(READINGS)("a stall before clock reading %i doesn't hide a backward clock jump", (nth) => {
   expect(restartsWithStall(nth, 3_000)).toEqual(["had its clock set back by 3 s"]);
 });
 

@@ -30,7 +30,7 @@ async function secondAddress(
   return server.url;
 }
 
-test("addresses of two different clusters fail the check, even if one rejects the token", async (context) => {
+test("the check fails if the addresses belong to different clusters, even if one cluster rejects the token", async (context) => {
   const TROIKA_TOKENS = JSON.stringify([tokenEntryOf("old", "operator")]);
   const [one, other] = await Promise.all([single(context), single(context, { TROIKA_TOKENS })]);
   for (const token of ["old", "new"]) {

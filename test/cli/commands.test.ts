@@ -199,7 +199,7 @@ test("cluster reports `degraded`, with the next step, until a replaced replica i
   expect(removed.status, removed.text).toBe(200);
   const before =
     "degraded: the cluster cannot tolerate another failure, because 2 of 3 replicas are members: add another one";
-  // For a moment, the reason may still name the removed replica.
+  // Poll for the exact message, because it may still mention the removed replica for a moment.
   expect((await firstLines())[0]).toMatch(/^degraded: /);
   await expect
     .poll(async () => (await firstLines()).slice(0, 2))
@@ -259,7 +259,7 @@ test("events prints one event per line, resumes after a given event and follows 
   expect(system).toContain('{"System":{"task.created":{');
 });
 
-test("the pool exports its proofs and the resources of its process as Prometheus metrics", async () => {
+test("the pool exports Prometheus metrics for its proofs and resource usage", async () => {
   const [, port] = / metrics port=(\d+)/.exec(poolLog) ?? [];
   const taken = () => poolLog.match(/ completed task_id=/g)?.length ?? 0;
   // Wait until the pool is idle, because the log and the metrics change with every proof.

@@ -83,7 +83,7 @@ test("changing CLUSTER_ID and reducing REPLICAS doesn't remove any bindings", as
   expect([...scripts.values()].map(({ vars }) => vars.CLUSTER_ID)).toEqual(Array(3).fill("restored"));
 });
 
-test("JURISDICTION changes only together with CLUSTER_ID", async () => {
+test("changing JURISDICTION is rejected unless CLUSTER_ID changes too", async () => {
   await run(SKIP);
   configure('JURISDICTION = ""', 'JURISDICTION = "eu"');
   await expect(run(SKIP)).rejects.toThrow("runs without JURISDICTION");
@@ -111,7 +111,7 @@ test("--first restores the bindings and PEERS that a plain wrangler deploy has r
   expect(scripts.get("troika")).toMatchObject({ replicas: ALL, vars: { PEERS } });
 });
 
-test("S3_URL in [vars] uses keys from the secrets file or the script, and the secret key is rejected in [vars]", async () => {
+test("S3 credentials are accepted from the secrets file or the deployed script, but the secret key is rejected in [vars]", async () => {
   const url = '[vars]\nS3_URL = "https://store.example/bucket"\n';
   configure("[vars]\n", url);
   await expect(run(SKIP)).rejects.toThrow("S3_ACCESS_KEY_ID is not set");

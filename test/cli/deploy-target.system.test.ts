@@ -100,7 +100,7 @@ test.each<[string, string, Way & { readonly warns?: true; readonly from?: string
     "named",
     { variables: { CLOUDFLARE_ENV: "staging" }, args: ["--name=named"] },
   ],
-])("with %s, deploy checks, reports and uploads %s", async (_, name, way) => {
+])("with %s, deploy consistently targets the Worker %s", async (_, name, way) => {
   const calls = await startApi();
   const printed = await deployed(way, join(root, way.from ?? "."));
   expect([...new Set(calls.map(({ script }) => script))]).toEqual([name]);
@@ -132,7 +132,7 @@ test.each<[string, Way]>([
   expect(calls.filter(({ method }) => method !== "GET")).toEqual([]);
 });
 
-test("init warns about the other Worker, and the printed revocation command targets Troika's Worker", async () => {
+test("with a second Worker in the project, init warns and the printed revocation command targets Troika's Worker", async () => {
   const calls = await startApi({ shop: [], troika: ["REPLICA"] });
   write({ "../wrangler.jsonc": SHOP });
   const file = join(root, "tokens.json");

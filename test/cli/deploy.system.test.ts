@@ -51,7 +51,7 @@ describe("npm run deploy", () => {
     expect(stdout).toContain("--dry-run: exiting now.");
   });
 
-  // On a busy machine each of the three bundles takes half a minute.
+  // A rolling deployment builds three bundles, and each takes half a minute on a busy machine.
   const LONG = { timeout: 240_000 };
   test("-- --rolling --dry-run checks a script for each replica, with bindings to the others", LONG, () => {
     const { status, stdout, stderr } = troika("deploy", "--rolling", "--dry-run");

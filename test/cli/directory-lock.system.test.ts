@@ -1,4 +1,4 @@
-/** Tests locking a directory in which files can't be created. Mounting one requires root. */
+/** Tests locking a directory on a full or read-only file system. Mounting the file system requires root. */
 import { execFileSync, spawnSync } from "node:child_process";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";

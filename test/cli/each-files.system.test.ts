@@ -53,7 +53,7 @@ const printed = async (...args: readonly string[]) => (await troika(...args, "--
 const namesOf = async (tag: string) =>
   (await client.tasks.list({ tag })).items.map(({ name }) => name).sort();
 
-/** A worker that the test drives. */
+/** Registers a fake worker for the circuit, and returns methods to control it. */
 async function workerFor(circuit: string, workerId: string) {
   const worker = { worker_id: workerId, boot_id: "boot" };
   const circuits = [await client.circuits.get(circuit)];
@@ -223,7 +223,8 @@ test("tasks retried during the run don't count as failed, and --worker finds the
   const worker = await workerFor("echo", "pool.echo");
   await worker.fail(await worker.take(), "no CUDA device");
   await worker.complete(await worker.take(), "second");
-  // Results are saved in order, so the run knows of the failure by now.
+  // The run processes finished tasks in order, so once the second result is saved, it has seen the first
+  // task's failure.
   await eventually("a saved result", async () => Object.keys(results("retried")).length === 1);
   const last = await worker.take();
   await client.tasks.retry(

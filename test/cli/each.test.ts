@@ -48,7 +48,10 @@ async function submit(...args: readonly string[]): Promise<{ code: number; text:
   return { code: problem?.exitCode ?? 0, text };
 }
 
-/** Proves `echo` until the test ends: the result is the text that `prove` returns. */
+/**
+ * Starts a worker that handles `echo` tasks until the test ends. `prove` returns each task's result, or an
+ * Error to fail the task.
+ */
 async function startProver(
   workerId: string,
   prove: (lease: LeaseOffer) => Promise<string | Error>,
@@ -107,7 +110,7 @@ test("a run survives a full backlog and a failover, lists its failures, and prov
     "--tag",
     "run",
   ];
-  // On a busy machine, one second may be too short to fill the backlog.
+  // Retry, because on a busy machine the one-second timeout may expire before the backlog is full.
   const interrupted = await eventually("the run has filled the backlog", async () => {
     const run = await submit(...flags, "--timeout", "1");
     return run.text.startsWith("Waiting") && run;
@@ -116,7 +119,7 @@ test("a run survives a full backlog and a failover, lists its failures, and prov
     code: 1,
     text: expect.stringMatching(/^Waiting to retry: .*MAX_BACKLOG.*same command to resume/s),
   });
-  // Submissions that arrive together can exceed the limit a little.
+  // The bound is loose, because concurrent submissions can slightly exceed MAX_BACKLOG.
   expect((await client.tasks.list({ tag: "run" })).items.length).toBeLessThan(14);
 
   const proved: number[] = [];
@@ -159,7 +162,7 @@ test("a run survives a full backlog and a failover, lists its failures, and prov
   expect(results(path("out"))[1]).toBe("result 1");
 });
 
-test("a result that the store has lost fails only its input, which is proved again once its task is deleted", async () => {
+test("if the store loses a result, only that input fails, and deleting its task lets a rerun prove it again", async () => {
   await startProver("restored", async (lease) => `proof ${numberOf(lease)}`);
   const { task_id } = await client.tasks.submit("echo", { input: { n: 901 } });
   const { file_id } = (await client.tasks.wait(task_id)).proof as StoredFile;
@@ -233,9 +236,9 @@ test.each([
 });
 
 test.each(["\n", "\r\n", "\r"])(
-  "lines that end with %j keep their numbers and text across chunks",
+  "input with %j line endings is split correctly across chunk boundaries",
   async (end) => {
-    // In UTF-8, the first line break falls on a chunk boundary.
+    // The first line's length is chosen so that, in UTF-8, its line break falls on a chunk boundary.
     const lines = [`"${"a".repeat(2 ** 18 - 6)}"`, "", `"${"€😀\u2028".repeat(50_000)}"`, "4"];
     const text = `\uFEFF${lines.join(end)}${end}`;
     for (const bytes of [

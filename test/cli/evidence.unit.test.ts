@@ -1,4 +1,7 @@
-/** The operator's commands claim neither success nor failure without evidence. */
+/**
+ * Checks that operator commands don't report success or failure based on incomplete responses from the
+ * cluster.
+ */
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import type { ServerResponse } from "node:http";
 import { tmpdir } from "node:os";
@@ -91,17 +94,20 @@ test.for<[string, boolean, Reply]>([
   ["only that host has it", false, listOf(["coordinator-1"])],
   ["only that host can't be checked", false, listOf([], "coordinator-1")],
   ["the cluster has no tokens", false, respondWithError(409, "tokens-off", false)],
-])("the reminder to rotate admin after removing the first host, if %s: %s", async ([, isDue, list]) => {
-  const replicas = NAMES.map((name) => ({ address: `https://${name}:9443` }));
-  const url = await serve((path) =>
-    path.endsWith("/tokens") ? list : respondWith(200, { replicas, request_id: "r" }),
-  );
-  const { output, errors } = await troika("cluster", "remove", "coordinator-1", "--url", url);
-  expect(output).toContain("was removed");
-  expect(errors.includes("troika token admin --rotate --overlap 0")).toBe(isDue);
-});
+])(
+  "removing the first host prints a reminder to rotate the admin token only if needed (%s: %s)",
+  async ([, isDue, list]) => {
+    const replicas = NAMES.map((name) => ({ address: `https://${name}:9443` }));
+    const url = await serve((path) =>
+      path.endsWith("/tokens") ? list : respondWith(200, { replicas, request_id: "r" }),
+    );
+    const { output, errors } = await troika("cluster", "remove", "coordinator-1", "--url", url);
+    expect(output).toContain("was removed");
+    expect(errors.includes("troika token admin --rotate --overlap 0")).toBe(isDue);
+  },
+);
 
-test("removing a restored first host lists each admin token that is still valid elsewhere", async () => {
+test("removing a restored cluster's first host lists the admin tokens that still need rotating", async () => {
   const items = [
     { name: "admin", source: "cluster" },
     { name: "admin-2", source: "variable", hosts: NAMES },
@@ -163,7 +169,7 @@ test("rotating a backup job's token warns against saving the new one on its host
   expect(errors).toContain("don't save the new token there");
 });
 
-test("an old host that reports no founding ID is still detected while this host is down", async () => {
+test("a host of the old cluster is detected even if it reports no founding ID and the local host is down", async () => {
   const root = mkdtempSync(join(tmpdir(), "troika-restored-"));
   onTestFinished(() => rmSync(root, { recursive: true }));
   const { host, hosts, admin } = pathsIn(root);

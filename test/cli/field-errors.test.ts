@@ -1,4 +1,7 @@
-/** The cluster's validation errors refer to what the user typed. */
+/**
+ * Checks that the CLI rewrites the cluster's validation errors to use the flag or field name that the user
+ * typed.
+ */
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { type Cluster, ready, startCluster } from "../cluster/harness.ts";
 import { troika } from "./in-process.ts";
@@ -20,6 +23,6 @@ test.each([
   ['submit merkle {"leafs":["1"]}', /^leaves is missing.*"leafs"/],
   ['submit merkle {"input":{"Leaves":["1"]}}', /^leaves is missing.*"Leaves"/],
   ['submit merkle {"leaf_index":0,"color":1}', /^leaves is missing[^"]*$/],
-])("troika %s", async (line, message) => {
+])("the error for `troika %s` identifies the flag or field at fault", async (line, message) => {
   await expect(troika(...line.split(" "), "--url", cluster.url)).rejects.toThrow(message);
 });

@@ -15,8 +15,8 @@ const [OWN, SECOND] = ["troika-files-0123456789ab", "troika-files-ba9876543210"]
 const SKIP = "--skip-version-check";
 
 /**
- * Creates a project whose `attempt` function deploys over the given existing script. If it reaches the
- * upload, it rejects with "uploads" and wrangler's arguments.
+ * Creates a project with an `attempt` function, which deploys as if the given script already existed. If all
+ * guards pass, `attempt` rejects with "uploads" followed by wrangler's arguments, instead of uploading.
  */
 async function projectWith(bucket: string | undefined) {
   const project = await openProject("tiny");
@@ -56,14 +56,18 @@ test("a running cluster's tokens are never replaced with a new operator token", 
   await expect(attempt({ ...RUNNING, bucket: OWN })).rejects.toThrow("set TROIKA_URL");
 });
 
-test("a rerun keeps tokens that were added to the file after the interruption", LONG, async () => {
-  const { root, read, attempt } = await projectWith(OWN);
-  await expect(attempt(undefined)).rejects.toThrow("uploads");
-  await troika("token", "ops", "operator", "--file", join(root, "troika-admin/tokens.json"));
-  const before = read("troika-admin/tokens.json");
-  await expect(attempt(undefined)).rejects.toThrow("uploads");
-  expect(read("troika-admin/tokens.json")).toBe(before);
-});
+test(
+  "rerunning an interrupted setup keeps tokens that were added to tokens.json in the meantime",
+  LONG,
+  async () => {
+    const { root, read, attempt } = await projectWith(OWN);
+    await expect(attempt(undefined)).rejects.toThrow("uploads");
+    await troika("token", "ops", "operator", "--file", join(root, "troika-admin/tokens.json"));
+    const before = read("troika-admin/tokens.json");
+    await expect(attempt(undefined)).rejects.toThrow("uploads");
+    expect(read("troika-admin/tokens.json")).toBe(before);
+  },
+);
 
 test("a Worker is never bound to a bucket that was created for another Worker", LONG, async () => {
   const { attempt } = await projectWith("rehearsal-files-0123456789ab");
@@ -79,7 +83,7 @@ test.for([
   ["the bucket of a colleague's interrupted run", SECOND, "would lose its files"],
   ["a bucket that the user has chosen", "moved", "uploads"],
 ] as const)(
-  "the bucket check handles redeploying a Worker with %s in place of its generated bucket",
+  "replacing a Worker's generated bucket requires a deliberate choice: %s",
   LONG,
   async ([, bucket, outcome]) => {
     const { attempt } = await projectWith(bucket);

@@ -60,37 +60,33 @@ test("retrying after a failure at each step creates only one token and one bucke
   expect(String(staged)).not.toContain("troika-admin");
 });
 
-test(
-  "a trial deployment never shares the bucket, and no checkout can drop it or replace the tokens",
-  LONG,
-  async () => {
-    const project = await openProject("tiny");
-    const { root, account, deploy, read } = project;
-    const plain = read("wrangler.toml");
-    await deploy();
-    const { TROIKA_TOKENS } = account.variables("troika");
+test("later deployments can't share or drop the cluster's bucket, or replace its tokens", LONG, async () => {
+  const project = await openProject("tiny");
+  const { root, account, deploy, read } = project;
+  const plain = read("wrangler.toml");
+  await deploy();
+  const { TROIKA_TOKENS } = account.variables("troika");
 
-    await expect(deploy("--name", "rehearsal")).rejects.toThrow("would delete each other's files");
-    const staging = '[[env.staging.durable_objects.bindings]]\nname = "REPLICA"\nclass_name = "Replica"\n';
-    writeFileSync(join(root, "wrangler.toml"), read("wrangler.toml") + staging);
-    await deploy("--env", "staging");
-    await expectOperator(project, "troika-staging");
-    expect([...account.buckets]).toEqual([bucketOf(project, "troika"), bucketOf(project, "troika-staging")]);
+  await expect(deploy("--name", "rehearsal")).rejects.toThrow("would delete each other's files");
+  const staging = '[[env.staging.durable_objects.bindings]]\nname = "REPLICA"\nclass_name = "Replica"\n';
+  writeFileSync(join(root, "wrangler.toml"), read("wrangler.toml") + staging);
+  await deploy("--env", "staging");
+  await expectOperator(project, "troika-staging");
+  expect([...account.buckets]).toEqual([bucketOf(project, "troika"), bucketOf(project, "troika-staging")]);
 
-    vi.stubEnv("TROIKA_URL", addressOf("troika"));
-    vi.stubEnv("TROIKA_TOKEN", read("troika-admin/token"));
-    expect((await deploy()).output).toContain("3 of 3 replicas were checked");
-    writeFileSync(join(root, "wrangler.toml"), plain);
-    await expect(deploy()).rejects.toThrow("would lose its files");
-    expect(account.variables("troika").TROIKA_TOKENS).toBe(TROIKA_TOKENS);
+  vi.stubEnv("TROIKA_URL", addressOf("troika"));
+  vi.stubEnv("TROIKA_TOKEN", read("troika-admin/token"));
+  expect((await deploy()).output).toContain("3 of 3 replicas were checked");
+  writeFileSync(join(root, "wrangler.toml"), plain);
+  await expect(deploy()).rejects.toThrow("would lose its files");
+  expect(account.variables("troika").TROIKA_TOKENS).toBe(TROIKA_TOKENS);
 
-    // Simulate using the wrong account. The admin directory must survive, because it holds the only copy of a
-    // running cluster's token.
-    account.scripts.clear();
-    await expect(deploy()).rejects.toThrow("Check that wrangler uses the right account");
-    await expectOperator(project);
-  },
-);
+  // Simulate using the wrong account. The admin directory must survive, because it holds the only copy of a
+  // running cluster's token.
+  account.scripts.clear();
+  await expect(deploy()).rejects.toThrow("Check that wrangler uses the right account");
+  await expectOperator(project);
+});
 
 test(
   "setup can be rerun after enabling R2, and an unfinished setup never replaces a colleague's cluster",

@@ -73,7 +73,7 @@ test("submit's flags become task options, and resubmitting adds the new tag to t
   );
 });
 
-test("submit --name names the task, and is rejected where the name would be lost", async () => {
+test("submit --name sets the task's name, and is rejected with --seal or --each", async () => {
   const taskId = await submitted("noop", '{"data":"n","name":"own"}', "--name", "block 7", "--delay", "600");
   expect(await output("tasks", "--name", "block 7")).toContain(taskId);
   for (const [wrong, message] of [
@@ -107,7 +107,7 @@ test("a short ID selects one task, and an ambiguous one is rejected", async () =
   });
 });
 
-test("a dry run reports mistakes without taking the name, so addCircuit can still register it", async () => {
+test("a dry run of circuits add reports mistakes without reserving the circuit's name", async () => {
   const files = ["--wasm", wasm, "--zkey", zkey, "--artifact", `names=${sym}`, "--dry-run"];
   expect(await output("circuits", "add", "mul", ...files, "--unchecked")).toMatch(
     /^mul would be registered.*Warning: No public signal comes from the input.*no name was taken\.\n$/s,
@@ -146,7 +146,7 @@ test("a built-in circuit cannot be removed, and the command says why", async () 
   await expect(run("circuits", "remove", "merkle")).rejects.toThrow(/merkle is a built-in circuit.*pause it/);
 });
 
-test("submit --out saves the proof, an option inside a bare input causes a warning, and proof prints calldata", async () => {
+test("submit --out saves the proof, and proof --calldata prints it as calldata", async () => {
   const out = join(cluster.directory, "my proof");
   const submitting = run("submit", "mul", '{"p":2,"s":3,"max_attempts":1}', "--out", out);
   const { task_id, lease_id, worker } = await nextLease("mul");
@@ -158,7 +158,7 @@ test("submit --out saves the proof, an option inside a bare input causes a warni
   expect(calldata[3].map((word: string) => String(BigInt(word)))).toEqual(public_inputs);
 });
 
-test("an external circuit needs no files, tracebacks keep their line breaks, and a small result's size is shown", async () => {
+test("for an external circuit, submit prints the traceback on failure and the result's size on success", async () => {
   await output("circuits", "add", "stark", "--external");
   const failing = run("submit", "stark", "{}");
   failing.catch(() => undefined);

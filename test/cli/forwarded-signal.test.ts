@@ -1,4 +1,7 @@
-/** One Ctrl-C reaches a program twice if npm is its parent: from the terminal, and from npm. */
+/**
+ * Under npm, a single Ctrl-C delivers SIGINT twice: once from the terminal, and once forwarded by npm. These
+ * tests check that the duplicate doesn't count as a second Ctrl-C.
+ */
 import { spawn } from "node:child_process";
 import { createInterface } from "node:readline";
 import { describe, expect, type TestContext, test } from "vitest";
@@ -25,7 +28,10 @@ const NPM = `
   process.on("SIGINT", () => child.kill("SIGINT"));
   const child = child_process.spawn(process.execPath, ["--input-type=module", "-e", ${JSON.stringify(PROGRAM)}], { stdio: "inherit" });`;
 
-/** Sends a Ctrl-C that npm can't forward until it receives SIGCONT. */
+/**
+ * Suspends a fake npm and then sends Ctrl-C to its process group. npm can't forward its copy of the signal
+ * until the test resumes it with SIGCONT.
+ */
 async function interruptWhileNpmStalls({ onTestFinished }: TestContext) {
   const env = { ...process.env, npm_lifecycle_event: "npx" };
   const child = spawn(process.execPath, ["-e", NPM], { env, detached: true });
@@ -45,13 +51,13 @@ async function interruptWhileNpmStalls({ onTestFinished }: TestContext) {
 }
 
 describe.runIf(process.platform === "linux")("while npm stalls", () => {
-  test("a Ctrl-C that it forwards late counts once", async (context) => {
+  test("a late SIGINT forwarded by npm doesn't count as a second Ctrl-C", async (context) => {
     const { npm, send } = await interruptWhileNpmStalls(context);
     expect(await send(npm, "SIGCONT")).toBe("draining");
     expect(await send(-npm, "SIGINT")).toBe("stopped");
   });
 
-  test("at most one signal is ignored", async (context) => {
+  test("at most one SIGINT is ignored as a duplicate", async (context) => {
     const { program, send } = await interruptWhileNpmStalls(context);
     await send(program, "SIGINT");
     expect(await send(program, "SIGINT")).toBe("stopped");

@@ -1,6 +1,6 @@
 /**
- * `git add -A` in a project stages no secret that a command has written there, and still stages the user's
- * own files.
+ * Checks that `git add -A` never stages secrets that the CLI has written into a project, but still stages the
+ * user's own files.
  */
 import { execFileSync } from "node:child_process";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
@@ -27,7 +27,7 @@ beforeEach(() => {
 });
 afterEach(() => rmSync(project, { recursive: true }));
 
-test("Git ignores the directories of a token, of hosts and of a local cluster", async () => {
+test("Git ignores token directories, host directories and local cluster state", async () => {
   const flags = ["--file", at("tokens.json"), "--url", "https://troika.example"];
   await troika("token", "gpu-1", "prover", "--out", at("gpu-1"), ...flags);
   await troika("hosts", "init", at("hosts"), "--name", "coordinator-1=https://127.0.0.1:9443");

@@ -1,6 +1,7 @@
 /**
- * Tests guarded programs with real processes: killing any one process must leave no orphans. The program and
- * its child carry a unique argument, so that the tests can find any survivors.
+ * Tests `startGuarded`, which runs a program under a guard process. Killing any one of the processes involved
+ * must leave no orphans. The program and its child are started with a unique argument, so that the tests can
+ * find any survivors.
  */
 import { execFileSync, spawn } from "node:child_process";
 import { randomUUID } from "node:crypto";
@@ -93,7 +94,7 @@ test("killing a program also terminates its children", async () => {
 });
 
 test.runIf(process.platform === "linux")(
-  "a guard's last report counts even if its exit is noticed first",
+  "the program's exit status is reported even if Node sees the guard's exit before its last message",
   async () => {
     const blockUntilEnded = (pid = 0) => {
       const deadline = Date.now() + 30_000;
@@ -101,8 +102,8 @@ test.runIf(process.platform === "linux")(
     };
     const guarded = startGuarded(program());
     const pid = await up(guarded.stdout);
-    // Node handles this child's output and exit in one event loop iteration, and then reaps every child that
-    // has exited by then.
+    // Use an unrelated child to force that order. Node handles this child's output and exit in one event loop
+    // iteration, and then reaps every child that has exited by then, including the guard.
     const other = spawn("echo");
     other.stdout.once("data", () => {
       process.kill(pid, "SIGKILL");
@@ -114,7 +115,7 @@ test.runIf(process.platform === "linux")(
 );
 
 test.runIf(process.platform === "linux")(
-  "the guard handles an earlier signal before a release message",
+  "the guard handles a pending signal before a release message that was sent later",
   async () => {
     const guarded = startGuarded({ ...program(), command: "true", args: [], lingers: true });
     const { guard = Number.NaN } = guarded;
@@ -141,7 +142,7 @@ test("if a guard is killed, the launcher terminates the programs that it guarded
   expect(marked()).toEqual([]);
 });
 
-// Node emits the first error, but throws the second.
+// `spawn` reports ENOENT through an error event, but throws ENOTDIR synchronously.
 test.each([
   ["ENOENT", "/nowhere/at/all"],
   ["ENOTDIR", "/dev/null/program"],

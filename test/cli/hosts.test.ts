@@ -165,7 +165,7 @@ describe("hosts init", () => {
   });
 });
 
-test("only its owner can read a token that was written to a file", () => {
+test("redirecting a new token to a file makes the file readable only by its owner", () => {
   const file = join(directory, "token");
   const args = [TROIKA, "token", "ops", "operator", "--file", join(directory, "variables.json")];
   const { status } = spawnSync(process.execPath, args, {
@@ -174,7 +174,7 @@ test("only its owner can read a token that was written to a file", () => {
   expect([status, readFileSync(file, "utf8").length, statSync(file).mode & 0o777]).toEqual([0, 44, 0o600]);
 });
 
-test("git ignores the files with secrets that the guides write into a clone", async () => {
+test("the repository's .gitignore covers every secret file that the guides tell users to create", async () => {
   const guides = ["reference/hosts", "operations", "disaster", "deploy"].map((name) =>
     readFileSync(join(ROOT, "docs", `${name}.md`), "utf8"),
   );

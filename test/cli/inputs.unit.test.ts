@@ -43,7 +43,7 @@ test("an input that only resembles a request field is sent, and a batch item is 
   expect(check("sp1", { circuit: "block", input: {}, After: null }, { name: "block" })()).toEqual([]);
 });
 
-test("a circuit may have an input called expect, and a request with files needs no input", () => {
+test("an input named expect is accepted, as is a request that has files but no input", () => {
   expect(check("groth16", { expect: "5" })).not.toThrow();
   expect(check("groth16", { expect: { x: 1 } }, { signals: [{ name: "winner" }] })).not.toThrow();
   expect(check("sp1", { expect: { age: 18 } })).not.toThrow();

@@ -20,8 +20,8 @@ import { areFree, freeClusterPort } from "../support/cluster-port.ts";
 const ROOT = fileURLToPath(new URL("../../", import.meta.url));
 const TROIKA = join(ROOT, "cli/troika.js");
 /**
- * The launcher itself allows 90 s for the cluster and 120 s for the sample task, which a pool of low priority
- * proves.
+ * The startup timeout. It exceeds the launcher's own timeouts: 90 s for the cluster, plus 120 s for a
+ * low-priority pool to prove the sample task.
  */
 const UP_MS = 240_000;
 const LONG = { timeout: 600_000 };
@@ -170,7 +170,7 @@ test.runIf(process.platform === "linux").each(["SIGTERM", "SIGKILL"] as const)(
     const flags = ["--state", state, "--port", String(port), "--replicas", "1", "--no-pool"];
     const npm = spawn("npm", ["start", "--", ...flags], { cwd: join(TROIKA, "../.."), stdio: "ignore" });
     processes.push(npm);
-    // A probe that binds the port could take it just when the launcher needs it.
+    // Probe over HTTP. Checking the port by binding it could take it just when the launcher needs it.
     await eventually("the launcher responds", () => fetch(`http://127.0.0.1:${port}/livez`), 90_000);
     npm.kill(signal);
     await once(npm, "exit");
@@ -179,7 +179,7 @@ test.runIf(process.platform === "linux").each(["SIGTERM", "SIGKILL"] as const)(
 );
 
 test(
-  "a new state directory uses the disk store and records no traces, and an older one keeps the emulated R2",
+  "a new state directory uses the disk store, while an older one keeps using emulated R2",
   LONG,
   async () => {
     const persisted = join(state, "1", "state");
@@ -189,7 +189,7 @@ test(
       const client = createClient({ url: `http://127.0.0.1:${port}` });
       const { file_id, sha256 } = await client.files.upload(seededBytes(flags.join(), 1_000));
       expect(await hashOfStored(client, file_id)).toBe(sha256);
-      // Every user of the machine can read the arguments of a process.
+      // Secrets must not appear in process arguments, which every user on the machine can read.
       expect(left().join()).not.toMatch(/DISK_STORE|LAUNCHER_SECRET/);
       cluster.process.kill("SIGTERM");
       expect(await cluster.exit).toBe(0);
@@ -250,7 +250,8 @@ test(
       `A cluster is already running on ${state}/3 (process ${first.process.pid}`,
     );
 
-    // A local cluster holds an election after a pause of 300 ms, and has no leader meanwhile.
+    // Retry, because a stall of only 300 ms triggers an election, during which the local cluster has no
+    // leader.
     const table = await eventually("the status shows a leader", async () => {
       const { output } = await run("status", "--state", state);
       return output.includes(" leader ") && output;

@@ -18,7 +18,7 @@ test("tasks shows why tasks have failed, in one line each", async () => {
   ]);
 });
 
-test("tasks --name follows empty pages, and fails if the cluster ignores the name", async () => {
+test("tasks --name continues past empty pages, and fails if the cluster doesn't support the filter", async () => {
   const task = { task_id: "a", status: "failed", circuit: "merkle", created_at: "2026-12-24T20:00:00Z" };
   const { url, seen } = await scriptedServer(
     respondWith(200, { items: [], next_cursor: "9" }),

@@ -2,7 +2,7 @@ import { expect, onTestFinished, test, vi } from "vitest";
 import { keepResponsive } from "../../cli/local-cluster/liveness.ts";
 import { eventually } from "../cluster/harness.ts";
 
-test("failed probes restart a runtime only after that process has responded once", async () => {
+test("failed liveness probes don't restart a process that is still starting up", async () => {
   let [launches, failures, successes] = [0, 0, 0];
   let recovers = false;
   const lines: string[] = [];

@@ -1,4 +1,7 @@
-/** The certificates of `troika start --https`. The clients' suite connects to them with each client. */
+/**
+ * Tests the certificates that `troika start --https` creates. The client test suite checks that each client
+ * accepts them.
+ */
 import { X509Certificate } from "node:crypto";
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -8,7 +11,7 @@ import { ensureCertificate, makeCertificate } from "../../cli/local-cluster/cert
 
 const DAY_MS = 86_400_000;
 
-test("an earlier release's certificate stays trusted, and signs the server's until it expires", async () => {
+test("a certificate from an earlier release is reused to sign the server certificate until it expires", async () => {
   const directory = mkdtempSync(join(tmpdir(), "troika-tls-"));
   onTestFinished(() => rmSync(directory, { recursive: true }));
   const now = Date.now();
@@ -23,7 +26,8 @@ test("an earlier release's certificate stays trusted, and signs the server's unt
       server.checkHost("localhost"),
       server.verify(new X509Certificate(trusted).publicKey),
     ]).toEqual([false, "localhost", true]);
-    // A browser's exception applies to one certificate, so a restart must not change it.
+    // The certificate must stay the same across restarts, or users would have to accept the browser's
+    // security warning again.
     expect((await ensureCertificate(directory, time)).certificate).toBe(certificate);
     return trusted;
   }

@@ -1,6 +1,6 @@
 /**
- * Production's settings in wrangler.toml don't reach the local cluster. production-settings.system.test.ts
- * runs such a cluster.
+ * Checks that the production settings in wrangler.toml are left out of the local cluster's configuration.
+ * production-settings.system.test.ts tests this with a running cluster.
  */
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -32,14 +32,14 @@ test.for([
   ...["TROIKA_TOKENS", "TROIKA_TOKENS_2", "PEERS", "PEER_SECRET", "LOCATION_HINTS"].map(
     (name) => `vars.${name} = "production"`,
   ),
-])("omits %j", async (settings) => {
+])("the local configuration omits %j", async (settings) => {
   expect(await localCopy(settings)).toEqual({
     text: expect.not.stringContaining("production"),
     bucketUrl: undefined,
   });
 });
 
-test("keeps other settings and buckets", async () => {
+test("the local configuration keeps all other settings and buckets", async () => {
   const { text } = await localCopy('vars.LEASE_MS = 900\nr2_buckets = [{ binding = "OTHER" }]');
   expect(parse(text)).toMatchObject({
     vars: { LEASE_MS: 900 },
@@ -48,7 +48,7 @@ test("keeps other settings and buckets", async () => {
 });
 
 test.for(["utf8", "utf16le"] as const)(
-  "keeps and reports a bucket whose keys are in .dev.vars (%s)",
+  "the local configuration keeps an S3 bucket whose credentials are in .dev.vars (%s)",
   async (encoding) => {
     const copy = await localCopy(`vars.S3_URL = "${BUCKET}"`, {
       ".dev.vars": Buffer.from(`\uFEFF${KEYS}`, encoding),

@@ -28,7 +28,7 @@ function contents(name: string): string {
   return readFileSync(join(directory, `${name}.log`), "utf8");
 }
 
-test("log lines of a replica are written to its own file, all others to wrangler's", () => {
+test("each replica's lines go to its own log file, and unrecognized lines go to wrangler's", () => {
   expect(logOf(logLine({ replica: "coordinator-2", message: "raft: election won", term: 3 }, 0))).toBe(
     "coordinator-2",
   );
@@ -37,7 +37,7 @@ test("log lines of a replica are written to its own file, all others to wrangler
   expect(logOf("    at Replica.fetch (replica.ts:12:3)")).toBe("wrangler");
 });
 
-test("lines that arrive in several chunks are joined, and colour codes are removed", async () => {
+test("lines split across chunks are joined, and color codes are removed", async () => {
   const logs = openLogs(directory);
   const output = new PassThrough();
   logs.attach(output, logOf);

@@ -68,7 +68,7 @@ test.each([
   ["pool --token-file DIR", 2, /^--token-file .* is a directory\. Did you mean .*\/token\?$/],
   ["pool --token-file hunter2", 2, /^--token-file .*doesn't exist/],
   ["pool --provers-file DIR", 2, /^--provers-file .*is a directory/],
-])("troika %s", async (line, exitCode, message) => {
+])("`troika %s` fails with a helpful error", async (line, exitCode, message) => {
   const error = await run(line).catch((thrown) => thrown);
   expect(error.message).toMatch(message);
   expect(error.message).not.toMatch(/hunter2|\/api\/v1|ENOENT|EISDIR/);
@@ -87,7 +87,7 @@ test("retrying a pending task doesn't claim to have requeued it", async () => {
   expect((await run(`retry ${id}`)).output).toContain("was requeued");
 });
 
-test("pool --try explains that a failed command's redirection needs a shell", async () => {
+test("pool --try explains that redirection requires a shell when a command containing > fails", async () => {
   const circuits = { part: { strict: true, run: ["cat", "{input}", ">", "{output}"] } };
   writeFileSync(join(directory, "provers.json"), JSON.stringify({ circuits }));
   await run("circuits add part --external");
@@ -100,17 +100,20 @@ test("pool --try explains that a failed command's redirection needs a shell", as
   await expect(trial).rejects.toThrow('without a shell, so ">"');
 });
 
-test("https for an HTTP cluster suggests http", async () => {
+test("connecting to an HTTP cluster with https:// suggests http://", async () => {
   await expect(run("submit merkle {} --timeout 1", cluster.url.replace("http:", "https:"))).rejects.toThrow(
     /doesn't use HTTPS.*http:\/\//,
   );
 });
 
-test.each(["tasks", "workers", "circuits"])("%s list prints the list", async (command) => {
-  expect(await run(`${command} list`)).toEqual(await run(command));
-});
+test.each(["tasks", "workers", "circuits"])(
+  "`%s list` is an alias for the plain command",
+  async (command) => {
+    expect(await run(`${command} list`)).toEqual(await run(command));
+  },
+);
 
-test("a wrong argument for --out is reported before the proof is ready", async () => {
+test("submit warns that --out is a file without waiting for the proof", async () => {
   const warn = vi.spyOn(console, "error").mockImplementation(() => {});
   onTestFinished(() => warn.mockRestore());
   const target = { url: cluster.url, state: directory, replicas: undefined, json: true };
@@ -132,7 +135,7 @@ test.each([
   expect((await run(line)).errors).toContain(fact);
 });
 
-test("--each blames a flag only if the invalid value came from it", async () => {
+test("an error from --each mentions a flag only if the invalid value came from that flag", async () => {
   const log = vi.spyOn(console, "log").mockImplementation(() => {});
   onTestFinished(() => log.mockRestore());
   const deadline = "2020-01-01T00:00:00Z";

@@ -82,7 +82,7 @@ test("errors, descriptions and events are escaped in terminals and logs, but unc
   expect(withoutControls(`\u001b[31mred${HOSTILE}`)).toBe("red\nlevel=error FAKE größer");
 });
 
-test("proof saves the files of a completed task, and drain stops its worker", async () => {
+test("a draining worker can complete its task, and `proof --out` then saves the result", async () => {
   const { task_id, lease_id, public_inputs } = await leased("proved");
   const out = join(cluster.directory, "new", "my proof");
   await expect(output("proof", task_id, "--out", out)).rejects.toThrow(

@@ -34,7 +34,7 @@ afterEach(() => vi.unstubAllEnvs());
 const messageFor = (code: ClientError["code"]): string =>
   String(asProblem(new ClientError({ code, status: 400, message: "rejected", retryable: false })));
 
-test("an installed host suggests sudo and systemctl instead of a local cluster", () => {
+test("on an installed host, the error suggests sudo and systemctl instead of starting a local cluster", () => {
   const paths = pathsIn(root);
   const find = () => requireRunning(join(root, "state"), undefined, paths);
   expect(find).toThrow("Start one");
@@ -43,7 +43,7 @@ test("an installed host suggests sudo and systemctl instead of a local cluster",
   expect(find).toThrow(/sudo troika.*systemctl/s);
 });
 
-test("a path in TROIKA_TOKEN is recognized, but never printed", () => {
+test("a path in TROIKA_TOKEN causes a hint about TROIKA_TOKEN_FILE, without printing the value", () => {
   vi.stubEnv("TROIKA_TOKEN_FILE", undefined);
   vi.stubEnv("TROIKA_TOKEN", "secret");
   expect(messageFor("unauthorized")).not.toContain("TROIKA_TOKEN_FILE");
@@ -56,7 +56,7 @@ test("importing into a non-empty cluster points to the restore guide", () => {
   expect(messageFor("group-not-empty")).toContain("docs/disaster.md");
 });
 
-test("a file in place of a backup directory is recognized", async () => {
+test("passing a file instead of a backup directory gives a helpful error", async () => {
   expect(() => readServerBackup(file)).toThrow("is a file");
   await expect(troika("backup", "--verify", file)).rejects.toThrow("is a file");
 });
@@ -70,14 +70,14 @@ test.each([
 });
 
 test.each(["KEY=secret", "# A comment\r\nexport KEY=secret", 'key = "secret"'])(
-  "%j is recognized as assignments instead of JSON",
+  "%j fails with a hint to write JSON instead of variable assignments",
   (text) => {
     expect(() => parseJsonText(text)).toThrow('{"NAME": "value"}');
     expect(() => parseJsonText(text)).not.toThrow("secret");
   },
 );
 
-test("connecting by IP address shows the certificate's DNS names", async () => {
+test("the error for a certificate that doesn't cover the IP address lists its DNS names", async () => {
   const { certificate } = await makeCertificate(Date.now());
   const cause = checkServerIdentity("10.1.2.3", new X509Certificate(certificate).toLegacyObject());
   expect(reasonOf({ cause })).toContain("localhost");
@@ -93,7 +93,7 @@ test("revoking an unknown token is reported as a definite failure", async () => 
   expect(message).not.toContain("may not");
 });
 
-test("an installer asks for an unknown CA in ca.pem, because services don't inherit the shell's variables", async () => {
+test("for an unknown CA, the installer suggests ca.pem, because services don't inherit the shell's environment", async () => {
   const { key, certificate } = await makeCertificate(Date.now());
   const server = createServer({ key, cert: certificate }).listen(0, "127.0.0.1");
   onTestFinished(() => void server.close());
@@ -135,7 +135,7 @@ test.each([
   ],
   [["export", "."], "such as export.jsonl"],
 ])(
-  "%j shows the correct form",
+  "the error for %j shows the correct usage",
   async (words, advice) => {
     vi.stubEnv("TROIKA_URL", (await scriptedServer(respondWithError(400, "invalid-request", false))).url);
     await expect(troika(...words)).rejects.toThrow(advice);
@@ -143,7 +143,7 @@ test.each([
   30_000,
 );
 
-test("an inherited circuit limit isn't blamed on --circuits", () => {
+test("if a rotated token's existing circuit restriction conflicts with its new role, the error says how to lift it", () => {
   const old = { role: "prover", circuits: ["age"] } as const;
   const rotate = () =>
     rightsOf({ name: "gpu", role: "operator", rotate: true, json: false }, old, "The cluster");
@@ -167,7 +167,7 @@ test("a pool that can't serve metrics names the setting to change", async () => 
   expect(metricsAdvice({ code: "ENOTFOUND" })).toContain("METRICS_HOST");
 });
 
-test("nested settings are told apart from an unquoted value", () => {
+test("nested settings and non-string values produce different errors", () => {
   const path = join(root, "nested.json");
   writeFileSync(path, '{"vars":{"TENANTS":"separate"}}');
   expect(() => readVariables(path)).toThrow(/"vars".*top level/);
@@ -175,14 +175,14 @@ test("nested settings are told apart from an unquoted value", () => {
   expect(() => readVariables(path)).toThrow("must be a string");
 });
 
-test("a token file in place of a secrets file is recognized, but never printed", () => {
+test("passing a token file as the secrets file gives a helpful error without printing the token", () => {
   const [path, token] = [join(root, "token"), randomToken()];
   writeFileSync(path, `${token}\r\n`);
   expect(() => readTokens(path)).toThrow(/single token.*variables\.json/);
   expect(() => readTokens(path)).not.toThrow(token);
 });
 
-test("the parent of a backup directory points to the backup", async () => {
+test("passing a backup's parent directory suggests the latest backup in it", async () => {
   const parent = join(root, "generations");
   for (const name of ["0000001", "0000002"]) {
     mkdirSync(join(parent, name), { recursive: true });
@@ -193,7 +193,7 @@ test("the parent of a backup directory points to the backup", async () => {
   expect(() => readServerBackup(join(root, "absent"))).toThrow("mounted");
 });
 
-test("a binary export gets one remedy, whatever its name", async () => {
+test("the advice for a binary export file depends on its content, not its name", async () => {
   const path = join(root, "binary");
   writeFileSync(path, gzipSync("{}"));
   await expect(withExport(path, async () => {})).rejects.toThrow(/Decompress it first\.$/);

@@ -51,7 +51,7 @@ async function proxyTo(
 }
 
 describe("ports in use", () => {
-  test("the error names the port, the program that needs it and how to find the program that uses it", async () => {
+  test("the error reports the port, which replica needs it, and how to find the process that is using it", async () => {
     const taken = await listening(createServer());
     const layout = layoutOf({ stateRoot: "/nowhere", replicas: 3, port: ANY_PORT, https: false });
     const members = layout.members.map(({ name }) => ({
@@ -75,7 +75,7 @@ describe("ports in use", () => {
     );
   });
 
-  test("a start waits for a port that becomes free shortly", async () => {
+  test("startup waits briefly for a port to become free", async () => {
     const server = createServer();
     const taken = await listening(server);
     const layout = layoutOf({ stateRoot: "/nowhere", replicas: 1, port: taken, https: false });
@@ -86,19 +86,22 @@ describe("ports in use", () => {
   });
 });
 
-test.runIf(process.platform === "linux")("a chosen port can be bound, but isn't assigned again", async () => {
-  // Without a reservation, about a dozen of these would be duplicates.
-  const chosen: number[] = [];
-  while (chosen.length < 400) chosen.push(await freePort());
-  expect(new Set(chosen).size).toBe(chosen.length);
-  expect(await portState(await freePort())).toBe("free");
-});
+test.runIf(process.platform === "linux")(
+  "freePort returns a usable port, and doesn't return the same one twice",
+  async () => {
+    // If `freePort` didn't reserve its ports, about a dozen of these 400 would be duplicates.
+    const chosen: number[] = [];
+    while (chosen.length < 400) chosen.push(await freePort());
+    expect(new Set(chosen).size).toBe(chosen.length);
+    expect(await portState(await freePort())).toBe("free");
+  },
+);
 
 test("detects an address that doesn't belong to this machine", async () => {
   expect(await portState(ANY_PORT, "192.0.2.1")).toBe("no-such-address");
 });
 
-describe("a replica's own port", () => {
+describe("a replica's local proxy", () => {
   test("strips internal runtime headers, so that a page on another host can't impersonate localhost", async () => {
     const router = await listening(
       createServer((incoming, outgoing) => outgoing.end(JSON.stringify(incoming.headers))),

@@ -1,4 +1,4 @@
-/** The role of a replica in the tables of `cluster` and `status`. */
+/** Tests which role the `cluster` and `status` commands show for a replica. */
 import { expect, test } from "vitest";
 import { roleOf } from "../../cli/cluster/replica-role.ts";
 import type { Health } from "../../src/api/cluster.ts";
@@ -18,7 +18,7 @@ test("a stale leader that restarted while the cluster was idle is shown as a fol
   expect(roleOf(old, [old, health("follower", 3, "coordinator-2")])).toBe("follower");
 });
 
-test("a candidate of a later term does not make the leader a follower", () => {
+test("the leader is still shown as the leader when a candidate has a higher term", () => {
   const leader = health("leader", 2, "coordinator-1");
   expect(roleOf(leader, [leader, health("candidate", 3, "")])).toBe("leader");
 });

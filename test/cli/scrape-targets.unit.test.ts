@@ -13,7 +13,7 @@ async function addressOf(host: string): Promise<string> {
   return `127.0.0.1:${(server.address() as AddressInfo).port}`;
 }
 
-test("Prometheus scrapes each replica at the address where its own host responds, whatever the order", async () => {
+test("the Prometheus configuration maps each replica to its own host, regardless of the order of the addresses", async () => {
   const addresses = await Promise.all(["coordinator-3", "coordinator-1", "coordinator-1"].map(addressOf));
   const members = [1, 2, 3].map((nth) => ({
     node_id: `coordinator-${nth}`,

@@ -1,4 +1,4 @@
-/** An operator's mistakes that only a running cluster can explain. */
+/** Tests the errors for operator mistakes that can only be diagnosed by a running cluster. */
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { createClient } from "../../src/client/index.ts";
 import { type Cluster, ready, startCluster } from "../cluster/harness.ts";
@@ -33,10 +33,13 @@ test.each([
   ["status", "/dashboard", "remove /dashboard from"],
   ["cluster", "/docs", "remove /docs from"],
   ["export", "/coordinator-1", "/replicas/coordinator-1"],
-])("%s explains an address that ends in %s", async (command, path, advice) => {
+])("%s gives a helpful error for a cluster URL that ends in %s", async (command, path, advice) => {
   await expect(troika(command, "--url", cluster.url + path)).rejects.toThrow(advice);
 });
 
-test.each(["health", "status", "readyz"])("/dashboard/%s explains the wrong address too", async (route) => {
-  expect(await (await cluster.fetch(`/dashboard/${route}`)).text()).toContain("remove /dashboard from");
-});
+test.each(["health", "status", "readyz"])(
+  "a request for /dashboard/%s advises removing /dashboard from the URL",
+  async (route) => {
+    expect(await (await cluster.fetch(`/dashboard/${route}`)).text()).toContain("remove /dashboard from");
+  },
+);

@@ -1,4 +1,7 @@
-/** `troika start --watch` with a real cluster and pool, and one application that keeps running. */
+/**
+ * Tests `troika start --watch` with a real cluster and pool. The same client keeps submitting tasks while the
+ * circuit is rebuilt.
+ */
 import {
   existsSync,
   mkdirSync,
@@ -64,7 +67,8 @@ test("each new build is served under the same circuit name, and the saved state 
   await cluster.printed(/unchanged +app/);
   expect((await tasks.list()).items).not.toEqual([]);
 
-  // This submission arrives before the watcher has noticed the build, and the old one would reject it.
+  // Submit before the watcher has noticed the new build. The task must still use that build, because the old
+  // build would reject its input.
   rmSync(build, { recursive: true });
   writeBuild(build, "app", "ordered");
   await expectServes("app", "ordered");

@@ -77,8 +77,7 @@ describe("a state directory", () => {
   });
 
   /**
-   * Before the tables reached version 3, cluster.json always recorded version 1, whatever their real version
-   * was.
+   * Until table format 3, cluster.json always recorded version 1, regardless of the tables' actual version.
    */
   describe("whose cluster.json has version 1", () => {
     const storeIdentity = (v: number) => {

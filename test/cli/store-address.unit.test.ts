@@ -1,4 +1,7 @@
-/** `hosts init` with a file store that only one machine can reach. */
+/**
+ * Checks that `hosts init` warns if several machines would share a file store that only one of them can
+ * reach.
+ */
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";

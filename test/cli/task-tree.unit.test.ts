@@ -3,7 +3,10 @@ import { relativesReader, treeRows } from "../../cli/tasks/task-tree.ts";
 import type { PipelineStep } from "../../src/api/graphs.ts";
 import type { Client } from "../../src/client/index.ts";
 
-/** A tree of 341 steps with four parents each. A step's id is its path from the last step, `t`. */
+/**
+ * Mocks a pipeline of 341 steps, arranged as a tree in which each non-leaf step has four parents. A step's ID
+ * is its path from the final step, `t`.
+ */
 function treeOf(failed: readonly string[], truncated = false) {
   const steps: PipelineStep[] = [];
   function add(taskId: string): string {

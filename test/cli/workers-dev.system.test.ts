@@ -1,4 +1,4 @@
-/** A deployment never changes the workers.dev address unless the configuration asks for it. */
+/** Checks that deploying never turns the workers.dev address on or off unless the configuration says so. */
 import { readdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, test } from "vitest";
@@ -25,7 +25,7 @@ test.for([
   ["so does a domain on the command line", "", ["--domain", "queue.example.com"], true, true, "stays on"],
   ["an address that is off stays off", "", [], false, false, "stays off"],
   ["the configuration can turn it off", `workers_dev = false\n${DOMAIN}`, [], true, false, "Worker troika"],
-] as const)("%s", LONG, async ([, lines, args, before, after, printed]) => {
+] as const)("workers.dev: %s", LONG, async ([, lines, args, before, after, printed]) => {
   const { account, expectUnchanged, deploy } = await deployedWith(lines, before);
   const { output } = await deploy(...args);
   expect(!account.withoutWorkersDev.has("troika")).toBe(after);
@@ -33,7 +33,7 @@ test.for([
   expectUnchanged();
 });
 
-test("nothing is deployed if Cloudflare does not report the state of the address", LONG, async () => {
+test("nothing is deployed if Cloudflare doesn't report whether workers.dev is enabled", LONG, async () => {
   const { account, deploy } = await deployedWith("", false);
   account.refusal = (method, url) =>
     method === "GET" && url.endsWith("troika/subdomain") ? 10_000 : undefined;

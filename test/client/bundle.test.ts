@@ -1,6 +1,6 @@
 /**
- * A web page downloads the client, so it must stay small: it shares types with the schemas of the API, but
- * not their code.
+ * Checks the client's bundle size, which matters because web pages download it. The client may import types
+ * from the API's schemas, but not their code.
  */
 import { build } from "esbuild";
 import { expect, test } from "vitest";

@@ -21,7 +21,7 @@ const accepted = respondWith(202, {
   request_id: "r",
 });
 
-describe("after an error, the client", () => {
+describe("with a scripted server, the client", () => {
   afterEach(() => {
     vi.useRealTimers();
     vi.restoreAllMocks();
@@ -36,7 +36,7 @@ describe("after an error, the client", () => {
     expect([stopped.seen.length, good.seen.length]).toEqual([1, 2]);
   });
 
-  it("warns once for each address to which it sends its token in plain text", () => {
+  it("warns once per address about sending its token unencrypted", () => {
     const warn = vi.spyOn(console, "warn").mockImplementation(() => undefined);
     const urls = [
       "http://troika.example:8080",
@@ -232,7 +232,8 @@ describe("on a real cluster, the client", () => {
     expect((await client.tasks.list({ status: "pending" })).items.map((task) => task.task_id)).toContain(
       task_id,
     );
-    // With a nonzero timeout, the client would report `unreachable` if the response came two seconds late.
+    // Use a zero timeout to avoid flakiness. A short nonzero timeout would fail with `unreachable` if the
+    // response came two seconds late.
     expect(await client.tasks.wait(task_id, { timeout_ms: 0 })).toMatchObject({ status: "pending" });
     expect((await client.tasks.attempts(task_id)).items).toEqual([]);
     expect((await errorOf(client.tasks.proof(task_id))).code).toBe("proof-not-found");

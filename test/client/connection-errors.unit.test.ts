@@ -1,4 +1,7 @@
-/** The client explains real connection failures, without the raw text of OpenSSL or the operating system. */
+/**
+ * Checks that real connection failures produce helpful messages instead of raw OpenSSL or operating system
+ * errors.
+ */
 import { execFile } from "node:child_process";
 import { once } from "node:events";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
@@ -38,7 +41,7 @@ test("suggests https:// for a server with TLS", async () => {
   expect(await messageFor(`http://${host}`)).toContain(`use https://${host}`);
 });
 
-test("recognizes the port of another protocol", async () => {
+test("suggests checking the port if the server doesn't speak HTTP", async () => {
   const host = await listening(createServer((socket) => socket.once("data", () => socket.end("SSH-2\r\n"))));
   expect(await messageFor(`http://${host}`)).toContain("Check the port");
 });

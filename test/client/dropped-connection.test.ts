@@ -1,6 +1,7 @@
 /**
- * A network can drop a connection without notifying either end. With HTTP/2, which `fetch` uses since Node
- * 26, the dead connection would be reused after a timeout. CI therefore also runs this file on Node 26.
+ * Checks that the client doesn't reuse a connection that the network has silently dropped. This is a risk
+ * with HTTP/2, which keeps a connection open after a request times out. `fetch` uses HTTP/2 as of Node 26, so
+ * CI also runs this file on that version.
  */
 import { execFile } from "node:child_process";
 import { once } from "node:events";

@@ -99,7 +99,7 @@ describe("a stream of operations", () => {
   const committed = (logIndex: number) =>
     `id: ${logIndex}.0\ndata: ${JSON.stringify({ System: { "operation.committed": operation(logIndex) } })}\n\n`;
 
-  it("falls back to the list for compacted operations, without gaps or duplicates", async () => {
+  it("fetches compacted operations from the list endpoint, without gaps or duplicates", async () => {
     const server = await scriptedServer(
       compacted,
       respondWith(200, { items: [operation(12), operation(15)], next_cursor: "15" }),

@@ -28,7 +28,8 @@ test("a 15-minute call isn't limited by Node's headers timeout", async () => {
   const call = { method: "POST", path: "/slow", wait_ms: 900_000 } as const;
   const reply = createChannel({ url, retry_for_ms: 0 })(call);
   const response = await arrived.promise;
-  // Respond only after a later request has hit Node's timeout.
+  // Send a second request with plain `fetch`, and wait for it to hit the headers timeout. The long call has
+  // then been pending for longer than that timeout.
   await expect(fetch(`${url}/silent`)).rejects.toThrow();
   response.end('{"request_id":"r"}');
   expect((await reply).status).toBe(200);

@@ -82,7 +82,7 @@ test("a 307 or 308 to the same origin is followed with the body, and a 302 is no
   expect(seen).toHaveLength(4);
 });
 
-test("a download continues after a range that is shorter than it asked for", async () => {
+test("a download continues if the server returns a shorter range than requested", async () => {
   const etag = createHash("sha256").update("abcdef").digest("hex");
   const range = (from: number, text: string) => (response: ServerResponse) => {
     const headers = {

@@ -1,4 +1,4 @@
-/** A small HTTP server with scripted responses, which tests how the client handles errors. */
+/** A small HTTP server with scripted responses, for testing the client's error handling. */
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from "node:http";
 import type { AddressInfo } from "node:net";
 import { afterEach, expect } from "vitest";

@@ -30,7 +30,7 @@ async function all(tasks: AsyncIterable<EndedTask>, into: EndedTask[] = []): Pro
   return into;
 }
 
-test("the route responds when the first task finishes, in the same format as GET", async () => {
+test("the batch wait route returns the first task that finishes, in the same format as a GET of that task", async () => {
   const taskIds = await submit(3);
   const [, second = ""] = taskIds;
   expect((await cluster.post(PATH, { task_ids: taskIds, wait: 0.05 })).body).toMatchObject({
@@ -62,7 +62,7 @@ test("each task is yielded once, even across several responses and with unknown 
   ]);
 });
 
-test("streamed IDs use at most four connections, and none is missed when the leader stops", async () => {
+test("waitMany uses at most four connections for streamed IDs, and misses no task when the leader stops", async () => {
   let [open, openMax, requests] = [0, 0, 0];
   const counting = createClient({
     url: cluster.url,
@@ -94,7 +94,7 @@ test("streamed IDs use at most four connections, and none is missed when the lea
   expect(openMax).toBe(4);
 });
 
-test("iteration stops on a source error or an abort, and immediately for an empty list", async () => {
+test("waitMany throws if its ID source fails or it is aborted, and returns immediately for an empty list", async () => {
   const taskIds = await submit(1);
   function* broken(): Generator<string> {
     yield* taskIds;

@@ -1,4 +1,4 @@
-/** The types that applications see. `npm run types:node` checks the type assertions. */
+/** Tests the client's public TypeScript types. `npm run types:node` checks the type assertions. */
 import { expect, expectTypeOf, test } from "vitest";
 import { createClient, type Groth16Proof, type PlonkProof } from "../../src/client/index.ts";
 import { recorded } from "../circuits/index.ts";
@@ -13,7 +13,7 @@ async function connect(response: object) {
   return { tasks: createClient({ url }).tasks, seen };
 }
 
-test("options and inputs of the wrong type are compile errors only", async () => {
+test("wrongly typed options and inputs fail to compile, but aren't blocked at runtime", async () => {
   const { tasks, seen } = await connect({});
   // @ts-expect-error
   await tasks.submit("c", { input: {}, priority: "high" });
@@ -30,7 +30,7 @@ test("options and inputs of the wrong type are compile errors only", async () =>
   expect(seen).toHaveLength(6);
 });
 
-test("every body that the cluster may accept compiles", async () => {
+test("the types allow every request body that the cluster might accept", async () => {
   const { tasks, seen } = await connect({});
   const generic = <Body extends object>(body: Body) => tasks.submit("c", body);
   const declared: Input = { n: 1n };

@@ -67,7 +67,7 @@ test("a slow part doesn't time out while it is making progress", async () => {
   expect([sent.byteLength, attempt.signal.aborted]).toEqual([2 ** 22, false]);
 });
 
-test("a rejected part and a disk error aren't retried", async () => {
+test("an upload isn't retried after a rejected part or a local disk error", async () => {
   const files = await filesOf((_, response) => respondWithError(401, "unauthorized", false)(response));
   expect((await errorOf(files.upload(new Uint8Array(9)))).code).toBe("unauthorized");
   const slice = () => ({ arrayBuffer: () => Promise.reject(new Error("the disk has failed")) });

@@ -1,4 +1,7 @@
-/** An application learns of an ignored option even if it never reads the response's `warnings`. */
+/**
+ * Checks that the client logs the cluster's warnings, so that developers notice an ignored option even if
+ * their code never reads the response's `warnings`.
+ */
 import { expect, onTestFinished, test, vi } from "vitest";
 import { createClient } from "../../src/client/index.ts";
 import { respondWith, scriptedServer } from "./scripted-server.ts";
@@ -25,7 +28,7 @@ test("passes every warning to onWarning instead of logging it", async () => {
   expect(onWarning.mock.calls).toEqual([["prio"], ["prio"]]);
 });
 
-test("warns of a wrong argument name for a wait's timeout", async () => {
+test("wait warns if it is passed timeout instead of timeout_ms", async () => {
   const onWarning = vi.fn();
   const { url } = await scriptedServer(respondWith(200, { task_id: "t", status: "completed" }));
   await createClient({ url, onWarning }).tasks.wait("t", { timeout: 1, timeout_ms: 9_000 } as object);

@@ -64,7 +64,7 @@ describe.skipIf(!hasToolchains)("calldata", () => {
       await complete(name, { system, verifying_key: vk, commitment_hash }, proof, publicWitness(witness));
   });
 
-  describe.skipIf(!hasEvm)("in an EVM, which `npm ci --prefix test/clients/evm` installs", () => {
+  describe.skipIf(!hasEvm)("in an EVM (install it with `npm ci --prefix test/clients/evm`)", () => {
     const contracts = new Map<string, Contract>();
     let evm: Evm;
     beforeAll(async () => {
@@ -109,22 +109,22 @@ describe.skipIf(!hasToolchains)("calldata", () => {
     });
   });
 
-  test.each(GNARK)(
-    "for gnark's %s consists of MarshalSolidity's bytes and the public signals",
-    async (name) => {
-      const { files, public: witness } = gnarkVector(name);
-      const expected = [files.proof_solidity, publicWitness(witness).map(BigInt)];
-      expect(await cluster.client.tasks.calldata(idOf(name))).toEqual(expected);
+  test.each(GNARK)("matches gnark's MarshalSolidity output plus the public signals (%s)", async (name) => {
+    const { files, public: witness } = gnarkVector(name);
+    const expected = [files.proof_solidity, publicWitness(witness).map(BigInt)];
+    expect(await cluster.client.tasks.calldata(idOf(name))).toEqual(expected);
+  });
+
+  test.concurrent.for(ALL)(
+    "%s: matches the JavaScript client's values and types for every proof system",
+    async (language, context) => {
+      const { run } = await connect(language, context);
+      for (const id of [...ON_BN254.map(({ protocol }) => protocol), ...GNARK].map(idOf)) {
+        const expected = asTexts(await cluster.client.tasks.calldata(id), language === "rust");
+        expect(await run({ do: "calldata", id })).toEqual(expected);
+      }
     },
   );
-
-  test.concurrent.for(ALL)("%s: has the same values and types for each system", async (language, context) => {
-    const { run } = await connect(language, context);
-    for (const id of [...ON_BN254.map(({ protocol }) => protocol), ...GNARK].map(idOf)) {
-      const expected = asTexts(await cluster.client.tasks.calldata(id), language === "rust");
-      expect(await run({ do: "calldata", id })).toEqual(expected);
-    }
-  });
 
   each(ALL, "is rejected for curves other than BN254", async ({ ask }) => {
     const { error } = await ask({ do: "calldata", id: idOf("groth16 on bls12381") });

@@ -88,7 +88,8 @@ describe.skipIf(!hasToolchains)("the clients", () => {
         relays.fail(({ relay }) => (relay === silent ? "silence" : undefined));
         await cluster.client.tasks.cancel(id);
         expect((await ask({ do: "wait", id, timeout_ms: 60_000, path: "" })).error?.code).toBe("cancelled");
-        // A client that relied on timeouts alone would take 35 seconds here, and many minutes for the upload.
+        // The client must detect the unresponsive host early. Waiting for the request to time out would take
+        // 35 seconds here, and many minutes for the upload below.
         const [first = 0, second = Infinity] = relays.saw(/\?wait=/).map(({ at }) => at);
         expect(second - first).toBeLessThan(15_000);
         silent = -1;
@@ -223,8 +224,8 @@ describe.skipIf(!hasToolchains)("the clients", () => {
         await run({ do: "cancel", id });
         expect((await ask({ do: "wait", id, timeout_ms: 60_000, path: "" })).error?.code).toBe("cancelled");
         await run({ do: "retry", id });
-        // Unless the timeout is 0, the JavaScript client reports `unreachable` if the last response is two
-        // seconds late.
+        // Use a zero timeout for JavaScript to avoid flakiness. With any other timeout, that client reports
+        // `unreachable` if the final response is two seconds late.
         const timeoutMs = language === "javascript" ? 0 : 200;
         expect((await ask({ do: "wait", id, timeout_ms: timeoutMs, path: "" })).error?.code).toBe("timeout");
         expect((await cluster.client.tasks.get(id)).status).toBe("pending");
@@ -453,7 +454,7 @@ describe.skipIf(!hasToolchains)("the clients", () => {
         100_000,
       );
 
-    test("one process proves tasks with and without files, whatever it prints", async () => {
+    test("a single process handles tasks with and without files, regardless of what the prover prints", async () => {
       const first = await pid();
       const { file_id } = await cluster.client.files.upload(Buffer.from("a trace"));
       const files = { trace: { file_id, extension: ".bin" } };

@@ -1,6 +1,7 @@
 /**
- * Runs the three `job` helpers under the pool's command prover. A prover that uses a helper must be as safe
- * as a plain command. clients.system.test.ts tests the helpers with a cluster.
+ * Runs the Python, Rust and Go `job` helpers under the pool's command prover. Failures must be detected and
+ * classified as reliably as they are for a plain command. clients.system.test.ts tests the helpers with a
+ * cluster.
  */
 import { execFileSync } from "node:child_process";
 import { existsSync, mkdtempSync, readFileSync, writeFileSync } from "node:fs";
@@ -64,7 +65,7 @@ describe.skipIf(!hasToolchains)("the job helpers", () => {
 
     test("a child that runs out of memory is a machine failure, and its output stays on the machine", async () => {
       const { failure } = start(language);
-      // Rust's `ExitStatus` doesn't carry captured output.
+      // Skip the captured case for Rust, whose `ExitStatus` doesn't include the child's output.
       for (const how of language === "rust" ? ["inherited"] : ["inherited", "captured"]) {
         const error = await failure({ do: "child", script: NO_MEMORY, how });
         expect(error).toMatchObject({ fault: "machine", lacks: "memory" });
@@ -85,7 +86,7 @@ describe.skipIf(!hasToolchains)("the job helpers", () => {
         expect(await failure({ do: "child", script }), script).toMatchObject(judged);
     });
 
-    test("the prover's own error takes precedence, and an earlier job's output is ignored", async () => {
+    test("the prover's own error overrides a child's failure, and an earlier job's output doesn't affect classification", async () => {
       const { result, failure } = start(language);
       for (const script of [NO_MEMORY, "kill -KILL $$"]) {
         const error = await failure({ do: "child", script, how: "no-proof" });
@@ -118,7 +119,7 @@ describe.skipIf(!hasToolchains)("the job helpers", () => {
       expect(ask(language, { do: "condition" }, fields)).toEqual({ answer: {}, result });
     });
 
-    test("a prover for the wrong program reports both keys, without using up an attempt", () => {
+    test("a prover built for a different program reports the key mismatch without using up an attempt", () => {
       expect(ask(language, { do: "other-program" }, { program_vkey: "0x02" }).answer).toEqual({
         error: "this prover's program has the key 0x01, but the circuit's program_vkey is 0x02",
         exit: 75,
@@ -135,7 +136,7 @@ describe.skipIf(!hasToolchains)("the job helpers", () => {
     });
   });
 
-  test("the manual's wrappers prove with a child process, and forward its errors", {
+  test("the manual's wrapper examples run a child prover and forward its errors", {
     timeout: BUILD_MS,
   }, async () => {
     const page = readFileSync(inCheckout("docs/provers.md"), "utf8").split("## Wrap a binary")[1] ?? "";

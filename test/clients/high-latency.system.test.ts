@@ -18,7 +18,10 @@ import { startDriver } from "./driver.ts";
 import { ALL, BUILD_MS, buildDrivers, type Commands, hasToolchains, inCheckout } from "./programs.ts";
 
 const SERVER = "http://localhost:8787";
-/** The namespace has no route to the second address. */
+/**
+ * The namespace's /etc/hosts. It resolves localhost to both IPv4 and IPv6, but the IPv6 address is
+ * unreachable.
+ */
 const HOSTS = "127.0.0.1 localhost\n2001:db8::1 localhost\n";
 /** All packets for this port are dropped. */
 const DEAD_PORT = 8788;
@@ -33,7 +36,7 @@ const RELAY = `net.createServer((near) => {
 }).listen(8787, "127.0.0.1", () => console.log("listening"))`;
 
 describe.skipIf(!hasToolchains || linksMissing() !== undefined)(
-  "over a link on which connecting takes a second",
+  "on a link where connecting takes a second",
   () => {
     const cleanUps: (() => unknown)[] = [];
     let cluster: TestCluster;
@@ -44,7 +47,8 @@ describe.skipIf(!hasToolchains || linksMissing() !== undefined)(
     beforeAll(async () => {
       directory = mkdtempSync(join(tmpdir(), "troika-distant-"));
       cleanUps.push(() => rmSync(directory, { recursive: true }));
-      // The clients don't retry, so a busy machine must not cause an election.
+      // Use a single replica, so that a busy machine can't trigger an election. The clients in this test
+      // don't retry.
       const variables = { REPLICAS: "1" };
       [cluster, commands] = await Promise.all([startCluster({ variables }), buildDrivers(directory)]);
       cleanUps.push(() => cluster.close());
@@ -109,7 +113,7 @@ describe.skipIf(!hasToolchains || linksMissing() !== undefined)(
         const TROIKA_URL = `http://127.0.0.1:${DEAD_PORT}`;
         const driver = startDriver(distant(commands[language]), { TROIKA_URL }, 1);
         onTestFinished(driver.stop);
-        // The stall timeout must not be what ends this download.
+        // Raise the stall timeout, so that only the connect timeout can end this download.
         await driver.run({ do: "stall_after", ms: 600_000 });
         const file = { file_id: crypto.randomUUID(), bytes: 1, sha256: "0".repeat(64) };
         const { error } = await driver.ask({

@@ -84,7 +84,7 @@ describe.skipIf(!hasToolchains)("the manual's programs in other languages", { ti
   });
 
   test.for(Object.entries(LANGUAGES))(
-    "%s gets a verified proof, and proves a pipeline",
+    "the %s examples obtain a verified proof and run a pipeline",
     async ([language, steps]) => {
       const directory = join(root, language);
       const read = (name: string) => readFileSync(join(directory, name), "utf8");
@@ -130,7 +130,8 @@ describe.skipIf(!hasToolchains)("the manual's programs in other languages", { ti
       await run(directory, steps.run);
       expect(read("proof.bin")).toBe("KCKK");
 
-      // Python's service is examples/service, which has its own test.
+      // The rest tests the README's service example. Python's equivalent is examples/service, which has its
+      // own test.
       if (language === "python") return;
       await build("program", others.at(-1));
       const tag = "shop";

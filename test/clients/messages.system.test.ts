@@ -1,4 +1,4 @@
-/** Every client explains the common mistakes in plain words. */
+/** Checks that every client gives helpful error messages for common mistakes. */
 import { describe, expect, test } from "vitest";
 import { ALL, hasToolchains, OTHERS } from "./programs.ts";
 import { startRelays } from "./relays.ts";
@@ -7,25 +7,29 @@ import { cluster, connect, each, idleTask, tls, useCluster } from "./suite.ts";
 describe.skipIf(!hasToolchains)("the clients' messages", () => {
   useCluster();
 
-  test.for(ALL)("%s: a wrong scheme or a stopped server is explained", async (language, context) => {
-    const relays = await startRelays(cluster.url, tls);
-    context.onTestFinished(() => relays.closeAll());
-    const [secure = "", stopped = ""] = relays.urls;
-    relays.close(1);
-    for (const [url, advice] of [
-      [stopped, "that the server is running"],
-      [cluster.url.replace("http:", "https:"), `use ${cluster.url}`],
-      [secure.replace("https:", "http:"), `use ${secure}`],
-    ]) {
-      const { ask } = await connect(language, context, { TROIKA_URL: url }, 0);
-      const { error } = await ask({ do: "submit", circuit: "idle", request: {} });
-      expect
-        .soft(error)
-        .toMatchObject({ code: "unreachable", message: expect.stringContaining(`${advice}`) });
-    }
-  });
+  test.for(ALL)(
+    "%s: a wrong URL scheme or a stopped server gives a helpful error",
+    async (language, context) => {
+      const relays = await startRelays(cluster.url, tls);
+      context.onTestFinished(() => relays.closeAll());
+      const [secure = "", stopped = ""] = relays.urls;
+      relays.close(1);
+      for (const [url, advice] of [
+        [stopped, "that the server is running"],
+        [cluster.url.replace("http:", "https:"), `use ${cluster.url}`],
+        [secure.replace("https:", "http:"), `use ${secure}`],
+      ]) {
+        const { ask } = await connect(language, context, { TROIKA_URL: url }, 0);
+        const { error } = await ask({ do: "submit", circuit: "idle", request: {} });
+        expect
+          .soft(error)
+          .toMatchObject({ code: "unreachable", message: expect.stringContaining(`${advice}`) });
+      }
+    },
+  );
 
-  // In JavaScript, the wait returns the task. In Rust, the caller supplies the timeout and its error.
+  // Two clients have no timeout error to check: JavaScript's wait returns the unfinished task, and Rust
+  // leaves timeouts to the caller.
   const withTimeoutErrors = OTHERS.filter((language) => language !== "rust");
   each(withTimeoutErrors, "a wait that times out says what the task is waiting for", async ({ ask }) => {
     const id = await idleTask();

@@ -1,4 +1,4 @@
-/** Builds programs with the clients, outside the checkout. */
+/** Builds the test programs that use the clients. All build output goes outside the checkout. */
 import { execFile, spawnSync } from "node:child_process";
 import { cpSync, existsSync, mkdirSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -36,7 +36,7 @@ export const LANGUAGES = ["javascript", "python", "asyncio", "go", "rust"] as co
 export type Language = (typeof LANGUAGES)[number];
 export type Commands = Record<Language, readonly string[]>;
 
-/** `CLIENTS=python,go` builds and tests only these clients. */
+/** The clients to build and test. Set `CLIENTS`, for example to `python,go`, to select a subset. */
 export const ALL = LANGUAGES.filter((language) =>
   (process.env.CLIENTS || language).split(",").includes(language),
 );

@@ -54,38 +54,41 @@ async function startProxy(context: TestContext) {
 describe.skipIf(!hasToolchains)("the clients", () => {
   useCluster();
 
-  describe("a response from another server", () => {
-    test.concurrent.for(ALL)("%s: fails every method, including waits", async (language, context) => {
-      const { relays, run, ask } = await connect(language, context);
-      const [id, path] = [await idleTask(), newPath()];
-      const file = await run<StoredFile>({ do: "upload", path: writeTempFile("a file") });
-      const operations: Operation[] = [
-        { do: "submit", circuit: "idle", request: { input: unique() } },
-        { do: "batch", circuit: "idle", requests: [{ input: unique() }] },
-        { do: "cancel", id },
-        { do: "retry", id },
-        { do: "delete", id },
-        { do: "list", filter: {} },
-        { do: "wait", id, timeout_ms: 600_000, path },
-        { do: "wait_many", ids: [id], later: [] },
-        { do: "upload", path: writeTempFile("another file") },
-        { do: "download", file, path },
-      ];
-      if (language !== "javascript")
-        operations.push({ do: "call", method: "POST", path: `/api/v1/tasks/${id}/cancel` });
-      for (const [reply, shown] of NON_RETRYABLE_RESPONSES) {
-        relays.fail(() => reply);
-        for (const operation of operations) {
-          const { value, error = (value as { error?: never }[] | null)?.[0]?.error } = await ask(operation);
-          const what = `${operation.do} with ${reply.status} ${shown}`;
-          expect(error, what).toMatchObject({ code: "unexpected-answer", retryable: false });
-          for (const part of ["https://127.0.0.1:", String(reply.status), shown])
-            expect(error?.message, what).toContain(part);
-          expect(error?.message, what).not.toContain("\u001b");
+  describe("a response that isn't from Troika", () => {
+    test.concurrent.for(ALL)(
+      "%s: every method reports an error, including waits",
+      async (language, context) => {
+        const { relays, run, ask } = await connect(language, context);
+        const [id, path] = [await idleTask(), newPath()];
+        const file = await run<StoredFile>({ do: "upload", path: writeTempFile("a file") });
+        const operations: Operation[] = [
+          { do: "submit", circuit: "idle", request: { input: unique() } },
+          { do: "batch", circuit: "idle", requests: [{ input: unique() }] },
+          { do: "cancel", id },
+          { do: "retry", id },
+          { do: "delete", id },
+          { do: "list", filter: {} },
+          { do: "wait", id, timeout_ms: 600_000, path },
+          { do: "wait_many", ids: [id], later: [] },
+          { do: "upload", path: writeTempFile("another file") },
+          { do: "download", file, path },
+        ];
+        if (language !== "javascript")
+          operations.push({ do: "call", method: "POST", path: `/api/v1/tasks/${id}/cancel` });
+        for (const [reply, shown] of NON_RETRYABLE_RESPONSES) {
+          relays.fail(() => reply);
+          for (const operation of operations) {
+            const { value, error = (value as { error?: never }[] | null)?.[0]?.error } = await ask(operation);
+            const what = `${operation.do} with ${reply.status} ${shown}`;
+            expect(error, what).toMatchObject({ code: "unexpected-answer", retryable: false });
+            for (const part of ["https://127.0.0.1:", String(reply.status), shown])
+              expect(error?.message, what).toContain(part);
+            expect(error?.message, what).not.toContain("\u001b");
+          }
         }
-      }
-      expect(existsSync(path)).toBe(false);
-    });
+        expect(existsSync(path)).toBe(false);
+      },
+    );
 
     each(
       ALL,

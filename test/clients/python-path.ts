@@ -23,7 +23,7 @@ function directoryOf(library: string): string {
   if (!existsSync(libraries)) {
     const work = mkdtempSync(`${libraries}-`);
     try {
-      // Debian's Python has pip only in a virtual environment.
+      // Create a virtual environment to get pip, which Debian's system Python doesn't include.
       run("python3", "-m", "venv", join(work, "venv"));
       const options = ["--quiet", "--disable-pip-version-check", "--target", join(work, "libraries")];
       run(join(work, "venv/bin/pip"), "install", ...options, library);

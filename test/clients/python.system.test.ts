@@ -92,7 +92,7 @@ describe.skipIf(!hasToolchains)("the Python client", { timeout: 120_000 }, () =>
     );
   });
 
-  test("an input can have arrays, and a result can be a parent", async () => {
+  test("inputs can contain array.array values, and a result can be passed as a dependency", async () => {
     await python(`
 from array import array
 first = client.submit("echo", {"x": array("Q", [1, 2**64 - 1])}).wait(60)
@@ -106,7 +106,7 @@ client.submit("echo", after=[first], files={"rest": b"!"}).wait(60).save("result
     );
   });
 
-  test("a timeout of the wrong type is explained", async () => {
+  test("a timeout of the wrong type gives a helpful error", async () => {
     await expect(python("import datetime; client.wait_many(timeout=datetime.timedelta(1))")).rejects.toThrow(
       "timeout must be a number of seconds, not timedelta",
     );
@@ -123,7 +123,7 @@ client.submit("echo", after=[first], files={"rest": b"!"}).wait(60).save("result
     await expect(shell(directory, script)).rejects.toThrow('Run: pip install "httpx2>=2.14,<3"');
   });
 
-  test("a file is uploaded after the main thread has ended, and at exit", async () => {
+  test("uploads work after the main thread has finished, and during interpreter exit", async () => {
     const printed = await python(`
 import atexit, threading
 
@@ -155,7 +155,7 @@ if __name__ == "__main__":
     },
   );
 
-  test("tokens aren't pickled, and using a pickled task in another program explains that", async () => {
+  test("a pickled task omits the token, and gives a helpful error if another program uses it", async () => {
     const printed = await python(`
 import os, pathlib, pickle
 own = troika.Client(os.environ["TROIKA_URL"], "SECRET")
@@ -206,7 +206,7 @@ print(client.task(id).wait(60).read(), child.wait(60).read(), [each.status for e
     await expect(python(`next(client.list(${filter}))`)).rejects.toThrow(/TypeError: .*filter/);
   });
 
-  test("an endless wait accepts tasks from another thread, resumes in a new loop, and can be closed", async () => {
+  test("an endless wait accepts tasks from another thread, and can be resumed and closed", async () => {
     const printed = await python(`
 import threading
 idle = client.submit("idle", {"endless": 1})
@@ -230,7 +230,7 @@ except TimeoutError as error:
     expect(printed).toBe(`b"{'endless': 1}"\ncancelled\ntimed out while still waiting for 1 of the tasks\n`);
   });
 
-  test("an iterator over a wait continues after asyncio.wait_for has timed out", async () => {
+  test("a wait's iterator still works after asyncio.wait_for times out", async () => {
     const code = `
 import asyncio, uuid
 async def main():
@@ -283,7 +283,7 @@ with socket.create_server(("127.0.0.1", 0)) as silent:
     expect(printed).toContain("before an ordinary request ends: True\nTrue\n");
   });
 
-  // With https, the connections are still in their handshake.
+  // The https case covers connections that are canceled during the TLS handshake.
   test.for(["http", "https"])(
     "canceled waits over %s don't leak connections or asyncio tasks",
     async (scheme) => {
@@ -319,7 +319,7 @@ asyncio.run(main())`);
     },
   );
 
-  test("clients work in one event loop after another, without close()", async () => {
+  test("a client can be reused across event loops without calling close()", async () => {
     const printed = await python(`
 import asyncio
 other = troika.AsyncClient.from_env()
@@ -333,7 +333,7 @@ asyncio.run(main())`);
     expect(printed).toBe("False True\nTrue True\n");
   });
 
-  test("both clients have the same methods and arguments, and the package's help is short", async () => {
+  test("the sync and async clients have the same methods and arguments, and the package's help is short", async () => {
     const printed = await python(`
 import inspect, pydoc
 
@@ -351,7 +351,7 @@ print(help.count("\\n") < 100, [name for name in dir(troika) if name[0] != "_" a
     ['submit({"a": 1})', "must be the circuit's name"],
     ['batch("idle", {"a": 1})', "takes a list of inputs"],
     ['task("t").proof', "the result that wait() returns"],
-  ])("explains the wrong argument or attribute in %s", async (call, fact) => {
+  ])("client.%s fails with a helpful error", async (call, fact) => {
     await expect(python(`client.${call}`)).rejects.toThrow(fact);
   });
 });

@@ -1,6 +1,6 @@
 /**
- * The drivers of release 0.5.0 are programs written for that release. They must build and work unchanged with
- * today's clients.
+ * Checks backward compatibility. The test drivers from release 0.5.0 stand in for users' existing programs,
+ * and must build and run unchanged with the current clients.
  */
 import { randomUUID } from "node:crypto";
 import { readFileSync } from "node:fs";

@@ -153,12 +153,12 @@ describe.skipIf(!hasToolchains)("the clients", () => {
     });
 
     test.concurrent.for(ALL)(
-      "%s: that has finished is found by a wait with a timeout of zero or of ten years",
+      "%s: waiting for a finished task works with a timeout of zero or ten years",
       async (language, context) => {
         const [{ ask }, id] = [await connect(language, context), await idleTask()];
         await cluster.client.tasks.cancel(id);
-        // In Go and Rust, a wait has no time limit of its own: the caller cancels it, with a context or with
-        // tokio.
+        // Skip the zero timeout for Go and Rust. Their waits have no timeout parameter, and are canceled
+        // through a context or tokio instead.
         const shortest = language === "go" || language === "rust" ? [] : [0];
         for (const timeoutMs of [...shortest, 3_650 * 86_400_000])
           expect((await ask({ do: "wait", id, timeout_ms: timeoutMs, path: "" })).error?.code).toBe(

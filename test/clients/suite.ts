@@ -22,7 +22,7 @@ export const DOWNLOAD = /^GET \/api\/v1\/files\//;
 
 export let cluster: TestCluster;
 export let poolKey: string;
-/** The relays present the certificate of `troika start --https`. */
+/** The relays' TLS certificate, created in the same way as for `troika start --https`. */
 export let tls: CertificateFiles;
 let directory: string;
 let commands: Commands;
@@ -93,8 +93,9 @@ export function each(
 }
 
 /**
- * Builds the drivers and starts a cluster for the tests of a file. No worker proves the circuit `idle`. The
- * pool proves `echo`, and one circuit for each language with that language's `job` helper.
+ * Builds the drivers and starts a cluster for the current test file. Tasks for the `idle` circuit stay
+ * pending, because no worker supports it. The optional pool handles `echo`, plus one circuit per language
+ * that runs that language's `job` helper.
  */
 export function useCluster({ replicas = 1, pool = false, build = buildDrivers } = {}): void {
   beforeAll(async () => {
@@ -103,7 +104,7 @@ export function useCluster({ replicas = 1, pool = false, build = buildDrivers } 
     tls = await ensureCertificate(join(directory, "tls"), Date.now());
     poolKey = await generateX25519Identity();
     const helpers = HELPERS.map((name) => [name, { run: [...commands[name], "serve"], job: "{job}" }]);
-    // The result of `echo` is its input, and then its files in the order of their names.
+    // `echo` outputs the task's input, followed by its files in name order.
     const echo = { run: ["sh", "-c", 'cd "$2" && cat "$1" $(ls) > "$0"', "{output}", "{input}", "{files}"] };
     const tokens = [
       tokenEntryOf("admin", "operator"),
@@ -114,7 +115,8 @@ export function useCluster({ replicas = 1, pool = false, build = buildDrivers } 
       token: "admin",
       variables: {
         REPLICAS: String(replicas),
-        // Tests count requests and expect whole batches, so a busy machine must not cause an election.
+        // Use this profile's long timeouts, so that a busy machine doesn't trigger an election. Tests count
+        // requests and expect every batch item to succeed.
         PROFILE: "geo",
         TROIKA_TOKENS: JSON.stringify(tokens),
         FILE_PART_KIB: String(PART_BYTES / 1_024),

@@ -11,7 +11,7 @@ test.each([
   ["rust/Cargo.toml", /^version = "(.+)"/m],
   ["rust/Cargo.lock", /^name = "troika-client"\nversion = "(.+)"/m],
   ["go/troika.go", /^const Version = "(.+)"/m],
-])("clients/%s has the version of the package", (file, pattern) => {
+])("the version in clients/%s matches package.json", (file, pattern) => {
   expect(pattern.exec(readFileSync(new URL(`clients/${file}`, ROOT), "utf8"))?.[1]).toBe(manifest.version);
 });
 
@@ -19,7 +19,7 @@ test.each([
   ["Python", ["Client.from_env", "Options.after", "Job.output", "NoProof", "serve"], "Channel"],
   ["Rust", ["Client.wait", "Error.Refused", "Job.input", "Job.file", "Request.after", "serve"], "Channel"],
   ["Go", ["Client.Wait", "Request.After", "Job.File", "var.ErrNoProof", "FromEnv", "Serve"], "Client.send"],
-])("a release records the public names of the client for %s", (language, some, internal) => {
+])("the recorded API surface lists only the %s client's public names", (language, some, internal) => {
   const names = clientNamesOf(fileURLToPath(ROOT))[`names of the client for ${language}`];
   expect(names).toEqual(expect.arrayContaining(some));
   expect(names).not.toContain(internal);

@@ -73,8 +73,8 @@ describe.skipIf(!hasToolchains)("a wait", () => {
     const pollOfTask = (index: number) =>
       eventually("the task is polled", async () => polls.filter(({ ids }) => ids.includes(id))[index]);
 
-    // The other ids fill the three long polls. So the task is in the short poll, and then also in the next
-    // long poll.
+    // Fill the three long polls with unknown IDs, so that the task overflows into the short poll. It then
+    // also joins the next long poll, which puts it in two requests at the same time.
     const ended = run<Ended>({
       do: "wait_many",
       ids: [...unknownIds(3 * WAITED_TASKS_MAX), id],
@@ -102,34 +102,37 @@ describe.skipIf(!hasToolchains)("a wait", () => {
     ]);
   });
 
-  test.concurrent.for(ALL)("%s: shares its probes with 299 other waits", async (language, context) => {
-    const task = await cluster.client.tasks.get(await cancelledTask());
-    const end = Promise.withResolvers<void>();
-    const probed: string[] = [];
-    let waits = 0;
-    // The relays would spend many seconds on TLS handshakes.
-    const server = createServer(async ({ url = "" }, response) => {
-      const isProbe = url.endsWith("/livez");
-      if (isProbe) probed.push(url);
-      else waits++;
-      await (isProbe ? sleep(300) : end.promise);
-      response.end(JSON.stringify(task));
-    });
-    await once(server.listen(0, "127.0.0.1"), "listening");
-    context.onTestFinished(() => server.close().closeAllConnections());
-    const origin = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
-    const { run } = await connect(language, context, { TROIKA_URL: `${origin}/first,${origin}/second` });
+  test.concurrent.for(ALL)(
+    "%s: 300 concurrent waits share their liveness probes",
+    async (language, context) => {
+      const task = await cluster.client.tasks.get(await cancelledTask());
+      const end = Promise.withResolvers<void>();
+      const probed: string[] = [];
+      let waits = 0;
+      // Use a plain HTTP server, because 300 TLS handshakes with the relays would take many seconds.
+      const server = createServer(async ({ url = "" }, response) => {
+        const isProbe = url.endsWith("/livez");
+        if (isProbe) probed.push(url);
+        else waits++;
+        await (isProbe ? sleep(300) : end.promise);
+        response.end(JSON.stringify(task));
+      });
+      await once(server.listen(0, "127.0.0.1"), "listening");
+      context.onTestFinished(() => server.close().closeAllConnections());
+      const origin = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
+      const { run } = await connect(language, context, { TROIKA_URL: `${origin}/first,${origin}/second` });
 
-    const began = performance.now();
-    const statuses = run({ do: "wait_each", ids: Array(300).fill(task.task_id) });
-    await eventually("all wait", async () => waits >= 300 && probed.length > 0, 90_000);
-    await sleep(1_000);
-    end.resolve();
-    expect(await statuses).toEqual(Array(300).fill("cancelled"));
-    const oneInTwoSeconds = Math.ceil((performance.now() - began) / 2_000);
-    for (const probes of Map.groupBy(probed, String).values())
-      expect(probes.length).toBeLessThanOrEqual(oneInTwoSeconds);
-  });
+      const began = performance.now();
+      const statuses = run({ do: "wait_each", ids: Array(300).fill(task.task_id) });
+      await eventually("all wait", async () => waits >= 300 && probed.length > 0, 90_000);
+      await sleep(1_000);
+      end.resolve();
+      expect(await statuses).toEqual(Array(300).fill("cancelled"));
+      const oneInTwoSeconds = Math.ceil((performance.now() - began) / 2_000);
+      for (const probes of Map.groupBy(probed, String).values())
+        expect(probes.length).toBeLessThanOrEqual(oneInTwoSeconds);
+    },
+  );
 
   each(ALL, "doesn't retry an unresponsive host after timing out", async ({ relays, ask }) => {
     const id = await idleTask();
@@ -141,7 +144,7 @@ describe.skipIf(!hasToolchains)("a wait", () => {
     expect(relays.saw(WAIT).length).toBeLessThanOrEqual(1);
   });
 
-  // In the other clients, a wait for many tasks has no timeout of its own: the caller cancels it.
+  // Only Python's `wait_many` has a timeout. In the other clients, the caller cancels the wait instead.
   const PYTHON = ALL.filter((language) => language === "python" || language === "asyncio");
 
   each(PYTHON, "for many tasks with a timeout of 0 reports all that have ended", async ({ relays, run }) => {
@@ -149,7 +152,7 @@ describe.skipIf(!hasToolchains)("a wait", () => {
     const look = (ids: string[]) => run<Ended>({ do: "wait_many", ids, later: [], timeout_ms: 0 });
     expect(await look([open, id])).toEqual([{ id, status: "cancelled" }, "timeout"]);
     expect(relays.saw(WAIT_MANY)).toHaveLength(1);
-    // This many IDs take three responses.
+    // The cluster needs three responses to report this many IDs.
     expect(await look([...unknownIds(1_200), id])).toHaveLength(1_201);
     relays.fail((seen) => {
       if (WAIT_MANY.test(seen.line)) seen.line = "POST /api/v1/a-route-that-older-releases-lack";

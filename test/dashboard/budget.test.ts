@@ -18,7 +18,7 @@ function sizeOf(names: readonly string[]): number {
   return [...new Set(names)].reduce((sum, name) => sum + gzipSync(files[name] ?? "").length, 0);
 }
 
-test("the page needs at most 64 KiB before anything is clicked, and 44 KiB to verify a proof", () => {
+test("the initial page load is at most 64 KiB, and the verifier at most 44 KiB", () => {
   const first = ["page.html", "style.css", "main.js"].flatMap(withImports);
   const verifier = withImports("verify.js");
   const views = Object.keys(files).filter((name) => ![...first, ...verifier].includes(name));

@@ -13,7 +13,7 @@ const begun: Drill = {
   accepted: new Set(),
 };
 
-test("the steps of a drill are in the order in which they were observed", () => {
+test("a drill's steps are listed in chronological order", () => {
   const ended: Drill = {
     ...begun,
     next: { leader: "coordinator-3", term: 8, at_ms: 372 },
@@ -51,7 +51,7 @@ test("all replicas' logs are drawn on the same scale", () => {
   expect(logParts(compacted, all)).toEqual({ before: 0.6, checkpoint: 0.2, committed: 0, uncommitted: 0 });
 });
 
-test("an empty log has no parts", () => {
+test("an empty log is drawn with zero-width segments", () => {
   const empty = replica(1, { first: 1, checkpoint: 0, commit: 0, last: 0 });
   expect(logParts(empty, [empty])).toEqual({ before: 0, checkpoint: 0, committed: 0, uncommitted: 0 });
 });
@@ -81,7 +81,8 @@ test("an idle replica is shown as the leader only while a quorum responds", () =
   expect([leaderOf(alone), replicaState(idle, alone)]).toEqual([undefined, "answers"]);
   const { leader: _, ...restarted } = all;
   expect(replicaState(idle, restarted)).toBe("idle");
-  // A single replica's view doesn't show how many others are responding.
+  // An overview that lists only one replica says nothing about the others, so that replica is still shown as
+  // the leader.
   const own = overviewOf({ replicas: [idle] });
   expect([leaderOf(own), replicaState(idle, own)]).toEqual(["coordinator-1", "leader"]);
 });

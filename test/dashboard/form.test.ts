@@ -46,32 +46,32 @@ function inputDraft(schema: Json, text: string): Draft {
   return { ...draft, text };
 }
 
-describe.each([...circuits.values()])("$name", ({ name, input }) => {
+describe.each([...circuits.values()])("the form for $name", ({ name, input }) => {
   const schema = schemaOf(input);
 
   test("needs no raw JSON field", () => {
     expect(kindsOf(fieldOf(schema))).not.toContain("json");
   });
 
-  test("sends what is entered", () => {
+  test("submits the values that the user entered", () => {
     const sample = JSON.parse(JSON.stringify(sampleOf(name)));
     expect(sent(schema, sample)).toEqual(sample);
   });
 
-  test("sends its example as it is", () => {
+  test("submits the circuit's example unchanged", () => {
     const [example] = (input.meta()?.examples ?? []) as readonly unknown[];
     expect(example).toBeDefined();
     expect(sent(schema, JSON.parse(JSON.stringify(example)))).toEqual(example);
   });
 
-  test("sends only defaults for an empty form, which the circuit rejects", () => {
+  test("submits only defaults if left empty, and the circuit rejects that input", () => {
     const empty = sent(schema);
     expect(isObject(empty)).toBe(true);
     expect(input.safeParse(empty).success).toBe(false);
   });
 });
 
-test("the options have the names, kinds and list lengths of the API", () => {
+test("the form's task options match the API's names, types and list limits", () => {
   const schema = schemaOf(submissionOptions);
   const { properties } = isObject(schema) ? schema : {};
   const circuit = { source: "registered", name: "factors", vk_hash: "" } as const;
@@ -162,7 +162,7 @@ test("all values nested in a secret field are masked", () => {
   expect(read(draft).value).toEqual({ key: ["1", "2"], name: ["3"] });
 });
 
-test("an example comes from the schema, or from all of its required parts", () => {
+test("a form uses the schema's example, or builds one if every required property has an example", () => {
   const [a, b] = [{ type: "string", examples: ["1"] }, { type: "string" }];
   expect(exampleOf({ examples: [{ a: "2" }], properties: { a } })).toEqual({ a: "2" });
   expect(exampleOf({ properties: { a, b }, required: ["a"] })).toEqual({ a: "1" });
@@ -187,7 +187,7 @@ test("an error is shown at the innermost field that exists", () => {
   expect(shown("/a", ["/a/b"])).toEqual(["/a"]);
 });
 
-describe("a registered circuit", () => {
+describe("the form for a registered circuit", () => {
   const circuit: RegisteredCircuit = {
     source: "registered",
     name: "factors",

@@ -14,7 +14,7 @@ test("a system event becomes a sentence with links", () => {
   expect(logLine({ System: elected }).words).toEqual(["coordinator-3 is the leader, term 8"]);
 });
 
-test("an election that was observed is not shown again once it is in the log", () => {
+test("an election isn't shown twice when both a live event and a log entry report it", () => {
   const body = { leader_id: "coordinator-3", term: 8 };
   const observed = [
     logLine({ System: { "raft.leader_lost": { leader_id: "coordinator-1", term: 8 } } }),

@@ -9,7 +9,7 @@ import {
   timeLabels,
 } from "../../src/dashboard/model/plot.ts";
 
-test("a scale ends at a round number that is not below the highest value", () => {
+test("an axis maximum is the highest value rounded up to a round number", () => {
   expect([0, 1, 2, 3, 9, 41, 66, 81, 950].map(scaleEnd)).toEqual([2, 2, 2, 4, 10, 60, 80, 100, 1_000]);
 });
 

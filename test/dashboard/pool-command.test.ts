@@ -15,7 +15,7 @@ test("the command includes the CA and all hosts if they use a private CA", () =>
   });
 });
 
-test("the command uses only the page's address if that isn't a host's, as with a proxy", () => {
+test("the command uses only the page's own address if the page isn't served directly by a host", () => {
   expect(poolCommand("https://troika.example", hosts, false).text).toBe(
     "NODE_EXTRA_CA_CERTS=ca.pem TROIKA_URL=https://troika.example troika pool",
   );

@@ -32,7 +32,7 @@ function reader() {
   return { asked, read };
 }
 
-test("a run is counted across empty pages, and a recount stops at its oldest task", async () => {
+test("counting a run's tasks continues past empty pages, and a recount stops at the oldest task", async () => {
   const run = await countRun(reader().read, 20, undefined);
   expect(run).toMatchObject({ total: 7, ended: 5, whole: true, tasks: { completed: 4, failed: 1 } });
   const { asked, read } = reader();

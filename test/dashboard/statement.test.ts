@@ -1,7 +1,7 @@
 import { expect, test } from "vitest";
 import { forge, signalsOf, uncheckable } from "../../src/dashboard/model/tasks/statement.ts";
 
-test("a registered circuit names each element of a list, and says where its value comes from", () => {
+test("a registered circuit's public signals are listed per array element, with the source of each value", () => {
   const signals = [
     { name: "leaf", from: "input", count: 2 },
     { name: "task", from: "context", count: 1 },
@@ -17,13 +17,13 @@ test("a registered circuit names each element of a list, and says where its valu
   ]);
 });
 
-test("a forgery changes one digit and leaves the number in its range", () => {
+test("forging a public input changes only its last digit, without carrying", () => {
   expect(forge(["120", "7"])).toEqual({ public_inputs: ["121", "7"], from: "0", to: "1" });
   expect(forge(["129", "7"])).toEqual({ public_inputs: ["128", "7"], from: "9", to: "8" });
   expect(forge([])).toBeUndefined();
 });
 
-test("only proofs with a key of their own can be checked in the browser", () => {
+test("the browser can't verify SP1 proofs, or proofs whose circuit has no verifying key", () => {
   expect(uncheckable({ source: "built-in", verifying_key: { protocol: "groth16" } })).toBeUndefined();
   expect(uncheckable({ source: "registered", system: "sp1" })).toContain("SP1");
   expect(uncheckable({ source: "built-in", verifying_key: null })).toContain("no verifying key");

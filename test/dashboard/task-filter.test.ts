@@ -32,7 +32,7 @@ test("a tab's count is the sum of its statuses, unless it would include deleted 
   expect(tabs.map((tab) => countOf(tab, tasks))).toEqual([undefined, 12, 0, 0, ...Array(4).fill(undefined)]);
 });
 
-test("a bulk change gets the same conditions as the list", () => {
+test("a bulk action uses the same filter as the task list", () => {
   const filter = { status: "failed,expired", created_after: "2027-01-31T12:00:00.000Z" };
   expect(bulkFilter(filter)).toEqual({ ...filter, status: ["failed", "expired"] });
   expect(bulkFilter({ tag: "night" })).toEqual({ tag: "night" });

@@ -25,7 +25,7 @@ const proved: AttemptView = {
 };
 
 describe("the timeline of a task", () => {
-  test("a task that completed with its second attempt", () => {
+  test("shows both attempts of a task that completed on its second try", () => {
     const task = {
       status: "completed",
       created_at: at(0),
@@ -77,7 +77,7 @@ describe("the timeline of a task", () => {
     ]);
   });
 
-  test("while a worker has the task, its row ends at the time of the last refresh", () => {
+  test("a running attempt's bar extends to the time of the last refresh", () => {
     const { granted_at, attempt, worker_id } = proved;
     const running = { attempt, worker_id, granted_at };
     const task = { status: "in_progress", created_at: at(0) } as const;
@@ -91,20 +91,20 @@ describe("the timeline of a task", () => {
     expect(rows[1]).toMatchObject({ title: "Waited", open: false });
   });
 
-  test("a task that waits again after an attempt", () => {
+  test("shows a task as waiting again after a lost attempt", () => {
     const task = { status: "pending", created_at: at(0) } as const;
     const { rows } = timelineOf(task, [lost], START + 1_000);
     expect(rows[1]).toMatchObject({ open: true, text: "1.00 s, of which 380 ms in earlier attempts" });
   });
 
-  test("an attempt shows its load and its peak memory", () => {
+  test("an attempt shows that it included loading the key, and its peak memory", () => {
     const task = { status: "completed", created_at: at(0), completed_at: at(1_855) } as const;
     const attempt = { ...proved, load_allowance_ms: 600_000, peak_memory_bytes: 3.2e9 };
     expect(timelineOf(task, [attempt], START).rows[2]?.text).toMatch(/loading the key; peak memory 3.20 GB$/);
   });
 
   test.each([1_255, 1_254, 1_300])(
-    "omits a computing time of %i ms from an attempt of 1.25 s",
+    "omits a computing time of %i ms, which isn't visibly shorter than the 1.25 s attempt",
     (provedMs) => {
       const task = { status: "completed", created_at: at(0), completed_at: at(1_855) } as const;
       expect(timelineOf(task, [{ ...proved, proved_ms: provedMs }], START).rows[2]?.text).toBe(
@@ -117,7 +117,7 @@ describe("the timeline of a task", () => {
     [undefined, "failed after 380 ms"],
     ["machine", "failed after 380 ms because of its machine; this does not count as an attempt"],
     ["transient", "failed after 380 ms because of a temporary fault; this does not count as an attempt"],
-  ])("a failure with the cause %s", (cause, text) => {
+  ])("describes a failed attempt whose cause is %s", (cause, text) => {
     const task = { status: "pending", created_at: at(0) } as const;
     expect(timelineOf(task, [{ ...lost, outcome: "failed", cause }], START).rows[2]?.text).toBe(text);
   });
@@ -133,7 +133,7 @@ describe("the timeline of a task", () => {
     ]);
   });
 
-  test("a refresh that is older than the task gives no negative lengths", () => {
+  test("durations aren't negative if the last refresh predates the task", () => {
     const task = { status: "pending", created_at: at(0) } as const;
     const { length_ms, rows } = timelineOf(task, [], START - 1_000);
     expect(length_ms).toBe(0);
@@ -158,7 +158,7 @@ test.each([
   [70_000, ["0 s", "15 s", "30 s", "45 s", "60 s"]],
   [4 * 3_600_000, ["0 h", "1 h", "2 h", "3 h", "4 h"]],
   [5_000 * 86_400_000, ["0 d", "1000 d", "2000 d", "3000 d", "4000 d", "5000 d"]],
-])("the axis of %d ms has round times", (lengthMs, labels) => {
+])("an axis spanning %d ms has ticks at round values", (lengthMs, labels) => {
   expect(ticksOf(lengthMs).map(({ label }) => label)).toEqual(labels);
 });
 

@@ -119,7 +119,7 @@ test("shows No quorum immediately if too few replicas respond, and how many more
   );
 });
 
-test("an idle cluster's leader doesn't imply a quorum once the other replicas have stopped", () => {
+test("an idle cluster shows No quorum if all followers have stopped, even though it still has a leader", () => {
   const replicas = [
     replica(1, { role: "leader" }),
     absent(2, "replica-stopped"),
@@ -192,7 +192,7 @@ test("the headline shows the problem that blocks the most tasks", () => {
   );
 });
 
-test("scheduled tasks need no worker yet", () => {
+test("doesn't warn about a missing worker for tasks that are scheduled for later", () => {
   const circuits = { semaphore: { waiting: 1, leased: 0, provers: 0, slots: 0 } };
   const tasks = { scheduled: 1, pending: 0 } as Overview["tasks"];
   expect(verdict({ circuits, tasks }).headline).toBe("Healthy");

@@ -1,4 +1,4 @@
-/** The calls of `troika/snarkjs` with a real cluster and pool. */
+/** Tests `troika/snarkjs` against a real cluster and pool. */
 import { execFileSync } from "node:child_process";
 import { createHash } from "node:crypto";
 import {
@@ -114,7 +114,7 @@ test("sealed calls accept arrays and buses, either flattened or as named fields"
   }
 });
 
-test("an input that is too large for a task reaches the pool", async () => {
+test("an input that is too large to send inline still reaches the pool", async () => {
   // The pool rejects `padding` as an unknown signal, which shows that it received the entire input.
   const input = { p: 2, s: 3, padding: Array(100_000).fill(10n ** 20n) };
   vi.stubEnv("TROIKA_SEAL", "off");
@@ -136,7 +136,10 @@ test("a wrong input or key throws", async () => {
   await expect(groth16.fullProve({ p: 2, s: 13 }, wasm, zkey)).rejects.toThrow("Assert Failed");
 });
 
-/** Copies a circuit's files as libraries ship them: with names that collide, and without a `.sym` file. */
+/**
+ * Copies a circuit's files to mimic how libraries ship them: with generic file names, and without a `.sym`
+ * file.
+ */
 function shipped(name: CircuitName) {
   const directory = mkdtempSync(join(dir, "library-"));
   const files = { wasm: join(directory, "circuit.wasm"), zkey: join(directory, "final.zkey") };
@@ -144,7 +147,9 @@ function shipped(name: CircuitName) {
   return files;
 }
 
-/** Runs the command that the call's error suggests, as a shell would split it. */
+/**
+ * Extracts the `circuits add` command from the call's error, splits it into words with a shell, and runs it.
+ */
 async function followAdvice(call: Promise<unknown>): Promise<string> {
   const [, command = ""] = /troika (circuits add .*)$/.exec(await call.then(() => "", String)) ?? [];
   const words = execFileSync("sh", ["-c", `printf '%s\\n' ${command}`], { encoding: "utf8" });
@@ -156,21 +161,24 @@ test.each([
   ["ordered", { index: 2, secret: 7, root: 51 }, "--public root,index"],
   ["bus", { p: { y: 2, x: 1 }, s: 3 }, "--public p.x,p.y"],
   ["single", { s: 3 }, "--unchecked"],
-] as const)("the suggested command registers the unknown key of %s", async (name, input, flag) => {
-  const files = shipped(name);
-  const call = () => groth16.fullProve(input, files.wasm, files.zkey);
-  expect(await followAdvice(call())).toContain(flag);
-  expect((await call()).publicSignals).toEqual(recorded(name).public_inputs);
-});
+] as const)(
+  "for the unregistered circuit %s, the error suggests a working registration command",
+  async (name, input, flag) => {
+    const files = shipped(name);
+    const call = () => groth16.fullProve(input, files.wasm, files.zkey);
+    expect(await followAdvice(call())).toContain(flag);
+    expect((await call()).publicSignals).toEqual(recorded(name).public_inputs);
+  },
+);
 
-test("the suggested command registers the unknown key of a call without a wasm", async () => {
+test("prove() with an unregistered key suggests a working registration command, even without a wasm", async () => {
   const files = shipped("grid");
   const witness = await witnessOf(files.wasm, CIRCUITS.grid.input);
   await followAdvice(groth16.prove(files.zkey, witness));
   expect((await groth16.prove(files.zkey, witness)).publicSignals).toEqual(recorded("grid").public_inputs);
 });
 
-test("a wasm that doesn't fit an unknown key is reported instead of a command", async () => {
+test("if the wasm doesn't match an unregistered key, the error reports that instead of suggesting registration", async () => {
   const { zkey } = circuitFiles("shapes", { protocol: "plonk", curve: "bn128" });
   await expect(plonk.fullProve({ p: 2, s: 3 }, wasm, zkey)).rejects.toThrow("Invalid witness length");
 });
@@ -186,7 +194,7 @@ test.each(ON_BN254)("three $protocol calls with wrong witnesses all throw", asyn
   for (const error of await Promise.all(calls)) expect(error).toMatch(/invalid-input.*snarkjs wtns check/);
 });
 
-test("a valid witness is eventually proved by a lone machine that corrupts proofs but passes its self-test", async () => {
+test("a valid witness is eventually proved even if the only machine corrupts several proofs while passing its self-test", async () => {
   const witness = await witnessOf(wasm, { p: 2, s: 3 });
   corruptProofs(4);
   vi.stubEnv("TROIKA_TIMEOUT_MS", "110000");
@@ -202,7 +210,8 @@ test("a valid witness is still proved after the pool's cached key is silently co
   const cached = join(dir, "cache/files", createHash("sha256").update(key).digest("hex"));
   const { atime, mtime } = statSync(cached);
   const changed = readFileSync(cached);
-  // Section 9 holds the points H. Zeros are valid points, so only the proof is wrong.
+  // Zero out section 9 of the zkey, which contains the H points. Zeros are valid points, so the key still
+  // loads, but it produces invalid proofs.
   let at = 12;
   while (changed.readUInt32LE(at) !== 9) at += 12 + changed.readUInt32LE(at + 4);
   changed.fill(0, at + 12, at + 12 + changed.readUInt32LE(at + 4));
@@ -261,7 +270,7 @@ test("a call still succeeds if another call that shares its task times out", asy
   expect((await second).publicSignals).toEqual(["14", "2"]);
 });
 
-test("a call waits for its task while a restored cluster does not know the token yet", async () => {
+test("a call keeps waiting while a restored cluster hasn't imported its token yet", async () => {
   const said = vi.spyOn(console, "error").mockImplementation(() => {});
   let isImported = false;
   // A different URL forces a new client, which picks up the intercepted `fetch`.
@@ -279,7 +288,7 @@ test("a call waits for its task while a restored cluster does not know the token
   expect((await call).publicSignals).toEqual(["18", "2"]);
 });
 
-test("a call says why it waits, and survives the loss of the leader", async () => {
+test("a call reports why it is waiting, and survives a leader failure", async () => {
   const said = vi.spyOn(console, "error").mockImplementation(() => {});
   await cluster.client.circuits.pause("groth16");
   const call = groth16.fullProve({ p: 2, s: 8 }, wasm, zkey);

@@ -1,4 +1,4 @@
-/** A process hashes a large zkey once. The tests count the bytes that pass through any hash. */
+/** Checks that a process hashes a large zkey only once. The tests count all bytes passed to `Hash.update`. */
 import { createHash, Hash } from "node:crypto";
 import { appendFileSync, mkdtempSync, readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -43,7 +43,7 @@ test("a file is hashed once even under concurrent calls, and rehashed after each
   expect(await read(path, path)).toEqual({ hashes: hashes(), passes: 1 });
 });
 
-test("an in-memory key is hashed once across copies and pages, but a different key of the same size is rehashed", async () => {
+test("copies of an in-memory key share one cached hash, but a different key of the same size is rehashed", async () => {
   const key = largeKey("d");
   const hashes = [sha256(key)];
   expect(await read(key, largeKey("d"), key)).toEqual({ hashes, passes: 1 });

@@ -1,4 +1,7 @@
-/** Under `start --watch`, the circuit behind a name can be replaced while an application is running. */
+/**
+ * Checks that clients notice when a circuit is replaced under the same name while they are running, as
+ * happens with `start --watch`.
+ */
 import { createHash } from "node:crypto";
 import { readFileSync } from "node:fs";
 import { expect, onTestFinished, test, vi } from "vitest";
@@ -38,17 +41,20 @@ test.each([
   ["zkey", false],
   ["wasm", false],
   ["zkey", true],
-])("a hook call reports that its %s was replaced (task rejected: %s)", async (kind, rejectsTasks) => {
-  const { url, state } = await changingCluster();
-  vi.stubEnv("TROIKA_URL", url).stubEnv("TROIKA_SEAL", "off");
-  const call = () => groth16.fullProve({ p: 2, s: 3 }, files.wasm, files.zkey);
-  await call();
-  state.circuit = { ...ORIGINAL, artifacts: { ...ORIGINAL.artifacts, [kind]: { sha256: "0" } } };
-  state.rejectsTasks = rejectsTasks;
-  await expect(call()).rejects.toThrow("troika circuits add");
-});
+])(
+  "fullProve fails after the registered circuit's %s is replaced (task rejected: %s)",
+  async (kind, rejectsTasks) => {
+    const { url, state } = await changingCluster();
+    vi.stubEnv("TROIKA_URL", url).stubEnv("TROIKA_SEAL", "off");
+    const call = () => groth16.fullProve({ p: 2, s: 3 }, files.wasm, files.zkey);
+    await call();
+    state.circuit = { ...ORIGINAL, artifacts: { ...ORIGINAL.artifacts, [kind]: { sha256: "0" } } };
+    state.rejectsTasks = rejectsTasks;
+    await expect(call()).rejects.toThrow("troika circuits add");
+  },
+);
 
-test("the sealing client notices that an input has become private, and public again", async () => {
+test("a client that submits sealed tasks notices when an input changes between public and private", async () => {
   const { url, state, seen } = await changingCluster();
   vi.useFakeTimers({ toFake: ["performance"] });
   const { tasks } = createClient({ url });

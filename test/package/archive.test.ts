@@ -1,4 +1,4 @@
-/** The release archive, unpacked and run by a user who has no Node on the PATH. */
+/** Tests the release archive by unpacking and running it as a user who has no Node on the PATH. */
 import { execFileSync } from "node:child_process";
 import { chmodSync, globSync, readFileSync, renameSync, statSync } from "node:fs";
 import { join } from "node:path";
@@ -58,7 +58,7 @@ test("the archive and the npm package include the top-level pages that the manua
 test.each([
   ["workerd", "node_modules/@cloudflare/workerd-*/bin/workerd"],
   ["@aztec/bb.js", "node_modules/@aztec/bb.js/build/*/bb"],
-])("the notice for %s lists every Rust crate whose path appears in its program", (name, pattern) => {
+])("the license notice for %s lists every Rust crate found in its binary", (name, pattern) => {
   const path = "(?:crates_vendor__|index\\.crates\\.io-\\w+/)\\K[\\w-]+(?=-\\d+\\.)";
   const program = globSync(pattern, { cwd: installation });
   const options = { cwd: installation, encoding: "utf8", env: { ...process.env, LC_ALL: "C" } } as const;
@@ -120,15 +120,16 @@ test("a command that needs wrangler points to the npm package", async () => {
   );
 });
 
-test("the launcher explains in one line why it cannot run its Node", async () => {
-  // The machine field of this ELF header says SPARC.
+test("the launcher prints a one-line error if the bundled Node can't run on this machine", async () => {
+  // Replace the bundled Node with a binary for another architecture, by setting its ELF header's machine
+  // field to SPARC.
   const node = join(installation, "bin/node");
   renameSync(node, `${node}.own`);
   onTestFinished(() => renameSync(`${node}.own`, node));
   work.write("node", readFileSync("/bin/true").fill(2, 18, 19));
   await work.run(`chmod +x node && mv node '${node}'`);
   await expect(bin.run("./troika --version")).rejects.toThrow(/ended with 1:\ntroika: Cannot run .*\n$/);
-  // With this personality, uname reports a 32-bit machine.
+  // `linux32` makes uname report a 32-bit machine.
   await expect(bin.run("linux32 ./troika --version")).rejects.toThrow(
     /ended with 1:\ntroika: This archive needs Linux on \w+ with glibc 2.28 or later, but this is Linux \w+ with glibc [\d.]+\.\n$/,
   );

@@ -35,7 +35,7 @@ export function sharedDirectory(name: string, fill: (directory: string) => void)
   return directory;
 }
 
-/** Copies the file that `npm run pack:pool` writes into `directory`. */
+/** Copies the tarball from `npm run pack:pool` into `directory`. */
 export function copyPackedPool(directory: string): void {
   const packed = sharedDirectory("packed-pool", (scratch) =>
     execFileSync("npm", ["run", "--silent", "pack:pool", scratch], { cwd: ROOT }),
@@ -44,8 +44,9 @@ export function copyPackedPool(directory: string): void {
 }
 
 /**
- * Fills an npm cache with the tarballs that `npm ci` has already downloaded. npm verifies their hashes, and
- * downloads any that are missing. Lists of versions are left out, because they may be stale.
+ * Seeds an npm cache with the tarballs that `npm ci` has already downloaded. npm verifies their hashes, and
+ * downloads any that are missing. Cached registry metadata isn't copied, because its version lists may be
+ * stale.
  */
 export function copyLockedTarballs(to: string): void {
   const from = join(execFileSync("npm", ["config", "get", "cache"], { encoding: "utf8" }).trim(), "_cacache");

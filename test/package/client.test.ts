@@ -1,4 +1,4 @@
-/** `troika-client`, installed alone in an empty project. */
+/** Tests the `troika-client` package, installed on its own in an empty project. */
 import { execFileSync, spawnSync } from "node:child_process";
 import { cpSync, mkdtempSync, readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
@@ -218,7 +218,7 @@ describe("troika-client/snarkjs", () => {
         },
       );
 
-      test("a bundled copy is reported once, also next to a replaced one and in several threads", async () => {
+      test("warns once about a bundled copy of snarkjs, even with several threads and a second, hooked copy", async () => {
         program.write(
           "threads.js",
           `import "snarkjs"; import "./bundled.cjs"; import { isMainThread, Worker } from "node:worker_threads";
@@ -236,7 +236,7 @@ describe("troika-client/snarkjs", () => {
       });
     });
 
-    test("each version of snarkjs accepts the proofs that it received", async () => {
+    test("each snarkjs version verifies the proofs that the hook returned for it", async () => {
       // When this test runs on its own, the tests above haven't collected any proofs.
       if (proofs.length === 0) {
         const calls: Call[] = JSON.parse((await run(`node ${HOOK} all.mjs`)).stdout);
@@ -259,7 +259,7 @@ describe("troika-client/snarkjs", () => {
       await expect(run(`node ${HOOK} plain.cjs`)).rejects.toThrow("reading 'terminate'");
     });
 
-    test("a bundle with only the PLONK prover is reported too", async () => {
+    test("warns about a bundle that contains only snarkjs's PLONK prover", async () => {
       await build({
         stdin: { contents: 'export { default } from "./src/plonk_prove.js";', resolveDir: snarkjsDirectory },
         outfile: join(program.path, "plonk-only.cjs"),
@@ -288,17 +288,20 @@ describe("troika-client/snarkjs", () => {
       ['spawn("true")', {}],
       ['exec("true")', { NODE_OPTIONS: HOOK }],
       ['fork("nothing.js", { execArgv: [] })', {}],
-    ])("still warns if the program starts a process without the hook, as with %s", async (call, more) => {
-      program.write("nothing.js", "");
-      program.write("parent.cjs", `require("node:child_process").${call};`);
-      const TMPDIR = mkdtempSync(join(program.path, "tmp-"));
-      expect((await run(`node ${HOOK} parent.cjs`, { ...more, TMPDIR })).warnings).toEqual([
-        expect.stringMatching(/parent.cjs has not loaded snarkjs/),
-      ]);
-      expect(readdirSync(TMPDIR)).toEqual([]);
-    });
+    ])(
+      "still warns that snarkjs wasn't loaded if the program starts an unhooked child with %s",
+      async (call, more) => {
+        program.write("nothing.js", "");
+        program.write("parent.cjs", `require("node:child_process").${call};`);
+        const TMPDIR = mkdtempSync(join(program.path, "tmp-"));
+        expect((await run(`node ${HOOK} parent.cjs`, { ...more, TMPDIR })).warnings).toEqual([
+          expect.stringMatching(/parent.cjs has not loaded snarkjs/),
+        ]);
+        expect(readdirSync(TMPDIR)).toEqual([]);
+      },
+    );
 
-    test("Jest's module loader is reported, although Jest starts other programs", async () => {
+    test("warns about Jest's module loader even if Jest spawns child processes", async () => {
       user
         .folder("a snarkjs program/jest-runtime")
         .write("index.cjs", 'require("node:child_process").spawn("true");');
@@ -315,7 +318,7 @@ describe("troika-client/snarkjs", () => {
     },
   );
 
-  test("without the hook, PLONK also throws next to an old snarkjs", async () => {
+  test("a direct PLONK call throws if the installed snarkjs is older than 0.7", async () => {
     program.write(
       "snarkjs-0.6/direct.cjs",
       'require("troika-client/snarkjs").plonk.fullProve({ p: 2, s: 3 }, "mul.wasm", "plonk.zkey");',
@@ -329,7 +332,7 @@ describe("troika-client/snarkjs", () => {
     );
   });
 
-  test("the example takes rapidsnark's arguments", async () => {
+  test("examples/rapidsnark accepts the same arguments as rapidsnark", async () => {
     const example = readFileSync(join(ROOT, "examples/rapidsnark/prover.mjs"), "utf8");
     program.write("prover.mjs", example.replace('"troika/', '"troika-client/'));
     program.write("input.json", '{"p":2,"s":4}');

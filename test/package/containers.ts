@@ -28,7 +28,8 @@ interface Container {
 }
 
 /**
- * The validator packages. They are installed in the test user's project, because no other test needs them.
+ * The packages that validate the Dockerfiles and Kubernetes manifests. They are installed in the test user's
+ * project instead of ours, because no other test needs them.
  */
 export const VALIDATORS = "dockerfile-utils@0.16.3 kubernetes-models@5.1.0 yaml@2.9.1";
 

@@ -72,18 +72,18 @@ test("the notices include the license text of each library in the Worker", async
   expect(noticeOf("mcl-wasm")?.match(/Copyright \(c\)/g)).toHaveLength(1);
 });
 
-test("the client and the pool library use none of the common functions that Node 20 lacks", async () => {
+test("the client and the pool library don't use common built-ins that are missing from Node 20", async () => {
   expect((await bundled(LIBRARIES)).code.match(AFTER_NODE_20)).toBeNull();
 });
 
-test("an unsupported Node is replaced by the version that the tests run on", () => {
+test("the launcher replaces an unsupported Node with the version that the project tests on", () => {
   const versions = ["20.20.2", "22.18.0", "22.19.0", "23.11.0", "24.4.1", "24.5.0", "26.0.0", ""];
   expect(versions.filter(isNewEnough)).toEqual(["22.19.0", "24.5.0", "26.0.0"]);
   const ofClone = Object.entries(node.optionalDependencies).map((entry) => entry.join("@"));
   expect(Object.values(PRIVATE_NODES)).toEqual(expect.arrayContaining(ofClone));
 });
 
-test("in a clone, a Node that was built without TypeScript support is replaced by the clone's own", () => {
+test("in a Git checkout, the launcher switches to the checkout's Node if the current one lacks TypeScript support", () => {
   const disable = `if (!process.env.TROIKA_RELAUNCHED) Object.defineProperty(process.features, "typescript", { value: false })`;
   const report = `process.on("exit", () => console.log("TypeScript:", process.features.typescript))`;
   const args = ["--import", `data:text/javascript,${disable};${report}`, ...LAUNCHER, "--version"];

@@ -16,13 +16,13 @@ const user = new User();
 afterEach(() => user.endPrograms());
 afterAll(() => user.remove());
 
-test("installed from a git URL, the demo shows a verified proof", async () => {
+test("the demo produces a verified proof when the package is installed from a Git URL", async () => {
   // Create a temporary repository, because the sources may not be a Git checkout.
   const gitDirectory = join(user.home, "sources.git");
   const git = (...args: readonly string[]) =>
     execFileSync("git", ["--git-dir", gitDirectory, "--work-tree", ROOT, ...args], { cwd: ROOT });
   git("init", "--quiet");
-  // Compressing the circuits would only cost time.
+  // Disable compression, which would only waste time on the circuit files.
   git("config", "core.compression", "0");
   git("config", "pack.window", "0");
   git("add", "--all");

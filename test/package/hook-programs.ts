@@ -24,7 +24,7 @@ export const STYLES = {
   "an ES module under CommonJS": "requires.cjs",
   "an ES module under tsx": "--import tsx typed.mts",
   "CommonJS under tsx": "--import tsx snarkjs-0.6/typed.ts",
-  // Node 26 deprecates `module.register`, which this loader calls.
+  // Silence deprecation warnings, because this loader calls `module.register`, which Node 26 deprecates.
   "CommonJS under another loader": "--no-deprecation --import ./tracing.mjs imports.mjs",
 } as const;
 
@@ -91,7 +91,7 @@ export function hookPrograms(versions: readonly string[], terminate: string): Re
     "imports.mjs": 'import "./all.cjs";',
     "requires.cjs": 'require("./all.mjs");',
     "typed.mts": module + typed,
-    // This workspace is a CommonJS package.
+    // Put this file in a workspace, which is a CommonJS package, so that tsx compiles it as CommonJS.
     "snarkjs-0.6/typed.ts": `import "../all.cjs";${typed}`,
     "tracing.mjs": 'import { register } from "node:module"; register("./loader.mjs", import.meta.url);',
     "loader.mjs": `import { readFileSync } from "node:fs";

@@ -1,6 +1,6 @@
 /**
- * The package as a user gets it: installed from the packed file, with its dependencies from the registry.
- * `released` has programs and configurations that were written for earlier releases.
+ * Tests the npm package as a user would install it: from its tarball, with dependencies from the registry.
+ * The `released` directory contains programs and configurations written for earlier releases.
  */
 import { execFileSync, spawnSync } from "node:child_process";
 import { existsSync, readFileSync } from "node:fs";
@@ -51,7 +51,7 @@ async function clusterVariables() {
   return { TROIKA_URL: cluster.url, CONCURRENCY: "1" };
 }
 
-describe("installed from the packed file", () => {
+describe("the package, installed from its tarball", () => {
   const project = user.folder("my project");
   const copy = (directory: string, ...names: readonly string[]): void => {
     for (const name of names) project.write(name, readFileSync(join(ROOT, directory, name)));
@@ -67,9 +67,10 @@ describe("installed from the packed file", () => {
     expect(await project.run("find node_modules/troika -newer installed")).toBe("");
   });
 
-  test("the demo shows a verified proof, and the user's scripts keep their Node", async () => {
+  test("the demo produces a verified proof, and the user's own scripts still run on the system's Node", async () => {
     await expectDemo(project);
-    // With the web-worker that snarkjs pins, a proving thread can print a stack trace.
+    // Check that the log has no stack traces. A proving thread can print one if it uses the version of the
+    // `web-worker` package that snarkjs pins.
     expect(await project.run("cat .troika/*/logs/pool*")).toMatch(/^(time=\S+ level=(info|warn) .*\n)+$/);
     expect(await project.run("npx -c 'command -v node'")).toBe(await project.run("command -v node"));
     expect(await project.run("npx troika --version 2>&1")).toBe(`${manifest.version}\n`);
@@ -84,7 +85,8 @@ describe("installed from the packed file", () => {
     await pool.prints(/ registered /);
     expect(await project.run("node submit.mjs", variables)).toMatch(/protocol: 'groth16'/);
     await pool.prints(/ completed /);
-    // A follower that is one entry behind is "recovering", and a pool that was busy proving may be "suspect".
+    // Poll, because a follower briefly shows as "recovering" while it is one entry behind, and a pool that
+    // was busy proving may show as "suspect".
     await expect
       .poll(() => project.run(`${TROIKA} status`, variables), PATIENTLY)
       .toMatch(/(^coordinator-\d .* healthy.*\n){3}(.*\n)*^pool-\w+ +active +0\/1 +preimage/m);
@@ -108,7 +110,7 @@ describe("installed from the packed file", () => {
     await expect(killed.ended).rejects.toThrow("SIGKILL");
   });
 
-  test("after init, deploy bundles the Worker, and start proves a custom circuit with threads and with a command", async () => {
+  test("a project created by init can bundle its Worker and prove a custom circuit locally", async () => {
     await expect(project.run(`${TROIKA} deploy --dry-run`)).rejects.toThrow("`npx troika init`");
     await project.run("npx troika init");
     expect(await project.run(`${TROIKA} deploy --dry-run`)).toMatch(/env\.REPLICA \(Replica\)/);
@@ -145,8 +147,8 @@ describe("installed from the packed file", () => {
     const port = await freePort();
     const dev = `../node_modules/.bin/wrangler dev --ip 127.0.0.1 --port ${port} --inspector-port 0`;
     await project.start(`cd queue && ${NEW_NODE} ${dev}`).prints(/Ready on/);
-    // wrangler is "ready" before the Worker has loaded, and any later election makes the API answer 503 for a
-    // moment.
+    // Poll, because wrangler reports "Ready" before the Worker has loaded, and the API briefly returns 503
+    // during an election.
     for (const path of ["/readyz", "/api/v1/tasks"])
       await expect
         .poll(async () => (await fetch(`http://127.0.0.1:${port}${path}`)).status, PATIENTLY)
@@ -204,7 +206,7 @@ describe("installed from the packed file", () => {
       await project.run(`npm install ${tools.join(" ")} ${VALIDATORS} && ${TROIKA} --version`);
     });
 
-    test("the manual's test with troika/testing passes", async () => {
+    test("the manual's example test for troika/testing passes", async () => {
       project.write("queue.test.mts", blocksOf("docs/testing.md", "ts")[0] ?? "");
       // By default, Vitest would allow only ten seconds for closing the cluster.
       const vitest = "node_modules/.bin/vitest run queue.test.mts --hookTimeout=120000";
@@ -222,7 +224,7 @@ describe("installed from the packed file", () => {
       expect(await orders.run(`${NEW_NODE} ../node_modules/.bin/vitest run`)).toMatch(/Tests +3 passed/);
     });
 
-    test("the files for containers are valid, and their commands run three hosts and two pools", async ({
+    test("the container files in deploy/ are valid, and their commands start three hosts and two pools", async ({
       skip,
     }) => {
       const missing = composeMissing();

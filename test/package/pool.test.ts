@@ -62,7 +62,7 @@ test("troika-pool has the same version and flags as `troika pool`", async () => 
   );
 });
 
-test("troika-pool proves a built-in circuit, a circom circuit and a command's task", async () => {
+test("troika-pool proves tasks for a built-in circuit, a circom circuit and a command prover", async () => {
   const { tasks } = cluster.client;
   await cluster.addCircuit("mul", {
     wasm: `${CIRCUIT}.wasm`,

@@ -69,8 +69,8 @@ export class User {
 
   constructor() {
     chownToUser(this.home);
-    // All users of a run share npm's downloads. Everything else that npm keeps, such as the packages of
-    // `npm exec`, stays separate.
+    // All simulated users in a test run share npm's download cache. The rest of npm's state, such as packages
+    // installed by `npm exec`, is separate for each user.
     const downloads = sharedDirectory("npm-downloads", (directory) => {
       copyLockedTarballs(directory);
       for (const path of [".", ...readdirSync(directory, { recursive: true, encoding: "utf8" })])

@@ -1,4 +1,7 @@
-/** The public names of the clients for Python, Rust and Go, read from their formatted source. */
+/**
+ * Extracts the public names of the Python, Rust and Go clients from their source code. The patterns rely on
+ * standard formatting.
+ */
 import { globSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 

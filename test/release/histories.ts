@@ -1,6 +1,6 @@
 /**
- * Records how a release's state machine processes its own random histories and those in `scenes.ts`, for
- * `old-logs.test.ts` to replay.
+ * Runs command sequences ("histories") through a release's state machine, and records the results for
+ * `old-logs.test.ts` to replay. The histories come from that release's random generator and from `scenes.ts`.
  */
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";

@@ -1,9 +1,10 @@
 /**
- * Messages can be reworded freely, except for the ones here. A released program matches each of them, or
- * wrote the text that we match, so updating both sides in this repository isn't enough. Don't add to this
- * list: give new code an error code or a field instead.
+ * Pins the messages that must not be reworded. For each one, either a released program matches our text, or
+ * we match text from a released program, so updating both sides in this repository isn't enough. Don't add to
+ * this list: use an error code or a field in new code instead.
  *
- * The errors that the state machine stores are fixed too. The replays in test/state-machine cover those.
+ * The error messages that the state machine stores can't change either. The replay tests in
+ * test/state-machine cover those.
  */
 import { readFileSync } from "node:fs";
 import { expect, test } from "vitest";

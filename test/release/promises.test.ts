@@ -13,12 +13,9 @@ test("the last release is recorded", () => {
   expect(LISTED).toContain(COMMITS.at(-1));
 });
 
-test.each(LISTED)(
-  "nothing from release %s has been removed, and no new feature uses its state machine version",
-  (commit) => {
-    expect(breakingChanges(recordedSurface(commit), today)).toEqual([]);
-  },
-);
+test.each(LISTED)("the public API and state machine versions remain compatible with release %s", (commit) => {
+  expect(breakingChanges(recordedSurface(commit), today)).toEqual([]);
+});
 
 test("the comparison detects a removed name, a changed rule version, and a new command with a released version", () => {
   const released = { rules: 10, since: { "rule old": 10 }, names: { flags: ["--a", "--b"] } };

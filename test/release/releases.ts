@@ -16,7 +16,10 @@ export const RELEASED_RULES = Math.max(...RELEASES.map(({ rules }) => rules));
  */
 export const BEFORE_FINALIZING = RELEASES.findLast(({ rules }) => rules < RULES_VERSION)?.commit ?? "";
 
-/** Release 0.7.0, the last one without stored tokens, backup reports and revived circuits. */
+/**
+ * Release 0.7.0, the last release before stored tokens, backup reports and the ability to re-register a
+ * retired circuit.
+ */
 export const BEFORE_STORED_TOKENS = "62c52322";
 
 export const surfaceFile = (commit: string): URL => new URL(`${commit}/surface.json`, import.meta.url);

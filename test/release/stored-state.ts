@@ -24,7 +24,8 @@ export async function recordStoredState(commit: string, source: string): Promise
   try {
     const held = await fill(workerd.url);
     let exported = "";
-    // A pending backoff would expire, and change the state, as soon as a test opened it.
+    // Wait for all retry backoffs to expire. Otherwise one would expire as soon as a test loaded the fixture,
+    // and change its state.
     await eventually("all backoffs have ended", async () => {
       exported = await (await fetch(`${workerd.url}/api/v1/cluster/export`)).text();
       return !exported.includes('"repeat_at"');

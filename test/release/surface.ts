@@ -14,7 +14,10 @@ export interface Surface {
   readonly names: Readonly<Record<string, readonly string[]>>;
 }
 
-/** A minimal command, with just enough fields to compute its `since`. */
+/**
+ * A minimal command to pass to the `since` functions, which compute the state machine version that a command
+ * requires.
+ */
 const PLAIN_COMMAND = { task: {}, items: [], item: { type: "end" }, circuit: {} };
 
 /**
@@ -82,8 +85,8 @@ export function breakingChanges(released: Surface, today: Surface): readonly str
 }
 
 /**
- * Imports a module together with constants that it does not export, because a release cannot be changed to
- * export them.
+ * Imports a module and exposes the given unexported constants. This is needed because we can't add exports to
+ * code that has already been released.
  */
 async function withPrivate(file: string, constants: string) {
   const contents = `${readFileSync(file, "utf8")}\nexport { ${constants} };`;

@@ -1,5 +1,6 @@
 /**
- * Backups, imports and retired circuits in a cluster whose upgrade from 0.7.0 to 0.9.0 was never finalized.
+ * Tests backups, imports and retired circuits in a cluster that was upgraded from 0.7.0 to 0.9.0 but never
+ * finalized.
  */
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";

@@ -63,8 +63,9 @@ test.each(COMMITS)("replicas of commit %s are upgraded one by one while clients 
       // Until all replicas support task names, the task is accepted but its name is dropped.
       expect(await named(name)).toBe(knowsNames ? name : undefined);
       if (commit === "b79d78a") {
-        // After a reset, an election or a stall, the router can't know the outcome. The 202 below confirms
-        // that the submission had no effect.
+        // The requests normally fail with `version-unknown`, but after a reset, an election or a stall, the
+        // router reports an unknown outcome instead. The same submission returns 202 at the end of the test,
+        // which confirms that it didn't create a task here.
         const refusals = ["version-unknown", "commit-outcome-unknown"];
         let codes: readonly (string | number)[];
         do {

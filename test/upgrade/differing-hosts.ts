@@ -1,7 +1,7 @@
 /**
- * Tests clusters with mixed host versions. Hosts on 0.7.0 don't report their file store or settings, which
- * must not cause warnings or errors. Hosts up to 0.8.0 don't report their tokens either, so no command may
- * claim to have revoked those.
+ * Tests clusters whose hosts run different versions. Hosts on 0.7.0 don't report their file store or
+ * settings, and the missing reports must not cause warnings or errors. Hosts up to 0.8.0 don't report their
+ * tokens either, so commands must not claim to have revoked a token on those hosts.
  */
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";

@@ -14,7 +14,7 @@ import { unpackHostWorker } from "./recorded.ts";
 
 /** The commits to upgrade from, each with its state machine version. */
 const OLDER = [["f673a3f", 4]] as const;
-/** A busy machine starts the six processes slowly. */
+/** A long timeout, because starting six processes is slow on a busy machine. */
 const TEST_MS = 150_000;
 
 test.each(OLDER)(

@@ -17,7 +17,7 @@ export const VARIABLES = {
 export const EVENTS = 40;
 export const OPERATIONS = 10;
 
-/** A lease that its worker holds, and the proof for it. */
+/** A lease that was still active when the fixture was recorded, with a proof that completes it. */
 export interface HeldLease extends CompletionRequest {
   readonly lease_id: string;
 }

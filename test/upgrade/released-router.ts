@@ -29,7 +29,10 @@ function token(worker: URL, ...args: readonly string[]): string {
     .trim();
 }
 
-/** Returns the combinations of released roles and routes that the given Worker rejects with 401 or 403. */
+/**
+ * Tries every role on every route that the release supports, and returns the pairs that the given Worker
+ * rejects with 401 or 403.
+ */
 async function refusals(worker: URL, TENANTS: string): Promise<readonly string[]> {
   const { routes }: { routes: readonly Route[] } = await import(
     new URL("router/routes/index.ts", released).href
@@ -85,7 +88,10 @@ token(released, "later", "viewer");
 await expectStatuses(current, [...plain, ...newer], [200, 200, 401, 401]);
 console.log("After the released command has dropped their fields, today's router refuses them too.");
 
-/** Since 0.9.0, Prometheus needs only a viewer's token, even with separate tenants. */
+/**
+ * The one request that the release rejects but the current router allows. Since 0.9.0, Prometheus needs only
+ * a viewer token, even with separate tenants.
+ */
 const ALLOWED_SINCE = "viewer GET /metrics";
 
 for (const tenants of ["shared", "separate"]) {

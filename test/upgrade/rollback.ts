@@ -164,7 +164,8 @@ async function moveTo(checkout: string): Promise<void> {
       const service = await fetch(`${urls[nth]}/`);
       assert.equal(((await service.json()) as { version: string }).version, versionOf(checkout));
       await work();
-      // Each version must lead the other, and read the other's tables as well as its log.
+      // Transfer leadership, so that each version gets to lead replicas on the other version. Also write a
+      // checkpoint, so that each version has to read tables written by the other, and not just its log.
       await client.cluster.transferLeadership(name);
       await client.cluster.checkpoint();
       await work();

@@ -49,15 +49,15 @@ function deployment(url: string): Promise<string> {
   );
 }
 
-test("`cluster --check` reminds the operator, and passes", async () => {
+test("`cluster --check` passes, but reminds the operator to finalize", async () => {
   await expect.poll(() => cli(workerd.url, "cluster", "--check"), { timeout: 30_000 }).toContain(REMINDER);
 });
 
-test("`deploy` reminds the operator", async () => {
+test("`deploy` reminds the operator to finalize", async () => {
   await expect.poll(() => deployment(workerd.url), { timeout: 30_000 }).toContain(REMINDER);
 });
 
-test("the older release imports an export with an interrupted task", async () => {
+test("before finalizing, the older release can import an export that contains an interrupted task", async () => {
   const { circuits, tasks, workers, cluster } = new ClusterController(workerd.url).client;
   const { task_id } = await tasks.submit("noop", { data: "interrupted" });
   const worker = { worker_id: "spot", boot_id: "boot", max_concurrent_tasks: 1 };
@@ -76,7 +76,7 @@ test("the older release imports an export with an interrupted task", async () =>
   expect(await older.client.tasks.get(task_id)).toMatchObject({ status: "pending" });
 });
 
-test.skipIf(browserMissing() !== undefined)("the dashboard reminds the operator", async () => {
+test.skipIf(browserMissing() !== undefined)("the dashboard reminds the operator to finalize", async () => {
   const browser = await launchBrowser();
   onTestFinished(() => browser.close());
   const page = await browser.newPage();
@@ -116,7 +116,8 @@ test("a circuit that is registered before finalizing has no input list, and surv
   expect(await add()).toContain("cluster finalize");
   const before = await stored();
   expect(before).not.toHaveProperty("inputs");
-  // Unlike the CLI, an HTTP client may send the list anyway.
+  // The CLI omits the input list until the upgrade is finalized, but other clients may send it. The cluster
+  // must not store it.
   const inputs = ["p", "s"].map((name) => ({ name, count: 1 }));
   const { system, verifying_key, signals, artifacts } = Object(before);
   await client.circuits.put("mul", { system, verifying_key, signals, artifacts, inputs });

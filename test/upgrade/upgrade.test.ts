@@ -1,6 +1,6 @@
 /**
- * The current code opens the stored state of older code, as docs/deploy.md promises. Each supported commit
- * has a directory here, which `npm run record-release` created.
+ * Checks that the current code can load state stored by older releases, as docs/deploy.md promises. Each
+ * supported commit has a fixture directory here, created by `npm run record-release`.
  */
 import { mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
@@ -37,7 +37,7 @@ describe.each(COMMITS)("the state of commit %s", (commit) => {
 
   test("keeps every event, operation, task and worker, accepts writes, and survives kill -9", async () => {
     const before = recordsOf((await recorded(commit, "export.jsonl")).toString());
-    // Newer code may add fields.
+    // Use a partial match, because newer code may add fields.
     expect(lasting(await everything())).toMatchObject(lasting(before));
 
     const { lease_id, ...completion } = JSON.parse(String(await recorded(commit, "held.json"))) as HeldLease;
@@ -45,7 +45,8 @@ describe.each(COMMITS)("the state of commit %s", (commit) => {
     expect(completed).toMatchObject({ status: "completed" });
     await group.client.events.append({ Critical: { Noted: { after: "the upgrade" } } });
     const after = await everything();
-    // The event is new, and the proof has ended its circuit's streak of failures.
+    // Expect one more record for the new event, minus the circuit's failure streak records, which the
+    // accepted proof has cleared.
     const ended = before.filter((line) =>
       JSON.stringify(line).match(/^{"type":"streak".*"circuit":"merkle"/),
     );

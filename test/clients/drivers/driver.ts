@@ -1,4 +1,4 @@
-/** Runs the operations of ../driver.ts with the JavaScript client. */
+/** The test driver for the JavaScript client. It implements the operations defined in ../driver.ts. */
 import { writeFile } from "node:fs/promises";
 import { extname } from "node:path";
 import { createInterface } from "node:readline";

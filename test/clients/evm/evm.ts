@@ -9,7 +9,10 @@ import * as snarkjs from "snarkjs";
 import { startGuarded } from "../../../process/guarded.ts";
 import { inCheckout } from "../programs.ts";
 
-/** The libraries are loaded on first use and without types, so that `npm run types` works without them. */
+/**
+ * Loads an EVM library on demand. The result is untyped, so that `npm run types` passes even if the libraries
+ * aren't installed.
+ */
 export const library: NodeJS.Require = createRequire(import.meta.url);
 export const hasEvm: boolean = existsSync(new URL("node_modules", import.meta.url));
 

@@ -38,7 +38,8 @@ export async function buildProvers(
   cpSync(`${source}.rs`, join(crate, "src/main.rs"));
   await shell(crate, "cargo build --quiet");
   cpSync(join(TOOL_ENV.CARGO_TARGET_DIR, "debug", name), join(crate, "prover"));
-  // `python3` can be a version manager's script, which is slow and depends on HOME.
+  // Resolve the real interpreter. `python3` may be a version manager's shim, which is slow and depends on
+  // HOME.
   const python = (await shell(directory, "python3 -c 'import sys; print(sys.executable)'")).trim();
   return {
     python: ["env", `PYTHONPATH=${join(clients, "python")}`, python, "-B", `${source}.py`],

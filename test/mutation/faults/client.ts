@@ -74,10 +74,7 @@ export const client: readonly Mutation[] = [
     file: "src/client/channel.ts",
     before: "if (options.token !== undefined) warnOfPlainHttp(urls);",
     after: 'if (options.token === "") warnOfPlainHttp(urls);',
-    killer: test(
-      "test/client/client.test.ts",
-      "warns once for each address to which it sends its token in plain text",
-    ),
+    killer: test("test/client/client.test.ts", "warns once per address about sending its token unencrypted"),
   },
   {
     id: "new-key-for-repeat",
@@ -120,7 +117,7 @@ export const client: readonly Mutation[] = [
       'after = Number((await page({ ...options, after, limit: 1 })).headers.get("x-raft-applied-index"));',
     killer: test(
       "test/client/events.test.ts",
-      "falls back to the list for compacted operations, without gaps or duplicates",
+      "fetches compacted operations from the list endpoint, without gaps or duplicates",
     ),
   },
   {
@@ -131,7 +128,7 @@ export const client: readonly Mutation[] = [
     after: "if (operation === undefined) continue;",
     killer: test(
       "test/client/events.test.ts",
-      "falls back to the list for compacted operations, without gaps or duplicates",
+      "fetches compacted operations from the list endpoint, without gaps or duplicates",
     ),
   },
   {

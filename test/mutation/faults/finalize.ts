@@ -88,7 +88,7 @@ export const finalizing: readonly Mutation[] = [
     file: "src/replica/status/cluster-view.ts",
     before: "? [NOT_FINALIZED] : []",
     after: "? [] : []",
-    killer: unfinalized("`cluster --check` reminds the operator, and passes"),
+    killer: unfinalized("`cluster --check` passes, but reminds the operator to finalize"),
   },
   {
     id: "deploy-does-not-remind",
@@ -96,7 +96,7 @@ export const finalizing: readonly Mutation[] = [
     file: "cli/commands/deploy.ts",
     before: "await remindToFinalize(",
     after: "await (",
-    killer: unfinalized("`deploy` reminds the operator"),
+    killer: unfinalized("`deploy` reminds the operator to finalize"),
   },
   {
     id: "installer-does-not-remind",
