@@ -1,5 +1,6 @@
 /**
- * Tests `troika backup` with several addresses, when responses to other requests arrive during the export.
+ * Tests `troika backup` with several cluster addresses. A late response from one address must not disturb an
+ * export that is streaming from another.
  */
 import { once } from "node:events";
 import { mkdtempSync, readFileSync, rmSync } from "node:fs";

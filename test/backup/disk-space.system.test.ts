@@ -106,7 +106,7 @@ test("if deleting frees no space, only one generation is evicted until the space
   expect(readdirSync(folder).filter((name) => name.startsWith(".incomplete"))).toEqual([]);
 });
 
-test("no generation is evicted for a copy of the previous backup that wouldn't fit anyway", async (context) => {
+test("old generations aren't evicted if there still wouldn't be enough space to copy the previous backup", async (context) => {
   const [directory, { cli, client }] = [smallDisk(context, 8 * MB), await newCluster()];
   const backUp = (day: number) => at(`2030-01-0${day}T03:00Z`, () => cli("backup", directory));
   disableHardLinks();

@@ -102,7 +102,7 @@ test("a cursor from before the export resumes at the right operation, even if it
   expect(continued).toEqual(["a b c d e", "c d e", "d e", "e"]);
 });
 
-test("all routes report the same index for an operation, and an old cursor into system events is rejected", async () => {
+test("all routes report the same log index for an operation, and a pre-restore cursor for system events is rejected", async () => {
   const { operations } = createClient({ url: target.url });
   const { log_index } = await operations.put("f", OPERATION, { wait: 0 });
   const send = (id: string) =>

@@ -1,4 +1,4 @@
-/** A backup deletes and overwrites only what it created, whatever else shares its directory. */
+/** Tests that a backup never deletes or overwrites files that other programs have put in its directory. */
 import { randomUUID } from "node:crypto";
 import {
   cpSync,
@@ -41,7 +41,7 @@ const foreignFilesIn = (directory: string) =>
     .map((name) => join(directory, name))
     .filter((path) => statSync(path).isFile() && readFileSync(path, "utf8") === THEIRS);
 
-test("a first backup rejects a directory in which another program uses one of its names, and changes nothing", async () => {
+test("the first backup fails without changing anything if an unrelated file already has a name that it needs", async () => {
   const { cli } = await newCluster();
   for (const name of [
     `files/${randomUUID()}`,
@@ -65,7 +65,7 @@ test("a first backup rejects a directory in which another program uses one of it
   }
 });
 
-test("later backups keep what another program has added, and still remove erased inputs", async () => {
+test("later backups keep files that another program added, but still remove deleted inputs", async () => {
   const [{ cli, client }, directory] = [await newCluster(), newDirectory()];
   const erased = await addWork(client, "erased");
   const theirs = [put(directory, "notes.txt")];
@@ -136,7 +136,7 @@ test.each([
   expect(entriesIn(directory).filter((path) => path.includes(work.file_id))).toEqual([]);
 });
 
-test("a generation gets no copies of foreign files, and a NAS's metadata is deleted with it", async () => {
+test("foreign files aren't copied into a generation, and NAS metadata is deleted along with the generation", async () => {
   const [{ cli, client }, directory] = [await newCluster(), newDirectory()];
   const { file_id } = await addWork(client, "saved");
   await cli("backup", directory);
@@ -148,7 +148,7 @@ test("a generation gets no copies of foreign files, and a NAS's metadata is dele
   expect(foreignFilesIn(directory)).toHaveLength(1);
 });
 
-test("a download doesn't replace a foreign entry that has the name of a file or a part", async () => {
+test("a download doesn't overwrite a foreign file or directory at its destination path", async () => {
   const [{ cli, client }, directory] = [await newCluster(), newDirectory()];
   const saved = await addWork(client, "saved");
   await cli("backup", directory, "--keep", "0");

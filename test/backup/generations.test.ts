@@ -184,11 +184,12 @@ async function renameOnAdvice(where: "in the folder" | "elsewhere"): Promise<voi
   expect((await (await newCluster()).cli("import", directory)).errors).toContain(`${held} may contain data`);
 }
 
-test("an export that is renamed as the error message suggests keeps its files", () =>
+test("renaming backup.jsonl as the error message suggests doesn't lose the backup's files", () =>
   renameOnAdvice("in the folder"));
-test("an export that is moved out of the directory keeps its files", () => renameOnAdvice("elsewhere"));
+test("moving backup.jsonl out of the directory doesn't lose the backup's files", () =>
+  renameOnAdvice("elsewhere"));
 
-test("if only generations remain in a directory, another cluster's backup sets the newest one aside", async () => {
+test("backing up a different cluster into a directory that contains only generations preserves the newest generation", async () => {
   const [old, empty, directory] = [await newCluster(), await newCluster(), newDirectory()];
   const work = await addWork(old.client, "only copy");
   for (const day of [1, 2, 3]) await at(`2030-01-0${day}T03:00Z`, () => old.cli("backup", directory));
@@ -201,7 +202,7 @@ test("if only generations remain in a directory, another cluster's backup sets t
   expect(backupsWith(directory, work)).toEqual([expect.stringMatching(/earlier-.*2030-01-02/)]);
 });
 
-test("an export that is moved back after a failed run is reunited with its set-aside files", async () => {
+test("set-aside files are recovered when backup.jsonl is moved back after a failed run", async () => {
   const [old, restored, directory] = [await newCluster(), await newCluster(), newDirectory()];
   await old.cli("backup", directory);
   const work = await addWork(old.client, "only copy");
@@ -236,7 +237,7 @@ test("a restored cluster reuses the backup directory, and a newer backup that it
   expect(backupsWith(directory, newer)).toEqual([expect.stringContaining("earlier-")]);
 });
 
-test("a cluster that was restored from a surviving host's export continues in the same directory", async () => {
+test("a cluster restored from a surviving host's export can keep using the same backup directory", async () => {
   const [old, directory] = [await newCluster(), newDirectory()];
   const work = await addWork(old.client, "backed up");
   await old.cli("backup", directory);
@@ -252,7 +253,7 @@ test("a cluster that was restored from a surviving host's export continues in th
   expect((await (await newCluster()).cli("import", saved)).errors).toContain("may be missing");
 });
 
-test("a cluster that was restored from another cluster's subdirectory doesn't take over the directory", async () => {
+test("restoring from an unrelated backup in a subdirectory doesn't let a cluster take over the parent directory", async () => {
   const [owner, other, directory] = [
     await newCluster(),
     await newCluster({ CLUSTER_ID: "other" }),
@@ -274,8 +275,8 @@ async function setBack(writes: number, reports: boolean): Promise<void> {
   await host.kill();
   cpSync(directory, snapshot, { recursive: true });
   host = await runHost(directory);
-  // Without backup reports, the rollback is detected from the task counts. With them, losing a circuit is
-  // enough.
+  // If the cluster records backup reports, the rollback is detected even if only this circuit is lost.
+  // Otherwise, detection relies on task counts, so the rollback must lose some tasks too.
   await host.client.circuits.put("lost", { system: "external" });
   if (!reports) for (const seed of ["a", "b", "c"]) await addWork(host.client, seed);
   await backUp();
@@ -294,12 +295,14 @@ async function setBack(writes: number, reports: boolean): Promise<void> {
   expect(backupsIn(dir).filter((path) => path.includes("earlier-"))).toHaveLength(1);
 }
 
-test("a server's rollback loses no backup while its log is still shorter", () => setBack(0, false));
-test("a server's rollback loses no backup after its log has caught up", () => setBack(30, true));
-test("a server's rollback loses no backup after its log has caught up, even if it rejects backup reports", () =>
+test("rolling a server back to a snapshot loses no backup if its log is still shorter than the backup's", () =>
+  setBack(0, false));
+test("rolling a server back to a snapshot loses no backup, even if its log has since caught up", () =>
+  setBack(30, true));
+test("rolling a server back to a snapshot loses no backup, even if its log has caught up and it rejects backup reports", () =>
   setBack(30, false));
 
-test("a server's rollback loses no backup when the last export is damaged and the next run fails", async () => {
+test("rolling a server back to a snapshot loses no backup, even if the last export is damaged and the next run fails", async () => {
   const [{ directory }, dir, snapshot] = [await initHost(), newDirectory(), newDirectory()];
   let host = await runHost(directory);
   const backUp = (day: number) =>
@@ -324,7 +327,7 @@ test("a server's rollback loses no backup when the last export is damaged and th
 });
 
 test.each(["goes on", "is set back", "is founded anew"])(
-  "no lost data expires after an older release has written to the directory (the cluster %s)",
+  "backups of lost data are retained even if an older release has written to the directory (the cluster %s)",
   async (fate) => {
     const [{ cli, client }, directory, renewed] = [await newCluster(), newDirectory(), newDirectory()];
     if (fate === "is set back") await cli("backup", renewed);
@@ -393,7 +396,7 @@ test("an I/O error while writing a generation aborts the backup and preserves th
   expect(backupsWith(directory, work)).toEqual([directory]);
 });
 
-test("the cluster records its last backup, and the report changes no other state", async () => {
+test("the cluster records when it was last backed up, without changing any other state", async () => {
   vi.stubEnv("TROIKA_TOKEN", "root");
   onTestFinished(() => void vi.unstubAllEnvs());
   const [{ url, cli }, directory] = [await newCluster({ TROIKA_TOKENS }), newDirectory()];

@@ -81,28 +81,31 @@ test.each([
   ["its first file", "/import/files", true],
   ["its first file, and loses none", "/import/files", false],
   ["its first line", "/import$", true],
-])("an import never mixes two backups when the backup is replaced before %s", async (_, route, deletes) => {
-  const { old, folder, works } = await backedUp();
-  const { cli, client } = await newCluster();
-  if (deletes) await deleteWork(old.client, works[2]);
-  await addWork(old.client, "new");
-  let renewal: Promise<unknown> | undefined;
-  interceptRequests(async (url) => {
-    if (!new RegExp(route).test(url)) return;
-    renewal ??= old.cli("backup", folder);
-    await renewal;
-  });
-  await cli("import", folder).catch(async (error: Error) => {
-    expect([error.message, (await client.tasks.list()).items]).toEqual([
-      expect.stringContaining("Run the command again"),
-      [],
-    ]);
-    await cli("import", folder);
-  });
-  const { items } = await client.files.list();
-  expect(items).toHaveLength(3);
-  for (const { file_id, sha256 } of items) expect(await hashOfStored(client, file_id)).toBe(sha256);
-});
+])(
+  "an import never mixes two backups if the backup is replaced midway (before %s)",
+  async (_, route, deletes) => {
+    const { old, folder, works } = await backedUp();
+    const { cli, client } = await newCluster();
+    if (deletes) await deleteWork(old.client, works[2]);
+    await addWork(old.client, "new");
+    let renewal: Promise<unknown> | undefined;
+    interceptRequests(async (url) => {
+      if (!new RegExp(route).test(url)) return;
+      renewal ??= old.cli("backup", folder);
+      await renewal;
+    });
+    await cli("import", folder).catch(async (error: Error) => {
+      expect([error.message, (await client.tasks.list()).items]).toEqual([
+        expect.stringContaining("Run the command again"),
+        [],
+      ]);
+      await cli("import", folder);
+    });
+    const { items } = await client.files.list();
+    expect(items).toHaveLength(3);
+    for (const { file_id, sha256 } of items) expect(await hashOfStored(client, file_id)).toBe(sha256);
+  },
+);
 
 test("without a manifest, a truncated file aborts the import, and a missing file causes a warning", async () => {
   const [{ folder, works }, { cli, client }] = [await backedUp(), await newCluster()];
@@ -252,7 +255,7 @@ function restoreAtEnd(spy: { mockRestore(): void }): void {
   });
 }
 
-test("a repair that is interrupted still reaches the generations", async () => {
+test("a file is repaired in every generation even if the backup is interrupted", async () => {
   const { old, folder, works } = await backedUp();
   await old.cli("backup", folder);
   flipBit(firstPartIn(folder, works[0]));

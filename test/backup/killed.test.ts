@@ -7,7 +7,7 @@ import { expect, test, vi } from "vitest";
 import { troika } from "../cli/in-process.ts";
 import { addWork, newCluster, newDirectory } from "./support.ts";
 
-/** Leaves out the lock and the lease, which don't outlive their process. */
+/** Excludes the lock and the lease from the copy, because neither stays valid after its process is killed. */
 const filter = (path: string) => !path.includes("/.troika-backup");
 
 test.each(["backup.manifest.json", "founding.json"])(

@@ -1,6 +1,6 @@
 /**
- * Root takes a backup by hand in the directory of a job that runs as an ordinary user. Switching users needs
- * root.
+ * Tests what happens when root runs a manual backup in a directory that belongs to an unprivileged backup
+ * job. The test switches users, so it must run as root.
  */
 import { execFileSync } from "node:child_process";
 import { chownSync, readFileSync } from "node:fs";
@@ -11,10 +11,11 @@ import { addWork, intactFilesIn, newCluster, newDirectory } from "./support.ts";
 const JOB_USER = 61_234;
 
 test.runIf(process.geteuid?.() === 0)(
-  "both root and the job are told how to repair the directory",
+  "if root backs up into another user's directory, both users are shown the chown command that fixes it",
   async () => {
     const [{ cli, client }, directory] = [await newCluster(), newDirectory()];
-    // The job's user may be unable to read this checkout, so root loads the command first.
+    // Run a backup as root first to import the command's modules, because the job's user may be unable to
+    // read this checkout.
     await cli("backup", newDirectory());
     chownSync(dirname(directory), JOB_USER, JOB_USER);
     function job(...flags: readonly string[]) {

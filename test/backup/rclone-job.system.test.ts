@@ -88,7 +88,7 @@ describe.runIf(hasS3() && hasRclone)("the backup job", () => {
     rmSync(directory, { recursive: true });
   });
 
-  test("the backup can be restored into a second cluster with its files, and that cluster can't overwrite it", async () => {
+  test("a backup restores tasks and files into a second cluster, which can't overwrite that backup", async () => {
     const key = await client.files.upload(seededBytes("key", 200_000));
     const trace = await client.files.upload(seededBytes("trace", 70_000));
     const empty = await client.files.upload(new Uint8Array());
@@ -180,7 +180,7 @@ describe.runIf(hasS3() && hasRclone)("the backup job", () => {
       expect(backup()).toEqual(last);
     });
 
-    test("a previous backup without founding.json is set aside with its files, only once", async () => {
+    test("a previous backup that has no founding.json is set aside exactly once, along with its files", async () => {
       const last = backup();
       expect(Object.keys(last.files).length).toBeGreaterThan(3);
       rmSync(join(dir, "founding.json"), { force: true });
@@ -191,7 +191,8 @@ describe.runIf(hasS3() && hasRclone)("the backup job", () => {
       expect(statSync(kept).mode & 0o077).toBe(0);
       expect((await job({ TROIKA_URL: empty.url })).stderr).not.toContain("set aside");
 
-      // The newer backup's founding.json doesn't apply to an old export that has been copied back.
+      // Copy the old export back. It must be set aside again, because the directory's founding.json describes
+      // the newer backup, not this export.
       copyFileSync(join(kept, "backup.jsonl"), exported);
       expect((await job({ TROIKA_URL: empty.url })).stderr).toContain(kept);
       expect(partsIn(kept)).toEqual(last.files);

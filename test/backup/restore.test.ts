@@ -158,7 +158,7 @@ describe("importing a backup directory", () => {
     expect([written, await hashOfStored(client, key.file_id)]).toEqual([[], key.sha256]);
   });
 
-  test("can be abandoned after a client has written to the cluster, which then rejects further imported files", async () => {
+  test("can be abandoned if a client's write to the cluster prevents it from finishing", async () => {
     const { cli, client, cluster, keys } = await emptyCluster();
     const own = await client.files.upload(seededBytes("own", 10));
     await stopBeforeLines(cli);
@@ -172,7 +172,7 @@ describe("importing a backup directory", () => {
     expect(keys()).toEqual([expect.stringContaining(own.file_id)]);
   });
 
-  test("neither replaces nor deletes the objects that the bucket had before", async () => {
+  test("doesn't overwrite or delete objects that were already in the bucket", async () => {
     const { cli, cluster } = await emptyCluster(old.bucket);
     const before = new Map(old.bucket.objects);
     const appliedIndex = async () =>

@@ -61,7 +61,7 @@ export async function addWork(client: Client, seed: string, bytes = 3_000): Prom
   return { ...trace, task_id };
 }
 
-/** Completes the first waiting task with a result that is a file. */
+/** Completes the first pending task, uploading its result as a file. */
 export async function proveNext(client: Client, seed: string) {
   const lease = await registerAndPull(client, "blocks");
   if (lease === undefined) throw new Error("no task waits");
@@ -83,8 +83,8 @@ export async function deleteWork({ tasks }: Client, { task_id }: Work): Promise<
 }
 
 /**
- * Lists the directories that contain a backup: the current one, its generations from newest to oldest, then
- * any set aside.
+ * Lists the directories that contain a backup: first the current backup, then its generations from newest to
+ * oldest, and finally any backups that were set aside.
  */
 export function backupsIn(directory: string): readonly string[] {
   const below = (parent: string) =>
@@ -133,7 +133,7 @@ export function flipBit(path: string, at = 0): void {
   writeFileSync(path, bytes);
 }
 
-/** Strips a backup down to what releases wrote before manifests were introduced. */
+/** Converts a backup to the format of older releases, which had no manifest. */
 export function convertToLegacyBackup(directory: string): string {
   for (const name of readdirSync(directory))
     if (!["backup.jsonl", "founding.json", "files"].includes(name))

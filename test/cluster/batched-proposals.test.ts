@@ -34,7 +34,7 @@ test("clients that disconnect don't cause other clients' writes to fail", async 
   for (const replica of cluster.names) await cluster.fault(replica, "heal");
 });
 
-test("a proposal that the leader refuses does not fail the others in its call", async () => {
+test("a rejected proposal doesn't fail the other proposals in its batch", async () => {
   const command = (id: string, v = 1) => ({ v, id, type: "append-event", kind: "K", body: '{"K":{}}' });
   const proposals = [command("first"), command("from-the-future", 1_000), command("last")];
   const response = await cluster.call(await leaderOf(cluster), "/proposals", {

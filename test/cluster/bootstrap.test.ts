@@ -57,9 +57,9 @@ describe.concurrent("bootstrap", () => {
     for (let crash = 0; crash < 3; crash++) await cluster.restart();
     await ready(cluster);
     await allHealthy(cluster);
-    // The bootstrapping replica's output is unreliable here: a kill can lose its log line, or a cluster ID
-    // that it had logged but not yet stored. The other replicas only ever join under a stored ID, so check
-    // their output.
+    // Check the logs of the replicas that joined, because they only ever see a cluster ID that has been
+    // stored. The bootstrapping replica's log is unreliable: it may be killed before its line is written, or
+    // after it has logged an ID but before it has stored it.
     const joined = cluster.logs.flatMap((line) => /: joined founding_id=(\S+)/.exec(line)?.[1] ?? []);
     const hellos = await Promise.all(cluster.names.map((name) => cluster.call(name, "/peer/hello", {})));
     const stored = hellos.map(({ founding }) => (founding as Founding).founding_id);

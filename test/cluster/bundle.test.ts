@@ -2,7 +2,8 @@
 import { expect, test } from "vitest";
 import { bundleWorker } from "../support/bundle.ts";
 
-// esbuild can drop unused exports after `import * as z`, but not after `import { z }`.
+// `import { z }` would bundle all of zod's locales. esbuild can drop the unused ones only with
+// `import * as z`.
 test("the Worker bundles only zod's English messages", async () => {
   const { code } = await bundleWorker();
   expect(["Too big: expected", "Trop grand"].filter((text) => code.includes(text))).toEqual([

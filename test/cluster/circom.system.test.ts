@@ -172,7 +172,7 @@ describe("inputs are interpreted the same way as in circom", () => {
     expect(await client.tasks.submit("mul", { input: { p: -1, s: input.p } })).not.toHaveProperty("warnings");
   });
 
-  test("files and bodies may have a byte order mark, or be UTF-16", async () => {
+  test("input files and request bodies may be UTF-16 or start with a byte order mark", async () => {
     const file = caseFile("grid-input-bom.json");
     const text = readFileSync(file, "utf8");
     for (const path of [file, written(Buffer.from(text, "utf16le"))]) {
@@ -249,7 +249,7 @@ describe("circuits add", () => {
     expect((await cluster.json("/api/v1/circuits/free")).status).toBe(404);
   });
 
-  test("--public binds the last signals, and --try warns of an input that is not listed", async () => {
+  test("--public maps its inputs to the last public signals, and --try warns about an unlisted public input", async () => {
     const printed = await add(
       "listed",
       grid,

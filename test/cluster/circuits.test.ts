@@ -49,7 +49,7 @@ describe.each([...circuits.values()].map((circuit) => [circuit.name, circuit] as
       const { body } = await cluster.json<{ input_schema: { examples: readonly [object] } }>(
         `/api/v1/circuits/${name}`,
       );
-      // Also proves that the published example is a valid one.
+      // Using the published example as the input also checks that the example is valid.
       offer = await lease(name, body.input_schema.examples[0]);
       proved = await prove(prover, offer);
     });
@@ -71,7 +71,7 @@ describe.each([...circuits.values()].map((circuit) => [circuit.name, circuit] as
       expect(body.input_schema).toMatchObject({ type: "object", required: expect.any(Array) });
     });
 
-    test("proves the task's statement, and no response contains a secret", async () => {
+    test("completes a task with a valid proof, without exposing the private input", async () => {
       expect(proved.public_inputs).toEqual(offer.public_inputs);
       const { status, body } = await worker.complete(offer.lease_id, proved);
       expect([status, body.status]).toEqual([200, "completed"]);
@@ -87,7 +87,7 @@ describe.each([...circuits.values()].map((circuit) => [circuit.name, circuit] as
       expect(await groth16.verify(published.body.verifying_key, task.public_inputs, proof)).toBe(true);
     });
 
-    test("POST verify accepts its proof from any client, and refuses modified proofs", async () => {
+    test("POST /api/v1/proofs/verify accepts the real proof and rejects tampered ones", async () => {
       const check = async (submitted: {
         readonly proof: unknown;
         readonly public_inputs: readonly string[];
@@ -178,7 +178,7 @@ test("every route returns 404 for an unknown circuit", async () => {
 
 test("no log line contains a private input", () => {
   expect(cluster.logs.length).toBeGreaterThan(20);
-  // Salts, preimages and blindings are 248-bit decimals: nothing that long belongs in a log.
+  // Salts, preimages and blindings are 248-bit numbers, so a long run of digits in a log suggests a leak.
   expect(cluster.logs.filter((line) => /\d{40}/.test(line))).toEqual([]);
 });
 

@@ -50,7 +50,7 @@ describe("a single replica", () => {
     expect(await taskOf(cluster, taskId)).toMatchObject({ status: "completed", attempt: 1 });
   });
 
-  test("has all acknowledged writes after a restart", async () => {
+  test("retains all acknowledged writes across a restart", async () => {
     await write20("Kept", cluster);
     const before = await eventsAt(cluster);
     await cluster.restart();
@@ -64,7 +64,7 @@ describe("a single replica", () => {
     expect((await cluster.post("/events", event("More", {}))).body.seq).toBe(21);
   });
 
-  test("reflects its last write in the first metrics scrape after each eviction", async () => {
+  test("serves up-to-date metrics on the first scrape after each eviction", async () => {
     await submitTask(cluster);
     for (const eviction of [1, 2]) {
       await cluster.evict();
@@ -84,7 +84,7 @@ describe("five replicas", () => {
   });
   afterAll(() => cluster.stop());
 
-  test("elect one leader and apply a write at all five", async () => {
+  test("the cluster elects one leader and applies writes on every replica", async () => {
     await write20("Five", cluster);
     const leader = await leaderOf(cluster);
     const events = await eventsAt(cluster);
@@ -96,7 +96,7 @@ describe("five replicas", () => {
     }
   });
 
-  test("survive the loss of the leader and a follower, which catch up when they return", async () => {
+  test("the cluster survives losing its leader and a follower, and both catch up afterward", async () => {
     const leader = await leaderOf(cluster);
     const gone = [leader, ...cluster.names.filter((name) => name !== leader).slice(0, 1)];
     await Promise.all(gone.map((name) => cluster.fault(name, "stop")));

@@ -44,6 +44,8 @@ class Load {
   readonly #writers: readonly Promise<void>[];
 
   /**
+   * Starts three concurrent writers.
+   *
    * @param name The prefix of the idempotency keys. It must be unique, because a reused key only replays the
    *   earlier response.
    */
@@ -173,7 +175,7 @@ describe("health and status", () => {
     expect({ ...ready?.body, request_id: "" }).toEqual({ ...readyz?.body, request_id: "" });
   });
 
-  test("GET /replicas/{id}/health and /health have the fields that scripts read, in a fixed order and once each", async () => {
+  test("health responses keep the field names and order that scripts rely on", async () => {
     for (const path of ["/health", ...cluster.names.map((name) => `/replicas/${name}/health`)]) {
       const { body, text } = await healthyResponse<Record<string, object>>(cluster, path);
       const keys = ["status", "coordinator_id", "raft", "workers", "capacity", "scheduler"];
@@ -189,7 +191,7 @@ describe("health and status", () => {
     }
   });
 
-  test("GET /replicas/{id}/status shows a replica's term and log position, and GET /status the leader's", async () => {
+  test("GET /status reports the term and log position of the addressed replica, or of the leader by default", async () => {
     const leads = await leader();
     const fields = [
       [
@@ -220,11 +222,12 @@ describe("health and status", () => {
 });
 
 describe("GET /api/v1/cluster", () => {
-  test("shows the members with role, region, match index and last contact, the leader, term, quorum and failure tolerance", async () => {
+  test("reports the leader, the quorum and the state of each member", async () => {
     const leads = await leader();
     const view = await eventually("a view of a healthy group", async () => {
       const seen = await overview();
-      // After a pause of the whole process, the last contact is older for a moment.
+      // Poll until every last contact is recent, because a stall of the whole process briefly inflates these
+      // values.
       const isCurrent = seen.members.every(({ last_contact_ms_ago }) => (last_contact_ms_ago ?? 0) < 1_000);
       return seen.partition_state === "healthy" && seen.leader === leads && isCurrent && seen;
     });
@@ -264,7 +267,7 @@ describe("GET /api/v1/cluster", () => {
 });
 
 describe("POST /api/v1/cluster/members and POST …/{id}/promote", () => {
-  test("grow the cluster from three replicas to five under load, and warn about an even number of voters", async () => {
+  test("the cluster grows from three replicas to five under load, and warns while it has four voters", async () => {
     await load.during(async () => {
       await add("coordinator-4", { location_hint: "apac" });
       const learner = await cluster.json("/replicas/coordinator-4/health");
@@ -294,7 +297,7 @@ describe("POST /api/v1/cluster/members and POST …/{id}/promote", () => {
 });
 
 describe("invalid members", () => {
-  test("return 400 for an invalid name, 404 when promoting an unknown member, and 409 when adding a duplicate", async () => {
+  test("an invalid name returns 400, an unknown member returns 404, and a duplicate returns 409", async () => {
     for (const body of [{ node_id: "elsewhere" }, {}, { node_id: "coordinator-6", location_hint: "moon" }]) {
       const { status, body: response } = await cluster.post(MEMBERS, body);
       expect([status, response.code], JSON.stringify(body)).toEqual([400, "invalid-request"]);
@@ -318,7 +321,7 @@ describe("POST /api/v1/cluster/checkpoint", () => {
   const written = async (name: string): Promise<number> =>
     Number((await cluster.json(`/replicas/${name}/status`)).body.checkpoint_index);
 
-  test("makes every member write a checkpoint, and returns its last log entry", async () => {
+  test("makes every member write a checkpoint, and returns each checkpoint's log index", async () => {
     const before = Number((await cluster.json("/status")).body.applied_index);
     const { status, body, text } = await cluster.post<Checkpoints>(path, {});
     expect(status, text).toBe(200);
@@ -456,7 +459,7 @@ describe("DELETE /api/v1/cluster/members/{id}", () => {
 });
 
 describe("POST /api/v1/faults/{replica} degrade", () => {
-  test("delays and drops a member's messages: the others are not slowed down, and it catches up", async () => {
+  test("a follower with a slow, lossy link doesn't block writes, and catches up once healed", async () => {
     const leads = await leader();
     const [late = ""] = (await names()).filter((name) => name !== leads);
     const path = `/api/v1/faults/${late}`;
@@ -483,7 +486,7 @@ describe("POST /api/v1/faults/{replica} degrade", () => {
 });
 
 describe("replacing a lost replica", () => {
-  test("adds a learner of the same name, which receives the state under load; its promotion also removes the old member", async () => {
+  test("the replacement joins as a learner with the same name, and promoting it removes the old member", async () => {
     const before = await overview();
     const [lost = ""] = before.members.flatMap(({ node_id, role }) => (role === "follower" ? [node_id] : []));
     const old = before.members.find(({ node_id }) => node_id === lost)?.incarnation;
@@ -510,8 +513,8 @@ describe("replacing a lost replica", () => {
       const { body } = await cluster.json(`/replicas/${lost}/health`);
       return body.status === "healthy";
     });
-    // No replica has the first log entries any more, so the new one received a snapshot and the entries after
-    // it.
+    // Every replica has compacted the start of its log, so the new replica must have caught up from a
+    // snapshot.
     const taken = cluster.logs.filter((line) => line.includes(lost) && line.includes("snapshot: installed"));
     expect(taken).not.toEqual([]);
     const { body: own } = await cluster.json(`/replicas/${lost}/status`);

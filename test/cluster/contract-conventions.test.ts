@@ -50,7 +50,7 @@ describe("every response", () => {
     }
   });
 
-  it("may be read by clients that send no Origin", async () => {
+  it("allows any origin if the request has no Origin header", async () => {
     for (const path of ["/health", "/nowhere"]) {
       expect((await cluster.fetch(path)).headers.get("access-control-allow-origin")).toBe("*");
     }
@@ -60,7 +60,7 @@ describe("every response", () => {
     expect(preflight.headers.get("access-control-allow-headers")).toContain("idempotency-key");
   });
 
-  it("writes one log line, which contains neither body nor parameters", async () => {
+  it("is logged on one line, without the body or query string", async () => {
     await cluster.json("/api/v1/tasks?limit=3", { headers: { "x-request-id": "logged-1" } });
     // The log line travels separately from the response, so it may arrive later.
     const line = await eventually("the line", async () =>
@@ -237,14 +237,14 @@ describe("a request body", () => {
     ["null", "the body must be an object"],
     ['"x"', "the body must be an object"],
     ['{"leaves":["01"]}x', "the body is not valid JSON"],
-  ])("of %j returns 400 with an explanation", async (body, sentence) => {
+  ])("the body %j returns 400 with an explanation", async (body, sentence) => {
     const response = await cluster.post("/api/v1/tasks/merkle", body);
     expect(response.status).toBe(400);
     expect(response.body.error).toContain(sentence);
     expect(response.body.success).toBe(false);
   });
 
-  it("with invalid UTF-8 returns 400", async () => {
+  it("a body with invalid UTF-8 returns 400", async () => {
     const { status } = await cluster.json("/events", {
       method: "POST",
       body: new Uint8Array([0x7b, 0xff, 0x7d]),
@@ -252,7 +252,7 @@ describe("a request body", () => {
     expect(status).toBe(400);
   });
 
-  it("over the size limit returns 413, with or without Content-Length", async () => {
+  it("an oversized body returns 413, with or without Content-Length", async () => {
     const big = JSON.stringify({ leaves: ["01"], padding: "x".repeat(1_100_000) });
     const huge = JSON.stringify({ worker_id: "w", proof: "x".repeat(5_300_000), public_inputs: [] });
     const small = JSON.stringify({ worker_id: "w", boot_id: "b", padding: "x".repeat(300_000) });

@@ -118,7 +118,7 @@ describe("GET /events, Accept: text/event-stream", () => {
     await allHealthy(cluster);
   });
 
-  test("ends with a reason when its replica is reset, and a long poll there does not fail", async () => {
+  test("resetting a replica ends its streams, but doesn't fail its long polls", async () => {
     const [name = ""] = await followersOf(cluster);
     const stream = await openStream(cluster, `/replicas/${name}/events?after=latest`);
     const { last } = (await cluster.json(`/replicas/${name}/events?after=latest`)).body;
@@ -139,7 +139,8 @@ describe("GET /events, Accept: text/event-stream", () => {
       const text = await response.text();
       return Number(/^troika_event_streams\{[^}]*\} (\d+)$/m.exec(text)?.[1] ?? Number.NaN);
     };
-    // A disconnected client is detected only when something is written to it.
+    // Keep appending events, because the replica notices a disconnected client only when it writes to the
+    // stream.
     const gone = () =>
       eventually("no stream is open", async () => {
         await append("N", { n: 0 });
@@ -269,7 +270,7 @@ describe("?include=system", () => {
     expect(seen).toEqual(Array.from({ length: 12 }, (_, round) => `op-${round}`));
   });
 
-  test("a replica streams its local observations immediately and without an ID, even without quorum", async () => {
+  test("a replica streams its own leadership and partition events without IDs, even when it has no quorum", async () => {
     const leader = await leaderOf(cluster);
     const at = (name: string) =>
       openStream(cluster, `/replicas/${name}/events?include=system&after=latest&consistency=stale`);
@@ -316,8 +317,8 @@ describe("POST /events {event:{Ephemeral:…}}", () => {
     );
     const moved = { PlayerMove: { player_id: 1, x: 0.5, y: 1, z: 2, timestamp: 3 } };
     let sent = 0;
-    // We may have to resend, because the leader learns of a follower's open streams only from its next
-    // response.
+    // We may have to resend the event, because the leader doesn't know that a follower has open streams until
+    // that follower next responds to it.
     const send = async (): Promise<void> => {
       const reply = await cluster.post<Appended>("/events", { event: { Ephemeral: moved } });
       expect(reply.status, reply.text).toBe(200);

@@ -94,7 +94,7 @@ async function readable(cluster: Cluster, prefix = ""): Promise<readonly unknown
 }
 
 describe("GET /api/v1/cluster/export", () => {
-  test("returns events, operations, tasks and workers as JSON lines at one applied index, while clients write", async () => {
+  test("returns a consistent snapshot as JSON lines, even while clients write", async () => {
     const response = await source.fetch(EXPORT);
     expect([response.status, response.headers.get("content-type")]).toEqual([200, "application/x-ndjson"]);
     const others = Array.from({ length: 20 }, (_, nth) =>
@@ -123,7 +123,7 @@ describe("GET /api/v1/cluster/export", () => {
     expect(text).toContain('"blinding":');
   });
 
-  test("is served by any replica, and contains every write that was acknowledged before", async () => {
+  test("can be served by any replica, and includes every acknowledged write", async () => {
     for (const name of source.names) {
       const { log_index } = await postUntilAcknowledged<{ log_index: number }>(
         source,

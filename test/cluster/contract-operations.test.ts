@@ -57,7 +57,7 @@ describe("PUT /api/v1/operations/{id}", () => {
     });
   });
 
-  test("returns the first result for the same type and payload, at every replica and with fields in any order", async () => {
+  test("replays the original result for a duplicate request on any replica, regardless of field order", async () => {
     const { body: first } = await put("same", { type: "note", payload: { a: 1, b: [2] } });
     for (const prefix of everywhere()) {
       const again = await put(
@@ -178,7 +178,7 @@ describe("GET /api/v1/operations/{id}", () => {
 });
 
 describe("GET /api/v1/operations?state=&after= and …/export", () => {
-  test("paginate operations in log order, and export them as JSON lines", async () => {
+  test("operations are paginated in log order, and can be exported as JSON lines", async () => {
     for (let at = 0; at < 5; at++) await put(`listed-${at}`, { type: "listed", payload: { at } });
     const all: OperationView[] = [];
     for (let after = 0; ; ) {
@@ -212,7 +212,7 @@ describe("GET /api/v1/operations?state=&after= and …/export", () => {
 });
 
 describe.concurrent("during a partition", () => {
-  test("an operation is PENDING at the leader that appended it, and COMMITTED once a majority is back", async (context) => {
+  test("an operation stays PENDING on the leader, and becomes COMMITTED once quorum is restored", async (context) => {
     const cluster = await startClusterForTest(context, SLOW_ELECTIONS);
     const { put, get } = operationsOf(() => cluster);
     const leader = await leaderOf(cluster);
@@ -242,7 +242,7 @@ describe.concurrent("during a partition", () => {
     }
   });
 
-  test("an operation whose log entry was overwritten is unknown, and a repeated PUT commits it", async (context) => {
+  test("an operation whose log entry was overwritten returns 404, and retrying the PUT commits it", async (context) => {
     const cluster = await startClusterForTest(context, SLOW_ELECTIONS);
     const { put, get } = operationsOf(() => cluster);
     const leader = await leaderOf(cluster);
@@ -269,7 +269,7 @@ describe.concurrent("during a partition", () => {
 });
 
 describe.concurrent("504 commit-outcome-unknown", () => {
-  test("is returned if the leader appended a write before noticing that it lost quorum, and a retry applies it only once", async (context) => {
+  test("a write that the leader appended without quorum returns 504, and retrying applies it only once", async (context) => {
     const cluster = await startClusterForTest(context, SLOW_ELECTIONS);
     const { put } = operationsOf(() => cluster);
     const leader = await leaderOf(cluster);

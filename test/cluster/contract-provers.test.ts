@@ -126,7 +126,8 @@ describe("POST /api/v1/workers/{id}/pull", () => {
     const began = Date.now();
     const { status } = await (await worker("w")).pull(1, 0.4);
     expect(status).toBe(204);
-    // Allow 10%, because a replica's clock runs that much faster while it catches up after a stall.
+    // The response may arrive up to 10% early, because a replica's clock runs 10% fast while it catches up
+    // after a stall.
     expect(Date.now() - began).toBeGreaterThanOrEqual(0.9 * 400);
   });
 
@@ -240,7 +241,7 @@ describe("POST /api/v1/workers/{id}/heartbeat", () => {
     expect(Date.parse(body.leases?.[0]?.expires_at ?? "")).toBeGreaterThanOrEqual(before + 2 * LEASE_MS);
   });
 
-  test("shows the reported progress with the task while the worker holds the lease", async () => {
+  test("the task shows the reported progress until its lease ends", async () => {
     const [taskId = ""] = await submit(1);
     const prover = await worker("w");
     const { lease_id } = await prover.takeOne();
@@ -337,8 +338,8 @@ describe("POST /api/v1/leases/{id}/fail and …/release", () => {
   });
 });
 
-describe("POST /api/v1/workers/{id}/drain: a draining worker", () => {
-  test("keeps its leases and gets no more, until a new process registers", async () => {
+describe("POST /api/v1/workers/{id}/drain", () => {
+  test("a draining worker keeps its leases, but receives no new ones until it restarts", async () => {
     await submit(3);
     const prover = await worker("w", 2);
     const { lease_id, task_id } = await prover.takeOne();
@@ -406,7 +407,7 @@ describe("POST /api/v1/leases/{id}/complete, in order of precedence", () => {
     });
   });
 
-  test("2: if this lease already completed the task, the same proof is a duplicate and any other returns 409", async () => {
+  test("2: after a lease has completed its task, resending the proof succeeds and a different proof returns 409", async () => {
     const taskId = await noop();
     const holder = await prover("holder");
     const lease = await holder.takeOne();
@@ -441,7 +442,8 @@ describe("POST /api/v1/leases/{id}/complete, in order of precedence", () => {
     const taken = await second.takeOne();
     await second.complete(taken.lease_id, valid(taken));
     await cluster.post(`/api/v1/tasks/${tasks.cancelled}/cancel`, "");
-    // Deadlines are compared with the time of log entries, which lags after the whole machine was suspended.
+    // Use a long timeout. Deadlines are checked against log entry timestamps, which lag behind real time
+    // after the machine has been suspended.
     await eventually(
       "its time is over",
       async () => (await taskOf(cluster, tasks.expired)).status === "expired",
@@ -459,7 +461,7 @@ describe("POST /api/v1/leases/{id}/complete, in order of precedence", () => {
     }
   });
 
-  test("4: an invalid proof returns 422 and counts as an attempt under the current lease, but returns 409 and doesn't count under an old one", async () => {
+  test("4: an invalid proof counts as an attempt (422) only under the current lease, and otherwise returns 409", async () => {
     const taskId = await noop({ max_attempts: 2 });
     const holder = await prover("holder");
     const old = await holder.takeOne();
@@ -477,7 +479,7 @@ describe("POST /api/v1/leases/{id}/complete, in order of precedence", () => {
     ]);
   });
 
-  test("5: a valid proof through an old lease is accepted while the task is open, and the current worker is told to stop", async () => {
+  test("5: a valid proof under an old lease completes an unfinished task, and the current worker is told to stop", async () => {
     const taskId = await noop();
     const [late, holder] = [await prover("late"), await prover("holder")];
     const old = await late.takeOne();
@@ -492,7 +494,7 @@ describe("POST /api/v1/leases/{id}/complete, in order of precedence", () => {
     expect(await taskOf(cluster, taskId)).toMatchObject({ status: "completed", worker_id: "late" });
   });
 
-  test("next: grants new leases up to the free slots, only to the process that registered", async () => {
+  test("the `next` field grants new leases for the free slots, but only if the boot ID is current", async () => {
     for (let task = 0; task < 4; task++) await noop();
     const holder = await prover("holder", 2);
     const [first, second] = await holder.take(2);

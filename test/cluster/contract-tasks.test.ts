@@ -50,7 +50,7 @@ describe("POST /api/v1/tasks/{circuit}: optional fields of every submission", ()
     expect((await prover.take(2)).map(({ task_id }) => task_id)).toEqual([high, low]);
   });
 
-  test("delay_ms: the task is scheduled and shows the time from which it is available", async () => {
+  test("delay_ms: the task is scheduled, and not_before shows when it becomes available", async () => {
     const taskId = await submitTask(cluster, { delay_ms: 600_000 });
     const task = await taskOf(cluster, taskId);
     expect(task.status).toBe("scheduled");
@@ -136,7 +136,7 @@ describe("GET /api/v1/tasks/{id}", () => {
     }
   });
 
-  test("is assigned when leased, and in_progress after the first heartbeat that lists the lease", async () => {
+  test("a task is assigned once leased, and in_progress after the first heartbeat for its lease", async () => {
     const taskId = await submitTask(cluster);
     const { lease_id } = await prover.takeOne();
     const assigned = await taskOf(cluster, taskId);
@@ -392,7 +392,7 @@ describe("POST /api/v1/tasks/batch", () => {
 describe("POST /api/v1/tasks/bulk", () => {
   const bulk = (body: object) => cluster.post("/api/v1/tasks/bulk", body);
 
-  test("cancels the tasks that match a filter, after a dry run, and refuses if their number has changed", async () => {
+  test("cancels the tasks that match a filter, unless dry_run is set or expected_count is wrong", async () => {
     const tags = ["bulk-1"];
     const waiting = await Promise.all([1, 2, 3].map(() => submitTask(cluster, { tags })));
     const other = await submitTask(cluster);
@@ -502,7 +502,7 @@ describe("GET /api/v1/tasks", () => {
   });
 });
 
-test("RETENTION_MS: an old finished task is deleted even if nothing else is written, and an unfinished one is kept", async () => {
+test("RETENTION_MS: only finished tasks are deleted, even when there are no other writes", async () => {
   const short = await startCluster({ variables: { REPLICAS: "1", RETENTION_MS: "1000" } });
   try {
     await ready(short);

@@ -39,7 +39,7 @@ async function prove(size: string, wait = 0): Promise<readonly LeaseOffer[]> {
   return leases;
 }
 
-test("pauses and required labels hold tasks back, are shown, and survive a restart", async () => {
+test("a paused circuit or an unmatched label keeps a task waiting, even across a restart", async () => {
   await cli("circuits", "pause", "noop");
   const { task_id: large } = JSON.parse(
     await cli("submit", "noop", '{"data":"large"}', "--requires", "size=large", "--no-wait", "--json"),
@@ -115,7 +115,7 @@ test("a task can be found by its short ID, deleted once it has finished, and the
   expect(await prove("small")).toMatchObject([{ task_id: anew }]);
 });
 
-test("after proving, private inputs appear in no response, log, export or table, and the export can still be imported", async () => {
+test("private inputs are erased everywhere after proving, and the export can still be imported", async () => {
   const taskId = await submit("MARKED alone");
   await client().tasks.batch([{ circuit: "noop", input: { data: "MARKED in a batch" } }]);
   await client().cluster.checkpoint();

@@ -21,8 +21,8 @@ import { recordsIn } from "./storage.ts";
 const CRASHING = new URL("../support/crashing-worker.ts", import.meta.url);
 const PHASES = ["checkpoint", "send", "receive"] as const;
 /**
- * The highest step to crash at in each phase. It may exceed the phase's length, so that the last steps are
- * covered too.
+ * The upper bound for the random crash step in each phase. A bound may exceed the phase's actual number of
+ * steps, to make sure that the last steps are covered.
  */
 const STEPS: Readonly<Record<(typeof PHASES)[number], number>> = { checkpoint: 12, send: 20, receive: 40 };
 /** A replica that is this many entries behind the leader's checkpoint needs a snapshot. */

@@ -11,7 +11,8 @@ test.concurrent("deadline: the task expires, and its prover is told to stop", as
   const cluster = await startClusterForTest(context, { variables });
   const prover = new TestProver(cluster, "prover", 10);
   await prover.register();
-  // On a busy machine these requests may take seconds, and the deadline must not pass before the last one.
+  // Leave five seconds for the next three requests, which can be slow on a busy machine and must all finish
+  // before the deadline.
   const deadline = new Date(Date.now() + 5_000).toISOString();
   const working = await submitTask(cluster, { deadline });
   const { lease_id } = await prover.takeOne();

@@ -207,19 +207,19 @@ describe("an Idempotency-Key", () => {
     expect(again.headers.get("idempotency-replayed")).toBe("true");
   });
 
-  test("without a key a repeated request creates a second event", async () => {
+  test("without a key, a retried request creates a second event", async () => {
     const [first, second] = [await append(event("Twice", {})), await append(event("Twice", {}))];
     expect(second.body.seq).toBe(first.body.seq + 1);
   });
 
-  test.each(["", "with space", "x".repeat(256)])("of %j returns 400", async (key) => {
+  test.each(["", "with space", "x".repeat(256)])("the invalid key %j returns 400", async (key) => {
     const reply = await append(event("Wrong", {}), { "idempotency-key": key });
     expect(reply.status).toBe(400);
   });
 });
 
-describe("order", () => {
-  test("is the same at every replica, by sequence and by log index, without gaps", async () => {
+describe("event order", () => {
+  test("every replica returns concurrent writes in the same order, without gaps", async () => {
     const before = (await list()).count;
     const replies: (Appended & { readonly n: number })[] = [];
     const write = async (n: number) => {
@@ -247,7 +247,7 @@ describe("order", () => {
     expect(status.event_count).toBe(before + WRITES);
   });
 
-  test("lets a reader continue page by page", async () => {
+  test("paginating returns the same events as a single read", async () => {
     const all = (await list()).events;
     const pages: unknown[] = [];
     for (let after = 0; ; ) {

@@ -1,6 +1,6 @@
 /**
- * Causes one failure of each kind under a light, mixed load, and checks that all guarantees of the contract
- * hold. Benchmarks measure how long the group takes to recover.
+ * Injects each kind of failure under a light, mixed load, and checks that the API's guarantees still hold.
+ * Recovery time is measured by the benchmarks, not here.
  */
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { type Findings, startLoad } from "../support/load/load.ts";
@@ -60,8 +60,8 @@ async function survives(
     if (typeof count === "number") expect(count, what).toBeGreaterThan(0);
 }
 
-describe("no event, operation, task or stream message is lost or duplicated when", () => {
-  test("the leader is stopped, and another one leads until it is back", async () => {
+describe("no event, operation, task or stream message is lost or duplicated", () => {
+  test("when the leader is stopped and another replica takes over", async () => {
     const before = await leaderOf(cluster);
     await survives(
       "stop",
@@ -73,7 +73,7 @@ describe("no event, operation, task or stream message is lost or duplicated when
     );
   });
 
-  test("the leader is isolated from the other replicas, but clients still reach it", async () => {
+  test("when the leader is isolated from its peers but still reachable by clients", async () => {
     const before = await leaderOf(cluster);
     await survives(
       "isolate",
@@ -85,14 +85,14 @@ describe("no event, operation, task or stream message is lost or duplicated when
     );
   });
 
-  test("the leader is reset and loses its memory", async () => {
+  test("when the leader is reset and loses its in-memory state", async () => {
     const before = await leaderOf(cluster);
     await survives("reset", () => cluster.fault(before, "reset"));
     const started = new RegExp(`replica=${before} replica: started last_index=[1-9]`);
     expect(cluster.logs.filter((line) => started.test(line)).length).toBeGreaterThan(0);
   });
 
-  test("a follower is stopped, and has to catch up when it returns", async () => {
+  test("when a follower is stopped and later has to catch up", async () => {
     const leader = await leaderOf(cluster);
     const [follower = ""] = cluster.names.filter((name) => name !== leader);
     await survives(
@@ -102,7 +102,7 @@ describe("no event, operation, task or stream message is lost or duplicated when
     );
   });
 
-  test("all replicas are reset at once", async () => {
+  test("when all replicas are reset simultaneously", async () => {
     await survives("all", async () => {
       await Promise.all(cluster.names.map((name) => cluster.fault(name, "reset")));
     });

@@ -73,39 +73,39 @@ const pointsOf = (proved: Proved) => proved.proof as unknown as Points;
 describe("a proof that is invalid for the task returns 422 and counts as an attempt", () => {
   const otherTask = merkleFixture();
 
-  test("a proof of another task, with that task's signals or this task's", async () => {
+  test("rejects another task's proof, with either task's public signals", async () => {
     const { proof, public_inputs } = otherTask;
     await expectRefused(await lease(), { proof, public_inputs });
     const offer = await lease();
     await expectRefused(offer, { proof, public_inputs: offer.public_inputs });
   });
 
-  test("a proof of random numbers or random points", async () => {
+  test("rejects a proof made of arbitrary numbers or curve points", async () => {
     const { proof } = otherTask;
     const random = ["7", "11", "1"];
     const first = await lease();
     const made = { ...proof, pi_a: random, pi_c: random };
     await expectRefused(first, { proof: made, public_inputs: first.public_inputs });
-    // (1, 2) is the generator, so on the curve and in the subgroup.
+    // (1, 2) is the generator, so these points pass the curve and subgroup checks.
     const second = await lease();
     const points = { ...proof, pi_a: ["1", "2", "1"], pi_c: ["1", "2", "1"] };
     await expectRefused(second, { proof: points, public_inputs: second.public_inputs });
   });
 
-  test("a proof for the same leaf at another index of the tree", async () => {
+  test("rejects a proof for an identical leaf at a different index", async () => {
     const offer = await lease({ leaves: ["f00d", "f00d"], leaf_index: 0 });
     const moved = await prove(prover, { ...offer, input: { ...offer.input, leaf_index: 1 } });
     expect(moved.public_inputs[0]).toBe(offer.public_inputs[0]);
     await expectRefused(offer, moved);
   });
 
-  test("a proof for another leaf with the signals of the right one", async () => {
+  test("rejects a proof for a different leaf, even with the correct public signals", async () => {
     const offer = await lease({ leaves: ["f00d", "beef"], leaf_index: 0 });
     const other = await prove(prover, { ...offer, input: { ...offer.input, leaf_index: 1 } });
     await expectRefused(offer, { proof: other.proof, public_inputs: offer.public_inputs });
   });
 
-  test("a proof with a signal to which the field order was added", async () => {
+  test("rejects a public signal that is offset by the field order", async () => {
     const offer = await lease();
     const proved = await prove(prover, offer);
     const publicInputs = proved.public_inputs.map((signal, at) =>
@@ -114,14 +114,14 @@ describe("a proof that is invalid for the task returns 422 and counts as an atte
     await expectRefused(offer, { ...proved, public_inputs: publicInputs });
   });
 
-  test("a truncated proof", async () => {
+  test("rejects a truncated proof", async () => {
     const offer = await lease();
     const proved = await prove(prover, offer);
     const { pi_a, pi_b } = pointsOf(proved);
     await expectRefused(offer, { ...proved, proof: { pi_a, pi_b } });
   });
 
-  test("a proof with one flipped bit; the correct proof is accepted afterwards", async () => {
+  test("rejects a proof with one flipped bit, and accepts the correct proof afterward", async () => {
     const offer = await lease();
     const proved = await prove(prover, offer);
     const { pi_a } = pointsOf(proved);
@@ -153,12 +153,12 @@ describe("a proof that is invalid for the task returns 422 and counts as an atte
     ["further fields", { ...otherTask.proof, more: true }],
     ["a megabyte of digits", { ...otherTask.proof, pi_a: ["1".repeat(1_000_000), "2", "1"] }],
     ["an own field called toString", { ...otherTask.proof, toString: 1 }],
-  ])("a malformed proof: %s", async (_, proof) => {
+  ])("rejects a malformed proof: %s", async (_, proof) => {
     const offer = await lease();
     await expectRefused(offer, { proof, public_inputs: offer.public_inputs });
   });
 
-  test("a proof that is nested too deeply for a recursive parser", async () => {
+  test("rejects a proof that is nested too deeply for a recursive parser", async () => {
     const offer = await lease();
     const nested = `${"[".repeat(100_000)}${"]".repeat(100_000)}`;
     const body = `{"worker_id":"forger","proof":${nested},"public_inputs":${nested}}`;
@@ -175,7 +175,7 @@ describe("a proof that is invalid for the task returns 422 and counts as an atte
     ["leading zeros", (right) => right.map((signal) => `0${signal}`)],
     ["another order", (right) => right.toReversed()],
     ["an object", (right) => ({ ...right, length: 3 })],
-  ])("malformed public signals: %s", async (_, signals) => {
+  ])("rejects malformed public signals: %s", async (_, signals) => {
     const offer = await lease();
     await expectRefused(offer, {
       proof: otherTask.proof,
@@ -183,7 +183,7 @@ describe("a proof that is invalid for the task returns 422 and counts as an atte
     });
   });
 
-  test("the task fails if that was its last attempt", async () => {
+  test("an invalid proof on the last attempt fails the task", async () => {
     const offer = await lease({ max_attempts: 1 });
     const { status } = await forger.complete(offer.lease_id, { proof: {}, public_inputs: [] });
     expect(status).toBe(422);

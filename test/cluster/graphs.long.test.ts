@@ -10,7 +10,10 @@ import { type Cluster, eventually, followersOf, leaderOf, startClusterForTest } 
 const TREE = Number(process.env.TREE ?? 40);
 const EDGES = Number(process.env.EDGES ?? 300);
 const FAN_IN = 3;
-/** Only the second pool has these labels, so the first cannot finish the tree before the export. */
+/**
+ * Labels that the top of the task tree requires. Only the restored cluster's pool has them, so the tree can't
+ * finish before the export.
+ */
 const RESTORED = { cluster: "restored" };
 const TIMEOUT_MS = 60_000 + 400 * TREE + 40 * EDGES;
 
@@ -44,7 +47,7 @@ function startPool({ url }: Cluster, labels = {}): () => Promise<void> {
   return stop;
 }
 
-test("a tree completes without its submitter, through leader failures, a snapshot, and an export and import", {
+test("a task tree completes unattended despite leader failures, a snapshot and a restore into a new cluster", {
   timeout: TIMEOUT_MS,
 }, async (context) => {
   const variables = {

@@ -11,8 +11,9 @@ import { type RuntimeOptions, startRuntime } from "../../testing/runtime.ts";
 import { bundleWorker } from "../support/bundle.ts";
 
 /**
- * The Worker that simulates Cloudflare's production behavior. It is used when `PRODUCTION` is set in
- * `variables` or the environment, to a JSON object with the conditions from test/support/production-rules.ts.
+ * The Worker that simulates Cloudflare's production behavior. To use it, set `PRODUCTION` in `variables` or
+ * the environment. The value is a JSON object with the conditions to simulate (see
+ * test/support/production-rules.ts).
  */
 const PRODUCTION_WORKER = new URL("../support/production-worker.ts", import.meta.url);
 

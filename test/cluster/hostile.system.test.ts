@@ -16,7 +16,8 @@ afterAll(() => cluster.stop());
 it("fuzzed requests receive a documented response, cause no server errors, and change nothing when rejected", async () => {
   const { statuses, findings } = await sendAll(cluster, hostileRequests(SEED, REQUESTS));
   expect(findings).toEqual([]);
-  // It would prove nothing if all of them were refused for the same reason.
+  // Check that the responses vary. The test would prove nothing if every request were rejected for the same
+  // reason.
   expect(Object.keys(statuses).length).toBeGreaterThan(5);
   expect((statuses[200] ?? 0) + (statuses[202] ?? 0)).toBeGreaterThan(10);
   expect(statuses[400]).toBeGreaterThan(30);

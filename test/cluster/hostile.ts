@@ -80,7 +80,8 @@ const nasty = fc.constantFrom(...NASTY);
 function oneString({ pattern, format }: Schema): fc.Arbitrary<unknown> {
   if (format === "uuid") return fc.uuid();
   if (format === "date-time") return fc.date({ noInvalidDate: true }).map((date) => date.toISOString());
-  // Allow only one new member name. A cluster that grew to thirty would be slow for unrelated reasons.
+  // Generate only one new member name. Otherwise the fuzzer could grow the cluster to thirty members, which
+  // would only slow the run down.
   if (pattern !== undefined && new RegExp(pattern).test("coordinator-4") && !new RegExp(pattern).test("w"))
     return fc.constantFrom("coordinator-2", "coordinator-4");
   if (pattern !== undefined) {
@@ -303,7 +304,7 @@ async function stateOf(cluster: Cluster, until: number): Promise<string> {
       tags,
     ]),
     workers.body.items.map(({ heard_ms_ago: _, ...worker }) => worker),
-    // Any log entry deletes expired operations, so these are not compared.
+    // Skip operations that may expire during the run, because any new log entry deletes expired operations.
     operations.body.items.filter(({ expires_at }) => Date.parse(String(expires_at)) > until),
     status.body.event_count,
     // Ignore which member is the leader, because an election can happen at any time.
@@ -340,8 +341,8 @@ function difference(before: string, after: string): string {
 }
 
 /**
- * Sends the requests one after the other. Returns a finding for each wrong response and each refused request
- * that changed the state.
+ * Sends the requests sequentially. Reports a finding for each unexpected response, and for each rejected
+ * request that changed the state.
  */
 export async function sendAll(cluster: Cluster, requests: readonly HostileRequest[]): Promise<Findings> {
   const statuses: Record<string, number> = {};
@@ -367,7 +368,8 @@ export async function sendAll(cluster: Cluster, requests: readonly HostileReques
     if (status >= 400 && !problem) findings.push(`${shown}: ${status} is no problem: ${text.slice(0, 300)}`);
     if (declared !== undefined && !declared.has(status))
       findings.push(`${shown}: ${status} ${String(code)} is not declared`);
-    // If a successful read changed the state, the next refused request shows it.
+    // Skip the state comparison after a successful read. If the read did change the state, the comparison for
+    // the next rejected request reveals it.
     if (method === "GET" && status < 400) continue;
     const after = await stateOf(cluster, until);
     if (status >= 400 && status !== 504 && !OUTCOMES.has(code) && after !== before)

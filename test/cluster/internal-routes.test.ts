@@ -166,7 +166,7 @@ describe("requests to routes that only replicas may call", () => {
     ["in absolute form, with this host", (path) => `${cluster.url}${path}`],
     ["under the API", (path) => `/api/v1${path}`],
     ["under the API of a replica", (path) => `/replicas/${victim}/api/v1${path}`],
-  ])("%s return 404", async (_, address) => {
+  ])("an internal path %s returns 404", async (_, address) => {
     const headers = {
       "content-type": "application/json",
       "x-troika-replica": victim,
@@ -182,13 +182,13 @@ describe("requests to routes that only replicas may call", () => {
     }
   });
 
-  test("have changed nothing at any replica", async () => {
+  test("the forged requests leave every replica unchanged", async () => {
     expect(await standing()).toEqual(before);
     expect(await taskOf(cluster, taskId)).toMatchObject({ status: "assigned", attempts_spent: 0 });
     expect(cluster.logs.filter((line) => / fault: /.test(line))).toEqual([]);
   });
 
-  test("work when a replica receives them directly", async () => {
+  test("the same requests succeed when sent directly to a replica", async () => {
     const hello = await cluster.call(victim, "/peer/hello", {});
     expect(`${hello.name}.${hello.incarnation}`).toBe(identities.get(victim));
     const lastLog = { term: TERM, index: 99 };

@@ -51,7 +51,7 @@ describe("without client traffic, the leader remains stable and no invocation ex
       INVOCATION_SUBREQUESTS: "1000000",
       INVOCATION_MS: "250",
     },
-  ])("on $by", async ({ limit, INVOCATION_SUBREQUESTS, INVOCATION_MS }) => {
+  ])("when invocations are limited by $by", async ({ limit, INVOCATION_SUBREQUESTS, INVOCATION_MS }) => {
     const variables = {
       HEARTBEAT_MS: String(HEARTBEAT_MS),
       SLEEP_AFTER_MS: "0",
@@ -67,7 +67,7 @@ describe("without client traffic, the leader remains stable and no invocation ex
       const seen = await quietTime(cluster, follower);
       expect(new Set(seen.map((each) => JSON.stringify(each))).size).toBe(1);
       expect(seen[0]?.leader).toBe(leader);
-      // In a single invocation, the heartbeats would exceed the limit.
+      // Sanity check: these heartbeats would exceed the limit if a single invocation sent them all.
       expect((FOLLOWERS * QUIET_MS) / HEARTBEAT_MS).toBeGreaterThan(limit + SLACK);
       const most = await metric(cluster, leader, "troika_invocation_subrequests_max");
       expect(most).toBeGreaterThan(0);

@@ -178,7 +178,7 @@ async function searchAndChange(client: Client, count: number, began: number, pri
     [{ worker_id: "rare" }, RARE],
     [{ tag: "rare" }, RARE],
     [{ created_before: at(RARE) }, RARE],
-    // The real task is the newest.
+    // The bound is exclusive, so this matches RARE - 1 copies plus the real task, which is the newest.
     [{ created_after: at(count - RARE) }, RARE],
   ] as const;
   const listed = [...filters, [{ id: idOf(began, 0) }, 1], [{ unmatched: true }, 0]] as const;
@@ -222,7 +222,7 @@ export async function longHistory(count: number, print: Print): Promise<void> {
     const client = createClient({ url: workerd.url, retry_for_ms: 0 });
     const began = Date.now() - count - 60_000;
     const realId = await completedTask(client);
-    // A read makes each replica apply everything, so all checkpoints are equal.
+    // Reading from each replica forces it to apply the entire log, so that all checkpoints are identical.
     for (const name of [FILLED, ...COPIES])
       await createClient({ url: `${workerd.url}/replicas/${name}` }).tasks.get(realId);
     await client.cluster.checkpoint();

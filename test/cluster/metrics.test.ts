@@ -118,7 +118,7 @@ function count(from: ReadonlyMap<string, Family>, family: string, labels = ""): 
 }
 
 describe("the metrics after some tasks", () => {
-  it("all have a type and a help text", () => {
+  it("every metric has a type and help text", () => {
     expect(leaders.size).toBeGreaterThan(40);
     for (const [name, { type, help }] of leaders) {
       expect([name, type]).toEqual([name, expect.stringMatching(/^(counter|gauge|histogram)$/)]);
@@ -126,12 +126,12 @@ describe("the metrics after some tasks", () => {
     }
   });
 
-  it("match docs/reference/metrics.md, which `npm run docs` generates", async () => {
+  it("the metrics match docs/reference/metrics.md, which `npm run docs` generates", async () => {
     const page = await readFile(new URL("../../docs/reference/metrics.md", import.meta.url), "utf8");
     expect(page).toBe(await metricsPage(await (await cluster.fetch("/metrics")).text()));
   });
 
-  it("count each task's submission, attempts and result once on every replica", async () => {
+  it("every replica records each task's queue wait and proving time exactly once", async () => {
     for (const name of cluster.names) {
       const own = families(await (await cluster.fetch(`/replicas/${name}/metrics`)).text());
       expect([name, count(own, "troika_queue_wait_seconds")]).toEqual([name, 2]);
@@ -142,7 +142,7 @@ describe("the metrics after some tasks", () => {
     ).toBeGreaterThan(0.05);
   });
 
-  it("count the router's requests by route and its verifications by result", () => {
+  it("the router counts requests by route and verifications by result", () => {
     const verified = (valid: boolean) =>
       count(leaders, "troika_verification_seconds", `{circuit="merkle",valid="${valid}"}`);
     // The duplicate proof counts too, because it is verified before it is recognized as a duplicate.
@@ -151,7 +151,7 @@ describe("the metrics after some tasks", () => {
     expect(count(leaders, "http_request_duration_seconds", labels)).toBe(3);
   });
 
-  it("estimate the memory of the state, which grows with its records", async () => {
+  it("coordinator_state_bytes grows as records are added", async () => {
     const node = await leaderOf(cluster);
     const bytes = async () =>
       families(await (await cluster.fetch("/metrics")).text())
@@ -168,7 +168,7 @@ describe("the metrics after some tasks", () => {
 });
 
 describe("GET /metrics and GET /replicas/{id}/metrics", () => {
-  it("contain every metric that the contract lists, at every replica", async () => {
+  it("every replica exports all the metrics in the API contract", async () => {
     for (const name of cluster.names) {
       const text = await (await cluster.fetch(`/replicas/${name}/metrics`)).text();
       for (const metric of [
@@ -219,7 +219,7 @@ describe("GET /metrics and GET /replicas/{id}/metrics", () => {
     }
   });
 
-  it("include each follower's lag on the leader, and the router's own counters", async () => {
+  it("the leader's metrics include each follower's lag and the router's counters", async () => {
     const text = await (await cluster.fetch("/metrics")).text();
     const leader = await leaderOf(cluster);
     for (const name of cluster.names) {
@@ -231,7 +231,7 @@ describe("GET /metrics and GET /replicas/{id}/metrics", () => {
     expect(own).toContain("# TYPE http_requests_total counter");
   });
 
-  it("contain commit latency as cumulative buckets", async () => {
+  it("commit latency is exported as cumulative histogram buckets", async () => {
     await cluster.post("/events", { event: { Critical: { A: {} } } });
     const text = await (await cluster.fetch("/metrics")).text();
     const counts = Array.from(
@@ -245,7 +245,7 @@ describe("GET /metrics and GET /replicas/{id}/metrics", () => {
     );
   });
 
-  it("count rejected commands identically on every replica", async () => {
+  it("every replica reports the same number of rejected commands", async () => {
     const failed = async (name: string) => {
       const text = await (await cluster.fetch(`/replicas/${name}/metrics`)).text();
       return Number(/^consensus_operations_failed\{.*\} (\d+)$/m.exec(text)?.[1]);
@@ -266,7 +266,7 @@ describe("alert rules and dashboard", () => {
       ),
     );
 
-  it("use only metrics that the replicas export, including work done between the last scrape and hibernation", async () => {
+  it("every metric that they query is exported, and counters survive hibernation", async () => {
     const sum = (replicas: readonly ReadonlyMap<string, Family>[], family: string, part = "_count"): number =>
       replicas
         .flatMap((replica) => [...(replica.get(family)?.samples ?? [])])

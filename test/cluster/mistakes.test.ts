@@ -1,6 +1,6 @@
 /**
- * Ordinary mistakes with the HTTP API get an error that names the cause and the fix, without quoting private
- * values.
+ * Tests that common mistakes with the HTTP API produce an error that explains the cause and the fix, without
+ * quoting private values.
  */
 import { afterAll, beforeAll, expect, onTestFinished, test, vi } from "vitest";
 import type { ProblemBody } from "../../src/api/problem.ts";
@@ -61,7 +61,7 @@ test.each([
   [`{"leaves":["${PRIVATE}",]}`, "trailing comma"],
   [`{"leaves":["${PRIVATE} "]}`, 'leaves[0] contains " "'],
   ['{"leaves":["1"],"priority":"5"}', "priority must be a number, not a string"],
-])("the body %j is explained", async (body, fact) => {
+])("returns a helpful error for the body %j", async (body, fact) => {
   expect(await send(SUBMIT, body)).toMatchObject(error("invalid-request", fact));
 });
 
@@ -89,11 +89,11 @@ test.each([
   ["null", "check that the submission succeeded"],
   ["019b5f3a", "use the full ID"],
   ["merkle", "send POST"],
-])("the task ID %s gets a hint", async (id, hint) => {
+])("returns a hint for the malformed task ID %s", async (id, hint) => {
   expect((await send(`GET /api/v1/tasks/${id}`)).http_hint).toContain(hint);
 });
 
-test("a suggestion doesn't reveal a circuit that the token excludes, and routes stay out of the detail", async () => {
+test("an unknown-circuit error doesn't suggest a circuit that the token can't access", async () => {
   expect(await send("GET /api/v1/circuits/solvnet", undefined, "Bearer ann")).toMatchObject({
     detail: "there is no circuit solvnet",
     http_hint: expect.stringContaining("GET /api/v1/circuits"),
@@ -105,7 +105,7 @@ test.each([
   ["Bearer ", "the token is empty"],
   ["Bearer $TROIKA_TOKEN", "unexpanded variable"],
   [`Bearer Bearer ${PRIVATE}`, "contains spaces"],
-])("the Authorization header %j is explained", async (header, fact) => {
+])("returns a helpful error for the Authorization header %j", async (header, fact) => {
   expect(await send("GET /api/v1/tasks", undefined, header)).toMatchObject(error("unauthorized", fact));
 });
 
@@ -123,7 +123,7 @@ test.each([
   ["POST /api/v1/tasks/batch", 'wrap the list in {"items"', "[]"],
   ["POST /api/v1/files", "to upload a file", "--x\r\nContent-Disposition: form-data"],
   ["PATCH /api/v1/tasks/019b5f3a-0000-7000-8000-00000000c41d", "can't be edited", "{}"],
-])("a misuse of %s gets the advice %j", async (request, advice, body) => {
+])("misusing %s returns an error containing %j", async (request, advice, body) => {
   expect((await send(request, body)).detail).toContain(advice);
 });
 
@@ -159,12 +159,12 @@ test.each<[string, () => Promise<unknown>]>([
         signal: AbortSignal.timeout(10_000),
       }),
   ],
-])("a wrong argument in JavaScript is explained: %s", async (fact, call) => {
+])("the JavaScript client throws a helpful error for a wrong argument: %s", async (fact, call) => {
   await expect(call()).rejects.toThrow(fact);
 });
 
 test.each(["GET", "DELETE"])(
-  "%s of a file recognizes a task ID, unless the task is hidden",
+  "%s /api/v1/files/{id} points out that the ID is a task ID, unless the token can't see that task",
   async (method) => {
     const { task_id } = await submit({ input: {} }, "solvent");
     const request = `${method} /api/v1/files/${task_id}`;
@@ -175,7 +175,7 @@ test.each(["GET", "DELETE"])(
   },
 );
 
-test("a missing Bearer is explained only once", async () => {
+test("the error for a missing Bearer prefix has no redundant http_hint", async () => {
   expect(await send("GET /api/v1/tasks", undefined, PRIVATE)).not.toHaveProperty("http_hint");
 });
 
@@ -185,7 +185,7 @@ test("the status filter accepts the spelling canceled", async () => {
   expect(await send("GET /api/v1/tasks?status=failed,canceled")).toMatchObject({ items: [{ task_id }] });
 });
 
-test("a remote server without HTTPS is reported once, before the first retry", async () => {
+test("the client warns once, before its first retry, if a remote server doesn't use HTTPS", async () => {
   const steps: string[] = [];
   const warn = vi.spyOn(console, "warn").mockImplementation((text) => steps.push(text));
   onTestFinished(() => warn.mockRestore());
@@ -200,7 +200,7 @@ test("a remote server without HTTPS is reported once, before the first retry", a
 test.each([
   [{ P: 1 }, 'has "P"; names are case-sensitive'],
   [{}, "inline"],
-])("the public input that is missing from %j is explained", (input, fact) => {
+])("throws a helpful error if a public input is missing from %j", (input, fact) => {
   const circuit = { signals: [{ name: "p", from: "input", count: 1 }], artifacts: {} };
   expect(() => circuitStatement(circuit as never, 97n, { input, context: "1" } as never)).toThrow(fact);
 });
@@ -211,7 +211,7 @@ async function withWorker(run: () => Promise<void>): Promise<void> {
   await run().finally(() => send("DELETE /api/v1/workers/w"));
 }
 
-test("a waiting task distinguishes having no pool from having no pool for its circuit", async () => {
+test("a task's waiting reason shows whether no pool is connected or no worker supports its circuit", async () => {
   const { task_id } = await client.tasks.submit("solvent", { input: {} });
   const reason = async () => (await client.tasks.get(task_id)).waiting?.reason;
   expect(await reason()).toContain("No pool is connected");

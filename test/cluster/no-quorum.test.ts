@@ -139,7 +139,7 @@ describe("with two of three replicas stopped", () => {
     expect((await cluster.fetch("/metrics")).status).toBe(200);
   });
 
-  test("they stay stopped when the processes restart", async () => {
+  test("stopped replicas stay stopped when the processes restart", async () => {
     await cluster.restart();
     await unready();
     for (const name of stopped) {
@@ -150,7 +150,7 @@ describe("with two of three replicas stopped", () => {
     expect(body).toEqual({ events: [{ Critical: { Kept: {} } }], count: 1 });
   });
 
-  test("the cluster recovers once they are started, and no rejected write appears", async () => {
+  test("the cluster recovers once the replicas are started, and no rejected write takes effect", async () => {
     for (const name of stopped) await cluster.fault(name, "start");
     await ready(cluster);
     await allHealthy(cluster);
@@ -169,8 +169,8 @@ describe("a stopped replica", () => {
   test("does not interrupt writes and reads", async () => {
     const leader = await leaderOf(cluster);
     await cluster.fault(leader, "stop");
-    // On a busy machine, the election can outlast one request. test/failover checks its duration in virtual
-    // time.
+    // Retry the write, because on a busy machine the first request can time out before the election ends.
+    // test/failover checks the election's duration in virtual time.
     const body = await postUntilAcknowledged(cluster, "/events", event("WithTwo", {}), "with-two");
     expect(body.success).toBe(true);
     expect(await eventKinds()).toContain("WithTwo");

@@ -95,7 +95,7 @@ describe("numbers", () => {
       expect((await inputFiles(url, ids)).map(exactValueOf)).toEqual(texts.map(exactValueOf));
   });
 
-  test("inputs that differ in their last digit are different tasks, and a raw worker reads each", async () => {
+  test("large numbers that differ only in their last digit create separate tasks, and reach an HTTP worker intact", async () => {
     const inputs = ['{"wei":1234567890123456789}', '{"wei":1234567890123456790}'];
     for (const input of inputs) expect((await submit("raw", `{"input":${input}}`)).status).toBe(202);
     const again = await client().tasks.submit("raw", {
@@ -119,7 +119,7 @@ describe("numbers", () => {
   });
 
   test.each([true, false])(
-    "a function with exact_numbers %s gets a BigInt or a warning",
+    "a prover function receives large numbers as BigInts, or the pool warns of lost precision (exact_numbers: %s)",
     async (exactNumbers) => {
       const input = `{"max":18446744073709551615,"round":10000000000000000000,"small":7,"flag":${exactNumbers}}`;
       const { body } = await submit("function", `{"input":${input}}`);
@@ -151,7 +151,7 @@ describe("numbers", () => {
     },
   );
 
-  test("a large number in place of the input is refused", async () => {
+  test("an input that is a large number instead of an object is rejected", async () => {
     expect((await submit("program", '{"input":1e400}')).body.detail).toContain("input must be an object");
   });
 });
@@ -283,7 +283,7 @@ test.each([
   },
 );
 
-test("a likely misspelling causes only a warning if ignoring it loses nothing", async () => {
+test("a possibly misspelled field causes only a warning if it is safe to ignore", async () => {
   const { status, body } = await submit("program", { input: { chain: 2 }, input_id: 5, file: null });
   expect([status, body.warnings]).toEqual([202, [expect.any(String), expect.any(String)]]);
 });

@@ -43,7 +43,8 @@ test("reading the overview doesn't wake an idle cluster, even after its replicas
   await eventually("the cluster is idle", async () => (await overview()).asleep);
   const { leader, applied_index } = await overview();
   for (const name of cluster.names) {
-    // Load the replica first. It may have been evicted already, and can't be evicted twice.
+    // Load the replica first, because it may have been evicted already, and only a loaded replica can be
+    // evicted.
     await overview(`/replicas/${name}`);
     await cluster.evict(name);
   }
@@ -88,7 +89,8 @@ test("the overview shows a healthy cluster's replicas, queue and workers", async
   const since = Date.parse(seen.leader_since ?? "");
   expect(since).toBeLessThanOrEqual(Date.parse(seen.now));
   const appliedAt = Date.parse(seen.applied_at ?? "");
-  // Compare two log timestamps, because log time can lag behind the wall clock after a replica stalls.
+  // Use the task's log timestamp as the lower bound instead of the wall clock, because log time can lag after
+  // a replica stalls.
   const { created_at } = await taskOf(cluster, taskId);
   expect(appliedAt).toBeGreaterThanOrEqual(Date.parse(created_at));
   expect(appliedAt).toBeLessThanOrEqual(Date.parse(seen.now));

@@ -29,7 +29,7 @@ beforeAll(async () => {
 });
 afterAll(() => cluster.stop());
 
-/** The cluster as the holder of this token sees it. */
+/** Returns a wrapper around the cluster that authenticates requests with the named token. */
 function as(name: Name): Cluster {
   const authorization = `Bearer token-of-${name}`;
   const json: Cluster["json"] = (path, init = {}) =>

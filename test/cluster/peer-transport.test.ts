@@ -155,7 +155,7 @@ describe.each([
   ["objects", startObjects],
   ["Workers", startWorkers],
   ["processes", startProcesses],
-])("between %s, a transport", (_, startAll) => {
+])("the peer transport between %s", (_, startAll) => {
   let url: string;
   let ends: readonly (() => void)[];
   beforeAll(async () => {

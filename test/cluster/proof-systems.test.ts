@@ -58,7 +58,7 @@ test.each(SCHEMES)(
   },
 );
 
-test("a circuit without signals completes, although older pools leave the empty list out", async () => {
+test("a task without public signals completes even if the pool omits public_inputs, as older pools do", async () => {
   const { verifying_key, proof } = recorded("nopub");
   await client.circuits.put("none", { system: "groth16", verifying_key, signals: [] });
   await client.tasks.submit("none", { input: {} });
@@ -68,7 +68,7 @@ test("a circuit without signals completes, although older pools leave the empty 
   });
 });
 
-test("a circuit that accepts RISC Zero before 3.1 shows a warning, which is not stored", async () => {
+test("responses warn about a circuit that accepts RISC Zero versions before 3.1, but exports omit the warning", async () => {
   const definition = { system: "risc0", image_id: `0x${"ab".repeat(32)}` } as const;
   const warned = (response: unknown) => JSON.stringify(response).includes("3.1 fixes");
   expect(warned(await client.circuits.put("new", { ...definition, versions: ["3.1"] }))).toBe(false);
@@ -99,7 +99,7 @@ test("during concurrent verification, a bad proof or a disconnecting client does
   expect((await Promise.all(staying)).map(({ body }) => body.valid)).toEqual(staying.map((_, n) => n !== 1));
 });
 
-test("4,096 signals are registered, submitted in a batch, verified, exported and imported", async () => {
+test("a circuit with 4,096 public signals works from registration through export and import", async () => {
   const { key, prove } = trapdoor(SIGNALS_MAX);
   const publicInputs = Array<string>(SIGNALS_MAX).fill(String(FIELD_ORDER - 1n));
   const signals = publicInputs.map((equals, i) => ({ name: `s${i}`, equals }));
@@ -108,7 +108,7 @@ test("4,096 signals are registered, submitted in a batch, verified, exported and
     verifying_key: { ...key },
     signals,
   } satisfies CircuitDefinition);
-  // The inputs are tiny, but together the statements are too large for one log row.
+  // The inputs are tiny, but the tasks' public signals together are too large for one log row.
   const { items } = await client.tasks.batch(
     Array.from({ length: 7 }, (_, n) => ({ circuit: "large", input: { n } })),
   );

@@ -76,7 +76,7 @@ describe.skipIf(!hasPython)("the Python examples", { timeout: 120_000 }, () => {
     });
   });
 
-  test("heartbeats keep a lease through a failover, canceling stops the proof, and SIGTERM releases the task", async () => {
+  test("the worker keeps its lease during a failover, stops a canceled proof, and releases its task on SIGTERM", async () => {
     const worker = python("worker.py", "factors");
     const submitted = async (nonce: number): Promise<string> =>
       (await client.tasks.submit("factors", { input: { n: ENDLESS, nonce } })).task_id;

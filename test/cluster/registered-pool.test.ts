@@ -132,7 +132,8 @@ test("pools fetch the circuit list only when it changes, so that the cluster can
   };
   const reads = () => cluster.logs.filter((line) => line.includes("path=/api/v1/circuits ")).length;
   expect(reads()).toBeGreaterThan(0);
-  // One more fetch may follow the last change. Wait for four of the pool's polling intervals without any.
+  // The pool may fetch the list once more after the last change, so wait until four polling intervals pass
+  // without a fetch.
   await eventually(
     "the pool reads no more, and the group stays idle",
     async () => {

@@ -229,7 +229,7 @@ test("a circuit survives checkpoints and a SIGKILL of all processes, and reaches
   expect(lease.public_inputs).toEqual([null, "2", lease.context]);
 });
 
-test("another cluster that imports an export proves and verifies the circuit", async () => {
+test("a cluster restored from an export can still complete the circuit's tasks", async () => {
   const target = await startCluster({ variables: VARIABLES });
   try {
     await ready(target);

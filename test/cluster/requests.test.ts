@@ -95,7 +95,7 @@ async function recordsById(): Promise<ReadonlyMap<string, Request>> {
   return found;
 }
 
-describe("a request with randomly generated options", () => {
+describe("randomly generated requests", () => {
   const small = fc.nat(1_000);
   const number = fc.oneof(small, small.map(String));
   const large = fc.oneof(
@@ -247,7 +247,7 @@ describe("a request with randomly generated options", () => {
   ];
   const systems = Object.keys(SYSTEMS) as System[];
 
-  test.each(systems)("for %s creates the same task however it is submitted", async (system) => {
+  test.each(systems)("%s: every submission method creates the same task", async (system) => {
     const same = fc.asyncProperty(requests(system), async (request) => {
       const tasks = new Map<string, string | undefined>();
       for (const [form, send] of Object.entries({ ...CLEAR_FORMS, ...SEALED_FORMS }))
@@ -271,7 +271,7 @@ describe("a request with randomly generated options", () => {
   });
 
   test.each(systems)(
-    "for %s is rejected if a field that affects the result is misspelled",
+    "%s: a request is rejected if it misspells a field that affects the result",
     async (system) => {
       const refused = fc.asyncProperty(requests(system), fc.nat(3), async (request, nth) => {
         const { files: _, after: _a, ...sealable } = request;
@@ -288,27 +288,24 @@ describe("a request with randomly generated options", () => {
     },
   );
 
-  test.each(systems)(
-    "for %s is deduplicated only against a request with the same content",
-    async (system) => {
-      const apart = fc.asyncProperty(requests(system), requests(system), async (first, second) => {
-        const taskId = await CLEAR_FORMS.alone?.(system, first);
-        for (const name of [...optionsWith("decides_result"), "priority"]) {
-          const differs =
-            name !== "priority" && writeExactJson([first[name]]) !== writeExactJson([second[name]]);
-          const other = await CLEAR_FORMS.submit?.(system, { ...first, [name]: second[name] });
-          expect([name, other !== taskId]).toEqual([name, differs]);
-        }
-      });
-      await fc.assert(apart, { numRuns: 3 });
-    },
-  );
+  test.each(systems)("%s: requests are deduplicated only if they have the same content", async (system) => {
+    const apart = fc.asyncProperty(requests(system), requests(system), async (first, second) => {
+      const taskId = await CLEAR_FORMS.alone?.(system, first);
+      for (const name of [...optionsWith("decides_result"), "priority"]) {
+        const differs =
+          name !== "priority" && writeExactJson([first[name]]) !== writeExactJson([second[name]]);
+        const other = await CLEAR_FORMS.submit?.(system, { ...first, [name]: second[name] });
+        expect([name, other !== taskId]).toEqual([name, differs]);
+      }
+    });
+    await fc.assert(apart, { numRuns: 3 });
+  });
 });
 
 describe("the return value of a Noir program", () => {
   const TOML = 'a = "17"\nb = "23"\nn = "391"\nreturn = 41\n';
 
-  test("is pinned by a sealed Prover.toml", async () => {
+  test("becomes a required public input when it is set in a sealed Prover.toml", async () => {
     const flags = ["--seal", key.recipient];
     expect(
       await signalsOf(await submitted("noir", `@${written("Prover.toml", TOML)}`, ...flags, "--public", "n")),
@@ -330,13 +327,13 @@ describe("the return value of a Noir program", () => {
       const send = async (circuit: string) =>
         client.tasks.submit(circuit, await seal(circuit, { input }, sealing));
       await expect(send("noir-private")).rejects.toThrow('public: ["return"]');
-      // For other systems, a field of this name is a secret like any other.
+      // Outside Noir, a field named `return` is an ordinary private input.
       expect((await seal("external", { input }, sealing)).input).toEqual({});
       expect(await send("external")).toMatchObject({ status: "pending" });
     }
   });
 
-  test("is pinned by an input file, even a sealed one", async () => {
+  test("becomes a required public input when it is set in an input file, sealed or not", async () => {
     const file = ["--file", `input=${written("Prover.toml", TOML)}`];
     for (const flags of [file, [...file, "--seal", key.recipient, "--public", "n"]])
       expect(await signalsOf(await submitted("noir", '{"n":391}', ...flags))).toEqual(["391", "41"]);
@@ -400,7 +397,7 @@ describe("a sealed task", () => {
     ["zkvm", { key: HIDDEN }, "key"],
     ["external", { key: HIDDEN }, "key"],
   ])(
-    "for %s is rejected if its cleartext input contains anything but public signals",
+    "is rejected if its cleartext input contains anything but public signals (%s)",
     async (circuit, input, name) => {
       const { sealed } = await seal(circuit, { input }, { recipient: key.recipient });
       await expect(client.tasks.submit(circuit, { input, sealed })).rejects.toThrow(
@@ -417,11 +414,14 @@ test.each([
   ["external", { input: {}, Sealed: { Envelope: "…" } }, "mean sealed?"],
   ["merkle", { input: { leaves: ["1"] }, Sealed: { Envelope: "…" } }, "mean sealed?"],
   ["merkle", { input: { leaves: ["1", "2"] }, leafIndex: 1 }, "leaf_index must be in the same object"],
-])("%s refuses %j, alone and in a batch", async (circuit, body, reason) => {
-  const refusal = { status: 400, detail: expect.stringContaining(reason) };
-  expect((await cluster.post(`/api/v1/tasks/${circuit}`, body)).body).toMatchObject(refusal);
-  expect((await client.tasks.batch([{ circuit, ...body }])).items).toMatchObject([{ problem: refusal }]);
-});
+])(
+  "the %s circuit rejects %j, whether it is submitted alone or in a batch",
+  async (circuit, body, reason) => {
+    const refusal = { status: 400, detail: expect.stringContaining(reason) };
+    expect((await cluster.post(`/api/v1/tasks/${circuit}`, body)).body).toMatchObject(refusal);
+    expect((await client.tasks.batch([{ circuit, ...body }])).items).toMatchObject([{ problem: refusal }]);
+  },
+);
 
 test("empty fields from a Go struct without JSON tags cause only warnings", async () => {
   const body = { input: { go: 1 }, After: null, Files: {} };
@@ -506,7 +506,8 @@ test("gnark receives numbers above 2^53 at full precision, and may return public
     public_inputs: hex,
   });
   expect(verdict.body).toMatchObject({ valid: true });
-  // A circom circuit rejects such a number, because circom's tools would round it.
+  // By contrast, a circom circuit rejects JSON numbers of 2^53 or more, because circom's tools would round
+  // them.
   for (const request of [
     `{"input":{"n":1,"salt":${LARGE}}}`,
     `{"input":{"n":1},"expect":{"digest":${LARGE}}}`,

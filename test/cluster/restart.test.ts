@@ -102,7 +102,7 @@ describe("after a restart of all processes", () => {
     for (const name of cluster.names) expect(await everything(`/replicas/${name}`)).toEqual(before);
   });
 
-  test("the history has the work from before the restart", async () => {
+  test("the history still includes the work done before the restart", async () => {
     expect(await workAt("")).toEqual([
       { circuit: "merkle", submitted: 3, completed: 1, failed: 0, granted: 3, proved: 1 },
     ]);

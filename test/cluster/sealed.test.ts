@@ -116,7 +116,7 @@ test("an external command receives exact numbers and its file, and only the subm
   expect(globSync("*", { cwd: at("other") })).toEqual(["result.bin.age"]);
 });
 
-test("the client can submit a sealed task in a batch and decrypt its result, and identical bodies are deduplicated", async () => {
+test("the client can submit a sealed task in a batch and decrypt its result", async () => {
   const { client, at } = setting;
   const body = await sealEcho({ input: { a: BigInt(SECRET), n: new ExactNumber("18446744073709551615") } });
   const { items } = await client.tasks.batch([{ circuit: "echo", ...body }]);
@@ -131,7 +131,7 @@ test("the client can submit a sealed task in a batch and decrypt its result, and
   ]);
 });
 
-test("an envelope copied to another task fails before any prover runs, without revealing whether a guess was right", async () => {
+test("an envelope copied to another task always fails with the same error, before any prover runs", async () => {
   const [data, other] = [await sealedFile(SECRET), await sealedFile("other")];
   const { files, ...echo } = await sealEcho({ input: { secret: "1", a: 1 }, files: { data } });
   const hash = await seal("hash", { input: INPUT }, { recipient, public: ["context"] });
@@ -190,7 +190,7 @@ test("a modified, truncated or malformed envelope fails on the first attempt, wi
   expect(setting.runs()).toBe(runs);
 });
 
-test("the cluster receives only a sealed task's error code, and the same applies to later tasks of that prover process", async () => {
+test("error details are withheld from the cluster for a sealed task, and for later tasks in the same prover process", async () => {
   const sealing = { recipient, result_to: recipient };
   for (const circuit of ["echo", "gossip"]) {
     const { error } = await setting.ended(
@@ -202,7 +202,7 @@ test("the cluster receives only a sealed task's error code, and the same applies
   expect((await setting.ended("gossip", { input: { clear: 1 } })).error).toMatch(/has proved sealed tasks/);
 });
 
-test("a task reports that it is waiting for a worker with its key, and troika/pool logs its error only on request", async () => {
+test("a sealed task waits for a pool that has its key, and log_sealed_errors logs its error locally", async () => {
   const { client, at, written, url } = setting;
   const { identity, recipient: third } = await newIdentity();
   const body = await seal(

@@ -47,7 +47,7 @@ const WORKER = `
   };
 `;
 
-test("reads in full chunks leave no table locked, and records that share a row are found and counted", async () => {
+test("chunked reads leave no table locked, and records with colliding row keys are stored correctly", async () => {
   const { outputFiles } = await build({
     stdin: { contents: WORKER, resolveDir: process.cwd(), loader: "ts" },
     bundle: true,

@@ -78,7 +78,7 @@ describe.concurrent("a replica that has lost its storage", () => {
     );
   });
 
-  test("does not form a majority with another replica that has lost its storage: no write is accepted", async (context) => {
+  test("can't form a quorum with another replica that has also lost its storage", async (context) => {
     const cluster = await startClusterForTest(context);
     await write(cluster, "Before");
     await waitUntilApplied(cluster);

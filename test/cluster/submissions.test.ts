@@ -84,7 +84,7 @@ describe("an invalid submission returns 400 with a message that identifies the f
     expect(reply.body.detail).toMatch(/the body is (empty|not valid JSON)/);
   });
 
-  test("invalid UTF-8", async () => {
+  test("rejects invalid UTF-8", async () => {
     const reply = await rawRequest(cluster, ROUTE, { method: "POST", body: Uint8Array.of(0x22, 0xff, 0x22) });
     expect(reply.status).toBe(400);
     expect(reply.text).toContain("the body is not valid JSON");
@@ -96,7 +96,7 @@ describe("an invalid submission returns 400 with a message that identifies the f
     expect(body.errors?.map(({ pointer }) => pointer)).toEqual(["/leaves/0", "/leaves/2", "/leaves/3"]);
   });
 
-  test("creates no task", async () => {
+  test("none of the invalid submissions creates a task", async () => {
     const { body } = await cluster.json<{ items: unknown[] }>("/api/v1/tasks");
     expect(body.items).toEqual([]);
   });
@@ -146,7 +146,7 @@ describe("resubmitting the same content", () => {
     expect(await taskOf(cluster, String(body.task_id))).toMatchObject({ priority: 9, tags: ["first"] });
   });
 
-  test("200 times concurrently creates only one task", async () => {
+  test("creates only one task from 200 concurrent requests", async () => {
     const replies = await Promise.all(
       Array.from({ length: 200 }, () => submit({ leaves: ["0xd1", "0xd2"], leaf_index: 0 })),
     );
@@ -186,7 +186,7 @@ describe("trees of every shape are accepted with the right root", () => {
     expect(BigInt(task.public_inputs?.[0] ?? "")).toBe(BigInt(root));
   }
 
-  test.each([1, 2, 3, 5, 6, 9])("%i leaves, with every index", async (count) => {
+  test.each([1, 2, 3, 5, 6, 9])("accepts every index of a %i-leaf tree", async (count) => {
     const leaves = Array.from(
       { length: count },
       (_, i) => `0xe${count}${(i + 1).toString(16).padStart(2, "0")}`,
@@ -195,11 +195,17 @@ describe("trees of every shape are accepted with the right root", () => {
     await Promise.all(leaves.map((_, index) => expectAccepted(leaves, index, root)));
   });
 
-  test.each([256, 1000])("%i leaves, with the first, second, middle and last index", async (count) => {
-    const leaves = Array.from({ length: count }, (_, i) => `0x${(i + count).toString(16).padStart(64, "f")}`);
-    const root = rootOf(leaves);
-    for (const index of [0, 1, count / 2, count - 1]) await expectAccepted(leaves, index, root);
-  });
+  test.each([256, 1000])(
+    "accepts the first, second, middle and last index of a %i-leaf tree",
+    async (count) => {
+      const leaves = Array.from(
+        { length: count },
+        (_, i) => `0x${(i + count).toString(16).padStart(64, "f")}`,
+      );
+      const root = rootOf(leaves);
+      for (const index of [0, 1, count / 2, count - 1]) await expectAccepted(leaves, index, root);
+    },
+  );
 
   test("any value of up to 32 bytes is a valid leaf, even above the field order", async () => {
     const leaves = [`0x${"ff".repeat(32)}`, `0x${"00".repeat(32)}`, "0x00"];

@@ -72,7 +72,7 @@ test("a sealed task has no name", async () => {
   expect(await nameOf(response)).toBeUndefined();
 });
 
-test("a `name` field in a bare input remains part of the input, and a similarly spelled field isn't dropped", async () => {
+test("a `name` field in an unwrapped input isn't treated as the task's name", async () => {
   const flags = ["--no-wait", "--json", "--url", cluster.url];
   const { output, errors } = await troika("submit", "block", '{"name":"alice"}', ...flags);
   const { task_id } = JSON.parse(output);

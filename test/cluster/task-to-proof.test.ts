@@ -171,7 +171,7 @@ describe("from a task to an accepted proof", () => {
     }
   });
 
-  test("the health of all three replicas shows the same leader, workers and capacity", async () => {
+  test("all three replicas report the same leader, workers and capacity in /health", async () => {
     const leader = await leaderOf(cluster);
     const healths = await Promise.all(
       cluster.names.map(async (name) => (await healthyResponse(cluster, `/replicas/${name}/health`)).body),
@@ -205,13 +205,13 @@ describe("from a task to an accepted proof", () => {
 });
 
 describe("a repeated completion", () => {
-  test("with the same proof succeeds again, marked as a duplicate", async () => {
+  test("resending the same proof succeeds, and is marked as a duplicate", async () => {
     const { status, body } = await worker.complete(offer.lease_id, proved);
     expect(status).toBe(200);
     expect(body).toMatchObject({ status: "completed", task_id: taskId, duplicate: true });
   });
 
-  test("with a different proof, valid or not, returns 409 and keeps the first proof", async () => {
+  test("sending a different proof returns 409 and keeps the original proof", async () => {
     const another = await prove(prover, offer);
     expect(another.proof).not.toEqual(proved.proof);
     for (const proof of [another.proof, { ...proved.proof, pi_a: ["1", "2", "1"] }, null]) {
@@ -222,7 +222,7 @@ describe("a repeated completion", () => {
   });
 });
 
-test("a completion with a pull also returns new leases", async () => {
+test("completing a lease with `next` also returns new leases", async () => {
   const first = await submitTask(cluster);
   const lease = await worker.takeOne();
   leaseIds.push(lease.lease_id);
@@ -236,7 +236,7 @@ test("a completion with a pull also returns new leases", async () => {
   expect((await worker.release(lease_id)).status).toBe(200);
 });
 
-test("only the worker with the lease receives input and blinding", async () => {
+test("the input and blinding are revealed only to the worker that holds the lease", async () => {
   const { blinding } = offer.input as { blinding: string };
   const [leaf = ""] = LEAVES;
   for (const path of [

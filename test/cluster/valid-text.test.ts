@@ -10,7 +10,7 @@ import { startClusterForTest } from "./harness.ts";
 const GIVEN = "caf\udce9 \0 😀";
 const SHOWN = "caf\ufffd \ufffd 😀";
 
-test("errors, notes and names are returned as valid Unicode without NUL, but stored verbatim", async (context) => {
+test("NULs and lone surrogates in errors, notes and names are replaced in responses, but stored verbatim", async (context) => {
   const { url } = await startClusterForTest(context, { variables: { MACHINE_FAULT_WAIT_MS: "3600000" } });
   const { circuits, tasks, workers } = createClient({ url });
   await circuits.put("block", { system: "external" });

@@ -1,6 +1,6 @@
 /**
- * `GET /api/v1/workers/{id}/hints`: workers wait for a notification instead of polling, so that the group can
- * be idle.
+ * Tests `GET /api/v1/workers/{id}/hints`, the WebSocket that notifies workers of new tasks. Workers wait on
+ * it instead of polling, which lets the cluster go idle.
  */
 import { randomBytes } from "node:crypto";
 import { once } from "node:events";
@@ -85,7 +85,8 @@ async function expectIdleStatus(): Promise<void> {
       expect((await cluster.json(`${prefix}/status`)).body).toMatchObject({ asleep: true });
       const metrics = await (await cluster.fetch(`${prefix}/metrics`)).text();
       expect(metrics).toMatch(/^consensus_asleep\{.*\} 1$/m);
-      // A follower has heard from the other follower only if that one was recently a candidate.
+      // A follower may count only two healthy replicas, because it hears from the other follower only when
+      // that replica runs for election.
       const hearsAll = prefix === "" || prefix.endsWith(leader);
       expect(metrics).toMatch(hearsAll ? /^cluster_healthy_nodes 3$/m : /^cluster_healthy_nodes [23]$/m);
       expect((await cluster.json(`${prefix}/readyz`)).body).toMatchObject({ ready: true, asleep: true });
@@ -123,7 +124,7 @@ describe("a worker with an open notification socket", () => {
     await prover.remove();
   });
 
-  test("lets the cluster go idle, isn't declared dead in the meantime, and is notified of the next task", async () => {
+  test("stays active while the cluster is idle, and is notified of the next task", async () => {
     const prover = await worker("quiet");
     const hints = await listen(prover);
     await groupIdle();
@@ -221,8 +222,8 @@ describe("a prover that disappeared without closing its sockets while the cluste
   }
 });
 
-describe("a notification socket is refused", () => {
-  test("without an upgrade, for an unknown worker and for a replaced process", async () => {
+describe("opening a notification socket", () => {
+  test("fails without an Upgrade header, for an unknown worker, or with an outdated boot ID", async () => {
     await worker("known");
     const path = (id: string, bootId: string) => `/api/v1/workers/${id}/hints?boot_id=${bootId}`;
     const plain = await cluster.json(path("known", "boot-1"));

@@ -45,7 +45,7 @@ async function beatUntil(
 }
 
 // This test takes longest, so it starts first.
-test.concurrent("a new leader gives every worker two full periods before it declares one dead", async (context) => {
+test.concurrent("a new leader waits two full lease periods before declaring any worker dead", async (context) => {
   const cluster = await startClusterForTest(context, SUSPECT_OPTIONS);
   const taskId = await submitTask(cluster);
   const orphan = await worker(cluster, "orphan");
@@ -95,7 +95,7 @@ describe.concurrent("a worker that stops sending heartbeats", () => {
     expect(await silent.remove()).toBe(204);
   });
 
-  test("is active again with its next heartbeat if it is only suspect", async (context) => {
+  test("returns from suspect to active with its next heartbeat", async (context) => {
     const cluster = await startClusterForTest(context, SUSPECT_OPTIONS);
     const quiet = await worker(cluster, "quiet");
     await stateOf(quiet, "suspect");
@@ -104,7 +104,7 @@ describe.concurrent("a worker that stops sending heartbeats", () => {
     expect(await quiet.remove()).toBe(204);
   });
 
-  test("is not declared dead during a pull that asks to wait for many periods", async (context) => {
+  test("isn't declared dead during a long poll, even if it requests a wait of many lease periods", async (context) => {
     const cluster = await startClusterForTest(context, OPTIONS);
     const waiting = await worker(cluster, "waiting");
     for (const _ of [1, 2, 3]) expect((await waiting.pull(1, 20)).status).toBe(204);

@@ -356,7 +356,8 @@ export const WORST_CASES: Readonly<Record<Command["type"], Send>> = {
     await putToken(client, nth);
     await client.send("DELETE", `/api/v1/tokens/${tokenName(nth)}`);
   },
-  // The token must still be valid when its entry is applied.
+  // Set the expiry slightly in the future, because the token must still be valid when its log entry is
+  // applied.
   "expire-tokens": (client, nth) =>
     putToken(client, nth, { expires: new Date(Date.now() + COMMITTED_WITHIN_MS).toISOString() }),
   "report-backup": async (client) => {
@@ -515,7 +516,8 @@ if (import.meta.url === pathToFileURL(process.argv[1] ?? "").href) {
       console.log(
         `${type.padEnd(18)} ${String(requests).padStart(6)} requests; an ordinary write took ${Math.round(committed_ms)} ms, and ${Math.round(committed_after_start_ms)} ms from the start of all replicas`,
       );
-      // Only the trial checks these times, because they depend on the machine's load.
+      // These limits are checked only when this file runs as a script, not in the test suite, because the
+      // timings depend on the machine's load.
       for (const [what, ms] of Object.entries({ committed_ms, committed_after_start_ms }))
         if (ms > COMMITTED_WITHIN_MS) throw new Error(`${type}: ${what} is ${Math.round(ms)}`);
     });

@@ -186,7 +186,7 @@ test("two downloads to one path do not mix their bytes", async () => {
   expect(sha256Of(await readFile(path))).toBe(sha256);
 });
 
-test("a token that both proves and submits can use its upload, even if it matches the result of another token's task", async () => {
+test("a token can submit a file as an input after delivering the same bytes as another token's result", async () => {
   const circuit = await external("both");
   const root = as("root");
   await as("ann").tasks.submit(circuit, { input: {} });

@@ -97,7 +97,7 @@ test("an object is synced before it is renamed into place, and its directories b
   ]);
 });
 
-test("an object whose sync fails is neither confirmed nor stored", async () => {
+test("an object is neither acknowledged nor stored if its fsync fails", async () => {
   (await spyOnSync()).mockRejectedValue(new Error("EIO: i/o error"));
   expect(await put("unsynced/0.a")).toContain("EIO");
   expect(readdirSync(directory)).not.toContain("unsynced");

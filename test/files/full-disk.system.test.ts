@@ -37,8 +37,8 @@ async function expectFailureThenSuccess(client: Client, code: string, makeRoom: 
   expect(await hashOfStored(client, file_id)).toBe(sha256Of(bytes));
 }
 
-describe.concurrent("an upload fails within 30 s, reports the cause, and can be retried", () => {
-  test("if the local proxy detects that there isn't enough disk space", async (context) => {
+describe.concurrent("on a full disk, an upload fails within 30 s with the cause, and can be retried", () => {
+  test("when the local proxy detects the lack of disk space", async (context) => {
     const { url, disk, makeRoom } = await nearlyFull(context);
     const runtimePorts = [Number(new URL(url).port)];
     const proxy = await openLocalProxy({ port: 0, runtimePorts, secret: "unused", state: disk });
@@ -50,7 +50,7 @@ describe.concurrent("an upload fails within 30 s, reports the cause, and can be 
     );
   });
 
-  test("if its parts fit individually, but not when they are sent concurrently", async (context) => {
+  test("when each part would fit, but the concurrent parts together don't", async (context) => {
     const { url, disk, makeRoom } = await nearlyFull(context);
     makeRoom();
     const runtimePorts = [Number(new URL(url).port)];
@@ -65,7 +65,7 @@ describe.concurrent("an upload fails within 30 s, reports the cause, and can be 
     expect(bavail * bsize).toBeGreaterThan(2e6);
   });
 
-  test("if the disk is too full even for the log entry that starts it", async (context) => {
+  test("when there is no space even for the log entry that starts the upload", async (context) => {
     const { url, disk, makeRoom } = await nearlyFull(context);
     expect(() => appendFileSync(join(disk, "foreign"), Buffer.alloc(4e6))).toThrow("ENOSPC");
     const runtimePorts = [Number(new URL(url).port)];
@@ -80,7 +80,7 @@ describe.concurrent("an upload fails within 30 s, reports the cause, and can be 
     await expectFailureThenSuccess(createClient({ url: local }), "file-limit", makeRoom);
   });
 
-  test("if the disk becomes full while the store writes", async (context) => {
+  test("when the disk fills up while the store is writing", async (context) => {
     const { url, makeRoom } = await nearlyFull(context);
     await expectFailureThenSuccess(createClient({ url, retry_for_ms: 0 }), "store-failed", makeRoom);
   });

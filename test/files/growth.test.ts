@@ -1,6 +1,6 @@
 /**
- * The disk store works only on a single host. These tests check that a cluster never has both files in it and
- * a second member.
+ * The disk store works only on a single host. These tests check that a cluster can't add a second member
+ * while the disk store contains files, and can't store files there once it has a second member.
  */
 import { once } from "node:events";
 import { existsSync, mkdirSync, rmSync, writeFileSync } from "node:fs";
@@ -58,7 +58,7 @@ test("adding a host fails while the disk store contains files or a circuit needs
   const { client, first, second, hasObjects } = await twoHosts();
   const { file_id } = await client.files.upload(bytes);
   await expect(client.cluster.add(second)).rejects.toMatchObject(WITH_STEPS);
-  // The only host can still record its address.
+  // Re-adding the existing host is still allowed, because that only records its address.
   await client.cluster.add({ node_id: first.node_id, address: first.address });
   await client.files.delete(file_id);
   await eventually("the file is swept", async () => !hasObjects());
@@ -91,8 +91,8 @@ test("the disk store accepts uploads only while its host is the sole member, reg
 });
 
 /**
- * Starts a proxy to `target` and returns its address. The proxy runs `before` just before forwarding the
- * leader's join command, when the leader has already made its first check.
+ * Starts a proxy to `target` and returns its address. The proxy runs `before` just before it forwards the
+ * leader's join command. By then, the leader has already checked once that the disk store is empty.
  */
 async function relayTo(target: string, before: () => Promise<unknown>): Promise<string> {
   async function* delayJoin(chunks: AsyncIterable<Buffer>): AsyncGenerator<Buffer> {
@@ -110,7 +110,7 @@ async function relayTo(target: string, before: () => Promise<unknown>): Promise<
   return `http://127.0.0.1:${(relay.address() as AddressInfo).port}`;
 }
 
-test("adding a host fails if a part is restored while the leader is contacting it", async () => {
+test("adding a host fails if a file part is restored while the leader is contacting the new host", async () => {
   const { client, first, second } = await twoHosts();
   const restored = join(first.directory, "store/files/not-imported-yet");
   const address = await relayTo(second.address, async () => {
@@ -120,7 +120,7 @@ test("adding a host fails if a part is restored while the leader is contacting i
   await expect(client.cluster.add({ ...second, address })).rejects.toMatchObject(WITH_STEPS);
 });
 
-test("adding a host fails if an upload starts while the leader is contacting it", async () => {
+test("adding a host fails if an upload starts while the leader is contacting the new host", async () => {
   const { client, url, second, hasObjects } = await twoHosts();
   // Start the upload without sending any parts, so that only the file's record can block the new host.
   const body = JSON.stringify({ sha256: sha256Of(bytes), bytes: bytes.length });
@@ -156,7 +156,7 @@ test("when an upload races with adding a host, exactly one succeeds", async () =
   }
 });
 
-test("a restored part that is still arriving when a host is added is not confirmed", async () => {
+test("restoring a file part fails if a host is added while the part is still being uploaded", async () => {
   const { client, url, first, second } = await twoHosts();
   const part = request(url + RESTORED_PART, { method: "PUT", headers: { "content-length": bytes.length } });
   const response = once(part, "response").then(([response]) => json(response));
@@ -167,7 +167,7 @@ test("a restored part that is still arriving when a host is added is not confirm
   expect(await response).toMatchObject({ code: "no-file-store" });
 });
 
-test("a part can't be restored between the leader's final listing of the store and adding the host", async () => {
+test("restoring a file part fails if it races with the leader's final store check before adding a host", async () => {
   const { client, url, second } = await twoHosts();
   let outcome: Promise<unknown> | undefined;
   // Delay the final listing. The disk store runs in this process, and the listing is its next response after
@@ -219,7 +219,7 @@ test("a host doesn't count as the sole member while a membership change is uncom
   expect(soleMember(["a"], committed("a", "b"))).toBeUndefined();
 });
 
-test("a new leader without a store drops only the records of files that the first host already swept", async () => {
+test("a leader without a file store drops a deleted file's record only if its objects were already removed", async () => {
   const deleted = (fileId: string, due: number) =>
     ({ file_id: fileId, state: "deleted", closed_at: 5, due }) as FileRecord;
   const due = [deleted("swept", 5 + SETTLED_AFTER_MS), deleted("unswept", 5)];

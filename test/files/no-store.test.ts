@@ -35,7 +35,7 @@ test("circuits add --dry-run fails with the same error as a real run", async () 
       troika("circuits", "add", "tried", ...flags, ...more, "--url", plain.url).catch(({ message }) =>
         message.replace(/request [\w-]+/, ""),
       );
-    // Only a real upload adds a line about the file that it was sending.
+    // The messages match except for the last line of the real run, which says which file wasn't uploaded.
     expect(await add("--dry-run")).toEqual(String(await add()).replace(/\n.* wasn't uploaded\.$/, ""));
     expect(await add()).toContain("S3_URL");
   }
@@ -47,7 +47,7 @@ test("smoke reports that it skipped the file store", async () => {
   );
 });
 
-test("circuits add asks for URLs, except on a local cluster, which serves copies of the files", async () => {
+test("circuits add requires file URLs, unless the cluster is local and can serve the files itself", async () => {
   const { wasm, zkey, sym } = circuitFiles("mul");
   const root = join(plain.directory, "state");
   const flags = ["--wasm", wasm, "--zkey", zkey, "--sym", sym, "--url", plain.url, "--state", root];

@@ -33,8 +33,8 @@ export function setVariables(directory: string, more: Readonly<Record<string, st
 }
 
 /**
- * Creates a host's directory. With `first`, the host is set up for that host's cluster. Otherwise, it starts
- * a new one.
+ * Creates a host's directory. Pass an existing host's directory as `first` to set the new host up for the
+ * same cluster. Without it, the host starts a new cluster.
  */
 export async function initHost(
   number = 1,

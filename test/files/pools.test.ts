@@ -103,7 +103,8 @@ test("circuits add uploads its files, and an input file supplies private signals
     });
     await expect.poll(async () => (await client.tasks.get(misnamed.task_id)).error).toMatch(/^files-missing/);
     await client.tasks.cancel(misnamed.task_id);
-    // The first has a number that JSON.parse would round, and the second contradicts the task's public input.
+    // Both input files are invalid. The first contains a number that JSON.parse would round, and the second
+    // contradicts the task's public input.
     for (const [signal, text] of Object.entries({ s: '{"s":12345678901234567891}', p: '{"p":5,"s":3}' }))
       await expect(
         troika("submit", name, '{"p":2}', "--file", `input=${written("wrong.json", text)}`),
@@ -142,7 +143,7 @@ test("a prover function that ignores a task's files can neither complete it nor 
   expect(await taskWith(async ({ files }) => files?.input && proof)).toMatchObject({ status: "completed" });
 });
 
-test("a command gets files and writes an external result, which is delivered only if its check passes", async () => {
+test("a prover command's result file is delivered only if its check command passes", async () => {
   await troika(
     "circuits",
     "add",
@@ -179,7 +180,7 @@ test("a command gets files and writes an external result, which is delivered onl
   expect((await troika("tasks", "--circuit", "stark")).output).toContain("completed, not verified");
 });
 
-test("a prover function receives file paths, the next pool finishes an interrupted result upload, and the result is deleted with its task", async () => {
+test("a restarted pool finishes an interrupted result upload without proving the task again", async () => {
   await client.circuits.put("reverse", { system: "external" });
   const reverse = vi.fn<Produce>(async ({ files, output = "" }) =>
     writeFileSync(output, readFileSync(files?.data ?? "").reverse()),
@@ -261,7 +262,7 @@ test("submit --after passes the parent's verified proof to the prover as JSON, a
     await expect(client.tasks.submit(circuit, body)).rejects.toThrow(message);
 });
 
-test("built-in and command provers prove a witness-only circuit, which rejects tasks without a witness", async () => {
+test("a witness-only circuit works with built-in and command provers, and rejects tasks without a witness", async () => {
   const { wasm, zkey, recorded } = circuitFiles("mul");
   const witness = join(directory, "mul.wtns");
   await wtns.calculate({ p: 2, s: 3 }, wasm, witness);
@@ -324,7 +325,8 @@ test("circuits add --try shows each signal's value, so that a wrong order can be
   const { wasm, zkey } = circuitFiles("bus");
   const witness = join(directory, "bus.wtns");
   await wtns.calculate({ p: [11, 22], s: 3 }, wasm, witness);
-  // Copy the key away from its `.sym` file, which would cause this order to be rejected.
+  // Copy the key to a directory without its `.sym` file. Otherwise, the command would use that file to detect
+  // the wrong signal order, and reject it.
   const lone = join(directory, "lone.zkey");
   writeFileSync(lone, readFileSync(zkey));
   const add = (...flags: string[]) =>
@@ -337,7 +339,7 @@ test("circuits add --try shows each signal's value, so that a wrong order can be
   await expect(client.circuits.get("order")).rejects.toMatchObject({ code: "circuit-unknown" });
 });
 
-test("an invalid witness fails without being rechecked by snarkjs if that would exceed MEMORY_GB", async () => {
+test("the pool doesn't recheck an invalid witness with snarkjs if doing so would exceed MEMORY_GB", async () => {
   const { wasm, zkey } = circuitFiles("mul");
   const witness = join(directory, "wrong.wtns");
   await wtns.calculate({ p: 2, s: 3 }, wasm, witness);

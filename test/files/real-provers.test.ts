@@ -65,7 +65,7 @@ async function startPool(circuits: Readonly<Record<string, object>>) {
 }
 
 test.each(["0.16-groth16-three-keccak256", "0.16-plonk-three"].map(gnarkVector))(
-  "gnark's binary files for $name complete only the task with the matching input",
+  "a binary gnark proof ($name) is accepted only for the task with the matching input",
   async ({ system: name, commitment_hash, files, proof, public: witness }) => {
     const flags = ["--public", "Product,Sums[2]", "--outputs", "Sums", "--commitment-hash", commitment_hash];
     const added = await troika("circuits", "add", name, "--gnark", written("vk", files.vk), ...flags);
@@ -153,7 +153,7 @@ const submit = async (name: string, input: object, more: object = {}) =>
 const attemptsOf = async (taskId: string) => (await client.tasks.attempts(taskId)).items;
 const ended = (taskId: string) => client.tasks.wait(taskId);
 
-test("a long-running prover may exceed the time limit while loading its key, and the attempt shows its peak memory", async () => {
+test("the time that a long-running prover spends loading its key doesn't count toward the time limit", async () => {
   await addExternal("slow-key");
   const script = 'sleep 2; while read -r output; do echo result > "$output"; echo {}; done';
   await startPool({ "slow-key": { run: ["sh", "-c", script], job: "{output}" } });
@@ -219,7 +219,7 @@ test("a long-running prover is restarted after three rejected proofs", async () 
   expect(readFileSync(starts, "utf8")).toBe("\n\n");
 });
 
-test("pool --try runs an entry once, verifies its proof and keeps its directory, without creating a task", async () => {
+test("pool --try runs a prover once and verifies its proof, without creating a task", async () => {
   const script = 'cat "$2"; echo proving >&2; cp "$0" proof.json; cp "$1" public.json';
   const run = ["sh", "-c", script, ...(await addProduct("on-trial")), "{file:note}"];
   const file = written("trial.json", { circuits: { "on-trial": { run } } });

@@ -57,7 +57,7 @@ async function removeTask(taskId: string): Promise<void> {
   await as("root").tasks.delete(taskId);
 }
 
-test("a token can page through and delete its own files, and an operator can do so for everyone's", async () => {
+test("a token can list and delete only its own files, while an operator can manage all files", async () => {
   const own = await Promise.all(["a", "b", "c"].map((seed) => as("bob").files.upload(seededBytes(seed, 10))));
   const ids = own.map(({ file_id }) => file_id).sort();
   const [id = ""] = ids;
@@ -111,7 +111,7 @@ test("a file is deleted with its task, even if earlier submissions that used it 
   expect(await statusOf(secret.file_id)).toBe(404);
 });
 
-test("rejected submissions release only the hold from this process's upload", async () => {
+test("repeated rejected submissions release only this client's hold on a file", async () => {
   const bytes = seededBytes("shared", 10);
   const file = await as("ann").files.upload(bytes);
   await cluster.post("/api/v1/files", { sha256: file.sha256, bytes: 10 }, bearer("ann"));
@@ -163,7 +163,7 @@ test("verifying a file tolerates a transient store error or a truncated response
   expect([failed.size, await statusOf(file_id)]).toEqual([2, 200]);
 });
 
-test("smoke stores and reads a file, and fails if the store refuses", async () => {
+test("troika smoke tests the file store, and fails if the store rejects the upload", async () => {
   const smoke = () => cli("ann", "smoke", cluster.url, "--no-proof", "--timeout", "1");
   expect((await smoke()).output).toContain("a file was stored, read and deleted");
   bucket.disturb = (method, _, response) =>

@@ -19,7 +19,7 @@ async function stepsOf(readMs: number, parts: number): Promise<readonly { ms: nu
   return response.json() as never;
 }
 
-test("a fast store needs one step, and with a slow one no step takes more than a minute", async () => {
+test("verification takes one step on a fast store, and is split into steps of under a minute on a slow store", async () => {
   expect(await stepsOf(100, 256)).toMatchObject([{ result: "matches" }]);
   const steps = await stepsOf(2_000, 256);
   expect(steps.at(-1)?.result).toBe("matches");

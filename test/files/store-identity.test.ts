@@ -66,8 +66,8 @@ test("a store opens even if the disk is too full to create a file or directory",
   mkdirSync(join(directory, "store"));
   await start();
   writeFileSync(join(directory, "store/.partial/left"), "abc");
-  // While root is using the reserved blocks, deleting files frees no space for other users. Reproducing that
-  // requires root, so we mock it.
+  // Simulate a disk on which even deleting files frees no space for this user, as happens while root is using
+  // the reserved blocks. Reproducing that for real would require root, so we mock the errors.
   const full = Object.assign(new Error("no space left on device"), { code: "ENOSPC" });
   onTestFinished(() => void vi.resetAllMocks());
   vi.mocked(writeFile).mockRejectedValue(full);

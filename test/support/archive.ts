@@ -4,8 +4,8 @@ import { type Architecture, archiveFiles, buildOwnFiles } from "../../scripts/re
 import { tarOf } from "../../scripts/release/tar.ts";
 
 /**
- * Writes this machine's release archive into `scratch`, and returns its path. It isn't compressed, which
- * would take most of the time.
+ * Builds the release archive for this machine's architecture in `scratch`, and returns its path. We skip
+ * compression, because it would take longer than the rest of the build.
  */
 export async function buildArchive(scratch: string): Promise<string> {
   const path = join(scratch, "release.tar");

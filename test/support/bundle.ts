@@ -28,8 +28,8 @@ const workers = new Map<string, Promise<WorkerBundle>>();
 
 /**
  * Bundles the Worker, or a test wrapper around it, and caches the result for this process. If the test run
- * has a shared bundle directory, all its processes share one build, unless a mutation fault is being
- * injected.
+ * has a shared bundle directory, its processes also share the build. Mutation tests bypass that directory,
+ * because they inject a fault into the bundle.
  */
 export function bundleWorker(entry: URL = WORKER): Promise<WorkerBundle> {
   const path = fileURLToPath(entry);
@@ -51,7 +51,8 @@ async function bundledWorker(entry: string): Promise<WorkerBundle> {
     const outdir = join(scratch, "worker");
     await buildWorker(entry, outdir, [], shared ? [compact] : faults);
     const bundle = await readBundle(outdir);
-    // A rename is atomic. If another process has already written the file, that file stays.
+    // Publish the bundle with an atomic rename. If another process published it first, the rename fails,
+    // which is harmless.
     if (kept) await rename(outdir, kept).catch(() => undefined);
     return bundle;
   } finally {

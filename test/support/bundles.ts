@@ -11,7 +11,7 @@ export const BUNDLES = "TROIKA_TEST_BUNDLES";
 
 export default async function setup(project: TestProject): Promise<() => Promise<void>> {
   const directory = await mkdtemp(join(tmpdir(), "troika-bundles-"));
-  // The package tests run npm as another user, who needs to reach its cache here.
+  // The package tests run npm as another user, who must be able to reach the npm cache inside this directory.
   await chmod(directory, 0o711);
   process.env[BUNDLES] = directory;
   // In watch mode, discard the cached bundles after each edit.

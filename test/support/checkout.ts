@@ -31,8 +31,8 @@ async function commitOf(ref: string): Promise<string> {
  * Extracts `ref` to a temporary directory, which is removed when this process exits. The repository isn't
  * modified.
  *
- * @param programs Whether to also install the binaries that bundle and run the Worker, which the commit's
- *   `troika serve` needs.
+ * @param programs Whether to also install the binaries that bundle and run the Worker. They are needed to run
+ *   that commit's `troika serve`.
  */
 export async function checkOut(
   ref: string,
@@ -53,8 +53,8 @@ export async function checkOut(
   if (ours === theirs) await symlink(join(ROOT, "node_modules"), join(directory, "node_modules"));
   else {
     note(`${LOCK} differs: npm installs the packages of ${commit.slice(0, 7)}`);
-    // `npm ci` rejects some commits' lockfiles, because they omit packages for other platforms. `npm install`
-    // still uses the locked versions.
+    // Use `npm install`, which still honors the locked versions. `npm ci` rejects some commits' lockfiles,
+    // because they omit packages for other platforms.
     const scope = [...(programs ? [] : ["--omit=optional"]), "--ignore-scripts", "--no-audit", "--no-fund"];
     await run("npm", ["install", ...scope], { cwd: directory });
   }

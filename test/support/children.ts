@@ -6,9 +6,11 @@ import type { ChildProcess } from "node:child_process";
 import { rmSync } from "node:fs";
 
 /**
- * Spawn options that give a child its own session in CI. Linux can divide CPU time among sessions first, so
- * under CI's load, replicas that share a session with all the test workers stall long enough to cause
- * elections. Outside CI, children stay in our process group, which `mutate` kills after a timeout.
+ * Spawn options that start a child process in its own session in CI.
+ *
+ * Linux can divide CPU time by session before dividing it by process. On a busy CI machine, replicas that
+ * shared a session with all the test workers would stall long enough to trigger elections. Outside CI,
+ * children stay in our process group, so that `mutate` can kill them after a timeout.
  */
 export const OWN_SESSION = { detached: Boolean(process.env.CI) };
 

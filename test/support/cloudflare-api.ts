@@ -9,7 +9,7 @@ import type { WorkerBundle } from "../../testing/bundle.ts";
 export interface ApiCall {
   readonly method: string;
   readonly script: string;
-  /** The path after the name of the script. */
+  /** The rest of the URL path after the script name, such as `/versions`. */
   readonly part: string;
   readonly body: string;
 }
@@ -139,7 +139,7 @@ export async function startApi(
   vi.stubEnv("CLOUDFLARE_ACCOUNT_ID", "account");
   vi.stubEnv("WRANGLER_SEND_METRICS", "false");
   vi.stubEnv("WRANGLER_SEND_ERROR_REPORTS", "false");
-  // These two keep wrangler from looking for updates.
+  // The next two variables stop wrangler from checking for updates.
   vi.stubEnv("WRANGLER_HIDE_BANNER", "true");
   vi.stubEnv("WRANGLER_NO_SKILLS_UPDATE_PROMPTS", "true");
   vi.stubEnv("CI", "1");

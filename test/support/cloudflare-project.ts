@@ -53,7 +53,8 @@ export async function openProject(uploaded: "real" | "tiny"): Promise<Cloudflare
   async function start(script: string): Promise<Runtime> {
     const bundle = account.bundles.get(script);
     if (bundle === undefined) throw new Error(`${script} is not deployed`);
-    // The runtime has one script, so the replicas of a rolling deployment share it.
+    // Drop PEERS, because the local runtime runs only one script. All replicas share that script here, even
+    // in a rolling deployment.
     const { PEERS: _, ...variables } = account.variables(script);
     return startRuntime(uploaded === "real" ? bundle : await bundleWorker(), {
       variables: { FAULTS: "off", ...variables, PROFILE: "geo" },

@@ -57,9 +57,9 @@ export class ClusterController {
 }
 
 /**
- * Milliseconds from a failure to the next acknowledgement of a request that was sent after it. A reset takes
- * effect a moment after the request for it, so for resets this is the longest time without an
- * acknowledgement.
+ * Measures the recovery time in milliseconds: from the failure at `since` until a request sent after the
+ * failure is acknowledged. A reset takes effect slightly after it is requested, so for resets we return the
+ * longest gap between acknowledgments instead.
  */
 export async function recovery(
   kind: string,

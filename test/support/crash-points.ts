@@ -91,8 +91,8 @@ export interface CrashPlan {
 }
 
 /**
- * Triggers one crash, at matching step number `at`. A step that recurs, such as once per chunk, is counted up
- * to `times` times.
+ * Triggers a single crash once `at` matching steps have been counted. If a step repeats, for example once per
+ * chunk, only its first `times` occurrences count.
  */
 export class CrashTrigger {
   readonly at: number;

@@ -2,9 +2,9 @@
  * A test-only wrapper around the Worker that can crash a replica between SQL statements. None of it is in the
  * deployed bundle.
  *
- * To arm a crash, send an {@link Order} to `POST /strike/<replica>`. With `abort`, the replica aborts at that
- * step and loses any unflushed writes. With `hold`, it logs the step and blocks in mid-transaction until the
- * test kills the process.
+ * To arm a crash, send a {@link CrashPlan} to `POST /strike/<replica>`. With `abort`, the replica aborts at
+ * the planned step and loses any unflushed writes. With `hold`, it logs the step and blocks in
+ * mid-transaction until the test kills the process.
  */
 import worker, { Replica as Deployed } from "../../src/worker.ts";
 import { CRASH_STEP_PATTERN, type CrashPlan, CrashTrigger, withStepHook } from "./crash-points.ts";

@@ -44,8 +44,9 @@ export async function drive(
 }
 
 /**
- * A closed loop that counts all requests that it sends, and measures until the last one is acknowledged. It
- * suits loads of less than a second, in which a single slow request would otherwise leave nothing to count.
+ * Runs a closed loop that counts every request, and stops the clock when the last one is acknowledged. Use it
+ * for runs shorter than a second, where one slow request could outlast a fixed measurement window and leave
+ * nothing to count.
  */
 export async function burst(
   send: Send,
@@ -62,8 +63,8 @@ export async function burst(
 }
 
 /**
- * An open loop: requests become due at a constant rate, even if earlier requests are not finished. Latency is
- * measured from the time at which a request was due, so it includes the wait for a free connection.
+ * Runs an open loop, which schedules requests at a constant rate whether or not earlier ones have finished.
+ * Latency is measured from each request's scheduled time, so it includes the wait for a free connection.
  */
 export async function paced(
   send: Send,

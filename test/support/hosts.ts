@@ -177,7 +177,8 @@ class HostProcess implements Host {
     const { directory, settings } = this;
     const { replica, peers } = settings;
     const { hostname, port } = new URL(peers[replica] ?? "");
-    // Without tokens a host serves only clients that reach it at a loopback address.
+    // Configure the host's own address as loopback, because a host without tokens serves clients only at a
+    // loopback address. `--socket-addr` below binds the real peer address.
     const own = { ...settings, peers: { ...peers, [replica]: `https://127.0.0.1:${port}` } };
     const variables = this.#variables;
     const file = writeConfiguration({
@@ -234,8 +235,8 @@ class HostProcess implements Host {
     const gone = once(child, "exit");
     child.kill(signal);
     await gone;
-    // Node can report the exit before it has polled the sockets. Until it has, `fetch` would reuse a
-    // connection to this process.
+    // Let the event loop poll its sockets. Node can report the exit before it notices the closed connections,
+    // and `fetch` would then reuse a connection to the dead process.
     await setImmediate();
     await setImmediate();
   }

@@ -15,7 +15,7 @@ const string = fc
   .oneof(fc.string({ unit: "binary" }), fc.stringMatching(/^["\\,:0-9eE.-]{0,20}$/))
   .map((text) => JSON.stringify(text));
 /**
- * Object keys have no escape sequences, because Node 24 can confuse such keys
+ * Generates object keys. They contain no escape sequences, because Node 24 can mix up keys that do
  * (https://github.com/nodejs/node/issues/63785).
  */
 const name = fc.oneof(fc.stringMatching(/^[a-z0-9][ae.0-9,:-]{0,5}$/), fc.constant("__proto__"));

@@ -35,7 +35,7 @@ test("every file in SLOWEST exists", () => {
 
 const SLOW = readFileSync(new URL(".ci/slow-tests", ROOT), "utf8").match(/^[^#\n].*/gm) ?? [];
 
-test("each slow file exists and is listed once", () => {
+test("every entry in .ci/slow-tests matches exactly one test file, without duplicates", () => {
   const files = globSync("{test,bench/test}/**/*.test.ts", { cwd: ROOT, exclude: ["**/node_modules"] });
   // Vitest selects files by substring, so an entry must not match any other file either.
   const selected = files.filter((file) => SLOW.some((entry) => file.includes(entry)));

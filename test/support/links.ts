@@ -26,7 +26,8 @@ export interface Links {
    */
   delay(roundTripMs: number): Promise<void>;
   /**
-   * Limits what each host sends and receives. A packet that would wait for longer than `queueMs` is dropped.
+   * Limits each host's bandwidth in both directions. Packets that would be queued for longer than `queueMs`
+   * are dropped.
    */
   throttle(mbitPerS: number, queueMs: number): void;
   close(): void;
@@ -135,7 +136,7 @@ export function createLinks(hosts: readonly string[]): Links {
     cut: (host) => ip("-n", hub, "link", "set", host, "down"),
     restore: (host) => ip("-n", hub, "link", "set", host, "up"),
     async delay(roundTripMs) {
-      // A round trip passes the links of both hosts twice.
+      // Each link adds a quarter of the delay, because a round trip crosses both hosts' links twice.
       const delayed = hosts.map((host, at) => delayLink(hub, host, at, roundTripMs / 4, filters));
       await Promise.all(delayed);
     },

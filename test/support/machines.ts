@@ -1,6 +1,6 @@
 /**
- * Gives each host its own copy of its directory, as on a real machine, so that a later `hosts init` changes
- * only the operator's copy.
+ * Simulates separate machines by giving each host a private copy of its directory. As in a real deployment,
+ * rerunning `hosts init` then changes only the operator's copy.
  */
 import { cpSync, existsSync } from "node:fs";
 import { join } from "node:path";

@@ -1,7 +1,9 @@
 /**
- * Finds ports that stay free until a test uses them. They lie below the range that the kernel assigns (from
- * 32768 on Linux), and no two processes search the same ones: each owns one block of every thousand ports.
- * That way it also owns a host's peer port, which is 1,000 above the public one.
+ * Allocates ports that stay free until a test binds them.
+ *
+ * The ports are below the kernel's ephemeral range (32768 and up on Linux). To keep test processes from
+ * colliding, each process owns the same 100-port block within every thousand ports. A process that owns a
+ * host's public port therefore also owns its peer port, which is 1,000 higher.
  */
 import { portState } from "../../cli/system/ports.ts";
 

@@ -18,7 +18,7 @@ async function portsOf(worker: number): Promise<number[]> {
     .flatMap((port) => [Number(port), Number(port) + 1_000]);
 }
 
-test("the first, the fifth and the last worker search different blocks", async () => {
+test("different Vitest workers allocate ports from different blocks", async () => {
   const found = await Promise.all([1, 5, MAX_TEST_WORKERS].map(portsOf));
   const blocks = found.map((ports) => [...new Set(ports.map((port) => Math.floor(port / 100) % 10))]);
   expect(blocks.map((owned) => owned.length)).toEqual([1, 1, 1]);
@@ -26,6 +26,6 @@ test("the first, the fifth and the last worker search different blocks", async (
   expect(new Set(found.flat()).size).toBe(30);
 });
 
-test("an offset that leads into another worker's block is an error", async () => {
+test("freePort throws if an offset falls in another worker's block", async () => {
   await expect(freePort(500)).rejects.toThrow("no free port");
 });

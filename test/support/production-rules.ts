@@ -3,14 +3,15 @@
  * production-worker.ts and test/replica/platform.ts.
  */
 
-/** Cloudflare doesn't document this limit, but users report 16. */
+/** The maximum depth of nested calls between Workers. Cloudflare doesn't document it, but users report 16. */
 export const CALL_DEPTH_MAX = 16;
 const WAITING_CONNECTIONS_MAX = 6;
 export const HIBERNATE_AFTER_MS = 10_000;
 
 /**
- * Which incoming request a call is charged to: the newest one, or the one that was the newest at the stub's
- * first use.
+ * The ways to simulate an outgoing call's depth. With "newest", the call inherits its depth from the caller's
+ * most recent incoming request. With "first-use", it inherits the depth that applied when the stub was first
+ * used.
  */
 export const DEPTH_RULES = ["newest", "first-use"] as const;
 export type DepthRule = (typeof DEPTH_RULES)[number];

@@ -53,8 +53,8 @@ class Caller {
 
   /**
    * Makes a call, subject to the six-connection limit. The limit applies per Durable Object, or per request
-   * in the router. The router's streams and sockets have no request ID, so we don't count them, but a request
-   * opens at most one per replica.
+   * in the router. We don't count the router's streams and sockets, because they have no request ID. Each
+   * request opens at most one of them per replica.
    */
   async connect<Reply>(
     requestId: string | undefined,
@@ -71,7 +71,7 @@ class Caller {
     }
   }
 
-  /** Resolves when all writes so far are confirmed. */
+  /** Simulates the output gate: resolves once all earlier writes are durable. */
   gate(): Promise<void> {
     return pause(this.confirmedAt - Date.now());
   }
@@ -122,8 +122,8 @@ function envOf(env: Env, caller: Caller): Env {
   if (!isConfigured) conditions = { ...conditions, ...JSON.parse(Reflect.get(env, "PRODUCTION") ?? "{}") };
   isConfigured = true;
   const REPLICA = {
-    // The prefix keeps a replica from finding its peers in the same isolate, which would enable its shortcuts
-    // for a shared thread.
+    // Prefix the name so that a replica can't detect that its peers run in the same isolate. Otherwise, it
+    // would enable the optimizations meant for replicas that share a thread.
     idFromName: (name: string) => env.REPLICA.idFromName(`production/${name}`),
     get: (id: DurableObjectId) =>
       simulateRemoteStub(env.REPLICA.get(id), id.name?.split("/").at(-1) ?? "", caller),

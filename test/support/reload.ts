@@ -9,6 +9,7 @@ const real = { setTimeout, clearTimeout, setInterval, clearInterval, Date, perfo
 vi.resetModules();
 afterAll(() => {
   vi.useRealTimers().restoreAllMocks().unstubAllGlobals().unstubAllEnvs();
-  // Restoring a spy on a fake timer brings the fake one back.
+  // Reinstall the real timers explicitly, because restoring a spy that wrapped a fake timer puts that fake
+  // timer back.
   Object.assign(globalThis, real);
 });

@@ -1,4 +1,6 @@
-/** A reporter that says what was skipped and why. With `CI` set, a skip fails the run. */
+/**
+ * A reporter that lists the skipped tests and why they were skipped. In CI, any skipped test fails the run.
+ */
 import { readFileSync } from "node:fs";
 import type { Reporter, TestModule, Vitest } from "vitest/node";
 
@@ -21,7 +23,7 @@ export class Skips implements Reporter {
   onTestRunEnd(modules: readonly TestModule[]): void {
     if (this.#filtered) return;
     for (const module of modules) {
-      // A hook that fails skips the tests after it.
+      // Ignore failed files, because Vitest also marks tests as skipped when an earlier hook fails.
       if (module.state() === "failed") continue;
       for (const test of module.children.allTests()) {
         const result = test.result();

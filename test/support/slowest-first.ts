@@ -1,6 +1,7 @@
 /**
- * Starts the slow files first, so that no worker is still busy with one when the others have finished. Vitest
- * would go project by project, and in a fresh clone it knows only the files' sizes.
+ * A Vitest sequencer that starts the slowest files first, so that the run doesn't end up waiting for one slow
+ * file. By default, Vitest runs one project after another, and in a fresh clone it can only guess durations
+ * from file sizes.
  */
 import { relative } from "node:path";
 import { BaseSequencer, type TestSpecification } from "vitest/node";

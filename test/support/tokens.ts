@@ -1,4 +1,7 @@
-/** Entries of `TROIKA_TOKENS` for tests. They spell out the stored format, which must never change. */
+/**
+ * Builds `TROIKA_TOKENS` entries for tests. The stored format is hardcoded here, because it must never
+ * change.
+ */
 import { createHash } from "node:crypto";
 
 /**

@@ -1,4 +1,7 @@
-/** Runs `troika start` as a process, and writes builds for its `--watch` in circom's layout. */
+/**
+ * Helpers for testing `troika start --watch`. They run the command as a child process, and write circuit
+ * builds in circom's directory layout.
+ */
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
@@ -45,7 +48,9 @@ export async function launch(
   };
 }
 
-/** Writes the files of `source` as a build of the circuit `name`. */
+/**
+ * Copies the test circuit `source` into `directory`, laid out as a circom build of a circuit called `name`.
+ */
 export function writeBuild(
   directory: string,
   name: string,

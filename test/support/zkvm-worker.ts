@@ -1,4 +1,7 @@
-/** The deployed Worker with throw-away keys in place of those of the zkVMs, so that tests can make proofs. */
+/**
+ * The production Worker, with the zkVMs' verifying keys replaced by throwaway keys so that tests can generate
+ * proofs.
+ */
 import { unsafeReplaceWrapKeys } from "../../src/proofs/systems/zkvm/wrap.ts";
 import { trapdoor } from "../proofs/trapdoor.ts";
 

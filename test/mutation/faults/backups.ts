@@ -54,7 +54,7 @@ export const backups: readonly Mutation[] = [
     after: ".every(has)",
     killer: test(
       "test/backup/generations.test.ts",
-      "an export that is moved out of the directory keeps its files",
+      "moving backup.jsonl out of the directory doesn't lose the backup's files",
     ),
   },
   {
@@ -65,7 +65,7 @@ export const backups: readonly Mutation[] = [
     after: "false",
     killer: test(
       "test/backup/generations.test.ts",
-      "a server's rollback loses no backup after its log has caught up",
+      "rolling a server back to a snapshot loses no backup, even if its log has since caught up",
     ),
   },
   {
@@ -76,7 +76,7 @@ export const backups: readonly Mutation[] = [
     after: "false",
     killer: test(
       "test/backup/generations.test.ts",
-      "a server's rollback loses no backup after its log has caught up, even if it rejects backup reports",
+      "rolling a server back to a snapshot loses no backup, even if its log has caught up and it rejects backup reports",
     ),
   },
   {
@@ -194,7 +194,7 @@ export const backups: readonly Mutation[] = [
     after: "of linesIn(join(path, EXPORT))) yield without",
     killer: test(
       "test/backup/integrity.test.ts",
-      "an import never mixes two backups when the backup is replaced before %s",
+      "an import never mixes two backups if the backup is replaced midway (before %s)",
     ),
   },
   {
@@ -238,7 +238,7 @@ export const backups: readonly Mutation[] = [
     after: "",
     killer: test(
       "test/backup/generations.test.ts",
-      "a server's rollback loses no backup while its log is still shorter",
+      "rolling a server back to a snapshot loses no backup if its log is still shorter than the backup's",
     ),
   },
   {
@@ -282,7 +282,7 @@ export const backups: readonly Mutation[] = [
     after: "",
     killer: test(
       "test/backup/generations.test.ts",
-      "the cluster records its last backup, and the report changes no other state",
+      "the cluster records when it was last backed up, without changing any other state",
     ),
   },
   {
@@ -304,7 +304,7 @@ export const backups: readonly Mutation[] = [
     after: "true",
     killer: test(
       "test/backup/foreign-files.test.ts",
-      "a first backup rejects a directory in which another program uses one of its names, and changes nothing",
+      "the first backup fails without changing anything if an unrelated file already has a name that it needs",
     ),
   },
   {
@@ -315,7 +315,7 @@ export const backups: readonly Mutation[] = [
     after: "",
     killer: test(
       "test/backup/foreign-files.test.ts",
-      "later backups keep what another program has added, and still remove erased inputs",
+      "later backups keep files that another program added, but still remove deleted inputs",
     ),
   },
 ];

@@ -65,7 +65,7 @@ export const diskStore: readonly Mutation[] = [
     after: "const late = undefined;",
     killer: test(
       "test/files/growth.test.ts",
-      "adding a host fails if a part is restored while the leader is contacting it",
+      "adding a host fails if a file part is restored while the leader is contacting the new host",
     ),
   },
   {
@@ -131,7 +131,7 @@ export const diskStore: readonly Mutation[] = [
     after: "// Check again",
     killer: test(
       "test/files/growth.test.ts",
-      "adding a host fails if a part is restored while the leader is contacting it",
+      "adding a host fails if a file part is restored while the leader is contacting the new host",
     ),
   },
   {
@@ -142,7 +142,7 @@ export const diskStore: readonly Mutation[] = [
     after: "false",
     killer: test(
       "test/files/growth.test.ts",
-      "a new leader without a store drops only the records of files that the first host already swept",
+      "a leader without a file store drops a deleted file's record only if its objects were already removed",
     ),
   },
   {
@@ -153,7 +153,7 @@ export const diskStore: readonly Mutation[] = [
     after: "return true ?",
     killer: test(
       "test/files/growth.test.ts",
-      "a restored part that is still arriving when a host is added is not confirmed",
+      "restoring a file part fails if a host is added while the part is still being uploaded",
     ),
   },
   {
@@ -164,7 +164,7 @@ export const diskStore: readonly Mutation[] = [
     after: "return work();",
     killer: test(
       "test/files/growth.test.ts",
-      "a part can't be restored between the leader's final listing of the store and adding the host",
+      "restoring a file part fails if it races with the leader's final store check before adding a host",
     ),
   },
   {

@@ -46,7 +46,7 @@ export const memory: readonly Mutation[] = [
     after: "files: fetched",
     killer: test(
       "test/files/pools.test.ts",
-      "an invalid witness fails without being rechecked by snarkjs if that would exceed MEMORY_GB",
+      "the pool doesn't recheck an invalid witness with snarkjs if doing so would exceed MEMORY_GB",
     ),
   },
   {

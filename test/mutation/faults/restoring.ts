@@ -14,7 +14,7 @@ export const restoring: readonly Mutation[] = [
     file: "src/files/restore.ts",
     before: "present === undefined || is_recorded",
     after: "true",
-    killer: killer("neither replaces nor deletes the objects that the bucket had before"),
+    killer: killer("doesn't overwrite or delete objects that were already in the bucket"),
   },
   {
     id: "restore-into-used-cluster",
@@ -22,9 +22,7 @@ export const restoring: readonly Mutation[] = [
     file: "src/router/routes/restored-files.ts",
     before: "if (exportId !== undefined && !accepts_import && !(is_imported && repairs))",
     after: "if (false)",
-    killer: killer(
-      "can be abandoned after a client has written to the cluster, which then rejects further imported files",
-    ),
+    killer: killer("can be abandoned if a client's write to the cluster prevents it from finishing"),
   },
   {
     id: "cleanup-deletes-imported-files",

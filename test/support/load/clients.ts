@@ -13,7 +13,8 @@ const RETRY_PAUSE_MS = 10;
 const SLOTS = 4;
 const BATCH_PAUSES = 10;
 /**
- * Batches pause while more than this many tasks await a proof, because provers are slow on a busy machine.
+ * Batch submission pauses while more than this many tasks are unproved, so that the provers can keep up on a
+ * busy machine.
  */
 const BACKLOG = 200;
 /**
@@ -308,7 +309,8 @@ async function withReregistration<Reply>(
 }
 
 /**
- * Follows the events after `after` at one address. It disconnects after every tenth event and resumes there.
+ * Streams events from `url`, starting after the cursor `after`. To test resuming, it reconnects after every
+ * tenth event.
  */
 export async function followEvents(
   { ledger }: Work,

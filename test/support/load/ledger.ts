@@ -43,7 +43,7 @@ export class Ledger {
   /** How many acknowledged requests were resent to check idempotency. */
   repeats = 0;
   readsChecked = 0;
-  /** How many register operations passed the linearizability check. */
+  /** The number of reads and writes that passed the linearizability check (see registers.ts). */
   raced = 0;
   /** The number of retryable failures for each status. */
   readonly again = new Map<string, number>();

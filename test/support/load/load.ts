@@ -66,7 +66,7 @@ export interface Findings {
   /** How many acknowledged requests were resent to check idempotency. */
   readonly repeats: number;
   readonly reads: number;
-  /** How many register operations passed the linearizability check. */
+  /** The number of reads and writes that passed the linearizability check (see registers.ts). */
   readonly raced: number;
   readonly resumed: number;
   readonly handler_crashes: number;
