@@ -168,7 +168,7 @@ it.each([
   ["https://my-bucket.s3.amazonaws.com", undefined, "us-east-1"],
   ["https://s3.my-store.example.com/my-bucket", undefined, "us-east-1"],
   ["https://my-bucket.s3.eu-west-1.amazonaws.com", "other", "other"],
-])("the store at %s with S3_REGION %s is signed for %s", (S3_URL, S3_REGION, region) => {
+])("given S3_URL %s and S3_REGION %s, the signing region is %s", (S3_URL, S3_REGION, region) => {
   const keys = { S3_ACCESS_KEY_ID: "id", S3_SECRET_ACCESS_KEY: "key" };
   expect(parseConfiguration({ S3_URL, S3_REGION, ...keys }).file_store).toMatchObject({ s3: { region } });
 });

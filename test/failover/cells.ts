@@ -6,7 +6,7 @@
 import { Random } from "../raft/simulation/random.ts";
 
 export const DIMENSIONS = {
-  /** `balanced` runs on three hosts with a router each, and `cloudflare` on one platform with one address. */
+  /** `balanced` runs on three hosts, each with its own router. `cloudflare` runs behind a single address. */
   profile: ["balanced", "cloudflare"],
   state: ["busy", "idle", "sockets", "waits", "proof", "snapshot", "restarted"],
   fault: [
@@ -25,8 +25,9 @@ export const DIMENSIONS = {
    */
   victim: ["leader", "follower", "connected leader", "connected follower"],
   /**
-   * What happens first after the fault. With `due`, no request is sent until a task's delay and another's
-   * deadline have passed. With `monitoring`, none is sent for the entire allowed recovery time.
+   * What happens first after the fault. With `due`, the test sends no request until one task's delay and
+   * another task's deadline have passed. With `monitoring`, it sends no request for the entire allowed
+   * recovery time.
    */
   first: ["write", "read", "pull", "completion", "due", "monitoring"],
 } as const;

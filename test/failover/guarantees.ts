@@ -10,8 +10,9 @@ import { createPoolWorker } from "../../worker-sim/pool/worker/worker.ts";
 import { type Cell, IDLE_STATES } from "./cells.ts";
 
 /**
- * Time limits in milliseconds, measured from the fault. The `cloudflare` profile's election timeout is 3.3
- * times that of `balanced`, so recovery may take longer, but a request has the same limit.
+ * Time limits in milliseconds, measured from the fault. The `cloudflare` profile is allowed more time to
+ * recover, because its election timeout is 3.3 times longer. The limit for a single request is the same in
+ * both.
  */
 export const BOUNDS = {
   balanced: { request: 5_000, recovery: 15_000, metrics: 2_000 },
@@ -40,8 +41,7 @@ export function variablesOf({ state }: Pick<Cell, "state">): Readonly<Record<str
 export const [FOLLOWER, LEADER, THIRD] = ["coordinator-1", "coordinator-2", "coordinator-3"];
 const NAMES = [FOLLOWER, LEADER, THIRD];
 /**
- * When the delay and deadline of a `due` cell elapse. This is long enough for the cluster to become idle
- * first.
+ * The task delay and deadline used in `due` cells. It is long enough for the cluster to become idle first.
  */
 const DUE_AFTER_MS = 9_000;
 
@@ -99,7 +99,7 @@ export class Scenario {
     }
   }
 
-  /** Starts the clients of the cell's state, and returns when the cluster is in that state. */
+  /** Puts the cluster into the cell's state, starting any clients that this requires. */
   async #prepare() {
     const { state, first } = this.#cell;
     const setUp = this.#client(THIRD, 60_000);
@@ -186,7 +186,7 @@ export class Scenario {
     return createClient({ url: this.#stage.urlOf(name), fetch: this.#stage.fetch, retry_for_ms: retryForMs });
   }
 
-  /** Creates a client that knows every host's address and tries the given replica's first. */
+  /** Creates a client that knows every host's address and tries the given replica's host first. */
   #allHosts(name: string): Client {
     const urls = [...new Set([name, this.#victim, ...NAMES].map((one) => this.#stage.urlOf(one)))];
     return createClient({ urls, fetch: this.#stage.fetch });
@@ -351,11 +351,11 @@ export class Scenario {
     const bound = () => this.#pause(failedAt + BOUNDS.balanced.recovery - Date.now());
     if (first === "monitoring") await bound();
     const isCut = fault.startsWith("cut") && fault !== "cut from all";
-    // Monitoring needn't flag a replica that still responds to calls and receives entries, or a killed one
-    // that Cloudflare restarts.
+    // Monitoring doesn't have to flag a replica that still works. With `cut outgoing`, the replica still
+    // serves calls and receives entries, and on Cloudflare, a killed replica restarts automatically.
     const works = fault === "cut outgoing" || (profile === "cloudflare" && fault === "killed");
-    // Some faults go unnoticed on Cloudflare: only routers call a leader, and an idle cluster makes no calls
-    // or writes that could fail.
+    // On Cloudflare, a fault goes unnoticed if nothing uses the broken path. Followers don't call the leader
+    // (only routers do), and an idle cluster makes no calls or writes that could fail.
     const isUnused =
       (fault === "cut incoming" && victim.endsWith("leader")) ||
       (first === "monitoring" && IDLE_STATES.includes(state) && (isCut || fault === "storage hangs"));

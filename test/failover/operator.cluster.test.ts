@@ -42,11 +42,11 @@ describe.skipIf(CELLS)("selected cases", () => {
   const responds = async (cell: string, response: string) =>
     expect(await answerIn(`operator, ${cell}`)).toBe(response);
 
-  test("an idle cluster with a dead follower refuses to remove the healthy one", () =>
+  test("an idle cluster with a dead follower refuses to remove the healthy follower", () =>
     responds("balanced, idle, killed, follower, three voters, remove third", "removal-unsafe"));
   test("an idle cluster with a frozen follower refuses to remove its leader", () =>
     responds("cloudflare, sockets, frozen, follower, with a learner, remove leader", "removal-unsafe"));
-  test("a responsive follower whose storage hangs doesn't make a removal safe", () =>
+  test("removing a voter is rejected as unsafe while another voter's storage is hanging", () =>
     responds("cloudflare, idle, storage hangs, follower, three voters, remove third", "removal-unsafe"));
   test("an idle cluster refuses to promote a frozen learner", () =>
     responds("balanced, idle, frozen, learner, with a learner, promote", "learner-behind"));

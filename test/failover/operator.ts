@@ -1,7 +1,7 @@
 /**
  * The failover matrix for operator commands. Each command is issued right after one replica fails, before the
- * others have noticed. A single failure never stops the cluster from accepting writes, so it must still
- * accept them afterward, whether the command succeeded or was rejected.
+ * others have noticed. The cluster can tolerate a single failure, so it must still accept writes after the
+ * command, whether the command succeeded or was rejected.
  */
 import { pause } from "../../src/client/channel.ts";
 import { type Client, ClientError, createClient } from "../../src/client/index.ts";

@@ -12,7 +12,7 @@ vi.mock("node:timers/promises", async () => {
 export class ServerSocket {
   readyState = 1;
   pinged_at: Date | undefined;
-  /** Delivers a message to the client. Undefined means that the socket has closed. */
+  /** Delivers a message to the client. Pass undefined to signal that the socket has closed. */
   toClient: (text: string | undefined) => void = (text) => void this.early.push(text);
   readonly early: (string | undefined)[] = [];
   #attachment: unknown;
@@ -36,8 +36,8 @@ export class ServerSocket {
 }
 
 /**
- * The client's end of a fake WebSocket. The client module captures the global `WebSocket` when it loads, so
- * all `World` instances share this class, and each replaces `connect`.
+ * The client's end of a fake WebSocket. The client module captures the global `WebSocket` at import time, so
+ * all `World` instances have to share this class. Each `World` installs its own `connect` function.
  */
 export class ClientSocket extends EventTarget {
   static readonly OPEN = 1;

@@ -62,12 +62,13 @@ describe.skipIf(CELLS)("selected cases", () => {
     keeps("balanced, idle, storage hangs, leader, monitoring"));
   test("a pool fails over from a leader that was partitioned while idle", () =>
     keeps("cloudflare, sockets, cut from replicas, connected leader, write"));
-  test("reading the metrics makes up for a lost alarm", () => keeps("cloudflare, idle, frozen, leader, due"));
+  test("scraping the metrics wakes an idle cluster whose leader missed its alarm", () =>
+    keeps("cloudflare, idle, frozen, leader, due"));
 });
 
 test.each(cells.map(titleOf))("meets every failover guarantee: %s", keeps);
 
-describe.for(["balanced", "cloudflare"] as const)("without a failure, with the profile %s,", (profile) => {
+describe.for(["balanced", "cloudflare"] as const)("a healthy cluster with the %s profile", (profile) => {
   async function idleWithClients(): Promise<World> {
     const started = await World.start(profile, {});
     world = started;
@@ -123,7 +124,7 @@ test.for(["stopped", "silent"])("a host whose peers are %s keeps serving stale r
   }
 });
 
-test("two voters keep serving a long poll while the third and a learner are down", async () => {
+test("two voters keep serving a long poll while the third voter and a learner are down", async () => {
   const started = await World.start("balanced", { FAULTS: "on" });
   world = started;
   const { time, leader } = started.group;
@@ -160,7 +161,7 @@ describe("/readyz of an idle cluster counts only voters:", () => {
   });
 });
 
-test("/health of an idle cluster on Cloudflare fails while only the leader responds", async () => {
+test("on Cloudflare, an idle cluster's /health returns 503 if both followers are unresponsive", async () => {
   const started = await World.start("cloudflare", {});
   world = started;
   const { time, leader, followers } = started.group;
@@ -183,8 +184,8 @@ test("resetting a dead replica fails with replica-unreachable", async () => {
 
 describe("followers that respond to the leader but can't connect to it", () => {
   /**
-   * Writes for a minute while dropping every follower call that `passes` rejects. Returns the number of
-   * failed leadership transfers, each of which uses two terms.
+   * Sends writes for a minute, dropping each call from a follower unless `passes` returns true. Returns the
+   * number of failed leadership transfers, based on the fact that each one advances the term by two.
    */
   async function handoversWhile(passes: (call: Call, leader: string) => boolean): Promise<number> {
     const started = await World.start("balanced", {});
@@ -202,7 +203,7 @@ describe("followers that respond to the leader but can't connect to it", () => {
     expect(await handoversWhile(() => false)).toBe(0);
   });
 
-  test("are offered the leadership less and less often if they fail to take it", async () => {
+  test("are offered leadership with increasing backoff if the transfers keep failing", async () => {
     const handovers = await handoversWhile(({ to, path }, leader) => to !== leader && path === "/peer/rouse");
     expect(handovers).toBeGreaterThan(1);
     expect(handovers).toBeLessThanOrEqual(3);

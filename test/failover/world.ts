@@ -16,7 +16,7 @@ type Transport = ReturnType<RouterOptions["transport"]>;
 export const [LEARNER, NEWCOMER] = ["coordinator-4", "coordinator-5"];
 
 const CLIENT = "client";
-/** The network name of Cloudflare's routers, which keep running when a replica fails. */
+/** The simulated network's name for Cloudflare's routers, which keep running when a replica fails. */
 const EDGE = "edge";
 const LATENCY_MS = 1;
 const FOREVER_MS = 1e9;
@@ -91,7 +91,7 @@ export class World {
       };
       return;
     }
-    // Cloudflare starts a killed object again at its next call.
+    // On Cloudflare, a kill isn't a lasting fault, because the next call restarts the object.
     if (fault !== "killed" || this.onHosts) this.#failed = { victim, fault };
     if (fault === "killed") this.#end(victim);
     if (fault === "frozen" || this.#refuses(victim)) time.stall(FOREVER_MS, victim);
@@ -167,7 +167,8 @@ export class World {
   }
 
   #open(from: string, to: string): Connection {
-    // A stalled replica receives nothing. If it was killed, though, its machine still resets connections.
+    // Packets aren't delivered to a stalled replica. A killed replica's machine must still reset connections,
+    // so we schedule those packets on "network" instead.
     const carry = (arrive: () => void): void =>
       this.group.time.arrive(
         LATENCY_MS,
@@ -260,7 +261,7 @@ export class World {
       stream: async (name, path, text, signal) => {
         const connection = this.#open(host, name);
         const response = await call(connection, () => platform.fetch(name, path, text), signal);
-        // An open stream keeps its object in memory.
+        // An open stream prevents the Durable Object from being evicted.
         const instance = platform.instance(name);
         instance.pending++;
         return this.#streamed(response, connection, signal, () => void instance.pending--);

@@ -26,7 +26,7 @@ function types(messages: Ready<string>["sendNow"]): string[] {
   return messages.map(({ type }) => type);
 }
 
-describe("a batch", () => {
+describe("a Ready batch", () => {
   test("trap 02: holds votes back until term and vote are durable", () => {
     const a = new Replica("a");
     a.raft.step(vote(["b", "a", 3], at(0, 0)));
@@ -65,7 +65,7 @@ describe("a batch", () => {
     expect(a.status.role).toBe("leader");
   });
 
-  test("starts a candidate's timer when its vote is durable", () => {
+  test("starts a candidate's election timer only once its vote is durable", () => {
     const a = new Replica("a", {}, { preVote: false, random: () => 0 });
     a.raft.tick(200);
     const { sequence } = take(a);
@@ -133,8 +133,8 @@ describe("a batch", () => {
   });
 });
 
-describe("concurrently written batches", () => {
-  test("contain only new entries", () => {
+describe("with several batches being written concurrently", () => {
+  test("each batch contains only new entries", () => {
     const a = new Replica("a");
     a.lead("b");
     a.raft.propose("x");
@@ -151,7 +151,7 @@ describe("concurrently written batches", () => {
     expect(a.status.commit).toBe(3);
   });
 
-  test("may be reported durable together, again, or not at all", () => {
+  test("advance() tolerates skipped, duplicate and out-of-order sequence numbers", () => {
     const a = new Replica("a");
     a.lead("b");
     a.raft.propose("x");
@@ -167,7 +167,7 @@ describe("concurrently written batches", () => {
     expect(() => a.raft.advance({ applied: 99 })).toThrow(/99/);
   });
 
-  test("trap 36: completing a write does not mark the entries that overwrote it as durable", () => {
+  test("trap 36: completing an older write does not mark newer entries at the same indexes as durable", () => {
     const a = new Replica("a");
     const original = log(1, 1);
     a.raft.step(append(["b", "a", 1], at(0, 0), original));
@@ -187,7 +187,7 @@ describe("concurrently written batches", () => {
     }
   });
 
-  test("acknowledge a duplicate append in sendAfterPersist, without writing its entries again", () => {
+  test("a duplicate append is acknowledged in sendAfterPersist without rewriting its entries", () => {
     const a = new Replica("a");
     a.raft.step(append(["b", "a", 1], at(0, 0), log(1, 1)));
     const first = take(a);
@@ -226,7 +226,7 @@ describe("a crash", () => {
     }
   });
 
-  test("loses nothing that was acknowledged: term, vote, entries and configuration are restored", () => {
+  test("preserves the term, vote, entries and configuration", () => {
     const a = new Replica("a");
     a.step(append(["b", "a", 3], at(0, 0), log(1, 3), { commit: 1 }));
     a.step(vote(["c", "a", 4], at(9, 9), true));
@@ -258,7 +258,7 @@ describe("a crash", () => {
     expect(a.status.leader).toBeUndefined();
   });
 
-  test("does not lose entries that were applied but not stored as committed", () => {
+  test("does not lose applied entries that are beyond the stored commit index", () => {
     const a = new Replica("a", { entries: log(1, 1, 1), hardState: { term: 1, commit: 1 } });
     a.disk.applied = 3;
     a.restart();

@@ -72,7 +72,7 @@ describe("votes", () => {
     },
   );
 
-  test("trap 23: a learner's vote is never counted, but a learner votes for any candidate", () => {
+  test("trap 23: a learner grants votes, but candidates don't count them", () => {
     const configuration = { ...voters("a", "b", "c"), learners: ["l"] };
     const learner = new Replica("l", { configuration });
     expect(learner.status.role).toBe("learner");
@@ -186,7 +186,8 @@ describe("timers", () => {
       append(["c", "a", 1], at(0, 0)),
     );
     expect(a.raft.wakeAt).toBe(due);
-    // Granting a vote does reset the timer. The timeout doubles, because this is the second leaderless term.
+    // Granting a vote does reset the timer. Election backoff doubles the timeout, because this is the second
+    // term in a row without a leader.
     a.step(vote(["b", "a", 4], at(2, 1)));
     expect(a.raft.wakeAt).toBe(100 + 2 * due);
   });
@@ -289,7 +290,7 @@ describe("timers", () => {
     expect(a.raft.wakeAt).toBeGreaterThanOrEqual(150 + TIMING.electionTimeout[0]);
   });
 
-  test("a leader that hears from no quorum wakes and steps down exactly after leaderStickiness", () => {
+  test("a leader steps down exactly leaderStickiness after it last heard from a quorum", () => {
     const a = new Replica("a");
     a.tick(1_000);
     a.lead("b");
@@ -402,7 +403,8 @@ describe("pre-votes", () => {
     const b = new Replica("b");
     const c = new Replica("c");
     for (const replica of [b, c]) replica.step(heartbeat(["a", replica.id, 1]));
-    // Both campaign within leaderStickiness, so they would reject the request if they were still followers.
+    // Both replicas campaign before leaderStickiness expires. If they still acted as followers, each would
+    // reject the other's pre-vote request.
     b.raft.campaign();
     c.raft.campaign();
     const questions = [...b.pump(), ...c.pump()];
@@ -456,7 +458,7 @@ describe("pre-votes", () => {
     expect(b.status).toMatchObject({ role: "leader", term: 2 });
   });
 
-  test("trap 13: a candidate without pre-votes forgets its leader, and votes for a rival in a newer term", () => {
+  test("trap 13: with preVote off, a candidate forgets its old leader and can vote for a rival in a newer term", () => {
     const b = new Replica("b", {}, { preVote: false });
     b.step(heartbeat(["a", "b", 1]));
     b.raft.campaign();
@@ -496,7 +498,7 @@ describe("pre-votes", () => {
 });
 
 describe("leader stickiness", () => {
-  test("voters that hear from a leader ignore vote requests: no response, no new term", () => {
+  test("a follower ignores vote requests if it has recently heard from its leader", () => {
     const a = new Replica("a");
     a.step(heartbeat(["b", "a", 1]));
     a.tick(TIMING.leaderStickiness - 1);
@@ -506,7 +508,7 @@ describe("leader stickiness", () => {
     expect(only(a.step(vote(["c", "a", 5], at(9, 9))), "vote-response")).toMatchObject([{ granted: true }]);
   });
 
-  test("trap 14: voters do not ignore an election that the leader itself asked for", () => {
+  test("trap 14: a vote request from a leadership transfer bypasses leader stickiness", () => {
     const a = new Replica("a");
     a.step(heartbeat(["b", "a", 1]));
     expect(only(a.step(vote(["c", "a", 2], at(0, 0), true)), "vote-response")).toMatchObject([
@@ -514,7 +516,7 @@ describe("leader stickiness", () => {
     ]);
   });
 
-  test("trap 14: a leader learns of a newer term, so that a replica in that term can rejoin", () => {
+  test("trap 14: a leader steps down when a follower replies with a newer term, so that the follower can rejoin", () => {
     const stuck = new Replica("a", { hardState: { term: 7, commit: 0 } });
     const leader = new Replica("b");
     const [hello] = only(leader.lead("c"), "append-request").filter(({ to }) => to === "a");

@@ -69,8 +69,8 @@ describe("a learner", () => {
   });
 
   test("trap 23: votes even if it has not yet learned of its own promotion", () => {
-    // The leader crashes when only b has received the promotion of d. b needs the vote of d, which is a
-    // voter in b's configuration and a learner in its own.
+    // The leader crashes after replicating d's promotion only to b. To win the election, b now needs d's
+    // vote, even though d still considers itself a learner.
     const group = led("a", "b");
     group.join("d");
     change(group, addLearner("d"));
@@ -108,7 +108,7 @@ describe("a learner", () => {
     expect(a.status.configuration).toEqual(voters("a", "b", "c", "d"));
   });
 
-  test("trap 24: is not promoted while its full in-flight window is holding back committed entries", () => {
+  test("trap 24: is not promoted while it is missing committed entries because its in-flight window is full", () => {
     const a = new Replica(
       "a",
       { configuration: { ...voters("a", "b", "c"), learners: ["d"] } },
@@ -158,7 +158,8 @@ describe("a membership change is rejected", () => {
   });
 
   test("trap 21: before the leader has committed an entry of its own term", () => {
-    // Otherwise leader 1 could add d and leader 2 remove c, and majorities of the two need not overlap.
+    // Without this rule, one leader could add d while the next leader removes c, and the majorities of those
+    // two configurations might not overlap.
     const first = new Replica("a", { configuration: { ...voters("a", "b", "c"), learners: ["d"] } });
     first.lead("b");
     expect(refusal(first.raft.proposeMembership([promote("d")]))).toEqual({ type: "term-not-established" });
@@ -245,7 +246,7 @@ describe("removing a voter", () => {
     expect(a.status.commit).toBe(3);
   });
 
-  test("trap 26: a leader that removes itself stops counting toward quorum, and steps down once that commits", () => {
+  test("trap 26: a leader that removes itself no longer counts toward quorum, and steps down once the removal commits", () => {
     const group = led("a", "b", "c");
     const a = group.get("a");
     group.isolate("a");
@@ -312,7 +313,7 @@ describe("changes that affect several voters", () => {
     expect(a.status.commit).toBe(index);
   });
 
-  test("end with a stable configuration once the joint one is committed", () => {
+  test("switch to a stable configuration once the joint configuration is committed", () => {
     const group = expanding();
     group.settle();
     for (const id of ["a", "d", "e"]) {
@@ -389,8 +390,8 @@ describe("changes that affect several voters", () => {
   });
 });
 
-describe("a configuration", () => {
-  test("trap 27: is rolled back, along with the replica's role and timers, if its entry is overwritten", () => {
+describe("configurations", () => {
+  test("trap 27: overwriting a configuration entry restores the replica's previous role and timers", () => {
     const b = new Replica("b", { configuration: voters("a", "b", "c") });
     const removal = {
       type: "configuration",
@@ -408,7 +409,7 @@ describe("a configuration", () => {
     expect(b.status.role).toBe("pre-candidate");
   });
 
-  test("is restored from the log after a restart, whether or not it is committed", () => {
+  test("a restart restores the latest configuration from the log, even if it is uncommitted", () => {
     const group = led("a", "b", "c");
     group.join("d");
     change(group, addLearner("d"));
@@ -419,7 +420,7 @@ describe("a configuration", () => {
     expect(a.status).toMatchObject({ configuration: voters("a", "b", "c", "d"), lastLog: at(1, 3) });
   });
 
-  test("stored by the previous release still loads, and its obsolete fields are ignored", () => {
+  test("a configuration stored by the previous release still loads, and its obsolete fields are ignored", () => {
     const configuration = {
       type: "joint",
       from: { voters: ["a", "b", "c"], learners: [] },
@@ -435,7 +436,7 @@ describe("a configuration", () => {
     expect(b.disk.durable.hardState).not.toHaveProperty("rounds");
   });
 
-  test("is discarded if it is uncommitted and missing from the next leader's log, which allows a new change", () => {
+  test("an uncommitted change is discarded if the next leader's log doesn't contain it", () => {
     const group = led("a", "b", "c");
     const a = group.get("a");
     group.isolate("a");
@@ -450,7 +451,7 @@ describe("a configuration", () => {
     expect(group.get("c").status.configuration).toEqual(voters("b", "c"));
   });
 
-  test("of one voter can grow to two and shrink again", () => {
+  test("a group can grow from one voter to two and shrink again", () => {
     const group = led("a");
     group.join("b");
     change(group, addLearner("b"));
@@ -460,7 +461,7 @@ describe("a configuration", () => {
     expect(group.get("a").status).toMatchObject({ configuration: voters("a"), commit: 4 });
   });
 
-  test("that omits a candidate does not prevent the replica from voting for it", () => {
+  test("a replica can vote for a candidate that isn't in its configuration", () => {
     const a = new Replica("a", { entries: log(1) });
     expect(only(a.step(vote(["stranger", "a", 2], at(1, 1))), "vote-response")).toMatchObject([
       { granted: true },

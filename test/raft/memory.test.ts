@@ -4,7 +4,7 @@ import { ConfigurationHistory } from "../../src/raft/configuration-history.ts";
 import { append, at } from "./harness/messages.ts";
 import { command, LIMITS, Replica, voters } from "./harness/replica.ts";
 
-test("a configuration is forgotten when a snapshot includes its successor", () => {
+test("an old configuration is released once a snapshot covers a newer one", () => {
   const configurations = new ConfigurationHistory(voters("a"), 0);
   for (const index of [3, 6, 9]) configurations.append(index, voters("a", `${index}`));
   configurations.forgetBefore(7);

@@ -21,7 +21,7 @@ test.each([
   ["inFlightMessages", { limits: { ...LIMITS, inFlightMessages: 0 } }],
   ["now", { now: Number.NaN }],
   ["id", { id: "" }],
-] as const)("an out-of-range option throws an error that mentions it: %s", (name, changes) => {
+] as const)("the error for an out-of-range option includes the option's name: %s", (name, changes) => {
   expect(() => start(changes as Partial<RaftOptions<string>>)).toThrow(name);
 });
 

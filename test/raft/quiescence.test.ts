@@ -105,7 +105,7 @@ describe("a group", () => {
     expect(group.leader?.status.quiesced).toBe(false);
   });
 
-  test("quiesces without a follower that has been unreachable for leaderStickiness", () => {
+  test("quiesces without waiting for a follower that has been unreachable for leaderStickiness", () => {
     const group = new Group(voters("a", "b", "c"), { timing });
     const a = group.elect("a");
     a.raft.propose("x");
@@ -166,7 +166,7 @@ describe("a group", () => {
     a.read("r");
     for (let now = 50; now <= 500; now += 50) {
       a.tick(now);
-      // All responses belong to an earlier round.
+      // These responses belong to an earlier round, so they don't confirm the read.
       a.step(heartbeatResponse(["b", "a", 1]), heartbeatResponse(["c", "a", 1]));
     }
     expect(heartbeatsOf(a).some(({ quiesce }) => quiesce)).toBe(false);
@@ -214,7 +214,7 @@ describe("a group", () => {
     group.pass(quiesceAfter + heartbeatInterval);
     expect(group.get("b").status.quiesced).toBe(true);
     expect(a.status.quiesced).toBe(false);
-    // Unlike a proposal, a read sends no entries that would wake b.
+    // Use a read instead of a proposal, because a proposal's entries would wake b anyway.
     a.raft.readIndex("r");
     group.settle();
     expect(a.reads).toMatchObject([{ type: "granted" }]);
@@ -222,7 +222,7 @@ describe("a group", () => {
     expect(group.get("b").raft.wakeAt).toBeGreaterThanOrEqual(group.now + electionTimeout[0]);
   });
 
-  test("stays awake if a request arrives in the same event as the last response", () => {
+  test("stays awake if a request arrives just as the last follower agrees to quiesce", () => {
     const group = new Group(voters("a", "b", "c"), { timing });
     const a = group.elect("a");
     group.loses = ({ type, from }) => type === "heartbeat-response" && from === "c";
@@ -264,7 +264,7 @@ describe("a follower", () => {
     expect(b.raft.wakeAt).toBeUndefined();
   });
 
-  test("ignores a quiesce request that a newer message has overtaken", () => {
+  test("ignores a stale quiesce request that arrives after a newer heartbeat", () => {
     const b = new Replica("b", { entries: log(1, 1) });
     // This heartbeat is newer than both of the quiesce requests below.
     b.step(heartbeat(["a", "b", 1], { commit: 2, round: 5 }));
@@ -442,7 +442,7 @@ describe("a replica that starts quiescent", () => {
     expect(b.raft.wakeAt).toBeDefined();
   });
 
-  test("campaigns as soon as it wakes if it was the leader, skipping the pre-vote the first time", () => {
+  test("campaigns immediately on waking, without a pre-vote, if it was the leader before", () => {
     const hardState = { term: 3, vote: "a", commit: 1, leader: "a" };
     const a = new Replica("a", { entries: log(3), hardState }, start);
     a.raft.tick(HOUR);
@@ -467,7 +467,7 @@ describe("a replica that starts quiescent", () => {
     expect(a.status.role).toBe("leader");
   });
 
-  test("forms a group with two others that start at the same time, and serves a request", () => {
+  test("is reelected on the first request if the whole group restarted quiescent", () => {
     const group = quiescentGroup();
     const overrides = { ...start, now: group.now + HOUR };
     const woken = new Group(voters("a", "b", "c"), overrides);
@@ -508,7 +508,8 @@ test("after random faults a group quiesces, and wakes with the next request", ()
     network.heal();
     const isQuiescent = () => group.statuses.every((status) => status?.quiesced === true);
     group.expectWithin(20_000, "all replicas quiesce", isQuiescent);
-    // Replicas respond to delayed duplicates, which may wake one again, so wait until the traffic stops.
+    // A delayed duplicate message triggers a response, and may wake a replica again. Wait until all traffic
+    // has stopped.
     let sent = -1;
     for (let rounds = 0; figures.sent > sent; rounds += 1) {
       expect(rounds, `seed ${seed}`).toBeLessThan(10);

@@ -18,7 +18,7 @@ function elected(configuration: Configuration, ...ids: readonly string[]): boole
   return isQuorum(configuration, (id) => ids.includes(id));
 }
 
-describe("a majority", () => {
+describe("quorum calculations", () => {
   test.each([
     [1, 1],
     [2, 2],
@@ -26,7 +26,7 @@ describe("a majority", () => {
     [4, 3],
     [5, 3],
     [7, 4],
-  ])("of %i voters is %i", (size, needed) => {
+  ])("the majority of %i voters is %i", (size, needed) => {
     expect(majorityOf(size)).toBe(needed);
     const ids = Array.from({ length: size }, (_, place) => `voter-${place}`);
     expect(elected(voters(...ids), ...ids.slice(0, needed))).toBe(true);
@@ -35,7 +35,7 @@ describe("a majority", () => {
     expect(quorumReached(voters(...ids), value)).toBe(size - needed + 1);
   });
 
-  test("in a joint configuration requires a majority of both the old and the new voters", () => {
+  test("a joint configuration requires a majority of both the old and the new voters", () => {
     expect(elected(joint, "a", "b")).toBe(false);
     expect(elected(joint, "a", "b", "d")).toBe(false);
     expect(elected(joint, "a", "b", "d", "e")).toBe(true);
@@ -43,7 +43,7 @@ describe("a majority", () => {
     expect(reached(joint, { a: 9, b: 9, c: 1, d: 5, e: 3 })).toBe(3);
   });
 
-  test("does not include learners", () => {
+  test("learners do not count toward a quorum", () => {
     const configuration: Configuration = { ...voters("a", "b", "c"), learners: ["l"] };
     expect(elected(configuration, "a", "l")).toBe(false);
     expect(reached(configuration, { a: 5, l: 5 })).toBe(0);

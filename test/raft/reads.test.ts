@@ -11,7 +11,7 @@ function establishedLeader(overrides = {}): Replica {
 }
 
 describe("a read", () => {
-  test("is granted at the commit index once a majority confirms a round that began after it", () => {
+  test("is granted once a quorum acknowledges a heartbeat round that started after the read arrived", () => {
     const a = establishedLeader();
     const sent = a.read("r");
     expect(only(sent, "heartbeat")).toMatchObject([
@@ -35,7 +35,7 @@ describe("a read", () => {
     expect(a.reads.map(({ id }) => id)).toEqual(["r1", "r2", "r3"]);
   });
 
-  test("that arrives during a round waits for the next one, which all waiting reads share", () => {
+  test("waits for the next confirmation round if one is already in progress", () => {
     const a = establishedLeader();
     a.read("r1");
     expect(a.read("r2")).toEqual([]);
@@ -69,7 +69,7 @@ describe("a read", () => {
     expect(a.reads).toMatchObject([{ type: "granted", id: "r" }]);
   });
 
-  test("skips the round if the requester is in the leader's term and forms a quorum with the leader", () => {
+  test("needs no confirmation round if the requesting follower and the leader form a quorum in the same term", () => {
     const a = establishedLeader();
     expect(a.read("r", { replica: "c", term: 1, commit: 1 })).toEqual([]);
     expect(a.reads).toEqual([{ type: "granted", id: "r", index: 1 }]);
@@ -80,7 +80,7 @@ describe("a read", () => {
     expect(a.reads).toHaveLength(1);
   });
 
-  test("from a follower still needs a round in a group of five, or before the leader commits in its term", () => {
+  test("still needs a confirmation round for a follower if there are five voters or the leader hasn't committed in its term", () => {
     const five = new Replica("a", { configuration: voters("a", "b", "c", "d", "e") }, { preVote: false });
     five.raft.campaign();
     five.pump();
@@ -96,7 +96,7 @@ describe("a read", () => {
     expect(a.reads).toEqual([]);
   });
 
-  test("from a follower makes the leader send the commit index without waiting for commitNoticeAfter", () => {
+  test("makes the leader send the commit index to the requesting follower without waiting for commitNoticeAfter", () => {
     const a = establishedLeader({ timing: { ...TIMING, commitNoticeAfter: 20 } });
     a.propose("x");
     a.step(matched(["b", "a", 1], 2), matched(["c", "a", 1], 2));
@@ -106,7 +106,7 @@ describe("a read", () => {
     expect(a.reads).toEqual([{ type: "granted", id: "r", index: 2 }]);
   });
 
-  test("makes the leader resend the commit index to a follower that lost it, such as in a restart", () => {
+  test("makes the leader resend the commit index if the requesting follower has lost it", () => {
     const a = establishedLeader({ timing: { ...TIMING, commitNoticeAfter: 20 } });
     a.propose("x");
     a.step(matched(["b", "a", 1], 2), matched(["c", "a", 1], 2));
@@ -136,7 +136,8 @@ describe("a read", () => {
     isolated.step(...late);
     expect(isolated.reads).toHaveLength(1);
 
-    // Without this leader's knowledge, another is elected and commits an entry. Then the client reads again.
+    // Meanwhile, c is elected and commits an entry without the isolated leader noticing. Then the client
+    // reads again.
     const other = new Replica("c");
     other.step(append(["a", "c", 1], at(0, 0), [{ type: "barrier", ...at(1, 1), time: 0 }]));
     other.tick(TIMING.electionTimeout[1]);

@@ -28,7 +28,7 @@ function indexesOf({ entries }: AppendRequest<string>): number[] {
   return entries.map(({ index }) => index);
 }
 
-/** A leader of term 1 whose followers have acknowledged its barrier, at index 1. */
+/** Creates a term 1 leader whose followers have acknowledged its initial barrier entry at index 1. */
 function establishedLeader(overrides = {}): Replica {
   const a = new Replica("a", {}, overrides);
   a.lead("b");
@@ -129,7 +129,8 @@ describe("a follower", () => {
 
 describe("a leader", () => {
   test("trap 01: never commits an entry of an older term by counting copies", () => {
-    // Figure 8: entry 2 of term 2 is on a majority, but a log ending in term 3 could still win.
+    // This is figure 8 of the Raft paper. Entry 2 (from term 2) is stored on a majority, but a replica whose
+    // log ends in term 3 could still be elected and overwrite it.
     const a = new Replica("a", { entries: log(1, 2), hardState: { term: 3, commit: 1 } });
     const barrier = appendsTo("b", a.lead("b"))[0];
     expect(barrier).toMatchObject({ previous: at(2, 2), entries: [{ type: "barrier", ...at(4, 3) }] });
@@ -151,7 +152,7 @@ describe("a leader", () => {
     ]);
   });
 
-  test("batches the commands of one event into one write and one append per follower", () => {
+  test("batches commands proposed together into one write and one append per follower", () => {
     const a = establishedLeader();
     const before = a.batches.length;
     expect(a.raft.propose("x", "y", "z")).toEqual({ type: "appended", position: at(1, 4) });
@@ -176,7 +177,7 @@ describe("a leader", () => {
     }
   });
 
-  test("sends a new commit index with the next append, or in a heartbeat if there is none", () => {
+  test("sends a new commit index with the next append, or in a heartbeat if no append is pending", () => {
     const a = establishedLeader();
     a.propose("x");
     // If another proposal arrives before the batch is taken, its append carries the commit index.
@@ -185,7 +186,8 @@ describe("a leader", () => {
     const carried = a.pump();
     expect(carried.map(({ type }) => type)).toEqual(["append-request", "append-request"]);
     expect(carried).toMatchObject([{ commit: 2 }, { commit: 2 }]);
-    // While more entries are in flight, the leader holds the commit index until the last one is acknowledged.
+    // While more entries are in flight, the leader delays sending the commit index until the last entry is
+    // acknowledged.
     a.propose("z");
     expect(a.step(matched(["b", "a", 1], 3))).toEqual([]);
     expect(a.status.commit).toBe(3);
@@ -197,7 +199,7 @@ describe("a leader", () => {
     expect(a.step(matched(["c", "a", 1], 4))).toMatchObject([{ type: "heartbeat", to: "c", commit: 4 }]);
   });
 
-  test("waits at most commitNoticeAfter for an append to piggyback a new commit index on", () => {
+  test("delays sending a new commit index by at most commitNoticeAfter", () => {
     const a = establishedLeader({ timing: { ...TIMING, commitNoticeAfter: 10 } });
     a.tick(10);
     a.tick(20);
@@ -230,7 +232,7 @@ describe("a leader", () => {
       return a;
     };
 
-    test("receives new entries and the commit index in one delayed append while the others form a quorum", () => {
+    test("receives entries in one delayed batch as long as the other replicas form a quorum", () => {
       const a = lagging();
       expect(a.propose("x")).toMatchObject([{ type: "append-request", to: "b" }]);
       expect(a.raft.wakeAt).toBe(30);
@@ -253,7 +255,7 @@ describe("a leader", () => {
       expect(appendsTo("c", a.propose("y")).map(indexesOf)).toEqual([[3]]);
     });
 
-    test("receives new entries immediately when a read needs it, or when leadership is being transferred to it", () => {
+    test("receives new entries immediately during a read or a leadership transfer", () => {
       const a = lagging();
       a.propose("x");
       expect(appendsTo("c", a.read("r")).map(indexesOf)).toEqual([[2]]);
@@ -266,7 +268,7 @@ describe("a leader", () => {
     });
   });
 
-  test("writes a new commit index as a hint that need not be synced", () => {
+  test("persists a new commit index without requiring a sync", () => {
     const a = establishedLeader();
     a.propose("x");
     a.step(matched(["b", "a", 1], 2));
@@ -470,7 +472,7 @@ describe("replication to a follower", () => {
     expect(a.leading.progress.get("b")).toEqual({ type: "probe", matched: 1, next: 2, waiting: true });
   });
 
-  test("starts with an empty window after a probe", () => {
+  test("resets the in-flight window after a successful probe", () => {
     const a = establishedLeader({ limits: { ...LIMITS, inFlightMessages: 2 } });
     a.propose("2");
     a.propose("3");

@@ -29,8 +29,8 @@ function toC(sent: readonly Message<string>[]): Message<string>[] {
 }
 
 /**
- * Creates a leader of term 2 that has compacted the first two of its four entries. b has caught up, and c is
- * still being probed.
+ * Creates a term 2 leader that has compacted the first two of its four entries. Follower b has caught up, and
+ * c is still being probed.
  */
 function leaderOfCutLog(overrides = {}): Replica {
   const a = new Replica("a", { entries: log(1, 1, 1), hardState: { term: 1, commit: 3 } }, overrides);
@@ -73,7 +73,7 @@ describe("a snapshot descriptor", () => {
     expect(a.raft.describeSnapshot(3, "image").configuration).toMatchObject({ learners: ["d"] });
     expect(a.raft.describeSnapshot(4, "image").configuration).toEqual(voters("a", "b", "c", "d"));
 
-    // The same holds after restarting from a snapshot that predates the current configuration.
+    // Descriptors are still correct after a restart from a snapshot that predates the current configuration.
     a.snapshot(2, 2);
     a.restart();
     a.pump();
@@ -110,7 +110,7 @@ describe("a snapshot descriptor", () => {
 });
 
 describe("a leader", () => {
-  test("offers its snapshot to a follower that needs deleted entries, and sends no appends meanwhile", () => {
+  test("offers a snapshot instead of appends to a follower that needs compacted entries", () => {
     const a = leaderThatOffered();
     a.propose("x");
     expect(toC(a.pump())).toEqual([]);
@@ -147,7 +147,7 @@ describe("a leader", () => {
     expect(sent).toMatchObject([{ type: "snapshot-offer", snapshot: { last: at(2, 4) } }]);
   });
 
-  test("trap 32: can offer a snapshot that it received itself", () => {
+  test("trap 32: can offer a snapshot that it received from a previous leader", () => {
     const a = new Replica("a");
     a.step(offer(["c", "a", 1], at(1, 5)));
     a.tick(TIMING.leaderStickiness);
@@ -169,7 +169,7 @@ describe("a leader", () => {
     });
   });
 
-  test("trap 29: continues with appends if a follower's log ends where its own begins", () => {
+  test("trap 29: sends appends instead of a snapshot if a follower's log ends at the compaction point", () => {
     const a = leaderOfCutLog();
     expect(toC(a.step(conflict(["c", "a", 2], 3, at(1, 2))))).toMatchObject([
       { type: "append-request", previous: at(1, 2), entries: [{ index: 3 }, { index: 4 }] },
@@ -192,7 +192,7 @@ describe("a leader", () => {
     ]);
   });
 
-  test("trap 29: stops appending from an installed snapshot's index once the log is compacted past it", () => {
+  test("trap 29: offers a newer snapshot once it has compacted past the one that it installed", () => {
     const a = new Replica("a");
     a.step(offer(["c", "a", 1], at(1, 2)));
     a.step(append(["c", "a", 1], at(1, 2), [command(1, 3), command(1, 4)], { commit: 4 }));
@@ -222,7 +222,7 @@ describe("a leader", () => {
     expect(a.leading.progress.get("d")).toMatchObject({ type: "replicate", matched: 2 });
   });
 
-  test("trap 32: detects an installed snapshot despite a lost response, without needing a new entry", () => {
+  test("trap 32: detects that a follower installed the snapshot even if the acknowledgment is lost", () => {
     const a = leaderOfCutLog();
     a.snapshot(4, 4);
     a.step(conflict(["c", "a", 2], 3, at(0, 0)));
@@ -272,7 +272,7 @@ describe("a leader", () => {
 });
 
 describe("a follower", () => {
-  test("replaces log and state machine in one write, and applies only later entries", () => {
+  test("installs a snapshot in one atomic write, and applies only the entries after it", () => {
     const c = new Replica("c", { entries: log(1, 1) });
     const configuration = voters("a", "c", "d");
     c.raft.step(offer(["a", "c", 3], at(2, 5), { configuration }));
@@ -314,7 +314,7 @@ describe("a follower", () => {
     expect(c.disk.entries).toEqual([command(3, 4)]);
   });
 
-  test("trap 30: ignores completed writes of a log that was replaced", () => {
+  test("trap 30: ignores a late write completion for entries that a snapshot has replaced", () => {
     const c = new Replica("c");
     c.raft.step(append(["b", "c", 1], at(0, 0), log(1, 1, 1, 1)));
     const overwritten = c.raft.takeReady();
@@ -335,7 +335,7 @@ describe("a follower", () => {
     });
   });
 
-  test("trap 31: only advances its commit index if its log already contains a snapshot's last entry", () => {
+  test("trap 31: skips installing a snapshot if its log already contains the snapshot's last entry", () => {
     const c = new Replica("c", { entries: log(1, 1, 2, 2, 2) });
     const sent = c.step(offer(["a", "c", 3], at(2, 3)));
     expect(outcomes(sent)).toEqual([{ type: "matched", through: 3 }]);
@@ -350,7 +350,7 @@ describe("a follower", () => {
     const sent = c.step(offer(["a", "c", 1], at(1, 2)));
     expect(outcomes(sent)).toEqual([{ type: "matched", through: 3 }]);
     expect(c.status).toMatchObject({ commit: 3, lastLog: at(1, 3) });
-    // The same holds after the follower has compacted the snapshot's last entry.
+    // The response is the same after the follower has compacted the snapshot's last entry.
     c.snapshot(3, 3);
     expect(outcomes(c.step(offer(["a", "c", 1], at(1, 2))))).toEqual([{ type: "matched", through: 3 }]);
   });
@@ -375,7 +375,7 @@ describe("a follower", () => {
     expect(c.raft.takeReady()?.persist?.entries.map(({ index }) => index)).toEqual([2, 3, 4, 5]);
   });
 
-  test("installs a snapshot from a former leader, without following it", () => {
+  test("installs a snapshot from a former leader, but keeps following the current leader", () => {
     const c = new Replica("c");
     c.step(heartbeat(["b", "c", 4], { round: 7 }));
     const due = c.raft.wakeAt;
@@ -411,7 +411,7 @@ describe("a follower", () => {
     expect(d.raft.wakeAt).toBeGreaterThanOrEqual(TIMING.electionTimeout[0]);
   });
 
-  test("ends its candidacy when its log is replaced", () => {
+  test("abandons its campaign when a snapshot replaces its log", () => {
     const c = new Replica("c", { entries: log(1, 3) }, { preVote: false });
     c.wake();
     expect(c.status).toMatchObject({ role: "candidate", term: 4 });

@@ -86,7 +86,7 @@ describe("a leadership transfer", () => {
     });
   });
 
-  test("succeeds to a follower that was briefly unreachable but missed no entries", () => {
+  test("succeeds if the successor was briefly unreachable but missed no entries", () => {
     const group = led();
     const a = group.get("a");
     group.isolate("c");
@@ -140,7 +140,7 @@ describe("a leadership transfer", () => {
     expect(only(c.step(timeoutNow(["a", "c", 1], at(1, 5))), "vote-request")).toHaveLength(2);
   });
 
-  test("is ignored if it does not come from the leader, and by learners", () => {
+  test("is ignored if the sender isn't the leader or the recipient is a learner", () => {
     const c = new Replica("c", { entries: log(2) });
     c.step(heartbeat(["a", "c", 2]));
     c.step(timeoutNow(["b", "c", 2], at(2, 1)), timeoutNow(["a", "c", 1], at(2, 1)));
@@ -159,7 +159,7 @@ describe("a leadership transfer", () => {
     expect(only(a.tick(heartbeatInterval), "timeout-now")).toHaveLength(1);
   });
 
-  test("trap 20: to an unreachable successor is aborted after leaderStickiness, not before", () => {
+  test("trap 20: is aborted after exactly leaderStickiness if the successor is unreachable", () => {
     const group = led();
     const a = group.get("a");
     group.pass(heartbeatInterval);
@@ -180,7 +180,7 @@ describe("a leadership transfer", () => {
     expect(a.status).toMatchObject({ role: "leader", term: 1, commit: 2 });
   });
 
-  test("that failed does not keep the group from electing a leader", () => {
+  test("can fail without preventing the group from electing a leader", () => {
     const group = led();
     const a = group.get("a");
     a.raft.transferLeadership("c");

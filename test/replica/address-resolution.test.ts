@@ -49,7 +49,7 @@ describe("replica address resolution", () => {
     expect(placeOf(HOST, ON_HOST, "coordinator-1", "https://10.0.0.9:9443")).toBe("https://10.0.0.9:9443");
   });
 
-  test("throws on a host instead of using the local binding for an unknown replica", () => {
+  test("throws for an unknown replica on a self-hosted machine, instead of using the local binding", () => {
     expect(() => placeOf(HOST, ON_HOST, "coordinator-4")).toThrow(
       "the address of coordinator-4 is not known",
     );

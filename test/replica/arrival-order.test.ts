@@ -43,7 +43,7 @@ function receiver(sender: Sender) {
   return { taken, arrive };
 }
 
-test("a request that has overtaken others waits for them", async () => {
+test("a request that arrives out of order waits for the earlier requests", async () => {
   const sender = new Sender();
   for (let count = 0; count < 4; count++) sender.send();
   const { taken, arrive } = receiver(sender);
@@ -53,7 +53,7 @@ test("a request that has overtaken others waits for them", async () => {
   expect(taken).toEqual([0, 1, 2, 3]);
 });
 
-test("the receiver stops waiting for a missing request once a later one shows that it was abandoned", async () => {
+test("the receiver stops waiting for a missing request once it learns that the sender gave up on it", async () => {
   const sender = new Sender();
   for (let count = 0; count < 3; count++) sender.send();
   const { taken, arrive } = receiver(sender);
@@ -64,7 +64,7 @@ test("the receiver stops waiting for a missing request once a later one shows th
   expect(taken).toEqual([1, 2, 3]);
 });
 
-test("several lost requests cost one timeout in total, after which the rest are processed in order", async () => {
+test("the receiver times out only once for several lost requests, then processes the rest in order", async () => {
   const sender = new Sender();
   for (let count = 0; count < 12; count++) sender.send();
   const { taken, arrive } = receiver(sender);

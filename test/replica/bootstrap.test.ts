@@ -41,7 +41,7 @@ describe("bootstrap", () => {
     });
   });
 
-  test("no other replica bootstraps the cluster, even if all have responded", () => {
+  test("only the first replica may bootstrap the cluster, even if all replicas have responded", () => {
     const decision = bootstrapStep(self("coordinator-2", "b"), NAMES, [
       blank("coordinator-1", "a"),
       blank("coordinator-3", "c"),

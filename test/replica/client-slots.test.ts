@@ -28,7 +28,7 @@ class Clients {
 }
 
 describe("when one token holds every slot for streams and long polls", () => {
-  test("other tokens get slots by evicting its oldest clients", () => {
+  test("other tokens get slots by evicting that token's oldest clients", () => {
     const clients = new Clients();
     for (let count = 0; count < CLIENT_SLOTS_MAX; count++) expect(clients.take("greedy")).toBe(true);
     expect(clients.take("greedy")).toBe(false);
@@ -42,7 +42,7 @@ describe("when one token holds every slot for streams and long polls", () => {
     ]);
   });
 
-  test("a second token gets up to half of them, and then neither takes slots from the other", () => {
+  test("a second token can take at most half of the slots", () => {
     const clients = new Clients();
     for (let count = 0; count < CLIENT_SLOTS_MAX; count++) clients.take("greedy");
     for (let count = 0; count < 2 * CLIENT_SLOTS_MAX; count++) {
@@ -68,14 +68,14 @@ describe("when one token holds every slot for streams and long polls", () => {
   });
 });
 
-test("without tokens all clients share the slots, and none loses its slot", () => {
+test("without tokens, all clients share the slots and no client is evicted", () => {
   const clients = new Clients();
   for (let count = 0; count < CLIENT_SLOTS_MAX; count++) expect(clients.take(undefined)).toBe(true);
   expect(clients.take(undefined)).toBe(false);
   expect(clients.ended).toEqual([]);
 });
 
-test("long polls share a few timers, never time out early, and leave no timer running a second after they finish", async () => {
+test("long polls share a small number of timers without timing out early", async () => {
   vi.useFakeTimers({ toFake: ["setTimeout", "clearTimeout", "Date"] });
   onTestFinished(() => void vi.useRealTimers());
   const slots = new ClientSlots();

@@ -43,7 +43,8 @@ test.each([0, 1] as const)(
     const began = group.time.now;
     await routed.write(EVENT);
     expect(group.time.now - began).toBeLessThan(2_000);
-    // With only two clocks left, the cluster trusts the one that agrees with its log.
+    // The two remaining clocks disagree, so the cluster trusts the one that is consistent with its log's
+    // timestamps.
     await group.time.pass(3_000);
     expect(Math.abs(await errorOfEntry("a"))).toBeLessThan(1_000);
   },
@@ -78,7 +79,7 @@ test.each([0, MINUTE_MS])(
   },
 );
 
-test("an idle leader's clock briefly jumping eight days ahead neither deletes proofs nor breaks deadlines", async () => {
+test("proofs and deadlines are unaffected if an idle leader's clock briefly jumps eight days ahead", async () => {
   await found();
   await routed.complete(await routed.lease("proved"));
   await group.time.pass(MINUTE_MS);
@@ -183,7 +184,7 @@ test("slow responses are not mistaken for clock skew", async () => {
   expect(await warnings()).toEqual([]);
 });
 
-test("when log time is ahead of all clocks, the leader warns and keeps timers running until the clocks catch up", async () => {
+test("the leader warns and keeps its timers running while log time is ahead of all clocks", async () => {
   await found({ variables: { PROFILE: "cloudflare" } });
   const leaseId = await routed.lease("a");
   for (const name of NAMES) group.time.step(name, -MINUTE_MS);

@@ -42,7 +42,7 @@ describe("during a rolling upgrade", () => {
     expect(withVersion(EVENT_OF_1, 4, 3)).toEqual({ ...EVENT_OF_1, v: 4 });
   });
 
-  test("a new command type is rejected until all replicas support its version or that version is already in use", () => {
+  test("a new command type is rejected until the cluster supports its version", () => {
     const response = withVersion(FORGET_OF_4, 3, 3);
     expect(response).toMatchObject({ type: "unavailable", code: "version-unknown" });
     expect(withVersion(FORGET_OF_4, 4, 3)).toBe(FORGET_OF_4);
@@ -99,7 +99,7 @@ describe("the leader's appends", () => {
   });
 });
 
-test("a failed flush terminates the leader's instance and fails its pending commands, and the cluster recovers", async () => {
+test("the cluster recovers after a failed flush terminates the leader's instance", async () => {
   group = await Group.founded();
   const { platform, time, leader, seen } = group;
   const failing = platform.instance(leader);

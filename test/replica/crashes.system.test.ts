@@ -36,8 +36,8 @@ let written: number;
 let seqs: Map<string, number>;
 
 /**
- * Builds the nth command. The first LARGE are events so big that a few fill a snapshot chunk. After that,
- * every third command submits a task.
+ * Builds the nth command. The first `LARGE` commands are events so big that a few of them fill a snapshot
+ * chunk. After those, every third command submits a task.
  */
 function body(number: number): Body {
   if (number % 3 > 0 || number <= LARGE) {
@@ -104,7 +104,7 @@ async function expectEqualRecords(): Promise<void> {
   }
 }
 
-/** Crashes `name` at the `at`-th relevant step, and again during its start. */
+/** Makes replica `name` crash at crash point number `at`, and again while it restarts. */
 function strikeDown(name: string, at: number, end: End): CrashTrigger {
   const strike = new CrashTrigger(at, (step) => CRASH_STEP_PATTERN.test(step), TIMES);
   const again = new CrashTrigger(1 + (at % 11), () => true);
@@ -117,8 +117,8 @@ function strikeDown(name: string, at: number, end: End): CrashTrigger {
 }
 
 /**
- * Crashes at the first step, then the second, and so on, until a round has fewer steps. Returns all steps
- * that were reached.
+ * Runs `round` with a crash at step 1, then at step 2, and so on, until a round finishes without reaching its
+ * crash step. Returns all steps that were reached.
  */
 async function everyStep(round: (at: number) => Promise<CrashTrigger>): Promise<ReadonlySet<string>> {
   const passed = new Set<string>();
@@ -258,7 +258,8 @@ function countEarlyAppends(): () => number {
 }
 
 test("a self-hosted leader with a slow disk sends entries before writing them, and loses none in a crash", async () => {
-  // A Worker that is only preparing to migrate its replicas to hosts still sends and writes in one event.
+  // For comparison, a Cloudflare Worker sends and writes entries in the same event, even if PEER_SECRET is
+  // set in preparation for a migration to hosts.
   await founded({ flush_ms: 10, variables: { PEER_SECRET: "0".repeat(64) } });
   const inOneEvent = countEarlyAppends();
   await writeMany(10);

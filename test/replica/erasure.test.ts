@@ -43,8 +43,8 @@ const grant = (max: number) =>
   group.apply({ type: "grant-leases", worker_id: "w", boot_id: "b", max, nonce: "" });
 
 /**
- * Submits and leases two tasks with secret inputs. Checkpoints leave copies of them in rows that they share
- * with a third task, which stays pending.
+ * Submits and leases two tasks with private inputs. A third task stays pending, and checkpoints store the
+ * private inputs in rows that are shared with it.
  */
 async function leaseSecrets(): Promise<void> {
   await group.apply({ type: "register-worker", worker: WORKER });
@@ -132,7 +132,7 @@ test("rows left by an interrupted snapshot download survive a restart, but not a
   expect(tablesWith("MARKED")).toEqual(["live_1"]);
 });
 
-test("without INPUT_RETENTION, an input is purged when its task is deleted or ages out, and no alarm remains", async () => {
+test("without INPUT_RETENTION, an input is purged when its task is deleted or ages out", async () => {
   group = await Group.founded({ variables: { RETENTION_MS: String(2 * TEN_MINUTES) } });
   for (const taskId of ["deleted", "old"]) {
     await group.apply(submission(taskId, `MARKED ${taskId}`));

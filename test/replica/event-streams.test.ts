@@ -135,7 +135,7 @@ describe("a stream", () => {
     expect(set).toHaveBeenCalledTimes(1);
   });
 
-  test("closes with subscriber-too-slow if its client falls behind on Ephemeral events, while others continue", async () => {
+  test("closes with subscriber-too-slow if its client falls behind, without affecting other streams", async () => {
     const listened = new Listened();
     const slow = serverSentEvents(listened.open());
     const quick = serverSentEvents(listened.open());

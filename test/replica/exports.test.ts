@@ -32,7 +32,7 @@ function keptRows(): number {
   return disk.exec("SELECT 1 FROM export_overflow", []).rows.length;
 }
 
-test("an export includes inputs erased after it started, even if they don't fit in memory, and leaves no copies", async () => {
+test("an export includes inputs that were erased after it started, even if they don't fit in memory", async () => {
   const response = await exportBehind(22);
   const text = await group.time.outcome(response.text());
   const lines = text

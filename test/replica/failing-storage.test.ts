@@ -69,7 +69,7 @@ test.each(["leader", "follower"])(
   },
 );
 
-test("a replica that fails three times at the same entry reports the error, and recovers once it is fixed", async () => {
+test("a replica reports itself unhealthy after three storage failures, and recovers once its storage works again", async () => {
   group = await Group.founded();
   const { time, platform } = group;
   const [name] = group.followers;

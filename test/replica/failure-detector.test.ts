@@ -34,7 +34,7 @@ describe("a partition", () => {
     expect(detector.detected).toBe(2);
   });
 
-  test("is timed from a new leader's election, because followers do not hear from each other", () => {
+  test("is measured only from the time the replica became leader", () => {
     const detector = new FailureDetector(DETECTION_MS);
     detector.update(leaderless(50_000, undefined));
     detector.update(leading(50_000, 0, 10));
@@ -44,7 +44,7 @@ describe("a partition", () => {
     expect(detector.detected).toBe(1);
   });
 
-  test("is counted once by a replica that has no leader for the whole period", () => {
+  test("is counted once when a replica has no leader for the entire detection period", () => {
     const detector = new FailureDetector(DETECTION_MS);
     for (const now of [1_000, 4_000, 4_001, 9_000]) detector.update(leaderless(now, 1_000));
     expect(detector.detected).toBe(1);
@@ -55,7 +55,7 @@ describe("a partition", () => {
     expect(detector.detected).toBe(2);
   });
 
-  test("is reported when it begins and ends, but not when the replica stops being the leader", () => {
+  test("is reported when it starts and when it heals, and losing leadership doesn't count as healing", () => {
     const detector = new FailureDetector(DETECTION_MS);
     expect(detector.update(leading(0, 0, 0))).toEqual([]);
     expect(detector.update(leading(3_001, 0, 0))).toEqual([

@@ -23,8 +23,8 @@ test("after three failures without progress, a replica waits a minute before eac
   fail(7);
   fail(7);
   expect(reason()).toBeUndefined();
-  // The index can be lower if the log was applied in different batches. That still counts as the same
-  // failure.
+  // A retry can fail at a lower index if it applies the log in different batches. That still counts as the
+  // same failure.
   fail(6);
   expect(reason()).toContain("3 times in a row after log entry 6: Error: SQLITE_IOERR.");
   clock.now += MINUTE_MS;

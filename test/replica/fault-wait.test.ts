@@ -14,7 +14,8 @@ const bootId = "boot-1";
 test("a task survives a transient failure late in its last round, but fails if such failures continue", async () => {
   const group = await Group.founded({ variables: { LEASE_MS: "300000", SLEEP_AFTER_MS: "0" } });
   onTestFinished(() => group.release());
-  // The leader extends the wait only while a replica is still on state machine version 12, so simulate that.
+  // The leader extends `fault_wait_ms` only while some replica is still on state machine version 12, so
+  // simulate such a cluster.
   const known = vi.spyOn(Members.prototype, "rules", "get").mockReturnValue(12);
   onTestFinished(() => known.mockRestore());
   for (const name of NAMES) {
@@ -56,7 +57,7 @@ test("a task survives a transient failure late in its last round, but fails if s
   }
 
   await failAfter(0, "small-1", "machine");
-  // This failure starts the last round. By the next one, `fault_wait_ms` has elapsed a second time.
+  // This failure starts the last round. The next failure comes another full `fault_wait_ms` later.
   await failAfter(WAIT_MS, "small-1", "machine");
   await failAfter(WAIT_MS, "small-2", "machine");
   expect(await failAfter(0, "large", "transient")).toMatchObject({ result: { status: "pending" } });
@@ -70,8 +71,8 @@ const HOUR = 60 * MINUTE;
 const DAY = 24 * HOUR;
 
 /**
- * Creates a task whose last round has just started, with a `fault_wait_ms` of one day. Only the worker
- * `large` could prove it. Returns a function that fails the task again.
+ * Creates a task whose last round has just started, with a `fault_wait_ms` of one day. Only the worker named
+ * `large` is capable of proving it. Returns a function that fails the task again.
  */
 function lastRound(small: number, deadlineMs?: number, cause: "machine" | "transient" = "machine") {
   const machine = new Machine();
@@ -93,11 +94,12 @@ function lastRound(small: number, deadlineMs?: number, cause: "machine" | "trans
 }
 
 test.each([2, 12, 50])(
-  "after days of failures on %i small machines, a task survives more transient failures than its history holds",
+  "a task survives many transient failures, even after days of failing on %i small machines",
   (small) => {
     const failAfter = lastRound(small);
     for (let nth = 1; nth < small; nth++) failAfter(3 * DAY, `small-${nth}`, "machine");
-    // Each gap between failures counts as at most a tenth of `fault_wait_ms`, so these don't exhaust it.
+    // Each gap between failures uses up at most a tenth of `fault_wait_ms`, so these failures don't exhaust
+    // that budget.
     for (const ms of [...Array(7).fill(10 * HOUR), ...Array(120).fill(MINUTE)])
       expect(failAfter(ms, "large", "transient")).toBe("pending");
     let status = "pending";
@@ -106,7 +108,7 @@ test.each([2, 12, 50])(
   },
 );
 
-test("since state machine version 13, the leader logs fault_wait_ms without extending it", () => {
+test("from state machine version 13 on, the leader doesn't extend fault_wait_ms", () => {
   const machine = new Machine();
   for (const workerId of ["small", "large"]) machine.register(workerId);
   machine.submit({ task_id: "t" });
@@ -136,7 +138,7 @@ test("a task with only transient failures on 50 machines fails after twice fault
   expect(failAfter(MINUTE, "large", "transient")).toBe("failed");
 });
 
-test("a task whose list of failed workers has overflowed still gets time for transient failures", () => {
+test("a task survives transient failures even after its list of failed workers overflows", () => {
   const failAfter = lastRound(999);
   // Fill the task's list of failed workers, so that each further worker evicts the previous one.
   for (let nth = 1; nth < 130; nth++) failAfter(0, `small-${nth}`, "transient");

@@ -7,7 +7,9 @@ import type { FaultState } from "../../src/replica/storage/store.ts";
 import { EVENT, Group } from "./harness.ts";
 
 const LATENCY_MS = 1;
-/** Far less than the leader stickiness period, so that this delay causes no election. */
+/**
+ * The injected delay. It is far shorter than the leader stickiness period, so it doesn't trigger an election.
+ */
 const DELAY_MS = 40;
 
 let group: Group;
@@ -29,7 +31,7 @@ async function stateOf(name: string): Promise<FaultState> {
 }
 
 describe("a degraded replica", () => {
-  test("delays its messages with peers in both directions, but not its responses to clients", async () => {
+  test("delays messages to and from its peers, but not responses to clients", async () => {
     const [one, other] = group.followers;
     await group.fault(other, "stop");
     const quick = await write();

@@ -8,8 +8,8 @@ import { sendRequest } from "../router/send-request.ts";
 import { Group } from "./harness.ts";
 
 /**
- * Returns the proposal with which a router registers an external circuit, while it believes that its host is
- * the only replica.
+ * Registers an external circuit through a router that believes its host is the only replica, and returns the
+ * proposal that the router sends.
  */
 async function proposalOf(store: Record<string, string>) {
   const fake = fakeGroup();
@@ -37,7 +37,8 @@ test("a new leader rejects a circuit whose results would be stored on the first 
   onTestFinished(() => group.release());
   const propose = (proposal: object) => group.time.outcome(group.call(group.leader, "/propose", proposal));
   expect(await propose(forDisk)).toMatchObject({ detail: expect.stringContaining("no S3_URL") });
-  // A leader that has replaced the first host has its name, but not its disk.
+  // A matching `disk_host` isn't enough, because a replacement for the first host has the same name but a
+  // different disk.
   expect(await propose({ ...forDisk, disk_host: group.leader })).toMatchObject({
     detail: expect.stringContaining("no S3_URL"),
   });

@@ -89,9 +89,9 @@ export function submission(number: number): Body {
 interface Seen {
   /** The highest term of any message except pre-vote requests. */
   term: number;
-  /** The leader of that term. */
+  /** The leader of `term`. */
   leader: string | undefined;
-  /** The commit index of that leader. */
+  /** The commit index that `leader` last announced. */
   commit: number;
   conflicts: number;
 }

@@ -30,13 +30,16 @@ function markedHost(name: string, hosts: readonly string[] = [name]): Identity {
 test.each([
   ["storage-lost", ["coordinator-3"]],
   ["not-founded", ["coordinator-1", "coordinator-3"]],
-])("coordinator-3 reports %s without its database if the hosts are %j", async (code, hosts) => {
-  const identity = markedHost("coordinator-3", hosts);
-  await identity.discoverPeers();
-  expect(identity.declined.code).toBe(code);
-});
+])(
+  "after losing its database, coordinator-3 reports %s if the configured hosts are %j",
+  async (code, hosts) => {
+    const identity = markedHost("coordinator-3", hosts);
+    await identity.discoverPeers();
+    expect(identity.declined.code).toBe(code);
+  },
+);
 
-test("a call from a cluster with a different ID does not make a host that lost its storage bootstrap again", async () => {
+test("a host that lost its storage ignores a bootstrap record with a different cluster ID", async () => {
   const name = "coordinator-1";
   const identity = markedHost(name);
   await identity.discoverPeers();
@@ -46,7 +49,7 @@ test("a call from a cluster with a different ID does not make a host that lost i
   expect(identity.declined.code).toBe("storage-lost");
 });
 
-test("a replica's configured address replaces its recorded one only if the recorded one stops working", async () => {
+test("a peer's configured address is used only if its recorded address stops working", async () => {
   const introduction = { v: 2, name: "coordinator-2", incarnation: "b" };
   const member = idOf(introduction);
   const [configured, recorded] = ["https://old.example", "https://new.example"];

@@ -27,7 +27,7 @@ const callsOf = (name: string) =>
 const look = (name: string) => group.time.outcome(group.call(name, "/observe", { what: "health" }));
 const founded = () => calls.some(({ path }) => path === "/peer/found");
 
-describe("a bootstrap that is interrupted", () => {
+describe("an interrupted bootstrap", () => {
   const INTERRUPTIONS: readonly (readonly [Fault["action"], Fault["action"]])[] = [
     ["stop", "start"],
     ["isolate", "heal"],
@@ -38,7 +38,7 @@ describe("a bootstrap that is interrupted", () => {
       [20, 2000],
       [300, 900],
     ] as const) {
-      test(`by ${interrupt} after ${after} ms resumes automatically on ${resume} ${before} ms later`, async () => {
+      test(`resumes automatically (${interrupt} after ${after} ms, ${resume} ${before} ms later)`, async () => {
         const { platform, time } = group;
         // The other replicas are unreachable at first, and then slow.
         platform.latency = () => 40;
@@ -97,7 +97,7 @@ test("the first replica stops calling its peers once it learns that it has lost 
   expect(callsOf(FOUNDER)).toEqual([]);
 });
 
-test("peers stop notifying a replica that knows it has lost its storage, and rarely call it afterward", async () => {
+test("peers back off from calling a replica that has lost its storage", async () => {
   const { platform, time } = group;
   await look(FOUNDER);
   await time.until("a first leader", 10_000, () => group.seen.commit > 0);
@@ -108,7 +108,7 @@ test("peers stop notifying a replica that knows it has lost its storage, and rar
   await time.pass(20_000);
   const toLost = calls.filter(({ to }) => to === lost);
   expect(toLost.filter(({ path }) => path === "/peer/found")).toEqual([]);
-  // The replica has a new incarnation, so its peers know that the old one will never respond.
+  // The replica reports a new incarnation, so its peers know that the old incarnation will never respond.
   expect(toLost.length).toBeLessThan(6);
   expect(callsOf(lost)).toEqual([]);
   expect(await look(lost)).toMatchObject({
@@ -131,7 +131,7 @@ test("an added replica keeps reporting lost storage, even if it learned of the l
   expect(await look(added)).toMatchObject({ result: { reason: expect.stringContaining("storage lost") } });
 });
 
-test("a replica that missed the bootstrap is retried at a limited rate, and joins once it is reachable", async () => {
+test("peers keep resending the bootstrap record at a limited rate until a replica receives it", async () => {
   const { platform, time } = group;
   platform.fate = ({ from, path, to }) => {
     const told = (to === LAST && path === "/peer/found") || (from.name === LAST && path === "/peer/hello");

@@ -21,7 +21,8 @@ describe("the number of subrequests per invocation is bounded", () => {
 
   const LIMIT = 40;
   /**
-   * Allows for the heartbeats that a leader keeps sending while it waits up to a second for a new invocation.
+   * The extra subrequests allowed for heartbeats, which a leader keeps sending while it waits up to a second
+   * for a new invocation.
    */
   const MEANWHILE = 2 * Math.ceil(1000 / 75);
   const variables = {
@@ -39,14 +40,14 @@ describe("the number of subrequests per invocation is bounded", () => {
     },
   };
   for (const [how, limited] of Object.entries(LIMITS)) {
-    test(`on a leader that never received a request, limited ${how}`, async () => {
+    test(`on a leader that never received a request (invocations limited ${how})`, async () => {
       group = await Group.founded({ variables: limited });
       await group.time.pass(20_000);
       expect(most()).toBeLessThanOrEqual(LIMIT + MEANWHILE);
     });
   }
 
-  test("on a leader whose only request was the operator's start", async () => {
+  test("on a leader that has received no request since an operator restarted it", async () => {
     group = await Group.founded({ variables });
     for (const name of NAMES) await group.fault(name, "stop");
     for (const name of NAMES) await group.fault(name, "start");
@@ -62,8 +63,8 @@ describe("the number of subrequests per invocation is bounded", () => {
       const lost = group.followers[which];
       group.platform.fate = ({ to }) => (to === lost ? "lost" : "arrives");
       await group.time.pass(20_000);
-      // The unreachable replica calls both peers once per election timeout. A leader's heartbeats would be
-      // 500 calls.
+      // Allow for the unreachable replica's campaigns, which call both peers once per election timeout.
+      // That's still far below the 500 calls that a leader's heartbeats would make in a single invocation.
       const campaigns = 2 * Math.ceil(20_000 / 300);
       expect(most()).toBeLessThanOrEqual(Math.max(LIMIT + 2 * MEANWHILE, campaigns));
     });

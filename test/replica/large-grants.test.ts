@@ -5,7 +5,7 @@ import { Group } from "./harness.ts";
 
 const WORKER = { boot_id: "b", max_concurrent_tasks: 9, circuits: ["merkle"], labels: {} };
 
-test("many waiting workers all get large inputs, a few at a time", async () => {
+test("tasks with large inputs are granted to waiting workers a few at a time", async () => {
   const group = await Group.founded();
   onTestFinished(() => group.release());
   const ids = ["a", "b", "c", "d", "e", "f"];
@@ -25,7 +25,7 @@ test("many waiting workers all get large inputs, a few at a time", async () => {
   expect(disk.exec("SELECT 1 FROM log WHERE first > ?", [index]).rows).toHaveLength(ids.length);
 });
 
-test("concurrent completions are all accepted, but return next tasks only as memory allows", async () => {
+test("concurrent completions all succeed, but their responses include new tasks only as memory allows", async () => {
   const group = await Group.founded();
   onTestFinished(() => group.release());
   const worker = { worker_id: "a", boot_id: "b" };

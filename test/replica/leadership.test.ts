@@ -3,12 +3,14 @@ import { afterEach, beforeEach, describe, expect, test } from "vitest";
 import { decodeBatch } from "../../src/protocol/codec.ts";
 import { EVENT, Group, NAMES } from "./harness.ts";
 
-/** The longest election timeout, plus a second one in case of a split vote. */
+/**
+ * The time allowed for electing a new leader: two maximum election timeouts, in case the first vote is split.
+ */
 const REPLACED_WITHIN_MS = 600 + 600;
 const STALLS_MS = [160, 250, 320, 500, 2000];
 /**
- * The one-way latency between replicas. It is high enough that a heartbeat is late even if the leader sends
- * it as soon as it resumes.
+ * The one-way latency between replicas. It is high enough that, after a stall, the leader's heartbeat arrives
+ * late even if it is sent immediately.
  */
 const FAR_MS = 30;
 /** Varying delays, so that stalls start at every point of the heartbeat interval. */
@@ -20,7 +22,7 @@ beforeEach(async () => {
 });
 afterEach(() => group.release());
 
-/** Stops the leader and returns the time until another one commits. */
+/** Stops the leader, and returns how long it takes until a new leader commits an entry. */
 async function replaced(): Promise<number> {
   const { leader: before, seen } = group;
   await group.fault(before, "stop");
@@ -31,8 +33,8 @@ async function replaced(): Promise<number> {
   return took;
 }
 
-describe("a brief network outage", () => {
-  test("of 40 ms under load causes no election, and stalls writes for less than 140 ms", async () => {
+describe("network outages", () => {
+  test("a 40 ms outage under load causes no election, and stalls writes for less than 140 ms", async () => {
     const { time, platform, seen } = group;
     const { term } = seen;
     let last = time.now;
@@ -56,7 +58,7 @@ describe("a brief network outage", () => {
     expect(longest).toBeLessThan(40 + 100);
   });
 
-  test("that isolates the leader for 200 ms causes no election", async () => {
+  test("isolating the leader for 200 ms causes no election", async () => {
     const { time, platform, seen, leader } = group;
     const { term } = seen;
     const stop = group.load(1);
@@ -70,7 +72,7 @@ describe("a brief network outage", () => {
     expect(seen.term).toBe(term);
   });
 
-  test("that fails several calls at once does not mark the peer as unreachable", async () => {
+  test("several calls failing at the same moment do not mark a peer as unreachable", async () => {
     const { time, platform, logs } = group;
     platform.latency = () => 5;
     const stop = group.load(16);
@@ -84,8 +86,8 @@ describe("a brief network outage", () => {
     expect(logs.filter((line) => line.includes("unreachable"))).toEqual([]);
   });
 
-  test("a follower hears from its leader again within the stickiness period after a partition of any length", async () => {
-    // Without writes the group would become idle.
+  test("the leader reaches a follower within the stickiness period after a long partition heals", async () => {
+    // Disable idling, because this test sends no writes that would keep the cluster awake.
     group.release();
     group = await Group.founded({ variables: { SLEEP_AFTER_MS: "0" } });
     const { time, platform, followers, seen } = group;
@@ -107,9 +109,9 @@ describe("a brief network outage", () => {
   });
 });
 
-describe("a suspended replica", () => {
+describe("suspended replicas", () => {
   for (const stall of STALLS_MS) {
-    test(`no election after all replicas were suspended for ${stall} ms`, async () => {
+    test(`suspending all replicas for ${stall} ms causes no election`, async () => {
       group.platform.latency = () => FAR_MS;
       const { term, leader } = group.seen;
       for (const phase of PHASES_MS) {
@@ -120,7 +122,7 @@ describe("a suspended replica", () => {
       expect(group.seen).toMatchObject({ term, leader });
     });
 
-    test(`no election after one follower was suspended for ${stall} ms`, async () => {
+    test(`suspending one follower for ${stall} ms causes no election`, async () => {
       group.platform.latency = () => FAR_MS;
       const { term, leader } = group.seen;
       for (const [at, phase] of PHASES_MS.entries()) {
@@ -174,7 +176,7 @@ describe("a suspended replica", () => {
     expect(await time.outcome(group.read(before))).toMatchObject({ type: "answer" });
   });
 
-  test("a leader whose instance restarts is replaced before the election timeout, because it may fail again", async () => {
+  test("a leader whose instance restarts is replaced without waiting for the election timeout", async () => {
     const { time, platform, seen } = group;
     for (let round = 0; round < 8; round++) {
       const { leader } = group;
@@ -194,7 +196,7 @@ describe("a suspended replica", () => {
     }
   });
 
-  test("a stopped leader is replaced in time although the others were suspended just before", async () => {
+  test("a stopped leader is replaced in time even if its followers were just suspended", async () => {
     for (let round = 0; round < 8; round++) {
       group.time.skip(2000);
       await group.time.pass(30 * round);
@@ -203,7 +205,7 @@ describe("a suspended replica", () => {
     }
   });
 
-  test("a stopped leader is replaced although the others are suspended for 80 % of the time", async () => {
+  test("a stopped leader is replaced even if its followers are suspended 80% of the time", async () => {
     const { leader: before, time, seen } = group;
     time.stall(60_000, before);
     const gone = time.now;

@@ -30,7 +30,7 @@ test("writes are rejected as overloaded while the log is full, and accepted agai
   for (let count = 0; count < 30; count++) await group.apply(EVENT);
   const { leader } = group;
   const before = logOf(leader).at(-1)?.last ?? 0;
-  // Drop the responses to appends, but not to heartbeats, so that the leader stays but can't commit.
+  // Drop the responses to appends but not to heartbeats, so that the leader keeps its role but can't commit.
   platform.fateOfAnswer = (call) =>
     call.from.name === leader && call.carries("append-request") ? "lost" : "arrives";
   const responses: ProposeResponse[] = [];
@@ -79,7 +79,7 @@ describe("large events", () => {
     return logOf(name).reduce((sum, { last, bytes }) => sum + (last > checkpoint ? bytes : 0), 0);
   }
 
-  test("cause an early checkpoint, which frees their memory, and the log keeps at most 32 MB of them", async () => {
+  test("trigger early checkpoints, which keep memory usage and log size bounded", async () => {
     group = await Group.founded();
     for (let count = 0; count < 50; count++) {
       await group.apply(LARGE);
@@ -90,7 +90,7 @@ describe("large events", () => {
       expect(logOf(name).reduce((sum, { bytes }) => sum + bytes, 0)).toBeLessThan(45_000_000);
   });
 
-  test("that are committed together are written in several checkpoints", async () => {
+  test("are split across several checkpoints even if they are committed together", async () => {
     group = await Group.founded();
     const { leader, platform } = group;
     const { disk } = platform.instance(leader);

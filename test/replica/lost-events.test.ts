@@ -27,7 +27,7 @@ async function eventsAt(name: string): Promise<readonly unknown[]> {
   return ((await response.json()) as { readonly events: readonly unknown[] }).events;
 }
 
-test("a stream does not show an event that only one follower has stored, which the group can still lose", async () => {
+test("a stream does not deliver an event that only one follower has stored", async () => {
   group = await Group.founded();
   const { leader, platform, time } = group;
   const [holder, other] = group.followers;

@@ -1,6 +1,6 @@
 /**
- * Tests more events, operations and system events than should be kept in memory. They must be moved to
- * tables, survive a restart, and cost few row writes and reads.
+ * Tests a workload with too many events, operations and system events to keep in memory. The records must
+ * move to SQLite tables, survive a restart, and require few row reads and writes.
  */
 import { expect, test } from "vitest";
 import type { QueryResults } from "../../src/protocol/rpc.ts";

@@ -1,6 +1,6 @@
 /**
- * Tests that membership changes judge a replica's health only by what it has done since the command started.
- * In an idle cluster, anything that the leader knew before may be out of date.
+ * Tests that a membership change rechecks each replica's health when the command arrives. The leader can't
+ * rely on what it knew earlier, because that may be stale in an idle cluster.
  */
 import { afterEach, beforeEach, expect, test } from "vitest";
 import type { Change } from "../../src/protocol/rpc.ts";
@@ -81,10 +81,11 @@ test("a transfer without a target picks the live voter", async () => {
   });
 });
 
-test("a transfer fails if another replica is elected", async () => {
+test("a transfer fails if a replica other than its target is elected", async () => {
   const { platform, time, leader } = group;
   const [mute] = group.followers;
-  // The successor's higher term deposes the leader, but neither of them can collect votes.
+  // The successor campaigns in a higher term, which deposes the leader. Keep both of them from collecting
+  // votes, so that the third replica wins.
   platform.fate = (call) =>
     call.from.name === mute || (call.from.name === leader && call.carries("pre-vote-request"))
       ? "lost"
@@ -95,7 +96,7 @@ test("a transfer fails if another replica is elected", async () => {
   });
 });
 
-test("a transfer without a target skips the voters to which earlier transfers failed", async () => {
+test("a transfer without a target skips voters that recently failed to take over", async () => {
   const { platform, time, leader, followers: mute } = group;
   const healthy = ["coordinator-4", "coordinator-5"];
   for (const nodeId of healthy) {
@@ -121,7 +122,8 @@ test("a replica that is draining for removal serves clients again if it is elect
   const { platform, time, leader } = group;
   const [leaving, other] = group.followers;
   let isRetiring = false;
-  // The leader is cut off once it has told the replica to retire, and only that replica can campaign.
+  // Partition the leader as soon as it tells the departing replica to drain. Also block the other follower's
+  // calls, so that only the departing replica can win an election.
   platform.fate = ({ from, to, path }) => {
     const isLost = isRetiring && (from.name === leader || to === leader || from.name === other);
     isRetiring ||= path === "/peer/member";

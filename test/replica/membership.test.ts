@@ -10,7 +10,7 @@ import { ELSEWHERE } from "./platform.ts";
 
 /** Keeps the log so short that a new replica needs a snapshot. */
 const SHORT_LOG = { CHECKPOINT_ENTRIES: "40", LOG_TAIL_ENTRIES: "10", MAX_BATCH_ENTRIES: "4" };
-/** A negligible delay: a few of the harness's round trips and flushes. */
+/** The longest delay that counts as negligible, which is a few simulated round trips and flushes. */
 const HARDLY_MS = 50;
 
 let group: Group;
@@ -38,8 +38,8 @@ afterEach(() => {
 });
 
 /**
- * Sends the command as the router does: follows the hint to the leader, and repeats a promotion until the
- * learner has caught up.
+ * Sends a membership change the way the router does. It follows leader hints, and retries a promotion until
+ * the learner has caught up.
  */
 async function change(wanted: Change): Promise<ChangeResponse> {
   const { time } = group;
@@ -77,7 +77,7 @@ function expectNothingLost(): void {
 }
 
 describe("writes are not delayed", () => {
-  test("while the group grows from three to five members, which each receive the whole state", async () => {
+  test("while the cluster grows from three to five replicas and sends snapshots to the new ones", async () => {
     const growing = gap(async () => {
       await grow("coordinator-4");
       await grow("coordinator-5");

@@ -84,8 +84,8 @@ async function round(nth: number): Promise<void> {
   }
   const message = STACK_TRACE;
   await work("broken", (leaseId) => {
-    // Make the hopeless task's failure non-retryable. Otherwise, it would be blamed on this broken worker and
-    // wouldn't count as an attempt.
+    // Make the failure non-retryable for the task that always fails (`hopeless`). Otherwise, the failure
+    // would be blamed on this broken worker and wouldn't count as an attempt.
     const failure = { error_code: "prover", message, retryable: !leaseId.startsWith("hopeless.") };
     return { type: "fail-lease", lease_id: leaseId, worker_id: "broken", ...failure };
   });

@@ -18,7 +18,7 @@ class OlderPeer extends TestPeer {
 
 const PEERS = { "this release": TestPeer, "the release before": OlderPeer };
 
-describe.each(Object.entries(PEERS))("the in-process transport between replicas of %s", (_, Peer) => {
+describe.each(Object.entries(PEERS))("the in-process transport, with replicas running %s", (_, Peer) => {
   let platform: Platform;
   afterEach(() => platform.time.release());
 

@@ -21,7 +21,7 @@ export class TestPeer {
   readonly #end: () => void;
   readonly #noted: number[] = [];
 
-  /** @param end Terminates this instance, so that the next call reaches a new one. */
+  /** Creates a peer. The `end` callback terminates this instance, so that the next call reaches a new one. */
   constructor(name: string, transport: PeerTransport, end: () => void) {
     this.#name = name;
     this.#transport = transport;
@@ -86,7 +86,7 @@ export const CALLER = "coordinator-1";
 const PEER = "coordinator-2";
 const OTHER = "coordinator-3";
 
-/** Larger than any message between replicas: 12 MB in UTF-8. */
+/** A 12 MB payload (in UTF-8), which is larger than any real message between replicas. */
 const LARGEST = "€".repeat(4 * 1_048_576);
 
 export const CASES: Readonly<Record<string, (caller: Caller) => Promise<void>>> = {

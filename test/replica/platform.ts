@@ -1,20 +1,21 @@
 /**
- * Emulates the Durable Objects platform in the test process, as far as it affects a replica's guarantees.
+ * Emulates the parts of the Durable Objects platform that affect a replica's guarantees, inside the test
+ * process.
  *
- * - **Output gate.** Responses and calls that follow a write are held until it is flushed.
- * - **Stale instances.** After {@link Platform.supersede}, events go to a new instance. The old one keeps
- *   running until it touches storage, which destroys it.
- * - **Invocations.** Everything that an event starts, including timers and their calls, belongs to its
- *   invocation.
+ * - **Output gate.** After a write, responses and outgoing calls are held until the write is flushed.
+ * - **Stale instances.** After {@link Platform.supersede}, events go to a new instance. The old instance
+ *   keeps running, and is destroyed only when it next accesses storage.
+ * - **Invocations.** Everything that an event starts, including timers and their calls, belongs to that
+ *   event's invocation.
  * - **Stubs.** Calls on the same stub arrive in order. Once a stub has thrown, it stays broken.
- * - **Call depth.** A call is one level deeper than its object's latest event or the stub's first call. The
- *   limit is 16.
- * - **With `production`,** only six connections can be waiting, objects hibernate, and the clock never
- *   advances past the next timer.
+ * - **Call depth.** A call is one level deeper than the caller's latest event or, depending on `depthRule`,
+ *   the event that first used the stub. The limit is 16.
+ * - **Cloudflare's limits.** With the `production` option, at most six connections can wait for a response,
+ *   idle objects hibernate, and the clock never advances past the next timer.
  *
- * Storage is an in-memory SQLite database that outlives instances. A destroyed instance's writes are kept,
- * unless {@link Platform.strike} crashed it. In that case, all unflushed writes may be lost, as when a
- * process is killed. We assume that flushed writes are durable.
+ * Storage is an in-memory SQLite database that outlives instances. A destroyed instance's writes are normally
+ * kept, but a crash injected by {@link Platform.strike} may discard all unflushed writes, as killing a
+ * process would. We assume that flushed writes are durable.
  */
 import { AsyncLocalStorage } from "node:async_hooks";
 import { DatabaseSync, type StatementSync } from "node:sqlite";
@@ -97,7 +98,7 @@ export class Disk {
     return prepared;
   }
 
-  /** The size of the pages that are in use, which is what the platform counts. */
+  /** The database's size. Like the real platform, this counts only pages that are in use. */
   get bytes(): number {
     const pragma = (name: string): number =>
       Number(Object.values(this.#prepared(`PRAGMA ${name}`).statement.get() ?? {})[0]);
@@ -376,8 +377,8 @@ export class Call {
 }
 
 /**
- * Gives a message a body by overriding `text()`. In Node, a real body stream costs more than handling most
- * calls.
+ * Attaches a body to a Request or Response by overriding `text()`. We avoid a real body stream, because in
+ * Node it takes longer than handling a typical call.
  */
 function withText<Message extends Request | Response>(message: Message, text = ""): Message {
   return Object.assign(message, { text: async () => text });
@@ -386,8 +387,8 @@ function withText<Message extends Request | Response>(message: Message, text = "
 export interface PlatformOptions {
   readonly cluster: string;
   /**
-   * Creates an object. `elsewhere` is the namespace of the same class in a second Worker, whose objects may
-   * have the same names.
+   * Constructs a Durable Object. `elsewhere` is the same class's namespace in a second Worker, where objects
+   * may reuse the same names.
    */
   readonly create: (
     ctx: DurableObjectState,
@@ -416,7 +417,7 @@ export class Platform {
   latency: (call: Call) => number = () => 1;
   latencyOfAnswer: (call: Call) => number = (call) => this.latency(call);
   fate: (call: Call) => Fate = () => "arrives";
-  /** Decides whether the response to a delivered call arrives or is dropped. */
+  /** Decides whether a call's response is delivered or dropped. */
   fateOfAnswer: (call: Call) => "arrives" | "lost" = () => "arrives";
   failFlush: (instance: Instance) => boolean = () => false;
   /** Returns the extra time that an instance's flush takes. */

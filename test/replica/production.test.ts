@@ -89,20 +89,25 @@ describe("a cluster with slow storage or links", () => {
 });
 
 describe.each(DEPTH_RULES)("calls stay below the depth limit (depth rule: %s)", (rule) => {
-  test.each([0, 3_000])("during a snapshot without clients, with alarms %d ms late", async (lateMs) => {
-    await found({ round_trip_ms: 70, variables: { CHECKPOINT_ENTRIES: "10", LOG_TAIL_ENTRIES: "0" } });
-    const { platform, time, seen, logs } = group;
-    platform.depthRule = rule;
-    platform.alarmLate_ms = lateMs;
-    const [behind] = group.followers;
-    await group.fault(behind, "stop");
-    for (let nth = 0; nth < 40; nth++) await group.apply({ ...EVENT, body: `"${"x".repeat(200_000)}"` });
-    const { term } = seen;
-    await group.fault(behind, "start");
-    await time.until("the snapshot", 60_000, () => logs.some((line) => line.includes("snapshot: installed")));
-    expect(platform.invocations.filter(({ path }) => path === "/peer/transfer").length).toBeGreaterThan(20);
-    expect([platform.depthErrors, seen.term]).toEqual([0, term]);
-  });
+  test.each([0, 3_000])(
+    "during a snapshot transfer with no client traffic and alarms that fire %d ms late",
+    async (lateMs) => {
+      await found({ round_trip_ms: 70, variables: { CHECKPOINT_ENTRIES: "10", LOG_TAIL_ENTRIES: "0" } });
+      const { platform, time, seen, logs } = group;
+      platform.depthRule = rule;
+      platform.alarmLate_ms = lateMs;
+      const [behind] = group.followers;
+      await group.fault(behind, "stop");
+      for (let nth = 0; nth < 40; nth++) await group.apply({ ...EVENT, body: `"${"x".repeat(200_000)}"` });
+      const { term } = seen;
+      await group.fault(behind, "start");
+      await time.until("the snapshot", 60_000, () =>
+        logs.some((line) => line.includes("snapshot: installed")),
+      );
+      expect(platform.invocations.filter(({ path }) => path === "/peer/transfer").length).toBeGreaterThan(20);
+      expect([platform.depthErrors, seen.term]).toEqual([0, term]);
+    },
+  );
 
   test("during repeated failed elections", async () => {
     await found({});
@@ -211,7 +216,7 @@ describe("with Cloudflare's clock, which never advances past the next timer", ()
   });
 });
 
-test("with mixed profiles, the leader uses the shortest heartbeat interval", async () => {
+test("the leader uses the shortest heartbeat interval if the replicas have different profiles", async () => {
   const variables = { PROFILE: "cloudflare", SLEEP_AFTER_MS: "0" };
   await found({ variables });
   const { platform, time } = group;

@@ -76,7 +76,7 @@ function leasesIn(response: ProposeResponse): number {
   return response.outcome.leases.length;
 }
 
-test("a submission does not check waiting pulls that could not receive its task", async () => {
+test("submitting a task skips the waiting pulls that aren't eligible for it", async () => {
   const leader = new Leader();
   const { machine } = leader;
   machine.register("full", { slots: 100 });
@@ -105,7 +105,7 @@ test("a worker that retries interrupted pulls has at most one waiting pull per s
   expect(pulls.map(({ granted }) => granted)).toEqual([0, undefined, 1]);
 });
 
-test("a worker that has to load a key gets a task that twenty ready workers cannot take", async () => {
+test("a task goes to the only eligible worker, even if that worker must load a proving key first", async () => {
   const leader = new Leader();
   const { machine } = leader;
   for (let at = 0; at < 20; at++) {

@@ -157,7 +157,7 @@ describe("an idle group", () => {
     }
   });
 
-  test("is not reported by a restarted follower that gets a stale heartbeat, since its log may be uncommitted", async () => {
+  test("a stale heartbeat does not make a restarted follower report that the group is idle", async () => {
     await startGroup();
     const { leader, followers } = group;
     const [one] = followers;
@@ -176,7 +176,7 @@ describe("an idle group", () => {
     expect((await observed(one)).asleep).toBeUndefined();
   });
 
-  test("does not treat an idle position written by an older release as proof that the log is committed", async () => {
+  test("does not assume that its log is committed based on an older release's idle marker", async () => {
     await startGroup();
     const { leader } = group;
     const isCutOff = ({ from, to }: Call): boolean => from.name === leader || to === leader;
@@ -246,7 +246,7 @@ describe("workers", () => {
     worker: { worker_id: "w1", boot_id: "b1", max_concurrent_tasks: 1, circuits: ["merkle"], labels: {} },
   } as const;
 
-  test("without leases let the cluster go idle, and are not declared dead for missing heartbeats while it is", async () => {
+  test("a worker without leases lets the cluster go idle, and isn't declared dead in the meantime", async () => {
     await startGroup();
     await group.apply(worker);
     await group.time.pass(2 * SLEEP_AFTER_MS);
@@ -325,7 +325,7 @@ describe("workers", () => {
     });
   });
 
-  test("that are suspect keep the group active until they are dead", async () => {
+  test("a suspect worker keeps the cluster awake until the worker is declared dead", async () => {
     await startGroup();
     await group.apply(worker);
     for (let waited = 0; waited < LEASE_MS; waited += SLEEP_AFTER_MS / 2) {
@@ -338,7 +338,7 @@ describe("workers", () => {
     expect(read).toMatchObject({ result: { items: [{ worker_id: "w1", state: "dead" }] } });
   });
 
-  test("with a lease keep the group active until the lease ends", async () => {
+  test("an active lease keeps the cluster awake", async () => {
     await startGroup();
     await group.apply(worker);
     await group.apply({ type: "submit-task", task: taskOf({ task_id: "t1" }) });
@@ -355,7 +355,7 @@ describe("workers", () => {
     expect(read).toMatchObject({ result: { items: [{ worker_id: "w1", state: "dead", leases: [] }] } });
   });
 
-  test("lose an expired lease even if no request arrives after eviction, because an alarm wakes the cluster", async () => {
+  test("an alarm wakes an evicted cluster to expire a lease, even if no request arrives", async () => {
     await startGroup();
     await group.apply(worker);
     await group.apply({ type: "submit-task", task: taskOf({ task_id: "t1" }) });

@@ -10,7 +10,7 @@ describe("a linearizable read", () => {
   let group: Group;
   afterEach(() => group.release());
 
-  test("at any replica includes every write that was acknowledged before it", async () => {
+  test("sees every previously acknowledged write, at any replica", async () => {
     group = await Group.founded();
     for (const name of [group.leader, ...group.followers]) {
       const { index } = await group.apply(EVENT);
@@ -19,7 +19,7 @@ describe("a linearizable read", () => {
     }
   });
 
-  test("at a follower needs only one call to the leader, and is still fast after a restart", async () => {
+  test("takes only one call from a follower to the leader, and is still fast after the follower restarts", async () => {
     group = await Group.founded();
     const { platform, time } = group;
     const [name] = group.followers;
@@ -110,7 +110,7 @@ function readsOf(askLeader: () => Promise<Grant>): ReadIndex {
   });
 }
 
-test("a read at a follower does not share an earlier request to the leader, which could miss an acknowledged write", async () => {
+test("a follower's read doesn't reuse an in-flight read index request, whose result could be stale", async () => {
   const first = Promise.withResolvers<Grant>();
   const responses = [first.promise, Promise.resolve<Grant>({ type: "granted", index: 8 })];
   const reads = readsOf(() => responses.shift() ?? Promise.reject(new Error("a third question")));
@@ -125,7 +125,7 @@ test("a read at a follower does not share an earlier request to the leader, whic
   ]);
 });
 
-describe("reads that wait", () => {
+describe("waiting reads", () => {
   const MAX = 10_000;
   const granted: Grant = { type: "granted", index: 1 };
   const full = { type: "unavailable", code: "overloaded" };
@@ -138,7 +138,7 @@ describe("reads that wait", () => {
     return count;
   }
 
-  test("for the leader's response are limited in number, and more are accepted once it has arrived", async () => {
+  test("new reads are rejected while too many are waiting for the leader's response", async () => {
     const question = Promise.withResolvers<Grant>();
     const reads = readsOf(() => question.promise);
     const waiting = Array.from({ length: MAX }, () => reads.grant());
@@ -149,7 +149,7 @@ describe("reads that wait", () => {
     expect(await reads.grant()).toEqual(granted);
   });
 
-  test("respond only after the entries that they need are applied", async () => {
+  test("a read completes only after the entries that it needs are applied", async () => {
     const reads = readsOf(() => Promise.resolve(granted));
     const waiting = [reads.waitUntilApplied(2, 60_000), reads.waitUntilApplied(3, 60_000)];
     reads.applied(2);
@@ -158,7 +158,7 @@ describe("reads that wait", () => {
     expect(await Promise.all(waiting)).toEqual([true, true]);
   });
 
-  test("for entries to be applied count towards the same limit", async () => {
+  test("reads that are waiting for entries to be applied also count toward the limit", async () => {
     const reads = readsOf(() => Promise.resolve(granted));
     const waiting = Array.from({ length: MAX }, () => reads.waitUntilApplied(2, 60_000));
     expect(await settled(waiting)).toBe(0);

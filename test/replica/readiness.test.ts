@@ -32,7 +32,7 @@ async function ready(): Promise<boolean> {
   return seen.some((one) => one.ready) || seen.filter((one) => one.asleep === true).length >= 2;
 }
 
-/** Sends a write that is expected to fail to every replica, as the router would. */
+/** Sends a write to every replica, as the router would. The write is expected to fail. */
 function writeInVain(): void {
   const command = { v: 1, id: "in-vain", ...EVENT };
   for (const name of NAMES) void group.call(name, "/propose", { command }).catch(() => undefined);
@@ -52,7 +52,7 @@ async function idle(): Promise<void> {
 }
 
 describe("a group that cannot wake", () => {
-  test("is not ready after a write has failed, retries every 30 s, and becomes ready without another write", async () => {
+  test("reports that it isn't ready, and retries every 30 s until it recovers", async () => {
     await idle();
     group.platform.fate = () => "lost";
     writeInVain();
@@ -116,7 +116,7 @@ describe("a group that cannot wake", () => {
   });
 });
 
-test("a group that was restarted while it was active elects a leader on a status request, without a write", async () => {
+test("a status request triggers an election after an active cluster restarts", async () => {
   group = await Group.founded({ variables: VARIABLES });
   await group.apply(EVENT);
   evict();

@@ -1,6 +1,6 @@
 /**
  * Tests compatibility with a future release that adds a record kind. We simulate that release by adding an
- * entry to RECORD_KINDS, just as it would.
+ * entry to RECORD_KINDS.
  */
 import { afterEach, describe, expect, test } from "vitest";
 import { RECORD_KINDS, type StoredTable } from "../../src/replica/storage/record-kinds.ts";
@@ -32,7 +32,7 @@ function upgraded(): ReplicaStorage {
 }
 
 describe("a new kind of record", () => {
-  test("needs no new storage format: existing state opens, and snapshots include the new records", async () => {
+  test("can be added to existing storage, and is included in snapshots", async () => {
     const from = upgraded();
     from.store.openRecords();
     const into = new ReplicaStorage();

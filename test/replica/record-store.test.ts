@@ -18,7 +18,7 @@ import { Disk, storageOn } from "./platform.ts";
 
 const CONFIGURATION = { type: "stable", voters: ["a"], learners: [] } as const;
 
-describe("records in tables", () => recordsSuite(() => new RecordStore(storageOn(new Disk()).sql, 0)));
+describe("the SQLite record store", () => recordsSuite(() => new RecordStore(storageOn(new Disk()).sql, 0)));
 
 test("keys are listed in order, whether or not their changes have been checkpointed", () => {
   const step = fc.tuple(
@@ -94,7 +94,7 @@ const QUERIES: readonly Query[] = [
   { type: "changeable", action: "retry", limit: 500, cursor: "e7" },
 ];
 
-test("the state machine gives the same results with tables as in memory, with any checkpoints and restarts", () => {
+test("the state machine returns the same results on SQLite as in memory, across random checkpoints and restarts", () => {
   fc.assert(
     fc.property(histories(150), plans, (steps, plan) => {
       const inMemory = new Machine();
@@ -131,7 +131,7 @@ test("the state machine gives the same results with tables as in memory, with an
   );
 });
 
-test("results of earlier commands are found after checkpoints and restarts", () => {
+test("duplicate commands return their original results after checkpoints and restarts", () => {
   const stored = new Stored();
   let machine = new Machine(stored.store.records);
   // Every 40th command is a batch whose result is large enough to get its own bucket.
@@ -255,7 +255,8 @@ test("a worker record that is larger than a row survives checkpoints and restart
   }
   stored.restart();
   expect(stored.store.records.get("workers", "w")).toEqual({ ...worker, registered_at: 9 });
-  // We wrote nine versions of four parts each. The parts of outdated versions must be deleted with them.
+  // We wrote nine versions of the record, each split across four rows. Deleting an outdated version must
+  // delete those rows too.
   expect(stored.rowsIn("long_0")).toBeLessThanOrEqual(20);
 });
 
@@ -287,7 +288,7 @@ test("a task that is cancelled, retried and cancelled between two checkpoints is
   expect([...stored.store.records.openTasks()]).toEqual([]);
 });
 
-describe("rows written", () => {
+describe("row usage", () => {
   const numbers = Array.from({ length: 500 }, (_, at) => at + 1);
   const keys = numbers.map((number) => ({ table: "tasks" as const, key: `task-${number}` }));
 
@@ -304,7 +305,7 @@ describe("rows written", () => {
     expect(stored.store.records.get("tasks", "task-7")).toEqual(task(7, "completed"));
   });
 
-  test("a constantly changing backlog does not grow on disk, and writes less than a row for each change", () => {
+  test("repeatedly updating the backlog writes few rows, and does not grow the database", () => {
     const stored = new Stored();
     for (const number of numbers)
       stored.store.records.put("tasks", `task-${number}`, task(number, "pending"));
@@ -322,7 +323,7 @@ describe("rows written", () => {
     expect(stored.segments).toBeLessThan(20);
   });
 
-  test("a constantly changing large record does not grow on disk, and does not affect other records", () => {
+  test("repeatedly updating a large record does not grow the database or affect other records", () => {
     const stored = new Stored();
     const waiting = [task(1, "pending"), { ...task(2, "pending"), tags: ["ä𝄞"] }, task(3, "assigned")];
     for (const one of waiting) stored.store.records.put("tasks", one.task_id, one);
@@ -383,7 +384,7 @@ describe("rows written", () => {
     expect(stored.rowsIn("arrivals_0")).toBeLessThanOrEqual(all.filter(stays).length + 1);
   });
 
-  test("a search finds small and large tasks in memory and on disk, without parsing rows that can't match", () => {
+  test("findTasks finds tasks in memory and on disk, without parsing rows that can't match", () => {
     const stored = new Stored();
     const tasks = Array.from({ length: 300 }, (_, at) => ({
       ...task(at, at % 7 === 0 ? "pending" : "completed"),

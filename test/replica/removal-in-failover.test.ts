@@ -22,7 +22,7 @@ test("a removal finishes within the router's timeout, even if the leader changes
   waitAt(leaving);
   await time.pass(100);
   const began = time.now;
-  // Twenty seconds into waiting for the old leader to drain, the new leader is partitioned for two seconds.
+  // While the new leader waits for the old leader to drain, partition it for two seconds, starting at 20 s.
   setTimeout(() => isolate(group.leader), 20_000);
   setTimeout(() => Object.assign(platform, { fate: () => "arrives" }), 22_000);
   let response: ChangeResponse | undefined;

@@ -1,6 +1,6 @@
 /**
- * Tests how a deposed leader responds to workers before it notices that it was replaced while suspended. Its
- * state is missing the latest registrations and leases.
+ * Tests how a leader that was replaced while suspended responds to workers before it notices. Its state is
+ * missing the latest registrations and leases.
  */
 import { afterEach, beforeEach, expect, test } from "vitest";
 import type { Declined, HeartbeatResult } from "../../src/protocol/rpc.ts";

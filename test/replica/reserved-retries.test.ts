@@ -44,7 +44,7 @@ test("the leader checks each waiting worker only once per event", () => {
   expect(considered).toHaveBeenCalledTimes(workers.length);
 });
 
-test("the cluster stays awake until a retry reserved for an absent worker can go to a connected one", async () => {
+test("a connected worker is notified of a retry once its reservation for an absent worker expires", async () => {
   group = await Group.founded({ variables: { SLEEP_AFTER_MS: "5000" } });
   const present = { worker_id: "present", boot_id: "b" };
   for (const workerId of ["present", "absent"]) {

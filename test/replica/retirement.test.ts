@@ -32,7 +32,7 @@ describe("after a deployment", () => {
     return routed.observe(names[0] ?? "", "health");
   }
 
-  test("that changes CLUSTER_ID, the old replicas make no calls and set no alarms until it is changed back", async () => {
+  test("changing CLUSTER_ID makes the old replicas inactive until it is changed back", async () => {
     variables = {};
     group = await Group.founded({ variables });
     await new RoutingClient(group).submit("later", { delay_ms: 60_000 });
@@ -77,7 +77,7 @@ describe("after a deployment", () => {
     },
   );
 
-  test("with JURISDICTION set, only the jurisdiction's name is stored outside it", async () => {
+  test("with JURISDICTION set, nothing is stored outside the jurisdiction except its name", async () => {
     variables = { JURISDICTION: "eu" };
     group = new Group({ variables });
     await healthIn("eu");

@@ -1,6 +1,7 @@
 /**
- * Tests the versions of the segment format. Older releases read only up to version 3, so they must keep
- * receiving that version during a rolling upgrade, and never a segment that they would misread.
+ * Tests the versions of the segment format. Older releases support only formats up to version 3, so replicas
+ * must keep writing that version during a rolling upgrade. An older release must never receive a segment that
+ * it would misread.
  */
 import { expect, test } from "vitest";
 import { contentOf, readSegment, SegmentWriter } from "../../src/replica/storage/record-pages.ts";

@@ -123,7 +123,7 @@ describe("on a low-bandwidth link", () => {
     await group.time.pass(2_000);
   });
 
-  test("replicas stop reporting healthy if a large entry never arrives, even though heartbeats do", async () => {
+  test("replicas stop reporting healthy if heartbeats get through but a large entry never does", async () => {
     await hosts("balanced");
     await register();
     group.platform.fate = ({ text }) => (isLarge(text) ? "kept" : "arrives");
@@ -135,7 +135,7 @@ describe("on a low-bandwidth link", () => {
       expect(await new RoutingClient(group).observe(name, "health")).not.toMatchObject({ status: "healthy" });
   });
 
-  test("a follower gets each heartbeat twice during a transfer, and once after it", async () => {
+  test("heartbeats are sent twice only while a large entry is in transit", async () => {
     await hosts("geo");
     await register();
     thinLine(4_000);
@@ -228,7 +228,7 @@ describe("on a low-bandwidth link", () => {
   });
 });
 
-describe("hosts that are far apart", () => {
+describe("on high-latency links", () => {
   async function warningsAt(roundTripMs: number): Promise<ClusterView["warnings"]> {
     group.platform.latency = () => roundTripMs / 2;
     await group.time.pass(40_000);
@@ -242,7 +242,7 @@ describe("hosts that are far apart", () => {
     ["balanced", 900, "takes 900 ms, but the timeouts allow 200 ms: set PROFILE=geo on every host"],
     ["geo", 2_000, "takes 2000 ms, but the timeouts allow 1000 ms: even PROFILE=geo allows only 1000 ms"],
   ])(
-    "warn about the latency, with advice on the profile (%s profile, %s ms round trips)",
+    "hosts warn about the latency and give advice on PROFILE (%s profile, %s ms round trips)",
     async (profile, ms, remedy) => {
       await hosts(profile);
       expect(await warningsAt(ms)).toEqual([expect.stringContaining(remedy)]);
@@ -255,7 +255,7 @@ describe("hosts that are far apart", () => {
     ["balanced", 200],
     ["cloudflare", 660],
     ["geo", 1_000],
-  ])("fail over without a latency warning (%s profile, %s ms round trips)", async (profile, ms) => {
+  ])("failover works without a latency warning (%s profile, %s ms round trips)", async (profile, ms) => {
     await hosts(profile);
     expect(await warningsAt(ms)).toEqual([]);
     const { platform, time, seen, leader } = group;
@@ -267,7 +267,7 @@ describe("hosts that are far apart", () => {
     expect([seen.term, logged()]).toEqual([term, []]);
   });
 
-  test("still receive entries while a nearby quorum confirms many reads", async () => {
+  test("a distant follower still receives entries under a heavy read load", async () => {
     await hosts("geo");
     const { platform, time, leader } = group;
     const [distant] = group.followers;
@@ -289,7 +289,7 @@ describe("hosts that are far apart", () => {
     await time.pass(1_000);
   });
 
-  test("are not reported when a host is merely paused", async () => {
+  test("a paused host does not trigger a latency warning", async () => {
     await hosts("balanced");
     for (let pauses = 0; pauses < 3; pauses++) {
       group.time.stall(3_000, group.followers[0]);

@@ -8,7 +8,10 @@ import type { TransferStep } from "../../src/replica/snapshot/snapshot-sender.ts
 import { FIRST_POSITION } from "../../src/replica/storage/table-set.ts";
 import { ReplicaStorage } from "./storage-pair.ts";
 
-/** Runs a download and returns its sequence of requests, with "turn" wherever it yielded to a timer. */
+/**
+ * Runs a download and returns its sequence of requests. The word "turn" marks each point where the download
+ * yielded to the event loop.
+ */
 async function download(inTurn: (sender: ReplicaStorage) => void): Promise<string> {
   const sender = new ReplicaStorage();
   sender.checkpoint([[1, "first"]]);

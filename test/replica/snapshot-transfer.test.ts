@@ -71,7 +71,7 @@ describe("a snapshot transfer", () => {
     expectSameRecords(from, into);
   });
 
-  test("restarts after more changes than the sender remembers, and does not send unchanged records again", async () => {
+  test("restarts if the sender can no longer track all changes, but doesn't resend unchanged records", async () => {
     const [from, into] = [new ReplicaStorage(), new ReplicaStorage()];
     const text = "x".repeat(200);
     from.checkpoint(events(100_000, 30_000, text));
@@ -97,7 +97,7 @@ describe("a snapshot transfer", () => {
     expectSameRecords(from, into);
   });
 
-  test("deletes records of an earlier attempt that the sender does not have", async () => {
+  test("deletes records left over from an earlier attempt if the sender doesn't have them", async () => {
     const [other, from, into] = [new ReplicaStorage(), new ReplicaStorage(), new ReplicaStorage()];
     other.checkpoint([...events(1000, 3_000, "other"), ...events(8000, 2_000, "other")]);
     from.checkpoint([...events(1000, 900, "other"), ...events(5000, 2_500, "ours")]);
@@ -114,7 +114,7 @@ describe("a snapshot transfer", () => {
     expect((await transfer(from, into, undefined, garble)).outcome.type).toBe("differs");
   });
 
-  test("keeps only the new leader's records after a snapshot of another leader was interrupted", async () => {
+  test("discards the records from a previous leader's interrupted snapshot", async () => {
     const [other, from, into] = [new ReplicaStorage(), new ReplicaStorage(), new ReplicaStorage()];
     const open = (side: ReplicaStorage, taskId: string): void => {
       side.store.records.put("tasks", taskId, openTask(taskId));

@@ -110,8 +110,8 @@ test("a follower ends up with the leader's records even if a checkpoint interrup
   const stop = group.load(4);
   let checkpoints = 0;
   platform.garble = ({ path, to }, text) => {
-    // Force a checkpoint just as the leader sends the snapshot descriptor, after which its tables are
-    // supposed to stay unchanged.
+    // Force a checkpoint just as the leader sends the snapshot descriptor. From that point on, the transfer
+    // expects the leader's tables to stay unchanged.
     if (path === "/peer/transfer" && to === group.leader && text.includes('"snapshot":') && checkpoints < 2) {
       checkpoints++;
       void group.call(group.leader, "/checkpoint", {});

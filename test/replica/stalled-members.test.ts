@@ -32,7 +32,7 @@ async function writeFor(ms: number): Promise<void> {
   }
 }
 
-test("a follower that responds to heartbeats but stores no entries is unhealthy, causes a warning and reduces the failure tolerance", async () => {
+test("a follower that responds to heartbeats but stores no entries is reported as unhealthy", async () => {
   group = await Group.founded({ variables: { PARTITION_DETECTION_MS: String(DETECTION_MS) } });
   const [standing] = group.followers;
   await writeFor(2 * DETECTION_MS);
@@ -56,7 +56,7 @@ test("a follower that responds to heartbeats but stores no entries is unhealthy,
   expect(await healthOf(standing)).toBe("healthy");
 });
 
-test("a follower that stored nothing for a while is ready if it then becomes the leader", async () => {
+test("a previously stalled follower is healthy once it becomes the leader", async () => {
   group = await Group.founded({ variables: { PARTITION_DETECTION_MS: String(DETECTION_MS) } });
   const [standing] = group.followers;
   group.platform.fate = ({ to, messages }) =>

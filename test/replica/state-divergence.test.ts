@@ -151,7 +151,7 @@ describe("a follower whose state differs from the majority's", () => {
   });
 });
 
-test("a diverged replica that is the only electable one repairs its state from a follower", async () => {
+test("a diverged replica repairs its state from a follower if no other replica can win the election", async () => {
   group = await Group.founded({ statesDiffer: true });
   const { platform, time, leader } = group;
   const away = { transfers: true, other: "" };
@@ -203,7 +203,7 @@ test("a diverged replica converges even if it crashes at any step of the repair"
   expect([...passed]).toEqual(expect.arrayContaining(["INSERT state checkpoint", "DELETE state differs"]));
 });
 
-test("a leader whose state differs from the majority's transfers leadership and replaces its state", async () => {
+test("a diverged leader transfers leadership and then repairs its state", async () => {
   group = await Group.founded({ statesDiffer: true });
   const before = group.leader;
   const { term } = group.seen;

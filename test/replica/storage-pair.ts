@@ -55,7 +55,8 @@ interface Transfer {
 }
 
 /**
- * Downloads the tables of `from` into the staging tables of `into`, without clearing those first.
+ * Downloads the tables of `from` into the staging tables of `into`. Rows that are already staged aren't
+ * cleared first.
  *
  * @param before Runs before each request. It may change the state, or return "lost" to drop the response.
  */
@@ -86,7 +87,10 @@ export async function transfer(
   return { outcome: await pull.run(), pull, answers: responses };
 }
 
-/** Returns the records of a table set as sorted strings. The default is the set that a download fills. */
+/**
+ * Returns the records in a table set as sorted strings. Defaults to the staging set, which a download writes
+ * to.
+ */
 export function stagedRecords(into: ReplicaStorage, number = 1): readonly string[] {
   return storedRecords((query) => into.disk.exec(query, []).rows, number)
     .map((record) => record.join(" "))

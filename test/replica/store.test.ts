@@ -68,7 +68,7 @@ class Run {
     else if (kind < 0.7) this.#advanceCommit();
     else if (kind < 0.73) this.#restart();
     else if (kind < 0.78) this.#cut();
-    // Released entries can still be read and replaced.
+    // Release entries from the in-memory cache. It must still be possible to read and overwrite them.
     else if (kind < 0.83) this.#store.log.release(this.#random.between(0, this.#model.length));
     else this.#read();
     expect(this.#store.log.lastIndex).toBe(this.#model.length);
@@ -119,7 +119,7 @@ class Run {
     const { commit, term } = this.#store.hardState();
     expect(commit).toBeLessThanOrEqual(this.#commit);
     expect(term).toBe(this.#written === 0 ? 0 : this.#term);
-    // The restart may have lost part of the commit hint, so it is written again.
+    // The commit index is persisted lazily, so the restart may have restored an older value. Set it again.
     this.#store.hint({ term: this.#term, commit: this.#commit });
   }
 
@@ -189,7 +189,7 @@ describe("state in a different format version", () => {
   test.each([
     [oldest - 1, /has version 1, .* export the data with the release that wrote it, and import/],
     [newest + 1, /has version 4, .* upgrade this replica, which runs an older release; nothing was changed/],
-  ])("is left untouched and rejected with an actionable error if unsupported: version %i", (v, sentence) => {
+  ])("is rejected with a helpful error and left unchanged if version %i is unsupported", (v, sentence) => {
     const disk = stateOf(v);
     expect(() => new Store(storageOn(disk))).toThrow(sentence);
     expect(disk.exec("SELECT body FROM state", []).rows).toEqual([
@@ -276,7 +276,7 @@ describe("the stored log", () => {
     ]);
   });
 
-  test("keeps entries in memory until they are released, and then reads them from their rows", () => {
+  test("caches entries until they are released, and then reads them from disk", () => {
     const { storage, bodies } = countingReads(new Disk());
     const store = new Store(storage);
     const write = (index: number) =>
@@ -320,7 +320,7 @@ describe("the stored log", () => {
     expect(steps).toBe(before + 1);
   });
 
-  test("reuses the rows of deleted entries, and deletes only large rows", () => {
+  test("reuses rows after compaction, and deletes only large rows", () => {
     const disk = new Disk();
     const store = new Store(storageOn(disk));
     store.openRecords();
@@ -357,7 +357,7 @@ describe("the stored log", () => {
   });
 });
 
-describe("a row of the log stays below the platform's limit", () => {
+describe("log rows stay below the platform's size limit", () => {
   const TEXTS = {
     "of one byte": "y".repeat(900_000),
     "of two bytes": "ß".repeat(450_000),
@@ -378,7 +378,7 @@ describe("a row of the log stays below the platform's limit", () => {
     });
   }
 
-  test("on every replica, and a command that is too large for a row is rejected", async () => {
+  test("on every replica, because oversized commands are rejected", async () => {
     const group = await Group.founded();
     try {
       const event = (units: number) => ({

@@ -36,7 +36,7 @@ test("chunks are bounded in size, and together contain every event once and in o
   expect(pieces.join("")).toBe(`{"events":[${bodies.join(",")}],"count":300}`);
 });
 
-test("small events share a chunk, and part of a chunk can be read", async () => {
+test("small events are combined into one chunk, which respects the cursor and limit", async () => {
   const machine = holding(["1", "2", "3", "4"]);
   expect(await piecesOf(listed(machine, 1, 2))).toEqual([
     `{"events":[2,3],"count":2,"ids":["2","3"],"times":["${AT}","${AT}"]}`,

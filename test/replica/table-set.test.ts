@@ -87,7 +87,7 @@ describe("records in a table set", () => {
     );
   });
 
-  test("are read in order by chunks, and any range can be cleared", () => {
+  test("can be read in ordered chunks, and cleared by range", () => {
     fc.assert(
       fc.property(changes, fc.nat(), fc.nat(), (steps, from, to) => {
         const disk = new Disk();
@@ -149,7 +149,7 @@ describe("records in a table set", () => {
     );
   });
 
-  test("whose row keys collide are stored in separate rows, however large they are", () => {
+  test("are stored in separate rows if their row keys collide", () => {
     const disk = new Disk();
     const generation = generationOn(disk);
     const [sharing = []] = collidingTaskIds(1);

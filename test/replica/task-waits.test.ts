@@ -87,7 +87,7 @@ test("the number of concurrent long polls is limited", async () => {
   expect(waiting.filter(({ answered }) => answered === undefined)).toEqual([]);
 });
 
-test("a multi-task long poll waits for the first task, but immediately reports another tenant's as not found", async () => {
+test("a multi-task long poll returns as soon as any task finishes or is not found", async () => {
   const taskIds = [await submit(), await submit()];
   const many = { type: "ended-tasks", task_ids: taskIds, limit: 9 };
   const waiting = wait(group.followers[0], "", 25_000, many);
@@ -105,7 +105,7 @@ test("a multi-task long poll waits for the first task, but immediately reports a
   expect(waiting.answered?.answer).toMatchObject({ result: { ended: [{ task_id: taskIds[1] }] } });
 });
 
-test("above WATCHED_IDS_MAX, a multi-task long poll returns after a second, but a single-task one keeps waiting", async () => {
+test("a multi-task long poll returns after one second once WATCHED_IDS_MAX is exceeded", async () => {
   const taskId = await submit();
   const many = { type: "ended-tasks", task_ids: Array(WATCHED_IDS_MAX).fill(taskId), limit: 9 };
   const waiting = [wait(group.leader, "", 5_000, many), wait(group.leader, "", 5_000, many)];

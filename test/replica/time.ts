@@ -107,9 +107,9 @@ export class VirtualTime {
   }
 
   /**
-   * Makes an owner's clock jump forward or backward. As in workerd, its earliest timer still fires after the
-   * original delay, unless an even earlier one is set. The others wait until the new clock reaches their due
-   * time.
+   * Makes an owner's clock jump forward or backward. As in workerd, the owner's earliest timer still fires
+   * after its original delay, unless an even earlier timer is set afterward. All other timers fire when the
+   * adjusted clock reaches their due time.
    */
   step(owner: string, ms: number): void {
     this.ahead.set(owner, (this.ahead.get(owner) ?? 0) + ms);

@@ -1,4 +1,7 @@
-/** A replica that mistook its own storage error for the state machine's would skip the entry and diverge. */
+/**
+ * Tests that storage errors can be told apart from state machine errors. A replica skips entries that make
+ * the state machine throw, so it would diverge if it treated a local storage error the same way.
+ */
 import { expect, test } from "vitest";
 import { TrackedRecords } from "../../src/replica/storage/tracked-records.ts";
 import { Disk, storageOn } from "./platform.ts";

@@ -17,7 +17,8 @@ afterEach(() => {
 });
 
 /**
- * Registers the worker, and restarts the replicas with its socket. Returns the messages that the socket gets.
+ * Registers the worker, and restarts the replicas so that they pick up its fake socket. Returns an array that
+ * collects the messages sent to that socket.
  */
 async function listening(): Promise<string[]> {
   await group.apply({ type: "register-worker", worker: REGISTERED });
@@ -81,21 +82,18 @@ test("a connected worker is notified of a retry, even if the backoff is longer t
 test.for([
   ["was removed", { type: "remove-worker", worker_id: "w1" }],
   ["was replaced by another process", { type: "register-worker", worker: { ...REGISTERED, boot_id: "b2" } }],
-] as const)(
-  "the leader closes the socket of a worker that %s, because an idle pool would not notice otherwise",
-  async ([, change]) => {
-    group = await Group.founded();
-    const told = await listening();
-    await group.apply(EVENT);
-    // The harness gives all replicas the same socket, so discard what the followers sent when they closed it.
-    told.length = 0;
-    await group.apply(EVENT);
-    expect(told).toEqual([]);
-    await group.apply(change);
-    await group.time.pass(100);
-    expect(told).toEqual([OVER]);
-  },
-);
+] as const)("the leader closes the notification socket of a worker that %s", async ([, change]) => {
+  group = await Group.founded();
+  const told = await listening();
+  await group.apply(EVENT);
+  // The harness gives all replicas the same socket, so discard what the followers sent when they closed it.
+  told.length = 0;
+  await group.apply(EVENT);
+  expect(told).toEqual([]);
+  await group.apply(change);
+  await group.time.pass(100);
+  expect(told).toEqual([OVER]);
+});
 
 test("a failed replica is restarted even if it throws again during shutdown", async () => {
   group = await Group.founded();

@@ -70,7 +70,7 @@ describe("a worker without heartbeats", () => {
     expect(liveness.due(START + 2 * LEASE_MS)).toEqual([state("dead")]);
   });
 
-  test("has its own and its leases' timeouts restarted by a new leader", () => {
+  test("gets fresh worker and lease timeouts when a new leader takes over", () => {
     machine.submit({ task_id: "a" });
     machine.grant("w", 1);
     const later = START + 2 * LEASE_MS - 1;
@@ -103,7 +103,7 @@ describe("a worker without heartbeats", () => {
     expect(liveness.due(now + LEASE_MS)).toEqual([state("suspect")]);
   });
 
-  test("is timed from its registration", () => {
+  test("becomes suspect one lease period after it registered", () => {
     const now = START + LEASE_MS / 2;
     beat(now);
     machine.time = now;
@@ -128,14 +128,14 @@ describe("a heartbeat", () => {
     machine.grant("w", 3);
   });
 
-  test("from an unknown worker or a superseded process is rejected", () => {
+  test("is rejected if it comes from an unknown worker or a superseded process", () => {
     const heartbeat = (workerId: string, bootId: string) =>
       liveness.heartbeat({ worker_id: workerId, boot_id: bootId, leases: [] }, START);
     expect(heartbeat("stranger", "boot-1")).toMatchObject({ type: "refused", code: "worker-unknown" });
     expect(heartbeat("w", "boot-0")).toMatchObject({ type: "refused", code: "boot-superseded" });
   });
 
-  test("extends the leases that it lists, starts new ones, and returns those that it does not list", () => {
+  test("starts or extends the listed leases, and reports unlisted leases as missing", () => {
     const now = START + 7;
     const { result, propose } = beat(now, ["a.1", "b.1", "a.1"]);
     const expiresAt = new Date(now + 2 * LEASE_MS).toISOString();
@@ -154,7 +154,7 @@ describe("a heartbeat", () => {
     expect(liveness.expiresAt("nonsense", now)).toBeUndefined();
   });
 
-  test("sets the progress of each lease until the next report or the end of the lease", () => {
+  test("records each lease's progress until the next heartbeat or until the lease finishes", () => {
     const say = (now: number, leases: readonly { readonly lease_id: string; readonly progress?: number }[]) =>
       liveness.heartbeat({ worker_id: "w", boot_id: "boot-1", leases }, now);
     say(START + 1, [{ lease_id: "a.1", progress: 0.25 }, { lease_id: "b.1" }]);
@@ -175,7 +175,7 @@ describe("a heartbeat", () => {
     expect(liveness.progressOf("b.1")).toBeUndefined();
   });
 
-  test("updates the worker's last-seen time and progress, which is reported without the lease IDs' secret part", () => {
+  test("updates the worker's last-seen time and reported progress", () => {
     const leases = [{ lease_id: "a.1", progress: 0.25 }, { lease_id: "b.1" }];
     liveness.heartbeat({ worker_id: "w", boot_id: "boot-1", leases }, START + 1);
     expect(liveness.observed("w", START + 5)).toEqual({ heard_ms_ago: 4, progress: { "a.1": 0.25 } });
@@ -186,7 +186,7 @@ describe("a heartbeat", () => {
     expect(liveness.observed("v", START)).toEqual({});
   });
 
-  test("returns which leases to cancel and which are lost", () => {
+  test("tells the worker which of its leases are canceled or lost", () => {
     machine.register("v");
     machine.complete("a.1", "w");
     machine.apply({ type: "expire-lease", lease_id: "b.1", reason: "missing" });
@@ -228,7 +228,7 @@ describe("a lease", () => {
     return proposed;
   }
 
-  test("expires as missing if heartbeats omit it for a lease period, unless one lists it again in time", () => {
+  test("expires as missing only after heartbeats have omitted it for a full lease period", () => {
     expect(beats(START, START + LEASE_MS - THIRD, [])).toEqual([]);
     apply(beat(START + LEASE_MS - 1, ["a.1"]).propose, START + LEASE_MS - 1);
     const since = START + LEASE_MS;
@@ -273,7 +273,7 @@ describe("a lease", () => {
     expect(liveness.expiresAt("a.1", later + THIRD)).toBe(later + THIRD + 2 * LEASE_MS);
   });
 
-  test("gets its full duration even if its worker had long been waiting without heartbeats", () => {
+  test("gets its full duration even if the worker sent no heartbeats while waiting for a task", () => {
     machine.complete("a.1", "w");
     for (let now = START; now < START + 3 * LEASE_MS; now += THIRD) {
       liveness.heard("w", "boot-1", now);
@@ -292,7 +292,7 @@ describe("a lease", () => {
     expect(liveness.due(now + 2 * LEASE_MS)).toEqual([expire("b.1", "missing")]);
   });
 
-  test("that has timed out before the first check is due immediately", () => {
+  test("expires immediately if it has already timed out when the leader first checks it", () => {
     expect(liveness.due(START + 500)).toEqual([]);
     machine.submit({ task_id: "b", max_runtime_ms: 1 });
     machine.grant("w", 1);
@@ -300,7 +300,7 @@ describe("a lease", () => {
     expect(liveness.due(START + 500)).toEqual([expire("b.1", "timed-out")]);
   });
 
-  test("that is timestamped before its pull ends as worker-lost, not missing, if the worker dies", () => {
+  test("ends as worker-lost when its worker dies, even if the grant's timestamp precedes the pull", () => {
     const pulled = START + 900;
     liveness.heard("w", "boot-1", pulled);
     machine.submit({ task_id: "b" });
@@ -313,7 +313,7 @@ describe("a lease", () => {
     expect(machine.task("b").attempts).toMatchObject([{ outcome: "worker-lost" }]);
   });
 
-  test("that timed out during an election gets one more heartbeat interval to deliver its proof", () => {
+  test("gets one extra heartbeat interval if it times out during an election", () => {
     machine.submit({ task_id: "b", max_runtime_ms: 1 });
     machine.grant("w", 1);
     const elected = START + 60_000;
@@ -328,7 +328,7 @@ describe("a lease", () => {
   test.each([
     ["the same leader", START],
     ["a new leader", START + LEASE_MS],
-  ])("held by a crashed worker does not count as an attempt when it times out under %s", (_, elected) => {
+  ])("does not count as an attempt if it times out after its worker crashed, under %s", (_, elected) => {
     machine.submit({ task_id: "b", max_runtime_ms: 1.5 * LEASE_MS });
     machine.grant("w", 1);
     lead(elected);
@@ -336,7 +336,7 @@ describe("a lease", () => {
     expect(machine.task("b")).toMatchObject({ status: "pending", attempts: [{ outcome: "worker-lost" }] });
   });
 
-  test("on the last attempt does not fail the task if its worker crashes just before the time limit", () => {
+  test("does not use up the last attempt if its worker crashes just before the time limit", () => {
     machine.submit({ task_id: "b", max_runtime_ms: THIRD + 1, max_attempts: 1 });
     machine.grant("w", 1);
     apply(beat(START + THIRD, ["a.1", "b.1"]).propose, START + THIRD);
@@ -351,7 +351,7 @@ describe("a lease", () => {
     ["lists it", ["a.1", "b.1"], "failed", "timed-out"],
     ["has never received it", ["a.1"], "pending", "missing"],
   ])(
-    "that exceeds its time limit on the last attempt has the right outcome if its worker %s",
+    "ends with the right outcome after timing out on the last attempt, if its worker %s",
     (_, listed, status, outcome) => {
       machine.submit({ task_id: "b", max_runtime_ms: 1, max_attempts: 1 });
       machine.grant("w", 1);
@@ -364,7 +364,7 @@ describe("a lease", () => {
     },
   );
 
-  test("does not count as an attempt if it times out while its vanished worker's socket is still open", () => {
+  test("does not count as an attempt if it times out after its worker vanished without closing the socket", () => {
     machine.submit({ task_id: "b", max_runtime_ms: 1.5 * LEASE_MS });
     machine.grant("w", 1);
     for (let now = START; now <= START + 2 * LEASE_MS; now += 100) {
@@ -374,7 +374,7 @@ describe("a lease", () => {
     expect(machine.task("b")).toMatchObject({ status: "pending", attempts_spent: 0 });
   });
 
-  test("that timed out while its worker was unresponsive gets one more heartbeat interval when the worker returns", () => {
+  test("gets one extra heartbeat interval if it timed out while its worker was unresponsive", () => {
     machine.submit({ task_id: "b", max_runtime_ms: LEASE_MS });
     machine.grant("w", 1);
     const now = START + 1.5 * LEASE_MS;
@@ -402,7 +402,7 @@ describe("a lease", () => {
     expect(proposed).toEqual([expire("a.1", "missing")]);
   });
 
-  test("that heartbeats omit expires after one lease period, even if its worker re-registers", () => {
+  test("expires after one lease period if heartbeats omit it, even if its worker re-registers", () => {
     const proposed: CommandBody[] = [];
     for (let now = START; now < START + LEASE_MS; now += THIRD) {
       proposed.push(...beat(now).propose, ...liveness.due(now));

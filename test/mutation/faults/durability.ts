@@ -71,7 +71,10 @@ export const durability: readonly Mutation[] = [
     file: "src/raft/log.ts",
     before: "    for (const batch of this.#writing) batch.through = Math.min(batch.through, index - 1);\n",
     after: "",
-    killer: test(TESTS, "trap 36: completing a write does not mark the entries that overwrote it as durable"),
+    killer: test(
+      TESTS,
+      "trap 36: completing an older write does not mark newer entries at the same indexes as durable",
+    ),
   },
   {
     id: "applies-again",
@@ -92,7 +95,7 @@ export const durability: readonly Mutation[] = [
     file: "src/raft/restore.ts",
     before: "const commit = Math.max(hardState.commit, applied, base);",
     after: "const commit = Math.max(hardState.commit, base);",
-    killer: test(TESTS, "does not lose entries that were applied but not stored as committed"),
+    killer: test(TESTS, "does not lose applied entries that are beyond the stored commit index"),
   },
   {
     id: "term-after-entries",
@@ -157,7 +160,7 @@ export const durability: readonly Mutation[] = [
     after: "if (index > this.#tailStart) return this.#tail",
     killer: test(
       TESTS,
-      "acknowledge a duplicate append in sendAfterPersist, without writing its entries again",
+      "a duplicate append is acknowledged in sendAfterPersist without rewriting its entries",
     ),
   },
   {

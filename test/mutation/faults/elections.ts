@@ -140,7 +140,7 @@ export const elections: readonly Mutation[] = [
     file: "src/raft/elections.ts",
     before: "if (state.options.checkQuorum && !transfer && state.hasActiveLeaderOtherThan(from)) return;",
     after: "if (state.options.checkQuorum && state.hasActiveLeaderOtherThan(from)) return;",
-    killer: test(TESTS, "trap 14: voters do not ignore an election that the leader itself asked for"),
+    killer: test(TESTS, "trap 14: a vote request from a leadership transfer bypasses leader stickiness"),
   },
   {
     id: "newer-term-not-sent",
@@ -151,7 +151,7 @@ export const elections: readonly Mutation[] = [
     after: "",
     killer: test(
       TESTS,
-      "trap 14: a leader learns of a newer term, so that a replica in that term can rejoin",
+      "trap 14: a leader steps down when a follower replies with a newer term, so that the follower can rejoin",
     ),
   },
   {
@@ -162,7 +162,7 @@ export const elections: readonly Mutation[] = [
     before:
       "    if (state.options.checkQuorum && !transfer && state.hasActiveLeaderOtherThan(from)) return;\n",
     after: "",
-    killer: test(TESTS, "voters that hear from a leader ignore vote requests: no response, no new term"),
+    killer: test(TESTS, "a follower ignores vote requests if it has recently heard from its leader"),
   },
   {
     id: "former-leader-protected",
@@ -296,7 +296,7 @@ export const elections: readonly Mutation[] = [
     file: "src/raft/quorum.ts",
     before: "return Math.floor(voters / 2) + 1;",
     after: "return Math.ceil(voters / 2);",
-    killer: test("test/raft/quorum.test.ts", "of %i voters is %i"),
+    killer: test("test/raft/quorum.test.ts", "the majority of %i voters is %i"),
   },
   {
     id: "vote-cleared-in-term",
@@ -331,7 +331,7 @@ export const elections: readonly Mutation[] = [
     after: "    this.#enterTerm(this.term + 1);",
     killer: test(
       TESTS,
-      "trap 13: a candidate without pre-votes forgets its leader, and votes for a rival in a newer term",
+      "trap 13: with preVote off, a candidate forgets its old leader and can vote for a rival in a newer term",
     ),
   },
   {

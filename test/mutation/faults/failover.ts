@@ -106,7 +106,7 @@ export const failover: readonly Mutation[] = [
     file: "src/replica/replica.ts",
     before: " || engine.isAlarmOverdue",
     after: "",
-    killer: table("reading the metrics makes up for a lost alarm"),
+    killer: table("scraping the metrics wakes an idle cluster whose leader missed its alarm"),
   },
   {
     id: "heard-voter-counted",
@@ -124,7 +124,7 @@ export const failover: readonly Mutation[] = [
     file: CHANGES,
     before: "if (raft.status.applied >= index) return index;",
     after: "if (raft.status.applied >= index) return 0;",
-    killer: operator("an idle cluster with a dead follower refuses to remove the healthy one"),
+    killer: operator("an idle cluster with a dead follower refuses to remove the healthy follower"),
   },
   {
     id: "dead-learner-promoted",
@@ -164,7 +164,7 @@ export const failover: readonly Mutation[] = [
     file: CHANGES,
     before: " || response.leader === to",
     after: ' || response.leader !== ""',
-    killer: changes("a transfer fails if another replica is elected"),
+    killer: changes("a transfer fails if a replica other than its target is elected"),
   },
   {
     id: "mute-follower-leads",
@@ -180,7 +180,7 @@ export const failover: readonly Mutation[] = [
     file: LINK_CHECK,
     before: "Math.min(2 * last.pause_ms, TRANSFER_BACKOFF_MS_MAX)",
     after: "0",
-    killer: table("are offered the leadership less and less often if they fail to take it"),
+    killer: table("are offered leadership with increasing backoff if the transfers keep failing"),
   },
   {
     id: "learners-in-majority",
@@ -209,7 +209,7 @@ export const failover: readonly Mutation[] = [
     after: "{ this.#failedAt.clear(); this.#failedAt.set(successor, this.#options.now()); }",
     killer: test(
       "test/replica/membership-preconditions.test.ts",
-      "a transfer without a target skips the voters to which earlier transfers failed",
+      "a transfer without a target skips voters that recently failed to take over",
     ),
   },
   {
@@ -255,6 +255,6 @@ export const failover: readonly Mutation[] = [
     file: "src/router/routes/cluster.ts",
     before: "found?.minority !== true",
     after: "true",
-    killer: table("/health of an idle cluster on Cloudflare fails while only the leader responds"),
+    killer: table("on Cloudflare, an idle cluster's /health returns 503 if both followers are unresponsive"),
   },
 ];

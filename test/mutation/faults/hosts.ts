@@ -200,7 +200,7 @@ export const hosts: readonly Mutation[] = [
     after: "",
     killer: test(
       "test/replica/host-identity.unit.test.ts",
-      "a call from a cluster with a different ID does not make a host that lost its storage bootstrap again",
+      "a host that lost its storage ignores a bootstrap record with a different cluster ID",
     ),
   },
   {
@@ -211,7 +211,7 @@ export const hosts: readonly Mutation[] = [
     after: "",
     killer: test(
       "test/replica/host-identity.unit.test.ts",
-      "a replica's configured address replaces its recorded one only if the recorded one stops working",
+      "a peer's configured address is used only if its recorded address stops working",
     ),
   },
 ];

@@ -7,7 +7,9 @@ const slow = (title: string) => test("test/replica/slow-links.test.ts", title);
 const LARGE_TASK = slow(
   "a large task is sent only once and accepted (%s profile, %s ms round trips, %s ms transfer)",
 );
-const REMEDY = slow("warn about the latency, with advice on the profile (%s profile, %s ms round trips)");
+const REMEDY = slow(
+  "hosts warn about the latency and give advice on PROFILE (%s profile, %s ms round trips)",
+);
 const ROUTER = "src/router/cluster-client/cluster-client.ts";
 const PEERS = "src/replica/peers/peers.ts";
 const SLOW_ELECTION = elections("a failed leader is replaced (%s profile, %s ms round trips)");
@@ -93,7 +95,7 @@ export const links: readonly Mutation[] = [
     file: PEERS,
     before: "!isLimited && this.isCongested(to)",
     after: "false",
-    killer: slow("a follower gets each heartbeat twice during a transfer, and once after it"),
+    killer: slow("heartbeats are sent twice only while a large entry is in transit"),
   },
   {
     id: "heartbeat-waits-its-turn",
@@ -128,7 +130,7 @@ export const links: readonly Mutation[] = [
     file: PEERS,
     before: " && !hasFailedWrite",
     after: "",
-    killer: slow("replicas stop reporting healthy if a large entry never arrives, even though heartbeats do"),
+    killer: slow("replicas stop reporting healthy if heartbeats get through but a large entry never does"),
   },
   {
     id: "heartbeats-congest-link",
@@ -136,7 +138,7 @@ export const links: readonly Mutation[] = [
     file: PEERS,
     before: "messages.some(causesWrite) ? body.length : 0",
     after: "body.length",
-    killer: slow("still receive entries while a nearby quorum confirms many reads"),
+    killer: slow("a distant follower still receives entries under a heavy read load"),
   },
   {
     id: "router-gives-up-large-command",
@@ -176,7 +178,7 @@ export const links: readonly Mutation[] = [
     file: "src/replica/peers/round-trips.ts",
     before: "Math.min(...samples)",
     after: "Math.max(...samples)",
-    killer: slow("are not reported when a host is merely paused"),
+    killer: slow("a paused host does not trigger a latency warning"),
   },
   {
     id: "nat64-is-private",

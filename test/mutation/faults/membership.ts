@@ -71,7 +71,7 @@ export const membership: readonly Mutation[] = [
     after: "until: Number.POSITIVE_INFINITY };",
     killer: test(
       TRANSFERS,
-      "trap 20: to an unreachable successor is aborted after leaderStickiness, not before",
+      "trap 20: is aborted after exactly leaderStickiness if the successor is unreachable",
     ),
   },
   {
@@ -143,7 +143,7 @@ export const membership: readonly Mutation[] = [
     after: "return this.isResponsive(now, peerTimeout);",
     killer: test(
       TESTS,
-      "trap 24: is not promoted while its full in-flight window is holding back committed entries",
+      "trap 24: is not promoted while it is missing committed entries because its in-flight window is full",
     ),
   },
   {
@@ -168,7 +168,7 @@ export const membership: readonly Mutation[] = [
     after: "if (configuration === undefined) return;",
     killer: test(
       TESTS,
-      "trap 26: a leader that removes itself stops counting toward quorum, and steps down once that commits",
+      "trap 26: a leader that removes itself no longer counts toward quorum, and steps down once the removal commits",
     ),
   },
   {
@@ -180,7 +180,7 @@ export const membership: readonly Mutation[] = [
     after: "  return membershipsOf(configuration).some(\n",
     killer: test(
       "test/raft/quorum.test.ts",
-      "in a joint configuration requires a majority of both the old and the new voters",
+      "a joint configuration requires a majority of both the old and the new voters",
     ),
   },
   {
@@ -192,7 +192,7 @@ export const membership: readonly Mutation[] = [
     after: "",
     killer: test(
       TESTS,
-      "trap 26: a leader that removes itself stops counting toward quorum, and steps down once that commits",
+      "trap 26: a leader that removes itself no longer counts toward quorum, and steps down once the removal commits",
     ),
   },
   {
@@ -205,7 +205,7 @@ export const membership: readonly Mutation[] = [
       '    const current = this.#configuration;\n    const counted = current.type === "stable" && !this.isVoter(this.#id);\n    const all = counted ? { ...current, voters: [...current.voters, this.#id] } : current;\n    return quorumReached(all, (voter) => {\n',
     killer: test(
       TESTS,
-      "trap 26: a leader that removes itself stops counting toward quorum, and steps down once that commits",
+      "trap 26: a leader that removes itself no longer counts toward quorum, and steps down once the removal commits",
     ),
   },
   {
@@ -217,7 +217,7 @@ export const membership: readonly Mutation[] = [
     after: "let changed = false;",
     killer: test(
       TESTS,
-      "trap 27: is rolled back, along with the replica's role and timers, if its entry is overwritten",
+      "trap 27: overwriting a configuration entry restores the replica's previous role and timers",
     ),
   },
   {
@@ -229,7 +229,7 @@ export const membership: readonly Mutation[] = [
     after: "",
     killer: test(
       TESTS,
-      "trap 27: is rolled back, along with the replica's role and timers, if its entry is overwritten",
+      "trap 27: overwriting a configuration entry restores the replica's previous role and timers",
     ),
   },
   {
@@ -259,7 +259,7 @@ export const membership: readonly Mutation[] = [
     after: "",
     killer: test(
       "test/raft/transfers.test.ts",
-      "succeeds to a follower that was briefly unreachable but missed no entries",
+      "succeeds if the successor was briefly unreachable but missed no entries",
     ),
   },
 ];

@@ -59,7 +59,7 @@ export const quiescence: readonly Mutation[] = [
     file: "src/raft/leader.ts",
     before: "if (round === undefined || !this.#isIdle(now)) return false;",
     after: "if (round === undefined) return false;",
-    killer: test(TESTS, "stays awake if a request arrives in the same event as the last response"),
+    killer: test(TESTS, "stays awake if a request arrives just as the last follower agrees to quiesce"),
   },
   {
     id: "woken-by-late-message",
@@ -95,7 +95,7 @@ export const quiescence: readonly Mutation[] = [
     file: "src/raft/follower.ts",
     before: "const isNewest = heartbeat.round >= state.roundSeen;",
     after: "const isNewest = true;",
-    killer: test(TESTS, "ignores a quiesce request that a newer message has overtaken"),
+    killer: test(TESTS, "ignores a stale quiesce request that arrives after a newer heartbeat"),
   },
   {
     id: "quiesces-before-leader-commits",
@@ -104,7 +104,7 @@ export const quiescence: readonly Mutation[] = [
     file: "src/raft/follower.ts",
     before: "commit === last.index && heartbeat.commit === last.index",
     after: "commit === last.index",
-    killer: test(TESTS, "ignores a quiesce request that a newer message has overtaken"),
+    killer: test(TESTS, "ignores a stale quiesce request that arrives after a newer heartbeat"),
   },
   {
     id: "proposals-do-not-postpone",
@@ -131,9 +131,6 @@ export const quiescence: readonly Mutation[] = [
     file: "src/raft/replica-state.ts",
     before: "return this.term === this.#ledTerm;",
     after: "return this.#ledTerm !== undefined;",
-    killer: test(
-      TESTS,
-      "campaigns as soon as it wakes if it was the leader, skipping the pre-vote the first time",
-    ),
+    killer: test(TESTS, "campaigns immediately on waking, without a pre-vote, if it was the leader before"),
   },
 ];

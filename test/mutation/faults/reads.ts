@@ -34,7 +34,7 @@ export const reads: readonly Mutation[] = [
     before: "    this.#waiting.push(id);\n",
     after:
       "    if (this.#open === undefined) this.#waiting.push(id);\n    else this.#open = { ...this.#open, ids: [...this.#open.ids, id] };\n",
-    killer: test(READS, "that arrives during a round waits for the next one, which all waiting reads share"),
+    killer: test(READS, "waits for the next confirmation round if one is already in progress"),
   },
   {
     id: "future-rounds",
@@ -78,7 +78,7 @@ export const reads: readonly Mutation[] = [
     after: "      requester !== undefined &&\n",
     killer: test(
       "test/raft/reads.test.ts",
-      "skips the round if the requester is in the leader's term and forms a quorum with the leader",
+      "needs no confirmation round if the requesting follower and the leader form a quorum in the same term",
     ),
   },
   {
@@ -89,7 +89,7 @@ export const reads: readonly Mutation[] = [
     after: "      this.#tracker.isVoter(requester.replica);\n",
     killer: test(
       "test/raft/reads.test.ts",
-      "from a follower still needs a round in a group of five, or before the leader commits in its term",
+      "still needs a confirmation round for a follower if there are five voters or the leader hasn't committed in its term",
     ),
   },
   {
@@ -100,7 +100,7 @@ export const reads: readonly Mutation[] = [
     after: "      requester?.term",
     killer: test(
       "test/raft/reads.test.ts",
-      "from a follower still needs a round in a group of five, or before the leader commits in its term",
+      "still needs a confirmation round for a follower if there are five voters or the leader hasn't committed in its term",
     ),
   },
 ];

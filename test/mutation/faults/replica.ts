@@ -10,7 +10,7 @@ export const replica: readonly Mutation[] = [
     after: "    if (this.#request) return this.#request;\n    if (!this.#request) return send();\n",
     killer: test(
       "test/replica/read-index.test.ts",
-      "a read at a follower does not share an earlier request to the leader, which could miss an acknowledged write",
+      "a follower's read doesn't reuse an in-flight read index request, whose result could be stale",
     ),
   },
   {
@@ -56,7 +56,7 @@ export const replica: readonly Mutation[] = [
     after: "",
     killer: test(
       "test/replica/snapshot-transfer.test.ts",
-      "keeps only the new leader's records after a snapshot of another leader was interrupted",
+      "discards the records from a previous leader's interrupted snapshot",
     ),
   },
   {
@@ -78,7 +78,7 @@ export const replica: readonly Mutation[] = [
     after: "",
     killer: test(
       "test/replica/worker-liveness.test.ts",
-      "from an unknown worker or a superseded process is rejected",
+      "is rejected if it comes from an unknown worker or a superseded process",
     ),
   },
   {
@@ -87,7 +87,10 @@ export const replica: readonly Mutation[] = [
     file: "src/replica/leader/worker-liveness.ts",
     before: 'return leases.takesResult(lease.task) ? "lost" : "cancel";',
     after: 'return "continue";',
-    killer: test("test/replica/worker-liveness.test.ts", "returns which leases to cancel and which are lost"),
+    killer: test(
+      "test/replica/worker-liveness.test.ts",
+      "tells the worker which of its leases are canceled or lost",
+    ),
   },
   {
     id: "omitted-lease-stays",
@@ -97,7 +100,7 @@ export const replica: readonly Mutation[] = [
     after: "since === undefined ? end : Math.min(end, since + 100 * this.#leaseMs);",
     killer: test(
       "test/replica/worker-liveness.test.ts",
-      "expires as missing if heartbeats omit it for a lease period, unless one lists it again in time",
+      "expires as missing only after heartbeats have omitted it for a full lease period",
     ),
   },
   {
@@ -108,7 +111,7 @@ export const replica: readonly Mutation[] = [
     after: "return inherited ? now : now;",
     killer: test(
       "test/replica/worker-liveness.test.ts",
-      "that timed out during an election gets one more heartbeat interval to deliver its proof",
+      "gets one extra heartbeat interval if it times out during an election",
     ),
   },
   {
@@ -119,7 +122,7 @@ export const replica: readonly Mutation[] = [
     after: "isLast && !isConfirmed && false",
     killer: test(
       "test/replica/worker-liveness.test.ts",
-      "on the last attempt does not fail the task if its worker crashes just before the time limit",
+      "does not use up the last attempt if its worker crashes just before the time limit",
     ),
   },
   {
@@ -150,10 +153,7 @@ export const replica: readonly Mutation[] = [
     file: "src/replica/events/client-slots.ts",
     before: "if (this.#count >= CLIENT_SLOTS_MAX && !this.#evictFor(owner)) return undefined;",
     after: "if (this.#count >= CLIENT_SLOTS_MAX) return undefined;",
-    killer: test(
-      "test/replica/client-slots.test.ts",
-      "a second token gets up to half of them, and then neither takes slots from the other",
-    ),
+    killer: test("test/replica/client-slots.test.ts", "a second token can take at most half of the slots"),
   },
   {
     id: "places-not-given-back",
@@ -171,7 +171,7 @@ export const replica: readonly Mutation[] = [
     after: "waiter.index <= index + 1_000);",
     killer: test(
       "test/replica/read-index.test.ts",
-      "respond only after the entries that they need are applied",
+      "a read completes only after the entries that it needs are applied",
     ),
   },
   {
@@ -180,7 +180,10 @@ export const replica: readonly Mutation[] = [
     file: "src/replica/consensus/read-index.ts",
     before: ">= READS_WAITING_MAX;",
     after: ">= 1_000 * READS_WAITING_MAX;",
-    killer: test("test/replica/read-index.test.ts", "for entries to be applied count towards the same limit"),
+    killer: test(
+      "test/replica/read-index.test.ts",
+      "reads that are waiting for entries to be applied also count toward the limit",
+    ),
   },
   {
     id: "state-without-version",
@@ -198,7 +201,7 @@ export const replica: readonly Mutation[] = [
     after: "while (this.#needsCompaction && scanned < 0) {",
     killer: test(
       "test/replica/record-store.test.ts",
-      "a constantly changing backlog does not grow on disk, and writes less than a row for each change",
+      "repeatedly updating the backlog writes few rows, and does not grow the database",
     ),
   },
   {
@@ -209,7 +212,7 @@ export const replica: readonly Mutation[] = [
     after: "if (this.#tables.get(table)?.has(key)) segments.add(table, key, DELETED);",
     killer: test(
       "test/replica/record-store.test.ts",
-      "the state machine gives the same results with tables as in memory, with any checkpoints and restarts",
+      "the state machine returns the same results on SQLite as in memory, across random checkpoints and restarts",
     ),
   },
   {
@@ -231,7 +234,7 @@ export const replica: readonly Mutation[] = [
     after: "fill(() => (cleared === last ? 0 : this.#put(response.rows)));",
     killer: test(
       "test/replica/snapshot-transfer.test.ts",
-      "deletes records of an earlier attempt that the sender does not have",
+      "deletes records left over from an earlier attempt if the sender doesn't have them",
     ),
   },
   {
@@ -269,7 +272,7 @@ export const replica: readonly Mutation[] = [
     after: "",
     killer: test(
       "test/replica/leadership.test.ts",
-      "a leader whose instance restarts is replaced before the election timeout, because it may fail again",
+      "a leader whose instance restarts is replaced without waiting for the election timeout",
     ),
   },
   {
@@ -278,7 +281,7 @@ export const replica: readonly Mutation[] = [
     file: "src/replica/membership/leader-check.ts",
     before: "(await this.#leads(leader)) === false && (await this.#leads(leader)) === false",
     after: "(await this.#leads(leader)) !== true",
-    killer: test("test/replica/leadership.test.ts", "that isolates the leader for 200 ms causes no election"),
+    killer: test("test/replica/leadership.test.ts", "isolating the leader for 200 ms causes no election"),
   },
   {
     id: "taken-as-arrived",
@@ -288,7 +291,7 @@ export const replica: readonly Mutation[] = [
     after: "",
     killer: test(
       "test/replica/arrival-order.test.ts",
-      "several lost requests cost one timeout in total, after which the rest are processed in order",
+      "the receiver times out only once for several lost requests, then processes the rest in order",
     ),
   },
   {

@@ -179,7 +179,7 @@ export const replication: readonly Mutation[] = [
     file: "src/raft/progress.ts",
     before: "    this.#inFlight = [];\n    this.#inFlightBytes = 0;\n    this.#mayHaveLost",
     after: "    this.#mayHaveLost",
-    killer: test(TESTS, "starts with an empty window after a probe"),
+    killer: test(TESTS, "resets the in-flight window after a successful probe"),
   },
   {
     id: "overwritten-bytes",
@@ -208,9 +208,6 @@ export const replication: readonly Mutation[] = [
     before:
       "    if (id === this.successor || peer.hasWaitingReads || this.#needsHeartbeat(id, peer, now)) return false;\n",
     after: "",
-    killer: test(
-      TESTS,
-      "receives new entries immediately when a read needs it, or when leadership is being transferred to it",
-    ),
+    killer: test(TESTS, "receives new entries immediately during a read or a leadership transfer"),
   },
 ];

@@ -125,7 +125,7 @@ export const scheduling: readonly Mutation[] = [
     after: "",
     killer: test(
       "test/replica/fault-wait.test.ts",
-      "since state machine version 13, the leader logs fault_wait_ms without extending it",
+      "from state machine version 13 on, the leader doesn't extend fault_wait_ms",
     ),
   },
   {

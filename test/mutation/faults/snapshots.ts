@@ -46,7 +46,7 @@ export const snapshots: readonly Mutation[] = [
     after: "    if (this.#snapshot !== undefined) {\n",
     killer: test(
       TESTS,
-      "trap 29: stops appending from an installed snapshot's index once the log is compacted past it",
+      "trap 29: offers a newer snapshot once it has compacted past the one that it installed",
     ),
   },
   {
@@ -65,7 +65,7 @@ export const snapshots: readonly Mutation[] = [
     file: "src/raft/log.ts",
     before: "    this.#truncateFrom(0);\n",
     after: "    this.#tail.length = 0;\n    this.#sizes.length = 0;\n",
-    killer: test(TESTS, "trap 30: ignores completed writes of a log that was replaced"),
+    killer: test(TESTS, "trap 30: ignores a late write completion for entries that a snapshot has replaced"),
   },
   {
     id: "matching-log-deleted",
@@ -77,7 +77,7 @@ export const snapshots: readonly Mutation[] = [
     after: "    state.installSnapshot(snapshot);\n",
     killer: test(
       TESTS,
-      "trap 31: only advances its commit index if its log already contains a snapshot's last entry",
+      "trap 31: skips installing a snapshot if its log already contains the snapshot's last entry",
     ),
   },
   {
@@ -98,7 +98,7 @@ export const snapshots: readonly Mutation[] = [
     after: "const due = peer.next <= log.last.index && ",
     killer: test(
       TESTS,
-      "trap 32: detects an installed snapshot despite a lost response, without needing a new entry",
+      "trap 32: detects that a follower installed the snapshot even if the acknowledgment is lost",
     ),
   },
   {
@@ -153,7 +153,7 @@ export const snapshots: readonly Mutation[] = [
     file: "src/raft/follower.ts",
     before: "  if (term >= state.term && !state.acceptLeader(to, term, offer.round)) return;\n",
     after: "  if (!state.acceptLeader(to, Math.max(term, state.term), offer.round)) return;\n",
-    killer: test(TESTS, "installs a snapshot from a former leader, without following it"),
+    killer: test(TESTS, "installs a snapshot from a former leader, but keeps following the current leader"),
   },
   {
     id: "conflict-ends-transfer",
@@ -162,10 +162,7 @@ export const snapshots: readonly Mutation[] = [
     file: "src/raft/progress.ts",
     before: '    if (this.#type === "snapshot") return;\n    const expected',
     after: "    const expected",
-    killer: test(
-      TESTS,
-      "offers its snapshot to a follower that needs deleted entries, and sends no appends meanwhile",
-    ),
+    killer: test(TESTS, "offers a snapshot instead of appends to a follower that needs compacted entries"),
   },
   {
     id: "installed-snapshot-forgotten",
@@ -174,7 +171,7 @@ export const snapshots: readonly Mutation[] = [
     file: "src/raft/replica-state.ts",
     before: "    this.snapshot = snapshot;\n    this.outbox.install",
     after: "    this.outbox.install",
-    killer: test(TESTS, "trap 32: can offer a snapshot that it received itself"),
+    killer: test(TESTS, "trap 32: can offer a snapshot that it received from a previous leader"),
   },
   {
     id: "snapshot-does-not-reset-timer",
@@ -221,7 +218,7 @@ export const snapshots: readonly Mutation[] = [
     after: "",
     killer: test(
       "test/raft/memory.test.ts",
-      "a configuration is forgotten when a snapshot includes its successor",
+      "an old configuration is released once a snapshot covers a newer one",
     ),
   },
 ];

@@ -247,7 +247,7 @@ export const tasks: readonly Mutation[] = [
     after: "if (false)",
     killer: test(
       "test/replica/large-grants.test.ts",
-      "concurrent completions are all accepted, but return next tasks only as memory allows",
+      "concurrent completions all succeed, but their responses include new tasks only as memory allows",
     ),
   },
 ];

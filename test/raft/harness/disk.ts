@@ -53,7 +53,7 @@ export class Disk implements LogReader<string> {
   flush(count = this.#pending.length): void {
     for (const persist of this.#pending.splice(0, count)) {
       apply(this.#durable, persist);
-      // A snapshot includes the state machine.
+      // A snapshot contains the state machine's state, so storing one advances the applied index.
       this.applied = Math.max(this.applied, persist.snapshot?.last.index ?? 0);
     }
   }
@@ -75,7 +75,10 @@ export class Disk implements LogReader<string> {
     return this.#visible.snapshot;
   }
 
-  /** Compacts the log through `index`. If no snapshot covers it, adds one with the initial configuration. */
+  /**
+   * Compacts the log through `index`. If no snapshot covers that index, first creates a snapshot with the
+   * initial configuration.
+   */
   cutThrough(index: number): void {
     const last = this.entryAt(index);
     if (last === undefined)

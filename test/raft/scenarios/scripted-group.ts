@@ -16,7 +16,8 @@ export interface Link {
 
 const MAX_MESSAGES = 1_000;
 /**
- * Staggers election timeouts: each replica waits longer than the previous one by this fraction of the range.
+ * Staggers election timeouts. Each replica's timeout exceeds the previous replica's by this fraction of the
+ * election timeout range.
  */
 const TIMEOUT_STEP = 1 / 8;
 
@@ -42,7 +43,10 @@ export class ScriptedGroup {
     this.#overrides = { ...this.#overrides, ...overrides };
   }
 
-  /** Starts a new replica with `start` on its disk, or restarts a crashed one with its own disk. */
+  /**
+   * Starts a new replica with `start` as its initial disk contents, or restarts a crashed replica from its
+   * existing disk.
+   */
   start(id: string, start: DiskStart & { readonly waiting?: boolean } = {}): void {
     const known = this.replicas.get(id);
     if (known !== undefined) {
@@ -111,7 +115,7 @@ export class ScriptedGroup {
     return arriving.flatMap((message) => this.#arrive(message));
   }
 
-  /** Delivers all messages, and the responses. */
+  /** Delivers all in-flight messages and their responses until none are left. */
   settle(): readonly string[] {
     const lines: string[] = [];
     for (let count = 0; ; count += 1) {
@@ -137,7 +141,7 @@ export class ScriptedGroup {
     return arriving.flatMap((message) => this.#arrive(message));
   }
 
-  /** From now on, messages on these links are lost. */
+  /** Drops all messages on these links until {@link heal} is called. */
   cut(links: readonly Link[]): void {
     this.#lossy = [...this.#lossy, ...links];
   }

@@ -47,7 +47,10 @@ export class Foundings {
     return established[0];
   }
 
-  /** Makes a blank process poll its peers until it joins the group or learns that it has lost its storage. */
+  /**
+   * Polls the peers of a process that hasn't been bootstrapped, until the process joins the group or learns
+   * that it has lost its storage.
+   */
   discoverPeers(host: Host): void {
     const { life } = host;
     if (!host.running || host.stage !== "blank") return;
@@ -69,7 +72,10 @@ export class Foundings {
     });
   }
 
-  /** Starts peer discovery on a blank initial member, unless it is already running. */
+  /**
+   * Starts peer discovery on an initial member that hasn't been bootstrapped. Does nothing if discovery is
+   * already running.
+   */
   discoverPeersOnce(host: Host): void {
     if (
       host.stage === "blank" &&

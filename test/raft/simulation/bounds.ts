@@ -10,7 +10,7 @@ const MAX_MESSAGES = 400;
 
 export class Bounds {
   readonly #knobs: Knobs;
-  /** For each leader, the last index when its term began. */
+  /** Each leader's term, and its last log index at the start of that term. */
   readonly #terms = new Map<string, { readonly term: number; readonly from: number }>();
 
   constructor(knobs: Knobs) {
@@ -47,7 +47,7 @@ export class Bounds {
       own = { term: status.term, from: status.lastLog.index };
       this.#terms.set(host.id, own);
     }
-    // Entries of earlier terms do not count.
+    // Entries inherited from earlier terms don't count toward the limit on uncommitted bytes.
     const uncommitted = status.lastLog.index - Math.max(status.commit, own.from);
     if (uncommitted * COMMAND_BYTES > limits.uncommittedBytes + 20 * COMMAND_BYTES) {
       throw new Violation("memory is bounded", `${host.id} holds ${uncommitted} uncommitted entries`, [

@@ -27,7 +27,7 @@ export class Checks {
     this.#bounds = new Bounds(knobs);
   }
 
-  /** All committed entries: entry `index` is at `index - 1`. */
+  /** All committed entries. Log index 1 is at array position 0. */
   get history(): readonly SimEntry[] {
     return this.#history.entries;
   }
@@ -63,10 +63,7 @@ export class Checks {
     this.#history.delivered(host, ready);
   }
 
-  /**
-   * Checks an outgoing message. `exact` is true if the disk is still in the state that the message was based
-   * on.
-   */
+  /** Checks an outgoing message. `exact` is true if the disk hasn't changed since the message was created. */
   sending(host: Host, message: Message<Command>, exact: boolean): void {
     switch (message.type) {
       case "vote-response":

@@ -23,7 +23,8 @@ interface Pending {
 }
 
 /**
- * Kept small so that the linearizability check is feasible even if all of a key's operations are concurrent.
+ * The maximum number of operations per key. It is small so that the linearizability check stays feasible even
+ * if all of them are concurrent.
  */
 const OPERATIONS_PER_KEY = 10;
 const MAX_HOPS = 3;

@@ -20,13 +20,13 @@ export class LocalClock {
     return this.#environment.knobs.wholeMilliseconds ? Math.floor(time) : time;
   }
 
-  /** Sets the clock forward, or back. */
+  /** Moves the clock by `by` milliseconds, which may be negative. */
   jump(by: number): void {
     this.#offset += by;
     this.disarm();
   }
 
-  /** Calls `ring` once this clock shows `due`, unless an earlier timer is set. */
+  /** Calls `ring` when this clock reaches `due`. Does nothing if an earlier timer is already set. */
   arm(due: number, ring: () => void): void {
     const { schedule, knobs } = this.#environment;
     const shown = knobs.wholeMilliseconds ? Math.ceil(due) : due;

@@ -1,7 +1,11 @@
 /**
- * Checks the rules for membership changes: who may campaign, which configuration may follow another, one
- * change at a time, none before an entry of the term is committed, and that committed entries are on a
- * quorum.
+ * Checks Raft's membership rules:
+ *
+ * - Only voters campaign.
+ * - Each configuration is a valid successor to the previous one.
+ * - Only one change is in progress at a time.
+ * - A leader commits an entry in its own term before it changes the membership.
+ * - Committed entries are stored on a quorum.
  */
 import type { Configuration, Membership, SnapshotDescriptor, Status } from "../../../src/raft/index.ts";
 import type { Disk } from "./disk.ts";
@@ -45,12 +49,12 @@ export class ConfigurationRules {
     return this.#committed.at(-1)?.configuration;
   }
 
-  /** The configuration in force at a replica. */
+  /** Returns the configuration that a replica is currently using. */
   inForce(host: Host): Configuration | undefined {
     return this.#placed.get(host.id)?.at(-1)?.configuration;
   }
 
-  /** Whether a replica knows the configuration in force at an index. */
+  /** Whether a replica knows which configuration applies at the given log index. */
   isKnown(host: Host, index: number): boolean {
     return (this.#placed.get(host.id)?.[0]?.index ?? Number.POSITIVE_INFINITY) <= index;
   }
@@ -67,7 +71,10 @@ export class ConfigurationRules {
     this.#placed.set(host.id, placed);
   }
 
-  /** A snapshot must contain only committed entries, and the configuration in force at the last one. */
+  /**
+   * Checks that an installed snapshot contains only committed entries, and that its configuration is the one
+   * in effect at its last entry.
+   */
   installed(host: Host, { last, configuration }: SnapshotDescriptor): void {
     const history = this.#decided();
     if (last.index > history.length || history[last.index - 1]?.term !== last.term) {
@@ -141,8 +148,8 @@ export class ConfigurationRules {
   }
 
   /**
-   * Checks that a newly committed entry is stored on a quorum. That may be a quorum of the configuration in
-   * effect at the entry, or of a later one that some replica already has.
+   * Checks that a newly committed entry is stored on a quorum. The quorum may come from the configuration in
+   * effect at that entry, or from a later configuration that is already in some replica's log.
    */
   deciding(host: Host, hosts: readonly Host[], entry: SimEntry): void {
     if (entry.type === "configuration") {
@@ -169,14 +176,14 @@ export class ConfigurationRules {
     );
   }
 
-  /** Only a voter may request votes. */
+  /** Checks that a replica that requests votes is a voter. */
   campaigns(host: Host): void {
     const placed = this.#placed.get(host.id);
     if (placed?.some(({ configuration }) => isVoter(configuration, host.id)) === true) return;
     throw new Violation("only a voter campaigns", host.id, [host.id]);
   }
 
-  /** A leader that removed itself must step down once that is committed. */
+  /** Checks that a leader steps down once its own removal is committed. */
   observed(host: Host, status: Status): void {
     if (status.role !== "leader") return;
     const newest = this.#placed.get(host.id)?.at(-1);

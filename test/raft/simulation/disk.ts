@@ -12,7 +12,7 @@ import type {
 } from "../../../src/raft/index.ts";
 import { COMMAND_BYTES, type Command, Machine, type SimEntry } from "./state-machine.ts";
 
-/** A snapshot with its state machine, which must not be changed. */
+/** A snapshot's descriptor and its copy of the state machine. The copy must not be mutated. */
 export interface Image {
   readonly descriptor: SnapshotDescriptor;
   readonly machine: Machine;
@@ -74,7 +74,7 @@ export class Disk implements LogReader<Command> {
     Object.assign(this.#visible, this.#durable, { entries: [...this.#durable.entries] });
   }
 
-  /** Stores an image received from another replica. */
+  /** Stores a snapshot received from another replica. */
   receive(image: Image): void {
     this.#received.delete(image.descriptor.handle);
     this.#received.set(image.descriptor.handle, image);
@@ -89,7 +89,7 @@ export class Disk implements LogReader<Command> {
     return own?.descriptor.handle === handle ? own : this.#received.get(handle);
   }
 
-  /** The newest image, whether or not it is durable yet. */
+  /** The newest snapshot, whether or not it is durable yet. */
   get newestImage(): Image | undefined {
     return this.#visible.image;
   }
@@ -119,7 +119,7 @@ export class Disk implements LogReader<Command> {
     return { hardState, lastIndex: base.index + entries.length };
   }
 
-  /** Whether the entry, or an image that includes it, is durable. */
+  /** Whether the entry is durable, either in the log or as part of a snapshot. */
   holds({ index, term }: { readonly index: number; readonly term: number }): boolean {
     const { base, entries, image } = this.#durable;
     if (index <= Math.max(base.index, image?.descriptor.last.index ?? 0)) return true;

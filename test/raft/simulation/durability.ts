@@ -43,8 +43,9 @@ export function checkDurable(host: Host, message: Message<Command>, exact: boole
   }
 
   /**
-   * Whether another replica has won `term`, or the term is over. A new leader may have replaced entries in
-   * the same write, which is harmless because this replica can no longer win that term.
+   * Whether another replica has won `term`, or a later term has started. If so, the new leader may have
+   * overwritten entries that the vote request refers to, in the same write as the vote. That's harmless,
+   * because this replica can no longer win that election.
    */
   function hasLeader(term: number): boolean {
     const { leader } = hardState;

@@ -6,7 +6,7 @@ import { STALE_LEADER } from "./leader-churn.ts";
 import { DIRECTIONS } from "./network.ts";
 import { CRASH_POINTS } from "./ready-loop.ts";
 
-/** Whether clocks may jump in this run. They do only if clock drift is enabled too. */
+/** Whether clocks may jump in this run. Jumps are enabled together with clock drift. */
 function clocksMayJump({ knobs }: Environment): boolean {
   return knobs.drift > 0;
 }

@@ -1,7 +1,9 @@
 /**
- * Tracks which of a process's writes are durable. An ungated host starts a flush for each write. These can
- * complete in any order, but a write counts as durable only once all earlier ones do. A gated host (see
- * ready-loop.ts) runs one flush at a time, which covers all writes issued before it.
+ * Tracks which of a process's writes are durable.
+ *
+ * A host without an output gate (see ready-loop.ts) starts a flush for each write. Flushes can complete in
+ * any order, but a write counts as durable only once all earlier writes are durable too. A host with an
+ * output gate runs one flush at a time, and each flush covers all earlier writes.
  */
 
 import type { Environment } from "./environment.ts";
@@ -16,7 +18,7 @@ export interface FlushReport {
 }
 
 export class Flushes {
-  /** Number of writes since the last start. */
+  /** The number of writes since the process last started. */
   written = 0;
   /** How many of those writes are durable. */
   durable = 0;

@@ -14,7 +14,7 @@ import { Violation } from "./violation.ts";
 export class History {
   /** The committed entries. Log index 1 is at array position 0. */
   readonly entries: SimEntry[] = [];
-  /** For each entry, the term of the first replica that knew that it was committed. */
+  /** For each entry, the term in which it was first known to be committed. */
   readonly #committedIn: number[] = [];
   /** Digest of the state machine after each entry. */
   readonly #digests: number[] = [];

@@ -43,12 +43,15 @@ export class Host {
   running = false;
   /** Set when the host has been decommissioned, which prevents restarts. */
   retired = false;
-  /** Counts crashes, so that events scheduled before one are ignored after it. */
+  /**
+   * The number of crashes so far. It lets the host ignore events that were scheduled before its latest crash.
+   */
   life = 0;
   /** The host defers all events until this time. */
   busyUntil = 0;
   /**
-   * How long the next event takes. Its messages are delayed by this much, but the core doesn't see time pass.
+   * How long the process stalls during its next event. Outgoing messages are delayed by this much, but the
+   * Raft core doesn't see the time pass.
    */
   stall = 0;
   plannedCrash: { readonly point: CrashPoint; readonly downtime: number } | undefined;
@@ -83,7 +86,7 @@ export class Host {
     return this.raft !== undefined && this.status?.role === "leader";
   }
 
-  /** Starts the process, and the replica if it is a member. */
+  /** Starts the process. A member then starts its replica, and any other host starts peer discovery. */
   start(): void {
     if (this.running || this.retired) return;
     this.running = true;
@@ -92,7 +95,7 @@ export class Host {
     else this.environment.discoverPeers(this);
   }
 
-  /** Starts the replica from the disk. */
+  /** Starts the Raft replica from the state on disk. */
   join(): void {
     if (!this.running || this.raft !== undefined) return;
     const { knobs, checks } = this.environment;
@@ -176,7 +179,7 @@ export class Host {
     return true;
   }
 
-  /** Delays all events. */
+  /** Suspends the process, deferring all of its events for `length` milliseconds. */
   pause(length: number): void {
     if (!this.running) return;
     this.note(61, () => `${this.id} is paused for ${length} ms`);
@@ -195,7 +198,7 @@ export class Host {
     this.environment.figures.wiped += 1;
   }
 
-  /** Sets the clock forward, or back. */
+  /** Moves the host's clock by `by` milliseconds, which may be negative. */
   jump(by: number): void {
     this.note(24, () => `${this.id}: the clock is set, ${by} ms`);
     this.#clock.jump(by);
@@ -217,7 +220,7 @@ export class Host {
     else this.#readyLoop.hold({ then });
   }
 
-  /** Stores an image, then passes the offer to the core. */
+  /** Stores a received snapshot, then passes the snapshot offer to the Raft core. */
   receiveOffer(message: Message<Command>, image: Image): void {
     if (this.raft === undefined) return;
     this.disk.receive(image);

@@ -6,8 +6,8 @@ import { DIRECTIONS } from "./network.ts";
 import { CRASH_POINTS } from "./ready-loop.ts";
 
 /**
- * Delays responses to a leader and then partitions it, while clients read from it and write to other
- * replicas.
+ * Delays the responses sent to a leader, and then partitions it. Meanwhile, clients read from that leader and
+ * write to other replicas.
  */
 export const STALE_LEADER: WeightedAction = [
   3,

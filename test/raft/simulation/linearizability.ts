@@ -89,7 +89,10 @@ export function isLinearizable(history: readonly Operation[]): boolean {
   }
 }
 
-/** The value after an operation, or `undefined` if the operation cannot have this result. */
+/**
+ * Returns the register's value after an operation, or `undefined` if the operation's recorded result is
+ * impossible in this state.
+ */
 function nextState(state: number, { type, operation, expected, result }: Operation): number | undefined {
   if (type === "write") return operation;
   if (type === "read") return result === undefined || result === state ? state : undefined;

@@ -1,9 +1,9 @@
 /**
- * Checks what is written: logs without gaps, log matching, leaders that only append, one vote per term, and
- * terms that never decrease.
+ * Checks every write against these invariants: logs have no gaps, log matching holds, leaders only append, a
+ * replica votes once per term, and terms never decrease.
  *
- * Log matching is checked by induction: all replicas write the same entry at a term and index, after the same
- * previous entry.
+ * Log matching is checked by induction. For a given term and index, every replica must write the same entry,
+ * preceded by the same previous entry.
  */
 import type { HardState, Persist, Raft, Status } from "../../../src/raft/index.ts";
 import { keyOf, sameEntry } from "./entries.ts";
@@ -95,8 +95,8 @@ export class Logs {
       );
     }
     for (let index = first.index; index <= Math.min(end, this.#history.entries.length); index += 1) {
-      // A replica that hasn't reached the term in which the entry was committed wasn't part of that quorum,
-      // so an older leader may still overwrite its copy.
+      // If this replica hasn't reached the term in which the entry was committed, it wasn't part of the
+      // quorum that committed it. An older leader may therefore still overwrite its copy.
       if (status.term < this.#history.committedIn(index) && index > host.machine.applied) continue;
       const decided = this.#history.entries[index - 1];
       if (decided !== undefined && host.disk.termAt(index) === decided.term) {

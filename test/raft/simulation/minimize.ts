@@ -1,7 +1,7 @@
 /**
- * Shrinks a failing scenario as far as it still violates the same invariant. It removes features, actions (by
- * delta debugging) and steps, and tries other environment seeds where necessary. The search is deterministic,
- * and its number of runs is capped.
+ * Shrinks a failing scenario to a minimal one that still violates the same invariant. It removes features,
+ * actions (by delta debugging) and steps, and tries other environment seeds where necessary. The search is
+ * deterministic, and the number of runs is capped.
  */
 import { FEATURES, type Scenario } from "./scenario.ts";
 import { type Result, simulate } from "./simulation.ts";

@@ -8,11 +8,11 @@ import { Links } from "./links.ts";
 import type { Command } from "./state-machine.ts";
 import { describe } from "./transcript.ts";
 
-/** Which messages of an isolated group are lost: sent ones, received ones, or both. */
+/** The direction in which a partition drops messages: out of the isolated group, into it, or both. */
 export const DIRECTIONS = ["both", "both", "both", "both", "out", "in"] as const;
 export type Direction = (typeof DIRECTIONS)[number];
 
-/** Duration of an image transfer, as a multiple of the message delay. */
+/** The duration of a snapshot transfer, as a multiple of the message delay. */
 const IMAGE_FACTOR = 8;
 
 export class Network {
@@ -103,7 +103,7 @@ export class Network {
     raft.step(message);
   }
 
-  /** Transfers the image, then passes the offer to the receiving core. */
+  /** Transfers a snapshot, then passes the snapshot offer to the receiver's Raft core. */
   #sendImage(
     from: Host,
     to: Host,

@@ -77,7 +77,7 @@ export class Operators {
     host.event((raft) => {
       const { applied } = host.machine;
       if (applied <= (host.disk.newestImage?.descriptor.last.index ?? 0)) return;
-      // A learner has no configuration until it has received the entry that adds it.
+      // A snapshot needs a configuration, and a learner has none until it receives the entry that adds it.
       if (!this.#environment.checks.rules.isKnown(host, applied)) return;
       const descriptor = raft.describeSnapshot(applied, `${host.id}-${host.life}-${applied}`);
       this.#taking.add(key);
@@ -166,8 +166,8 @@ export class Operators {
   }
 
   /**
-   * Prepares a process to join the group, with an empty disk unless it has run as a member. Returns false if
-   * it isn't eligible.
+   * Prepares a process to join the group, and returns false if it isn't eligible. A former member keeps its
+   * disk, and any other process starts with an empty one.
    */
   #admit(host: Host): boolean {
     if (host.stage === "member") return true;

@@ -51,7 +51,7 @@ export class ReadyLoop {
     return this.#held.length > 0;
   }
 
-  /** Discards held output after a crash, which the first `durable` writes survived. */
+  /** Discards held output after a crash. `durable` is the number of writes that survived the crash. */
   forget(durable: number): void {
     // Batches that reached the disk count as applied, even though no client received a response.
     for (const { writes, ready } of this.#held) {
@@ -148,8 +148,8 @@ export class ReadyLoop {
   }
 
   /**
-   * Sends messages. `exact` means that no later write is durable, so the disk is still in the state that the
-   * messages were based on.
+   * Sends messages. `exact` is true if no later write has become durable, which means that the disk still
+   * matches the messages.
    */
   #send(messages: readonly Message<Command>[], exact = true): void {
     for (const message of messages) {

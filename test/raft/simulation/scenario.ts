@@ -22,7 +22,8 @@ export const FEATURES = [
   "spares",
   "quiescence",
   "preferred-leader",
-  // The delays that removed actions leave behind.
+  // The delays that preceded removed actions. They are normally kept, so that later actions run at the same
+  // time.
   "waiting",
 ] as const;
 export type Feature = (typeof FEATURES)[number];
@@ -31,13 +32,14 @@ export interface Scenario {
   readonly seed: number;
   /** Reseeds the network, disks, replicas and clocks without changing the actions. */
   readonly environmentSeed: number;
-  /** Number of steps with faults. */
+  /** The number of steps in the fault injection phase. */
   readonly steps: number;
   /** The sequence numbers of the actions to run. Defaults to all of them. */
   readonly only?: ReadonlySet<number>;
   readonly without: ReadonlySet<Feature>;
   /**
-   * Skips the checks on when a leader may change the membership, so that only the consequences are detected.
+   * Skips the checks on when a leader may change the membership. A premature change is then detected only if
+   * it violates another invariant.
    */
   readonly effectsOnly?: boolean;
   /** The ID of the mutation that was injected into the core, if any. */
@@ -83,16 +85,18 @@ export interface Knobs {
   readonly lazy: number;
   readonly faultRates: FaultRates;
   readonly faultyBootstrap: boolean;
-  /** Faults begin only after the first election. */
+  /** Whether fault injection waits until the first leader is elected. */
   readonly beginsLed: boolean;
   /** Average milliseconds between actions. */
   readonly pace: number;
   /** The fraction of actions that are faults or operator actions instead of client requests. */
   readonly faultShare: number;
   readonly operationShare: number;
-  /** Faults mainly affect leaders. */
+  /** Whether faults mainly target the leader. */
   readonly leaderChurn: boolean;
-  /** Whether messages are shared objects, frozen ones, or JSON text. */
+  /**
+   * How messages are passed between replicas: as shared objects, as frozen objects, or serialized as JSON.
+   */
   readonly handling: "shared" | "frozen" | "text";
 }
 

@@ -40,7 +40,7 @@ describe("a group with faults, membership changes and requests", () => {
     expect(figures.quiescentGroups).toBeGreaterThan(SEEDS / 20);
   }, 240_000);
 
-  test("may let a deposed leader overwrite a committed entry on a replica outside the committing quorum", () => {
+  test("reports no violation if a deposed leader overwrites a committed entry on a replica outside the quorum", () => {
     expect(simulate(scenarioOf(1_007_522)).violation).toBeUndefined();
   });
 

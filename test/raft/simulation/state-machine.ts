@@ -14,7 +14,7 @@ export interface Command {
 
 export type SimEntry = Entry<Command>;
 
-/** All commands have the same size, so that limits can be given in commands. */
+/** The size of every command. A fixed size lets byte limits be expressed as a number of commands. */
 export const COMMAND_BYTES = 10;
 
 export class Machine {

@@ -1,4 +1,4 @@
-/** Counts what happened in a run, to show that faults and requests took place. */
+/** Counters for the events in a run, which let tests confirm that faults and requests actually occurred. */
 
 const NAMES = [
   "runs",

@@ -1,6 +1,9 @@
-/** A broken invariant. */
+/** Thrown when the simulation detects that an invariant is violated. */
 export class Violation extends Error {
-  /** Identifies the invariant. Unlike the message, it is the same for every violation of it. */
+  /**
+   * The invariant's name. Unlike `message`, it contains no details of the run, so violations can be compared
+   * by it.
+   */
   readonly invariant: string;
   /** The replicas whose events are relevant to the violation. An empty list means all of them. */
   readonly concerned: readonly string[];
