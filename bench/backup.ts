@@ -1,10 +1,11 @@
 /**
- * `npm run trial -- backup`: restores a folder with many files on one real host, and backs it up again.
+ * `npm run trial -- backup` restores a backup with many files to one real host, then times backups of that
+ * host.
  *
- *   --files 20000 --bytes 2000   the number and size of the files
- *   --runs 5                     the number of backups without new files
- *   --with DIR                   restore with the command line and the host of another checkout
- *   --against DIR                also time the backups of another checkout, in turn with ours
+ *     --files 20000 --bytes 2000   the number and size of the files
+ *     --runs 5                     how many times to back up again with no new files
+ *     --with DIR                   use another checkout's CLI and host for the restore
+ *     --against DIR                also time another checkout's backups, alternating with ours
  */
 import { execFileSync, spawn } from "node:child_process";
 import { hash, randomBytes, randomUUID } from "node:crypto";
@@ -78,7 +79,8 @@ if (Number(values.runs) > 0) {
   cpSync(join(root, "0/files"), join(root, "1/files"), { recursive: true });
   const [firstGeneration = 0] = backUp();
   console.log(`backup that adds a generation: ${firstGeneration.toFixed(2)} s`);
-  // From the fourth backup on, each one reuses the links of a generation that has expired.
+  // Run one more untimed backup to reach the steady state. From the fourth backup on, each one reuses an
+  // expired generation's hard links.
   backUp();
   const runs = Array.from({ length: Number(values.runs) }, backUp);
   console.log(`backup without new files: ${summary(runs.map(([ours = 0]) => ours))} s`);

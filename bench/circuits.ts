@@ -1,33 +1,41 @@
-// `node bench/circuits.ts [threads] [proofs]` measures proofs without a cluster, and their verification in Node and in
-// workerd. These compare the built-in prover with snarkjs:
+// Benchmarks proving. `node bench/circuits.ts [threads] [proofs]` measures proving without a cluster, and
+// verification in workerd.
+//
+// To compare the built-in prover with snarkjs:
 //
 //     node bench/circuits.ts merkle          # through real pools
-//     node bench/circuits.ts sha256 2        # 31,000 constraints for each block; the first run makes the key
-//     node bench/circuits.ts fitted 1040000  # a generated key with this many constraints, and its witness; needs `cc`
+//     node bench/circuits.ts sha256 2        # 31,000 constraints per block; the first run generates the key
+//     node bench/circuits.ts fitted 1040000  # a synthetic key and witness with N constraints; needs `cc`
 //     node bench/circuits.ts files ZKEY WASM INPUT.json
 //
-// With AGAINST=COMMIT, the last three compare with that commit's built-in prover instead of snarkjs. These measure only the built-in prover:
+// With AGAINST=COMMIT, the last three compare with that commit's built-in prover instead of snarkjs.
+//
+// To measure the built-in prover alone:
 //
 //     node bench/circuits.ts memory 2
-//     node bench/circuits.ts cores 1040000   # a lone proof on all cores of this machine
-//     node bench/circuits.ts plonk-cores 105 # the same for PLONK, with this many Poseidon hashes
-//     node bench/circuits.ts saturated       # how much longer a derivation takes while all cores prove
-//     node bench/circuits.ts replay 1040000  # an estimate for 16 cores
+//     node bench/circuits.ts cores 1040000   # a single proof on all cores of this machine
+//     node bench/circuits.ts plonk-cores 105 # the same for PLONK, with N Poseidon hashes
+//     node bench/circuits.ts saturated       # how much point derivation slows down when all cores are busy
+//     node bench/circuits.ts replay 1040000  # the estimated speedup on 16 cores
 //
-// These measure whole tasks and their parts. RAPIDSNARK_DIR adds rapidsnark with a loaded key to the first four, and `lone` needs it:
+// To measure end-to-end tasks and their individual steps:
 //
-//     node bench/circuits.ts task 6          # SHA-256 with this many blocks; builds circom's C++ calculator
+//     node bench/circuits.ts task 6          # SHA-256 with N blocks; builds circom's C++ calculator
 //     node bench/circuits.ts task ZKEY WASM CALCULATOR INPUT.json
-//     node bench/circuits.ts frequent 6      # the same once the key has derived points, and their derivation; AGAINST adds a commit
-//     node bench/circuits.ts frequent ZKEY WASM CALCULATOR INPUT.json    # CALCULATOR may be ""
-//     node bench/circuits.ts against ZKEY WASM INPUT.json    # a key's first and later tasks, against the commit AGAINST
-//     node bench/circuits.ts witness WASM INPUT.json [CALCULATOR]    # a recompiled calculator against the original and C++
-//     node bench/circuits.ts lone 120        # one proof at a time against rapidsnark, with this many Poseidon hashes
+//     node bench/circuits.ts frequent 6      # the same with derived points, plus the cost of deriving them
+//     node bench/circuits.ts frequent ZKEY WASM CALCULATOR INPUT.json  # CALCULATOR may be ""
+//     node bench/circuits.ts against ZKEY WASM INPUT.json  # cold and warm tasks vs. the commit in AGAINST
+//     node bench/circuits.ts witness WASM INPUT.json [CALCULATOR]  # recompiled vs. original vs. C++
+//     node bench/circuits.ts lone 120        # one proof at a time vs. rapidsnark, with N Poseidon hashes
 //     node bench/circuits.ts hand-over 1040000
-//     node bench/circuits.ts systems 13      # PLONK and FFLONK against Groth16, with this many Poseidon hashes
-//     node bench/circuits.ts plonk 26        # PLONK against snarkjs in real pools; 26 hashes need 2^14 gates, and 105 need 2^16
+//     node bench/circuits.ts systems 13      # PLONK and FFLONK vs. Groth16, with N Poseidon hashes
+//     node bench/circuits.ts plonk 26        # PLONK vs. snarkjs in real pools
 //
-// ROUNDS is 5 by default, and TASKS_PER_TURN two for each core. GROTH16_PROVER=built-in-no-avx2 turns AVX2 off.
+// With PLONK, 26 hashes need 2^14 gates, and 105 need 2^16. Set RAPIDSNARK_DIR to include rapidsnark, with
+// its key preloaded, in `task` and `frequent`. `lone` requires that variable. Set AGAINST to include another
+// commit in `frequent`.
+//
+// ROUNDS defaults to 5, and TASKS_PER_TURN to two per core. GROTH16_PROVER=built-in-no-avx2 disables AVX2.
 
 import { readFileSync } from "node:fs";
 import { availableParallelism, cpus } from "node:os";
@@ -149,7 +157,10 @@ async function measureCoordinator(
   run: Run,
   proved: Awaited<ReturnType<typeof measureProver>>,
 ) {
-  /** The best of several batches, because other processes may slow some of them down. */
+  /**
+   * Returns the time per call in the fastest of several batches, because other processes may slow some
+   * batches down.
+   */
   const timed = async (times: number, job: object, batches = 8) => {
     let bestMs = Number.POSITIVE_INFINITY;
     for (let batch = 0; batch < batches; batch++) {

@@ -34,7 +34,10 @@ import { runLifecycles } from "./workloads.ts";
 
 const MILLIONS = [1, 10, 100] as const;
 const PROFILES = ["latency", "balanced", "throughput", "geo", "cloudflare"] as const;
-/** The group becomes idle after five seconds; then the platform may evict its objects from memory. */
+/**
+ * How long to wait before measuring an idle cluster. It becomes idle after five seconds, and only then can
+ * the platform evict its Durable Objects from memory.
+ */
 const SETTLE_MS = 60_000;
 const RETENTION_MS = 5_000;
 const PROVERS = 10;
@@ -48,7 +51,7 @@ const TASK_BYTES = 1_800;
 const VERIFICATION_MS = 20;
 const REQUEST_MS = 1;
 const LOG_RECORD_BYTES = 2_000;
-/** Tasks and logs are kept for a week. */
+/** The retention period for tasks and logs (one week), as a fraction of a month. */
 const WEEK_OF_MONTH = (7 * 86_400) / MONTH_S;
 const DATABASE_BYTES_MAX = recordLimits(parseConfiguration({})).database_bytes;
 
@@ -411,7 +414,8 @@ if (wanted.has("retention")) {
     };
     while ((await kept()) > 0) {
       if (performance.now() > deadline) throw new Error("there are tasks that were not deleted");
-      // Expired records are deleted only when the group is active.
+      // Send a harmless write to keep the cluster active, because it deletes expired records only while
+      // active.
       await http.post(`/api/v1/tasks/${crypto.randomUUID()}/cancel`, {}).catch(expectNotFound);
       await pause(500);
     }

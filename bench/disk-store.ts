@@ -1,11 +1,15 @@
 /**
- * The costs of the disk store. Linux only.
+ * Measures the disk store's CPU and memory use. Linux only.
  *
- *   node bench/disk-store.ts add OTHER [--mb 600]   CPU time of `circuits add` on `troika start`, beside the checkout OTHER
- *   node bench/disk-store.ts memory [--mb 5000]     memory of a host while one file goes in and out
+ *     node bench/disk-store.ts add OTHER [--mb 600]
+ *     node bench/disk-store.ts memory [--mb 5000]
  *
- * `--runs N` repeats the measurement on new clusters, and gives the median with its range.
- * `add` needs a C compiler for its key, and its target applies to a checkout of release 0.6.0. A missed target gives the exit code 1.
+ * `add` measures the CPU time of `circuits add` on a `troika start` cluster, compared with the checkout at
+ * OTHER. It needs a C compiler to generate its key, and its target assumes that OTHER is release 0.6.0.
+ * `memory` measures a host's memory while one file is uploaded and downloaded.
+ *
+ * `--runs N` repeats the measurement on fresh clusters, and reports the median and range. The script exits
+ * with 1 if it misses a target.
  */
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
@@ -29,7 +33,7 @@ const GROWTH_MB_MAX = 200;
 const CONSTRAINT_BYTES = 578;
 const PART_BYTES = 8 * 2 ** 20;
 const TICKS_PER_S = 100;
-/** How long to wait for the processes to start up and release the memory that they used for it. */
+/** How long to wait for the processes to finish starting and free their startup memory. */
 const SETTLE_MS = 15_000;
 const scratch = removeOnExit(mkdtempSync(join(tmpdir(), "troika-disk-store-")));
 
@@ -80,7 +84,10 @@ async function waitUntilSettled(url: string): Promise<void> {
   await sleep(SETTLE_MS);
 }
 
-/** `troika start` writes into its checkout, so the other one runs from a copy. */
+/**
+ * Copies a checkout to the scratch directory, because `troika start` writes to the checkout that it runs
+ * from.
+ */
 function copyOf(checkout: string): string {
   const copy = join(scratch, "other");
   for (const name of readdirSync(checkout).filter((name) => !/^(\.|node_modules$|clients$|test$)/.test(name)))

@@ -1,4 +1,4 @@
-/** Clusters whose leader can be made to fail, in one process or in three. */
+/** Starts single-process or three-process clusters whose leader can be made to fail on demand. */
 import { eventually } from "../test/cluster/harness.ts";
 import { ClusterController } from "../test/support/cluster-controller.ts";
 import { type Host, startHosts } from "../test/support/hosts.ts";
@@ -74,7 +74,7 @@ export async function threeProcesses(): Promise<FailingCluster> {
     routerOf: (replica) => hosts.get(replica)?.url ?? group.url,
     async fail(kind, before) {
       let victim: Host;
-      // On a loaded machine the leader may change meanwhile.
+      // On a busy machine, the leader may change while `before` runs. If it does, choose the victim again.
       do {
         victim = await cluster.victim();
         await before?.();

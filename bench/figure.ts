@@ -1,4 +1,4 @@
-/** A measured figure, its limits and its format. */
+/** Defines benchmark results ("figures") with their targets, and formats them for output. */
 
 export interface Figure {
   readonly name: string;
@@ -18,7 +18,7 @@ export interface Section {
 
 export interface Bench {
   /**
-   * Runs fewer and shorter rounds with less stored data. Where that affects a figure, its name reflects it.
+   * Runs fewer and shorter rounds with less stored data. Any figure that this affects says so in its name.
    */
   readonly quick: boolean;
   readonly rounds: number;
@@ -29,7 +29,7 @@ export interface Bench {
   note(text: string): void;
 }
 
-/** The median of an even number of values is the mean of the two in the middle. */
+/** Returns the median. For an even number of values, this is the mean of the middle two. */
 export function median(values: readonly number[]): number {
   const sorted = values.toSorted((a, b) => a - b);
   const middle = sorted.slice(Math.ceil(sorted.length / 2) - 1, Math.floor(sorted.length / 2) + 1);
@@ -52,7 +52,7 @@ export function lineOf({ name, unit, better, must, goal, samples }: Figure): str
   return `${name.padEnd(66)} ${String(value).padStart(8)} ${unit.padEnd(8)} [${spread}]  ${due}`.trimEnd();
 }
 
-/** Runs one section, then closes the resources that it kept, in reverse order. */
+/** Runs one section, then closes the resources that it passed to `keep`, in reverse order. */
 export async function figuresOf(section: Section, options: Omit<Bench, "keep">): Promise<readonly Figure[]> {
   const closers: (() => Promise<unknown>)[] = [];
   try {

@@ -46,7 +46,10 @@ const READERS = 3;
 const WRITE_PAUSE_MS = 200;
 const BATCH_ITEMS = 20;
 const PROOF_EVERY_MS = 5_000;
-/** The average time between failures, followed by the maximum time for which one is held. */
+/**
+ * `CALM_MS` is the average time between failures, and `HELD_MS` is the longest that a failure is left in
+ * place.
+ */
 const CALM_MS = 4_000;
 const HELD_MS = 3_000;
 const KILLED_SHARE = 0.2;
@@ -67,7 +70,7 @@ interface Failure {
   readonly kind: Fault["action"] | "kill";
   readonly replica?: string;
   readonly led?: boolean;
-  /** The time from the failure until a write sent after it was acknowledged. */
+  /** The time from the failure until the cluster acknowledged a new write. */
   readonly recovery_ms: number;
 }
 

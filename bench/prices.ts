@@ -1,16 +1,17 @@
 /**
- * Cloudflare's prices of December 2026, Workers Paid, in US dollars a month:
- * https://developers.cloudflare.com/durable-objects/platform/pricing/,
- * https://developers.cloudflare.com/workers/platform/pricing/ and
- * https://developers.cloudflare.com/observability/pricing/
+ * Cloudflare's monthly prices for the Workers Paid plan, in US dollars, as of December 2026. Sources:
+ *
+ * - https://developers.cloudflare.com/durable-objects/platform/pricing/
+ * - https://developers.cloudflare.com/workers/platform/pricing/
+ * - https://developers.cloudflare.com/observability/pricing/
  */
 
 interface Price {
   /** The amount that the plan includes at no extra charge. */
   readonly included: number;
   /**
-   * The billing unit. Usage beyond the plan is rounded up to a multiple of it, which overestimates by at most
-   * one unit where Cloudflare doesn't round.
+   * The billing unit. We round usage beyond the plan up to whole units. For meters that Cloudflare doesn't
+   * round, this overestimates by at most one unit.
    */
   readonly unit: number;
   readonly dollars: number;
@@ -19,7 +20,10 @@ interface Price {
 const MILLION = 1e6;
 const GB = 1e9;
 
-/** Rows read are left out: the plan includes 25 billion a month, far more than a group reads. */
+/**
+ * The price of each meter. Row reads are omitted, because the plan includes 25 billion a month, far more than
+ * a cluster needs.
+ */
 export const PRICES = {
   rows: { included: 50 * MILLION, unit: MILLION, dollars: 1 },
   object_requests: { included: MILLION, unit: MILLION, dollars: 0.15 },
@@ -32,7 +36,7 @@ export const PRICES = {
 } as const satisfies Readonly<Record<string, Price>>;
 
 export const PLAN = 5;
-/** The memory that is billed for each object, regardless of its use. */
+/** The memory that Cloudflare bills for each Durable Object, regardless of how much it actually uses. */
 export const OBJECT_GB = 0.128;
 /** A month of 730 hours. */
 export const MONTH_S = 730 * 3_600;

@@ -23,8 +23,8 @@ import { startWorkerd } from "../test/support/workerd.ts";
 const ENTRY = new URL("../test/support/production-worker.ts", import.meta.url);
 const WAKING_MS_MAX = 15_000;
 /**
- * Five seconds until the group is idle, ten until the router has reported its counts, ten until hibernation,
- * and a margin.
+ * How long to wait for the replicas to hibernate: five seconds for the cluster to go idle, ten for the router
+ * to report its counters, and ten more until hibernation, plus a margin.
  */
 const HIBERNATED_MS = 32_000;
 const WATCH_MS = 500;

@@ -1,9 +1,10 @@
 /**
- * Records workerd's CPU profile under a load. Router and replicas share one thread here.
+ * Records a CPU profile of workerd under load. In this setup, the router and replicas share one thread.
  *
- *     npx node bench/profile.ts [verified|single|latency|batch|life] [--seconds 8] [--save profile.cpuprofile]
+ *     npx node bench/profile.ts [verified|single|latency|batch|life] [--seconds 8] [--save
+ *     profile.cpuprofile]
  *
- * Prints the rate and, by function, the share of the samples in which it ran, idle included.
+ * Prints the throughput and each function's share of all samples, including idle ones.
  */
 import { writeFile } from "node:fs/promises";
 import { parseArgs } from "node:util";

@@ -1,6 +1,6 @@
 /**
- * Adds tasks with real proofs to another load: starts a worker pool, submits tasks at intervals and checks
- * their results.
+ * Runs real proofs alongside a benchmark's main workload. It starts a worker pool, submits tasks at intervals
+ * and checks their results.
  */
 import { endedStatuses } from "../src/api/constants.ts";
 import type { Client } from "../src/client/index.ts";

@@ -32,7 +32,7 @@ const ROUNDS = 15;
 const KEYS = 1_000;
 
 /**
- * Verifies a batch of proofs, and returns the CPU time per proof and that of the longest step, in
+ * Verifies a batch of proofs. Returns the CPU time per proof and the CPU time of the longest step, both in
  * milliseconds.
  */
 function timed(

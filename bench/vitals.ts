@@ -13,7 +13,7 @@ import { Inspector } from "./inspector.ts";
 export interface Vitals {
   /** The resident memory of workerd, as the kernel reports it (`VmRSS`). */
   readonly rss_bytes: number | null;
-  /** V8's heap of the one isolate that the router and all three replicas share, garbage included. */
+  /** The V8 heap size, including uncollected garbage. The router and all three replicas share one isolate. */
   readonly heap_bytes: number | null;
   /** The heap size after a full garbage collection, if one was requested. */
   readonly live_heap_bytes: number | null;
@@ -62,7 +62,7 @@ function fileBytes(directory: string): number {
   return bytes;
 }
 
-/** The first sample with this name in Prometheus text, with any labels. */
+/** Returns the first value of the named metric in Prometheus text output, regardless of its labels. */
 export function metric(text: string, name: string): number | null {
   const value = new RegExp(`^${name}(?:\\{[^}]*\\})? (\\S+)`, "m").exec(text)?.[1];
   return value === undefined ? null : Number(value);

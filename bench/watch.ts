@@ -1,7 +1,7 @@
 /**
- * Compares two times: from writing a small circuit's new build until `troika start --watch` has proved it,
- * and from launching plain `troika start` until it is ready. The target is a difference of at most three
- * seconds.
+ * Measures how long `troika start --watch` takes to pick up a new build of a small circuit and prove a task
+ * with it. The baseline is the startup time of a plain `troika start`, and the target is at most three
+ * seconds more than that.
  *
  *     npx node bench/watch.ts [--rounds 5]
  */

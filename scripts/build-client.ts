@@ -1,7 +1,4 @@
-/**
- * `npm run pack:client [FOLDER]`: packs `troika-client`, which is `troika/client` without the rest of the
- * package.
- */
+/** `npm run pack:client [FOLDER]` builds `troika-client`, a standalone npm package of `troika/client`. */
 import { cpSync, readFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { build } from "esbuild";
@@ -37,7 +34,7 @@ Its reference is docs/reference/client.md in Troika's repository.
 
 const IMPORTED = /\b(?:from |import\()"([^"]+)"/g;
 
-/** Copies the declarations that the entry imports. */
+/** Copies the entry points' type declarations, and all declarations that they import. */
 function copyDeclarations(from: string, to: string): void {
   const files = new Set([ENTRY, SEALED, SNARKJS, REGISTER].map((entry) => `${entry}.d.ts`));
   for (const file of files) {
@@ -74,7 +71,7 @@ await pack(README, async (directory, scratch) => {
   const declarations = join(scratch, "declarations");
   compile(declarations, "--emitDeclarationOnly");
   copyDeclarations(declarations, join(directory, "types"));
-  // On Node 20, `register.js` loads `module-hooks.js` by its path.
+  // `module-hooks.js` must be its own entry point, because `register.js` loads it by path on Node 20.
   await bundle([ENTRY, SEALED, SNARKJS, REGISTER, "drop-in/module-hooks"], directory, "neutral");
   await bundle([ENTRY, SEALED], join(directory, "browser"), "browser");
   return {

@@ -5,7 +5,10 @@ import { OPTIONAL_VERIFIERS } from "../cli/worker/optional-verifiers.ts";
 import { buildPrograms } from "./build-programs.ts";
 import { ROOT } from "./packing.ts";
 
-/** Cloudflare's types are left out, because they clash with those of Node in the user's project. */
+/**
+ * The Worker's type declarations. They avoid Cloudflare's types, which would conflict with Node's types in
+ * the user's project.
+ */
 const WORKER_TYPES = `type Entry = new (context: unknown, env: unknown) => { fetch(request: Request): Promise<Response> };
 /** The Durable Object class of a replica. */
 export declare const Replica: Entry;

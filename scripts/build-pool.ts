@@ -52,7 +52,7 @@ async function dependencies(): Promise<Record<string, string>> {
   const imported = Object.values(metafile.inputs).flatMap(({ imports }) =>
     imports.map(({ path }) => `${path}/`),
   );
-  // `pool --try` reads this file without an import.
+  // `pool --try` reads this file from disk instead of importing it, so esbuild doesn't see the dependency.
   imported.push(SP1_WASM_FILE);
   return Object.fromEntries(
     Object.entries(manifest.dependencies).filter(([name]) =>
@@ -65,7 +65,7 @@ await pack(README, async (directory) => {
   const { version, license, type, engines, peerDependencies, peerDependenciesMeta } = manifest;
   const identity = { name: "troika-pool", version, type };
   compile(join(directory, "dist/package"), "--declaration", "false");
-  // The programs read their name and version from this copy.
+  // The compiled code reads the package's name and version from this copy of package.json.
   writeFileSync(join(directory, "dist/package/package.json"), JSON.stringify(identity));
   for (const path of FILES)
     cpSync(join(ROOT, path), join(directory, path), {

@@ -1,4 +1,4 @@
-/** Builds the part that the npm package and the release archive have in common. */
+/** Build steps shared by the npm package and the release archive. */
 import { readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { buildHostWorker } from "../cli/worker/build-worker.ts";

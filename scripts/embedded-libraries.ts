@@ -1,10 +1,11 @@
 /**
- * The libraries that are compiled into workerd and bb, whose packages contain no notices for them. They come
- * from the projects' build files and the source paths in the programs, so check both when you upgrade either
- * one. Where a library offers a choice that includes Apache-2.0, Troika takes that.
+ * License notices for the libraries compiled into workerd and bb. Neither npm package includes these notices.
+ * The lists come from each project's build files and from the source paths embedded in its binary, so recheck
+ * both when you upgrade workerd or bb. If a library offers Apache-2.0 among several licenses, Troika uses it
+ * under Apache-2.0.
  */
 
-/** The libraries under one license. */
+/** A group of libraries that share a license. */
 interface Embedded {
   readonly license: string;
   readonly notices: readonly string[];

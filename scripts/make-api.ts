@@ -204,7 +204,8 @@ function operationSection(document: Document, route: Route): string {
       return `| ${status} | ${cell(response.description)} | ${cell(shapes.join(", "))} | ${headers.join(" ")} |`;
     });
   const introduction = [`### \`${route.method} ${path}\``, `${summary}. ${description}`];
-  // A strict route has the same parameters, body and responses as the route that it refers to.
+  // A `/strict` route has the same parameters, body and responses as its regular counterpart, so don't repeat
+  // them.
   if (path.endsWith("/strict")) return introduction.join("\n\n");
   return [
     ...introduction,
@@ -250,7 +251,7 @@ export function apiPage(): string {
     const own = routes.filter((route) => route.tag === tag);
     return [`## ${tag}\n\n${meaning}`, ...own.map((route) => operationSection(document, route))];
   });
-  // The schemas of requests are shown with their routes.
+  // Request schemas are already shown with their routes, so leave them out of the Schemas section.
   const requests = Object.values(document.paths)
     .flatMap((methods) => Object.values(methods))
     .flatMap(({ requestBody }) => Object.values(requestBody?.content ?? {}))
@@ -276,7 +277,7 @@ export function apiPage(): string {
       .toSorted(([a], [b]) => (a < b ? -1 : 1))
       .map(schemaSection),
   ].join("\n\n")}\n`;
-  // The links in descriptions start at docs/, one directory above this page.
+  // Links in the descriptions are relative to docs/, but this page is one directory deeper.
   return page.replaceAll(/\]\((?=[\w/-]+\.md)/g, "](../");
 }
 

@@ -1,4 +1,7 @@
-/** `npm run docs`: writes docs/reference/metrics.md from what a real cluster and a pool export. */
+/**
+ * Generates docs/reference/metrics.md from the metrics that a real cluster and a pool export. Run it with
+ * `npm run docs`.
+ */
 import { writeFile } from "node:fs/promises";
 import { startCluster } from "../testing/index.ts";
 import { PoolMetrics } from "../worker-sim/pool/metrics.ts";

@@ -57,7 +57,7 @@ async function failSome(): Promise<void> {
   await fetch(`${url}/api/v1/workers/pool-small`, { method: "DELETE" });
 }
 
-/** Submits a tree of seven external tasks, and proves some of them. Returns the id of the last. */
+/** Submits a tree of seven external tasks, and completes some of them. Returns the final task's ID. */
 async function pipeline(): Promise<string> {
   const client = createClient({ url });
   const step = async (circuit: string, task: object) => (await client.tasks.submit(circuit, task)).task_id;

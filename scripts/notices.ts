@@ -1,4 +1,4 @@
-/** The license notices for the bundled Worker and the release archive, from the installed packages. */
+/** Collects license notices from the installed packages, for the bundled Worker and the release archive. */
 import { existsSync, globSync, readdirSync, readFileSync } from "node:fs";
 import { join, resolve } from "node:path";
 import { EMBEDDED } from "./embedded-libraries.ts";
@@ -73,8 +73,8 @@ export function workerNotices(): string {
   const names = new Set(
     dependencies.filter((name) => sources.includes(`from "${name}"`) || sources.includes(`"${name}/`)),
   );
-  // The Worker includes only this package's WebAssembly, whose C++ source has a different license from its
-  // JavaScript.
+  // bb.js needs a custom notice. The Worker includes only its WebAssembly, whose C++ source is licensed
+  // differently from the package's JavaScript.
   const texts = [
     `==== bb.wasm: Barretenberg, from @aztec/bb.js ${manifest.devDependencies["@aztec/bb.js"]} (Apache-2.0)`,
     "Copyright 2023-2026 Aztec Foundation",

@@ -1,6 +1,6 @@
 /**
- * `npm run trial -- NAME [ARGUMENTS]` runs one of the contributors' long trials. Without a name, it lists
- * them.
+ * `npm run trial -- NAME [ARGUMENTS]` runs a trial, which is a long-running test for contributors. Without a
+ * name, it lists the available trials.
  */
 import { spawnSync } from "node:child_process";
 

@@ -1,7 +1,7 @@
 /**
  * `npm run bench -- --against REF` compares this checkout, including uncommitted changes, with another
- * commit. For each figure it reports the ratio of their speeds, measured in pairs. A figure fails if its
- * whole 95 % interval lies below 0.95.
+ * commit. It measures the two versions alternately and reports the ratio of their speeds for each metric. A
+ * metric fails if its entire 95% confidence interval lies below 0.95.
  */
 
 import { checkOut } from "../../test/support/checkout.ts";

@@ -6,7 +6,7 @@ import type { Reading, Row, Subject } from "./rows.ts";
 export type Side = "new" | "old";
 export type Start = (variables?: Readonly<Record<string, string>>) => Promise<Workerd>;
 
-/** One figure's values for both versions, in each pair of measurements. */
+/** The results for one metric. Each pair holds one value from the new version and one from the old. */
 export interface Comparison extends Pick<Reading, "name" | "unit" | "better"> {
   readonly pairs: readonly Readonly<Record<Side, number>>[];
 }

@@ -9,7 +9,10 @@ import { cpuMs } from "../vitals.ts";
 import type { Reading, Row } from "./rows.ts";
 
 const CORES = availableParallelism();
-/** Large enough that the idle cores during the last proof barely affect the result. */
+/**
+ * Some cores sit idle while the last proofs finish. With this many proofs per core, that barely affects the
+ * result.
+ */
 const PROOFS_PER_CORE = 5;
 
 function proving(

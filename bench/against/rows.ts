@@ -42,7 +42,7 @@ export interface Started extends Workerd {
 
 export interface Row {
   readonly name: string;
-  /** How often each version is measured in a pair. */
+  /** How many times each version is measured to produce one pair of values. */
   readonly times: number;
   /** The number of warm-up measurements per version, which are discarded. */
   readonly warmups?: number;
@@ -66,7 +66,8 @@ export interface Row {
 const BURST_S = 0.25;
 const WAITING_TASKS = 30_000;
 /**
- * The group becomes idle after five seconds. The platform evicts an object after ten seconds without events.
+ * How long to wait for the replicas to be evicted from memory. The cluster becomes idle after five seconds,
+ * and the platform evicts a Durable Object after ten seconds without events.
  */
 const ASLEEP_MS = 25_000;
 

@@ -1,4 +1,7 @@
-/** The response of `GET /bench/counts`: totals of the router and all replicas since the process started. */
+/**
+ * The response to `GET /bench/counts`. Each count covers the router and all replicas since the process
+ * started.
+ */
 export interface Counts {
   readonly worker_requests: number;
   /** Requests to Durable Objects, by path. All requests between replicas are counted as `peers`. */
@@ -13,6 +16,6 @@ export interface Counts {
   readonly messages: number;
   /** Rows written, by SQL verb and table. Alarms are counted under `setAlarm`. */
   readonly rows: Readonly<Record<string, number>>;
-  /** Time in which the group was active. Each replica is billed for it. */
+  /** How long the cluster was active. Cloudflare bills this duration for each replica. */
   readonly awake_ms: number;
 }

@@ -10,8 +10,8 @@ import worker, { Replica as Deployed } from "../../src/worker.ts";
 import type { Counts } from "./counts.ts";
 
 /**
- * An object that cannot hibernate (because of a timer or a pending request) sends or receives a heartbeat at
- * least this often.
+ * Gaps in activity shorter than this count as awake time. While a timer or a pending request keeps a Durable
+ * Object from hibernating, it sends or receives a heartbeat at least this often.
  */
 const AWAKE_GAP_MS = 1_000;
 
@@ -31,7 +31,10 @@ function add(to: Record<string, number>, name: string, count: number): void {
   to[name] = (to[name] ?? 0) + count;
 }
 
-/** All replicas become idle and active together, so activity of one replica counts for all. */
+/**
+ * Updates the cluster's awake time. Replicas go idle and wake up together, so activity on any replica counts
+ * for all of them.
+ */
 function recordActivity(): void {
   const now = Date.now();
   if (now - lastActivityAt < AWAKE_GAP_MS) counts.awake_ms += now - lastActivityAt;
@@ -61,7 +64,10 @@ function kindOf(query: string): string {
   return verb === "" ? query.slice(0, 30) : `${verb.toUpperCase()} ${table}`;
 }
 
-/** Wraps the methods of the storage's class, so one call covers all objects. */
+/**
+ * Starts counting the rows written to storage. This patches the storage prototypes, so one call covers every
+ * Durable Object.
+ */
 function countStorage(storage: DurableObjectStorage): void {
   if (counting) return;
   counting = true;

@@ -111,7 +111,8 @@ const circuits = {
   copy: { run: ["/bin/sh", "-c", 'cp "$0/data" "$1"', "{files}", "{output}"] },
 };
 writeFileSync(join(root, "provers.json"), JSON.stringify({ circuits }));
-// The load has too few proofs to make the pool derive points for the key, so seed its cache with them.
+// A pool derives points only for frequently used keys, and this load has too few proofs to trigger that. Put
+// the points in its cache up front.
 const { zkey, wasm } = circuitFiles("bits");
 await addCircuit({ url, token }, "bits", { zkey, wasm, unchecked: true });
 putIntoCache((await deriveOnce(zkey, root)).file, join(root, "artifacts"));

@@ -8,7 +8,7 @@ import { createRequire } from "node:module";
 
 const require = createRequire(import.meta.url);
 
-/** Why the clients cannot be loaded; undefined if they can. */
+/** Returns an error message if the client libraries aren't installed. */
 export function clientsMissing(): string | undefined {
   if (existsSync(new URL("node_modules", import.meta.url))) return undefined;
   return 'The clients of PostgreSQL, etcd and NATS are not installed: run "npm ci --prefix bench/peers".';

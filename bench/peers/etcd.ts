@@ -25,7 +25,7 @@ export function put(key: string, value: string): { readonly key: string; readonl
   return { key: base64(key), value: base64(value) };
 }
 
-/** The body of a `POST /v3/kv/txn` that puts all of these. */
+/** Returns the body of a `POST /v3/kv/txn` request that writes all the entries in one transaction. */
 export function putAll(entries: readonly (readonly [key: string, value: string])[]): unknown {
   return { success: entries.map(([key, value]) => ({ request_put: put(key, value) })) };
 }

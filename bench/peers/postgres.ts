@@ -1,7 +1,7 @@
 /**
- * PostgreSQL (Debian's package `postgresql`) on loopback: a primary and two standbys, with fsync on. A
- * transaction is acknowledged when it is on the disks of the primary and of any one standby, so on two of
- * three, a majority.
+ * Runs PostgreSQL (Debian's `postgresql` package) on loopback, with a primary, two standbys and fsync on. A
+ * transaction is acknowledged once the primary and either standby have written it to disk, which is a
+ * majority of the three.
  */
 import { execFile, execFileSync } from "node:child_process";
 import { existsSync, readdirSync } from "node:fs";

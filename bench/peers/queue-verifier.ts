@@ -1,6 +1,6 @@
 /**
- * A verifier thread for the PostgreSQL baseline queue. There is already one per core, so snarkjs runs
- * single-threaded.
+ * A verifier thread for the PostgreSQL baseline queue. The server starts one such thread per core, so snarkjs
+ * runs single-threaded in each.
  */
 import { groth16 } from "snarkjs";
 import { startSnarkjs } from "../../test/worker-sim/snarkjs.ts";

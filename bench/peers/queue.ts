@@ -24,7 +24,10 @@ export interface Queue {
   readonly url: string;
   /** The URL of the database. */
   readonly database: string;
-  /** The HTTP server and the three databases, each of which has child processes. */
+  /**
+   * The process IDs of the HTTP server and the three database servers. Each database server also has child
+   * processes.
+   */
   readonly pids: readonly number[];
   close(): Promise<void>;
 }

@@ -23,7 +23,7 @@ const CORES = availableParallelism();
 export const ROUNDS = Number(process.env.ROUNDS ?? 5);
 const { AGAINST = "" } = process.env;
 export const AVX2 = process.env.GROTH16_PROVER !== "built-in-no-avx2";
-/** With a larger key, snarkjs would take minutes for each round. */
+/** We skip snarkjs for keys larger than this, because it would take minutes per round. */
 const SNARKJS_KEY_BYTES_MAX = 200e6;
 const NAMES = ["built-in", "snarkjs"];
 
@@ -185,7 +185,7 @@ export async function compareOnJob(work: string, job: ThreadJob): Promise<void> 
 /**
  * Measures the peak memory that one proving thread adds over six proofs with the same key, and times the last
  * five. It then measures the peak with an invalid witness, which triggers the fallback to snarkjs. The thread
- * has no spare memory, as in a pool whose proofs have reserved all of it.
+ * is told that there is no spare memory, to mimic a fully loaded pool.
  */
 export async function measureMemory(blocks: number): Promise<void> {
   const job = sha256Job(blocks);

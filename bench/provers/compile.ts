@@ -1,11 +1,14 @@
-// Compiles the circuits of benchmarks into a cache.
+// Compiles the benchmark circuits and caches the output.
 
 import { execFileSync } from "node:child_process";
 import { mkdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 
 const PROJECT = join(import.meta.dirname, "../..");
-/** circom runs in WASI, and can open only files below its working directory. */
+/**
+ * The cache is inside the project because circom runs in WASI, where it can open only files under its working
+ * directory.
+ */
 const CACHE = "worker-sim/circuits/.cache/bench";
 
 export const cachedPath = (name: string): string => join(PROJECT, CACHE, name);

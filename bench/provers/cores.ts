@@ -33,8 +33,9 @@ interface Phases {
 const total = (values: readonly number[]) => values.reduce((sum, value) => sum + value, 0);
 
 /**
- * The kernel updates a thread's CPU time only at its ticks, which are longer than many parts. So this times
- * the parts with the clock, and scales them to the CPU time of their stage.
+ * Runs the parts of a stage and estimates each one's CPU time. The kernel updates a thread's CPU time only
+ * once per tick, and many parts are shorter than a tick. So we measure wall-clock times, and scale them to
+ * add up to the stage's CPU time.
  */
 function timeParts(count: number, run: (part: number) => void): number[] {
   const beganMs = threadMs();
@@ -59,7 +60,7 @@ function processMs(): number {
 
 async function measurePhases(key: Groth16Key, file: string, cores: number): Promise<Phases> {
   const verifyingKey = key.header.verifying_key as unknown as VerifyingKey;
-  // Other threads read the file, so the serial steps are timed for the whole process.
+  // Use the whole process's CPU time for the serial steps, because the witness file is read on other threads.
   const beganMs = processMs();
   const witness = await loadWitness(file, key.header.witness_size);
   const msmSizes = msmSizesOf(key, witness);
@@ -102,7 +103,7 @@ export async function replayOnManyCores(constraints: number): Promise<void> {
   const { files, task_files } = fittedJob(constraints);
   const key = await loadKey(files.zkey, await readProvingKey(files.zkey));
   const time = async (cores: number) => replay(await measurePhases(key, task_files.witness, cores), cores);
-  // The first proof includes the compilation of the code.
+  // Discard the first proof, whose time includes JIT compilation.
   await time(1);
   const samples: number[] = [];
   while (samples.length < ROUNDS) samples.push((await time(1)) / (await time(REPLAYED_CORES)));
@@ -121,7 +122,7 @@ export async function measureOnAllCores(work: string, job: ThreadJob): Promise<v
       times.push(made.type === "proved" ? made.duration_ms : Number.NaN);
     }
     const [onOne = 0, onAll = 0] = times;
-    // The first round starts the helpers, and compiles their code.
+    // Discard the first round, which includes starting the helper threads and compiling their code.
     if (round > 0) samples.push(onOne / onAll);
   }
   await Promise.all(sides.map(({ close }) => close()));

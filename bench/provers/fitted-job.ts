@@ -1,4 +1,4 @@
-// A job for the proving threads with a fitted key (fitted-key.ts). The key is made once for each size, and
+// Builds a proving job that uses a synthetic key from fitted-key.ts. The key is generated once per size and
 // cached.
 
 import { existsSync, mkdirSync, renameSync } from "node:fs";

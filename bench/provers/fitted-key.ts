@@ -1,11 +1,11 @@
-// Makes a large Groth16 key and one witness in seconds. It needs a C compiler (`cc`), because fitted-key.c
-// writes the large sections.
+// Generates a large Groth16 key and one witness in seconds. It needs a C compiler (`cc`), because
+// fitted-key.c writes the large sections.
 //
-//   node bench/provers/fitted-key.ts PREFIX CONSTRAINTS [--terms 2.2] [--long 3] [--padding-gb 0]
+//     node bench/provers/fitted-key.ts PREFIX CONSTRAINTS [--terms 2.2] [--long 3] [--padding-gb 0]
 //
-// The key belongs to no circuit. Its points repeat, and the first point of its verifying key is fitted so
-// that the witness has a valid proof only if the prover gets the quotient and all four MSMs right. A proof
-// costs as much as one with a real key of that size.
+// The key is synthetic: it has no circuit behind it, and its points repeat. We choose ("fit") the first point
+// of the verifying key so that a proof for the witness verifies only if the prover computes the quotient and
+// all four MSMs correctly. Proving costs as much as with a real key of the same size.
 
 import { execFileSync } from "node:child_process";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
@@ -18,7 +18,9 @@ import { bn254 } from "@noble/curves/bn254.js";
 import { numberToBytesLE } from "@noble/curves/utils.js";
 
 export interface KeyShape {
-  /** The key has as many signals as constraints. One signal is public, and its value is 1. */
+  /**
+   * The number of constraints, which is also the number of signals. One signal is public, and its value is 1.
+   */
   readonly constraints: number;
   /** The average number of terms on each side of a constraint. */
   readonly terms?: number;
@@ -108,8 +110,8 @@ export function fittedKey(
   );
   const padding = Math.floor((padding_gb * 1e9) / TERM_BYTES);
   const [a = 0n, b = 0n, c = 0n] = runGenerator([prefix, logDomain, constraints, terms, long, padding]);
-  // In discrete logarithms, the verifier checks (alpha + a)·(beta + b) = alpha·beta + gamma·(ic0 + ic_1) +
-  // delta·c.
+  // Solve the verification equation for ic0. In discrete logarithms, the equation is (alpha + a)·(beta + b) =
+  // alpha·beta + gamma·(ic0 + ic_1) + delta·c.
   const ic0 = Fr.sub(Fr.div(Fr.create((ALPHA + a) * (BETA + b) - ALPHA * BETA - DELTA * c), GAMMA), IC_1);
   writeFileSync(zkey, headerOf(constraints, 2 ** logDomain, ic0), { flag: "r+" });
   return { zkey, witness };

@@ -29,24 +29,27 @@ import {
 import { TASKS_PER_TURN, type TaskPaths, WARM_UP, withTaskPools } from "./whole-task.ts";
 
 /**
- * A pool precomputes multiples of a large key's derived points after about a hundred proofs. Only the pool
- * that competes with rapidsnark is warmed up for that long, so that the pools that are compared with each
- * other have all made the same number of proofs.
+ * Enough warm-up proofs for a pool to precompute multiples of a large key's derived points, which it does
+ * after about a hundred. We use this only in the comparison with rapidsnark. The other pools are compared
+ * with each other, so they all get the same, shorter warm-up.
  */
 const LONG_WARM_UP = 140;
 
-/** Returns the name that a pool's cache gives to the derived points of a key. */
+/** Returns the file name of a key's derived points in a pool's cache. */
 function derivedName(zkey: string): string {
   return `${DERIVED_PREFIX}${DERIVED_FORMAT}-${createHash("sha256").update(readFileSync(zkey)).digest("hex")}`;
 }
 
-/** Puts a file of derived points into the cache of the pools that have this ARTIFACTS_DIR. */
+/** Copies a file of derived points into the pool cache under `artifactsDir`. */
 export function putIntoCache(file: string, artifactsDir: string): void {
   mkdirSync(join(artifactsDir, "files"), { recursive: true });
   copyFileSync(file, join(artifactsDir, "files", basename(file)));
 }
 
-/** Returns the file with the derived points of a key, and the CPU time of their derivation on one thread. */
+/**
+ * Derives a key's points on one thread, unless an earlier run already has. Returns the output file and the
+ * CPU time that the derivation took.
+ */
 export async function deriveOnce(
   zkey: string,
   directory = dirname(zkey),

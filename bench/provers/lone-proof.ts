@@ -21,7 +21,7 @@ export async function compareLoneProofs(work: string, job: ThreadJob, rapidsnark
   try {
     await run({ ...job, witness_file: witness });
     const fromFile = { ...job, input: undefined, task_files: { witness } };
-    // The peer's "calculator" only copies the witness.
+    // The witness already exists, so give rapidsnark `cp` as its witness calculator.
     const paths = { zkey: job.files?.zkey ?? "", calculator: "/bin/cp", input: witness };
     contenders.push(forkedContender("built-in", new URL("../..", import.meta.url), fromFile), {
       ...peerContender(rapidsnark, paths, directory, (toVerify) => run({ ...job, to_verify: toVerify })),

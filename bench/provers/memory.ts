@@ -1,12 +1,18 @@
-// Compares the memory that a pool reserves with the peak of its process. One run measures one size, because a peak cannot be reset.
+// Compares the memory that a pool reserves with its process's actual peak. Each run measures only one key
+// size, because the peak can't be reset.
 //
-//   node bench/provers/memory.ts PREFIX [--proofs 1] [--memory-gb 12.8] [--cores N] [--wrong 0] [--cpu-seconds N] [--derived FILE]
+//     node bench/provers/memory.ts PREFIX [--proofs 1] [--memory-gb 12.8] [--cores N]
+//         [--wrong 0] [--cpu-seconds N] [--derived FILE]
 //
-// PREFIX.zkey and PREFIX.wtns come from fitted-key.ts. With `--wasm FILE --input FILE`, the witness is calculated instead.
-// All proofs start together, each on a thread of its own, and `--wrong` of them get a wrong witness, which starts the fallback to snarkjs.
-// `--cpu-seconds` cancels the proofs early: each has allocated all its memory after about a third of its time.
-// `--derived` names the file that `bench/circuits.ts frequent` has left next to the key. The pool then first proves until it has switched to
-// those points. No proof reserves them, because they take spare memory, so the peak may exceed the reservation by their size.
+// Generate PREFIX.zkey and PREFIX.wtns with fitted-key.ts. All proofs start together, each on its own thread.
+//
+// - `--wasm FILE --input FILE` calculates the witness instead of reading PREFIX.wtns.
+// - `--wrong N` gives N of the proofs an invalid witness, which triggers the fallback to snarkjs.
+// - `--cpu-seconds N` cancels the proofs early. A proof has allocated all its memory about a third of the way
+//   through.
+// - `--derived FILE` uses the derived points that `bench/circuits.ts frequent` saved next to the key. The
+//   pool first runs proofs until it switches to those points. They occupy spare memory that no proof
+//   reserves, so the peak may exceed the reservation by their size.
 
 import { mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { availableParallelism, tmpdir } from "node:os";

@@ -28,7 +28,7 @@ export async function compareWithOtherCommit(paths: TaskPaths): Promise<void> {
   ];
   const work = basename(paths.zkey);
   await withTaskPools(paths, async ({ addPool }) => {
-    // These pools also download the key, so that no measured pool has to.
+    // The warm pools also download the key, which keeps the download out of the cold measurements below.
     const warm: Contender[] = [];
     for (const { name, options } of sides) {
       const pool = addPool(name, options);

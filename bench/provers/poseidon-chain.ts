@@ -1,4 +1,5 @@
-// A job for a chain of Poseidon hashes. Its key is made once for each length and system, and cached.
+// Builds a proving job for a chain of Poseidon hashes. The key is generated once per chain length and proof
+// system, and cached.
 
 import { execFileSync } from "node:child_process";
 import { existsSync, readFileSync, renameSync, writeFileSync } from "node:fs";

@@ -34,7 +34,7 @@ function ticksAt(priority: number): number {
 }
 
 export async function measureSaturatedDerivation(): Promise<void> {
-  // Without spare memory, the proving threads start no background work of their own.
+  // Report no spare memory, so that the proving threads don't start any background work themselves.
   const { run, close } = startThreads(CORES, CORES, { avx2: AVX2, spareBytes: () => 0 });
   const files = circuitFiles("bits");
   const job = { circuit: "bits", task_id: "bench", input: CIRCUITS.bits.input, files };

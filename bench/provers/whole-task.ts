@@ -68,7 +68,7 @@ export function peerContender(
 interface TaskPools {
   readonly folder: string;
   readonly input: object;
-  /** Starts a pool. With `has_command`, the calculator is its witness command. */
+  /** Starts a pool. If `has_command` is set, the pool runs the native calculator as its witness command. */
   addPool(
     name: string,
     options?: { readonly has_command?: boolean; readonly env?: NodeJS.ProcessEnv; readonly checkout?: URL },

@@ -1,6 +1,6 @@
-// Calculates witnesses for witness.ts. Each new instance can trigger a garbage collection, so this process
-// loads no more code than a proving thread does. It responds to each message with the mean CPU time of a
-// witness.
+// A child process that calculates witnesses for witness.ts, and replies to each message with the mean CPU
+// time per witness. It loads no more code than a proving thread does, because each new calculator instance
+// can trigger a garbage collection, and extra code would make that slower.
 
 import { execFileSync } from "node:child_process";
 import { hash } from "node:crypto";
@@ -17,7 +17,10 @@ export interface Measurement {
   readonly sha256: string;
 }
 
-/** The kernel counts CPU time in steps of 10 ms, so a short witness is repeated for this long. */
+/**
+ * The minimum CPU time per measurement. The kernel counts in 10 ms ticks, so we repeat a fast calculation
+ * until it has run this long.
+ */
 const MEASUREMENT_MS = 500;
 const [kind, checkout, program = "", input = "", output = ""] = process.argv.slice(2);
 

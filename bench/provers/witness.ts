@@ -1,6 +1,6 @@
-// The CPU time of one witness from a recompiled calculator, from the original, and from circom's C++
-// calculator. It includes all threads, and the C++ calculator's process startup. AGAINST selects the commit
-// that runs the original. The run fails unless all witnesses are identical.
+// Compares the CPU time per witness of a recompiled calculator, the original calculator and circom's C++
+// calculator. Times include all threads, as well as process startup for the C++ calculator. Set AGAINST to
+// run the original calculator with another commit's code. The run fails unless all witnesses are identical.
 
 import { fork } from "node:child_process";
 import { once } from "node:events";
@@ -10,7 +10,7 @@ import { basename, join } from "node:path";
 import { otherCheckout, printComparison, ROUNDS } from "./compare.ts";
 import type { Measurement } from "./witness-process.ts";
 
-/** V8 optimizes the code during the first rounds. */
+/** The first rounds are discarded, because V8 is still optimizing the code. */
 const WARM_UP_ROUNDS = 2;
 
 export async function compareWitnesses(wasm: string, input: string, native?: string): Promise<void> {

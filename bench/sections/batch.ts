@@ -1,6 +1,6 @@
 /**
- * Compares submitting batches of 100 tasks to Troika and to a PostgreSQL queue, and with etcd transactions of
- * 100 puts.
+ * Compares batch throughput across three systems: batches of 100 tasks for Troika and a PostgreSQL queue, and
+ * transactions of 100 puts for etcd.
  */
 
 import { measure, measureAt, startTroika } from "../../test/support/troika.ts";

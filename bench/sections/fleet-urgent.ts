@@ -18,13 +18,13 @@ export const URGENT_TITLE = `latest start of ${URGENT} urgent tasks among ${BACK
 
 export interface Urgent {
   /**
-   * Which free slot each urgent task started in. 1 means the first slot to open up after its file was first
-   * downloaded.
+   * For each urgent task, how many slots became free between the first download of its file and its start. 1
+   * is ideal: it took the first free slot.
    */
   readonly slots: readonly number[];
   /** Each urgent task's wait from submission to start. */
   readonly waits_ms: readonly number[];
-  /** The time for all tasks. */
+  /** The total time to complete all tasks. */
   readonly ms: number;
 }
 
@@ -71,7 +71,8 @@ export async function measureUrgent(url: string, checkout?: URL): Promise<Urgent
     const lines = pools.flatMap((pool) => pool.lines("starts")).map((line) => line.split(" "));
     const began = new Map(lines.map(([taskId, at]) => [taskId, Number(at)]));
     const beganAt = (taskId: string): number => began.get(taskId) ?? Infinity;
-    // With a backlog, every slot that opens up starts a task, so counting starts counts free slots.
+    // While there is a backlog, a task starts whenever a slot becomes free. So we can count freed slots by
+    // counting the tasks that started.
     const slots = urgent.map(({ task_id, path }) => {
       const from = downloadedAt.get(path) ?? 0;
       return 1 + [...began.values()].filter((at) => at > from && at < beganAt(task_id)).length;

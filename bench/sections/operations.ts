@@ -1,4 +1,4 @@
-/** Measures the throughput and tail latency of operations, which are replicated to three replicas. */
+/** Measures the throughput and tail latency of writing operations to a three-replica cluster. */
 
 import type { Measured } from "../../test/support/generator.ts";
 import { measureAt, startTroika } from "../../test/support/troika.ts";

@@ -8,7 +8,7 @@ type Pair = readonly [now: number, before: number];
 
 const rates = (...pairs: readonly Pair[]) => pairs.map(([now, before]) => ({ new: now, old: before }));
 
-test("the interval is Student's t on the logarithms of the ratios", () => {
+test("computes the confidence interval with Student's t on the log ratios", () => {
   // Logarithms of the ratios: 0.1, 0.2, 0.3, with a standard error of 0.1 / √3 and t = 4.303.
   const pairs = rates([Math.exp(0.1), 1], [Math.exp(0.2), 1], [Math.exp(0.3), 1]);
   const { median, interval } = verdictOf({ better: "higher", pairs });
@@ -16,7 +16,7 @@ test("the interval is Student's t on the logarithms of the ratios", () => {
   expect(interval.map(Math.log)).toEqual([expect.closeTo(-0.0484, 4), expect.closeTo(0.4484, 4)]);
 });
 
-test("a figure fails only if its whole interval lies below 0.95", () => {
+test("reports a regression only if the entire confidence interval is below 0.95", () => {
   const result = (...pairs: readonly Pair[]) =>
     verdictOf({ better: "higher", pairs: rates(...pairs) }).result;
   expect(result([80, 100], [81, 100], [82, 100])).toBe("FAIL");

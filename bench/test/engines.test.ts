@@ -1,5 +1,5 @@
-// The snarkjs engine holds on to the memory of its largest proof, which the pool no longer accounts for once
-// that proof finishes.
+// Checks that the snarkjs engine is shut down after a large proof. Otherwise it would hold on to that proof's
+// memory, which the pool considers free once the proof finishes.
 
 import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
@@ -9,7 +9,7 @@ import { fittedKey } from "../provers/fitted-key.ts";
 
 type Report = { readonly workers: readonly Report[] };
 
-/** The threads that the proving threads have started. */
+/** Counts the snarkjs engine's threads, which are children of the proving threads. */
 const engineThreads = () =>
   (process.report.getReport() as Report).workers.flatMap(({ workers }) => workers).length;
 
@@ -28,8 +28,8 @@ test("snarkjs keeps its engine after a small proof, and frees it after a large o
   }
   await prove(0);
   expect(engineThreads()).toBe(2);
-  // A proof counts as large based on the size of its key, and padding is much cheaper to prove than
-  // constraints.
+  // The key's size determines whether a proof counts as large. Padding makes the key large at a much lower
+  // proving cost than extra constraints would.
   await prove(0.021);
   await expect.poll(engineThreads).toBe(0);
   await prove(0);

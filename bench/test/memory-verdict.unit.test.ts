@@ -20,6 +20,6 @@ test("reports memory that is still held when idle as a leak", () => {
   expect(leaksOf(loaded, usage(30))).toEqual(["heap_mb is 10.0 higher when idle than in the second quarter"]);
 });
 
-test("fails if there are too few samples", () => {
+test("the leak check fails if there are too few samples", () => {
   expect(leaksOf([], usage(20))).not.toEqual([]);
 });

@@ -1,6 +1,6 @@
 /**
- * Checks that the PostgreSQL baseline is a fair comparison: it stores everything that a task queue must, on
- * at least two of three disks.
+ * Checks that the PostgreSQL queue is a fair baseline: it must persist everything that a real task queue
+ * would, on at least two of its three disks.
  */
 
 import { afterAll, beforeAll, expect, test } from "vitest";
@@ -74,7 +74,7 @@ test("a task is leased once, completed once, and keeps its result", async ({ ski
   });
   expect(await http.get(`/api/v1/tasks/${second?.task_id}`)).toMatchObject({ status: "leased", attempt: 1 });
 
-  // After the deadline another worker gets the task, and the first one cannot complete it.
+  // Once the lease expires, another worker gets the task, and the original worker can no longer complete it.
   await query("UPDATE tasks SET leased_until = now() WHERE id = $1", [second?.task_id]);
   const [again] = (await pull("b", 1, 30)).leases;
   expect(again?.task_id).toBe(second?.task_id);
@@ -82,7 +82,7 @@ test("a task is leased once, completed once, and keeps its result", async ({ ski
   await complete(again?.lease_id ?? "");
 });
 
-test("the workload of the benchmark completes every task that it submits", async ({ skip }) => {
+test("the benchmark workload completes every task that it submits", async ({ skip }) => {
   if (missing !== undefined) skip(missing);
   await submitBatch(http, 100)(0);
   const { leases } = await pull("a", 100);

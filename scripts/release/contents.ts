@@ -1,4 +1,4 @@
-/** Selects the files of a release archive. */
+/** Decides which files go into a release archive. */
 import { createHash } from "node:crypto";
 import { globSync, readdirSync, readFileSync, statSync } from "node:fs";
 import { join, relative } from "node:path";
@@ -11,7 +11,7 @@ import { directoryOf, requireLockedInstallation, withDependencies } from "./lock
 /** Maps each file's path to its contents. */
 export type Files = ReadonlyMap<string, Buffer>;
 
-/** Each project has its own names for the architectures. */
+/** The supported architectures, with the names that uname, workerd and bb use for them. */
 export const ARCHITECTURES = {
   x64: { uname: "x86_64", workerd: "linux-64", bb: "amd64-linux" },
   arm64: { uname: "aarch64", workerd: "linux-arm64", bb: "arm64-linux" },
@@ -19,8 +19,8 @@ export const ARCHITECTURES = {
 export type Architecture = keyof typeof ARCHITECTURES;
 
 /**
- * Keep these patterns narrow. Following the guides creates keys and tokens inside a clone, and they must not
- * be shipped.
+ * The repository files to include. Keep these patterns narrow: anyone who follows the guides ends up with
+ * keys and tokens in their clone, and those must never be shipped.
  */
 const OWN_FILES = [
   "{package.json,LICENSE,README.md,CHANGELOG.md,CONTRIBUTING.md,SECURITY.md}",
@@ -30,9 +30,12 @@ const OWN_FILES = [
   "docs/**/*.{md,svg,png}",
   "worker-sim/circuits/**",
 ];
-/** Only the development commands and the build load these. */
+/** Dependencies to leave out of the archive, because only the development commands and the build use them. */
 const NOT_LOADED = ["wrangler", "miniflare", "esbuild", "preact", "@preact/signals"];
-/** Nested packages are added separately. Some packages ship their tests, with tens of megabytes of data. */
+/**
+ * Files to skip when copying a package. Nested packages are added separately, and some packages ship tens of
+ * megabytes of test data.
+ */
 const NOT_NEEDED = /(^|\/)node_modules\/|^(tests?|c\/old)\/|\.(map|d\.[cm]?ts)$/;
 
 function listFiles(directory: string): readonly string[] {
@@ -52,7 +55,7 @@ export async function buildOwnFiles(scratch: string): Promise<Files> {
   return new Map([
     ...copied.map((path) => [path, readFileSync(join(ROOT, path))] as const),
     ...listFiles(dist).map((path) => [join("dist", path), readFileSync(join(dist, path))] as const),
-    // cli/main.ts recognizes this name.
+    // cli/main.ts runs the pool command when it is started under this file name.
     ["cli/troika-pool.js", Buffer.from('import "./troika.js";\n')],
   ]);
 }
@@ -91,18 +94,19 @@ The circuits in worker-sim/circuits use circomlib, which is under the same licen
 }
 
 /**
- * Returns the files of an archive, in their order. The name of the versioned directory contains a hash, so
- * that no other build overwrites the files of a running service. The launchers come last, so that they never
- * point to a partly unpacked version.
+ * Returns an archive's files in the order in which they are unpacked. The version directory's name includes a
+ * content hash, so that unpacking a different build can't overwrite a running service's files. The launchers
+ * come last, so that they never point to a partly unpacked version.
  */
 export function archiveFiles(own: Files, architecture: Architecture, scratch: string): Files {
   const all = new Map([...own, ...thirdPartyFiles(architecture, scratch)]);
   const files = [...all].sort(([a], [b]) => (a < b ? -1 : 1));
-  // cli/install/old-versions.ts takes package.json as the sign that a version is completely unpacked.
+  // Put package.json last, because cli/install/old-versions.ts considers a version fully unpacked once that
+  // file exists.
   files.sort(([a], [b]) => Number(a === "package.json") - Number(b === "package.json"));
   const hash = createHash("sha256");
   for (const [path, content] of files) hash.update(`${path}\0${content.length}\0`).update(content);
-  // cli/install/old-versions.ts recognizes this name.
+  // cli/install/old-versions.ts depends on the format of this directory name.
   const directory = `troika-${manifest.version}-${architecture}-${hash.digest("hex").slice(0, 8)}`;
   const launcher = readFileSync(join(import.meta.dirname, "launcher.sh"), "utf8")
     .replaceAll("@DIRECTORY@", directory)

@@ -1,4 +1,4 @@
-/** Finds the packages of a release archive, in exactly the versions of the lock file. */
+/** Locates the packages to include in a release archive, at the exact versions in the lock file. */
 import { execFileSync } from "node:child_process";
 import { hash } from "node:crypto";
 import { mkdtempSync, readdirSync, readFileSync } from "node:fs";
@@ -16,7 +16,7 @@ interface Locked {
   readonly peerDependenciesMeta?: Readonly<Record<string, { readonly optional?: boolean }>>;
 }
 
-/** The keys are paths such as `node_modules/a/node_modules/b`. */
+/** Reads a lock file's packages, keyed by paths such as `node_modules/a/node_modules/b`. */
 const readLock = (file: string): Readonly<Record<string, Locked>> =>
   JSON.parse(readFileSync(join(ROOT, file), "utf8")).packages;
 
@@ -33,7 +33,7 @@ export function requireLockedInstallation(): void {
       throw new Error(`${path} differs from package-lock.json. Run \`npm ci\` first.`);
 }
 
-/** Returns the path at which Node finds the package `name` from the package at `from`. */
+/** Resolves `name` as Node would if the package at `from` imported it, and returns its path. */
 function resolveLocked(name: string, from: string): string {
   const path = join(from, "node_modules", name);
   if (path in LOCKED) return path;

@@ -56,7 +56,8 @@ test("rejects a truncated zkey, and recognizes a Git LFS pointer", async () => {
 test("recognizes a gzipped key and a single part of a chunked key", async () => {
   const zkey = readFileSync(circuitFiles("mul").zkey);
   await expect(readProvingKey(written(gzipSync(zkey)))).rejects.toThrow("gunzip");
-  // The first section has four bytes, and the second is the header.
+  // Truncate the key after its first section, which holds four bytes, and after its second, which is the
+  // header.
   for (const [sections, end] of [
     [1, 28],
     [2, 40 + zkey.readUInt32LE(32)],
@@ -66,7 +67,7 @@ test("recognizes a gzipped key and a single part of a chunked key", async () => 
   }
 });
 
-test("asks to recompile a calculator from circom 2.0.0, which has no getInputSize", async () => {
+test("tells the user to recompile a calculator built with circom 2.0.0, which lacks getInputSize", async () => {
   const code = readFileSync(circuitFiles("mul").wasm);
   code.write("_", code.indexOf("getInputSize"));
   const error = await loadCalculator(code).catch((error: unknown) => error);
@@ -74,10 +75,10 @@ test("asks to recompile a calculator from circom 2.0.0, which has no getInputSiz
   expect(String(error)).toContain("2.0.3 or later");
 });
 
-describe("the faster exponentiation", () => {
+describe("fast exponentiation", () => {
   const { wasm } = circuitFiles("power");
 
-  test("gives the right power for exponents of every length", async () => {
+  test("computes the correct result for exponents of every length", async () => {
     const { order, calculate } = await calculatorOf(wasm);
     const powers = Array.from({ length: 32 }, (_, bytes) => 256n ** BigInt(bytes));
     for (const exponent of [...powers, ...powers.map((n) => n - 1n), 2n ** 248n + 1n, order - 1n]) {
@@ -96,10 +97,10 @@ describe("the faster exponentiation", () => {
     },
   );
 
-  test("isn't applied to a function that differs by one instruction, or to any other file", () => {
+  test("leaves a file unchanged unless it contains circom's exact exponentiation function", () => {
     const code = readFileSync(wasm);
     const cut = code.subarray(0, 5_000);
-    // These bytes compare the exponent's byte with 128.
+    // Change one instruction: the comparison of an exponent byte with 128.
     code.writeUInt8(0x4b, code.indexOf(Buffer.from("20054180014f", "hex")) + 5);
     for (const other of [code, cut, Buffer.alloc(0), Buffer.alloc(2_000, 0xff)])
       expect(withFastExponentiation(other)).toBe(other);
@@ -132,9 +133,12 @@ describe.each([false, true])("witness calculator (early circom 2: %s)", async (e
     );
   });
 
-  test.each(["m[4],unused", "m[2][2], unused"])("--public %s binds the last signals", (list) => {
-    expect(listedSignals(list, 6, calculator)).toEqual([{ name: "signal_0", count: 1 }, ...inputs]);
-  });
+  test.each(["m[4],unused", "m[2][2], unused"])(
+    "--public %s maps the listed inputs to the last public signals",
+    (list) => {
+      expect(listedSignals(list, 6, calculator)).toEqual([{ name: "signal_0", count: 1 }, ...inputs]);
+    },
+  );
 
   test.each([
     ["unused,m[4]", /in the order m, unused/],

@@ -16,7 +16,7 @@ export const SCHEMES: readonly Scheme[] = [
   { protocol: "fflonk", curve: "bn128" },
 ];
 
-/** The schemes for which a circuit has keys, and the input of its recorded proofs. */
+/** For each test circuit, the schemes that it has keys for and the input used in its recorded proofs. */
 export const CIRCUITS = {
   mul: { schemes: SCHEMES, input: { p: 2, s: 3 } },
   // The PLONK prover of snarkjs fails without a public signal.

@@ -1,5 +1,5 @@
-// `node test/circuits/make.ts [NAME …]` compiles the test circuits, makes new keys for them, and records one
-// proof under each.
+// `node test/circuits/make.ts [NAME …]` compiles the test circuits, generates new keys for them, and records
+// one proof per key.
 
 import { execFileSync } from "node:child_process";
 import { cpSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
@@ -9,7 +9,7 @@ import { fileURLToPath } from "node:url";
 import { curves, fflonk, groth16, plonk, powersOfTau, zKey } from "snarkjs";
 import { CIRCUITS, type CircuitName, circuitFiles, type Scheme } from "./index.ts";
 
-/** `bits` needs 2^10 powers of tau. */
+/** The size of each curve's powers-of-tau setup, as a power of two. The `bits` circuit needs 2^10. */
 const POWERS = { bn128: 10, bls12381: 5 };
 const PROTOCOLS = { groth16, plonk, fflonk };
 const COMPILER = fileURLToPath(new URL("../../node_modules/circom2/cli.js", import.meta.url));
@@ -66,5 +66,5 @@ for (const curve of ["bn128", "bls12381"] as const) {
   }
 }
 rmSync(directory, { recursive: true });
-// The threads of snarkjs would keep the process running.
+// Exit explicitly, because snarkjs's threads would keep the process alive.
 process.exit();

@@ -33,7 +33,7 @@ function bytesOf(value: bigint): Buffer {
 
 export const integers = (...values: number[]): Buffer => Buffer.from(Uint32Array.from(values).buffer);
 
-/** Collects single points into the batches that `buckets` takes. Call `flush` after the last point. */
+/** Buffers points and adds them to `buckets` in batches. Call `flush` after the last point. */
 function batcherOf(buckets: Buckets, size: number) {
   const targets = new Int32Array(BATCH);
   const inbox = buckets.inbox(BATCH);
@@ -148,15 +148,15 @@ export function trapdoorKey(r1cs: Buffer): Buffer {
     g2(B),
     g1(over(combined.slice(publics + 1), DELTA)),
     g1(over(lagrange(2 * domain, 1, 2), DELTA)),
-    // The circuit's hash, and no contributions.
+    // The contributions section: an all-zero circuit hash and a contribution count of zero.
     Buffer.alloc(68),
   ];
   return fileOf("zkey", sections);
 }
 
 /**
- * A `.ptau` file for up to 2^`power` gates. It has only the sections that the setups of PLONK and FFLONK
- * read.
+ * Generates a `.ptau` file for up to 2^`power` gates. It contains only the sections needed for PLONK and
+ * FFLONK setup.
  */
 export function trapdoorPowers(power: number): Buffer {
   const g1 = multiplier(1);

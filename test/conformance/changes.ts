@@ -1,4 +1,4 @@
-/** Every way to change one word of a proof or of its public inputs. */
+/** Generates tampered copies of a proof and its public inputs, each with a single word changed. */
 
 const WORD_DIGITS = 64;
 

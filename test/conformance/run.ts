@@ -1,7 +1,7 @@
 /**
- * `npm run trial -- conformance DIR…`: takes each vector in the folders from registration to a completed
- * task, on the deployed Worker. Then it changes each word of the proof and of its public inputs, and fails if
- * the Worker accepts one or elects a new leader.
+ * `npm run trial -- conformance DIR…` runs the test vectors in the given directories against the production
+ * Worker. For each vector, it registers the circuit and completes a task, then tampers with each word of the
+ * proof and public inputs in turn. It fails if a tampered proof is accepted or a leader election occurs.
  */
 import { resolve } from "node:path";
 import type { CircuitDefinition } from "../../src/api/circuits.ts";
@@ -58,8 +58,9 @@ if (found.length === 0 || found.some((one) => one.vectors.length === 0)) {
   );
   process.exit(2);
 }
-// Verifying doesn't keep the replicas awake. Idle ones have no heartbeats to miss, and start a new term after
-// an eviction.
+// Keep the replicas awake so that the election count is meaningful. Verifying proofs doesn't keep them awake.
+// Idle replicas send no heartbeats, so a stall would go unnoticed, and an eviction would start a new term
+// without any stall.
 const cluster = await startCluster(
   { variables: { SLEEP_AFTER_MS: "0" } },
   new URL("../support/noir-worker.ts", import.meta.url),

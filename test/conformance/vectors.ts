@@ -83,7 +83,7 @@ function program(name: string, made: Fields, expected: Outcome): Vector {
     image_id === undefined
       ? [{ system: "sp1", program_vkey, wrap }, (wrap === "plonk" ? plonkWrap : groth16Wrap).versions]
       : [{ system: "risc0", image_id }, risc0Versions];
-  // A version has to be listed explicitly only if it has a `caution`.
+  // The circuit definition has to list the proof's version only if that version is marked with a `caution`.
   const own = known.find(({ selector }) => String(made.seal ?? made.proof).startsWith(`0x${selector}`));
   const versions = own?.caution === undefined ? undefined : [own.version];
   return {

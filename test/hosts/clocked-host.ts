@@ -25,7 +25,7 @@ function descendantsOf(pid: number): readonly number[] {
 }
 
 export class ClockedHost {
-  /** What the host has printed. */
+  /** The host's combined stdout and stderr. */
   log = "";
   readonly #directory: string;
   readonly #library: string;

@@ -15,8 +15,8 @@ import { buildClockShift, ClockedHost, hasCompiler } from "./clocked-host.ts";
 
 const DAY_S = 86_400;
 /**
- * How soon writes must resume. A host restarts workerd when its clock jumps back; otherwise writes would
- * stall for ten minutes or more.
+ * How soon writes must resume. This relies on each host restarting workerd when its clock jumps back. Without
+ * the restart, writes would stall for ten minutes or more.
  */
 const RESUME_MS = 30_000;
 
@@ -75,7 +75,8 @@ describe.runIf(hasCompiler)("hosts whose clocks jump", () => {
     for (const name of REPLICAS) {
       const own = machineOf(directory, name);
       const settings = readSettings(own);
-      // Clients use plain HTTP, so only the hosts check certificates, which were issued a few seconds ago.
+      // Serve clients over plain HTTP, but keep TLS between the hosts. Their certificates were issued only
+      // seconds ago, and must still be accepted after a clock jump.
       const plain = { ...settings, public: settings.public.replace("https:", "http:") };
       await writeFile(join(own, "host.json"), JSON.stringify(plain));
       hosts.set(name, new ClockedHost(own, library));
@@ -93,7 +94,7 @@ describe.runIf(hasCompiler)("hosts whose clocks jump", () => {
     await rm(directory, { recursive: true });
   });
 
-  test("an idle leader whose clock is eight days ahead deletes nothing, and deadlines work once the clock is fixed", async () => {
+  test("an idle leader's clock jumping eight days ahead neither deletes tasks nor breaks later deadlines", async () => {
     const { tasks } = group.client;
     const leader = host(await leaderElsewhere());
     const { task_id } = await submit(1);
@@ -121,7 +122,7 @@ describe.runIf(hasCompiler)("hosts whose clocks jump", () => {
     follower.setClock(0);
   });
 
-  test("a new leader is elected after all three clocks jump back, and the cluster warns that the log's time is ahead", async () => {
+  test("failover still works after all three clocks jump back", async () => {
     const leader = await leaderElsewhere();
     await write();
     // Use a different offset from the previous test. The launcher polls the clock, so it could miss a quick

@@ -48,7 +48,7 @@ describe.skipIf(browserMissing() !== undefined)("the Cluster view of three hosts
     expect(seen.faults).toEqual([]);
   });
 
-  test("shows when the last backup succeeded, as does the overview", async () => {
+  test("shows the time of the last successful backup", async () => {
     const reported = await fetch(`${cluster.group.url}/api/v1/cluster/backups`, {
       method: "POST",
       headers: { "content-type": "application/json" },
@@ -62,7 +62,7 @@ describe.skipIf(browserMissing() !== undefined)("the Cluster view of three hosts
     }
   });
 
-  test("shows the address of a host that is down, and suggests an invitation", async () => {
+  test("shows the address of a host that is down, and the command to invite a new host", async () => {
     const victim = await cluster.victim();
     await victim.kill();
     const { replica, peers } = victim.settings;

@@ -1,7 +1,7 @@
 /**
- * Runs one cell of the failover matrix on three real hosts, and prints any violated guarantees as JSON.
- * `failover.test.ts` starts this script in a separate network namespace, so that client packets can be
- * dropped too.
+ * Runs one scenario ("cell") of the failover matrix on three real hosts, and prints any violated guarantees
+ * as JSON. `failover.test.ts` starts this script in a separate network namespace, so that client packets can
+ * be dropped too.
  */
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";

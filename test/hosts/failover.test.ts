@@ -38,7 +38,7 @@ beforeAll(async () => {
 });
 afterAll(() => rmSync(directory, { recursive: true }));
 
-test("the selected cells cover every state and every fault", () => {
+test("the selected scenarios cover every cluster state and every fault", () => {
   expect(new Set(CELLS.map(({ state }) => state))).toEqual(new Set(DIMENSIONS.state));
   expect(new Set(CELLS.map(({ fault }) => fault))).toEqual(new Set(DIMENSIONS.fault));
 });

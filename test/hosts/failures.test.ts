@@ -34,8 +34,8 @@ async function survives(
   const load = await startLoad({ url, replicas, routerOf, name, writers: 2, readers: 1, pause_ms: 20 });
   let findings: Findings;
   try {
-    // Each writer resends its tenth event through another host. Wait until that is over, or a frozen host
-    // could block the writer.
+    // Each writer resends its tenth event through another host. Wait for those resends before injecting the
+    // failure, or a writer could hang on a frozen host.
     await eventually("the load runs", async () => load.acknowledged.length > 25, TIMEOUT_MS);
     await failure(leader);
     const failedAt = performance.now();

@@ -1,7 +1,4 @@
-/**
- * `troika serve` on three hosts, one of which has a real disk that becomes full. Mounting the disk needs
- * root.
- */
+/** Runs `troika serve` on three hosts and fills up one host's disk. Mounting that disk requires root. */
 
 import { execFileSync, spawn, spawnSync } from "node:child_process";
 import { once } from "node:events";
@@ -31,7 +28,7 @@ async function write(host: number): Promise<boolean> {
   return response.ok;
 }
 
-test("a replica on a full disk logs it once, backs off, and recovers when space is freed", async (context) => {
+test("a replica whose disk is full logs the error once, and recovers when space is freed", async (context) => {
   const directory = mkdtempSync(join(tmpdir(), "troika-full-"));
   context.onTestFinished(() => rmSync(directory, { recursive: true }));
   const names = [1, 2, 3].flatMap((n) => ["--name", `coordinator-${n}=http://${ADDRESSES}.${n}:23943`]);
@@ -61,7 +58,8 @@ test("a replica on a full disk logs it once, backs off, and recovers when space 
 
   expect(() => writeFileSync(join(disk, "other"), Buffer.alloc(DISK_BYTES))).toThrow("ENOSPC");
   log.length = 0;
-  // The host's router keeps serving, and its requests must not restart the replica either.
+  // Send every other write through the host with the full disk. Its router must keep serving, without
+  // restarting the replica on each request.
   for (let n = 0; n < 40; n++) {
     await eventually("the write is accepted", () => write(n % 2 === 0 ? 1 : 3));
     await sleep(100);

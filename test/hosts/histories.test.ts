@@ -12,8 +12,8 @@ import { ManualHistory } from "./history-manual.ts";
 import { buildForOperator } from "./operator.ts";
 
 /**
- * With these default seeds, which CI uses, each history adds hosts to a single server and replaces that
- * server.
+ * CI uses these default seeds. With them, each sequence grows a single server into a cluster and then
+ * replaces the original server.
  */
 const KINDS = [
   { kind: "installed", begin: InstalledHistory.begin, seed: "2", length: "3" },
@@ -21,7 +21,7 @@ const KINDS = [
 ];
 
 describe.skipIf(!hasS3())(
-  "no accepted task is lost, and a cluster that passes --check meets its guarantees",
+  "random sequences of operator actions lose no tasks and violate no guarantees",
   () => {
     let worker: BuiltWorker;
     let s3: S3Server;

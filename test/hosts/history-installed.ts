@@ -1,4 +1,6 @@
-/** The steps of an operator who uses the installer and invitations. */
+/**
+ * Random operator actions for a cluster that is managed with the installer and invitations. See history.ts.
+ */
 import { cpSync } from "node:fs";
 import { join } from "node:path";
 import { BACKUP_UNIT } from "../../cli/install/backup-job.ts";
@@ -13,7 +15,10 @@ import { ONE, Operator, THREE, TWO } from "./operator.ts";
 const ALL = [ONE, TWO, THREE];
 /** The documented time within which a revoked token stops working. */
 const REVOCATION = { timeout: 40_000 };
-/** Prefixes of the commands and membership changes after which an installation may be interrupted. */
+/**
+ * The points at which a test may interrupt the installer. Each is a prefix of the command or membership
+ * change that it has just finished.
+ */
 const INTERRUPTIONS = ["sync", "systemctl restart", "add", "systemctl enable --now"] as const;
 
 export class InstalledHistory implements History {
@@ -22,9 +27,9 @@ export class InstalledHistory implements History {
   readonly #hosts: InstalledHosts;
   /** Invitations created in advance, for hosts that haven't joined yet. */
   readonly #waiting = new Map<string, Invitation>();
-  /** The invitation with which each member has joined. */
+  /** The invitation that each member used to join. */
   readonly #used = new Map<string, Invitation>();
-  /** Stale invitations, which must not let another machine join. */
+  /** Stale invitations. Joining with one of these must fail on any new machine. */
   readonly #old: Invitation[] = [];
   /** The tokens that were revoked or belong to lost hosts, each with a description. */
   readonly #ended = new Map<string, string>();
@@ -57,7 +62,7 @@ export class InstalledHistory implements History {
     return this.#hosts.names;
   }
 
-  /** The hosts that can fail, one at a time, without making the cluster unavailable. */
+  /** The hosts that the cluster can lose (one at a time) and still remain available. */
   get #spare(): readonly string[] {
     return this.members.length === 3 ? this.members : this.members.filter((name) => name !== ONE);
   }
@@ -136,8 +141,8 @@ export class InstalledHistory implements History {
   }
 
   /**
-   * Simulates the loss of a host. Returns its root token if that remains valid afterward, as the first
-   * server's does.
+   * Simulates the loss of a host. If the host's root token outlives it, which is the case for the original
+   * server, returns that token so that the caller can revoke it.
    */
   async #lose(name: string, keepsTokens = false): Promise<{ name: string; token: string } | undefined> {
     const root = readCredentials(this.#hosts.machine(name).paths.admin);
@@ -156,8 +161,8 @@ export class InstalledHistory implements History {
   }
 
   /**
-   * Joins a new machine, and checks that there are never exactly two voters, wherever the installer is
-   * interrupted.
+   * Adds a new machine to the cluster, sometimes interrupting the installer. Checks that the cluster never
+   * has exactly two voters along the way.
    */
   async #join(first: Invitation): Promise<void> {
     const { operator, members } = this;
@@ -238,13 +243,14 @@ export class InstalledHistory implements History {
 
     const old = random.pick(this.#old.filter((invitation) => invitation.name === name));
     if (old === undefined) return;
-    // Another machine can have the member's address only while the member is off.
+    // If the old invitation has the member's current address, stop the member so that the new machine can use
+    // that address.
     const isOff = old.address === operator.address(name) || random.chance(0.5);
     note(
       `${old === used ? "its own" : "an older one"} on another machine, while it ${isOff ? "is off" : "runs"}`,
     );
     if (isOff) await operator.stop(name);
-    // All the hosts listed in an old invitation may be gone by now.
+    // Accept either error, because all the hosts listed in an old invitation may be gone by now.
     await this.#expectNoEviction(
       old,
       at,
@@ -267,7 +273,8 @@ export class InstalledHistory implements History {
 
     await operator.stop(off);
     const revoking = operator.run("token", name, "--revoke", "--url", operator.url(this.#pick(others)));
-    // The stopped host's variables.json could contain another secret with the same name.
+    // For a token in `TROIKA_TOKENS`, the command tells the operator to rerun it on the stopped host, whose
+    // variables.json could contain another secret with the same name.
     await (inVariable ? operator.expect(revoking).rejects.toThrow(`Run this on ${off}`) : revoking);
     for (const at of others)
       await operator.expect.poll(() => this.#statusAt(at, token), REVOCATION).toBe(401);
@@ -307,7 +314,7 @@ export class InstalledHistory implements History {
     this.#setting.note(`from the backup of ${from}`);
     const [saved, machine] = [hosts.machine(from), hosts.newMachine()];
     await saved.run("systemctl", "restart", BACKUP_UNIT);
-    // A backup includes the tokens of the host that created it.
+    // The backup includes the tokens of the host that created it, so those remain valid after the restore.
     for (const name of this.members) await this.#lose(name, name === from);
     cpSync(saved.disk, machine.disk, { recursive: true });
     await hosts.install(machine, { restore: machine.disk, reuseBucket: true, backupTo: machine.disk });

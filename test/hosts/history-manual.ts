@@ -1,6 +1,6 @@
 /**
- * Random actions of an operator who writes and copies host directories manually. At most one host is without
- * its storage at a time, so a quorum always has the data.
+ * Random operator actions for a cluster whose host directories are written and copied by hand. Only one host
+ * loses its storage at a time, so a quorum always has the data.
  */
 import { rmSync } from "node:fs";
 import { join } from "node:path";
@@ -63,7 +63,7 @@ export class ManualHistory implements History {
     if (this.members.length === 1) await this.#distribute([]);
   }
 
-  /** Writes new files, with new addresses for these hosts, and restarts all hosts with them. */
+  /** Assigns new addresses to the `moving` hosts, then restarts every host with an updated host.json. */
   async #distribute(moving: readonly string[]): Promise<void> {
     const operator = this.operator;
     await operator.stop(...this.members);
@@ -117,8 +117,9 @@ export class ManualHistory implements History {
   }
 
   /**
-   * Checks that the other hosts accept tasks immediately, and that `--check` fails because one address serves
-   * no cluster or a different one.
+   * Checks the cluster after one host has lost its storage or reverted to an old directory. The other hosts
+   * must accept tasks immediately. `--check` must fail, because the affected host now serves either no
+   * cluster or a different one.
    */
   async #goOnWith(others: readonly string[]): Promise<void> {
     const operator = this.operator;

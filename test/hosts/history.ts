@@ -1,6 +1,6 @@
 /**
- * Runs a random sequence of operator actions (a "history"). After each step, it checks the guarantees of a
- * cluster that passes `--check`.
+ * Runs a random sequence of operator actions (a "history"). After each step, it waits for
+ * `troika cluster --check` to pass, then verifies that the cluster meets its guarantees.
  */
 import { randomBytes } from "node:crypto";
 import { readFileSync, writeFileSync } from "node:fs";
@@ -141,7 +141,10 @@ class Checks {
     await expect.poll(() => operator.cluster(members)).not.toContain("different tokens");
   }
 
-  /** Boots a machine that was replaced or removed, unless a member has its address. */
+  /**
+   * Boots a random machine that was replaced or removed. Skips machines whose address a current member has
+   * taken over.
+   */
   async bootFormerHost(random: Random): Promise<FormerHost | undefined> {
     const { operator, members } = this.#history;
     const host = random.pick(
@@ -232,8 +235,8 @@ export async function runHistory(
     await operator.expectWhole(members);
     await checks.files(members);
     await history.check?.();
-    // Restart only one host per step, except at the end, so that later steps also run against long-lived
-    // processes.
+    // Restart only one host per step, so that later steps also run against long-lived processes. After the
+    // last step, restart each host in turn.
     for (const name of left === 1 ? members : [random.pick(members) ?? ONE]) await checks.loss(name);
     if (booted) await operator.kill(booted.directory);
   }

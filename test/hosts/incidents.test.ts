@@ -49,7 +49,8 @@ test.concurrent("a single server whose database was emptied reports the loss, an
   await operator.stop(ONE);
   const storage = operator.path(ONE, "storage");
   for (const file of globSync("**/*.sqlite", { cwd: storage })) truncateSync(join(storage, file));
-  // The second start finds a database again, because the first one stores a new identity.
+  // Start twice. The first start stores a new identity, so the second finds a non-empty database and must
+  // still report the loss.
   for (let start = 0; start < 2; start++) {
     await operator.start(ONE);
     await expect.poll(() => operator.text(ONE, "/readyz"), PATIENT).toContain("storage-lost");
@@ -66,12 +67,12 @@ test.concurrent("a single server whose database was emptied reports the loss, an
   await operator.expectWhole([ONE]);
 });
 
-test.concurrent("an upgraded host writes its joined marker, and its cluster can still shrink and be restored", async (context) => {
+test.concurrent("a host upgraded from a release without the joined marker still detects lost storage, and can be restored", async (context) => {
   const { expect } = context;
   const { operator, readiness } = await grown(context);
   for (const name of OTHERS) await operator.cluster([ONE], "remove", name);
   await operator.stop(...ALL);
-  // Earlier releases wrote no marker.
+  // Simulate an earlier release, which didn't write the `joined` marker.
   rmSync(operator.path(ONE, "joined"), { recursive: true, force: true });
   await operator.start(ONE);
   await operator.expectWhole([ONE]);
@@ -89,7 +90,7 @@ test.concurrent("an upgraded host writes its joined marker, and its cluster can 
   await operator.expectWhole([ONE]);
 });
 
-test.concurrent("the first of two hosts, rebuilt from scratch, checks with the second before bootstrapping", async (context) => {
+test.concurrent("the original host of a two-host cluster consults its peer instead of bootstrapping again after being wiped", async (context) => {
   const { expect } = context;
   const operator = await Operator.found(context, worker, [ONE]);
   await operator.grow([ONE], [TWO]);
@@ -102,10 +103,10 @@ test.concurrent("the first of two hosts, rebuilt from scratch, checks with the s
   await expect.poll(health, PATIENT).toContain("storage lost");
 });
 
-test.concurrent("an accidental second cluster stops serving even if the real one is idle, keeps its data, and can be replaced", async (context) => {
+test.concurrent("an accidentally bootstrapped second cluster stops serving but keeps its data, even if the real cluster is idle", async (context) => {
   const { expect } = context;
   const { operator, useOldDirectory, readiness } = await grown(context);
-  // The second cluster accepts a task while no other host can call it.
+  // Bootstrap a second cluster and give it a task while the other hosts are stopped and can't detect it.
   await operator.stop(...ALL);
   const useFirst = operator.save(operator.path(ONE));
   useOldDirectory(ONE);
@@ -148,7 +149,8 @@ test.concurrent("a host without a quorum neither shuts down a second cluster nor
   await operator.start(ONE);
   await operator.submit(ONE);
   await expect(operator.submit(TWO, 0)).rejects.toThrow(/no leader confirmed|nothing was changed/);
-  // The second cluster itself must refuse, because routers of earlier releases don't check their membership.
+  // The second cluster must reject forwarded requests itself, because routers from earlier releases forward
+  // them without checking membership.
   const status = () => operator.text(TWO, `/replicas/${ONE}/status`);
   await expect.poll(status, PATIENT).toContain("coordinator-1 belongs to a separate cluster");
   await expect.poll(() => operator.log, PATIENT).toMatch(/dropping messages from coordinator-2/);
@@ -179,14 +181,15 @@ test.concurrent("all hosts of an expanded cluster can change their addresses tog
   await operator.expectWhole(ALL);
   const old = operator.address(THREE);
   await operator.move(ALL);
-  // A single host has no quorum. It can still reach its own replica, and logs the addresses that it tries for
-  // the others.
+  // Start just one host, so that there is no quorum. Its router can still reach its own replica, and it logs
+  // the addresses at which it tries to reach its peers.
   await operator.start(TWO);
   await expect.poll(() => operator.log, PATIENT).toContain(`tried ${old}`);
   await operator.text(TWO, "/readyz");
   const saved = join(operator.root, "saved.jsonl");
   await operator.run("export", saved, "--stale", "--url", `${operator.url(TWO)}/replicas/${TWO}`);
-  // Start this host next, so that the leader is one whose recorded address is out of date.
+  // Start coordinator-3 before coordinator-1, so that whichever host wins the election has an outdated
+  // address in the membership.
   await operator.start(THREE);
   const recorded = async () => JSON.parse(await operator.text(TWO, "/api/v1/cluster")).members;
   await expect
@@ -196,7 +199,7 @@ test.concurrent("all hosts of an expanded cluster can change their addresses tog
   await operator.expectWhole(ALL);
 });
 
-test.concurrent("a host moves to a new machine while the old one runs, and the others keep their old files", async (context) => {
+test.concurrent("a host can move to a new machine without stopping the old machine or updating the other hosts' files", async (context) => {
   const { expect } = context;
   const operator = await Operator.found(context, worker, ALL);
   await operator.init([THREE]);
@@ -205,14 +208,14 @@ test.concurrent("a host moves to a new machine while the old one runs, and the o
   await operator.start(NEW);
   const address = operator.address(NEW);
   await operator.cluster([ONE], "add", THREE, "--address", address);
-  // While the new replica is down, the old one with the same name still responds at the address in the other
-  // hosts' files.
+  // While the new machine is down, the old one still responds under the same name, at the address in the
+  // other hosts' files. The cluster must not switch back to that address.
   await operator.stop(NEW);
   await sleep(5_000);
   expect(await operator.text(ONE, "/api/v1/cluster")).toContain(address);
   await operator.start(NEW);
-  // Move leadership away from the old host. The log has no addresses for the initial members, so the new
-  // router would mistake its own replica for a leader with the same name.
+  // Move leadership away from the old machine. The log doesn't record the initial members' addresses, so if
+  // the old coordinator-3 were the leader, the new machine's router would confuse it with its own replica.
   await operator.cluster([ONE], "transfer", ONE);
   await operator.cluster([NEW], "promote", THREE);
   await operator.stop(THREE);
@@ -220,7 +223,7 @@ test.concurrent("a host moves to a new machine while the old one runs, and the o
   await operator.expectWhole([ONE, TWO]);
 });
 
-test.concurrent("a follower whose disk was rolled back is reported with a fix, both in the log and by `cluster`", async (context) => {
+test.concurrent("the log and `troika cluster` both explain how to fix a follower whose disk was rolled back", async (context) => {
   const { expect } = context;
   const { operator } = await grown(context);
   await operator.stop(THREE);

@@ -20,16 +20,16 @@ import { ONE, type Operator, VARIABLES } from "./operator.ts";
 /** The installer sets the peer port to the client port plus this offset. */
 const PEER_OFFSET = 1_000;
 /**
- * `freePort` can allocate only two such port pairs, so we reserve two ranges and assign their ports to
- * clusters round-robin.
+ * Each cluster needs two ports that are `PEER_OFFSET` apart, but `freePort` can allocate only two such pairs.
+ * So we reserve two whole ranges in one call, and assign their ports to clusters round-robin.
  */
 const PORTS = Array.from({ length: 50 }, (_, nth) => nth + 1);
 const portBefore = await freePort(...PORTS, ...PORTS.map((nth) => nth + PEER_OFFSET));
 let clusters = 0;
 
 /**
- * The machine being installed. Membership changes don't run an external command, so the spy below calls the
- * machine's `after` hook for them too.
+ * The machine currently being installed. Its `after` hook normally runs only after external commands.
+ * Membership changes aren't external commands, so the spy below calls the hook for them.
  */
 const installing = new AsyncLocalStorage<FakeMachine>();
 const { change } = ClusterLink.prototype;
@@ -42,7 +42,7 @@ vi.spyOn(ClusterLink.prototype, "change").mockImplementation(async function (thi
 export interface Invitation {
   readonly name: string;
   readonly address: string;
-  /** The inviter's copy, which the operator has not deleted. */
+  /** The invitation directory that the inviting host wrote. The simulated operator never deletes it. */
   readonly folder: string;
 }
 
@@ -78,7 +78,7 @@ export class InstalledHosts {
     return `https://${this.#operator.newIp()}:${this.#port + PEER_OFFSET}`;
   }
 
-  /** The tokens of root's commands and of the backup job. */
+  /** Returns the tokens that root's CLI commands and the backup job use on this host. */
   ownTokens(name: string): readonly string[] {
     const { admin, job } = this.machine(name).paths;
     return [admin, job].map((directory) => readCredentials(directory).token);

@@ -40,7 +40,7 @@ async function restartWith(operator: Operator, name: string, more: Record<string
   await operator.start(name);
 }
 
-test.concurrent("a host can join only with the cluster's bucket, although its URL may differ", async (context) => {
+test.concurrent("a joining host must use the cluster's bucket, but may reach it through a different URL", async (context) => {
   const { expect } = context;
   const [bucket, other] = [await bucketOf(context), await bucketOf(context)];
   const operator = await Operator.found(context, worker, [ONE]);
@@ -95,7 +95,8 @@ test.concurrent("--check fails on every host while the members use different fil
   await restartWith(operator, TWO, bucket.variables);
   await restartWith(operator, THREE, other.variables);
   await expectFailure(/uses a different bucket.*S3_URL/);
-  // No client URLs are advertised, because a pool that switched hosts might not find its task's files.
+  // While the stores differ, the cluster advertises no client URLs, because a pool that switched hosts might
+  // not find its task's files.
   const told = async () =>
     (await operator.client(ONE).cluster.get()).members.map((one) => one.client_urls?.length);
   expect(await told()).toEqual([0, 0, 0]);
@@ -158,7 +159,7 @@ test.concurrent("a single server reports its bucket's outage and recovery", asyn
     .toContain('troika_file_store_up{node="coordinator-1"} 1');
 });
 
-test.concurrent("the status shows the address of a host that is down, and which host responds", async (context) => {
+test.concurrent("the cluster status shows the address of a host that is down, and /health identifies the responding host", async (context) => {
   const { expect } = context;
   const operator = await Operator.found(context, worker, ALL);
   await operator.stop(THREE);
@@ -173,7 +174,7 @@ test.concurrent("the status shows the address of a host that is down, and which 
   for (const name of [ONE, TWO]) expect((await operator.client(name).health()).host).toBe(name);
 });
 
-test.concurrent("a promotion fails for a member that is gone, or has lost its storage", async (context) => {
+test.concurrent("a member can't be promoted if it is down or has lost its storage", async (context) => {
   const { expect } = context;
   const operator = await Operator.found(context, worker, ALL);
   const { cluster } = operator.client(ONE, 0);
@@ -187,7 +188,7 @@ test.concurrent("a promotion fails for a member that is gone, or has lost its st
   await operator.start(THREE);
   expect(await refusal()).toMatch(/coordinator-3 has lost its storage.*cluster add coordinator-3/);
   await operator.cluster([ONE], "add", THREE);
-  // The replacement is lost too, before its promotion.
+  // Lose the replacement's storage too, before it is promoted.
   await operator.stop(THREE);
   operator.lose(THREE, "storage");
   await operator.start(THREE);

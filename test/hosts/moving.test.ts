@@ -1,6 +1,5 @@
 /**
- * A cluster whose replicas share a process moves to three hosts, one replica after the other, while clients
- * write.
+ * Tests migrating a single-process cluster to three hosts, one replica at a time, while clients keep writing.
  */
 
 import { type ChildProcess, spawn } from "node:child_process";
@@ -74,7 +73,9 @@ async function startTogether(url: string, entrance: string): Promise<ChildProces
   return start(join(worker, "together.capnp"));
 }
 
-test("a cluster moves to hosts without an export", { timeout: 240_000 }, async () => {
+test("a single-process cluster can migrate to three hosts without an export", {
+  timeout: 240_000,
+}, async () => {
   const address = async (scheme: string) => `${scheme}://127.0.0.1:${await freePort()}`;
   const peers = Object.fromEntries(
     await Promise.all(REPLICAS.map(async (name) => [name, await address("https")] as const)),
@@ -98,12 +99,13 @@ test("a cluster moves to hosts without an export", { timeout: 240_000 }, async (
   const hosts = new Map<string, ChildProcess>();
   for (const name of REPLICAS) hosts.set(name, await startHost(name));
 
-  // A host serves clients only once it is a member.
+  // Add the first host before starting the load, because a host serves clients only once it is a member.
   await createClient({ url: old }).cluster.add({
     node_id: "coordinator-1",
     address: peers["coordinator-1"] ?? "",
   });
-  // The router of the first host finds the replicas where they are, before and after they have moved.
+  // Send the load to the first host. Its router can reach each replica both before and after that replica
+  // moves.
   const url = routers.get("coordinator-1") ?? "";
   const load = await startLoad({
     ...{ url, replicas: REPLICAS, name: "load" },

@@ -158,7 +158,7 @@ afterAll(async () => {
   rmSync(root, { recursive: true, force: true });
 });
 
-test("with nginx's defaults, smoke receives events but fails the upload and points to client_max_body_size", async () => {
+test("`troika smoke` fails its upload behind a default nginx, and suggests client_max_body_size", async () => {
   await expect(smoke(urls.defaults)).rejects.toMatchObject({
     code: 1,
     stdout: expect.stringContaining("a new event arrived"),
@@ -166,11 +166,11 @@ test("with nginx's defaults, smoke receives events but fails the upload and poin
   });
 });
 
-test("smoke detects a proxy that buffers events", async () => {
+test("`troika smoke` detects a proxy that buffers events", async () => {
   await expect(smoke(urls.buffering)).rejects.toThrow(/^troika: events: .*proxy_buffering off/m);
 });
 
-test("smoke passes with the documented nginx configuration", async () => {
+test("`troika smoke` passes with the documented nginx configuration", async () => {
   expect((await smoke(urls.guide)).stdout).toMatch(/stored, read and deleted\n.* passed /);
 });
 
@@ -180,7 +180,7 @@ test("requests reach every host, whether it has a public certificate or not", as
   await expect.poll(reachOne, { timeout: 20_000 }).toEqual(NAMES);
 });
 
-test("a worker's WebSocket opens", async () => {
+test("a worker's WebSocket works through nginx", async () => {
   const worker = { worker_id: "socket", boot_id: "1", max_concurrent_tasks: 1, circuits: [] };
   await clientAt(urls.guide).workers.register(worker);
   const url = `${urls.guide.replace("https", "wss")}/api/v1/workers/socket/hints?boot_id=1`;
@@ -192,7 +192,7 @@ test("a worker's WebSocket opens", async () => {
   await eventually("the ping is answered", async () => messages.includes("pong"));
 });
 
-test("large results reach long polls and event streams, even while the leader's host is frozen", async () => {
+test("tasks with large results complete through nginx, even while the leader's host is frozen", async () => {
   const client = clientAt(urls.guide);
   await client.circuits.put("large", { system: "external" });
   const run = [
@@ -237,11 +237,11 @@ test("large results reach long polls and event streams, even while the leader's 
 });
 
 // This test comes last, because it leaves the third host without its data.
-test("a host without its data receives no requests, and a lost quorum doesn't mark the others as down", async () => {
+test("nginx avoids a host that has lost its data, but doesn't mark healthy hosts as down when quorum is lost", async () => {
   await stopHost("coordinator-3");
   rmSync(join(machineOf(root, "coordinator-3"), "storage"), { recursive: true });
   await serve("coordinator-3");
-  // nginx streams a body of this size, so it couldn't send it to a second host.
+  // Use a body large enough that nginx streams it, and therefore can't retry it on another host.
   const write = () => send("/events", event("Noted", { text: "x".repeat(50_000) }));
   const read = () => send("/api/v1/tasks");
   async function expectAllServed(): Promise<void> {
@@ -249,7 +249,8 @@ test("a host without its data receives no requests, and a lost quorum doesn't ma
       for (const _ of NAMES) if ((await read()).status !== 200) return false;
       return true;
     });
-    // The writes come first and outlast `fail_timeout`, so they can't rely on a read to find the bad host.
+    // Send only writes first, for longer than `fail_timeout`. This shows that nginx avoids the bad host even
+    // when no failed read has marked it as down.
     for (const request of [write, read])
       for (const until = Date.now() + 5_000; Date.now() < until; await sleep(100))
         expect(await request()).toMatchObject({ status: 200 });
@@ -263,7 +264,8 @@ test("a host without its data receives no requests, and a lost quorum doesn't ma
   });
   for (const _ of NAMES) expect(await send("/livez")).toMatchObject({ status: 200 });
   for (const { status, text } of await Promise.all([write(), write(), read(), read()])) {
-    // The error must be Troika's. A write that timed out at a replica has an unknown outcome.
+    // The error must come from Troika, not nginx. It is a 503, or a 504 if a write timed out at a replica and
+    // its outcome is unknown.
     const { code } = JSON.parse(text);
     expect([status, code]).toEqual([code === "commit-outcome-unknown" ? 504 : 503, expect.any(String)]);
   }

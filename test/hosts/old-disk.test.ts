@@ -21,7 +21,8 @@ test("a host restored from an old disk image receives no forwarded tasks, and fa
   await operator.start(ONE, TWO);
   await operator.expectWhole([TWO]);
   await operator.submit(ONE);
-  // The router may have found the right leader first, so this asks it for the old one by name.
+  // Address the outdated replica by name. Otherwise the router might find the real leader first and never
+  // contact that replica.
   const named = createClient({
     url: `${operator.url(TWO)}/replicas/${ONE}`,
     token: operator.token,
@@ -35,7 +36,8 @@ test("a host restored from an old disk image receives no forwarded tasks, and fa
     )),
   );
   await operator.expectStored([TWO]);
-  // The old host itself must refuse, because routers of earlier releases don't check their membership.
+  // The outdated host must reject forwarded requests itself, because routers from earlier releases forward
+  // them without checking membership.
   const status = () => operator.text(TWO, `/replicas/${ONE}/status`);
   await context.expect.poll(status, { timeout: 30_000 }).toContain("its storage may be an old copy");
   await context.expect(operator.cluster([ONE, TWO], "--check")).rejects.toThrow("different members");

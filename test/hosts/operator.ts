@@ -36,8 +36,8 @@ export function buildForOperator(): Promise<BuiltWorker> {
 }
 
 /**
- * The status of a request with this token, or 0 if nothing listens at `url`. By default, the request needs a
- * quorum.
+ * Sends a request with `token` and returns the HTTP status, or 0 if nothing is listening at `url`. The
+ * default path requires a quorum.
  */
 export async function statusAt(
   url: string,
@@ -85,7 +85,7 @@ export class Operator {
   token = "";
   /** The tasks that the original cluster has accepted. */
   readonly accepted: string[] = [];
-  /** The directories of hosts that an installer has written. */
+  /** The directory of each host that the installer has set up, by host name. */
   readonly installed = new Map<string, string>();
   /** The machines that were replaced or removed, and could boot again. */
   readonly former: FormerHost[] = [];
@@ -144,7 +144,8 @@ export class Operator {
 
   async newToken(...args: readonly string[]): Promise<void> {
     const output = await this.run("token", "ops", ...args, "--file", this.#variables, "--json");
-    // The installer of a concurrent test may print meanwhile.
+    // Use a regex instead of parsing the JSON, because the captured output may include lines from a
+    // concurrent test's installer.
     this.token = /"token": ?"(.+?)"/.exec(output)?.[1] ?? "";
   }
 
@@ -241,7 +242,7 @@ export class Operator {
       child.kill("SIGKILL");
       await closed;
     });
-    // `serve` makes the same two calls.
+    // Start the replica with the same two calls that `troika serve` makes.
     await eventually(`${own.settings.replica} answers`, () =>
       callOwnReplica(own, "/observe", { what: "leadership" }, 10_000),
     );
@@ -320,7 +321,8 @@ export class Operator {
   }
 
   /**
-   * Asserts that these hosts pass `--check`, and that each accepts a new task and stores every accepted one.
+   * Asserts that these hosts pass `--check`, that each accepts a new task, and that each has all the tasks
+   * accepted so far.
    */
   async expectWhole(names: readonly string[]): Promise<void> {
     for (const name of names) this.accepted.push(await this.submit(name));

@@ -66,18 +66,18 @@ const keyOf = (one = "", other = "") => host(one).settings.keys[other] ?? "";
 /** Returns the headers with which coordinator-2's host authenticates. */
 const asTwo = () => ({ [SENDER_HEADER]: TWO ?? "", [KEY_HEADER]: keyOf(TWO, THREE) });
 
-describe("the peer port rejects", () => {
-  test("a caller without a certificate", async () => {
+describe("the peer port", () => {
+  test("rejects a caller without a certificate", async () => {
     await expect(ask("/peer/hello", {}, asTwo())).rejects.toThrow();
   });
 
-  test("a certificate from a different CA", async () => {
+  test("rejects a certificate from a different CA", async () => {
     await ensureCa(scratch, "another");
     await issueCertificate(scratch, join(scratch, "tls"), { replica: TWO ?? "", hostname: "127.0.0.1" });
     await expect(ask("/peer/hello", {}, asTwo(), join(scratch, "tls"))).rejects.toThrow();
   });
 
-  test("a host without its key, or with the name of another host", async () => {
+  test("rejects a host that omits its peer key or claims to be another host", async () => {
     const own = certificatesOf(TWO);
     const { [KEY_HEADER]: key } = asTwo();
     for (const headers of [{}, { [SENDER_HEADER]: TWO ?? "" }, { ...asTwo(), [SENDER_HEADER]: ONE ?? "" }])
@@ -86,12 +86,12 @@ describe("the peer port rejects", () => {
     expect((await ask("/peer/hello", {}, asThree, own)).status).toBe(403);
   });
 
-  test("replica-to-replica messages on the /ask route, which doesn't identify the sender", async () => {
+  test("rejects replica-to-replica messages on the /ask route, which doesn't identify the sender", async () => {
     expect((await ask("/ask/peer/hello", {}, asTwo(), certificatesOf(TWO))).status).toBe(404);
   });
 });
 
-describe("a vote request", () => {
+describe("a vote request from coordinator-2's host", () => {
   const identities = new Map<string, string>();
   let foundingId: string;
   beforeAll(async () => {
@@ -124,7 +124,7 @@ describe("a vote request", () => {
   test.each([
     [ONE, ONE],
     [TWO, ONE],
-  ])("from coordinator-2's host is rejected if the sender is %s and the candidate is %s", async (...from) => {
+  ])("is rejected if the sender is %s and the candidate is %s", async (...from) => {
     const { text: response } = await ask("/peer", voteRequest(...from), asTwo(), certificatesOf(TWO));
     expect(JSON.parse(response)).toMatchObject({
       type: "mismatch",
@@ -132,7 +132,7 @@ describe("a vote request", () => {
     });
   });
 
-  test("from coordinator-2's host is granted for its own replica", async () => {
+  test("is granted if the host's own replica is both sender and candidate", async () => {
     const { text: response } = await ask("/peer", voteRequest(TWO, TWO), asTwo(), certificatesOf(TWO));
     expect(JSON.parse(response)).toMatchObject({ messages: [{ type: "vote-response", granted: true }] });
   });

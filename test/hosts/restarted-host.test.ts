@@ -65,7 +65,7 @@ test("a restarted host learns of a leader elected while it was down, even if the
   });
 });
 
-test("the cluster warns about a host that missed a revocation until its variables.json is updated", async () => {
+test("the cluster warns as long as a host's variables.json still contains a revoked token", async () => {
   const file = join(directory, "variables.json");
   const { token } = JSON.parse((await troika("token", "ops", "operator", "--file", file, "--json")).output);
   const copyTo = (names: readonly string[]) =>

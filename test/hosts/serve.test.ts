@@ -80,7 +80,7 @@ test("a host with a DNS name listens on IPv4 if the kernel has no IPv6", async (
     join(import.meta.dirname, "no-ipv6.c"),
   ]);
   onTestFinished(() => void vi.unstubAllEnvs());
-  // LD_PRELOAD can't contain a path with a space.
+  // LD_PRELOAD doesn't support paths with spaces, so pass the library's directory through LD_LIBRARY_PATH.
   vi.stubEnv("LD_LIBRARY_PATH", directory);
   vi.stubEnv("LD_PRELOAD", "no-ipv6.so");
   const host = serve(directory);
@@ -100,19 +100,23 @@ test("the host exits if workerd repeatedly fails to start", async () => {
   expect(host.errors).toContain("stopped 6 times within a minute");
 });
 
-test.each(["a closed pipe", "a full disk"])("the host serves while its log goes to %s", async (kind) => {
-  const { directory, url } = await newHost("http");
-  const full = openSync("/dev/full", "w");
-  const host = serve(directory, kind === "a full disk" ? full : "pipe");
-  closeSync(full);
-  host.child.stdout?.destroy();
-  host.child.stderr?.destroy();
-  const write = async () =>
-    (await fetch(`${url}/events`, { method: "POST", body: JSON.stringify(event("Noted", {})) })).ok;
-  await eventually("the host serves", async () => host.exit !== undefined || write(), 60_000);
-  // Failed requests are logged. These lines would fill a pipe from workerd that nobody reads.
-  for (let n = 0; n < 150; n++) await (await fetch(`${url}/${"x".repeat(2_000)}`)).arrayBuffer();
-  expect(await write()).toBe(true);
-  host.child.kill();
-  await expect.poll(() => host.exit, PATIENT).toBe(0);
-});
+test.each(["a closed pipe", "a full disk"])(
+  "the host keeps serving when its log output goes to %s",
+  async (kind) => {
+    const { directory, url } = await newHost("http");
+    const full = openSync("/dev/full", "w");
+    const host = serve(directory, kind === "a full disk" ? full : "pipe");
+    closeSync(full);
+    host.child.stdout?.destroy();
+    host.child.stderr?.destroy();
+    const write = async () =>
+      (await fetch(`${url}/events`, { method: "POST", body: JSON.stringify(event("Noted", {})) })).ok;
+    await eventually("the host serves", async () => host.exit !== undefined || write(), 60_000);
+    // Each failed request logs a line. Send enough of them to fill workerd's output pipe, which would block
+    // workerd if `serve` had stopped reading it.
+    for (let n = 0; n < 150; n++) await (await fetch(`${url}/${"x".repeat(2_000)}`)).arrayBuffer();
+    expect(await write()).toBe(true);
+    host.child.kill();
+    await expect.poll(() => host.exit, PATIENT).toBe(0);
+  },
+);

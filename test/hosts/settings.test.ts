@@ -60,7 +60,7 @@ test.concurrent("mismatched settings and pending restarts cause warnings, but --
   await expect.poll(checked, PATIENT).toContain("the variables.json of coordinator-1 is invalid");
 });
 
-test.concurrent("a host expires nothing while its variables.json specifies a longer retention than it is running with", async (context) => {
+test.concurrent("a longer retention in variables.json prevents expiry even before the host restarts", async (context) => {
   const { expect } = context;
   const bucket = await startMemoryBucket();
   context.onTestFinished(bucket.close);
@@ -100,7 +100,7 @@ test.concurrent("a host expires nothing while its variables.json specifies a lon
   await expect.poll(() => operator.submit(ONE).then(events), PATIENT).toBe(1);
 });
 
-test.concurrent("a host-specific token causes no warning, can write under any leader, and works without a quorum", async (context) => {
+test.concurrent("a host-specific token causes no warning, and works even if another host is the leader or quorum is lost", async (context) => {
   const { expect } = context;
   const operator = await Operator.found(context, worker, ALL);
   function addToken(host: string, name: string): void {

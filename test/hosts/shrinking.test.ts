@@ -1,4 +1,4 @@
-/** The manual's steps for turning an installed three-host cluster back into a single server. */
+/** Tests the documented procedure for shrinking an installed three-host cluster to a single server. */
 import { rmSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "vitest";
@@ -7,7 +7,7 @@ import { hasS3, startS3 } from "../support/s3.ts";
 import { InstalledHosts } from "./installed-hosts.ts";
 import { buildForOperator, ONE, Operator, THREE, TWO } from "./operator.ts";
 
-test("the last host of three passes the check after the manual's steps", {
+test("a three-host cluster passes --check after being shrunk to one host as documented", {
   timeout: 300_000,
 }, async (context) => {
   context.skip(!hasS3(), "SeaweedFS is not installed");

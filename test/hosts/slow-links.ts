@@ -1,7 +1,7 @@
 /**
- * `npm run trial -- slow-links [CASE…] [--released NAME,…]`: three hosts, joined by real TCP over delayed and
- * throttled links in network namespaces. The hosts that `--released` names run the last release. It needs
- * root, vde-switch and vde-wirefilter.
+ * `npm run trial -- slow-links [CASE…] [--released NAME,…]` tests three hosts that communicate over real TCP,
+ * on delayed and throttled links between network namespaces. Hosts listed in `--released` run the last
+ * release. Requires root, vde-switch and vde-wirefilter.
  */
 import assert from "node:assert/strict";
 import { execFile } from "node:child_process";

@@ -4,7 +4,7 @@ import { troika } from "../cli/in-process.ts";
 import { startHosts } from "../support/hosts.ts";
 import { startMemoryBucket } from "../support/memory-bucket.ts";
 
-test("smoke identifies a host that uses a different bucket or can't reach its bucket", async () => {
+test("`troika smoke` identifies a host that uses a different bucket or can't reach its bucket", async () => {
   const [shared, own] = await Promise.all([startMemoryBucket(), startMemoryBucket()]);
   const cluster = await startHosts({
     variables: { ...shared.variables, PROFILE: "geo", FILE_PART_KIB: "1" },

@@ -135,7 +135,7 @@ test("a host warns at startup about expired certificates and missing tokens", as
 });
 
 test("hosts init renews an expiring CA, and old copies of the CA still validate the new certificates", async () => {
-  // After a restore, the CA is still named after the previous cluster.
+  // Give the CA a different cluster's name, as happens after a restore.
   const old = await createIdentity({ name: "Troika cluster earlier", days: 20 });
   save(join(hosts, "authority"), "ca", old);
   await troika("hosts", "init", hosts);

@@ -33,7 +33,7 @@ async function expectNamed(cause: string): Promise<void> {
     .toMatch(new RegExp(`coordinator-3.*coordinator-[12].*${cause}`));
 }
 
-test("a host that is down is not blamed for its key or its certificate", async () => {
+test("a host that is simply down isn't reported as having a wrong key or certificate", async () => {
   await three.kill();
   await eventually("another host leads", () => group.client.cluster.transferLeadership(ENTRY));
   await expect(add()).rejects.toThrow(/is not responding to the leader/);

@@ -74,7 +74,7 @@ test("a failed job isn't reported as successful just because another machine has
 test("the job fails with an explanation if it can't save the server's settings", async () => {
   await installServer();
   await captureOutput(() => installBackupJob(machine, place()));
-  // With a `-` before the command, systemd would ignore its failure.
+  // The command must not have a `-` prefix, which would make systemd ignore its failure.
   expect(readFileSync(join(machine.paths.units, "troika-backup.service"), "utf8")).toMatch(
     /^ExecStartPost=\+.*complete-backup/m,
   );
@@ -102,7 +102,7 @@ test("an upgrade warns that only one backup is kept, until --keep has been set",
 });
 
 test.each(["chown", "rename"] as const)(
-  "a generation keeps its server.json on a share that refuses %s",
+  "an earlier backup's server.json is preserved on a network share that doesn't allow %s",
   async (call) => {
     await installServer();
     await captureOutput(() => installBackupJob(machine, place()));

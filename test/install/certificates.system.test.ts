@@ -1,6 +1,6 @@
 /**
- * Publicly trusted certificates and rehearsals, with real hosts and backups. No process trusts the "public"
- * CA.
+ * Tests publicly trusted certificates and restore rehearsals, using real hosts and backups. The "public" CA
+ * is a stand-in that none of the processes trust.
  */
 import { execFile } from "node:child_process";
 import { once } from "node:events";
@@ -21,7 +21,7 @@ import { STEP_MS } from "../support/named-step.ts";
 import { freePort } from "../support/ports.ts";
 import { captureOutput, contentsOf, type FakeMachine, fakeMachine } from "./fake-machine.ts";
 
-/** No host listens at this public name, as if it pointed to a dead machine. */
+/** A public name that no host listens on. It simulates a DNS name that points to a dead machine. */
 const ELSEWHERE = "127.0.0.9";
 const SLOW = { timeout: 3 * STEP_MS };
 const authorities = getCACertificates("default");
@@ -61,7 +61,7 @@ async function sudo({ paths }: FakeMachine, ...args: readonly string[]): Promise
 }
 
 test(
-  "a host's commands and backup reach that host, although its certificate's name points to another",
+  "local commands and backups connect to their own host, even if its certificate's name resolves to another host",
   SLOW,
   async () => {
     const [first, second] = [await newServer("127.0.0.1"), newMachine()];
@@ -71,7 +71,7 @@ test(
     await install(second, { directory: out, backupTo: second.disk });
     const tokens = read(second.paths.variables);
     place(second, await issue("127.0.0.1"));
-    // Release 0.9.0 left such a host with the public name in its credentials.
+    // Simulate release 0.9.0, which wrote the certificate's public name into these credentials as the URL.
     for (const directory of [second.paths.admin, second.paths.job])
       writeFileSync(join(directory, "url"), localUrl);
     await expect(install(second)).rejects.toThrow("doesn't cover 127.0.0.2,");
@@ -83,42 +83,46 @@ test(
   },
 );
 
-test("a failed renewal leaves the server, its commands and its backup working", SLOW, async () => {
-  const server = await newServer(ELSEWHERE);
-  const [current, next] = [await issue(ELSEWHERE), await issue(ELSEWHERE)];
-  // Some editors add a byte order mark and CRLF.
-  place(server, { ...current, key: `\uFEFF${current.key.replaceAll("\n", "\r\n")}` });
-  await install(server);
-  const mistakes: readonly (readonly [Identity, string])[] = [
-    [{ ...next, key: current.key }, "public.key doesn't match"],
-    [
-      { ...next, certificate: next.certificate + issuer.certificate.slice(0, 200) },
-      "public.pem is truncated",
-    ],
-    [{ ...next, certificate: "" }, "public.pem is truncated"],
-    [await issue(ELSEWHERE, Date.UTC(2020, 0)), "expired on 2020"],
-    [await issue("www.example.com"), `doesn't cover ${ELSEWHERE}`],
-    [{ ...next, key: "" }, "public.key isn't"],
-  ];
-  for (const [files, reason] of mistakes) {
-    place(server, files);
-    await expect(install(server)).rejects.toThrow(reason);
-  }
-  rmSync(join(server.paths.host, "tls/public.key"));
-  await expect(install(server)).rejects.toThrow("public.key is missing");
-  expect((await probe(localUrl)).shows(current.certificate)).toBe(true);
-  await backUp(server);
-  expect(JSON.parse(read(server.disk, "server.json")).tls["public.pem"]).toBe(current.certificate);
+test(
+  "a failed certificate renewal doesn't break the server, its CLI commands or its backups",
+  SLOW,
+  async () => {
+    const server = await newServer(ELSEWHERE);
+    const [current, next] = [await issue(ELSEWHERE), await issue(ELSEWHERE)];
+    // Some editors add a byte order mark and CRLF.
+    place(server, { ...current, key: `\uFEFF${current.key.replaceAll("\n", "\r\n")}` });
+    await install(server);
+    const mistakes: readonly (readonly [Identity, string])[] = [
+      [{ ...next, key: current.key }, "public.key doesn't match"],
+      [
+        { ...next, certificate: next.certificate + issuer.certificate.slice(0, 200) },
+        "public.pem is truncated",
+      ],
+      [{ ...next, certificate: "" }, "public.pem is truncated"],
+      [await issue(ELSEWHERE, Date.UTC(2020, 0)), "expired on 2020"],
+      [await issue("www.example.com"), `doesn't cover ${ELSEWHERE}`],
+      [{ ...next, key: "" }, "public.key isn't"],
+    ];
+    for (const [files, reason] of mistakes) {
+      place(server, files);
+      await expect(install(server)).rejects.toThrow(reason);
+    }
+    rmSync(join(server.paths.host, "tls/public.key"));
+    await expect(install(server)).rejects.toThrow("public.key is missing");
+    expect((await probe(localUrl)).shows(current.certificate)).toBe(true);
+    await backUp(server);
+    expect(JSON.parse(read(server.disk, "server.json")).tls["public.pem"]).toBe(current.certificate);
 
-  place(server, next);
-  await expect(install(server, { publicPort: publicPort + 1_000 })).rejects.toThrow("in use");
-  // A reboot can come before the installer.
-  await server.run("systemctl", "restart", "troika.service");
-  await expect
-    .poll(async () => (await probe(localUrl)).shows(next.certificate), { timeout: STEP_MS })
-    .toBe(true);
-  await sudo(server, "tasks");
-});
+    place(server, next);
+    await expect(install(server, { publicPort: publicPort + 1_000 })).rejects.toThrow("in use");
+    // Simulate a reboot after the new certificate is in place but before the installer has been rerun.
+    await server.run("systemctl", "restart", "troika.service");
+    await expect
+      .poll(async () => (await probe(localUrl)).shows(next.certificate), { timeout: STEP_MS })
+      .toBe(true);
+    await sudo(server, "tasks");
+  },
+);
 
 test("root's token isn't sent to another program at the host's address", SLOW, async () => {
   const server = newMachine();
@@ -136,7 +140,7 @@ test("root's token isn't sent to another program at the host's address", SLOW, a
 });
 
 test(
-  "a server with a public certificate is restored before its name points to the new machine",
+  "a server with a public certificate can be restored before its DNS name points to the new machine",
   SLOW,
   async () => {
     const [old, restored, identity] = [await newServer(ELSEWHERE), newMachine(), await issue(ELSEWHERE)];
@@ -156,7 +160,7 @@ test(
 );
 
 test(
-  "a rehearsal passes the check while production runs, and can't use its bucket or backups",
+  "a restore rehearsal runs alongside production, but can't use production's bucket or write to its backups",
   SLOW,
   async () => {
     const [production, spare] = [await newServer("127.0.0.1"), newMachine()];
@@ -181,7 +185,7 @@ test(
     expect(output).toContain(`https://localhost:${publicPort + 1}/dashboard`);
     expect(output).not.toMatch(/TROIKA_URL|--backup-to/);
 
-    // A spare machine may be unable to reach production, so these checks must not depend on that.
+    // Stop production, because these safeguards must work even if the spare machine can't reach it.
     await production.stop("troika.service");
     for (const [machine, options] of [
       [newMachine(), rehearsal],
@@ -198,7 +202,8 @@ test(
     }
     await expect(install(spare, { restore: disk })).rejects.toThrow("is a rehearsal");
     await expect(sudo(spare, "backup", disk)).rejects.toThrow("is a rehearsal");
-    // Production tokens are also valid on the rehearsal server, from any machine.
+    // Production's tokens also work on the rehearsal server, so another machine could try to back it up. That
+    // must fail too.
     const env = { ...credentialVariables(production.paths.job), TROIKA_URL: read(spare.paths.admin, "url") };
     await expect(
       promisify(execFile)(process.execPath, [...LAUNCHER, "backup", disk], { env }),

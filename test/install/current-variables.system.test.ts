@@ -33,7 +33,7 @@ function differenceBeside(...reports: (object | undefined)[][]) {
   );
 }
 
-test.concurrent("a host can't join if only 0.7.0 members respond, because they don't report their retention", async () => {
+test.concurrent("a host can't join if the only responding members run 0.7.0, which doesn't report retention settings", async () => {
   expect(await differenceBeside([OF_0_7_0], [OF_0_7_0], [undefined])).toContain("install this version there");
   expect(await differenceBeside([OF_0_7_0], [equal], [undefined])).toBeUndefined();
 });
@@ -42,7 +42,7 @@ test.concurrent("a host can't join if only a learner responds", async () => {
   expect(await differenceBeside([undefined], [undefined], [equal])).toContain("must confirm");
 });
 
-test.concurrent("a member's mismatch blocks the join until that member reports matching settings", async () => {
+test.concurrent("a host can't join until a member with different settings reports matching ones", async () => {
   expect(await differenceBeside([equal], [longer, undefined])).toContain("2 has a different RETENTION_MS");
   expect(await differenceBeside([equal], [longer, undefined, equal])).toBeUndefined();
 });

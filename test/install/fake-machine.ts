@@ -36,7 +36,7 @@ export interface FakeMachine extends Machine {
   remove(): Promise<void>;
 }
 
-/** A replacement for `troika serve`, which starts and stops the host in a given directory. */
+/** Starts and stops the host in a given directory, in place of `troika serve`. */
 export interface HostRunner {
   start(directory: string): Promise<void>;
   stop(directory: string): Promise<void>;
@@ -133,7 +133,7 @@ export async function captureOutput(action: () => Promise<void>): Promise<string
   }
 }
 
-/** Returns the text of each file under `directory`, and an empty text for each other entry. */
+/** Maps each path under `directory` to its contents, or to an empty string if it isn't a regular file. */
 export function contentsOf(directory: string): Readonly<Record<string, string>> {
   const read = (path: string) =>
     statSync(path, { throwIfNoEntry: false })?.isFile() ? readFileSync(path, "latin1") : "";

@@ -97,7 +97,9 @@ describe.skipIf(!hasS3())("three hosts", async () => {
     }
   }
 
-  test("hosts join, are replaced, and are restored", { timeout: 13 * STEP_MS }, async () => {
+  test("hosts can join a cluster, be replaced, and be restored from a backup", {
+    timeout: 13 * STEP_MS,
+  }, async () => {
     await step(
       "one command moves a server's files to a bucket, and a failed move leaves the server as it was",
       async () => {
@@ -216,7 +218,7 @@ describe.skipIf(!hasS3())("three hosts", async () => {
         expectRefusal(fourth, { directory, dryRun: true }, "different tokens").then(() => true),
       );
       await expect(install(third)).rejects.toThrow("different tokens. Copy");
-      // A running host would still accept the revoked token.
+      // The installer must not leave the host running, because it would still accept the revoked token.
       await expect(probe(read(third.paths.admin, "url"))).rejects.toThrow("ECONNREFUSED");
       writeFileSync(third.paths.variables, read(second.paths.variables));
     });
@@ -226,8 +228,8 @@ describe.skipIf(!hasS3())("three hosts", async () => {
       await second.stop(UNIT);
       await expect(install(third, { directory })).rejects.toThrow(`${TWO} is not responding`);
       expect((await clientAt(first).cluster.get()).voters).toBe(1);
-      // `token --file` suggests copying this file between hosts. That must not let a host's own tokens
-      // outlive it.
+      // `token --file` suggests copying variables.json between hosts. The installer must drop the source
+      // host's own tokens from such a copy, or they would stay valid after that host is gone.
       writeFileSync(second.paths.variables, read(third.paths.variables));
       await install(second);
       expect(read(second.paths.variables).match(/[\w-]+-coordinator-\d/g)).toEqual([
@@ -240,8 +242,8 @@ describe.skipIf(!hasS3())("three hosts", async () => {
       const checking = vi.spyOn(Eviction.prototype, "check");
       const spy = vi.spyOn(HostLink.prototype, "observe");
       onTestFinished(() => void vi.restoreAllMocks());
-      // `check` runs before each comparison of the settings, so this changes them between the first
-      // comparison and the second.
+      // The installer calls `check` before each comparison of the settings. Hook into it to change the
+      // settings between the first comparison and the second.
       let checks = 0;
       checking.mockImplementation(function (this: Eviction, own) {
         const shorter = current.replace('"S3_URL"', '"RETENTION_MS": "60000", "S3_URL"');

@@ -211,7 +211,7 @@ test.each(["both have", "a proxy has"])(
       for (const type of ["key", "pem"]) rmSync(join(machine.paths.host, `tls/public.${type}`));
     await markRestored([url]);
     const plan = () => planInstallation(machine.root, { backupTo: machine.disk });
-    // While this server is down, anything that responds must be another one.
+    // The restored server isn't running yet, so whatever responds at the old URL must be a different server.
     await expect(plan()).rejects.toThrow("still responds");
     const own = createServer({ key, cert }, (_, response) => response.end(health("new")));
     await once(own.listen(Number(new URL(read(machine.paths.admin, "url")).port), "127.0.0.1"), "listening");
@@ -239,7 +239,8 @@ test("a backup on the host's disk leaves enough space for the Raft log", async (
     syncBuiltinESMExports();
   });
   const last = read(machine.disk, "backup.jsonl");
-  // With the first value, the export doesn't fit. With the second, its file doesn't.
+  // With 1 MB free, there is no space for the export. With 2 MB, the export fits but the file that it lists
+  // doesn't.
   for (disk.bavail of [1e6, 2e6])
     await expect(troika("backup", machine.disk, "--url", url)).rejects.toThrow(
       "disk space that the host needs",
@@ -247,7 +248,7 @@ test("a backup on the host's disk leaves enough space for the Raft log", async (
   expect(read(machine.disk, "backup.jsonl")).toBe(last);
 });
 
-test("an installation is blocked by another installation, but not by a lock that any user can take", async () => {
+test("the installer's lock blocks a concurrent installation, but an unprivileged user's lock doesn't", async () => {
   onTestFinished(await lockOneOf([`install-${machine.root.slice(-64)}`], new AbortController().signal));
   const second = () => expect(perform(machine, [])).rejects.toThrow("Another installation");
   await captureOutput(() => perform(machine, [["First", second]]));
@@ -282,7 +283,7 @@ test("an export ID can't be used to write outside the backup directory", async (
   expect(existsSync(join(machine.disk, "../x"))).toBe(false);
 });
 
-test("files from failed backups are cleaned up, and those of the last backup are kept", async () => {
+test("files left over from failed backups are deleted, but the last successful backup's files are kept", async () => {
   const [last, leftover, next] = [randomUUID(), randomUUID(), randomUUID()];
   for (const id of [last, leftover]) {
     mkdirSync(join(machine.disk, "files", id), { recursive: true });

@@ -30,7 +30,7 @@ beforeEach(() => {
 });
 afterEach(() => rmSync(root, { recursive: true }));
 
-test("an unused version is deleted, but the copied Node, unrelated directories and symlink targets are kept", async () => {
+test("an unused version is deleted without affecting unrelated directories or symlink targets", async () => {
   const others = ["troika", "troika-0.8.0", `${OLD}.saved`, "node_modules"];
   for (const name of others) write(`usr/local/lib/${name}/package.json`);
   write("data/package.json");

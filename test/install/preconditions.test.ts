@@ -28,7 +28,7 @@ afterEach(() => machine.remove());
 
 const at = (path: string) => join(machine.root, path);
 
-/** Returns the output or the error of an installation that must change nothing. */
+/** Runs the installer and asserts that it changed nothing. Returns its output or error message. */
 async function withoutChange(options: InstallOptions): Promise<string> {
   const before = contentsOf(machine.root);
   const all = { publicName: ["localhost"], publicPort: await freePort(1_000), ...options };
@@ -37,7 +37,7 @@ async function withoutChange(options: InstallOptions): Promise<string> {
   return said;
 }
 
-test("the installer explains what to do without root, without systemd, or with a per-user Node", () => {
+test("the installer gives a helpful error if it isn't root, systemd is missing, or Node is installed per user", () => {
   const facts = { uid: 0, hasSystemd: true, execPath: "/bin/sh", installation: "/usr" };
   expect(() => requireInstallable({ ...facts, uid: 1_000 })).toThrow("with sudo");
   expect(() => requireInstallable({ ...facts, hasSystemd: false })).toThrow("your own service manager");
@@ -55,7 +55,7 @@ test("services use a Node path that survives Node upgrades", () => {
   expect(stableNodePath("/usr/bin/node-24")).toBe("/usr/bin/node-24");
 });
 
-test("a host's certificate stays within Apple's 825-day limit, counting its last second", async () => {
+test("a host certificate's validity period doesn't exceed Apple's 825-day limit by even one second", async () => {
   await troika("hosts", "init", at("hosts"), "--name", "coordinator-1=https://127.0.0.1:9443");
   const { validFromDate, validToDate } = new X509Certificate(
     readFileSync(at("hosts/coordinator-1/tls/host.pem")),
@@ -95,7 +95,7 @@ test("a restore needs a backup with the server's settings", async () => {
   expect(await withoutChange({ restore: machine.disk })).toContain("troika import");
 });
 
-test("no new cluster is created over data, or while the server's disk is missing", async () => {
+test("the installer won't create a new cluster over existing data, or while the server's disk is unmounted", async () => {
   const { host, hosts } = machine.paths;
   mkdirSync(join(host, "storage"), { recursive: true });
   expect(await withoutChange({})).toContain("contains data or tokens");
@@ -110,7 +110,7 @@ test.each(["", "https://a.example", "a.example:8443", "a.example/b", "a b", "a,b
   },
 );
 
-test("a host behind NAT listens on its own addresses, and its certificate and credentials have the public one", async () => {
+test("a host behind NAT listens on all interfaces, but uses its public address in certificates and credentials", async () => {
   const [hosts, host, out] = [at("hosts"), at("hosts/coordinator-1"), at("gpu-1")];
   const init = [
     "hosts",
@@ -191,7 +191,7 @@ test("under SELinux, the programs are labeled before a service starts", async ()
   expect(machine.visible).toContain(`restorecon -R ${INSTALLATION}`);
 });
 
-test("the installer rejects a link at the host's directory that the service couldn't follow", async () => {
+test("the installer rejects a symlinked host directory whose target the service can't access", async () => {
   mkdirSync(dirname(machine.paths.host), { recursive: true });
   symlinkSync(at("private/troika"), machine.paths.host);
   expect(await withoutChange({})).toContain("Mount its disk");
@@ -204,6 +204,6 @@ test("the pool suggests --install if it is given a token directory", async () =>
   await expect(troika("pool", machine.root)).rejects.toThrow(`--install '${machine.root}'`);
 });
 
-test("a DNS name in place of the directory suggests --public-name", async () => {
+test("the installer suggests --public-name if it is given a DNS name instead of a directory", async () => {
   expect(await withoutChange({ directory: "queue.example.com" })).toContain("--public-name");
 });

@@ -30,7 +30,7 @@ import { freePort } from "../support/ports.ts";
 
 const SERVICE = 987;
 
-describe.runIf(process.getuid?.() === 0)("running as root", () => {
+describe.runIf(process.getuid?.() === 0)("the CLI running as root", () => {
   let cwd: string;
   const at = (path: string) => join(cwd, path);
   const troika = (line: string, env: NodeJS.ProcessEnv = {}) =>
@@ -69,7 +69,7 @@ describe.runIf(process.getuid?.() === 0)("running as root", () => {
   });
 
   test.each(["serve service", "backup service --state private"])(
-    "refuses `%s`, and suggests running it as the service",
+    "refuses to run `%s`, and suggests running it as the service user",
     (line) => {
       const { stderr } = troika(line, { SUDO_UID: "1234" });
       expect(stderr).toContain(`sudo -u '#${SERVICE}'`);

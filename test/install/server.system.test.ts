@@ -53,7 +53,9 @@ async function prove(): Promise<string> {
   return (await client.tasks.wait(task_id)).status;
 }
 
-test("a server is installed, upgraded, restored and extended", { timeout: 12 * STEP_MS }, async () => {
+test("a single server can be installed, upgraded, restored and expanded to two hosts", {
+  timeout: 12 * STEP_MS,
+}, async () => {
   await step(
     "a repeated command completes an interrupted installation, with TLS, a token, files and a backup",
     async () => {
@@ -115,7 +117,8 @@ test("a server is installed, upgraded, restored and extended", { timeout: 12 * S
       );
       expect(output).toContain(`The pool can reach the cluster at ${read(directory, "url").trim()}`);
       expect(output).toContain("has accepted the pool gpu-1-");
-      // The installer waits only five seconds for a connected pool to register.
+      // Poll, because the installer waits only five seconds for a connected pool to register, and may return
+      // before it has.
       await expect
         .poll(async () => JSON.stringify(await client.workers.list()), { timeout: 60_000 })
         .toContain('"gpu":"a 100"');
@@ -129,7 +132,8 @@ test("a server is installed, upgraded, restored and extended", { timeout: 12 * S
         "outside /tmp",
       );
       expect(read(prover.root, "etc/systemd/system/troika-pool.service")).toContain("\nPrivateTmp=yes\n");
-      // The pool may reach its cluster only at learned addresses, so the installer sends nothing itself.
+      // On a reinstall, the installer must not contact the cluster itself. The configured URL may be dead,
+      // with the pool connecting through addresses that it has learned since.
       const sent = vi.spyOn(globalThis, "fetch");
       await captureOutput(() => installPool(prover, prover.paths.pool, {}));
       expect(sent).not.toHaveBeenCalled();
@@ -228,7 +232,8 @@ test("a server is installed, upgraded, restored and extended", { timeout: 12 * S
       await expect(install(successor, { restore: disk })).rejects.toThrow(`${fileId} is missing`);
       expect(contentsOf(successor.root)).toEqual(before);
 
-      // Only the cluster can tell that this line is invalid.
+      // Corrupt the export in a way that passes the installer's checks, so that the cluster rejects it during
+      // the import.
       rmSync(join(disk, "backup.manifest.json"));
       writeFileSync(join(disk, "backup.jsonl"), read(disk, "backup.jsonl").replace('"v":1', '"v":0'));
       await expect(install(successor, { restore: disk })).rejects.toThrow("is not accepting clients yet");

@@ -8,7 +8,7 @@ import { AUTOMATIC_RULES } from "../../src/state-machine/rules.ts";
 import { freePort } from "../support/ports.ts";
 import { captureOutput, fakeMachine } from "./fake-machine.ts";
 
-test("the installer reminds the operator to finalize an upgrade, but not a new cluster", async () => {
+test("the installer suggests `cluster finalize` after an upgrade, but not after a fresh installation", async () => {
   const server = fakeMachine();
   onTestFinished(() => server.remove());
   const options = { publicName: ["localhost"], publicPort: await freePort(1_000) };

@@ -49,7 +49,7 @@ async function startCluster(state: string, env: NodeJS.ProcessEnv, ...flags: rea
   return { client: createClient({ url: `http://127.0.0.1:${port}` }), stop };
 }
 
-test("start, circuits add, submit, a prover command and backup work on a simulated Mac", LONG, async () => {
+test("the main CLI commands work on a simulated Mac", LONG, async () => {
   const cwd = temporaryDirectory();
   const env = {
     ...process.env,
@@ -97,7 +97,7 @@ test.runIf(hasCompiler)(
   },
 );
 
-test("on native Windows, start recommends WSL", async () => {
+test("`troika start` recommends WSL when run on native Windows", async () => {
   // Load the libraries before faking the platform, because they need to see the real one.
   await import("../../cli/local-cluster/start.ts");
   const flags = ["--state", temporaryDirectory(), "--port", String(await freeClusterPort())];

@@ -1,7 +1,7 @@
 /**
- * Raft and the state machine are pure: they import neither each other nor anything of Cloudflare or a
- * runtime, and get time and randomness only as arguments. This test reads their source;
- * `runtimes.browser.test.ts` checks that the same run gives the same transcript in every runtime.
+ * Checks that Raft and the state machine are pure. They must not import each other or any Cloudflare or
+ * runtime API, and may receive time and randomness only as arguments. This test inspects their source code,
+ * while `runtimes.browser.test.ts` checks that a simulation produces the same transcript in every runtime.
  */
 import { readdirSync, readFileSync } from "node:fs";
 import { posix } from "node:path";
@@ -40,7 +40,7 @@ function foreignImports(source: string, file: string): readonly string[] {
   );
 }
 
-test("the patterns find forbidden calls", () => {
+test("the purity checks detect forbidden calls and imports", () => {
   expect(impurities("const a: number = Date.now() + new Date().getTime() + Math.random();")).toHaveLength(3);
   expect(impurities("globalThis.setTimeout(() => {}, 1); // performance.now")).toHaveLength(2);
   expect(impurities("/** Date.now is for others. */ const at = new Date(now).toISOString();")).toEqual([]);

@@ -13,7 +13,7 @@ const SEEDS = 20;
 
 const inNode = hashesOf(SEEDS);
 
-test("simulated groups give a different transcript for each seed", () => {
+test("the Raft simulation produces a different transcript for each seed", () => {
   expect(new Set(inNode).size).toBe(SEEDS);
 });
 

@@ -1,6 +1,7 @@
 /**
  * Preload this to make Troika believe that it runs on macOS: `process.platform` is "darwin", and /proc and
- * /sys don't exist. Node and the libraries still see the real platform, because they choose binaries by it.
+ * /sys don't exist. Node and the libraries still see the real platform, because they use it to select their
+ * native binaries.
  */
 import fs from "node:fs";
 import { syncBuiltinESMExports } from "node:module";

@@ -10,7 +10,7 @@ import { REPLICAS } from "../support/cluster-controller.ts";
 import { type Load, startLoad } from "../support/load/load.ts";
 import { Scripts } from "./scripts.ts";
 
-/** Each deployment starts many processes. */
+/** A long timeout, because each deployment starts many processes. */
 const LONG = { timeout: 480_000 };
 const APART = { "coordinator-1": "REPLICA", "coordinator-2": "REPLICA_2", "coordinator-3": "REPLICA_3" };
 
@@ -53,31 +53,25 @@ async function expectNothingLost(load: Load): Promise<void> {
   expect(Math.min(events, operations, tasks)).toBeGreaterThan(0);
 }
 
-test(
-  "three scripts are created, and then deployed one after the other while clients write",
-  LONG,
-  async () => {
-    await run("--rolling", "--first");
-    const client = createClient({ url: scripts.url });
-    await eventually("the group is founded", () => client.ready().catch(() => false), 60_000);
-    expect(await addresses()).toEqual(APART);
+test("a rolling deployment of three Worker scripts loses no writes", LONG, async () => {
+  await run("--rolling", "--first");
+  const client = createClient({ url: scripts.url });
+  await eventually("the group is founded", () => client.ready().catch(() => false), 60_000);
+  expect(await addresses()).toEqual(APART);
 
-    const load = await startedLoad();
-    await run("--rolling");
-    await expectNothingLost(load);
-    const deployments = await Promise.all(
-      REPLICAS.map(async (name) => (await client.status(name)).deployment),
-    );
-    expect(deployments[0]).toMatch(/^[0-9a-f-]{36}$/);
-    expect(new Set(deployments).size).toBe(1);
-    expect(said.some((line) => line.endsWith("is now the leader"))).toBe(true);
+  const load = await startedLoad();
+  await run("--rolling");
+  await expectNothingLost(load);
+  const deployments = await Promise.all(REPLICAS.map(async (name) => (await client.status(name)).deployment));
+  expect(deployments[0]).toMatch(/^[0-9a-f-]{36}$/);
+  expect(new Set(deployments).size).toBe(1);
+  expect(said.some((line) => line.endsWith("is now the leader"))).toBe(true);
 
-    await expect(run()).rejects.toThrow("add --rolling");
-    await expect(run("--skip-version-check")).rejects.toThrow("add --rolling");
-  },
-);
+  await expect(run()).rejects.toThrow("add --rolling");
+  await expect(run("--skip-version-check")).rejects.toThrow("add --rolling");
+});
 
-test("replicas move from one script to three while clients write", LONG, async () => {
+test("moving the replicas from one Worker script to three loses no writes", LONG, async () => {
   await run("--skip-version-check");
   const client = createClient({ url: scripts.url });
   await eventually("the group is founded", () => client.ready().catch(() => false), 60_000);

@@ -28,8 +28,8 @@ const REBOOT = 133;
 const MACHINES_MAX = 20;
 
 /**
- * Unpacks a release archive, or installs npm packages along with Node. A mount replaces the packages as
- * `npm install -g` would: at the same path, and under running services.
+ * A script that unpacks a release archive, or installs npm packages along with Node. It bind-mounts the
+ * packages to mimic `npm install -g`, which replaces them in place while services are still running.
  */
 const USE_PACKAGES = `#!/bin/sh -e
 test -d "/opt/packages/$1/lib"

@@ -31,7 +31,7 @@ export function run(cwd: string, program: string, ...args: readonly string[]): s
   return execFileSync(program, args, { cwd, encoding: "utf8", stdio: ["ignore", "pipe", "inherit"] });
 }
 
-/** Returns a hash of the checkout's files from which the packages are built. */
+/** Returns a hash of the source files that the packages are built from. */
 function sourcesHash(): string {
   const list = [
     "ls-files",

@@ -1,10 +1,13 @@
-// Runs in the guest. Waits until Prometheus reports exactly the replicas in the arguments as down, and
-// nothing else.
+// Runs on a trial machine. Waits until Prometheus reports the replicas named on the command line as down,
+// with no other alerts.
 import assert from "node:assert/strict";
 import { setTimeout as sleep } from "node:timers/promises";
 
 const TIMEOUT_MS = 180_000;
-/** These alerts average over five minutes, so they are briefly pending after a failover on a busy machine. */
+/**
+ * Alerts that are allowed to be pending. They average over five minutes, so a failover on a busy machine
+ * briefly puts them in that state.
+ */
 const RATES = "TroikaCommitSlow|TroikaServerErrors|TroikaOperationsFail";
 const [down, startedAt] = [process.argv.slice(2), Date.now()];
 

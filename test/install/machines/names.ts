@@ -1,6 +1,6 @@
 /**
- * A pool in a separate network and a client keep one `TROIKA_URL` through growth, a replacement and a
- * restore. Only DNS changes.
+ * Checks that a client and a pool on a separate network can keep the same `TROIKA_URL` while the cluster
+ * grows, replaces a host and is restored. Only the DNS records change.
  */
 import { on, type Story } from "./story.ts";
 import { add, storeAndWorkplace } from "./three-hosts.ts";

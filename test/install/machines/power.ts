@@ -52,17 +52,19 @@ async function createDisks(): Promise<void> {
 }
 
 /**
- * Boots the VM and runs one function of `guest.sh`. The VM is killed once it has acknowledged enough uploads,
- * which are recorded for the next boot to check.
+ * Boots the VM and runs one function from `guest.sh`. Kills the VM once the server has acknowledged enough
+ * uploads, and records those uploads so that the next boot can check them.
  */
 async function boot(kernel: string, stage: string): Promise<void> {
   console.log(`== ${stage}`);
-  // A kill loses the guest's cache, but never this machine's, so qemu need not sync the images.
+  // `cache=unsafe` is fine here. Killing QEMU discards the guest's page cache but not this machine's, so the
+  // disk images don't need to be synced.
   const disks = ["system", "confirmed"].map(
     (name, at) =>
       `-drive file=${name}.img,if=none,id=${name},format=raw,cache=unsafe -device nvme-ns,drive=${name},nsid=${at + 1}`,
   );
-  // With -icount, the guest's clock follows its instructions, so nothing times out on a busy machine.
+  // With -icount, the guest's clock advances by instruction count instead of real time, so nothing times out
+  // on a busy machine.
   const flags = `-accel tcg -icount shift=0,sleep=off -cpu Westmere -m 3G -nic none -display none -monitor none -serial stdio -no-reboot -device nvme,serial=1 ${disks.join(" ")}`;
   const line = `root=/dev/nvme0n1 rw rootwait console=ttyS0 quiet panic=-1 mitigations=off nvme_core.io_timeout=4000 init=/lib/systemd/systemd systemd.mask=serial-getty@ttyS0.service systemd.mask=e2scrub_reap.service systemd.wants=trial.service systemd.setenv=STAGE=${stage}`;
   const qemu = spawn("qemu-system-x86_64", [...flags.split(" "), "-kernel", kernel, "-append", line], {

@@ -1,6 +1,7 @@
 /**
  * Applies all of the manual's production recipes to the same three hosts: DNS names, public certificates,
- * Prometheus, separate tenants, a sealed pool, backups and nginx. The machines have the manual's addresses.
+ * Prometheus, separate tenants, a pool for sealed tasks, backups and nginx. The machines use the same IP
+ * addresses as the manual's examples.
  */
 import { commandsOf, examplesOf } from "../../docs/examples.ts";
 import type { Container } from "./containers.ts";
@@ -60,7 +61,7 @@ export const production: Story = async (fresh) => {
   const invite = command("hosts", "invite coordinator-2");
   await join(first, invite, 2, second);
   await join(first, invite.replaceAll("2", "3"), 3, third);
-  // The names are swapped, because nothing may depend on their order.
+  // Swap the second and third hosts' DNS names, to check that nothing depends on their order.
   for (const [host, name] of [
     [second, "3"],
     [third, "2"],

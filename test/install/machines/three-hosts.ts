@@ -15,7 +15,8 @@ export async function storeAndWorkplace(
 }
 
 /**
- * Invites `machine` as the coordinator with this number, and installs it. The installer must print `says`.
+ * Invites `machine` to join as `coordinator-<nth>`, and runs the installer on it. The installer's output must
+ * contain `says`.
  */
 export async function add(inviter: Container, nth: number, machine: Container, says: string): Promise<void> {
   await on(inviter, "invite", `${nth}`, machine.name);
@@ -39,7 +40,8 @@ async function check(
 }
 
 /**
- * One server grows to three hosts, loses and replaces the first, revokes a token, upgrades, and is restored.
+ * Grows a single server to three hosts, loses and replaces the original server, revokes a token, upgrades the
+ * hosts, and finally restores the cluster from a backup.
  */
 export const hosts: Story = async (fresh) => {
   const [store, workplace] = await storeAndWorkplace(fresh);

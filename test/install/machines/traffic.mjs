@@ -24,8 +24,8 @@ function client() {
 }
 
 /**
- * Submits a task, and returns its ID, its circuit and a value that its result must contain. `block` does the
- * same with a file.
+ * Submits a `mul` task, and returns its ID, its circuit and a value that its result must contain. `block`
+ * does the same for a task with an input file.
  */
 async function product() {
   const p = `${randomInt(2 ** 40)}`;

@@ -20,7 +20,7 @@ const { values } = parseArgs({
 });
 
 const STORIES: Readonly<Record<string, Story>> = {
-  /** A server is installed, reboots, crashes, and is restored on another machine. */
+  /** Installs a server, reboots it, crashes it, and restores it on another machine. */
   async server(fresh) {
     const first = await fresh();
     await on(first, "first_day");
@@ -37,8 +37,8 @@ const STORIES: Readonly<Record<string, Story>> = {
   },
 
   /**
-   * A job that cannot save the server's settings fails. Another machine gets a backup job of its own, and
-   * reboots.
+   * Checks that the backup job fails if it can't save the server's settings. Then installs a backup job on a
+   * second machine, and checks it after a reboot.
    */
   async backup(fresh) {
     const [server, other] = await Promise.all([fresh(), fresh()]);
@@ -50,8 +50,8 @@ const STORIES: Readonly<Record<string, Story>> = {
   },
 
   /**
-   * npm installs the last release, with each prefix. Its server, backup and pool move to the archive, reboot,
-   * and are rolled back.
+   * Installs the last release with npm, once under /usr/local and once under /usr. Upgrades the server,
+   * backup job and pool to the release archive, reboots, and then rolls them back.
    */
   async upgrade(fresh) {
     for (const prefix of ["/usr/local", "/usr"]) {
@@ -69,8 +69,8 @@ const STORIES: Readonly<Record<string, Story>> = {
   },
 
   /**
-   * The npm package is installed on a machine with Node from snap, no CA bundle, and an address that comes up
-   * late.
+   * Installs the npm package on a machine that gets Node from snap, has no CA bundle, and is assigned its IP
+   * address late during boot.
    */
   async unusual(fresh) {
     const machine = await fresh();

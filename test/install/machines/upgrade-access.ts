@@ -1,6 +1,6 @@
 /**
- * Upgrades 0.7.0 hosts and the last release's hosts one at a time, and rolls the latter back. After each
- * step, every token must work exactly where it did before.
+ * Performs rolling upgrades from 0.7.0 and from the last release, and also rolls back to the last release.
+ * After each step, every token must work on exactly the same hosts as before.
  */
 import { on, type Story } from "./story.ts";
 

@@ -106,7 +106,7 @@ export const finalizing: readonly Mutation[] = [
     after: "await (",
     killer: test(
       "test/install/unfinalized.system.test.ts",
-      "the installer reminds the operator to finalize an upgrade, but not a new cluster",
+      "the installer suggests `cluster finalize` after an upgrade, but not after a fresh installation",
     ),
   },
 ];

@@ -11,15 +11,15 @@ const ALONE = test(
 );
 const UPGRADED = test(
   TESTS,
-  "an upgraded host writes its joined marker, and its cluster can still shrink and be restored",
+  "a host upgraded from a release without the joined marker still detects lost storage, and can be restored",
 );
 const TWO_HOSTS = test(
   TESTS,
-  "the first of two hosts, rebuilt from scratch, checks with the second before bootstrapping",
+  "the original host of a two-host cluster consults its peer instead of bootstrapping again after being wiped",
 );
 const STOPS = test(
   TESTS,
-  "an accidental second cluster stops serving even if the real one is idle, keeps its data, and can be replaced",
+  "an accidentally bootstrapped second cluster stops serving but keeps its data, even if the real cluster is idle",
 );
 const NO_MAJORITY = test(
   TESTS,
@@ -32,11 +32,11 @@ const SHRUNK = test(
 const ADDRESSES = test(TESTS, "all hosts of an expanded cluster can change their addresses together");
 const MOVE = test(
   TESTS,
-  "a host moves to a new machine while the old one runs, and the others keep their old files",
+  "a host can move to a new machine without stopping the old machine or updating the other hosts' files",
 );
 const RESTORED = test(
   TESTS,
-  "a follower whose disk was rolled back is reported with a fix, both in the log and by `cluster`",
+  "the log and `troika cluster` both explain how to fix a follower whose disk was rolled back",
 );
 
 export const hosts: readonly Mutation[] = [

@@ -11,7 +11,10 @@ export const install: readonly Mutation[] = [
     file: "cli/install/inspect.ts",
     before: "record?.host !== undefined ||",
     after: "false ||",
-    killer: test(REFUSALS, "no new cluster is created over data, or while the server's disk is missing"),
+    killer: test(
+      REFUSALS,
+      "the installer won't create a new cluster over existing data, or while the server's disk is unmounted",
+    ),
   },
   {
     id: "cluster-over-data",
@@ -19,7 +22,10 @@ export const install: readonly Mutation[] = [
     file: "cli/install/inspect.ts",
     before: 'entries.includes("storage") ||',
     after: "false ||",
-    killer: test(REFUSALS, "no new cluster is created over data, or while the server's disk is missing"),
+    killer: test(
+      REFUSALS,
+      "the installer won't create a new cluster over existing data, or while the server's disk is unmounted",
+    ),
   },
   {
     id: "backup-without-disk",
@@ -61,7 +67,7 @@ export const install: readonly Mutation[] = [
     after: "false",
     killer: test(
       REFUSALS,
-      "the installer explains what to do without root, without systemd, or with a per-user Node",
+      "the installer gives a helpful error if it isn't root, systemd is missing, or Node is installed per user",
     ),
   },
   {
@@ -96,7 +102,7 @@ export const install: readonly Mutation[] = [
     after: "await Promise.resolve().then(async () => {",
     killer: test(
       LOSSES,
-      "an installation is blocked by another installation, but not by a lock that any user can take",
+      "the installer's lock blocks a concurrent installation, but an unprivileged user's lock doesn't",
     ),
   },
 ];

@@ -66,7 +66,7 @@ export const memory: readonly Mutation[] = [
     file: CALCULATOR,
     before: "SUB, LOAD_BYTE, brIf(1)]",
     after: "SUB, LOAD_BYTE, constant(2), GE_U, brIf(1)]",
-    killer: test(FILES_TEST, "gives the right power for exponents of every length"),
+    killer: test(FILES_TEST, "computes the correct result for exponents of every length"),
   },
   {
     id: "unknown-function-patched",
@@ -76,7 +76,7 @@ export const memory: readonly Mutation[] = [
     after: "body.length !== knownExponentiation(imports + i).length",
     killer: test(
       FILES_TEST,
-      "isn't applied to a function that differs by one instruction, or to any other file",
+      "leaves a file unchanged unless it contains circom's exact exponentiation function",
     ),
   },
   {
