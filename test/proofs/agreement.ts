@@ -101,7 +101,8 @@ export function compareVerifiers(count: number, seed: number): Readonly<Record<s
   const kinds: Record<string, number> = {};
   for (let done = 0; done < count; ) {
     const { key, prove, oracle, fast } = random.pick(circuits);
-    // A batch has no tampering, a single change that other bad proofs can't help expose, or many changes.
+    // Tamper with each batch zero times, once or many times. The single change matters because, with many,
+    // another bad proof could fail the batch and hide a change that went undetected.
     const changed = random.pick([0, 1, 1, 12, 12]);
     const cases: Case[] = [];
     for (let left = 1 + random.below(20); left > 0; left--) {

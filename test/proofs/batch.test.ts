@@ -29,8 +29,8 @@ test("noble, mcl and batch verification agree on valid proofs and every kind of 
   expect(Object.keys(compareVerifiers(200, 1))).toHaveLength(10);
 }, 120_000);
 
-// The check tests whether a homomorphism maps the point to 0, and the twist's group is cyclic. So if it
-// rejects these four points, it rejects every point outside the subgroup.
+// The subgroup check tests whether a homomorphism maps the point to 0. The twist's group is cyclic, so a
+// check that rejects these four torsion points rejects every point outside the subgroup.
 test("the endomorphism subgroup check rejects a torsion point for each prime factor of the cofactor", () => {
   expect(COFACTOR_PRIMES.reduce((product, prime) => product * prime)).toBe(noble.G2.Point.CURVE().h);
   for (const point of TORSION)
@@ -81,7 +81,7 @@ test("queued proofs share a pairing check up to the batch limit, even if one was
   expect(work.pairs).toEqual([29 + 3, 3 + 3, 1 + 3]);
 });
 
-test("a single proof or a full batch runs immediately, while a partial batch accepts a late proof", () => {
+test("a partial batch waits for more proofs, but a single proof or a full batch runs immediately", () => {
   const { key, prove } = trapdoor(1);
   const proof = prove(["7"]);
   function afterThreeSteps(proofs: number) {
@@ -123,15 +123,18 @@ test("a lone proof never waits, not even just after a batch", () => {
 test.each([
   ["BN254", mcl, noble],
   ["BLS12-381", bls12381, bls12_381],
-] as const)("on %s, a proof behind 300 abandoned ones is in the next batch", (_, curve, points) => {
-  const { key, prove } = trapdoor(1, 1, points);
-  const { work, counted } = counting(curve);
-  const verify = preparedVerifier(key, counted);
-  const proof = prove(["7"]);
-  for (let n = 0; n < 300; n++) verify(proof, ["7"]).next();
-  expect(runToCompletion(verify(proof, ["7"]))).toEqual({ valid: true });
-  expect(work.pairs).toEqual([curve.proofsPerStep + 3]);
-});
+] as const)(
+  "on %s, a proof queued behind 300 abandoned proofs is verified in the next batch",
+  (_, curve, points) => {
+    const { key, prove } = trapdoor(1, 1, points);
+    const { work, counted } = counting(curve);
+    const verify = preparedVerifier(key, counted);
+    const proof = prove(["7"]);
+    for (let n = 0; n < 300; n++) verify(proof, ["7"]).next();
+    expect(runToCompletion(verify(proof, ["7"]))).toEqual({ valid: true });
+    expect(work.pairs).toEqual([curve.proofsPerStep + 3]);
+  },
+);
 
 test.each([1, 2, 29])(
   "batches of %i return correct verdicts under random interleaving and abandoned proofs",

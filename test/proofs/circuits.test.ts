@@ -66,7 +66,7 @@ describe.each([...circuits.keys()])("%s", (name) => {
     if (place >= 0) expect(signals[place]).toBe(taskContext(name, circuit.vk_hash, TASK));
   });
 
-  test("has a schema that describes every field and has a valid example, and a description of each signal", () => {
+  test("documents every input field and signal, and provides a valid example", () => {
     const schema = z.toJSONSchema(circuit.input, { io: "input", unrepresentable: "any" });
     expect(Object.keys(schema.properties ?? {})).toEqual(expect.arrayContaining(Object.keys(sampleOf(name))));
     expect(undescribed(schema)).toEqual([]);
@@ -261,7 +261,7 @@ describe("semaphore", () => {
     ).toBeUndefined();
   });
 
-  test("refuses an index beyond the path, a path that is too deep, a secret of 0 and a long message", () => {
+  test("rejects an out-of-range index, too many siblings, a zero secret and an oversized message", () => {
     const place = (index: unknown) => complaints("semaphore", changed(sample, "merkle_proof.index", index));
     for (const index of [8, -1, 1.5, "5", 2 ** 53]) {
       expect(place(index), String(index)).toEqual([

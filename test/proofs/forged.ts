@@ -1,4 +1,4 @@
-// Proofs that must not be accepted, each made from a real one.
+// Builds invalid proofs that the verifier must reject, mostly by tampering with a valid proof.
 
 import { bn254 } from "@noble/curves/bn254.js";
 import { FIELD_ORDER } from "../../src/proofs/field.ts";

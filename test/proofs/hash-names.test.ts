@@ -1,7 +1,7 @@
 import { readdirSync, readFileSync } from "node:fs";
 import { expect, test } from "vitest";
 
-test("no built-in circuit writes Poseidon with an arity suffix, because Poseidon2 is a different hash", () => {
+test("built-in circuits never append the arity to the name Poseidon, since Poseidon2 is a different hash", () => {
   const circuits = readdirSync("src/proofs", { recursive: true, encoding: "utf8" })
     .filter((path) => path.endsWith("/circuit.ts"))
     .map((path) => `src/proofs/${path}`);

@@ -33,7 +33,7 @@ describe("an accepted input", () => {
     expect(merkle.input.parse(once)).toEqual(once);
   });
 
-  test("may have one leaf, a thousand leaves, leaves of 1 digit and of 64, and the same leaf twice", () => {
+  test("may have 1 to 1,000 leaves of 1 to 64 digits each, including duplicates", () => {
     expect(problems({ leaves: ["0"] })).toEqual([]);
     expect(problems({ leaves: Array(1000).fill("f".repeat(64)), leaf_index: 999 })).toEqual([]);
     expect(problems({ leaves: [`0x${"f".repeat(64)}`, "7", "7"], leaf_index: 2 })).toEqual([]);

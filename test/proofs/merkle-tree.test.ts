@@ -63,7 +63,7 @@ describe("known vectors", () => {
     );
   });
 
-  test("empty subtrees are the usual Poseidon hashes of 0", () => {
+  test("empty subtrees match the standard Poseidon zero hashes", () => {
     expect(merklePath(["0x01"], 0).siblings).toEqual([
       0n,
       14744269619966411208579211824598458697587494354926760081771325075741142829156n,
@@ -96,7 +96,8 @@ test("computing a statement for 1,000 leaves yields every 50 hashes, without cha
   let pauses = 0;
   let step = steps.next();
   for (; !step.done; step = steps.next()) pauses++;
-  // A hash for each leaf, and one for each of the inner nodes above them: 500 + 250 + 125 + 63 + ….
+  // There is one hash per leaf and one per inner node (500 + 250 + 125 + 63 + …). That makes about 2,000
+  // hashes, or 40 yields.
   expect(pauses).toBeGreaterThanOrEqual(39);
   expect(pauses).toBeLessThanOrEqual(42);
   expect(step.value).toEqual(runToCompletion(merkle.statement(task)));
@@ -149,7 +150,7 @@ describe("trees", () => {
   });
 });
 
-describe("the statement of a task", () => {
+describe("a task's statement", () => {
   const input = merkle.input.parse({ leaves: ["0x07", "0x07", "0x08"], leaf_index: 0 });
   const task = { task_id: "a", input, blinding: "12345" };
   const [root, tag, context] = runToCompletion(merkle.statement(task)).public_inputs;
@@ -183,7 +184,7 @@ describe("the statement of a task", () => {
     expect(other[2]).toBe(context);
   });
 
-  test("differs in tag and context for another task, and in the tag for another blinding", () => {
+  test("the tag depends on both the task ID and the blinding, but the context doesn't depend on the blinding", () => {
     const otherTask = runToCompletion(merkle.statement({ ...task, task_id: "b" })).public_inputs;
     expect(otherTask[1]).not.toBe(tag);
     expect(otherTask[2]).not.toBe(context);
@@ -192,7 +193,7 @@ describe("the statement of a task", () => {
   });
 });
 
-test("a blinding has 248 random bits, as a decimal", () => {
+test("a blinding is a random 248-bit number in decimal", () => {
   const blindings = Array.from({ length: 200 }, newBlinding);
   expect(new Set(blindings).size).toBe(200);
   for (const blinding of blindings) {

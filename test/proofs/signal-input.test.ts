@@ -46,7 +46,7 @@ test.each([
 });
 
 test.each(["", " \n"])(
-  "the blank string %j is 0 in a private signal, and refused in a public one",
+  "the blank string %j is read as 0 in a private signal, but rejected in a public signal",
   (blank) => {
     const values = readSignals({ s: [1, blank] }, "input").get("s");
     expect(values?.map((value) => toElement(value, 7n))).toEqual([1n, 0n]);
@@ -69,7 +69,7 @@ test("an input with too many fields is rejected before their names can exhaust m
   expect(statement(FIELDS, { p: [1, 2] }, { p })).toEqual({ ok: false, field: "expect", detail });
 });
 
-test("private inputs may have any form, because a command may convert them", () => {
+test("private inputs aren't validated, because the prover command may convert them", () => {
   expect(statement(WHOLE, { p: [1, 2], email: "text" })).toMatchObject({
     statement: { public_inputs: [null, "1", "2"] },
   });

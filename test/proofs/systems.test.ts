@@ -38,7 +38,9 @@ function judge(made: Recorded): (proof: unknown, signals?: unknown) => string {
   };
 }
 
-/** Each point and scalar of a proof, with a function that replaces it. */
+/**
+ * Lists a proof's points and scalars, each with a function that returns the proof with that element replaced.
+ */
 function elements(proof: object): { name: string; value: unknown; replace(value: unknown): object }[] {
   return Object.entries(proof).flatMap(([name, value]) => {
     if (name === "protocol" || name === "curve") return [];
@@ -95,7 +97,7 @@ describe.each(SCHEMES)("$protocol on $curve", (scheme) => {
     }
   });
 
-  test("a change to any element of the proof is refused", () => {
+  test("a proof is rejected if any element is changed", () => {
     expect(elements(made.proof)).toHaveLength({ groth16: 3, plonk: 15, fflonk: 20 }[scheme.protocol]);
     for (const { name, value, replace } of elements(made.proof)) {
       for (const [other, reason] of changes(name, value))
@@ -105,7 +107,7 @@ describe.each(SCHEMES)("$protocol on $curve", (scheme) => {
     expect(verdict({ ...made.proof, more: 1 })).toContain("has fields other than");
   });
 
-  test("a change to any signal is refused", () => {
+  test("a proof is rejected if any signal is changed", () => {
     for (const [i, signal] of made.public_inputs.entries()) {
       for (const [other, reason] of changes(`public signal ${i}`, signal)) {
         expect(verdict(made.proof, made.public_inputs.with(i, String(other)))).toContain(reason);
@@ -114,7 +116,7 @@ describe.each(SCHEMES)("$protocol on $curve", (scheme) => {
     expect(verdict(made.proof, [...made.public_inputs, "0"])).toContain("a list of length 2");
   });
 
-  test("degenerate keys are refused", () => {
+  test("degenerate keys are rejected", () => {
     const secret = scheme.protocol === "groth16" ? "vk_delta_2" : "X_2";
     const one = curve.G2.Point.BASE;
     for (const point of [one, one.negate()])

@@ -1,5 +1,5 @@
-// Groth16 keys whose secrets are known, so that a proof of any statement takes three multiplications and no
-// circuit.
+// Generates Groth16 keys with known setup secrets. With those secrets, tests can prove any statement in three
+// point multiplications, without a circuit.
 
 import type { BlsCurvePair } from "@noble/curves/abstract/bls.js";
 import { bn254 } from "@noble/curves/bn254.js";

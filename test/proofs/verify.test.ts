@@ -49,7 +49,7 @@ describe("acceptance", () => {
   });
 });
 
-describe("a mismatched proof", () => {
+describe("mismatched statements", () => {
   const otherStatement = (change: Partial<Parameters<typeof merkle.statement>[0]>) =>
     runToCompletion(merkle.statement({ ...fixture, ...change })).public_inputs;
 
@@ -65,7 +65,7 @@ describe("a mismatched proof", () => {
       "under another root",
       otherStatement({ input: { ...fixture.input, leaves: ["0x01", "0xabcdef", "0x0001"] } }),
     ],
-  ])("%s is rejected, whether it comes with its own signals or the expected ones", (_, expected) => {
+  ])("a proof %s is rejected, with either its own signals or the expected signals", (_, expected) => {
     expect(expected).not.toEqual(public_inputs);
     expect(refusal(merkle.verify(proof, public_inputs, expected))).toMatch(
       /public input \d does not match the task/,
@@ -75,13 +75,16 @@ describe("a mismatched proof", () => {
 });
 
 describe("public signals", () => {
-  test.each(public_inputs.map((_, i) => i))("signal %i plus the field's order is refused", (i) => {
-    const shifted = replaced(public_inputs, i, (BigInt(at(public_inputs, i)) + FIELD_ORDER).toString());
-    expect(refusal(merkle.verify(proof, shifted, public_inputs))).toBe(
-      `public input ${i} does not match the task`,
-    );
-    expect(refusal(groth16(proof, shifted))).toContain(`public signal ${i} is not a canonical decimal`);
-  });
+  test.each(public_inputs.map((_, i) => i))(
+    "signal %i is rejected if the field order is added to it",
+    (i) => {
+      const shifted = replaced(public_inputs, i, (BigInt(at(public_inputs, i)) + FIELD_ORDER).toString());
+      expect(refusal(merkle.verify(proof, shifted, public_inputs))).toBe(
+        `public input ${i} does not match the task`,
+      );
+      expect(refusal(groth16(proof, shifted))).toContain(`public signal ${i} is not a canonical decimal`);
+    },
+  );
 
   test.each<[string, (signal: string) => unknown]>([
     ["with a leading zero", (signal) => `0${signal}`],
@@ -95,7 +98,7 @@ describe("public signals", () => {
     ["in a list", (signal) => [signal]],
     ["null", () => null],
     ["one more", (signal) => (BigInt(signal) + 1n).toString()],
-  ])("a signal %s is refused", (_, change) => {
+  ])("rejects an altered signal: %s", (_, change) => {
     for (const [i, signal] of public_inputs.entries()) {
       const changed = replaced(public_inputs, i, change(signal));
       refusal(merkle.verify(proof, changed, public_inputs));
@@ -156,7 +159,7 @@ describe("coordinates", () => {
     }
   });
 
-  test("a point with any one bit of it flipped is off the curve", () => {
+  test("flipping a bit in any coordinate makes the point invalid", () => {
     const random = seeded(1);
     for (let round = 0; round < 10; round++) {
       const bit = 1n << BigInt(random.below(253));
@@ -168,7 +171,7 @@ describe("coordinates", () => {
     }
   });
 
-  test("a point with y = 0 is refused like any other that is off the curve", () => {
+  test("a point with y = 0 is rejected as off the curve", () => {
     const piB = [
       ["5", "1"],
       ["0", "0"],
@@ -244,7 +247,7 @@ describe("coordinates", () => {
     }
   });
 
-  test("a point of the twist outside the subgroup of prime order is refused", () => {
+  test("a point on the twist but outside the prime-order subgroup is rejected", () => {
     const point = outsideSubgroup();
     const affine = point.toAffine();
     const piB = [affine.x, affine.y, Fp2.ONE].map(({ c0, c1 }) => [c0.toString(), c1.toString()]);
@@ -327,7 +330,7 @@ describe("malformed proofs", () => {
     refusal(groth16(shape, public_inputs));
   });
 
-  test("random JSON in place of any part is refused, and never throws", () => {
+  test("replacing any part of a proof with random JSON causes a rejection, never an exception", () => {
     for (let seed = 0; seed < 500; seed++) {
       const random = seeded(seed);
       const part = random.pick(["pi_a", "pi_b", "pi_c", "protocol", "curve"] as const);

@@ -67,7 +67,7 @@ test("workerd computes the same statement and accepts the same proof", async () 
   expect(response.blinding).toMatch(/^[0-9]{60,75}$/);
 });
 
-test("workerd refuses the proof with C in place of A", async () => {
+test("workerd rejects a proof whose point A is replaced with C", async () => {
   const response = await ask({ ...fixture.proof, pi_a: fixture.proof.pi_c }, fixture.public_inputs);
   expect(response.verdict).toEqual({ valid: false, reason: "the pairing equation does not hold" });
 });

@@ -146,7 +146,8 @@ const nameOf = ({ method, path }: (typeof routes)[number]) => `${method} ${path}
 afterEach(() => void vi.restoreAllMocks());
 
 /**
- * The fake replicas confirm an empty token table. Freeze the clock so that the confirmation never expires.
+ * The router caches the (empty) token table that the fake replicas return. Freeze the clock so that this
+ * cache never expires.
  */
 beforeAll(() => void vi.useFakeTimers({ toFake: ["Date"] }));
 afterAll(() => void vi.useRealTimers());
@@ -204,7 +205,7 @@ test.each(routes.map((each) => [nameOf(each), each] as const))(
   },
 );
 
-test("rejects a token whose entry had a circuit limit added or removed, or that is sent with the hash's prefix", async () => {
+test("a token's circuit limit can't be changed by editing its entry or by prefixing the token", async () => {
   vi.spyOn(console, "log").mockImplementation(() => undefined);
   const { circuits: _, ...lost } = tokenEntryOf("lost", "prover", ["a"]);
   const gained = { ...tokenEntryOf("gained", "prover"), circuits: ["a"] };

@@ -1,4 +1,7 @@
-/** Tests the backlog limits on a real cluster. A full backlog rejects new tasks, but no other requests. */
+/**
+ * Tests the backlog limits on a real cluster. A full backlog causes new tasks to be rejected, but doesn't
+ * affect other requests.
+ */
 import { afterAll, beforeAll, expect, it } from "vitest";
 import { allHealthy, type Cluster, event, ready, startCluster } from "../cluster/harness.ts";
 import { TestProver } from "../cluster/provers.ts";

@@ -19,7 +19,7 @@ test.each<[string, readonly Partial<ReplicaReport>[], readonly string[]]>([
     [{ backup: backup(1), last_backup_ms: hoursAgo(27) }],
     ["journalctl"],
   ],
-])("reports the right backup warnings if %s", (_, reports, expected) => {
+])("reports the expected backup warnings: %s", (_, reports, expected) => {
   const reported = reports.map(
     (value) => ({ node_id: "n", answered_ms: 1, seen: { ok: true, value: value as ReplicaReport } }) as const,
   );

@@ -82,7 +82,7 @@ it("yields to the event loop between pages and between writes, even if the leade
   expect((await done).body).toMatchObject({ matched: 20, changed: 20, remaining: 0 });
 });
 
-it("a request counts all matches and changes 10,000, and its cursor resumes without recounting", async () => {
+it("each request changes at most 10,000 tasks, and returns a cursor that resumes without recounting", async () => {
   const { bulk, left } = history(23_000, 1, 1);
   const first = await bulk(CANCEL);
   expect(first).toMatchObject({ matched: 23_000, changed: 10_000, remaining: 13_000, next_cursor: "13000" });
@@ -94,7 +94,7 @@ it("a request counts all matches and changes 10,000, and its cursor resumes with
   expect(left.size).toBe(0);
 });
 
-it("a history that is too long to count returns 413, and the CLI processes it in chunks", async () => {
+it("returns 413 if there are too many tasks to count in time, and the CLI falls back to chunks", async () => {
   const { bulk, all, left } = history(100_000, 5_000, 300);
   await expect(bulk(CANCEL)).rejects.toMatchObject({
     status: 413,
@@ -107,7 +107,7 @@ it("a history that is too long to count returns 413, and the CLI processes it in
   expect([done, left.size]).toMatchObject([{ dry_run: false, matched: 20, changed: 20, remaining: 0 }, 0]);
 });
 
-it("the dashboard processes a long history in chunks, and only if the confirmed count matches", async () => {
+it("the dashboard changes tasks in chunks, but only if their count matches what the user confirmed", async () => {
   const { bulk, left } = history(100_000, 5_000, 300);
   const stopping = new AbortController();
   const change = (total: number, onChanged = () => {}, signal = new AbortController().signal) =>
@@ -123,7 +123,7 @@ it("batches grow if replica latency is too high for small ones to finish in time
   expect(await history(10_000, 1, 200).bulk(CANCEL)).toMatchObject({ changed: 10_000, remaining: 0 });
 });
 
-it("when per-task work dominates, a batch takes at most three times a normal write and is followed by a pause", () => {
+it("expensive batches are sized to take at most three times as long as a normal write, with pauses between them", () => {
   const pace = new BulkPace();
   const times = Array.from({ length: 50 }, () => {
     const ms = 5 + pace.tasks / 2;

@@ -6,7 +6,7 @@ test.each([
   [0, 10],
   [900_000, 11],
 ])(
-  "loading ten keys padded by %i bytes, then the first one again, takes %i reads",
+  "with %i bytes of padding per key, fetching ten circuits and refetching the first takes %i reads",
   async (bytes, expected) => {
     const verifyingKey = { ...recorded("nopub").verifying_key, comment: "x".repeat(bytes) };
     const definition = { system: "groth16", verifying_key: verifyingKey, signals: [] };

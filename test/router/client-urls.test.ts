@@ -64,7 +64,7 @@ test.each([
   expect(ownClientUrls({ ...settings, public: url, public_names: publicNames })).toEqual(told);
 });
 
-test("a host with a public certificate reports only the names that it covers", async () => {
+test("a host with a public certificate advertises only the hostnames that the certificate covers", async () => {
   const publicNames = ["a.example.com", "b.example.net", "c.example.net"];
   const peers = { "coordinator-2": "https://10.0.0.2:9443" };
   const settings = {

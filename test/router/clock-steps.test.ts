@@ -1,4 +1,4 @@
-/** Caches that an isolate's requests share must expire when the host's clock jumps backward. */
+/** Tests that caches shared between an isolate's requests expire when the host's clock jumps backward. */
 import { afterEach, expect, test, vi } from "vitest";
 import { ObservationCache } from "../../src/router/cluster-client/observation-cache.ts";
 

@@ -33,8 +33,8 @@ function clusterOf(fake: FakeGroup, { reads = false, client = new AbortControlle
 const write = { v: 1, id: "c-1", type: "remove-worker", worker_id: "w" } as const;
 const lease = { type: "lease", lease_id: "t.1" } as const;
 
-describe("the calls to replicas for one request", () => {
-  it("share one deadline", async () => {
+describe("calls to replicas", () => {
+  it("all calls for one request share a deadline", async () => {
     const fake = fakeGroup();
     const known = respondAfter(2_000, { type: "answer", applied_index: 1, result: null });
     for (const name of NAMES) fake.behave(name, known);
@@ -52,7 +52,7 @@ describe("the calls to replicas for one request", () => {
     expect(ms).toBeLessThan(5_000);
   });
 
-  it("stop when the client has disconnected, so that its writes do not delay those of other clients", async () => {
+  it("no call is made once the client has disconnected", async () => {
     const fake = fakeGroup();
     let asked = 0;
     for (const name of NAMES)
@@ -65,7 +65,7 @@ describe("the calls to replicas for one request", () => {
     expect(asked).toBe(0);
   });
 
-  it("have a deadline that starts with the first of them, not while the body is received", async () => {
+  it("the deadline starts at the first call, so it excludes the time spent receiving the body", async () => {
     const fake = fakeGroup();
     for (const name of NAMES) fake.behave(name, () => applied(3));
     const cluster = clusterOf(fake);
@@ -88,7 +88,7 @@ describe("a no-leader error", () => {
 });
 
 describe("creating the replicas", () => {
-  it("delays no request, happens once and finds the leader", async () => {
+  it("runs once in the background, and discovers the leader", async () => {
     const fake = fakeGroup();
     for (const name of NAMES) {
       fake.observed(name, { term: 1, leader: "coordinator-2" });
@@ -107,7 +107,8 @@ describe("creating the replicas", () => {
   it("is retried by a later request if the first request was interrupted", async () => {
     const fake = fakeGroup();
     const cluster = clusterOf(fake);
-    // Replicas that never respond simulate an interrupted request, which never continues.
+    // Simulate a request that the runtime interrupted: the replicas never respond, so this call never
+    // finishes.
     cluster.create();
     vi.setSystemTime(Date.now() + 1_001);
     // Reuse the cluster ID for the second request.

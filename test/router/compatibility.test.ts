@@ -26,14 +26,14 @@ function corrected(document: Document): Document {
 const file = readFileSync(new URL("openapi-e565f09.json.br", import.meta.url));
 const before = corrected(JSON.parse(brotliDecompressSync(file).toString()));
 /**
- * The current document, with the newer `blocked` value removed from the status filter's pattern, because
- * patterns are compared as text.
+ * The current OpenAPI document. We compare patterns as text, so the `blocked` value that was added to the
+ * status filter's pattern would look like a breaking change. It is therefore removed here.
  */
 const after = JSON.parse(JSON.stringify(openApi(routes)).replaceAll("(blocked|", "(")) as Document;
 
 /**
- * An allowed difference. A public input is null only if the prover computes it, which requires a registered
- * circuit, and those didn't exist at that commit.
+ * Matches a harmless difference: public inputs can now be null. That happens only if the prover computes
+ * them, which requires a registered circuit, and registered circuits didn't exist at commit e565f09.
  */
 const FOR_REGISTERED_CIRCUITS = /\.public_inputs\[\]: can be null$/;
 
@@ -49,7 +49,7 @@ test.each(LISTED)("the API is backward compatible with release %s", (commit) => 
   ).toEqual([]);
 });
 
-describe("the comparison reports", () => {
+describe("the compatibility check", () => {
   const document = (schema: object, side: "request" | "response" = "response"): Document => {
     const content = { "application/json": { schema } };
     const operation =
@@ -70,7 +70,7 @@ describe("the comparison reports", () => {
       "GET /x 200.a: can be absent now",
     ],
     ["a value that is gone", { enum: ["a", "b"] }, { enum: ["a"] }, "GET /x 200: b is gone"],
-  ])("%s", (_, was, is, line) => {
+  ])("reports a breaking change in a response: %s", (_, was, is, line) => {
     expect(incompatibilities(document(was), document(is))).toContain(line);
     expect(incompatibilities(document(was), document(was))).toEqual([]);
   });
@@ -80,11 +80,11 @@ describe("the comparison reports", () => {
     ["a lower limit", number, { ...number, maximum: 9 }, "GET /x request: maximum is 9, and was 10"],
     ["a new limit", text, { ...text, maxLength: 9 }, "GET /x request: maxLength is 9, and was undefined"],
     ["a new pattern", text, { ...text, pattern: "^a" }, "GET /x request: has the pattern ^a"],
-  ])("%s in a request", (_, was, is, line) => {
+  ])("reports %s in a request", (_, was, is, line) => {
     expect(incompatibilities(document(was, "request"), document(is, "request"))).toContain(line);
   });
 
-  test("removed routes, methods and statuses", () => {
+  test("reports removed routes, methods and statuses", () => {
     const was = document({});
     expect(incompatibilities(was, { ...was, paths: {} })).toEqual(["GET /x: is gone"]);
     const is: Document = { ...was, paths: { "/x": { get: { responses: { "200": {} } } } } };
@@ -94,7 +94,7 @@ describe("the comparison reports", () => {
     ]);
   });
 
-  test("nothing for variants and fields that were added", () => {
+  test("ignores added variants and fields", () => {
     const is = { anyOf: [object({ b: text }, "b"), object({ a: text, b: text }, "a")] };
     expect(incompatibilities(document(object({ a: text }, "a")), document(is))).toEqual([]);
   });

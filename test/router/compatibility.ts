@@ -64,7 +64,7 @@ export function incompatibilities(before: Document, after: Document): readonly s
         union.map((variant) => schemas(a, variant, side, at)).toSorted((x, y) => x.length - y.length)[0] ?? []
       );
     const found: string[] = [];
-    // A client that reads numbers also reads integers.
+    // Narrowing a response field from number to integer is safe, because every integer is a valid number.
     const narrowed = side === "response" && listOf(a.type).includes("number");
     const types = listOf(b.type).map((type) => (narrowed && type === "integer" ? "number" : type));
     for (const type of listOf(a.type)) if (!types.includes(type)) found.push(`${at}: no longer ${type}`);

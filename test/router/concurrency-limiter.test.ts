@@ -38,7 +38,7 @@ function* work(seen: Watch, name: string, steps: number): Steps<string> {
 const soon = (ms = 5_000): number => Date.now() + ms;
 
 describe("the concurrency limiter", () => {
-  it("runs at most the given number of computations at once, and finishes all", async () => {
+  it("finishes every computation without exceeding the concurrency limit", async () => {
     const limiter = new ConcurrencyLimiter(2);
     const seen = watch();
     const names = Array.from({ length: 12 }, (_, at) => `work ${at}`);
@@ -105,7 +105,7 @@ describe("the concurrency limiter", () => {
   it("frees the slot of an interrupted request", async () => {
     const limiter = new ConcurrencyLimiter(1);
     const seen = watch();
-    // An interrupted request never continues after its pause.
+    // Simulate an interrupted request by dropping its timer, so that it never resumes after yielding.
     const stopped = vi.spyOn(globalThis, "setTimeout").mockReturnValueOnce(0 as never);
     void limiter.run(work(seen, "gone", 5), soon(60_000));
     await new Promise((resolve) => setImmediate(resolve));
@@ -120,8 +120,8 @@ describe("the concurrency limiter", () => {
     const limiter = new ConcurrencyLimiter(1);
     const seen = watch();
     void limiter.run(work(seen, "first", 1), soon());
-    // When woken, the waiter resolves with its timer handle. A promise that never settles makes it hang
-    // there.
+    // A woken waiter resolves its promise with its timer handle. Replace the handle with a promise that never
+    // settles, so that the waiter hangs just after being woken.
     const stopped = vi.spyOn(globalThis, "setTimeout").mockReturnValueOnce(new Promise(() => {}) as never);
     void limiter.run(work(seen, "gone", 1), soon());
     stopped.mockRestore();

@@ -16,7 +16,7 @@ async function newBucket() {
   return bucket;
 }
 
-test("the dashboard's overview shows an outage of the bucket within two minutes", async () => {
+test("the overview reports a bucket outage within two minutes", async () => {
   const bucket = await newBucket();
   onTestFinished(() => void vi.useRealTimers());
   const configuration = { ...parseConfiguration(bucket.variables), hosts: { own: "coordinator-1" } };
@@ -26,7 +26,8 @@ test("the dashboard's overview shows an outage of the bucket within two minutes"
   const read = async () => (await readOverview(context as never)).file_store_error;
   expect(await read()).toBeUndefined();
   await Promise.all(tests);
-  // The bucket hangs, which must neither delay the overview nor start a test for each request.
+  // Make the bucket hang. The overview must still respond promptly, and must not start a new probe for every
+  // request.
   bucket.disturb = () => true;
   vi.setSystemTime(Date.now() + 100_000);
   expect([await read(), await read(), tests.length]).toEqual([undefined, undefined, 2]);

@@ -17,8 +17,8 @@ function exactText(source: string, write?: (part: unknown) => string): string | 
 }
 
 /**
- * Generates compact JSON like that of JSON.stringify, but with numbers formatted as people and other
- * languages write them. Field names contain no escapes, because Node 24 confuses such names
+ * Generates compact JSON like JSON.stringify's, but with the number formats that people and other languages
+ * use. Field names contain no escape sequences, because a bug in Node 24 mixes up such names
  * (https://github.com/nodejs/node/issues/63785).
  */
 const source = fc.letrec<{ value: string }>((tie) => ({
@@ -84,7 +84,7 @@ function cheapest(times: number, ...runs: readonly (() => unknown)[]): readonly 
   return least;
 }
 
-describe("an operation of 1 MB of numbers", () => {
+describe("an operation containing 1 MB of numbers", () => {
   it("takes less than 20 times as long to process as to parse", () => {
     const text = `[1.0,${"0,".repeat(500_000)}0]`;
     const body = bodyOf(text);

@@ -1,6 +1,6 @@
 /**
- * Replicas with scripted responses and a fake clock, for tests of the router's decisions and their timing.
- * Tests with real replicas check that real responses have this form.
+ * Fake replicas with scripted responses and a fake clock, for testing the router's decisions and timing.
+ * Other tests check that real replicas respond in the same format.
  */
 import { vi } from "vitest";
 import { encode } from "../../src/protocol/json-text.ts";

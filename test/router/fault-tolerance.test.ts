@@ -29,7 +29,8 @@ test.each<[string, readonly ReplicaOverview[], Partial<GroupView>]>([
   [
     "coordinator-3 is a learner: promote it",
     [...ALL.slice(0, 2), replica(3, { role: "learner" })],
-    // A replica that lost its storage keeps its vote until its successor is promoted.
+    // The voter count stays at three, because a replica that lost its storage remains a voter until its
+    // replacement is promoted.
     { failures_tolerated_now: 0 },
   ],
   [
@@ -69,7 +70,7 @@ test.each<[string, readonly ReplicaOverview[], Partial<GroupView>]>([
   expect(tolerance(replicas, more)).toEqual({ failures_tolerated_now: 0, degraded });
 });
 
-test("four of five voters tolerate one more failure", () => {
+test("a five-voter cluster with one voter down tolerates one more failure", () => {
   const replicas = [...ALL, replica(4), absent(5, "replica-stopped")];
   const more = { voters: 5, quorum: 3, configured: 5, failures_tolerated_now: 2 };
   expect(tolerance(replicas, more)).toEqual({ failures_tolerated_now: 1, degraded: undefined });

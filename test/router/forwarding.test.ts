@@ -77,7 +77,7 @@ describe("finding the leader", () => {
     expect(result).toMatchObject({ type: "answer", replica: "coordinator-2" });
   });
 
-  it("tries the next replica after a broken stub, with a short, jittered pause", async () => {
+  it("tries the next replica after a short, jittered delay if a call throws", async () => {
     const fake = fakeGroup("coordinator-1");
     fake.behave("coordinator-1", broken);
     fake.behave("coordinator-2", () => applied(1));
@@ -141,14 +141,14 @@ describe("finding the leader", () => {
     },
   );
 
-  it("treats an invalid response like a broken stub", async () => {
+  it("tries the next replica after an invalid response", async () => {
     const fake = fakeGroup("coordinator-1");
     fake.behave("coordinator-1", () => "crashed");
     fake.behave("coordinator-2", () => applied(1));
     expect((await fake.forward()).result).toMatchObject({ type: "answer", replica: "coordinator-2" });
   });
 
-  it("treats an invalid stream like a broken stub", async () => {
+  it("tries the next replica after an invalid stream response", async () => {
     const fake = fakeGroup("coordinator-1");
     const stream = new Response("here");
     fake.behave("coordinator-1", () => new Response("crashed", { status: 500 }));
@@ -188,8 +188,8 @@ describe("a probe during a deployment", () => {
   });
 });
 
-describe("an overdue response", () => {
-  it("makes the router query all replicas after leader stickiness + 100 ms, and send the same command to a new leader", async () => {
+describe("overdue responses", () => {
+  it("the router probes all replicas 100 ms after leader stickiness expires, and resends to the new leader", async () => {
     const fake = fakeGroup("coordinator-1");
     fake.behave("coordinator-1", hang);
     fake.behave("coordinator-2", () => applied(9));
@@ -202,7 +202,7 @@ describe("an overdue response", () => {
     expect(fake.logs).toMatchObject([{ message: "redirect", to: "coordinator-2", overdue: true }]);
   });
 
-  it("from a frozen leader makes the router poll the other replicas until one becomes leader", async () => {
+  it("if the leader hangs, the router polls the other replicas until one is elected", async () => {
     const fake = fakeGroup("coordinator-1");
     fake.behave("coordinator-1", hang);
     fake.behave("coordinator-3", () => applied(9));
@@ -214,7 +214,7 @@ describe("an overdue response", () => {
     expect(ms).toBeLessThanOrEqual(800);
   });
 
-  it("triggers about as many probes for 50 requests as for one", async () => {
+  it("50 concurrent requests trigger about as many probes as one request", async () => {
     const queries = async (requests: number) => {
       const fake = fakeGroup("coordinator-1");
       fake.behave("coordinator-1", hang);
@@ -226,7 +226,7 @@ describe("an overdue response", () => {
     expect(await queries(50)).toBeLessThanOrEqual((await queries(1)) * 1.5);
   });
 
-  it("makes a request check each probe result only once, so that waiting requests use little CPU", async () => {
+  it("a waiting request checks each probe result only once", async () => {
     const fake = fakeGroup("coordinator-1");
     fake.behave("coordinator-1", hang);
     for (const name of ["coordinator-2", "coordinator-3"] as const)
@@ -238,7 +238,7 @@ describe("an overdue response", () => {
     expect(looks.mock.calls.length).toBeLessThanOrEqual(probes + 1);
   });
 
-  it("makes a request probe an unresponsive replica only once", async () => {
+  it("a request probes an unresponsive replica only once", async () => {
     const fake = fakeGroup("coordinator-1");
     fake.behave("coordinator-1", hang);
     for (const name of ["coordinator-2", "coordinator-3"] as const)
@@ -247,7 +247,7 @@ describe("an overdue response", () => {
     expect(fake.observations.filter(({ replica }) => replica === "coordinator-1")).toHaveLength(1);
   });
 
-  it("is awaited while the same leader reports that it can commit, with less and less frequent queries", async () => {
+  it("the router keeps waiting for a slow but healthy leader, and backs off its probes", async () => {
     const fake = fakeGroup("coordinator-1");
     fake.behave("coordinator-1", respondAfter(4_000, applied(3)));
     for (const name of NAMES) {
@@ -264,7 +264,7 @@ describe("an overdue response", () => {
     expect([...new Set(fake.observations.map(({ at }) => at))]).toEqual([400, 1_200, 2_800]);
   });
 
-  it("makes the router choose the leader with the highest term if two replicas claim to lead", async () => {
+  it("if two replicas claim to be leader, the router chooses the one with the higher term", async () => {
     const fake = fakeGroup("coordinator-1");
     fake.behave("coordinator-1", hang);
     fake.behave("coordinator-3", () => applied(1));
@@ -274,7 +274,7 @@ describe("an overdue response", () => {
     expect((await fake.forward()).result).toMatchObject({ type: "answer", replica: "coordinator-3" });
   });
 
-  it("is still used if it arrives before the new leader's response", async () => {
+  it("the old leader's late response is used if it arrives before the new leader's", async () => {
     const fake = fakeGroup("coordinator-1");
     fake.behave("coordinator-1", respondAfter(450, applied(6)));
     fake.behave("coordinator-2", hang);
@@ -286,7 +286,7 @@ describe("an overdue response", () => {
     expect(fake.calls).toHaveLength(2);
   });
 
-  it("to a stream request is canceled once another replica responds", async () => {
+  it("a hanging stream request is canceled once another replica responds", async () => {
     const fake = fakeGroup("coordinator-1");
     let given = "";
     fake.behave("coordinator-1", (call) => {
@@ -303,8 +303,8 @@ describe("an overdue response", () => {
   });
 });
 
-describe("the result of a write without a definite response", () => {
-  it("is no-leader if every replica declines until the deadline", async () => {
+describe("writes without a prompt, definite response", () => {
+  it("returns no-leader if every replica declines until the deadline", async () => {
     const fake = fakeGroup();
     const { result, ms } = await fake.forward();
     expect(result).toEqual(noLeader);
@@ -319,7 +319,7 @@ describe("the result of a write without a definite response", () => {
       () => ({ type: "outcome-unknown", detail: "stepped down" }),
     ],
     ["an attempt never ended", hang],
-  ] as const)("is 'unknown' when %s", async (_what, behaviour) => {
+  ] as const)("returns outcome-unknown if %s", async (_what, behaviour) => {
     const fake = fakeGroup("coordinator-2");
     fake.behave("coordinator-2", behaviour);
     const { result, ms } = await fake.forward();
@@ -327,7 +327,7 @@ describe("the result of a write without a definite response", () => {
     expect(ms).toBeLessThan(5_000);
   });
 
-  it("is not 'overloaded' if an earlier attempt may have taken effect", async () => {
+  it("returns outcome-unknown instead of overloaded if an earlier attempt may have taken effect", async () => {
     const fake = fakeGroup("coordinator-1");
     const overloaded = { type: "unavailable", code: "overloaded", detail: "busy", retry_after_ms: 1_000 };
     fake.behave("coordinator-1", broken);
@@ -336,7 +336,7 @@ describe("the result of a write without a definite response", () => {
     expect((await fake.forward()).result.type).toBe("outcome-unknown");
   });
 
-  it("is not 'overloaded' while another attempt is pending", async () => {
+  it("waits for a pending attempt instead of returning overloaded", async () => {
     const fake = fakeGroup("coordinator-1");
     fake.behave("coordinator-1", respondAfter(2_000, applied(8)));
     fake.behave("coordinator-2", () => ({
@@ -350,7 +350,7 @@ describe("the result of a write without a definite response", () => {
     expect((await fake.forward()).result).toMatchObject({ type: "answer", replica: "coordinator-1" });
   });
 
-  it("is 'overloaded' immediately if no attempt could have taken effect", async () => {
+  it("returns overloaded immediately if no attempt could have taken effect", async () => {
     const fake = fakeGroup("coordinator-1");
     fake.behave("coordinator-1", () => ({
       type: "unavailable",
@@ -363,7 +363,7 @@ describe("the result of a write without a definite response", () => {
     expect(ms).toBe(0);
   });
 
-  it("comes from a retry that gets a definite response in time", async () => {
+  it("succeeds if a retry gets a definite response before the deadline", async () => {
     const fake = fakeGroup("coordinator-1");
     fake.behave("coordinator-1", broken);
     setTimeout(() => fake.behave("coordinator-3", () => applied(2)), 3_000);
@@ -371,7 +371,7 @@ describe("the result of a write without a definite response", () => {
     expect(result).toMatchObject({ type: "answer", replica: "coordinator-3" });
   });
 
-  it("is awaited for a long poll's wait time in addition to the usual deadline", async () => {
+  it("extends the deadline by a long poll's wait time", async () => {
     const fake = fakeGroup("coordinator-1");
     fake.behave("coordinator-1", respondAfter(20_000, applied(1)));
     for (const name of NAMES)
@@ -381,7 +381,7 @@ describe("the result of a write without a definite response", () => {
     expect(ms).toBeGreaterThanOrEqual(20_000);
   });
 
-  it("takes no more probes for long-polling pulls than for long-polling reads", async () => {
+  it("sends no more probes for long-polling pulls than for long-polling reads", async () => {
     async function probes(writes: boolean): Promise<number> {
       const fake = fakeGroup("coordinator-1");
       fake.behave("coordinator-1", respondAfter(4_000, applied(1)));
@@ -414,7 +414,7 @@ describe("the result of a write without a definite response", () => {
     expect(await probes(true)).toBeLessThanOrEqual(await probes(false));
   });
 
-  it("comes from the next leader within a long poll's remaining wait time", async () => {
+  it("moves a long poll to the new leader with only its remaining wait time", async () => {
     const fake = fakeGroup("coordinator-1");
     const poll = (replica: "coordinator-1" | "coordinator-2", responses: boolean) =>
       fake.behave(replica, ({ body }) =>
@@ -440,7 +440,7 @@ describe("the result of a write without a definite response", () => {
     expect(fake.calls.map(({ body }) => body)).toMatchObject([{ wait_ms: 10_000 }, { wait_ms: 2_000 }]);
   });
 
-  it("is 'overloaded', with no attempt made, if the request's deadline has already passed", async () => {
+  it("returns overloaded without calling a replica if the deadline has already passed", async () => {
     const fake = fakeGroup("coordinator-1");
     fake.behave("coordinator-1", () => applied(1));
     const { result } = await fake.forward({ deadline: Date.now() });
@@ -526,8 +526,8 @@ describe("routes that target a specific replica", () => {
   });
 });
 
-describe("a read", () => {
-  it("without a response is no-leader, never outcome-unknown", async () => {
+describe("reads", () => {
+  it("a read that gets no response returns no-leader, never outcome-unknown", async () => {
     const fake = fakeGroup("coordinator-1");
     for (const name of NAMES) fake.behave(name, broken);
     expect((await fake.forward({ writes: false })).result).toMatchObject({
@@ -540,14 +540,14 @@ describe("a read", () => {
     ["overloaded", "the leader is only slow", { leader: "coordinator-1" }],
     ["overloaded", "no replica answers in time", undefined],
     ["no-leader", "the others know no leader", {}],
-  ] as const)("that times out is %s if %s", async (code, _, view) => {
+  ] as const)("a read that times out returns %s if %s", async (code, _, view) => {
     const fake = fakeGroup("coordinator-1");
     for (const name of NAMES) fake.behave(name, hang);
     if (view !== undefined) for (const name of NAMES.slice(1)) fake.observed(name, { term: 1, ...view });
     expect((await fake.forward({ writes: false })).result).toMatchObject({ type: "unavailable", code });
   });
 
-  it("from a follower does not change the known leader", async () => {
+  it("a read served by a follower doesn't make the router treat it as the leader", async () => {
     const fake = fakeGroup("coordinator-1");
     fake.behave("coordinator-1", () => ({ type: "stopped" }));
     fake.behave("coordinator-2", () => ({ type: "answer", applied_index: 1, result: null }));
@@ -556,14 +556,14 @@ describe("a read", () => {
   });
 });
 
-describe("a replica that the platform reports as overloaded", () => {
+describe("overload errors from the platform", () => {
   const reset = Object.assign(new Error("exceeded its memory limit and was reset"), { overloaded: true });
 
   it.each([
     [overloadedError(), { type: "unavailable", code: "overloaded" }],
     [reset, { type: "outcome-unknown", overloaded: true }],
   ])(
-    "receives one call and no probes if it is the leader, and the request fails immediately (%s)",
+    "if the leader is overloaded, the request fails immediately without retrying or probing it (%s)",
     async (error, result) => {
       const fake = fakeGroup("coordinator-1");
       fake.behave("coordinator-1", () => Promise.reject(error));
@@ -574,7 +574,7 @@ describe("a replica that the platform reports as overloaded", () => {
     },
   );
 
-  it("doesn't prevent a write from reaching a different leader", async () => {
+  it("an overloaded follower doesn't prevent a write from reaching the leader", async () => {
     const fake = fakeGroup("coordinator-1");
     fake.behave("coordinator-1", () => Promise.reject(overloadedError()));
     fake.behave("coordinator-2", () => notLeader("coordinator-3"));

@@ -1,4 +1,7 @@
-/** Public health and readiness checks: how often they query the replicas, and how old a response may be. */
+/**
+ * Tests how often the public health and readiness checks query the replicas, and how stale their responses
+ * may be.
+ */
 import { createHash } from "node:crypto";
 import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
 import { type FakeGroup, fakeGroup, NAMES, timed } from "./fake-group.ts";
@@ -50,7 +53,7 @@ describe("health checks without a token", () => {
     expect(fake.observations.length).toBeLessThanOrEqual(4 * 6);
   });
 
-  it("show a new leader, and the loss of one, at most a second later", async () => {
+  it("reflect a new or lost leader within a second", async () => {
     const { fake, get } = deployed();
     for (const [leader, status] of [
       ["coordinator-1", 200],
@@ -86,7 +89,7 @@ it("a request with a valid token bypasses the health cache", async () => {
   expect(await leaderFor(`Bearer ${TOKEN}`)).toBe("coordinator-2");
 });
 
-it("in a local cluster without tokens each request queries the replicas", async () => {
+it("a local cluster without tokens doesn't cache health checks", async () => {
   const fake = fakeGroup();
   for (const leader of ["coordinator-1", "coordinator-2"]) {
     leads(fake, leader, 1 + fake.observations.length);

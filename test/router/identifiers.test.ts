@@ -16,7 +16,7 @@ const note = { type: "note", payload: 1 };
 const asPath = [CONTROLS, LONG, `${TASK}.${"1".repeat(5_000)}`, `${TASK}.1.${"0".repeat(5_000)}`, "t.1"];
 
 test.each(["complete", "fail", "release"])(
-  "a request to /leases/{a long id}/%s is 404, and nothing is proposed",
+  "/leases/{id}/%s returns 404 for an overlong or malformed ID, without calling a replica",
   async (end) => {
     const fake = fakeGroup();
     for (const id of asPath) {
@@ -58,7 +58,7 @@ test.each([
   },
 );
 
-test("the request log shows a lease's task, but not the secret that would let others end the lease", async () => {
+test("the request log omits the secret part of a lease ID", async () => {
   const lines: string[] = [];
   vi.spyOn(console, "log").mockImplementation((line: string) => void lines.push(line));
   const path = "/api/v1/leases/0190b0a0-0000-7000-8000-000000000000.2.0123456789abcdef/release";

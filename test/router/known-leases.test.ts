@@ -1,4 +1,4 @@
-/** The router's cache of leases that it has returned to workers. */
+/** Tests the router's cache of the leases that it has returned to workers. */
 import { expect, test } from "vitest";
 import { KnownLeases } from "../../src/router/cluster-client/known-leases.ts";
 import type { LeaseGrant } from "../../src/state-machine/outcomes.ts";
@@ -16,7 +16,7 @@ function grantOf(leaseId: string): LeaseGrant {
   };
 }
 
-test("returns the public data of a lease once, without its secrets", () => {
+test("take() removes a lease from the cache and returns only its public fields", () => {
   const leases = new KnownLeases(1_000);
   leases.granted("worker", grantOf("a"));
   expect(leases.take("b")).toBeUndefined();

@@ -148,7 +148,8 @@ test("a circuit-limited prover can't see other circuits, their count or their ta
   const seen = await limitedView({ secret: BUSY, "mine-1": { ...BUSY, repair } });
   expect(seen.circuits).toMatchObject({ "mine-1": { ...BUSY, repair: {} } });
   expect(JSON.stringify(seen)).not.toContain("secret");
-  // The leader's list is truncated, so it may be missing some of the prover's own circuits that have tasks.
+  // The leader's circuit list is truncated, so some of this prover's own busy circuits may be missing. The
+  // overview must indicate that without revealing the real count.
   expect(seen.circuits_omitted).toBe(1);
   expect((await limitedView({ secret: { ...BUSY, waiting: 0 } })).circuits_omitted).toBeUndefined();
 });
@@ -159,7 +160,7 @@ test("the overview warns 14 days before a certificate expires, even on a followe
   expect(warnings).toEqual([expect.stringContaining(`coordinator-1 expires on ${day}`)]);
 });
 
-test("the overview warns about hosts with different tokens, hides the digests, and ignores hosts that report none", async () => {
+test("the overview warns if hosts have different token lists, without revealing their digests", async () => {
   const differing = await overview("viewer", { "coordinator-1": "digest-a", "coordinator-2": "digest-b" });
   expect(differing.warnings[0]).toContain("tokens (one list on coordinator-1, another on coordinator-2)");
   expect(JSON.stringify(differing)).not.toContain("digest");

@@ -21,7 +21,7 @@ function* endless(): Generator<undefined, never> {
 
 const TASK = "0193a5b0-7d2c-7000-8000-0123456789ab";
 
-it("while POST /api/v1/proofs/verify is busy, other checks wait and completions do not", async () => {
+it("a busy POST /api/v1/proofs/verify doesn't delay lease completions", async () => {
   const fake = fakeGroup("coordinator-1");
   const lease = {
     task_id: TASK,

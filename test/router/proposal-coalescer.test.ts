@@ -114,7 +114,7 @@ describe("a proposal", () => {
     expect(await Promise.all(responses)).toMatchObject([refused, { index: 3 }]);
   });
 
-  it("receives the not-leader response to its batch", async () => {
+  it("gets a not-leader response if its batch does", async () => {
     const { calls, propose } = leader();
     void propose(1);
     const responses = [propose(2), propose(3)];
@@ -148,8 +148,8 @@ test("keeps queues for only the last 100 wait_ms values, and still sends an evic
   expect(await waiting).toMatchObject({ index: 2 });
 });
 
-describe("a batched call", () => {
-  it("is limited to 501 proposals and a million characters", async () => {
+describe("batched calls", () => {
+  it("a batch is limited to 501 proposals and a million characters", async () => {
     const { calls, propose } = leader();
     void propose(0);
     for (let id = 1; id <= 700; id++) void propose(id);
@@ -165,7 +165,7 @@ describe("a batched call", () => {
     expect(calls.slice(4).map(({ ids }) => ids.length)).toEqual([3, 1]);
   });
 
-  it("continues after the sending request's client disconnects, because other requests depend on it", async () => {
+  it("a batch completes even if the client whose request sent it disconnects", async () => {
     const { calls, kept, propose } = leader();
     void propose(1);
     const client = new AbortController();
@@ -185,7 +185,7 @@ describe("a batched call", () => {
     await end;
   });
 
-  it("omits proposals whose client has disconnected", async () => {
+  it("a batch omits proposals whose client has disconnected", async () => {
     const { calls, propose } = leader();
     void propose(1);
     const gone = propose(3, { client: AbortSignal.abort() });
@@ -196,7 +196,7 @@ describe("a batched call", () => {
     expect(await gone).toMatchObject({ code: "overloaded" });
   });
 
-  it("that fails with a platform overload error doesn't disable batching", async () => {
+  it("a platform overload error doesn't disable batching", async () => {
     const { calls, propose } = leader();
     for (const id of [1, 2, 3]) propose(id).catch(() => {});
     calls[0]?.answer();
@@ -207,7 +207,7 @@ describe("a batched call", () => {
     expect(calls.slice(2).map(({ ids }) => ids)).toEqual([["4", "5", "6"]]);
   });
 
-  it("that fails rejects all its proposals and disables batching for ten seconds, in case the replica is older", async () => {
+  it("a failed batch disables batching for ten seconds, in case the replica is too old to support it", async () => {
     const { calls, propose } = leader();
     void propose(1);
     const failing = [propose(2), propose(3)].map((response) =>

@@ -28,7 +28,7 @@ describe("a bucket", () => {
     expect(limit.take("address 29999", 29_999)).toBe(1_000);
   });
 
-  it("ignores a clock that goes back", () => {
+  it("tolerates the clock jumping backward", () => {
     const limit = new RateLimit(10, 1);
     expect([limit.take("a", 5_000), limit.take("a", 1_000)]).toEqual([0, 100]);
   });
@@ -51,7 +51,7 @@ describe("an address", () => {
   });
 });
 
-describe("a Worker with a limit", () => {
+describe("a Worker with a rate limit", () => {
   const sha256 = (token: string): string => createHash("sha256").update(token).digest("hex");
   const bearer = (token: string) => ({ authorization: `Bearer ${token}` });
   let cluster: Cluster;
@@ -68,7 +68,7 @@ describe("a Worker with a limit", () => {
   });
   afterAll(() => cluster.stop());
 
-  it("rejects a token that exceeds it with 429 and Retry-After, and still serves other tokens", async () => {
+  it("returns 429 and Retry-After to a token over the limit, and still serves other tokens", async () => {
     const responses = await Promise.all(
       Array.from({ length: 40 }, (_, i) =>
         // Use a different address for each request, so that only the per-token limit applies.

@@ -28,7 +28,7 @@ it("without a token, the router reads 1 MiB of a large body, cancels the rest an
   expect(sent).toBeLessThan(2 * MIB);
 });
 
-it("when tokens aren't required, the router drains a rejected file part so that the response arrives", async () => {
+it("without authentication, the router reads a rejected upload to the end so that the client receives the error", async () => {
   let left = 8;
   const body = new ReadableStream<Uint8Array>({
     pull: (controller) => (left-- > 0 ? controller.enqueue(new Uint8Array(MIB)) : controller.close()),

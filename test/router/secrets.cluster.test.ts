@@ -1,6 +1,6 @@
 /**
- * A client that may only read gets no secrets and cannot act for a worker. This runs on a real cluster with a
- * real proof, because completions must pass the verifier first.
+ * Tests that a read-only client can't obtain secrets or impersonate a worker. The tests use a real cluster
+ * and a real proof, because a completion must pass verification before it has any effect.
  */
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { circuits } from "../../src/proofs/index.ts";
@@ -68,8 +68,8 @@ describe("a replica's response to the router", () => {
   });
 });
 
-describe("the id of a lease", () => {
-  it("is visible only to its worker, and the lease cannot be ended without it", async () => {
+describe("a lease ID", () => {
+  it("is visible only to its worker, and is required to fail or release the lease", async () => {
     const worker = new TestProver(cluster, "holder");
     await worker.register();
     await submitTask(cluster);
@@ -176,7 +176,8 @@ describe.each([...circuits.keys()])("the private input of %s", (circuit) => {
     await worker.register({ circuits: prover.circuits.filter(({ name }) => name === circuit) });
     const lease = await worker.takeOne();
     expect(lease.task_id).toBe(taskId);
-    // The last field is invalid. The error must not contain the values.
+    // Submit an input whose last field is invalid, to check that the validation error reveals no input
+    // values.
     const wrong = {
       ...input,
       ...Object.fromEntries(

@@ -35,7 +35,7 @@ test.each(ROLES)("the session reports the token's name and its %s role", async (
   expect(shown).toEqual({ token: `a-${role}`, role, faults: false, version: VERSION, file_extensions: true });
 });
 
-test("without tokens there is no role, and the session says whether faults can be injected", async () => {
+test("if no tokens are configured, the session omits the role and still reports whether fault injection is enabled", async () => {
   expect(await session({ FAULTS: "on" })).toEqual({
     token: "-",
     faults: true,

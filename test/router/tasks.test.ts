@@ -35,7 +35,7 @@ let groups = 0;
 const get = (fake: ReturnType<typeof fakeGroup>, wait: number) =>
   timed(sendRequest(fake, `/api/v1/tasks/${TASK}?wait=${wait}`, {}, { CLUSTER_ID: `waiting-${++groups}` }));
 
-it("a waiting client causes two reads at the leader in total", async () => {
+it("a long poll costs only two reads at the leader", async () => {
   const fake = fakeGroup();
   for (const name of NAMES) {
     fake.behave(name, holding(20_000));
@@ -47,7 +47,7 @@ it("a waiting client causes two reads at the leader in total", async () => {
   expect(fake.calls).toHaveLength(2);
 });
 
-it("a wait continues at another replica when the first one loses its leader", async () => {
+it("a long poll moves to another replica if the first replica loses its leader", async () => {
   const fake = fakeGroup();
   const hold = holding(10_000);
   fake.behave(NAMES[0], async (call) => {

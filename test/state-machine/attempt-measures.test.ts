@@ -39,7 +39,7 @@ function fleet(v = RULES_VERSION) {
   return { machine, begin, heartbeat, usual };
 }
 
-describe("an attempt that loads a key", () => {
+describe("an attempt that loads a proving key", () => {
   test("has its time limit extended by the load allowance, which later heartbeats can't raise", () => {
     const { machine, begin, heartbeat } = fleet();
     const { lease_id } = begin("a", 60_000);
@@ -58,7 +58,7 @@ describe("an attempt that loads a key", () => {
   });
 });
 
-test("the usual proving time ignores attempts that loaded a key or failed", () => {
+test("the usual proving time excludes failed attempts and those that had to load a proving key", () => {
   const { machine, begin, usual } = fleet();
   const loading = begin("a", 60_000);
   machine.pass(40_000);

@@ -37,7 +37,7 @@ const noRoom = (command: SubmitTask, limits: { tasks?: number; bytes?: number; f
   machine.coordinator.backlogRefusal(command, { tasks: 1_000, bytes: 1_000_000, ...limits });
 
 describe("the backlog", () => {
-  test("counts tasks until they end, whether they wait or are being proved", () => {
+  test("counts both waiting and running tasks until they finish", () => {
     for (const taskId of ["a", "b", "c"]) submit(submission(taskId));
     const [first = ""] = machine.grant("w", 2);
     expect(machine.coordinator.counts.backlog).toEqual({ tasks: 3, bytes: 300 });
@@ -75,7 +75,7 @@ describe("the backlog", () => {
   test.each([
     ["a thousand usual", { labels: 8, workers: 1_000 }],
     ["a hundred very large", { labels: 100, workers: 100 }],
-  ])("can still be drained when storage is full, because %s workers may register", (_, row) => {
+  ])("workers can still register when storage is full, up to a limit (%s registrations)", (_, row) => {
     const full = "the state is full";
     const limits = { tasks: 1_000, bytes: 1_000_000, full };
     const labels = Object.fromEntries(Array.from({ length: row.labels }, (_, nth) => [nth, "x".repeat(200)]));

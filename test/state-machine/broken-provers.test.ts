@@ -36,12 +36,12 @@ function fleetOf(...workerIds: readonly string[]): Fleet {
   return fleet.work(workerIds[0] ?? "", 1, "proof");
 }
 
-describe("a circuit", () => {
+describe("a circuit's estimated finish time", () => {
   test.each([
     ["failure", 2, 3],
     ["final error", 9, 1],
   ] as const)(
-    "whose only prover ends every attempt with a %s reports the error instead of an estimated finish time",
+    "is replaced by the error if every attempt by the only prover ends in a %s",
     (end, few, more) => {
       const fleet = fleetOf("gpu").work("gpu", few, end);
       expect(fleet.workload()?.finish_ms).toBeGreaterThan(0);
@@ -55,7 +55,7 @@ describe("a circuit", () => {
     },
   );
 
-  test("with a healthy and a broken prover bases its estimate on the healthy one", () => {
+  test("ignores a broken prover if there is a healthy one", () => {
     const fleet = fleetOf("good", "broken").work("broken", 10, "final error");
     expect(fleet.workload()).toMatchObject({ finish_ms: 39_000 });
   });
@@ -72,7 +72,7 @@ test("ten consecutive non-retryable errors flag a worker until its next proof, b
   expect(flags()).toEqual([0, undefined]);
 });
 
-test("filtering by a pool's name matches only its own workers' tasks, even after they are removed", () => {
+test("filtering by pool name matches only that pool's tasks, even after its workers are removed", () => {
   const fleet = new Fleet().add(4);
   const ids = ["gpu", "gpu.merkle", "gpu.example.com", "gpu-2"];
   for (const workerId of ids) {

@@ -1,4 +1,6 @@
-/** Commands for many tasks: batches, bulk changes and the deletion of old tasks. */
+/**
+ * Tests the commands that affect many tasks: batch submissions, bulk changes and the deletion of old tasks.
+ */
 import { describe, expect, test } from "vitest";
 import type { Outcome, Page, SubmitTask } from "../../src/state-machine/index.ts";
 import { Machine, taskOf } from "./machine.ts";
@@ -37,7 +39,7 @@ describe("a batch", () => {
     });
   });
 
-  test("gives its tasks unique, increasing sequence numbers, which later tasks continue", () => {
+  test("keeps task sequence numbers unique and increasing, even across a restart", () => {
     const machine = new Machine();
     machine.submit({ task_id: "before" });
     batch(
@@ -60,7 +62,7 @@ describe("a batch", () => {
     ).toEqual(order);
   });
 
-  test("with a reused idempotency key returns the original result", () => {
+  test("returns the original result if its idempotency key is reused", () => {
     const machine = new Machine();
     const first = batch(machine, [{ task_id: "a" }, { task_id: "b" }], "k");
     expect(batch(machine, [{ task_id: "c" }, { task_id: "d" }], "k")).toEqual(first);
@@ -110,7 +112,7 @@ describe("a bulk change", () => {
     return cursor === undefined ? items : [...items, ...found(machine, action, { ...filter, cursor })];
   }
 
-  test("selects eligible tasks by filter, unfinished ones first and then by newest", () => {
+  test("selects the eligible tasks that match the filter, newest first, with unfinished tasks before finished ones", () => {
     const machine = mixed();
     expect(found(machine, "cancel")).toEqual(["delayed", "waits", "held"]);
     expect(found(machine, "retry")).toEqual(["delayed", "failed"]);
@@ -142,8 +144,8 @@ describe("a bulk change", () => {
   });
 });
 
-describe("a finished task past its retention period", () => {
-  test("is deleted along with its content index entry, oldest first and in bounded steps", () => {
+describe("task retention", () => {
+  test("old tasks and their content index entries are deleted in bounded steps, oldest first", () => {
     const machine = new Machine();
     machine.register("w", { slots: 200 });
     for (let at = 0; at < 150; at++) machine.submit({ task_id: `t${at}` });
@@ -178,7 +180,7 @@ describe("a finished task past its retention period", () => {
     });
   });
 
-  test("isn't deleted while it is being retried, and its retention restarts when it finishes again", () => {
+  test("a retried task isn't deleted, and its retention period restarts when it finishes again", () => {
     const machine = new Machine();
     machine.submit({ task_id: "a" });
     machine.apply({ type: "cancel-task", task_id: "a" });
@@ -195,7 +197,7 @@ describe("a finished task past its retention period", () => {
     expect(machine.coordinator.task("a")).toBeUndefined();
   });
 
-  test("is retained based on when it last finished", () => {
+  test("the retention period starts when the task last finished", () => {
     const machine = new Machine();
     machine.submit({ task_id: "a" });
     machine.apply({ type: "cancel-task", task_id: "a" });
@@ -208,7 +210,7 @@ describe("a finished task past its retention period", () => {
     expect(machine.coordinator.task("a")).toBeUndefined();
   });
 
-  test("doesn't remove a content index entry that now belongs to another task", () => {
+  test("deleting a task doesn't remove a content index entry that now belongs to another task", () => {
     const machine = new Machine();
     machine.submit({ task_id: "a", content_hash: "same" });
     machine.apply({ type: "cancel-task", task_id: "a" });

@@ -36,7 +36,7 @@ describe("a circuit name", () => {
     expect(shown(machine)).toMatchObject({ vk_hash: "hash of k", definition: { url: "moved" } });
   });
 
-  test("never gets another key, and stays taken when its circuit is retired", () => {
+  test("can't be registered with a different key, and remains reserved after its circuit is retired", () => {
     const machine = machineWithCircuit();
     expect(codeOf(machine.apply(putCircuit("age", { key: "other" })).outcome)).toBe("circuit-exists");
     expect(shown(machine)).toMatchObject({ vk_hash: "hash of k" });
@@ -53,7 +53,7 @@ describe("a circuit name", () => {
     );
   });
 
-  test("is rejected at the circuit limit or the name limit, and retiring a circuit doesn't free its name", () => {
+  test("can't be registered beyond the limit on active circuits, or on names including retired ones", () => {
     const machine = new Machine();
     const fill = (from: number, to: number, retire: boolean): void => {
       for (let at = from; at < to; at++) {
@@ -134,7 +134,7 @@ describe("a task", () => {
   });
 });
 
-describe("the witness calculators of accepted proofs", () => {
+describe("a circuit's recorded witness calculators", () => {
   function prove(machine: Machine, calculator: string): void {
     machine.submit({ ...REGISTERED, task_id: `t${machine.log.length}` });
     const [leaseId = ""] = machine.grant("w", 1);
@@ -171,12 +171,12 @@ describe("the witness calculators of accepted proofs", () => {
   });
 });
 
-describe("an input list", () => {
+describe("a circuit's input list", () => {
   const inputs = [{ name: "salt", count: 1 }];
   const listed = ({ coordinator }: Machine) =>
     coordinator.query({ type: "circuit", name: "age", inputs: true });
 
-  test("can be added later, survives a registration without one, and is shown only on request", () => {
+  test("can be added later, is kept if a re-registration omits it, and is returned only on request", () => {
     const machine = machineWithCircuit();
     const before = shown(machine);
     machine.apply(Object.assign(putCircuit("age"), { inputs }));

@@ -1,6 +1,6 @@
 /**
- * Circuits share the provers' time: tasks with short proofs do not wait for many long ones, and no circuit
- * starves.
+ * Tests that circuits share proving time fairly: a short proof doesn't wait behind many long ones, and no
+ * circuit starves.
  */
 import { describe, expect, test } from "vitest";
 import type { CommandBody } from "../../src/state-machine/index.ts";
@@ -63,8 +63,8 @@ class Floor {
   }
 }
 
-describe("a short proof", () => {
-  test("is scheduled next even if many long ones were queued first", () => {
+describe("a circuit with short proofs", () => {
+  test("is scheduled next even if many long proofs were queued first", () => {
     const floor = new Floor({ w: ALL });
     floor.submit("credential", 500);
     floor.run(4 * 3_600_000);
@@ -72,7 +72,7 @@ describe("a short proof", () => {
     expect(floor.run(3_600_000, () => floor.has(short, "begun"))).toBe(0);
   });
 
-  test("gets the same share of the provers' time as long ones, so sixty times as many tasks", () => {
+  test("gets as much proving time as a circuit with long proofs", () => {
     const floor = new Floor({ v: ALL, w: ALL });
     floor.submit("credential", 300);
     floor.submit("range", 10_000);
@@ -82,7 +82,7 @@ describe("a short proof", () => {
     expect(credential / range).toBeLessThan(1.1);
   });
 
-  test("is scheduled next even if its circuit has had no tasks for hours", () => {
+  test("is scheduled next even if it has had no tasks for hours", () => {
     const floor = new Floor({ only: ["credential"], both: ["credential", "range"] });
     floor.submit("range", 10);
     floor.run(60_000);
@@ -93,8 +93,8 @@ describe("a short proof", () => {
   });
 });
 
-describe("a circuit's credit", () => {
-  test("does not grow without tasks, and is at most five minutes while no worker can prove the circuit", () => {
+describe("a circuit's scheduling credit", () => {
+  test("doesn't accumulate while the circuit is idle, and is capped at five minutes while it has no workers", () => {
     const floor = new Floor({ w: ["merkle", "range"] });
     floor.submit("range", 20_000);
     floor.submit("credential", 1_000);
@@ -122,7 +122,7 @@ describe("a circuit's credit", () => {
 });
 
 describe("priority between circuits", () => {
-  test("lets an urgent task go first, short or long", () => {
+  test("schedules an urgent task first, however long its proof takes", () => {
     const floor = new Floor({ w: ALL });
     floor.submit("range", 100);
     floor.submit("merkle", 50);
@@ -134,7 +134,7 @@ describe("priority between circuits", () => {
     expect(floor.machine.grant("w", 1)).toEqual([`${urgent}.1`]);
   });
 
-  test("does not starve tasks of lower priority, whose waiting time is bounded", () => {
+  test("doesn't starve lower-priority tasks", () => {
     const floor = new Floor({ w: ALL });
     floor.submit("range", 30, 0);
     floor.run(3_600_000);
@@ -145,7 +145,7 @@ describe("priority between circuits", () => {
   });
 });
 
-test("every circuit gets its turn within a bounded time, with any priorities and past shares", () => {
+test("every circuit is scheduled within a bounded time, regardless of priorities and past usage", () => {
   const shares = fc.record({
     served_ms: fc.nat(10 ** 12),
     run_ms: fc.integer({ min: 5_000, max: 3_600_000 }),
@@ -174,7 +174,7 @@ test("every circuit gets its turn within a bounded time, with any priorities and
   );
 });
 
-test("a log from before fair queueing replays to the same leases, and the first newer grant enables fair queueing", () => {
+test("fair queueing starts with the first version 3 grant, so older logs replay unchanged", () => {
   const machine = new Machine();
   machine.v = 2;
   machine.register("w", { slots: 9, circuits: ["merkle", "range"] });

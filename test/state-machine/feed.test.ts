@@ -1,6 +1,6 @@
 /**
- * The feed has Critical events and system events in log order. A reader that resumes misses no events, or
- * gets an error.
+ * Tests the event feed, which returns Critical events and system events in log order. A reader that resumes
+ * from a cursor either receives every later event or gets an error.
  */
 import { describe, expect, test } from "vitest";
 import type { FeedCursor, FeedReader } from "../../src/state-machine/index.ts";
@@ -38,7 +38,7 @@ const systemOf = (texts: readonly { readonly text: string }[]) =>
     Object.entries((JSON.parse(text) as { System?: Record<string, { at?: string }> }).System ?? {}),
   );
 
-test("changes of tasks, workers, operations and members are reported without secrets", () => {
+test("task, worker, operation and membership changes produce events that contain no secrets", () => {
   const machine = new Machine();
   machine.coordinator.configure([{ replica_id: "a.1", node_id: "a", role: "voter" }], 0);
   machine.register("w");
@@ -80,14 +80,14 @@ test("changes of tasks, workers, operations and members are reported without sec
   expect(text).not.toContain("0123456789abcdef");
 });
 
-test("an operation that was committed before is not reported again", () => {
+test("a duplicate operation produces no second event", () => {
   const machine = new Machine();
   for (let at = 0; at < 3; at++) machine.apply(putOperation("o"));
   const { feed } = machine.coordinator;
   expect(systemOf(readAll(feed, opened(feed, undefined, true)))).toHaveLength(1);
 });
 
-test("in any history a reader that resumes after any event gets exactly the later ones", () => {
+test("a reader that resumes from any event receives exactly the events after it", () => {
   fc.assert(
     fc.property(histories(80), fc.integer({ min: 1, max: 9 }), fc.nat(), (steps, size, pick) => {
       const machine = new Machine();
@@ -115,7 +115,7 @@ test("in any history a reader that resumes after any event gets exactly the late
   );
 });
 
-test("a cursor is valid with and without system events", () => {
+test("the same cursor works whether or not system events are included", () => {
   const machine = new Machine();
   machine.register("a");
   append(machine, 1);
@@ -185,14 +185,14 @@ describe("retention", () => {
     expect(coordinator.feed.read(late, 10, 10_000)).toBeUndefined();
   });
 
-  test("applies a lower limit within a few log entries", () => {
+  test("enforces a reduced limit within a few log entries", () => {
     const machine = new Machine();
     for (let n = 1; n <= 1_000; n++) append(machine, n);
     for (let n = 0; n < 10; n++) append(machine, n, 10);
     expect(machine.coordinator.eventCount).toBe(10);
   });
 
-  test("keeps the last ten thousand system events in few records", () => {
+  test("keeps the last 10,000 system events, packed into a small number of records", () => {
     const machine = new Machine();
     const boots = SYSTEM_EVENTS_MAX + 10 * BUCKET_ENTRIES;
     const { feed } = machine.coordinator;

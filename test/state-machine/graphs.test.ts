@@ -6,7 +6,7 @@ import { contentsOf } from "./machine.ts";
 
 const DAY_MS = 86_400_000;
 
-test("a child is blocked until all its parents complete, lists the remaining ones, and doesn't count as demand", () => {
+test("a child stays blocked and doesn't count as demand until all its parents complete", () => {
   const m = PipelineMachine.begun();
   m.add("a");
   m.add("b");
@@ -76,7 +76,7 @@ test("a prover can read a parent's result only while it holds the child's lease"
   expect(read()).toBeNull();
 });
 
-test("descendants fail with the root cause, unrelated tasks continue, and a retry includes the ancestors", () => {
+test("a failure propagates to all descendants, and retrying a descendant also retries its ancestors", () => {
   const m = PipelineMachine.begun();
   m.chain(3);
   m.add("sibling", ["t0"]);
@@ -230,7 +230,7 @@ test("an import is abandoned once it has stalled for the retention period", () =
     expect(copy.apply(line).outcome).toMatchObject({ code: "group-not-empty" });
 });
 
-test("no parent can be deleted while its children are still to be imported", () => {
+test("a parent can't be deleted while its children are still being imported", () => {
   const m = PipelineMachine.begun();
   m.chain(2);
   m.prove();

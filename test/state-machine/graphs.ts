@@ -36,7 +36,7 @@ export class PipelineMachine extends Machine {
     for (let nth = 0; nth < length; nth++) this.add(`t${nth}`, nth === 0 ? [] : [`t${nth - 1}`]);
   }
 
-  /** Completes the next tasks of the queue, and returns their ids. */
+  /** Completes the next tasks in the queue, and returns their IDs. */
   prove(max = 1): readonly string[] {
     const leases = this.grant("w", max);
     for (const leaseId of leases) this.complete(leaseId, "w");

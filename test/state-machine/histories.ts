@@ -42,8 +42,8 @@ const circuit = fc.nat(2);
 const pause = fc.nat(PAUSES_MS.length - 1);
 
 /**
- * One step of a history. If `fleet` is set, it selects which fields of state machine version 9 are added to
- * the command.
+ * One step of a history. If `fleet` is set, `withFleetFields` uses it to choose which optional fields from
+ * state machine version 9 to add to the command.
  */
 export type Step = { readonly pause: number; readonly by?: number; readonly fleet?: number } & (
   | {

@@ -130,7 +130,7 @@ describe("the history", () => {
     expect(Array.from(machine.records.live("history")).length).toBeLessThanOrEqual(97 + 31);
   });
 
-  test("begins with the step that includes `from`, and is empty if that is in the future", () => {
+  test("starts at the interval that contains `from`, and is empty if `from` is in the future", () => {
     const machine = new Machine();
     machine.submit({ task_id: "a" });
     machine.time += 3 * MINUTE + 1;
@@ -172,7 +172,7 @@ describe("the history", () => {
 
   /**
    * Completes a task six seconds after its grant, as if it had waited behind another proof, and reports a
-   * proving time of `proved_ms`.
+   * proving time of `provedMs`.
    */
   function prove(machine: Machine, provedMs: number, circuit = "merkle"): void {
     machine.submit({ task_id: `t${machine.log.length}`, circuit });
@@ -200,7 +200,7 @@ describe("the history", () => {
     expect(bounds.map(Number).sort((a, b) => a - b)).toEqual([100, 400, 1_500, 1_500, 1_600, 8_000, 10_000]);
   });
 
-  test("stays below a megabyte when many circuits have proofs of every length", () => {
+  test("stays under 1 MB even if many circuits fill every duration bucket", () => {
     const machine = new Machine();
     for (let circuit = 0; circuit < 9; circuit++)
       for (const ms of [...DURATION_BOUNDS_MS, ...FINE_BOUNDS_MS]) prove(machine, ms, `c${circuit}`);

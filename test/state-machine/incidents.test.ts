@@ -98,13 +98,13 @@ describe("a failure", () => {
     expect(machine.task("t")).toMatchObject({ status: "pending", grants: 10 });
   });
 
-  test("uses an attempt and has the end of its message truncated in state machine version 7", () => {
+  test("in state machine version 7, uses an attempt even if the machine is at fault, and keeps only the message's start", () => {
     const machine = withBusyLarge(7);
     failsOn(machine, "small", "machine", `${"x".repeat(1_500)}cause`);
     expect(machine.task("t")).toMatchObject({ status: "failed", error: "e: ".padEnd(1_000, "x") });
   });
 
-  test("has a long message truncated in the middle, without splitting characters", () => {
+  test("keeps the start and end of a long message, without splitting characters", () => {
     const machine = withBusyLarge();
     failsOn(machine, "small", "task", `${"💥".repeat(900)} cause`);
     expect(machine.task("t").error).toMatch(/^e: 💥+ … 💥+ cause$/u);
@@ -116,7 +116,7 @@ test.each([
   [3_000, 100],
   [3_000, 3_001],
 ])(
-  "a %i-byte URL can be renewed with a %i-byte one, and a lease with the old URL can't fail the task",
+  "after a %i-byte URL is replaced by a %i-byte URL, a lease with the old URL can't fail the task",
   (before, after) => {
     const machine = new Machine();
     const withUrl = (bytes: number) => ({
@@ -138,7 +138,7 @@ test.each([
   },
 );
 
-test("draining a pool includes its workers that register later, but not pools with a similar ID", () => {
+test("draining a pool also drains workers that join it later, but not other pools with a similar ID", () => {
   const machine = new Machine();
   const join = (workerId: string, poolId: string, bootId = poolId) =>
     machine.apply({

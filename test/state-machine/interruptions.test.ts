@@ -57,7 +57,7 @@ test.each<[string, string, Stop]>([
   expect(interrupt(afterTen(withBacklog(new Machine()), stop))).toBe(first);
 });
 
-test("ten interruptions move even an urgent task to the back of the queue, and a replica restart preserves that", () => {
+test("ten interruptions move even an urgent task to the back of the queue, where it stays after a restart", () => {
   const machine = afterTen(withBacklog(new Machine(), 100));
   machine.coordinator.takeChanges();
   const restarted = new Machine(machine.records);
@@ -66,7 +66,7 @@ test("ten interruptions move even an urgent task to the back of the queue, and a
   expect(interrupt(restarted)).toBe("next");
 });
 
-test("interruptions never fail a task, but each additional one moves it to the back again", () => {
+test("interruptions never fail a task, but keep moving it to the back of the queue", () => {
   const machine = new Machine();
   machine.submit({ task_id: "t" });
   for (let nth = 0; nth < 200; nth++)

@@ -15,7 +15,7 @@ const advance = (machine: Machine, limit = 100): Outcome =>
   machine.apply({ type: "advance-tasks", limit }).outcome;
 
 describe("a delayed task", () => {
-  test("is scheduled and not leased before it is due, and then pending", () => {
+  test("stays scheduled until it is due, and then becomes pending", () => {
     const machine = new Machine();
     machine.register("w");
     expect(machine.submit({ task_id: "a", delay_ms: 5_000 })).toMatchObject({ status: "scheduled" });
@@ -43,7 +43,7 @@ describe("a delayed task", () => {
     expect(machine.coordinator.nextAdvance).toBeUndefined();
   });
 
-  test("with a delay of 0 is pending immediately", () => {
+  test("is pending immediately if its delay is 0", () => {
     const machine = new Machine();
     machine.submit({ task_id: "a", delay_ms: 0 });
     expect(machine.task("a").status).toBe("pending");
@@ -59,7 +59,7 @@ describe("a delayed task", () => {
   });
 });
 
-describe("a deadline", () => {
+describe("deadlines", () => {
   function withDeadline(): Machine {
     const machine = new Machine();
     machine.register("w");
@@ -67,7 +67,7 @@ describe("a deadline", () => {
     return machine;
   }
 
-  test("expires both queued and leased tasks when it passes", () => {
+  test("both queued and leased tasks expire at their deadline", () => {
     const machine = withDeadline();
     machine.submit({ task_id: "b", deadline: START + 1_000, priority: 1 });
     machine.grant("w", 1);
@@ -88,14 +88,14 @@ describe("a deadline", () => {
     expect(machine.coordinator.counts.capacity.used).toBe(0);
   });
 
-  test("that has passed prevents a lease, even if the status is not yet expired", () => {
+  test("a task past its deadline isn't leased, even before it is marked as expired", () => {
     const machine = withDeadline();
     machine.time += 1_000;
     expect(machine.coordinator.grantable("w", "boot-1", 1, machine.time)).toBe("no-task");
     expect(machine.grant("w", 1)).toEqual([]);
   });
 
-  test("still allows a proof until the task is marked as expired", () => {
+  test("a late proof is accepted until the task is marked as expired", () => {
     const machine = withDeadline();
     machine.submit({ task_id: "b", deadline: START + 1_000 });
     machine.grant("w", 2);
@@ -106,7 +106,7 @@ describe("a deadline", () => {
     expect(machine.complete("b.1", "w")).toMatchObject({ type: "refused", code: "lease-superseded" });
   });
 
-  test("is applied to the earliest tasks first, in bounded steps", () => {
+  test("tasks expire in deadline order, in bounded steps", () => {
     const machine = new Machine();
     for (const [taskId, ms] of [
       ["late", 30],
@@ -122,14 +122,14 @@ describe("a deadline", () => {
     expect(machine.task("late").status).toBe("expired");
   });
 
-  test("has no effect on a finished task", () => {
+  test("a finished task's deadline has no effect", () => {
     const machine = withDeadline();
     machine.grant("w", 1);
     machine.complete("a.1", "w");
     expect(machine.coordinator.nextAdvance).toBeUndefined();
   });
 
-  test("that has passed allows a new task with the same content", () => {
+  test("resubmitting an expired task's content creates a new task", () => {
     const machine = withDeadline();
     machine.time += 1_000;
     advance(machine);
@@ -210,13 +210,13 @@ describe("a manual retry", () => {
     expect(machine.task("a").attempts).toMatchObject([{ outcome: "failed" }, { outcome: "completed" }]);
   });
 
-  test("does not change the number of remaining attempts", () => {
+  test("doesn't add an attempt if some remain", () => {
     const machine = failed(4);
     retry(machine, "a");
     expect(machine.task("a")).toMatchObject({ attempts_spent: 1, max_attempts: 4 });
   });
 
-  test("of a pending task changes nothing", () => {
+  test("has no effect on a pending task", () => {
     const machine = failed();
     retry(machine, "a");
     const before = machine.task("a");
@@ -254,7 +254,7 @@ describe("a manual retry", () => {
     expect(machine.coordinator.nextAdvance).toBe(START + 60_000);
   });
 
-  test("allows ten more lost workers for a task that failed after ten", () => {
+  test("gives a task that failed after losing ten workers an allowance of ten more", () => {
     const machine = new Machine();
     machine.submit({ task_id: "killer" });
     machine.register("w", { boot_id: "boot-0" });

@@ -130,8 +130,8 @@ function checkDemand(machine: Machine, now: number): void {
 }
 
 /**
- * Checks the wanted slots. With a 1 ms scaling target, every task that more machines could prove counts as a
- * full slot.
+ * Checks the autoscaling metric `wanted_slots`. We ask for the backlog to be cleared in 1 ms, so every task
+ * that an additional machine could prove needs a slot of its own.
  */
 function checkWantedSlots(machine: Machine, now: number): void {
   const { coordinator } = machine;
@@ -346,7 +346,7 @@ function tick(machine: Machine, pause: number): number {
   return machine.coordinator.time;
 }
 
-test("when all workers disappear every lease ends, and one new worker can complete every task", () => {
+test("if all workers disappear, every lease ends and a single new worker can finish all tasks", () => {
   fc.assert(
     fc.property(histories(80), (steps) => {
       const machine = new Machine();

@@ -40,7 +40,7 @@ function submitAs(
   });
 }
 
-test("a worker finds its task behind thousands that it can't take, without scanning their lanes", () => {
+test("a worker finds a matching task without scanning the thousands whose requirements it doesn't meet", () => {
   const machine = new Machine();
   const labels = { gpu: "yes", job: "1999", size: "small" };
   for (let at = 0; at < 2_000; at++)

@@ -14,7 +14,7 @@ function submitted(): Machine {
 }
 
 describe("a large input", () => {
-  test("is not stored in the record of its task, but is in every lease", () => {
+  test("is stored outside the task's record, but included in every lease", () => {
     const machine = submitted();
     expect([machine.task("large").input, machine.task("small").input]).toEqual([
       undefined,

@@ -52,7 +52,7 @@ test.each([
   ["from the start", 13],
   ["from the middle of the round", 12],
 ])(
-  "with version 13 %s, transient failures fail a task only once they have lasted for the full fault wait",
+  "transient failures fail a task only after lasting for all of fault_wait_ms (version 13 %s)",
   (_, rules) => {
     const small = Array.from({ length: 30 }, (_, nth) => `small-${nth}`);
     const machine = machineOf(rules, "large", ...small);

@@ -27,7 +27,7 @@ function passOn(): void {
 }
 
 describe("a lease", () => {
-  test("is assigned when granted and in progress once a heartbeat listed it", () => {
+  test("marks its task as assigned when granted, and as in progress after the first heartbeat", () => {
     expect(machine.task("a")).toMatchObject({ status: "assigned", started_at: machine.time, worker_id: "w" });
     machine.time += 5;
     machine.apply({ type: "start-leases", lease_ids: ["a.1", "a.7", "nonsense"] });
@@ -35,7 +35,7 @@ describe("a lease", () => {
     expect(machine.task("a").attempts[0]?.started_at).toBe(machine.time);
   });
 
-  test("records its proof's durations, and both it and its task record their log indexes", () => {
+  test("records its log indexes, proving time and verification time", () => {
     release("a.1", "w");
     machine.grant("v", 1);
     const proof = { proof: {}, proof_digest: "p", proved_ms: 1_238, verified_ms: 17 };
@@ -111,13 +111,13 @@ describe("a lease", () => {
     "a.99999999999999999999",
     "__proto__.1",
     ".1",
-  ])("with the ID %j is rejected as unknown", (leaseId) => {
+  ])("is rejected as unknown if its ID is %j", (leaseId) => {
     expect(machine.coordinator.lease(leaseId)).toBeUndefined();
     expect(machine.complete(leaseId, "w")).toMatchObject({ type: "refused", code: "lease-unknown" });
   });
 });
 
-describe("the id of a lease", () => {
+describe("a lease ID", () => {
   const [nonce, other] = ["00000000000000a1", "1234567890123456"];
   const [secret, guessed] = [`b.1.${nonce}`, `b.1.${other}`];
 
@@ -126,7 +126,7 @@ describe("the id of a lease", () => {
     expect(machine.grant("v", 1, "boot-1", nonce)).toEqual([secret]);
   });
 
-  test("ends with the secret of its grant, and is invalid without it", () => {
+  test("ends with a per-grant secret, and is invalid without that secret", () => {
     const before = machine.task("b");
     for (const leaseId of ["b.1", guessed, "b.1.", `${secret}0`, `b.2.${nonce}`]) {
       for (const refused of [
@@ -157,8 +157,8 @@ describe("the id of a lease", () => {
   });
 });
 
-describe("a completion", () => {
-  test("of the current lease completes the task with the proof", () => {
+describe("completions", () => {
+  test("completing the current lease completes the task and stores the proof", () => {
     machine.time += 9;
     expect(machine.complete("a.1", "w")).toEqual({
       type: "completed",
@@ -177,7 +177,7 @@ describe("a completion", () => {
     expect(machine.coordinator.counts.capacity.used).toBe(0);
   });
 
-  test("by a worker that doesn't hold the lease changes nothing", () => {
+  test("a worker can't complete, fail or release another worker's lease", () => {
     const before = machine.task("a");
     for (const refused of [
       machine.complete("a.1", "v"),
@@ -190,7 +190,7 @@ describe("a completion", () => {
     expect(machine.task("a")).toBe(before);
   });
 
-  test("that is resent is a duplicate if the proof is the same, and a mismatch otherwise", () => {
+  test("a resent completion is a duplicate if the proof is the same, and a mismatch otherwise", () => {
     machine.complete("a.1", "w", { digest: "p" });
     const before = machine.task("a");
     expect(machine.complete("a.1", "w", { digest: "p" })).toMatchObject({
@@ -205,7 +205,7 @@ describe("a completion", () => {
     expect(machine.task("a")).toBe(before);
   });
 
-  test("from an old lease is accepted late and supersedes the current lease", () => {
+  test("a late proof from an old lease is accepted, and supersedes the current lease", () => {
     passOn();
     expect(machine.complete("a.1", "w")).toMatchObject({
       type: "completed",
@@ -222,13 +222,13 @@ describe("a completion", () => {
     expect(machine.complete("a.1", "w")).toMatchObject({ duplicate: true, accepted_late: true });
   });
 
-  test("from an old lease removes a waiting task from the queue", () => {
+  test("a late proof from an old lease removes the task from the queue", () => {
     release("a.1", "w");
     expect(machine.complete("a.1", "w")).toMatchObject({ accepted_late: true });
     expect(machine.grant("v", 1)).toEqual([]);
   });
 
-  test("of a task that another lease completed, or that was cancelled, is superseded", () => {
+  test("a proof is rejected as superseded if the task was canceled or completed by another lease", () => {
     passOn();
     machine.complete("a.2", "v");
     expect(machine.complete("a.1", "w")).toMatchObject({ type: "refused", code: "lease-superseded" });
@@ -239,7 +239,7 @@ describe("a completion", () => {
     expect(machine.task("b").status).toBe("cancelled");
   });
 
-  test("grants the next leases to the same worker, also for a duplicate whose first response was lost", () => {
+  test("a completion grants the worker's next leases, and a duplicate returns the same leases", () => {
     machine.submit({ task_id: "b" });
     machine.submit({ task_id: "c" });
     machine.submit({ task_id: "d" });
@@ -253,13 +253,13 @@ describe("a completion", () => {
     expect(machine.leases("w")).toEqual(["b.1", "c.1"]);
   });
 
-  test("from a worker's previous process grants no new leases", () => {
+  test("a completion from a worker's previous process grants no new leases", () => {
     machine.submit({ task_id: "b" });
     machine.register("w", { boot_id: "boot-2" });
     expect(machine.complete("a.1", "w", { next_max: 1 })).toMatchObject({ accepted_late: true, leases: [] });
   });
 
-  test("returns no new or existing lease to a client without the worker's boot id", () => {
+  test("a completion without the worker's boot ID returns no leases", () => {
     machine.register("w", { slots: 3 });
     machine.submit({ task_id: "b" });
     machine.grant("w", 1);
@@ -315,7 +315,7 @@ describe("failing or releasing a lease", () => {
   });
 });
 
-describe("an expired lease", () => {
+describe("expiring a lease", () => {
   test("uses an attempt if it timed out, but not if it went missing", () => {
     machine.apply({ type: "expire-lease", lease_id: "a.1", reason: "missing" });
     expect(machine.task("a")).toMatchObject({ status: "pending", attempts_spent: 0, losses: 1 });
@@ -324,7 +324,7 @@ describe("an expired lease", () => {
     expect(machine.task("a")).toMatchObject({ status: "pending", attempts_spent: 1, losses: 1 });
   });
 
-  test("that is no longer current does not change", () => {
+  test("has no effect if the lease is no longer current", () => {
     passOn();
     const before = machine.task("a");
     machine.apply({ type: "expire-lease", lease_id: "a.1", reason: "missing" });

@@ -10,8 +10,8 @@ function learner(nodeId: string, incarnation = "1"): MemberRole {
   return { ...voter(nodeId, incarnation), role: "learner" };
 }
 
-describe("cluster members", () => {
-  test("are those of the newest configuration, and former members are kept as removed", () => {
+describe("cluster membership", () => {
+  test("follows the latest configuration, and marks former members as removed", () => {
     const machine = createStateMachine({ records: createMemoryRecords() });
     expect(machine.configure([voter("a"), voter("b")], 0)).toMatchObject([
       { type: "joined", node_id: "a" },
@@ -35,7 +35,7 @@ describe("cluster members", () => {
     expect(machine.members.index).toBe(9);
   });
 
-  test("have unique ids: a replica that returns without its storage is a new member", () => {
+  test("treats a replica that returns without its storage as a new member", () => {
     const machine = createStateMachine({ records: createMemoryRecords() });
     machine.configure([voter("a"), voter("b")], 0);
     machine.configure([voter("a"), voter("b"), learner("b", "2")], 4);
@@ -45,7 +45,7 @@ describe("cluster members", () => {
     ]);
   });
 
-  test("are the same after a restart, when the first configuration is applied again", () => {
+  test("is unchanged when old configurations are reapplied after a restart", () => {
     const records = createMemoryRecords();
     const before = createStateMachine({ records });
     before.configure([voter("a"), voter("b")], 0);
@@ -58,7 +58,7 @@ describe("cluster members", () => {
     expect(after.members.index).toBe(5);
   });
 
-  test("and new leaders appear in the event feed, and a replaced replica isn't reported as removed", () => {
+  test("reports changes and elections in the event feed, but doesn't report a replaced replica as removed", () => {
     const by = (v: number): readonly string[] => {
       const machine = createStateMachine({ records: createMemoryRecords() });
       machine.configure([voter("a"), voter("b"), voter("c")], 0);
@@ -83,14 +83,14 @@ describe("cluster members", () => {
     expect(by(6)).toEqual(["member.joined b", "member.removed b", "member.removed c"]);
   });
 
-  test("keep a location that was set before they joined", () => {
+  test("stores a member's location even before it joins", () => {
     const machine = createStateMachine({ records: createMemoryRecords() });
     const command = { v: 1, id: "x", type: "describe-member", node_id: "d", location_hint: "weur" } as const;
     expect(machine.apply(command, { index: 1, term: 1, time: 1 }).outcome).toEqual({ type: "done" });
     expect([machine.members.location("d"), machine.members.location("e")]).toEqual(["weur", undefined]);
   });
 
-  test("keep their addresses across a restart", () => {
+  test("preserves members' addresses across a restart", () => {
     const records = createMemoryRecords();
     const before = createStateMachine({ records });
     before.configure([voter("a"), voter("b")], 3);

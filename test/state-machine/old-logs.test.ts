@@ -2,8 +2,8 @@
  * Checks that replaying an earlier release's log produces the same outcomes and state as it did in that
  * release. `reference/` contains each release's recorded histories.
  *
- * `logs/version-3.jsonl` predates them, so its comparison ignores two later changes: error messages were
- * reworded, and each worker's lease count moved from the meta record to the worker's own.
+ * `logs/version-3.jsonl` predates those recordings, so its test ignores two later changes: error messages
+ * were reworded, and each worker's lease count moved from the meta record to the worker's record.
  */
 
 import { createHash } from "node:crypto";
@@ -80,15 +80,19 @@ function differs({ log, digests, versions }: History): boolean {
   return !isDeepStrictEqual(replay(new Machine(), log, tables), digests);
 }
 
-test.each([...histories])("the histories of release %s give the same outcomes and records", (_, recorded) => {
-  expect(recorded.length).toBeGreaterThan(60);
-  expect(recorded.filter(differs).map(({ name }) => name)).toEqual([]);
-});
+test.each([...histories])(
+  "the histories recorded by release %s replay to the same outcomes and records",
+  (_, recorded) => {
+    expect(recorded.length).toBeGreaterThan(60);
+    expect(recorded.filter(differs).map(({ name }) => name)).toEqual([]);
+  },
+);
 
-test("the recorded histories detect a released rule being moved one version earlier or later", () => {
+test("the recorded histories catch an off-by-one change to any released version number in RULE", () => {
   const table = RULE as Record<string, number>;
   const released = Object.entries(RULE).filter(([, since]) => since >= OLDEST && since <= RELEASED_RULES);
-  // Search the releases on either side of the shift first, because they are the most likely to detect it.
+  // Try the releases that use the correct or the altered version first, because their histories are the most
+  // likely to catch the change.
   const searchOrder = (versions: number[]) =>
     [true, false].flatMap((isNear) =>
       recorded
@@ -118,7 +122,7 @@ test("refuses to load state written by a newer state machine version", () => {
   expect(() => checkSegment(1, writer.finish()[0]?.body ?? "")).toThrow("upgrade this replica");
 });
 
-test("pages use the oldest format that releases without their state machine version will reject", () => {
+test("pages are written in the oldest format that still locks out releases too old for their state", () => {
   const versions = [7, 8, 9].map((rules) => {
     const writer = new SegmentWriter(1);
     writer.add("meta", "meta", contentOf("meta", "meta", { ...FRESH, rules }));

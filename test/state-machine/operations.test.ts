@@ -29,8 +29,8 @@ function list(machine: Machine, after = 0, limit = 500): QueryResults["operation
 
 const kept = (machine: Machine) => Array.from(machine.records.live("operations"));
 
-describe("an operation", () => {
-  test("resent with the same ID returns the original result, even with a different TTL or deadline", () => {
+describe("operations", () => {
+  test("resending an operation returns the original result, even with a different TTL or deadline", () => {
     const machine = new Machine();
     const first = put(machine, "a", { payload: "[1]" });
     expect(first).toEqual({
@@ -46,7 +46,7 @@ describe("an operation", () => {
   });
 
   test.each([{ payload: "[2]" }, { payload: "[1]", type: "other" }])(
-    "resent with %j is rejected and changes nothing",
+    "reusing an ID with %j is rejected and changes nothing",
     (other) => {
       const machine = new Machine();
       put(machine, "a", { payload: "[1]" });
@@ -56,7 +56,7 @@ describe("an operation", () => {
     },
   );
 
-  test("resent after a leader change returns the original result", () => {
+  test("resending an operation after a leader change returns the original result", () => {
     const machine = new Machine();
     const first = put(machine, "a");
     const command = { v: RULES_VERSION, id: "again", ...putOperation("a") } as const;
@@ -64,7 +64,7 @@ describe("an operation", () => {
     expect(machine.coordinator.apply(command, later).outcome).toEqual(first);
   });
 
-  test("is deleted after its ttl, and then its id can be used again", () => {
+  test("an operation is deleted after its TTL, which frees its ID for reuse", () => {
     const machine = new Machine();
     put(machine, "a", { payload: "[1]", ttl_ms: 1_000 });
     machine.time += 999;
@@ -74,7 +74,7 @@ describe("an operation", () => {
     expect(list(machine).items.map(({ log_index }) => log_index)).toEqual([3]);
   });
 
-  test("is fully deleted, even if an earlier one has a longer TTL", () => {
+  test("an expired operation is fully deleted, even if an earlier operation has a longer TTL", () => {
     const machine = new Machine();
     put(machine, "long", { ttl_ms: 10_000 });
     put(machine, "short", { ttl_ms: 10 });
@@ -87,7 +87,7 @@ describe("an operation", () => {
     expect(Array.from(machine.records.live("operation_order"))).toEqual([]);
   });
 
-  test("that is committed too late fails, and its id can be used again with another payload", () => {
+  test("an operation that misses its deadline fails, and its ID can be reused", () => {
     const machine = new Machine();
     const late = put(machine, "a", { payload: "[1]", not_after: machine.time - 1 }) as Applied;
     expect(late).toMatchObject({ state: "FAILED", log_index: 1 });
@@ -101,7 +101,7 @@ describe("an operation", () => {
     expect(list(machine).items).toMatchObject([{ operation_id: "a", state: "COMMITTED", log_index: 2 }]);
   });
 
-  test("that failed can be read for an hour", () => {
+  test("a failed operation remains readable for an hour", () => {
     const machine = new Machine();
     put(machine, "a", { not_after: 0, ttl_ms: 10 * FAILURE_MS });
     machine.time += FAILURE_MS - 1;
@@ -112,7 +112,7 @@ describe("an operation", () => {
     expect(lookUp(machine, "a")).toBeNull();
   });
 
-  test("fails if there is no space, and succeeds once others are deleted", () => {
+  test("an operation fails while storage is full, and succeeds once others have expired", () => {
     const machine = new Machine();
     const half = { ...putOperation("a"), ttl_ms: 1_000 };
     const payloadBytes = OPERATION_BYTES_MAX / 2;
@@ -128,7 +128,7 @@ describe("an operation", () => {
   });
 });
 
-describe("one operation that is kept for ten years", () => {
+describe("an operation with a ten-year TTL", () => {
   const TEN_YEARS_MS = 10 * 365 * 86_400_000;
   const ROUNDS = 10;
   const PER_ROUND = 128;
@@ -152,7 +152,7 @@ describe("one operation that is kept for ten years", () => {
     );
   }
 
-  test("does not prevent the deletion of others, so that later ones have space", () => {
+  test("doesn't block the deletion of expired operations", () => {
     const machine = new Machine();
     put(machine, "long", { ttl_ms: TEN_YEARS_MS });
     expect(failures(machine, ROUNDS)).toEqual([]);
@@ -173,7 +173,7 @@ describe("one operation that is kept for ten years", () => {
   });
 });
 
-test("after a long idle time no single write deletes all expired operations at once", () => {
+test("after a long idle period, expired operations are deleted over several writes", () => {
   const machine = new Machine();
   for (let at = 0; at < 2_000; at++) put(machine, `o${at}`, { ttl_ms: 1_000 + at });
   machine.time += 86_400_000;
@@ -239,7 +239,7 @@ class Model {
   }
 }
 
-/** The stream of operations as a client reads it, in chunks. */
+/** Reads the event feed in chunks, as a client would, and returns the `operation.committed` events. */
 function reported(machine: Machine): unknown[] {
   const { feed } = machine.coordinator;
   const seen: unknown[] = [];
@@ -255,7 +255,7 @@ function reported(machine: Machine): unknown[] {
   return seen;
 }
 
-test("in any history, each operation ID has one result until it expires, is reported once, and is listed", () => {
+test("operation results, events and listings match a reference model in random histories", () => {
   fc.assert(
     fc.property(histories(150), fc.nat(150), (steps, upgradedAfter) => {
       const machine = new Machine();

@@ -78,7 +78,7 @@ describe("a task", () => {
     expect(machine.task("a").owner).toBe(submitter?.owner);
   });
 
-  test("is skipped by the bulk change of another submitter", () => {
+  test("is skipped by another submitter's bulk change", () => {
     const machine = new Machine();
     submit(machine, ANN, { task_id: "a1" });
     submit(machine, BEN, { task_id: "b" });
@@ -95,7 +95,7 @@ describe("a task", () => {
   });
 
   test.each(["cancel", "retry"] as const)(
-    "that the caller may not %s is counted, but not listed, in a bulk selection",
+    "is counted but not listed in a bulk selection if the caller may not %s it",
     (action) => {
       const machine = new Machine();
       const owners = [ANN, BEN, ANN, ANN, BEN];
@@ -188,7 +188,7 @@ describe("deduplication by content", () => {
 });
 
 describe("a worker", () => {
-  test("shows its host and its process id only to its own token and to an operator's", () => {
+  test("shows its host and process ID only to its owner and to operators", () => {
     const machine = new Machine();
     const labels = { host: "db-7.internal", pid: "4711" };
     const worker = { worker_id: "gpu", boot_id: "b", max_concurrent_tasks: 2, circuits: [], labels };
@@ -237,7 +237,7 @@ describe("a worker", () => {
     expect(register(machine, ANN, "boot-3")).toMatchObject({ type: "registered" });
   });
 
-  test("without an owner belongs to the first prover that registers it again", () => {
+  test("is claimed by the next token that registers it, if it has no owner", () => {
     const machine = new Machine();
     register(machine, NO_OWNER, "boot-1");
     expect(register(machine, ANN, "boot-2")).toMatchObject({ type: "registered", created: false });

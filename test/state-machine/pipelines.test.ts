@@ -1,4 +1,4 @@
-/** Priority, deadlines and retries apply to a pipeline as a whole. */
+/** Tests how priorities, deadlines and retries propagate through a pipeline. */
 import { expect, test, vi } from "vitest";
 import type { RequestContext } from "../../src/router/route.ts";
 import { warnOfDependents } from "../../src/router/routes/cancel-warning.ts";
@@ -10,7 +10,7 @@ const again = (m: PipelineMachine, taskId: string, more: object, by?: { owner: s
   m.add(`again-${m.log.length}`, [], { content_hash: `content of ${taskId}`, ...more }, by);
 const priorities = (m: PipelineMachine, ...ids: string[]) => ids.map((id) => m.task(id).priority);
 
-test("an urgent duplicate immediately raises the priority of the task and its unfinished ancestors, and nothing lowers it", () => {
+test("a duplicate submission can raise, but never lower, the priority of a task and its unfinished ancestors", () => {
   const m = PipelineMachine.begun();
   m.add("done");
   m.prove();
@@ -25,7 +25,7 @@ test("an urgent duplicate immediately raises the priority of the task and its un
   expect(m.prove()).toEqual(["a"]);
 });
 
-test("an urgent child raises its ancestors' priority, including running ones and those that its retry reopens", () => {
+test("an urgent child raises its ancestors' priority, even if they are running or being retried", () => {
   const m = PipelineMachine.begun();
   m.chain(2);
   m.grant("w", 1);
@@ -61,7 +61,7 @@ test("priority propagates through deep and wide pipelines in bounded steps, acro
     expect(new Set(one.tasks().map(({ priority }) => priority))).toEqual(new Set([7]));
 });
 
-test("a duplicate doesn't change the deadline, and both duplicates and children are told about an earlier one", () => {
+test("a submission reports earlier_deadline if the task that it duplicates or depends on expires first", () => {
   const m = PipelineMachine.begun();
   const deadline = m.time + 1_000;
   m.add("shared", [], { deadline });
@@ -83,7 +83,7 @@ test("a duplicate doesn't change the deadline, and both duplicates and children 
     expect(outcome).not.toHaveProperty("earlier_deadline");
 });
 
-test("retrying a step immediately reopens the descendants that it failed, but not canceled ones", () => {
+test("retrying a task reopens the descendants that failed because of it, but not canceled ones", () => {
   const m = PipelineMachine.begun();
   m.add("a");
   m.add("left", ["a"]);
@@ -106,7 +106,7 @@ test("retrying a step immediately reopens the descendants that it failed, but no
   expect([m.prove(), m.prove()]).toEqual([["right"], ["root"]]);
 });
 
-test("a descendant with a second failed ancestor stays failed, reports that ancestor, and is still deleted by retention", () => {
+test("after a retry, a descendant stays failed if it has another failed ancestor", () => {
   const m = PipelineMachine.begun();
   m.add("a");
   m.add("b");
@@ -176,7 +176,7 @@ test("a descendant that can't be reopened reports the reason", () => {
   expect(m.change("retry-task", "c299")).toMatchObject({ status: "blocked" });
 });
 
-test("a retry overtakes a failure that is still propagating through the descendants", () => {
+test("a retry reopens all descendants even if the failure is still propagating to them", () => {
   const m = PipelineMachine.begun();
   m.chain(600);
   m.change("cancel-task", "t0");
@@ -186,7 +186,7 @@ test("a retry overtakes a failure that is still propagating through the descenda
   expect(new PipelineMachine(m.records).coordinator.counts.tasks).toMatchObject({ pending: 1, blocked: 599 });
 });
 
-test("a backup taken while descendants are being reopened resumes that work, and reopens nothing else", () => {
+test("restoring a backup taken mid-retry finishes reopening the descendants, and reopens no other tasks", () => {
   const m = new PipelineMachine();
   m.v = 9;
   m.begin();

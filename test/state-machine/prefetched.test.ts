@@ -10,7 +10,7 @@ const taskOf = (sequence: number, fields: Partial<TaskRecord> = {}) =>
     ...{ priority: 0, blinding: "", attempts: [], ...fields },
   }) as TaskRecord;
 
-test("a search finds the first task that meets its condition, while tasks come and go", () => {
+test("a search finds the first matching task as tasks are added and removed", () => {
   const random = new Random(1);
   const prefetched = new Prefetched();
   const held: SubtreeSummary[] = [];

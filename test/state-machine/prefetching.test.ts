@@ -1,6 +1,6 @@
 /**
- * Tests workers that report lease phases: prefetching, time limits, and sticking to a circuit whose key is
- * loaded.
+ * Tests scheduling for workers that report lease phases: prefetching, time limits, and preferring a circuit
+ * whose proving key is already loaded.
  */
 import { expect, test } from "vitest";
 import type { LeasePhase, TaskView } from "../../src/state-machine/index.ts";
@@ -116,7 +116,7 @@ test("draining a worker reclaims its unstarted tasks, including those that it re
     expect(machine.task(taskId)).toMatchObject({ status: "pending", attempts_spent: 0, losses: 0 });
 });
 
-test("a proof that began right after its download is resumed when its worker returns", () => {
+test("a lost lease can be resumed even if its last reported phase was fetching", () => {
   const machine = prefetched();
   report(machine, "a.1", "fetching");
   machine.apply({ type: "expire-lease", lease_id: "a.1", reason: "missing" });

@@ -108,7 +108,7 @@ describe("a list of tasks", () => {
     expect(ids({ statuses: ["no such status"] })).toEqual([]);
   });
 
-  test("filtered by worker includes the outcome of that worker's last attempt", () => {
+  test("includes the outcome of the worker's last attempt when filtered by worker", () => {
     const machine = new Machine();
     for (const workerId of ["broken", "good"]) machine.register(workerId);
     machine.submit({ task_id: "t1" });
@@ -147,7 +147,7 @@ describe("a list of tasks", () => {
     expect(walk(machine, { limit: 500 }).ids).toEqual(machine.tasks().map(({ task_id }) => task_id));
   });
 
-  test("filtered to unfinished statuses reads no finished tasks", () => {
+  test("reads no finished tasks when filtered to unfinished statuses", () => {
     const { machine, read } = counted();
     machine.register("w", { slots: 500 });
     for (const taskId of ["a", "b", "c", "d"])
@@ -166,7 +166,7 @@ describe("a list of tasks", () => {
     expect([found.tasks, found.result]).toEqual([0, { items: ["e", "d"], next_cursor: expect.any(String) }]);
   });
 
-  test("that can be retried reads no completed tasks", () => {
+  test("reads no completed tasks when selecting tasks to retry", () => {
     const { machine, read } = counted();
     machine.register("w", { slots: 500 });
     for (const taskId of ["a", "b", "c"]) machine.submit({ task_id: taskId, circuit: "range" });
@@ -293,7 +293,7 @@ test("every query for an unknown record returns null or an empty list", () => {
   expect(coordinator.query({ type: "tasks", limit: 5 })).toEqual({ items: [] });
 });
 
-test("queries return the content of the records", () => {
+test("task, lease and worker queries return the stored data", () => {
   const { coordinator } = filled();
   expect(coordinator.query({ type: "task", task_id: "t2" })).toMatchObject({
     task_id: "t2",
@@ -320,7 +320,7 @@ test("queries return the content of the records", () => {
   });
 });
 
-test("workers are filtered by state and circuit, and the circuits are counted", () => {
+test("workers can be filtered by state and circuit, and per-circuit counts are correct", () => {
   const machine = new Machine();
   machine.register("a", { circuits: ["merkle", "range"], slots: 3 });
   machine.register("b", { circuits: ["range"], slots: 2 });

@@ -27,8 +27,8 @@ test("the reported lifetime of idempotency keys drops below a day when the key l
   expect([kept(KEYS_MAX / 2), kept(KEYS_MAX)]).toEqual([KEY_MS, 5_600_000]);
 });
 
-describe("a command id", () => {
-  test("repeated within a minute changes nothing and returns the first result", () => {
+describe("a command ID", () => {
+  test("returns the original result and changes nothing if it is resent within a minute", () => {
     const machine = new Machine();
     const first = machine.apply(event("one"), "id");
     machine.time += COMMAND_MS;
@@ -46,7 +46,7 @@ describe("a command id", () => {
     expect(machine.coordinator.worker("w")?.draining).toBe(false);
   });
 
-  test("is forgotten after a minute, with its record", () => {
+  test("expires after a minute, and its record is deleted", () => {
     const machine = new Machine();
     machine.apply(event("one"), "id");
     machine.time += COMMAND_MS + 1;
@@ -70,7 +70,7 @@ describe("a command id", () => {
     expect(buckets.length).toBeLessThanOrEqual(COMMANDS_MAX / BUCKET_ENTRIES + 1);
   });
 
-  test("returns the same leases as the first time, without a second copy of their inputs in memory", () => {
+  test("returns the original leases when resent, without storing a second copy of their inputs", () => {
     const machine = new Machine();
     machine.submit({ task_id: "a", input: "a large input" });
     const body = {
@@ -94,7 +94,7 @@ describe("a command id", () => {
 });
 
 describe("an idempotency key", () => {
-  test("reused with the same body returns the original result as a replay, even if the command is also resent", () => {
+  test("replays the original result when reused with the same body", () => {
     const machine = new Machine();
     const first = machine.apply(event("one", "key"));
     expect(first.replayed).toBe(false);
@@ -104,7 +104,7 @@ describe("an idempotency key", () => {
     expect(machine.coordinator.eventCount).toBe(1);
   });
 
-  test("reused with a different body is rejected and changes nothing", () => {
+  test("is rejected when reused with a different body", () => {
     const machine = new Machine();
     machine.apply(event("one", "key"));
     const { outcome, replayed } = machine.apply(event("two", "key"));
@@ -184,7 +184,7 @@ test("a ring evicts entire buckets, oldest first, by age and by count", () => {
   expect(new Ring<number>(store, 1, ring.position).position).toEqual({ oldest: 11, next: 705 });
 });
 
-test("a single large entry of a ring has its own bucket", () => {
+test("a ring stores each large entry in its own bucket", () => {
   const { buckets, store } = emptyStore();
   const max = 2 * BUCKET_ENTRIES;
   let ring = new Ring<number>(store, max, { oldest: 0, next: 0 });
@@ -207,7 +207,7 @@ test("a single large entry of a ring has its own bucket", () => {
   expect(ring.position.unused).toBeUndefined();
 });
 
-test("the results of large batches create no record that is too large for a row", () => {
+test("stored results of large batches still fit in a database row", () => {
   const machine = new Machine();
   for (let batch = 0; batch < 70; batch++) {
     const items = Array.from({ length: 500 }, (_, index) => ({

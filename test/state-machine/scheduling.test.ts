@@ -110,7 +110,7 @@ describe("a grant", () => {
     expect(machine.coordinator.worker("w")?.state).toBe("active");
   });
 
-  test("gives no lease to a draining worker, which keeps its existing ones", () => {
+  test("gives no new leases to a draining worker, but lets it keep its existing ones", () => {
     const machine = new Machine();
     machine.register("w");
     machine.submit({ task_id: "a" });
@@ -124,7 +124,7 @@ describe("a grant", () => {
   });
 });
 
-test("time never goes back, even if the clock of a new leader is slow", () => {
+test("the state machine's time never goes backward, even if a new leader's clock is behind", () => {
   const machine = new Machine();
   machine.register("w");
   machine.submit({ task_id: "a", delay_ms: 1_000 });
@@ -197,7 +197,7 @@ test("a task is not leased early by a leader with a fast clock", () => {
   expect(machine.grant("w", 1)).toEqual(["a.1"]);
 });
 
-describe("waiting time compensates for priority", () => {
+describe("priority aging", () => {
   test("one point of priority equals one minute of waiting", () => {
     const machine = new Machine();
     machine.register("w", { slots: 9 });
@@ -211,7 +211,7 @@ describe("waiting time compensates for priority", () => {
     expect(machine.grant("w", 9)).toEqual(["in time.1", "old.1", "equal.1", "late.1"]);
   });
 
-  test("a task of the lowest priority is leased although tasks of higher priority keep arriving", () => {
+  test("a lowest-priority task is eventually leased, even if higher-priority tasks keep arriving", () => {
     const machine = new Machine();
     machine.register("w", { slots: 1 });
     machine.submit({ task_id: "lowest", priority: -100 });
@@ -234,8 +234,8 @@ describe("a log from before priority aging", () => {
   const minutes = (count: number) => count * PRIORITY_STEP_MS;
 
   /**
-   * Submits tasks that version 1, which ignores waiting time, grants in a different order than later
-   * versions.
+   * Submits tasks whose lease order depends on priority aging. Version 1 ignores waiting time, so it orders
+   * them differently from later versions.
    */
   function old(machine: Machine): void {
     machine.submit({ task_id: "old" });

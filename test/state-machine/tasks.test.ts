@@ -3,7 +3,7 @@ import { backoff } from "../../src/state-machine/state/task-lifecycle.ts";
 import { Machine } from "./machine.ts";
 
 describe("submission", () => {
-  test("a submitted task is pending, and its sequence is the index of its entry", () => {
+  test("a new task is pending, and its sequence number is its log index", () => {
     const machine = new Machine();
     machine.register("w");
     expect(machine.submit({ task_id: "a" })).toEqual({
@@ -180,7 +180,7 @@ describe("retries", () => {
     expect(JSON.stringify(task).length).toBeLessThan(500_000);
   });
 
-  test("a task fails when its tenth worker is lost, and the error says so", () => {
+  test("a task fails with an explanatory error after ten of its workers are lost", () => {
     const machine = new Machine();
     machine.submit({ task_id: "killer" });
     machine.register("w", { boot_id: "boot-1" });

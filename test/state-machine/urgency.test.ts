@@ -1,6 +1,7 @@
 /**
- * Tests which task a free slot gets and which key a worker loads. Prefetching doesn't commit a task to a
- * worker, so the scheduler can move or displace it. Heartbeats go through the real leader code.
+ * Tests which task a free slot gets, and when a worker loads another proving key. Prefetching doesn't commit
+ * a task to a worker, so the scheduler can move the task to another worker or put a more urgent one ahead of
+ * it. Heartbeats go through the real leader code.
  */
 import { expect, test, vi } from "vitest";
 import { WorkerLiveness } from "../../src/replica/leader/worker-liveness.ts";
@@ -97,7 +98,7 @@ class Fleet extends Machine {
 }
 
 test.each(["merkle", "range"])(
-  "an urgent task behind a long proof gets the next free slot of a pool that prefetches tasks of %s",
+  "an urgent task stuck behind a long proof displaces another pool's prefetched %s task",
   (circuit) => {
     const fleet = new Fleet();
     fleet.busy("slow", "long", "urgent", { priority: 100 });
@@ -111,7 +112,7 @@ test.each(["merkle", "range"])(
   },
 );
 
-test("a free slot takes an urgent task from another worker before the queue's, also without phases", () => {
+test("a worker without phase reporting also takes over an urgent prefetched task ahead of queued tasks", () => {
   const fleet = new Fleet();
   fleet.busy("slow", "long", "urgent", { priority: 100 });
   fleet.add("a b", { priority: -100 });
@@ -157,7 +158,7 @@ test.each([
   expect(fleet.answers("w", { "b.1": "proving" })).toMatchObject([{ directive: "continue", halted: true }]);
 });
 
-test("a start is denied while a more urgent lease is in transit to the pool, but not once the pool has it", () => {
+test("a pool can't start a prefetched task while a more urgent lease is still on its way to that pool", () => {
   for (const [listed, directive] of [
     [{}, "lost"],
     [{ "urgent.1": "waiting" }, "continue"],
@@ -207,23 +208,26 @@ function movedTwice(fleet: Fleet): void {
 test.each([
   ["makes way for a more urgent one", 100, "lost"],
   ["does not make way for an overdue one", 0, "continue"],
-])("a task moved twice before the upgrade to version 13 %s at another worker", (_, priority, directive) => {
-  const fleet = new Fleet();
-  fleet.v = 12;
-  movedTwice(fleet);
-  fleet.busy("slow", "long", "other", { priority, deadline: fleet.time + 15_000 });
-  fleet.v = 13;
-  fleet.pass(10_000);
-  fleet.complete("u2.1", "w");
-  expect(fleet.beat("w", { "b.3": "proving" })).toBe(directive);
-  expect(fleet.pull("w", 1)).toEqual(directive === "lost" ? ["other.2"] : []);
-});
+])(
+  "after an upgrade to version 13, a task that was displaced twice %s on another worker",
+  (_, priority, directive) => {
+    const fleet = new Fleet();
+    fleet.v = 12;
+    movedTwice(fleet);
+    fleet.busy("slow", "long", "other", { priority, deadline: fleet.time + 15_000 });
+    fleet.v = 13;
+    fleet.pass(10_000);
+    fleet.complete("u2.1", "w");
+    expect(fleet.beat("w", { "b.3": "proving" })).toBe(directive);
+    expect(fleet.pull("w", 1)).toEqual(directive === "lost" ? ["other.2"] : []);
+  },
+);
 
 test.each([
   [12, "overdue.2"],
   [13, "urgent.1"],
 ])(
-  "in state machine version %i, the slot that an overdue task wins for its circuit goes to %s",
+  "in state machine version %i, when an overdue task gives its circuit the next slot, the grant is %s",
   (rules, leaseId) => {
     const fleet = new Fleet();
     fleet.v = rules;
@@ -233,7 +237,7 @@ test.each([
     fleet.add("rival", { circuit: "range" });
     fleet.add("urgent", { priority: 1 });
     fleet.join("free", 0);
-    // The worker has the key of the rival's circuit, so that circuit is next.
+    // The worker has already loaded the proving key for `range`, so `rival` would normally be scheduled next.
     expect(fleet.pull("free", 1, { merkle: 1_000 })).toEqual([leaseId]);
   },
 );
@@ -244,7 +248,7 @@ test.each([
   ["belongs to another tenant", { priority: 100, owner: "a", takes_turns: true }],
   ["needs a label that the worker lacks", { priority: 100, requires: { gpu: "a100" } }],
   ["is not due", { priority: 100, delay_ms: 60_000 }],
-] as const)("a start isn't denied in favor of a task that %s", (_, other) => {
+] as const)("a prefetched task isn't displaced by a task that %s", (_, other) => {
   const fleet = new Fleet();
   fleet.busy("w", "a", "b");
   fleet.pass(61_000);
@@ -252,7 +256,7 @@ test.each([
   expect(fleet.beat("w", { "b.1": "proving" })).toBe("continue");
 });
 
-test("a start is never denied if the proof may already have begun without permission", () => {
+test("a task isn't displaced if its proof may already have started", () => {
   const fleet = new Fleet();
   fleet.busy("w", "a", "b");
   fleet.beat("w", { "b.1": "fetching" });
@@ -289,7 +293,7 @@ test("prefetched tasks aren't moved if they have all waited about equally long",
   expect(fleet.beat("w", { "d.1": "proving" })).toBe("continue");
 });
 
-test("two backlogs of unequal priority share the workers, and waste no prefetch", () => {
+test("two backlogs with different priorities share the workers without displacing prefetched tasks", () => {
   const fleet = new Fleet();
   const ids = (prefix: string) => Array.from({ length: 150 }, (_, nth) => prefix + nth).join(" ");
   fleet.add(ids("low"));
@@ -314,7 +318,7 @@ test("two backlogs of unequal priority share the workers, and waste no prefetch"
   expect(refused).toEqual([]);
 });
 
-test("state machine version 9 never denies a start", () => {
+test("state machine version 9 never displaces a task that a worker asks to start", () => {
   const fleet = new Fleet();
   fleet.v = 9;
   fleet.busy("w", "a", "b");
@@ -329,7 +333,7 @@ test.each([
   { load_ms: 4_000, queued: "c d", after_ms: 0, takes: ["c.1"] },
   { load_ms: 4_000, queued: "", after_ms: 6_000, takes: ["b.2"] },
 ])(
-  "with 2 s proofs, an idle worker loads a key only if the worker that has it would start later or is overdue: %j",
+  "an idle worker loads a proving key only if waiting for the worker that has it would take too long: %j",
   ({ load_ms, queued, after_ms, takes }) => {
     const fleet = new Fleet();
     fleet.measure("merkle", 2_000);
@@ -345,7 +349,7 @@ test.each([
   { failed_by: "loaded", takes: ["b.1"] },
   { failed_by: "idle", takes: [] },
 ])(
-  "an idle worker loads a key if it can take a failed task that waits behind another: %j",
+  "an idle worker loads a proving key if it is needed to retry a failed task further back in the queue: %j",
   ({ failed_by, takes }) => {
     const fleet = new Fleet();
     fleet.measure("merkle", 2_000);
@@ -358,13 +362,13 @@ test.each([
   },
 );
 
-// The preview and the grant must agree, because the leader immediately proposes another grant if the preview
-// found a task but the grant was empty.
+// `pull` also checks that `grantable` agrees with the actual grant. If `grantable` found a task but the grant
+// was empty, the leader would immediately propose another grant.
 test.each([
   { is_busy: false, takes: ["bad.4"] },
   { is_busy: true, takes: [] },
 ])(
-  "a worker that defers to one with the key loaded can start a repeatedly failed task, but not prefetch it: %j",
+  "a worker that skips a circuit to avoid loading its key may start, but not prefetch, a repeatedly failed task: %j",
   ({ is_busy, takes }) => {
     const fleet = new Fleet();
     fleet.measure("merkle", 2_000);
@@ -393,7 +397,7 @@ test.each([
   ["u", "v"],
   ["v", "u"],
 ])(
-  "the earlier of two tasks that outrank an overdue one is moved, if %s reports before %s",
+  "if two prefetched tasks outrank an overdue task, the older is moved (%s reports before %s)",
   (...reporting) => {
     const fleet = new Fleet();
     fleet.measure("merkle", 10_000);
@@ -413,7 +417,7 @@ test.each([
   },
 );
 
-test("a pull that leaves all prefetched tasks to workers with the key loaded reads each task only a few times", () => {
+test("a pull by a worker without the proving key reads each prefetched task only a few times", () => {
   const fleet = new Fleet();
   const workers = 60;
   fleet.measure("merkle", 2_000);
@@ -506,7 +510,7 @@ function failedAndPrefetched(fleet: Fleet, failure: Failure, { times = 1, max_at
 }
 
 function prefetchBehindLong(fleet: Fleet): void {
-  // Add a filler, because a worker prefetches only if enough tasks remain for idle workers.
+  // Add a filler task, because a worker prefetches only if enough tasks remain for idle workers.
   const filler = `filler-${fleet.log.length}`;
   fleet.add(filler, { priority: -100 });
   fleet.beat("slow", { [fleet.pull("slow", 1)[0] ?? ""]: "waiting" });
@@ -525,16 +529,19 @@ test.each<[string, number, Failure, { times?: number; max_attempts?: number }]>(
   ["a failure that spent an attempt", 1, {}, {}],
   ["a failure that left one attempt", 0, {}, { max_attempts: 2 }],
   ["a lack of memory", 0, { cause: "machine", lacks: "memory" }, {}],
-])("after %s and a proof, an idle worker takes back %i prefetched tasks", (_, taken, failure, options) => {
-  const fleet = new Fleet();
-  fleet.v = 12;
-  failedAndPrefetched(fleet, failure, options);
-  proveAnother(fleet);
-  expect(fleet.pull("idle", 1)).toEqual([]);
-  fleet.v = 13;
-  fleet.apply({ type: "adopt-rules" });
-  expect(fleet.pull("idle", 1)).toHaveLength(taken);
-});
+])(
+  "after %s and then a successful proof, an idle worker takes back %i prefetched tasks",
+  (_, taken, failure, options) => {
+    const fleet = new Fleet();
+    fleet.v = 12;
+    failedAndPrefetched(fleet, failure, options);
+    proveAnother(fleet);
+    expect(fleet.pull("idle", 1)).toEqual([]);
+    fleet.v = 13;
+    fleet.apply({ type: "adopt-rules" });
+    expect(fleet.pull("idle", 1)).toHaveLength(taken);
+  },
+);
 
 test("a restarted worker takes back a prefetched task that it has failed", () => {
   const fleet = new Fleet();
@@ -543,7 +550,7 @@ test("a restarted worker takes back a prefetched task that it has failed", () =>
   expect(fleet.grant("idle", 1, "boot-2")).toEqual(["a.3"]);
 });
 
-test("a worker that proves other tasks takes back a task that it cannot prove at most four times", () => {
+test("an otherwise healthy worker stops taking back a task after failing it four more times", () => {
   const fleet = new Fleet();
   failedAndPrefetched(fleet, { cause: "machine" });
   const taken = [1, 2, 3, 4, 5].map(() => {
@@ -571,8 +578,8 @@ test("a grant reads no more records with 1,200 prefetched tasks than with 300", 
     fleet.register("free", { slots: 4 });
     fleet.add("queued");
     const reads = vi.spyOn(fleet.records, "get");
-    // The four pulls cover a queued task, an empty queue, an overdue task, and a task whose key the worker
-    // must load.
+    // The four pulls cover a queued task, an empty queue, an overdue task, and a task whose proving key the
+    // worker must load.
     const granted = [fleet.pull("free", 1), fleet.pull("free", 1)];
     fleet.pass(60_000);
     fleet.add("later");

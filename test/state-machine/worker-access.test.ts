@@ -17,7 +17,7 @@ test.each([
   );
 });
 
-test("an ownerless worker accepts any token that allows its circuits, and an operator may act for every worker", () => {
+test("a token may act for an ownerless worker if it covers that worker's circuits, and an operator may act for any worker", () => {
   const ownerless = { worker_id: "w", circuits: ["merkle"] } as unknown as WorkerRecord;
   const owned = { ...ownerless, owner: "gpu" };
   expect(workerRefusal(ownerless, { owner: "rig" })).toBeUndefined();

@@ -14,8 +14,8 @@ function withLease(): Machine {
 const setState = (machine: Machine, state: "active" | "suspect" | "dead", bootId = "boot-1") =>
   machine.apply({ type: "set-worker-state", worker_id: "w", boot_id: bootId, state });
 
-describe("registering", () => {
-  test("again with the same boot id updates the worker and returns its leases", () => {
+describe("re-registering a worker", () => {
+  test("updates it and returns its leases if the boot ID is the same", () => {
     const machine = withLease();
     machine.apply({ type: "drain-worker", worker_id: "w" });
     expect(machine.register("w", { slots: 7 })).toMatchObject({
@@ -30,7 +30,7 @@ describe("registering", () => {
     });
   });
 
-  test("with a new boot ID ends the old leases, which counts as a loss but uses no attempt", () => {
+  test("marks its leases as lost, without using an attempt, if the boot ID is new", () => {
     const machine = withLease();
     machine.apply({ type: "drain-worker", worker_id: "w" });
     expect(machine.register("w", { boot_id: "boot-2" })).toMatchObject({ created: false, leases: [] });
@@ -39,7 +39,7 @@ describe("registering", () => {
     expect(machine.coordinator.workerRecord("w")?.boot_id).toBe("boot-2");
   });
 
-  test("makes dead and suspect workers active", () => {
+  test("reactivates it if it was dead or suspect", () => {
     const machine = new Machine();
     machine.register("w");
     for (const state of ["suspect", "dead"] as const) {
@@ -49,7 +49,7 @@ describe("registering", () => {
     }
   });
 
-  test("with fewer slots than leases keeps these leases, and grants none until a slot is free", () => {
+  test("keeps its leases even if it now has fewer slots, but grants no more until a slot is free", () => {
     const machine = new Machine();
     machine.register("w", { slots: 3 });
     for (const taskId of ["a", "b", "c", "d"]) machine.submit({ task_id: taskId });
@@ -63,8 +63,8 @@ describe("registering", () => {
   });
 });
 
-describe("a worker's state", () => {
-  test("changing to dead ends all its leases as losses", () => {
+describe("worker states", () => {
+  test("a worker loses all its leases when it is marked as dead", () => {
     const machine = withLease();
     setState(machine, "suspect");
     expect(machine.leases("w")).toEqual(["a.1"]);
@@ -85,14 +85,14 @@ describe("a worker's state", () => {
     });
   });
 
-  test("is not changed by commands about an older process", () => {
+  test("a state change for an earlier boot ID is ignored", () => {
     const machine = withLease();
     machine.register("w", { boot_id: "boot-2" });
     setState(machine, "dead", "boot-1");
     expect(machine.coordinator.worker("w")?.state).toBe("active");
   });
 
-  test("stays dead until the worker registers again", () => {
+  test("a dead worker stays dead until it registers again", () => {
     const machine = withLease();
     setState(machine, "dead");
     setState(machine, "active");
@@ -163,7 +163,7 @@ describe("a worker's lease counters", () => {
     return { leases_granted, leases_completed, leases_failed };
   };
 
-  test("track completed and failed leases, including those lost when it restarts or dies", () => {
+  test("track completed and failed leases, including those lost when the worker restarts or dies", () => {
     const machine = new Machine();
     machine.register("w", { slots: 5 });
     for (const taskId of ["a", "b", "c", "d", "e"]) machine.submit({ task_id: taskId });
@@ -191,7 +191,7 @@ describe("a worker's lease counters", () => {
     expect(countsOf(machine)).toEqual({ leases_granted: 1, leases_completed: 1, leases_failed: 0 });
   });
 
-  test("start in state machine version 7, so that older replicas have identical records", () => {
+  test("omit completions and failures before state machine version 7, to match older replicas", () => {
     const machine = new Machine();
     machine.v = 6;
     machine.register("w");
@@ -273,7 +273,7 @@ describe("a worker that is lost while it drains", () => {
   test.each([
     [10, "pending"],
     [9, "failed"],
-  ])("in state machine version %i leaves its task %s after ten such losses", (rules, status) => {
+  ])("in state machine version %i, the task is %s after this happens ten times", (rules, status) => {
     const machine = new Machine();
     machine.v = rules;
     machine.submit({ task_id: "a" });

@@ -43,7 +43,7 @@ test.each([
   { usual_ms: MINUTE, tasks: 101, wanted: 11 },
   { usual_ms: 50, tasks: 1, wanted: 1 },
   { usual_ms: 600 * MINUTE, tasks: 3, wanted: 3 },
-])("$tasks tasks of $usual_ms ms want $wanted slots", ({ usual_ms, tasks, wanted }) => {
+])("$tasks tasks that take $usual_ms ms each need $wanted slots", ({ usual_ms, tasks, wanted }) => {
   expect(new Fleet().usually(usual_ms).add(tasks).wanted).toBe(wanted);
 });
 
@@ -56,7 +56,7 @@ test("a paused circuit counts its running proofs, but not its waiting tasks", ()
   expect(fleet.wanted).toBe(3);
 });
 
-test("a delayed task counts from the end of its delay, without a further command", () => {
+test("a delayed task adds to the wanted slots as soon as its delay ends", () => {
   const fleet = new Fleet().add(2, { delay_ms: MINUTE });
   expect(fleet.wanted).toBe(0);
   fleet.time += MINUTE;
@@ -91,7 +91,7 @@ test("tasks that no online worker can take count as one slot in total", () => {
   expect(fleet.wanted).toBe(53);
 });
 
-test("without a worker, tasks that every pool can take count in full", () => {
+test("with no workers online, tasks without special requirements each count as a slot", () => {
   expect(new Fleet().add(5, { verified: false }).wanted).toBe(5);
 });
 
@@ -117,8 +117,8 @@ test("twice-failed tasks count as one slot in total, and add none while workers 
 });
 
 /**
- * Returns a fleet in which a bad machine image has failed 60 five-minute tasks twice each. Those workers have
- * been replaced by a repaired one.
+ * Returns a fleet in which workers with a bad machine image have failed 60 five-minute tasks twice each.
+ * Those workers have since been replaced by a single repaired worker.
  */
 function afterBadImage(): Fleet {
   const fleet = new Fleet().usually(5 * MINUTE).add(60);
@@ -132,7 +132,7 @@ function afterBadImage(): Fleet {
   return fleet;
 }
 
-/** Returns the wanted slots after each proof. */
+/** Has the repaired worker complete `proofs` tasks, and returns `wanted_slots` after each one. */
 function prove(fleet: Fleet, proofs: number): number[] {
   return Array.from({ length: proofs }, () => {
     const [leaseId = ""] = fleet.grant("repaired", 1);
@@ -142,7 +142,7 @@ function prove(fleet: Fleet, proofs: number): number[] {
   });
 }
 
-test("after a repair, each proof of a task that has failed twice doubles their slots, up to the usual number", () => {
+test("after a repair, the slots wanted for twice-failed tasks double with each proof until they are back to normal", () => {
   const fleet = afterBadImage();
   expect(fleet.workload).toEqual({ wanted_slots: 1 });
   expect(prove(fleet, 10)).toEqual([2, 4, 8, 16, 28, 27, 27, 26, 26, 25]);

@@ -58,15 +58,18 @@ describe("with tokens", () => {
     }
   });
 
-  test.each(closed)("%s %s without a token is 401 with WWW-Authenticate", async (method, path) => {
-    for (const prefix of prefixes) {
-      const init = method === "POST" ? { method, body: "{}" } : {};
-      const reply = await cluster.json<ProblemBody>(prefix + path, init);
-      expect([reply.status, reply.body.code], prefix).toEqual([401, "unauthorized"]);
-      expect(reply.headers.get("www-authenticate")).toMatch(/^Bearer /);
-      expect(reply.headers.get("content-type")).toBe("application/problem+json");
-    }
-  });
+  test.each(closed)(
+    "%s %s returns 401 with WWW-Authenticate if the token is missing",
+    async (method, path) => {
+      for (const prefix of prefixes) {
+        const init = method === "POST" ? { method, body: "{}" } : {};
+        const reply = await cluster.json<ProblemBody>(prefix + path, init);
+        expect([reply.status, reply.body.code], prefix).toEqual([401, "unauthorized"]);
+        expect(reply.headers.get("www-authenticate")).toMatch(/^Bearer /);
+        expect(reply.headers.get("content-type")).toBe("application/problem+json");
+      }
+    },
+  );
 
   test.each<[string, string]>([
     ["an unknown token", "Bearer unknown"],
@@ -79,7 +82,7 @@ describe("with tokens", () => {
       "the hash in place of the token",
       `Bearer ${createHash("sha256").update(TOKENS.operator).digest("hex")}`,
     ],
-  ])("%s is 401", async (_, authorization) => {
+  ])("returns 401 for an invalid Authorization header: %s", async (_, authorization) => {
     const reply = await cluster.json<ProblemBody>("/status", { headers: { authorization } });
     expect([reply.status, reply.body.code]).toEqual([401, "unauthorized"]);
   });
@@ -160,7 +163,7 @@ describe("with tokens", () => {
     expect((await rawRequest(cluster, "/status", { headers: { host: headers.host } })).status).toBe(401);
   });
 
-  test("a page of any origin may send requests with a token", async () => {
+  test("a web page from any origin may send requests with a token", async () => {
     const headers = { origin: "https://example.com", ...bearer(TOKENS.submitter) };
     const read = await cluster.json("/status", { headers });
     expect([read.status, read.headers.get("access-control-allow-origin")]).toEqual([200, "*"]);
@@ -245,7 +248,7 @@ describe("without tokens", () => {
     "file://",
   ];
 
-  test("a web page from a non-local origin can't write or read responses", async () => {
+  test("a web page from a non-local origin can neither send writes nor read responses", async () => {
     const before = await cluster.json("/status");
     for (const origin of FOREIGN) {
       const event = JSON.stringify({ event: { Critical: { FromAPage: {} } } });
@@ -278,7 +281,7 @@ describe("without tokens", () => {
     expect(after.body.last_log_index).toBe(before.body.last_log_index);
   });
 
-  test("a page on this machine can write and read responses", async () => {
+  test("a web page from a local origin can send writes and read responses", async () => {
     for (const origin of [
       "http://localhost:3000",
       "http://127.0.0.1:8080",

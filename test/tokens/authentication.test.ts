@@ -53,7 +53,7 @@ describe("a local cluster without tokens", () => {
     },
   );
 
-  it("accepts only requests through its launcher's ports, if it has a launcher", async () => {
+  it("rejects requests without the launcher's secret if LAUNCHER_SECRET is set", async () => {
     const env = { LAUNCHER_SECRET: "0123456789abcdef" };
     for (const headers of [{}, { "x-launcher-secret": "guessed" }] as const) {
       const { status, body } = await get(headers, env);
@@ -79,7 +79,7 @@ describe("a self-hosted server without tokens", () => {
     expect((await get("http://127.0.0.1:9443")).status).toBe(200);
   });
 
-  it("rejects requests unless both of its addresses are loopback addresses", async () => {
+  it("rejects requests unless both its client and peer addresses are loopback addresses", async () => {
     expect((await get("https://127.0.0.1:9443", "https://10.0.0.1:8443")).status).toBe(503);
     expect((await get("https://10.0.0.1:9443", "https://127.0.0.1:8443")).status).toBe(503);
   });

@@ -84,7 +84,7 @@ function failAtPut(isDelivered: boolean, onPut = () => {}): void {
   });
 }
 
-test("troika token creates, lists, rotates and revokes a token, keeps its circuit limit, and prints the cluster's URL", async () => {
+test("troika token creates, lists, rotates and revokes a token", async () => {
   const { output, errors } = await troika("token", "app", "submitter", "--circuits", "a,b*");
   expect([output, errors]).toEqual([
     expect.stringMatching(/^[\w-]{43}\n$/),
@@ -139,7 +139,7 @@ test.each([true, false])(
   },
 );
 
-test("an operator who rotates their own token and loses the response still has the new one", async () => {
+test("an operator who rotates their own token still has the new token if the response is lost", async () => {
   vi.stubEnv("TROIKA_TOKEN", await token("ann", "operator"));
   const rotate = () => token("ann", "--rotate", "--overlap", "0", "--out", at("ann"));
   failAtPut(true);
@@ -187,14 +187,14 @@ test("rotating the last operator in TROIKA_TOKENS warns that operator access now
   expect(errors).toMatch(/Put the new one in TROIKA_TOKEN.*needs a quorum\. No remaining operator token/s);
 });
 
-test("without a cluster, and on one without tokens, the command points to --file", async (context) => {
+test("troika token explains what is missing if there is no cluster, or the cluster has no tokens", async (context) => {
   vi.stubEnv("TROIKA_URL", "");
   await expect(token("a", "operator", "--state", at("none"))).rejects.toThrow("use --file");
   const open = await startClusterForTest(context, { variables: { REPLICAS: "1" } });
   await expect(token("a", "operator", "--url", open.url)).rejects.toThrow("has no TROIKA_TOKENS");
 });
 
-test("--out lists every host's address and an installed host's public name, but no hosts behind a proxy", async () => {
+test("--out writes every host's address, unless the cluster is reached through a proxy", async () => {
   const members = [1, 2, 3].map((nth) => ({
     address: `https://10.0.0.${nth}:9443`,
   })) as ClusterView["members"];
@@ -216,7 +216,8 @@ test("--out lists every host's address and an installed host's public name, but 
   expect(await allAddresses(["https://localhost:8443"], members.slice(0, 1), host)).toEqual([
     "https://queue.example:8443",
   ]);
-  // The first server's host.json doesn't list the hosts that joined by invitation.
+  // Hosts that joined by invitation aren't in the first server's host.json, so their addresses must come from
+  // the member list.
   expect(await allAddresses(["https://localhost:8443"], members, host)).toEqual([
     "https://queue.example:8443",
     ...all,

@@ -100,7 +100,7 @@ describe.skipIf(browserMissing() !== undefined)("the dashboard of a cluster with
     expect(await viewer.page.getByRole("heading", { name: "Tokens" }).count()).toBe(0);
   });
 
-  test("a token that is limited to circuits gets the overview, and only its circuits", async () => {
+  test("a circuit-limited token can see the overview, but only its own circuits", async () => {
     seen = await visit(stage.browser, stage.cluster.url);
     const { page } = seen;
     await page.goto("/dashboard");

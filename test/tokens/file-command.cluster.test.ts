@@ -36,7 +36,7 @@ async function upload(): Promise<string> {
   return cluster.url;
 }
 
-test("a lease survives the rotation of the 70th token, and an old token expires when its overlap ends", async () => {
+test("with 70 tokens, a lease survives a rotation, and an old token expires when its overlap ends", async () => {
   const operator = await token("ops", "operator");
   let old = "";
   for (let nth = 2; nth <= 70; nth++) old = await token(`prover-${nth}`, "prover");
@@ -76,7 +76,7 @@ test("a lease survives the rotation of the 70th token, and an old token expires 
   expect(await failure()).toContain("set TROIKA_TOKEN");
 });
 
-test("a second rotation doesn't extend the first secret, and a rotation without overlap removes all old ones", async () => {
+test("a second rotation doesn't extend the first secret's expiry, and --overlap 0 removes all old secrets", async () => {
   await token("ci", "submitter");
   await token("ci", "--rotate", "--overlap", "1h");
   const [first] = readTokens(file);
@@ -92,7 +92,7 @@ test("a second rotation doesn't extend the first secret, and a rotation without 
   await expect(token("ci", "--revoke")).rejects.toThrow("is the last token");
 });
 
-test("a secret that is too large is not deployed, and one that has become empty stays in the file", async () => {
+test("a token list that exceeds Cloudflare's secret size can't be deployed until troika token splits it", async () => {
   const entries = Array.from({ length: 47 }, (_, nth) => ({
     name: `prover-${nth}`,
     role: "prover",

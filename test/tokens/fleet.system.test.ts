@@ -70,7 +70,7 @@ test("a pool keeps its proofs through a rotation, a revocation, an outage and a 
     const set = (action: "stop" | "start") =>
       Promise.all(["coordinator-1", "coordinator-2"].map((name) => operator.fault(name, action)));
     await set("stop");
-    // Restart, so that the router has no confirmed token cache.
+    // Restart the cluster to clear the router's token cache, which it can't refill without a quorum.
     await cluster.restart();
     front.target = cluster.url;
     return () => set("start");

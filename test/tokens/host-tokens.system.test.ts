@@ -36,7 +36,10 @@ async function expectRejected(operator: Operator, hosts: readonly string[], secr
     await operator.expect.poll(() => statusAt(operator.url(host), secret), REVOCATION).toBe(401);
 }
 
-/** Runs a command whose PUT takes effect, but loses its response. `around` must send that request. */
+/**
+ * Runs a command whose PUT request takes effect, but whose response is lost. `around` is called in place of
+ * that request, and must call `send` to deliver it.
+ */
 function losingResponse<Result>(
   command: () => Promise<Result>,
   around: (send: () => Promise<unknown>) => Promise<unknown>,
@@ -77,8 +80,8 @@ test("a host that was replaced while powered off can't act on behalf of the clus
   await operator.grow([TWO, THREE], [ONE]);
   const later = await operator.submit(TWO);
 
-  // Isolate the old replica so that it can't learn of its removal. Only the router's own check can then
-  // reject requests.
+  // Isolate the old replica, so that it can't learn that it was removed. Any rejection must then come from
+  // the old host's router rather than from its replica.
   await operator.stop(...ALL);
   await operator.boot(old, { FAULTS: "on" });
   expect(await statusAt(old.url, "old", `/replicas/${ONE}${STALE_EXPORT}`)).toBe(200);
@@ -124,7 +127,7 @@ test("a host serves no requests before it joins, or after it is removed as a lea
   await expect.poll(statuses).toEqual([503, 503]);
 });
 
-test("one host's token is listed and revoked through another host", async (context) => {
+test("a token configured on one host can be listed and revoked through another host", async (context) => {
   const { expect } = context;
   const operator = await Operator.found(context, worker, ALL);
   const token = (...args: readonly string[]) => operator.run("token", ...args, "--url", operator.url(ONE));
@@ -229,7 +232,7 @@ test("the first server's admin token works on every host that joins, until it is
   }
   await expectRejected(operator, [TWO, THREE], operator.token);
   await expect(hosts.accept(outdated, hosts.newMachine())).rejects.toThrow("the same token admin");
-  // The two hosts now have different secrets, so the invitation has neither.
+  // The two hosts now have different secrets for `admin`, so the invitation omits that token.
   expect(await join(TWO, ONE)).toContain("sudo troika token admin --rotate");
   expect(readTokens(hosts.machine(ONE).paths.variables).map(({ name }) => name)).not.toContain("admin");
 
@@ -278,8 +281,8 @@ test("after a restore, cluster --check fails while a host of the old cluster is 
   const old = await operator.retire(TWO);
   for (const name of ALL) await hosts.lose(name);
   cpSync(saved.disk, machine.disk, { recursive: true });
-  // Set the public name explicitly. Every loopback address also belongs to the new machine, so it would
-  // otherwise keep the old hosts' addresses as public names.
+  // Set the public name explicitly. The test hosts all use loopback addresses, which also belong to the new
+  // machine, so the installer would otherwise keep the old hosts' addresses as public names.
   const output = await captureOutput(() =>
     hosts.install(machine, { restore: machine.disk, publicName: ["localhost"] }),
   );
@@ -295,7 +298,8 @@ test("after a restore, cluster --check fails while a host of the old cluster is 
   for (const name of [ONE, THREE])
     await expect.poll(() => check(name), REVOCATION).toMatch(new RegExp(`old cluster.*${old.url}`));
 
-  // Root's own address can be a public name that still leads to an old host.
+  // The URL that root uses may be a public name that still points to an old host. The check must detect that
+  // too.
   const requests = vi.spyOn(globalThis, "fetch");
   context.onTestFinished(() => requests.mockRestore());
   await expect

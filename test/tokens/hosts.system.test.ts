@@ -33,7 +33,7 @@ test("a token that is revoked while a host is off is not accepted when that host
     const headers = { authorization: `Bearer ${secret}` };
     return (await fetch(`${operator.url(at)}/api/v1/tasks${query}`, { headers })).status;
   }
-  // Two people use different hosts.
+  // Create the tokens through different hosts, as two separate operators might.
   const [leaked, kept] = [await create(ONE, "leaked"), await create(TWO, "kept")];
   for (const name of ALL)
     for (const secret of [leaked, kept]) await expect.poll(() => status(name, secret), PATIENT).toBe(200);

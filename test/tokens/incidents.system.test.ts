@@ -1,6 +1,6 @@
 /**
- * Simulates a new team on Cloudflare. The real bundle is deployed once, and no later token change may require
- * another deployment.
+ * Simulates a new team that manages its tokens on Cloudflare. The real bundle is deployed once, and every
+ * later token change must work without redeploying.
  */
 import { spawnSync } from "node:child_process";
 import { join } from "node:path";
@@ -13,7 +13,7 @@ import { openProject } from "../support/cloudflare-project.ts";
 const hasPromtool = spawnSync("promtool", ["--version"]).error === undefined;
 
 test.skipIf(!hasPromtool)(
-  "tokens are added by two people, rotated and revoked without a deployment (skipped without promtool)",
+  "two operators can add, rotate and revoke tokens without redeploying (requires promtool)",
   { timeout: 240_000 },
   async () => {
     const { root, calls, deploy, read } = await openProject("real");
@@ -33,7 +33,8 @@ test.skipIf(!hasPromtool)(
     const statuses = (...secrets: readonly string[]) =>
       Promise.all(secrets.map(async (one) => (await ask(one)).status));
 
-    // The colleague has only a token, and none of the first checkout's files.
+    // Switch to a colleague who has only an operator token, and none of the files that the deployment
+    // created.
     const [app, colleague] = [await token("app", "app", "submitter"), await token("ann", "ann", "operator")];
     vi.stubEnv("TROIKA_TOKEN", colleague);
     const gpu = await token("gpu-1", "gpu-1", "prover");

@@ -1,7 +1,9 @@
 /**
  * Tests what circuit-limited tokens, backup tokens and other provers' tokens can access on a real cluster.
- * `ann` and `gpu` each have a second, limited token under the same name, as after a rotation, so an ownership
- * check alone wouldn't hide anything from them.
+ *
+ * `ann` and `gpu` each have a second, circuit-limited token with the same name, as they might after a
+ * rotation. Tokens with the same name own the same records, so only the circuit limit can hide those records
+ * from the limited token.
  */
 import { randomUUID } from "node:crypto";
 import { mkdtempSync, rmSync } from "node:fs";
@@ -224,7 +226,7 @@ test("pipelines, warnings and worker errors reveal nothing about a step in anoth
   expect(found).toEqual([hidden, []]);
 });
 
-test("a limited prover gets only its circuits, and the parents' results of the tasks that it has leased", async () => {
+test("a limited prover can access only its own circuits, plus the parent results of its leased tasks", async () => {
   const [open, secret] = await circuitsFor("parents");
   const [key, program] = [await upload("root", "open key"), await upload("root", "secret key")];
   await as("root").circuits.put("open-key", { system: "external", artifacts: { key } });
@@ -256,7 +258,7 @@ test("a limited prover gets only its circuits, and the parents' results of the t
   expect(await refusal(hashOfStored(limited, result.file_id))).toBe("file-not-found");
 });
 
-test("a worker whose token becomes limited registers again, gets no more of the other circuit, and can deliver its proof", async () => {
+test("a worker whose token is newly limited can deliver its current proof, but gets no more tasks from excluded circuits", async () => {
   const [open, secret] = await circuitsFor("rotation");
   const input = await upload("ann", "leased input");
   const taskId = await submit("ann", secret, { files: { input } });
@@ -280,7 +282,7 @@ test("a worker whose token becomes limited registers again, gets no more of the 
   expect((await as("ann").tasks.get(taskId)).status).toBe("completed");
 });
 
-test("another prover's token that knows the boot_id can deliver a result, but gets no task", async () => {
+test("a different prover token can deliver a worker's result, but can't pull its tasks even with the boot_id", async () => {
   const [open] = await circuitsFor("own");
   await submit("ann", open);
   await submit("ann", open);
@@ -365,7 +367,7 @@ test("a pool does not warn of built-in circuits that its token excludes", async 
   expect(log.mock.calls.filter(([, , level]) => level === "warn")).toEqual([]);
 });
 
-test("a backup token can read the export and every file, and only it and operators see a task's owner", async () => {
+test("a backup token can read the export, every file and each task's owner", async () => {
   const [open] = await circuitsFor("backup");
   const input = await upload("ann", "backed up");
   const taskId = await submit("ann", open, { files: { input } });

@@ -1,4 +1,4 @@
-/** Monitoring with `TENANTS=separate`. */
+/** Tests access to the metrics with `TENANTS=separate`. */
 import { expect, test } from "vitest";
 import { tokenEntry } from "../../cli/tokens/secrets-file.ts";
 import { createClient } from "../../src/client/index.ts";

@@ -84,8 +84,8 @@ test("a router that loses its quorum does not reject the retry of a committed ro
   const rotate = (host: string, secret: string) =>
     statusOf(host, "root", "PUT /api/v1/tokens/alone", { sha256: hashOf(secret), overlap_ms: 60_000 });
   expect(await write(ONE, "root")).toBe(200);
-  // The replicas in this test have no TROIKA_TOKENS, so a self-hosted router won't find the old secret on any
-  // other host.
+  // The replicas in this test have no TROIKA_TOKENS, so a self-hosted router won't find the old secret on the
+  // other hosts, and will reject a rotation with an overlap.
   site.isSelfHosted = true;
   expect(await rotate(THREE, "rejected")).toBe(409);
   expect(await rotate(ONE, "new")).toBe(200);
@@ -185,7 +185,7 @@ test("a busy router makes no extra calls to refresh its token cache", async () =
   }
 });
 
-test("authenticating a scrape of an idle cluster takes no extra calls and doesn't wake it", async () => {
+test("authenticating a metrics scrape needs no extra calls, and doesn't wake an idle cluster", async () => {
   await create("prometheus", "viewer");
   await statusOf(TWO, "prometheus", "GET /metrics");
   await pass(20_000);
@@ -256,7 +256,7 @@ test.each(["ann", "alone"])(
   },
 );
 
-test("a stale stream detects a revocation even while calls from an earlier outage are still pending", async () => {
+test("a consistency=stale stream closes after a revocation, even if calls from an earlier outage are still pending", async () => {
   await create("ann");
   const { time } = site.group;
   const headers = { accept: "text/event-stream" };
@@ -269,7 +269,7 @@ test("a stale stream detects a revocation even while calls from an earlier outag
 });
 
 test.each([2_200, 3_400])(
-  "a router with round trips of %i ms serves the first write after an idle time",
+  "the first write after an idle period succeeds with a round-trip time of %i ms",
   async (ms) => {
     await create("ann");
     for (const name of ["ann", "alone"]) {
@@ -314,7 +314,7 @@ test("a hint socket closes after its TROIKA_TOKENS entry expires", async () => {
   expect((opened as unknown as { webSocket: ServerSocket }).webSocket.readyState).toBe(3);
 });
 
-test("an import restores the other operators before revoking the one that is running it", async () => {
+test("an import restores the other operator tokens before revoking the token that is running it", async () => {
   await create("boss", "operator");
   expect(await statusOf(ONE, "boss", "DELETE /api/v1/tokens/root")).toBe(200);
   expect(
@@ -354,7 +354,7 @@ test("a request whose body arrives slowly writes nothing once its token is revok
   expect((await site.group.time.outcome(sending)).status).toBe(401);
 });
 
-test("the leader closes the socket of a token that is revoked or expires, and opens no new one", async () => {
+test("the leader closes a revoked or expired token's WebSocket, and doesn't let it reconnect", async () => {
   const { time } = site.group;
   const open = (name: string) =>
     time.outcome(
@@ -404,8 +404,9 @@ test("an operator that is revoked during an import can't import a new token", as
     body,
     duplex: "half",
   } as RequestInit);
-  // Send filler tokens first, so that the router checks the state machine version now. Otherwise, the write
-  // for that check would tell it about the revocation.
+  // Send filler tokens first, so that the router checks the state machine version before the revocation. That
+  // check performs a write, and a write after the revocation would reveal it to the router, whose token cache
+  // must stay stale for this test.
   const filler = rest[0]?.replace(hashOf("heir"), hashOf("filler"));
   send([first, ...Array.from({ length: 256 }, () => filler)].join("\n"));
   await pass(1_000);

@@ -4,8 +4,10 @@
  * check the manual's guarantees:
  *
  * - A secret that is valid throughout a request never gets 401.
- * - A secret stops working within 40 s of being revoked or expiring. The exception is a stale read on a host
- *   without a quorum, if the secret is only in TROIKA_TOKENS or the router started while it was still valid.
+ * - A secret stops working within 40 s of being revoked or expiring.
+ *
+ * The second guarantee has one exception. A host without a quorum may keep serving stale reads if the secret
+ * exists only in TROIKA_TOKENS, or was still valid when the host's router started.
  */
 import { afterEach, expect, test } from "vitest";
 import { Random } from "../raft/simulation/random.ts";
@@ -18,8 +20,8 @@ const { FROM = "1", TO = "3" } = process.env;
 const NEVER = Number.POSITIVE_INFINITY;
 
 /**
- * What a client may assume about a secret. It must work from `valid_from` to `valid_until`, and has certainly
- * been revoked or expired by `ended_by`. Between the last two, the change may or may not have taken effect.
+ * What a client may assume about a secret. It must work from `valid_from` to `valid_until`, and is certain to
+ * be revoked or expired by `ended_by`. Between `valid_until` and `ended_by`, it may or may not work.
  */
 interface Secret {
   readonly name: string;

@@ -1,6 +1,6 @@
 /**
- * Three hosts in virtual time, each with a real replica and a real router. Links can be cut, and hosts
- * switched off.
+ * Simulates three hosts in virtual time, each with a real replica and a real router. Tests can partition the
+ * network and power off hosts.
  */
 import { createHash } from "node:crypto";
 import { type RouterOptions, route } from "../../src/router/router.ts";

@@ -88,7 +88,7 @@ test("a revoked or expired secret can't be reused, but its token name can get a 
   expect(put("gpu", "c", { role: "prover" })).toMatchObject({ type: "token-put" });
 });
 
-test("a revocation reports whether a secret existed only in TROIKA_TOKENS, even when repeated", () => {
+test("every revocation, including a repeat, reports whether the secret existed only in TROIKA_TOKENS", () => {
   const variable = [ROOT];
   for (let nth = 0; nth < 2; nth++)
     expect(revoke("root", { variable })).toEqual({ type: "token-revoked", variable: true });
@@ -113,7 +113,7 @@ test("a revoked operator can't create, revoke or import tokens", () => {
   expect([record("heir"), record("ben")?.ended]).toEqual([undefined, undefined]);
 });
 
-test("a full table evicts old revocations except those for TROIKA_TOKENS, and still allows revoking", () => {
+test("a full token table evicts revoked secrets, except those from TROIKA_TOKENS, and still accepts revocations", () => {
   const circuits = Array.from({ length: 32 }, (_, at) => `${at}`.padEnd(128, "c"));
   revoke("root", { variable: [ROOT] });
   put("first", "first", { role: "viewer" });

@@ -36,7 +36,7 @@ test("a quorum of voters confirms the token cache, and a learner doesn't count",
   expect(confirms(respond("r2.a", OLD), respond("r4.a", OLD))).toBe(false);
 });
 
-test("a replaced replica that boots from its old disk doesn't count in place of its successor", () => {
+test("a replaced replica that boots from its old disk doesn't count toward the quorum", () => {
   const lagging = [respond("r2.a", NEW, { members_index: 2 }), respond("r2.a", [...OLD, "r3.b"])];
   for (const one of lagging) {
     expect(confirms(respond("r3.a", OLD), one)).toBe(false);

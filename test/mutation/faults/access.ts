@@ -6,7 +6,10 @@ import { type Mutation, test } from "../mutation.ts";
 
 const HOSTS = "test/tokens/host-tokens.system.test.ts";
 const MEMBERSHIP = "src/router/host-membership.ts";
-const OTHER_HOST = test(HOSTS, "one host's token is listed and revoked through another host");
+const OTHER_HOST = test(
+  HOSTS,
+  "a token configured on one host can be listed and revoked through another host",
+);
 const SHARED = test(HOSTS, "a shared token that was rotated in one host's file is revoked on all hosts");
 const LEARNER = test(HOSTS, "a host serves no requests before it joins, or after it is removed as a learner");
 const GROWTH = test(

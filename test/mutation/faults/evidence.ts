@@ -13,7 +13,7 @@ export const evidence: readonly Mutation[] = [
     after: "1",
     killer: test(
       "test/state-machine/workload.test.ts",
-      "after a repair, each proof of a task that has failed twice doubles their slots, up to the usual number",
+      "after a repair, the slots wanted for twice-failed tasks double with each proof until they are back to normal",
     ),
   },
   {
@@ -24,7 +24,7 @@ export const evidence: readonly Mutation[] = [
     after: "[]",
     killer: test(
       "test/state-machine/workload.test.ts",
-      "after a repair, each proof of a task that has failed twice doubles their slots, up to the usual number",
+      "after a repair, the slots wanted for twice-failed tasks double with each proof until they are back to normal",
     ),
   },
   {
@@ -123,7 +123,7 @@ export const evidence: readonly Mutation[] = [
     after: "own.priority",
     killer: test(
       "test/state-machine/prefetched.test.ts",
-      "a search finds the first task that meets its condition, while tasks come and go",
+      "a search finds the first matching task as tasks are added and removed",
     ),
   },
   {
@@ -145,7 +145,7 @@ export const evidence: readonly Mutation[] = [
     after: "",
     killer: test(
       "test/state-machine/files.test.ts",
-      "a circuit-limited token can read the %s of its version %s task, even if many other tasks share the file",
+      "a circuit-limited token can read its task's %s file, even if many other tasks share it (version %s)",
     ),
   },
 ];

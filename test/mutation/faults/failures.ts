@@ -48,7 +48,7 @@ export const failures: readonly Mutation[] = [
     after: "",
     killer: test(
       "test/state-machine/failures.test.ts",
-      "a worker's failure streak survives its restart, so the next failure is still excused",
+      "a worker's failure streak survives its restart, so its next failure doesn't count toward max_attempts",
     ),
   },
   {

@@ -19,7 +19,10 @@ export const files: readonly Mutation[] = [
     file: "src/state-machine/file-access.ts",
     before: "prover && (ofCircuit || hasLeaseFor(state, fileId, by) || isLeasedResult(state, file, by))",
     after: "prover",
-    killer: test("test/state-machine/files.test.ts", "a prover reads an input only while it has the lease"),
+    killer: test(
+      "test/state-machine/files.test.ts",
+      "a prover can read an input file only while it holds the lease",
+    ),
   },
   {
     id: "files-ignored-by-function",

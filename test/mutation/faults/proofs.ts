@@ -34,7 +34,7 @@ export const proofs: readonly Mutation[] = [
     file: "src/proofs/systems/plonk/setup.ts",
     before: "isSameOrNegated(key.X_2, generators.g2)",
     after: "isSameOrNegated(key.X_2, generators.g1)",
-    killer: test("test/proofs/systems.test.ts", "degenerate keys are refused"),
+    killer: test("test/proofs/systems.test.ts", "degenerate keys are rejected"),
   },
   {
     id: "sp1-any-exit-code",
@@ -42,7 +42,10 @@ export const proofs: readonly Mutation[] = [
     file: SP1,
     before: "if (exit_code !== 0)",
     after: "if (exit_code < 0)",
-    killer: test(SP1_TESTS, "the proof of a panic is refused, although SP1's verifier accepts it"),
+    killer: test(
+      SP1_TESTS,
+      "a proof of a program that panicked is rejected, although SP1's verifier accepts it",
+    ),
   },
   {
     id: "sp1-any-public-values",

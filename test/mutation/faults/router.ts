@@ -47,7 +47,7 @@ export const router: readonly Mutation[] = [
     after: "!request.headers.has(LAUNCHER_HEADER))",
     killer: test(
       "test/tokens/authentication.test.ts",
-      "accepts only requests through its launcher's ports, if it has a launcher",
+      "rejects requests without the launcher's secret if LAUNCHER_SECRET is set",
     ),
   },
   {
@@ -77,7 +77,7 @@ export const router: readonly Mutation[] = [
     after: 'new Set(["too-large",',
     killer: test(
       "test/router/forwarding.test.ts",
-      "is 'overloaded' immediately if no attempt could have taken effect",
+      "returns overloaded immediately if no attempt could have taken effect",
     ),
   },
   {
@@ -88,7 +88,7 @@ export const router: readonly Mutation[] = [
     after: "",
     killer: test(
       "test/router/forwarding.test.ts",
-      "is not 'overloaded' if an earlier attempt may have taken effect",
+      "returns outcome-unknown instead of overloaded if an earlier attempt may have taken effect",
     ),
   },
   {
@@ -110,7 +110,7 @@ export const router: readonly Mutation[] = [
     after: "if (now < next.probe.at + 60_000) return next;",
     killer: test(
       "test/router/forwarding.test.ts",
-      "makes the router query all replicas after leader stickiness + 100 ms, and send the same command to a new leader",
+      "the router probes all replicas 100 ms after leader stickiness expires, and resends to the new leader",
     ),
   },
   {
@@ -129,7 +129,7 @@ export const router: readonly Mutation[] = [
     after: "call.wait_ms ?? 0",
     killer: test(
       "test/router/forwarding.test.ts",
-      "comes from the next leader within a long poll's remaining wait time",
+      "moves a long poll to the new leader with only its remaining wait time",
     ),
   },
   {
@@ -140,7 +140,7 @@ export const router: readonly Mutation[] = [
     after: "this.#leases.get(leaseId)",
     killer: test(
       "test/router/known-leases.test.ts",
-      "returns the public data of a lease once, without its secrets",
+      "take() removes a lease from the cache and returns only its public fields",
     ),
   },
   {
@@ -167,7 +167,7 @@ export const router: readonly Mutation[] = [
     after: "(this.#slots.length < 10 * this.#max &&",
     killer: test(
       "test/router/concurrency-limiter.test.ts",
-      "runs at most the given number of computations at once, and finishes all",
+      "finishes every computation without exceeding the concurrency limit",
     ),
   },
   {
@@ -178,7 +178,7 @@ export const router: readonly Mutation[] = [
     after: 'if (leaseId !== "") return',
     killer: test(
       "test/router/identifiers.test.ts",
-      "a request to /leases/{a long id}/%s is 404, and nothing is proposed",
+      "/leases/{id}/%s returns 404 for an overlong or malformed ID, without calling a replica",
     ),
   },
   {
@@ -187,10 +187,7 @@ export const router: readonly Mutation[] = [
     file: "src/router/router.ts",
     before: 'return path.replace(/(\\/leases\\/[^/.%]*(?:\\.\\d+)?)[^/]*/, "$1").slice(0, LOGGED_PATH_MAX);',
     after: "return path.slice(0, LOGGED_PATH_MAX);",
-    killer: test(
-      "test/router/identifiers.test.ts",
-      "the request log shows a lease's task, but not the secret that would let others end the lease",
-    ),
+    killer: test("test/router/identifiers.test.ts", "the request log omits the secret part of a lease ID"),
   },
   {
     id: "shared-call-dies-with-client",
@@ -200,7 +197,7 @@ export const router: readonly Mutation[] = [
     after: "if (others.length > 0) void resolveAll(others, responses);",
     killer: test(
       "test/router/proposal-coalescer.test.ts",
-      "continues after the sending request's client disconnects, because other requests depend on it",
+      "a batch completes even if the client whose request sent it disconnects",
     ),
   },
   {
@@ -211,7 +208,7 @@ export const router: readonly Mutation[] = [
     after: "",
     killer: test(
       "test/router/proposal-coalescer.test.ts",
-      "that fails rejects all its proposals and disables batching for ten seconds, in case the replica is older",
+      "a failed batch disables batching for ten seconds, in case the replica is too old to support it",
     ),
   },
 ];

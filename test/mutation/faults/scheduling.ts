@@ -10,7 +10,7 @@ export const scheduling: readonly Mutation[] = [
     after: "state.rules > 0 || first === undefined",
     killer: test(
       "test/state-machine/urgency.test.ts",
-      "in state machine version %i, the slot that an overdue task wins for its circuit goes to %s",
+      "in state machine version %i, when an overdue task gives its circuit the next slot, the grant is %s",
     ),
   },
   {
@@ -70,7 +70,7 @@ export const scheduling: readonly Mutation[] = [
     after: "",
     killer: test(
       "test/state-machine/urgency.test.ts",
-      "after %s and a proof, an idle worker takes back %i prefetched tasks",
+      "after %s and then a successful proof, an idle worker takes back %i prefetched tasks",
     ),
   },
   {
@@ -92,7 +92,7 @@ export const scheduling: readonly Mutation[] = [
     after: "",
     killer: test(
       "test/state-machine/urgency.test.ts",
-      "after %s and a proof, an idle worker takes back %i prefetched tasks",
+      "after %s and then a successful proof, an idle worker takes back %i prefetched tasks",
     ),
   },
   {
@@ -103,7 +103,7 @@ export const scheduling: readonly Mutation[] = [
     after: "",
     killer: test(
       "test/state-machine/urgency.test.ts",
-      "a worker that proves other tasks takes back a task that it cannot prove at most four times",
+      "an otherwise healthy worker stops taking back a task after failing it four more times",
     ),
   },
   {
@@ -114,7 +114,7 @@ export const scheduling: readonly Mutation[] = [
     after: "",
     killer: test(
       "test/state-machine/last-round.test.ts",
-      "with version 13 %s, transient failures fail a task only once they have lasted for the full fault wait",
+      "transient failures fail a task only after lasting for all of fault_wait_ms (version 13 %s)",
     ),
   },
   {
@@ -213,7 +213,7 @@ export const scheduling: readonly Mutation[] = [
     after: "",
     killer: test(
       "test/state-machine/interruptions.test.ts",
-      "ten interruptions move even an urgent task to the back of the queue, and a replica restart preserves that",
+      "ten interruptions move even an urgent task to the back of the queue, where it stays after a restart",
     ),
   },
   {

@@ -21,7 +21,7 @@ export const sp1: readonly Mutation[] = [
     after: "return { program_vkey };",
     killer: test(
       MISTAKES,
-      "the job includes the circuit's program key, and every form of expect as a hash or a prefix",
+      "the prover receives the program key, and the task's expect normalized to a hash or prefix",
     ),
   },
   {

@@ -10,7 +10,7 @@ export const stateMachine: readonly Mutation[] = [
     after: 'if (worker.state === "dead") return [];',
     killer: test(
       "test/state-machine/scheduling.test.ts",
-      "gives no lease to a draining worker, which keeps its existing ones",
+      "gives no new leases to a draining worker, but lets it keep its existing ones",
     ),
   },
   {
@@ -40,7 +40,7 @@ export const stateMachine: readonly Mutation[] = [
     after: 'else if (!sameProcess && before.state === "dead")',
     killer: test(
       "test/state-machine/workers.test.ts",
-      "with a new boot ID ends the old leases, which counts as a loss but uses no attempt",
+      "marks its leases as lost, without using an attempt, if the boot ID is new",
     ),
   },
   {
@@ -51,7 +51,7 @@ export const stateMachine: readonly Mutation[] = [
     after: "draining: false,",
     killer: test(
       "test/state-machine/workers.test.ts",
-      "again with the same boot id updates the worker and returns its leases",
+      "updates it and returns its leases if the boot ID is the same",
     ),
   },
   {
@@ -60,7 +60,10 @@ export const stateMachine: readonly Mutation[] = [
     file: "src/state-machine/apply/workers.ts",
     before: 'if (command.state === "dead") {',
     after: 'if (command.state === "dead" && worker.draining) {',
-    killer: test("test/state-machine/workers.test.ts", "changing to dead ends all its leases as losses"),
+    killer: test(
+      "test/state-machine/workers.test.ts",
+      "a worker loses all its leases when it is marked as dead",
+    ),
   },
   {
     id: "removed-spends",
@@ -115,7 +118,7 @@ export const stateMachine: readonly Mutation[] = [
     after: "if (known.digest === operation.digest && known.term === term) return outcomeOf(known);",
     killer: test(
       "test/state-machine/operations.test.ts",
-      "resent after a leader change returns the original result",
+      "resending an operation after a leader change returns the original result",
     ),
   },
   {
@@ -126,7 +129,7 @@ export const stateMachine: readonly Mutation[] = [
     after: "return outcomeOf(known);",
     killer: test(
       "test/state-machine/operations.test.ts",
-      "is deleted after its ttl, and then its id can be used again",
+      "an operation is deleted after its TTL, which frees its ID for reuse",
     ),
   },
   {
@@ -137,7 +140,7 @@ export const stateMachine: readonly Mutation[] = [
     after: "if (notAfter !== undefined && now > notAfter + 60_000)",
     killer: test(
       "test/state-machine/operations.test.ts",
-      "that is committed too late fails, and its id can be used again with another payload",
+      "an operation that misses its deadline fails, and its ID can be reused",
     ),
   },
   {
@@ -148,7 +151,7 @@ export const stateMachine: readonly Mutation[] = [
     after: "record.expires_at + 60_000 <= this.#state.now ? undefined : record;",
     killer: test(
       "test/state-machine/operations.test.ts",
-      "in any history, each operation ID has one result until it expires, is reported once, and is listed",
+      "operation results, events and listings match a reference model in random histories",
     ),
   },
   {
@@ -159,7 +162,7 @@ export const stateMachine: readonly Mutation[] = [
     after: 'if (record.digest !== "")',
     killer: test(
       "test/state-machine/repeated-commands.test.ts",
-      "reused with a different body is rejected and changes nothing",
+      "is rejected when reused with a different body",
     ),
   },
   {
@@ -189,7 +192,7 @@ export const stateMachine: readonly Mutation[] = [
     after: "if (applied.replayed) this.#commands.set(command.id, ordinal);\n    }",
     killer: test(
       "test/state-machine/repeated-commands.test.ts",
-      "repeated within a minute changes nothing and returns the first result",
+      "returns the original result and changes nothing if it is resent within a minute",
     ),
   },
   {
@@ -241,7 +244,7 @@ export const stateMachine: readonly Mutation[] = [
     after: "most: 100",
     killer: test(
       "test/state-machine/backlog.test.ts",
-      "can still be drained when storage is full, because %s workers may register",
+      "workers can still register when storage is full, up to a limit (%s registrations)",
     ),
   },
   {
@@ -263,7 +266,7 @@ export const stateMachine: readonly Mutation[] = [
     after: "entry.deadline + 3_600_000 > this.#now",
     killer: test(
       "test/state-machine/interventions.test.ts",
-      "that has passed prevents a lease, even if the status is not yet expired",
+      "a task past its deadline isn't leased, even before it is marked as expired",
     ),
   },
   {
@@ -272,7 +275,10 @@ export const stateMachine: readonly Mutation[] = [
     file: "src/state-machine/scheduling/legacy/avoidance.ts",
     before: 'if (this.awaits === "" || rank === 0) return undefined;',
     after: "if (rank >= 0) return undefined;",
-    killer: test("test/state-machine/rules-9/retries.test.ts", "goes to another worker that could take it"),
+    killer: test(
+      "test/state-machine/rules-9/retries.test.ts",
+      "goes to a different worker if one is available",
+    ),
   },
   {
     id: "broken-worker-ends-tasks",
@@ -293,7 +299,7 @@ export const stateMachine: readonly Mutation[] = [
     after: "lane.retries ? first : this.#earlier(first, this.#top(lane.ready))",
     killer: test(
       "test/state-machine/rules-9/retries.test.ts",
-      "doesn't delay new tasks, even if there are hundreds like it",
+      "doesn't delay new tasks, even if hundreds of such retries are waiting",
     ),
   },
   {
@@ -304,7 +310,7 @@ export const stateMachine: readonly Mutation[] = [
     after: "this.#taken.set(circuit, this.#served(circuit) + 1_000);",
     killer: test(
       "test/state-machine/fair-share.test.ts",
-      "gets the same share of the provers' time as long ones, so sixty times as many tasks",
+      "gets as much proving time as a circuit with long proofs",
     ),
   },
 ];

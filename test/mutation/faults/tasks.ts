@@ -23,7 +23,7 @@ export const tasks: readonly Mutation[] = [
     after: 'const status = delay_ms > 60_000 ? "scheduled" : "pending";',
     killer: test(
       "test/state-machine/interventions.test.ts",
-      "is scheduled and not leased before it is due, and then pending",
+      "stays scheduled until it is due, and then becomes pending",
     ),
   },
   {
@@ -102,7 +102,7 @@ export const tasks: readonly Mutation[] = [
     after: "if (lease.attempt.worker_id === worker_id || lease.current) return lease;",
     killer: test(
       "test/state-machine/leases.test.ts",
-      "by a worker that doesn't hold the lease changes nothing",
+      "a worker can't complete, fail or release another worker's lease",
     ),
   },
   {
@@ -113,7 +113,7 @@ export const tasks: readonly Mutation[] = [
     after: 'if (task.status === "failed") return superseded(lease);',
     killer: test(
       "test/state-machine/leases.test.ts",
-      "of a task that another lease completed, or that was cancelled, is superseded",
+      "a proof is rejected as superseded if the task was canceled or completed by another lease",
     ),
   },
   {
@@ -124,7 +124,7 @@ export const tasks: readonly Mutation[] = [
     after: "",
     killer: test(
       "test/state-machine/leases.test.ts",
-      "that is resent is a duplicate if the proof is the same, and a mismatch otherwise",
+      "a resent completion is a duplicate if the proof is the same, and a mismatch otherwise",
     ),
   },
   {
@@ -135,7 +135,7 @@ export const tasks: readonly Mutation[] = [
     after: "if (!takesResult(state, task) || !current) return superseded(lease);",
     killer: test(
       "test/state-machine/leases.test.ts",
-      "from an old lease is accepted late and supersedes the current lease",
+      "a late proof from an old lease is accepted, and supersedes the current lease",
     ),
   },
   {
@@ -173,7 +173,7 @@ export const tasks: readonly Mutation[] = [
     after: 'new Set(["failed", "proof-invalid", "timed-out", "worker-lost"]);',
     killer: test(
       "test/state-machine/workers.test.ts",
-      "with a new boot ID ends the old leases, which counts as a loss but uses no attempt",
+      "marks its leases as lost, without using an attempt, if the boot ID is new",
     ),
   },
   {
@@ -184,7 +184,7 @@ export const tasks: readonly Mutation[] = [
     after: "if (losses >= (task.losses_max ?? 1_000)) {",
     killer: test(
       "test/state-machine/tasks.test.ts",
-      "a task fails when its tenth worker is lost, and the error says so",
+      "a task fails with an explanatory error after ten of its workers are lost",
     ),
   },
   {

@@ -129,7 +129,7 @@ export const tokens: readonly Mutation[] = [
     after: "names.includes(seen.name)",
     killer: test(
       "test/tokens/token-cache.test.ts",
-      "a replaced replica that boots from its old disk doesn't count in place of its successor",
+      "a replaced replica that boots from its old disk doesn't count toward the quorum",
     ),
   },
   {
@@ -159,7 +159,7 @@ export const tokens: readonly Mutation[] = [
     after: "",
     killer: test(
       ROUTERS,
-      "authenticating a scrape of an idle cluster takes no extra calls and doesn't wake it",
+      "authenticating a metrics scrape needs no extra calls, and doesn't wake an idle cluster",
     ),
   },
   {
@@ -217,7 +217,7 @@ export const tokens: readonly Mutation[] = [
     after: "if (false)",
     killer: test(
       ROUTERS,
-      "the leader closes the socket of a token that is revoked or expires, and opens no new one",
+      "the leader closes a revoked or expired token's WebSocket, and doesn't let it reconnect",
     ),
   },
   {
@@ -228,7 +228,7 @@ export const tokens: readonly Mutation[] = [
     after: "() => NEVER",
     killer: test(
       ROUTERS,
-      "the leader closes the socket of a token that is revoked or expires, and opens no new one",
+      "the leader closes a revoked or expired token's WebSocket, and doesn't let it reconnect",
     ),
   },
   {
@@ -280,7 +280,7 @@ export const tokens: readonly Mutation[] = [
     after: "",
     killer: test(
       MACHINE,
-      "a full table evicts old revocations except those for TROIKA_TOKENS, and still allows revoking",
+      "a full token table evicts revoked secrets, except those from TROIKA_TOKENS, and still accepts revocations",
     ),
   },
   {

@@ -87,7 +87,7 @@ describe.each(validGnarkVectors())("gnark $name", (made) => {
       expect(define(bodyOf(made, { verifying_key: verifyingKey }))).toEqual(definition);
   });
 
-  test("every encoding of the proof is accepted, and the stored one can be verified with just the key", () => {
+  test("accepts every encoding of the proof, and stores it in a form that verifies against the key alone", () => {
     const verify = verifierOf(made);
     const verdict = verify(made.proof);
     expect(verdict).toMatchObject({ valid: true, public_inputs: signals });
@@ -146,14 +146,14 @@ describe.each(
 });
 
 describe.each(["0.16-groth16-three", "0.16-plonk-three"].map(gnarkVector))("$name", (made) => {
-  test("verifies on noble too, as in the dashboard", () => {
+  test("the proof also verifies with noble, which the dashboard uses", () => {
     const { verifying_key } = define(bodyOf(made)) as { readonly verifying_key: object };
     const { proof } = verifierOf(made)(made.proof) as { readonly proof: unknown };
     const verify = keyVerifier(protocols[made.system], verifying_key, bn254);
     expect(said(runToCompletion(verify(proof, publicWitness(made.public))))).toBe("accepted");
   });
 
-  test("a different commitment_hash defines a different circuit, and is mentioned in the rejection", () => {
+  test("changing commitment_hash defines a different circuit, whose rejection message mentions the setting", () => {
     const hashes = [undefined, "default", "keccak256", "sha256"];
     const names = hashes.map((commitmentHash) =>
       vkHashOf(define(bodyOf(made, { commitment_hash: commitmentHash }))),
@@ -164,7 +164,7 @@ describe.each(["0.16-groth16-three", "0.16-plonk-three"].map(gnarkVector))("$nam
     );
   });
 
-  test("is parsed from a command's output, unless the witness contains secret values", () => {
+  test("parses the proof from a command's output, but rejects a witness that contains secret values", () => {
     const { output } = systemOf(define(bodyOf(made)));
     const publicInputs = ["15", "8", String(Fr.ORDER - 2n)];
     const { proof } = made.files;
@@ -293,7 +293,7 @@ describe("SP1's PLONK wrap", () => {
     );
   });
 
-  test("is accepted only by circuits that select it, and those reject Groth16 wraps", () => {
+  test("a circuit accepts only the kind of wrap that it was registered with", () => {
     expect(underRealKey({}, proof)).toContain('register a new name with "wrap":"plonk"');
     expect(underRealKey({ wrap: "plonk" }, groth16)).toContain(
       "is a Groth16 wrap, but the circuit accepts PLONK",

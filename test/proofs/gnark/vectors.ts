@@ -1,15 +1,15 @@
-// Keys and proofs that gnark 0.10 and 0.16 made and verified, in its JSON and as the bytes of its files. The
-// circuits are ours:
+// Keys and proofs that were generated and verified by gnark 0.10 and 0.16, in both its JSON and binary
+// formats. They cover these test circuits:
 //
-//   plain             Product = X·Y and Sums = [X + Y, X - Y], with X = 3 and Y = 5. No commitment
-//   range             also `rangecheck` of X and Y, which commits once
-//   committed-public  also `Commit(X, Sums[1], Product)`
-//   only-public       also `Commit(Product)`
-//   three             also a = `Commit(X, Sums[0])`, b = `Commit(Y, a, Product)` and `Commit(a·b, b)`
-//   no-public         X³ = 27 with a range check, and no public variable
-//   wrap              a range check, and the five public signals of `sp1Fixture("6.1")`
+// - plain: Product = X·Y and Sums = [X + Y, X - Y], with X = 3 and Y = 5. It has no commitment.
+// - range: plain, plus a `rangecheck` of X and Y, which adds one commitment.
+// - committed-public: plain, plus `Commit(X, Sums[1], Product)`.
+// - only-public: plain, plus `Commit(Product)`.
+// - three: plain, plus a = `Commit(X, Sums[0])`, b = `Commit(Y, a, Product)` and `Commit(a·b, b)`.
+// - no-public: X³ = 27 with a range check, and no public variables.
+// - wrap: a range check, and the five public signals of `sp1Fixture("6.1")`.
 //
-// The JSON of a PLONK key is without `Kzg.Lines`, which take 66 kB.
+// The PLONK keys' JSON omits `Kzg.Lines`, which would add 66 kB.
 
 import { readdirSync, readFileSync } from "node:fs";
 import type { Fields } from "../../../src/proofs/systems/circom/protocol.ts";

@@ -1,7 +1,7 @@
 /**
  * Tests Noir from source to verified proof, with the real compiler and bb. `NOIR_CRS` must point to a
- * directory whose bn254_g1.dat has at least 4,096 points. bb always runs with that CRS or part of it, after a
- * check that it has enough points, so it never downloads anything.
+ * directory whose bn254_g1.dat contains at least 4,096 points. bb never downloads anything, because we always
+ * pass it that CRS (or part of it) and first check that there are enough points.
  */
 import { execFile } from "node:child_process";
 import { globSync } from "node:fs";
@@ -105,7 +105,7 @@ describe.skipIf(NOIR_CRS === "")("Noir with the real bb", () => {
     expect(verified.stderr).toContain("verified successfully");
   });
 
-  test("private parameters can come in a file, or as a witness that is checked", async () => {
+  test("private parameters can be supplied in an input file, or in a witness that matches the public inputs", async () => {
     const fromFile = await ended("recursive", { input: { limit: 500 } }, { input: blockOf("toml") });
     expect(fromFile).toMatchObject({ status: "completed", public_inputs: ["500", "750"] });
     const { witness } = await new Noir(ledger).execute({ ...input, limit: 450 } as InputMap);
@@ -134,7 +134,7 @@ describe.skipIf(NOIR_CRS === "")("Noir with the real bb", () => {
     expect(globSync("**/proof-*", { cwd: at("pool") })).toEqual([]);
   });
 
-  test("a short or wrong CRS and an incompatible program are rejected before bb needs any points", async () => {
+  test("registration rejects a truncated CRS, a wrong CRS and an incompatible program", async () => {
     const points = await readFile(at("crs", CRS_FILE));
     await mkdir(at("wrong"));
     const add = async (crs: Uint8Array, noir: string) => {
@@ -164,7 +164,7 @@ describe.skipIf(NOIR_CRS === "")("Noir with the real bb", () => {
     await expect(adding).rejects.toThrow("has a function with #[fold]");
   });
 
-  test("the guide's entry for another version of bb proves and checks an external circuit", async () => {
+  test("the guide's provers file entry for other bb versions can generate and verify a proof", async () => {
     const [bb, crs] = [await bbPath(), ["-c", at("crs")]];
     const entry = JSON.parse(blockOf("json")).circuits["ledger-bb"];
     const [run, check] = [entry.run, entry.check].map(([, ...args]) => [bb, ...args, ...crs]);

@@ -12,7 +12,7 @@ import { recorded } from "./recorded.ts";
 
 const { definition, input, proof, public_inputs } = recorded("evm-all-abi-types");
 
-test("troika/testing verifies Noir, and a router without the verifier explains how to enable it instead of failing the task", async () => {
+test("a router without the Noir verifier explains how to enable it, and doesn't fail the task", async () => {
   expect(Object.keys((await bundleWorker()).wasm)).not.toContain("bb.wasm");
   const directory = await mkdtemp(join(tmpdir(), "troika-noir-"));
   onTestFinished(() => rm(directory, { recursive: true, force: true }));

@@ -84,7 +84,7 @@ const stating = (...returned: (string | null)[]) => ({
   statement: { public_inputs: [...bound, ...returned] },
 });
 
-test("public parameters are bound, and the return value is open unless the task pins it", () => {
+test("public parameters come from the input, and any return value is accepted unless the task pins one", () => {
   expect(statement({ a: undefined })).toEqual(stating(null, null));
   expect(statement({}, { return: ["0x10", 7] })).toEqual(stating("16", "7"));
   expect(statement({}, { return: [null, 7] })).toEqual(stating(null, "7"));

@@ -98,7 +98,7 @@ describe("SP1 6", () => {
     });
   });
 
-  test("the empty proof of the mock prover is refused", () => {
+  test("the mock prover's empty proof is rejected", () => {
     expect(reasonOf(verify(UNPINNED, { proof: { proof: "0x", public_values } }))).toContain(
       "SP1_PROVER=mock",
     );
@@ -215,7 +215,7 @@ describe("expected public values", () => {
     ["their hash with 0x", { sha256: `0x${digest.toUpperCase()}` }],
     ["their beginning", { prefix: journal.slice(0, 12) }],
     ["all of them", { equals: journal.toUpperCase().replace("0X", "0x") }],
-  ])("%s: the proof is accepted", (_, expected) => {
+  ])("accepts the proof if the task specifies %s", (_, expected) => {
     expect(verify(statement(definition, expected), { proof: { seal, journal } }).valid).toBe(true);
   });
 
@@ -228,7 +228,7 @@ describe("expected public values", () => {
       "journal does not start with the task's 22-byte expect.prefix",
     ],
     ["other values", { equals: `${journal}00` }, "the SHA-256 of journal does not match the task's expect"],
-  ])("%s: the proof is refused", (_, expected, reason) => {
+  ])("rejects the proof if the task expects %s", (_, expected, reason) => {
     expect(reasonOf(verify(statement(definition, expected), { proof: { seal, journal } }))).toBe(reason);
   });
 
@@ -250,7 +250,7 @@ describe("expected public values", () => {
   });
 });
 
-test("a malformed submission is refused with a reason, and 256 kB of public values are hashed", () => {
+test("a malformed or oversized submission is rejected with a specific reason", () => {
   const { program_vkey, proof } = sp1Fixture("6.1");
   const verify = registeredVerifier(define({ system: "sp1", program_vkey }));
   const largest = `0x${bytesToHex(new Uint8Array(256_000).fill(7))}`;

@@ -1,4 +1,4 @@
-/** SP1's compressed proofs through the HTTP API, on workerd with a file store. */
+/** Tests compressed SP1 proofs through the HTTP API, on workerd with a file store. */
 import { mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
@@ -84,7 +84,7 @@ test.each([
   ["other bytes", () => as("gpu").files.upload(seededBytes("other", 100)), "header is not recognized"],
   ["a panic", () => as("gpu").files.upload(recorded("panic")), "exit code 1"],
   ["a large file", () => as("gpu").files.upload(new Uint8Array(4_000_001)), "limit for a proof is 4000000"],
-])("%s is refused as a proof", async (name, proof, reason) => {
+])("rejects an invalid proof: %s", async (name, proof, reason) => {
   const { complete, task } = await leased(name.replaceAll(" ", "-"));
   await expect(complete(await proof())).rejects.toMatchObject({ code: "proof-invalid" });
   expect((await task()).error).toContain(reason);
@@ -126,7 +126,7 @@ test("a proof that doesn't match the task's expect is rejected", async () => {
   );
 });
 
-/** Uploads the bytes, and returns the file with the key of its one object in the store. */
+/** Uploads the bytes. Returns the file reference, the bucket, and the key of the object that stores them. */
 async function inStore(bytes: Uint8Array) {
   const file = await as("gpu").files.upload(bytes);
   const bucket = await cluster.bucket();
@@ -134,7 +134,7 @@ async function inStore(bytes: Uint8Array) {
   return { file, bucket, key };
 }
 
-test("a proof file that the store has lost neither completes the task nor uses up an attempt", async () => {
+test("if the store loses a proof file, the task stays assigned and no attempt is counted", async () => {
   const { complete, task } = await leased("lost");
   const { file, bucket, key } = await inStore(seededBytes("lost", 100));
   await bucket.delete([key]);
@@ -146,7 +146,8 @@ test("a file corrupted in the store doesn't use up an attempt, and its re-upload
   const { complete, task } = await leased("changed");
   const bytes = seededBytes("changed", recorded("valid").length);
   const { file, bucket, key } = await inStore(bytes);
-  // A valid proof in the store must not count for a file with another hash.
+  // Overwrite the stored object with a valid proof. It must still be rejected, because it doesn't match the
+  // uploaded file's hash.
   await bucket.put(key, Uint8Array.from(recorded("valid")) as never);
   await expect(complete(file)).rejects.toMatchObject({ code: "store-failed", retryable: true });
   expect(await task()).toMatchObject({ status: "assigned", attempts_spent: 0 });
@@ -177,7 +178,7 @@ test("the CLI doesn't show a task without a proof as verified", async () => {
   expect(output).not.toMatch(/^verified/m);
 });
 
-test("a pool delivers what its prover saves as the output, and the command line saves the same bytes", async () => {
+test("a prover's output file reaches troika submit --out unchanged", async () => {
   const directory = mkdtempSync(join(tmpdir(), "troika-sp1-"));
   await as("root").circuits.put("pooled", definition);
   const over = new AbortController();

@@ -1,6 +1,6 @@
 /**
- * Mistakes that would waste SP1's proofs, with a real cluster and pool. The prover is a stand-in that copies
- * a recorded proof.
+ * Tests configuration mistakes that could waste SP1 proving time, using a real cluster and pool. The prover
+ * is a stub that copies a recorded proof.
  */
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { writeFile } from "node:fs/promises";
@@ -96,7 +96,10 @@ async function submitFour(circuit: string): Promise<void> {
   for (const n of [1, 2, 3, 4]) await client.tasks.submit(circuit, { input: { n }, max_attempts: 1 });
 }
 
-/** Waits until the worker shows both keys and holds no task, and returns the errors of the tasks. */
+/**
+ * Waits until the worker reports the program key mismatch and has released all its tasks. Returns the tasks'
+ * errors.
+ */
 async function paused(circuit: string): Promise<readonly string[]> {
   const reason = new RegExp(`isn't accepting tasks for ${circuit}: .*${OWN_KEY}.*${STALE_KEY}`);
   await vi.waitFor(async () => expect((await cli("workers")).output).toMatch(reason), PATIENT);
@@ -107,7 +110,7 @@ async function paused(circuit: string): Promise<readonly string[]> {
   }, PATIENT);
 }
 
-test("the job includes the circuit's program key, and every form of expect as a hash or a prefix", async () => {
+test("the prover receives the program key, and the task's expect normalized to a hash or prefix", async () => {
   await client.circuits.put("told", definition);
   const { file, jobs } = entryFor("told");
   await startPool("told", file);

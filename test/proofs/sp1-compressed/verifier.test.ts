@@ -40,7 +40,7 @@ function changed(at: number, change: (word: number) => number, file = valid): Bu
   return copy;
 }
 
-test("a real proof is accepted with its public values, unless the task expects others", () => {
+test("a real proof is accepted only if its public values match the task's expect", () => {
   const accepted = { valid: true, public_inputs: [], public_values: PUBLIC_VALUES };
   expect(verdict(valid, { public_values: { prefix: TEXT_HASH } })).toEqual(accepted);
   expect(verdict(valid, { public_values: { prefix: "0x00" } })).toEqual({
@@ -68,7 +68,7 @@ test("changed public values are rejected, even if their hash in the file is upda
   expect(verdict(other)).toEqual(refused("verifier rejected"));
 });
 
-test("the proof of a panic is refused, although SP1's verifier accepts it", () => {
+test("a proof of a program that panicked is rejected, although SP1's verifier accepts it", () => {
   const panic = recorded("panic");
   const { proof, program } = readProofFile(panic);
   expect(verifyCompressedProof(proof, program)).toBe(true);
@@ -116,7 +116,7 @@ test("a file that is truncated or has trailing bytes is rejected", () => {
 test.each([
   ["an element that needs reducing", STATED + 4 * 170, KOALA_BEAR, "outside the field"],
   ["an index above the tree of keys", KEY_INDEX, 2 ** 18, "not one of SP1's"],
-])("%s is refused, although SP1's verifier accepts it", (_, at, added, reason) => {
+])("rejects %s, although SP1's verifier accepts it", (_, at, added, reason) => {
   const file = changed(at, (word) => word + added);
   expect(verifyCompressedProof(file.subarray(0, PROOF_END), readProofFile(valid).program)).toBe(true);
   expect(verdict(file)).toEqual(refused(reason));
@@ -128,7 +128,7 @@ test("a tensor with fewer items than its dimensions require is rejected before v
   expect(verdict(file)).toEqual(refused("does not match its dimensions"));
 });
 
-test("a forged count cannot take much memory, and the next proof gets a new instance", async () => {
+test("a forged column count can't exhaust memory, and the next proof gets a fresh WebAssembly instance", async () => {
   const { Instance } = wasm;
   const memories: { readonly buffer: ArrayBuffer }[] = [];
   wasm.Instance = class extends Instance {

@@ -1,6 +1,6 @@
 /**
- * Scripted histories for rules that random histories rarely or never reach. Each is recorded by running it on
- * a release's state machine.
+ * Scripted command histories for behavior that random histories rarely or never exercise. When a release is
+ * recorded, each script runs on that release's state machine.
  */
 import type { CommandBody, ExportLine, FailureCause, SubmitTask } from "../../../src/state-machine/index.ts";
 import { type Machine, putCircuit, putOperation, taskOf } from "../machine.ts";
@@ -339,7 +339,7 @@ export const SCENES: Readonly<Record<string, (machine: Machine) => readonly Hist
       machine.fail(leaseId, "a", false);
       machine.pass(1);
     }
-    // A task whose content was submitted again is not reopened.
+    // Resubmit the content of `replaced`, so that retrying `y` can't reopen that task.
     add(machine, "again", { content_hash: "content of replaced" });
     for (const taskId of ["y", "x"]) {
       machine.apply({ type: "retry-task", task_id: taskId });
@@ -498,7 +498,7 @@ export const SCENES: Readonly<Record<string, (machine: Machine) => readonly Hist
     machine.register("idle", { circuits: ["c"] });
     add(machine, "t");
     fail(machine, "idle", 1, "machine");
-    // Add a filler, because a worker prefetches only if enough tasks remain for idle workers.
+    // Add a filler task, because a worker prefetches only if enough tasks remain for idle workers.
     add(machine, "filler", { priority: -100 });
     for (const leaseId of machine.grant("slow", 1)) report(machine, leaseId, "waiting");
     machine.apply({ type: "cancel-task", task_id: "filler" });

@@ -1,6 +1,6 @@
 /**
- * In state machine version 9, a machine fault uses no attempt and sends the task to other workers. It fails
- * the task only after a long wait.
+ * Tests machine faults in state machine version 9. Such a fault doesn't count toward `max_attempts`, and the
+ * task is offered to other workers. The task fails only if the faults persist for `fault_wait_ms`.
  */
 import { describe, expect, test, vi } from "vitest";
 import type { FailLease, TaskView } from "../../../src/state-machine/index.ts";
@@ -80,7 +80,7 @@ test("a task waits days for a busy worker, and doesn't fail until that worker ha
   machine.complete("long.1", "large");
   fails(machine, "large");
   machine.pass(MINUTE);
-  // The small worker hasn't tried the task since the fault wait elapsed, so it gets one more try.
+  // The worker `small` hasn't tried the task since `fault_wait_ms` elapsed, so it gets one more try.
   expect([fails(machine, "small"), machine.task("t").status]).toEqual([true, "failed"]);
 });
 
@@ -96,7 +96,7 @@ test("a constant supply of new worker IDs doesn't keep a failing task alive", ()
   expect(hours).toBe(26);
 });
 
-test("workers that have all failed a task take turns", () => {
+test("if every worker has failed a task, they take turns retrying it", () => {
   const machine = withTask("a", "b", "c");
   const order = Array.from({ length: 9 }, () => {
     machine.pass(2 * MINUTE);
@@ -130,7 +130,7 @@ test("a backlog that fails on every worker uses bounded memory, and eventually f
     most = Math.max(most, machine.coordinator.queueBytes);
   }
   expect(most).toBeGreaterThan(AVOIDANCE_BYTES_MAX);
-  // Each task still remembers one worker.
+  // Allow for one worker ID per task, because each task still tracks one failed worker at the memory limit.
   expect(most).toBeLessThan(AVOIDANCE_BYTES_MAX + 100 * 30_000);
   expect(machine.coordinator.counts.tasks.failed).toBe(100);
 });
@@ -163,7 +163,7 @@ describe("while tasks wait for a busy worker,", () => {
     },
   );
 
-  test("a worker retries none of the 1,500 that it failed, and its pulls don't scan them", () => {
+  test("a worker neither retries nor scans the 1,500 tasks that it has failed", () => {
     const machine = withTask("small", "large");
     for (let nth = 1; nth < 1_500; nth++) machine.submit({ task_id: `t${nth}` });
     let tries = 0;
@@ -261,7 +261,7 @@ describe("the last round", () => {
   });
 });
 
-test("a worker's backoff depends only on its own tries, and it doesn't defer to a worker that is backing off", () => {
+test("each worker's backoff for a task is independent of other workers' failures", () => {
   const machine = withTask("small");
   for (const _ of [1, 2]) {
     machine.pass(MINUTE);
@@ -321,14 +321,14 @@ test("one worker's backoff doesn't change the task's queue position for other wo
   expect(machine.grant("new", 1)).toEqual(["t.3"]);
 });
 
-test("a bulk change ends early if faults have left its tasks with many long errors", () => {
+test("a bulk change stops at its size limit if the tasks have accumulated many long errors", () => {
   const machine = new Machine();
   const taskIds = Array.from({ length: 100 }, (_, nth) => `t${nth}`);
   machine.register("w", { slots: taskIds.length });
   for (const taskId of taskIds) machine.submit({ task_id: taskId });
   const failure = { worker_id: "w", error_code: "e", message: "x".repeat(1_000), retryable: true };
   for (let nth = 0; nth < 40; nth++) {
-    // A restart ends the worker's pause.
+    // Restart the worker, so that it isn't paused for its repeated failures.
     machine.register("w", { slots: taskIds.length, boot_id: `boot-${nth}` });
     for (const leaseId of machine.grant("w", taskIds.length, `boot-${nth}`))
       machine.apply({ ...failure, type: "fail-lease", lease_id: leaseId, cause: "machine" });

@@ -15,7 +15,7 @@ describe("a retry", () => {
     return machine;
   }
 
-  test("goes to another worker that could take it", () => {
+  test("goes to a different worker if one is available", () => {
     const machine = failed((it) => it.register("v"));
     machine.submit({ task_id: "b" });
     expect(machine.grant("w", 1)).toEqual(["b.1"]);
@@ -54,7 +54,7 @@ describe("a retry", () => {
     expect(machine.grant("w", 1)).toEqual(["a.2"]);
   });
 
-  describe("that has one attempt left, while the only other worker is busy", () => {
+  describe("with one attempt left, while the only other worker is busy", () => {
     let machine: Machine;
     beforeEach(() => {
       machine = new Machine();
@@ -86,7 +86,7 @@ describe("a retry", () => {
       expect(machine.grant("new", 1)).toEqual(["a.3"]);
     });
 
-    test("doesn't delay new tasks, even if there are hundreds like it", () => {
+    test("doesn't delay new tasks, even if hundreds of such retries are waiting", () => {
       machine.register("broken", { slots: 500 });
       const taskIds = Array.from({ length: 500 }, (_, nth) => `bad-${nth}`);
       for (const taskId of taskIds) machine.submit({ task_id: taskId, max_attempts: 2 });
@@ -111,7 +111,7 @@ describe("a retry", () => {
       expect(machine.grant("broken", 1, "boot-2")).toEqual(["lost.2"]);
     });
 
-    test("goes to the same worker after half of the time until its deadline", () => {
+    test("goes to the same worker once half the time to its deadline has passed", () => {
       const deadline = machine.time + 1_800_000;
       machine.submit({ task_id: "urgent", max_attempts: 2, deadline });
       machine.fail(machine.grant("broken", 1)[0] ?? "", "broken");

@@ -1,4 +1,7 @@
-/** Workers that fail all tasks, and tasks that fail on all workers. */
+/**
+ * Tests how state machine version 9 pauses a worker that fails every task, and handles tasks that fail on
+ * every worker.
+ */
 import { describe, expect, test } from "vitest";
 import { PAUSE_MAX_MS } from "../../../src/state-machine/apply/worker-pauses.ts";
 import type { QueryResults } from "../../../src/state-machine/index.ts";
@@ -129,7 +132,7 @@ describe("tasks that fail on every prover", () => {
     expect(machine.time - began).toBeLessThan(60 * MINUTE_MS);
   });
 
-  test("don't pause a worker for more than a second through their retries", () => {
+  test("don't leave a worker paused after they use up their retries", () => {
     const machine = new Machine();
     machine.register("only", { slots: 1 });
     machine.submit({ task_id: "hopeless", max_attempts: 30 });
