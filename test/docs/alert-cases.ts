@@ -17,7 +17,10 @@ export interface Case {
   readonly after_s?: number;
   /** How many alerts fire. The default is one. */
   readonly alerts?: number;
-  /** A metric that must be absent. Cases that define it, or that have the same `without`, run separately. */
+  /**
+   * A metric that must be absent for this case to be valid. The case never shares a promtool test with cases
+   * that define this metric or have the same `without`.
+   */
   readonly without?: string;
 }
 

@@ -14,7 +14,7 @@ import { type Case, cases, INTERVAL_S } from "./alert-cases.ts";
 
 const RULES = fileURLToPath(new URL("../../deploy/alerts.yml", import.meta.url));
 
-/** The last evaluation time, which is longer than any alert's `for` duration. */
+/** The time of the last evaluation. By then, every alert's `for` duration has elapsed. */
 const LAST_S = 1_300;
 
 /** Groups cases that have no metric in common, so that they can share one promtool test. */
@@ -81,7 +81,7 @@ describe.skipIf(!promtool)(
       expect(stdout).toMatch(/SUCCESS: \d+ rules found/);
     });
 
-    test("each alert fires in its cases, after its duration, and in no other case", async () => {
+    test("each alert fires at the expected time, and only in the cases where it should", async () => {
       const directory = await mkdtemp(join(tmpdir(), "troika-alerts-"));
       try {
         const file = join(directory, "cases.json");

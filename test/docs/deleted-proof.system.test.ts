@@ -29,7 +29,8 @@ test("a deleted task's proof can be recovered, even if it is older than the defa
   const [{ cli, client }, directory] = [await newCluster(), newDirectory()];
   const work = await addWork(client, "costly");
   const { bytes } = await proveNext(client, "hours of work");
-  // This task outlives the deleted one, so the latest backup still contains the ID.
+  // This dependent task refers to the task that we will delete. The latest backup therefore still mentions
+  // the deleted task's ID, even though it no longer contains its proof.
   const child = await client.tasks.submit("blocks", {
     input: { task_id: work.task_id },
     after: { first: work.task_id },

@@ -105,7 +105,8 @@ test("no proof is computed twice and no file is lost when two replicas lose thei
     for (const name of Object.keys(gates)) await submit(name);
     await eventually("both pools prove", async () => proved.length === 3);
     await submit("waiting");
-    // The surviving replica learns that these tasks are committed when it receives a later entry.
+    // Write a few more log entries. The surviving replica learns that the tasks above are committed only when
+    // it receives a later entry.
     for (const name of ["a", "b"]) await client.operations.put(name, { type: "noted", payload: "" });
     await eventually("the survivor has them", () =>
       createClient({ url: `${url}/replicas/coordinator-1`, token: TOKEN }).operations.get("b"),

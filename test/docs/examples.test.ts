@@ -40,7 +40,7 @@ describe("example coverage", () => {
     expect(examples.filter((example) => checkOf(example) === undefined).map(placeOf)).toEqual([]);
   });
 
-  test("each exception matches exactly one example, and its test reads that page", () => {
+  test("each listed exception matches exactly one example, and the test that covers it mentions the example's page", () => {
     for (const exception of [...TESTED_ELSEWHERE, ...NOT_RUN])
       expect(
         examples.filter((example) => matchesException(example, exception)),
@@ -50,7 +50,7 @@ describe("example coverage", () => {
       expect(readFileSync(join(ROOT, file), "utf8"), file).toMatch(new RegExp(`${page}(\\.md|")`));
   });
 
-  test("a new shell example runs by default, even inside a list, and unknown kinds count as unchecked", () => {
+  test("a new shell example is run by default, and an unrecognized code block is reported as untested", () => {
     const blocks = ["sh\ntroika tasks", "go\nfunc main() {}", "text\ntroika tasks", "\nls"];
     const markdown = blocks.map((block) => `\`\`\`${block}\n\`\`\`\n`).join("\n");
     for (const page of [markdown, markdown.replaceAll(/^(?=.)/gm, "   ")])

@@ -101,7 +101,10 @@ export const TESTED_ELSEWHERE: readonly Exception[] = [
   ["reference/formats", "age-keygen", "test/cluster/sealed.system.test.ts"],
 ];
 
-/** Commands that prevent a script from being run as written, each with what it would require. */
+/**
+ * Scripts that contain one of these commands can't run in tests. Each entry also gives the missing
+ * prerequisite.
+ */
 const NEEDS: readonly (readonly [command: RegExp, need: string])[] = [
   [/<your account>|\bwrangler |\btroika deploy\b|host-1\.example\.com/m, "a Cloudflare account"],
   [/^(sudo|scp) |\/etc\/troika\//m, "root on a host"],
@@ -110,7 +113,7 @@ const NEEDS: readonly (readonly [command: RegExp, need: string])[] = [
   [/^(npm (install|run)|npx node) /m, "an installation, or a long script of a clone"],
 ];
 
-/** Individual examples that can't be run either, each with what it would require. */
+/** Other examples that can't run in tests, listed individually with the missing prerequisite. */
 export const NOT_RUN: readonly Exception[] = [
   ["containers", "export TROIKA_URL=", "Docker or Kubernetes"],
   ["reference/hosts", "troika serve", "the hosts of its transcript, whose harness starts the same processes"],

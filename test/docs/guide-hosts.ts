@@ -54,7 +54,8 @@ export class GuideHosts {
   }
 
   /**
-   * Starts `troika serve` for a host, and resolves once it has built the Worker and is starting its process.
+   * Starts `troika serve` for a host. Resolves once the command has built the Worker and is launching
+   * workerd.
    */
   async #serve(name: string): Promise<void> {
     const child = this.#start(name, ["serve", machineOf(this.#directory, name)], {});

@@ -131,7 +131,8 @@ function isReadOnly(command: string): boolean {
 }
 
 /**
- * How long to retry a command. Some commands show a proof, which can take half a minute on a busy machine.
+ * How long to retry a command. Some commands succeed only once a proof is ready, which can take half a minute
+ * on a busy machine.
  */
 const TIMEOUT_MS = 100_000;
 const PAUSE_MS = 200;

@@ -29,7 +29,10 @@ const TOKEN = "of-the-operator-who-reads-guides";
 const POOL = "guide-pool";
 const TROIKA = join(ROOT, "cli", "troika.js");
 
-/** A prefix of loopback addresses that differs between tests that run at the same time. */
+/**
+ * The first three octets of this run's loopback addresses. They are derived from the process ID, so that
+ * concurrent test runs don't collide.
+ */
 const ADDRESSES = `127.${(process.pid >> 8) % 256}.${process.pid % 256}`;
 const guideOf = (name: string): string =>
   name === HOSTS_GUIDE ? textOf(name).replaceAll("127.0.0", ADDRESSES) : textOf(name);
@@ -120,7 +123,8 @@ describe("guide transcripts", () => {
       const scratch = await mkdtemp(join(tmpdir(), "troika-guide-"));
       const shell = openShell(scratch, await environment.start(name, scratch));
       try {
-        // Commands run in the checkout, but the files that they create are written to another directory.
+        // Use this checkout's CLI, even though the shell runs in a scratch directory and writes its files
+        // there.
         await shell.run(checkoutCommands());
         const steps = parseGuide(guideOf(name));
         for (const step of steps) {
@@ -140,7 +144,7 @@ describe("guide transcripts", () => {
   );
 });
 
-test("the troubleshooting guide lists the reasons that replicas report", async () => {
+test("the replica error reasons quoted in the troubleshooting guide appear in the source code", async () => {
   const table = /^\| `reason`, or .+\n(?:\|.+\n)+/m.exec(textOf("troubleshooting"))?.[0] ?? "";
   const causes = Array.from(table.matchAll(/^\| (.+?) \|/gm), ([, cell = ""]) => cell).slice(1);
   const quoted = causes.flatMap((cell) =>

@@ -30,8 +30,8 @@ interface Stage {
   /** A text replacement that the page's examples need in order to work on the shared cluster. */
   readonly changed?: readonly [from: string, to: string];
   /**
-   * Checks for programs that never exit, keyed by a word in their source. Each resolves once the program has
-   * done its job.
+   * Success checks for example programs that never exit, keyed by a word in the program's source. A check
+   * resolves once its program has done what the page describes.
    */
   readonly endless?: Readonly<Record<string, (program: Terminal) => Promise<unknown>>>;
 }
@@ -103,8 +103,9 @@ const addMul = (name: string) => (directory: string) =>
   add(name, { wasm: join(directory, `${name}.wasm`), zkey: join(directory, `${name}.zkey`) });
 
 /**
- * The setup for each page. These pages run in this order, after those that need no setup. The order keeps a
- * page from unexpectedly getting a cached result, and puts the failover last.
+ * The setup for each page. Pages that need no setup run first, followed by these in the order listed. The
+ * order keeps a page from unexpectedly getting an earlier page's cached result, and puts the failover example
+ * last.
  */
 const STAGES: Readonly<Record<string, Stage>> = {
   "reference/tasks": {
@@ -294,7 +295,7 @@ const localExamplesOf = (page: string) => examplesOf(page).filter((example) => c
 const others = PAGES.filter((page) => !(page in STAGES) && localExamplesOf(page).length > 0);
 
 test.each([...others, ...Object.keys(STAGES)])(
-  "the examples of %s.md work",
+  "the examples in %s.md work",
   { timeout: 240_000 },
   async (page) => {
     const stage = STAGES[page] ?? {};
@@ -318,7 +319,7 @@ test.each([...others, ...Object.keys(STAGES)])(
   },
 );
 
-test("the requests in worker-protocol.md succeed (skipping the completion, which omits its proof)", async () => {
+test("the example requests in worker-protocol.md succeed (except the abbreviated /complete request)", async () => {
   const { vk_hash } = await client.circuits.put("program", {
     system: "sp1",
     program_vkey: `0x00${"1".repeat(62)}`,

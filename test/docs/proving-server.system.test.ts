@@ -70,7 +70,7 @@ afterAll(async () => {
   rmSync(directory, { recursive: true });
 });
 
-test("the handler returns a proof, 422 for bad input or 503 at its deadline, and deletes unproved tasks", async () => {
+test("the example handler returns a proof, 422 for bad input, or 503 on timeout", async () => {
   const source = example("js")
     .replace(/^import .*/, "")
     .replace("export ", "return ");
@@ -96,7 +96,7 @@ test("the handler returns a proof, 422 for bad input or 503 at its deadline, and
   expect((await prove({ p: 2, s: 4 })).status).toBe(200);
 });
 
-test("each task triggers its callback, and a rejected callback stays pending", async () => {
+test("the callback example notifies each task's URL, and keeps a task pending if its callback fails", async () => {
   const received: Record<string, unknown> = {};
   const server = createServer(async (request, response) => {
     received[request.url ?? ""] = await json(request);
@@ -119,7 +119,7 @@ test("each task triggers its callback, and a rejected callback stays pending", a
   expect(stdout.trim()).toBe(Object.keys(pending)[0]);
 });
 
-test("programs that share a made-up GPU name are never loaded at the same time", async () => {
+test("provers that share a fake GPU name are never loaded at the same time", async () => {
   const { items } = await client.tasks.batch(
     ["register", "disclose", "register", "disclose"].map((circuit, n) => ({ circuit, input: { n } })),
   );

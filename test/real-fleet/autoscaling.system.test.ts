@@ -79,7 +79,8 @@ test("an autoscaled fleet grows from zero, survives preemptions, proves all task
     expect(await fleet.client.tasks.get(taskId)).toMatchObject({ status: "completed", attempts_spent: 0 });
     attempts.push(...(await fleet.outcomes(taskId)));
   }
-  // A lease expires as "missing" instead if the worker's socket stayed open after its last heartbeat.
+  // A preempted attempt normally ends as "worker-lost". It ends as "missing" if the worker's socket stayed
+  // open after its last heartbeat.
   const lost = attempts.filter((outcome) => outcome === "worker-lost" || outcome === "missing");
   expect(lost, attempts.join()).toHaveLength(PREEMPTED);
   for (const { log } of machines.slice(PREEMPTED)) {

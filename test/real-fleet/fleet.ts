@@ -87,7 +87,7 @@ export class Machine {
     await until(`the pool logs "${text}"`, () => this.log.split(text).length > times);
   }
 
-  /** The process IDs of the slow proofs that have started. */
+  /** The process IDs of the blocking provers, such as `PROVE_SLOWLY`, that have started a proof. */
   get starts(): readonly number[] {
     const path = join(this.home, "starts");
     return existsSync(path) ? (readFileSync(path, "utf8").match(/\d+/g) ?? []).map(Number) : [];

@@ -36,12 +36,13 @@ async function killAfterProof(machine: Machine): Promise<void> {
 }
 
 describe.concurrent("incidents don't lose work", () => {
-  test("a pool reconnects and pulls after its socket dies silently", async (context) => {
+  test("a pool reconnects and resumes pulling tasks after its WebSocket dies silently", async (context) => {
     const fleet = await startFleet(at, context);
     const machine = (await fleet.machine(PROVE)).start();
     await until("the socket is open", () => machine.link.sockets > 0);
-    // The first task completes the long poll that started before the socket opened. The second is delayed so
-    // that any remaining pulls finish before it is due.
+    // The pool must be relying on the socket alone when the second task becomes due. The first task ends the
+    // long poll that started before the socket opened, and the second task's delay lets any remaining pulls
+    // finish.
     await fleet.ended(await fleet.submit());
     machine.link.silence();
     expect(await fleet.ended(await fleet.submit({ delay_ms: 2_000 }))).toMatchObject(UNHARMED);
@@ -64,7 +65,7 @@ describe.concurrent("incidents don't lose work", () => {
     expect(machine.starts).toHaveLength(1);
   });
 
-  test("a proof survives kill -9, a new worker id and a new address", async (context) => {
+  test("a spooled proof is delivered after kill -9, even if the worker ID and cluster address change", async (context) => {
     const fleet = await startFleet(at, context);
     const taskId = await fleet.submit();
     const machine = (await fleet.machine(PROVE_SLOWLY)).start();
@@ -228,7 +229,8 @@ describe.concurrent("machine faults don't count against tasks", () => {
       })
     ).start();
     for (const taskId of tasks) expect(await fleet.ended(taskId)).toMatchObject(UNHARMED);
-    // With enough memory for both tasks, the pool would have leased them in a single pull.
+    // Check that the second task was leased only after the first proof had finished. With enough memory for
+    // both tasks, the pool would have leased them in a single pull.
     const attempts = await Promise.all(
       tasks.map(async (taskId) => (await fleet.client.tasks.attempts(taskId)).items[0]),
     );
@@ -240,7 +242,7 @@ describe.concurrent("machine faults don't count against tasks", () => {
 });
 
 describe.concurrent("operating a pool", () => {
-  test("no file or log contains a private input after its attempt, even after kill -9", async (context) => {
+  test("no private input remains in a file or log after an attempt ends, even after kill -9", async (context) => {
     const fleet = await startFleet(at, context);
     const secret = "marked-secret-4711";
     const taskId = await fleet.submit({ input: fleet.file(secret) });
@@ -304,7 +306,7 @@ describe.concurrent("operating a pool", () => {
     expect(machine.starts).toHaveLength(1);
   });
 
-  test("LABELS labels a machine, and MAX_PROOFS applies across all its commands and pools", async (context) => {
+  test("a pool advertises its LABELS, and MAX_PROOFS limits all commands and pools on a machine", async (context) => {
     const fleet = await startFleet(at, context);
     const circuits = [fleet.circuit, await fleet.program(), await fleet.program()];
     const env = {
@@ -322,7 +324,8 @@ describe.concurrent("operating a pool", () => {
       [...circuits, ...circuits].map((name) => fleet.submit({ requires: { gpu: "RTX 4090" } }, name)),
     );
     for (const pool of pools) pool.start();
-    // A second concurrent proof would fail permanently, so this condition would never be met.
+    // The prover script fails its task permanently if another proof is running, so this wait would time out
+    // if MAX_PROOFS weren't enforced.
     await until("one task is proved, and all others wait for room", async () => {
       const waits = await Promise.all(
         tasks.map(async (id) => (await fleet.client.tasks.get(id)).waiting?.for),

@@ -62,8 +62,8 @@ describe.concurrent("machine faults", () => {
     }
     large.finish();
     expect(await fleet.ended(taskId)).toMatchObject(UNHARMED);
-    // Ignore releases: the large machine prefetches the task, but yields it to an idle one that hasn't tried
-    // it.
+    // Ignore "released" attempts. They occur when the large machine prefetches the task, and then gives it up
+    // to an idle machine that hasn't tried it yet.
     const tried = (await fleet.outcomes(taskId)).filter((outcome) => outcome !== "released");
     expect(tried).toEqual(["failed", "failed", "completed"]);
   });
@@ -134,7 +134,7 @@ describe.concurrent("machine faults", () => {
   });
 });
 
-test("a backlog survives while the only prover exits with 1, and the error is shown immediately", async (context) => {
+test("queued tasks survive while the only prover keeps exiting with status 1, and the CLI shows its error", async (context) => {
   const fleet = await startFleet(at, context);
   const machine = await fleet.machine(
     `if [ -e "$HOME/broken" ]; then echo driver mismatch >&2; exit 1; fi; ${PROVE}`,
@@ -182,7 +182,7 @@ test("submit --each reports that its tasks are waiting for a broken prover to be
 });
 
 test("a small worker doesn't retry any of the 1,500 tasks that are waiting for a busy large worker", async (context) => {
-  // These workers must stay active without heartbeats.
+  // Use long leases, because this test's workers must stay active without sending regular heartbeats.
   const variables = { ...LONG_LEASES, REPLICAS: "1", MACHINE_FAULT_WAIT_MS: "86400000" };
   const own = await startCluster({ variables }, ZKVM_WORKER);
   context.onTestFinished(() => own.stop());

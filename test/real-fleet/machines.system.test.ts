@@ -94,7 +94,7 @@ describe.concurrent("a machine with a known problem doesn't take tasks", () => {
     },
   );
 
-  test("a circuit that needs 2.4 times MEMORY_GB isn't advertised", async (context) => {
+  test("a pool doesn't advertise a circuit that needs 2.4 times as much memory as MEMORY_GB allows", async (context) => {
     const shop = await open(context);
     const { artifacts, signals } = registerPreimage(shop.bucket, "large");
     const body = JSON.stringify({ system: "groth16", verifying_key, signals, artifacts });
@@ -138,7 +138,7 @@ describe.concurrent("a machine with a known problem doesn't take tasks", () => {
     { exit: 71, errors: 1 },
     { exit: 1, errors: 3 },
   ])(
-    "a long-running program that keeps reporting exit $exit after two proofs is restarted",
+    "a long-running prover is restarted if it completes two proofs and then keeps reporting exit code $exit",
     async ({ exit, errors }, context) => {
       const shop = await open(context);
       const response = `n=$((n + 1)); if [ $n -gt 2 ]; then echo '{"error":"broken","exit":${exit}}'; else echo result > "$output"; echo {}; fi`;
@@ -169,7 +169,8 @@ describe.concurrent("a result is retained until it is delivered or no longer nee
     const shop = await open(context, lost.url);
     const backup = join(directoryFor(context), "backup.jsonl");
     const [finished, running] = [await shop.submit(shop.name), await shop.submit(shop.name)];
-    // The backup has this task, but not its lease.
+    // The delay keeps this task from starting until after the export, so the backup contains the task but no
+    // lease for it.
     const later = await shop.submit(shop.name, { delay_ms: 3_600_000 });
     const pool = await shop.pool({ [shop.name]: script(PROVE_SLOWLY, { slots: 3 }) }, { url: link.url });
     for (const taskId of [finished, running]) await begins(pool, taskId);
@@ -215,7 +216,7 @@ describe.concurrent("a result is retained until it is delivered or no longer nee
     await logs(pool, "told to stop");
   });
 
-  test("results rejected by the store don't block slots, report the reason, and are deleted on cancellation", async (context) => {
+  test("results that the file store rejects wait in the spool without blocking slots, until delivered or canceled", async (context) => {
     const shop = await open(context);
     let refuses = true;
     const refusal = { code: "not-available", detail: "the store is over its quota", retryable: true };
@@ -237,7 +238,7 @@ describe.concurrent("a result is retained until it is delivered or no longer nee
     for (const taskId of others) expect(await shop.ended(taskId)).toMatchObject(UNHARMED);
   });
 
-  test("canceling a task also stops the delivery of a rejected result spooled by an earlier pool", async (context) => {
+  test("a pool stops retrying the upload of an earlier pool's spooled result if its task is canceled", async (context) => {
     const shop = await open(context);
     const { client, name } = shop;
     const [cancelled, wanted] = [await shop.submit(name), await shop.submit(name)];
@@ -275,7 +276,7 @@ describe.concurrent("a result is retained until it is delivered or no longer nee
     expect(await shop.ended(wanted)).toMatchObject(UNHARMED);
   });
 
-  test("a pool takes new tasks while the store rejects an earlier pool's result, and doesn't redo that proof", async (context) => {
+  test("a pool that can't upload an earlier pool's result takes new tasks without redoing that proof", async (context) => {
     const shop = await open(context);
     const { client, name } = shop;
     const taskId = await shop.submit(name);
@@ -336,7 +337,7 @@ describe.concurrent("a result is retained until it is delivered or no longer nee
 });
 
 describe.concurrent("transfers don't occupy a slot", () => {
-  test("the next input is downloaded during a proof, and the wait doesn't count toward its time limit", async (context) => {
+  test("the next task's input is prefetched during a proof, and waiting for a slot doesn't count toward max_runtime_ms", async (context) => {
     const shop = await open(context);
     const first = await shop.submit(shop.name);
     const pool = await shop.pool({ [shop.name]: script(PROVE_SLOWLY) });
@@ -384,7 +385,7 @@ describe.concurrent("transfers don't occupy a slot", () => {
       expect(await shop.ended(taskId)).toMatchObject({ ...UNHARMED, proof: { bytes: 1 } });
   });
 
-  test("a prefetched task does not start after its circuit is paused, and goes to a worker that is idle", async (context) => {
+  test("a prefetched task is released when its circuit is paused or an idle worker can take it", async (context) => {
     const shop = await open(context);
     const first = await shop.submit(shop.name);
     const busy = await shop.pool({ [shop.name]: script(PROVE_SLOWLY) });
@@ -418,7 +419,7 @@ describe.concurrent("transfers don't occupy a slot", () => {
     for (const taskId of dead) await shows(shop, taskId, "the connection failed");
   });
 
-  test("two circuits on one GPU never overlap, and each key is loaded once", async (context) => {
+  test("two circuits that share a GPU never prove at the same time, and each key is loaded only once", async (context) => {
     const shop = await open(context);
     const names = [shop.name, await shop.circuit()];
     const gpus = [`GPU-${randomUUID()}`];

@@ -111,7 +111,7 @@ describe.runIf(process.platform === "linux").concurrent("on a real machine", () 
     else expect([task.attempts_spent, pool.lines("seen")]).toEqual([0, [content]]);
   });
 
-  test("a misspelled file name in one provers file doesn't fail tasks, but a task missing its file fails immediately", async (context) => {
+  test("a file name typo in one pool's provers file doesn't fail tasks, but a typo in a task fails that task", async (context) => {
     const shop = await open(context);
     const entry = (name: string) => ({ run: ["cp", `{file:${name}}`, "{output}"] });
     const submit = (name: string, more = {}) =>
@@ -174,7 +174,7 @@ describe.runIf(process.platform === "linux").concurrent("on a real machine", () 
     expect(events.filter((event) => ["closed", "proved"].includes(event))).toEqual(["closed", "proved"]);
   });
 
-  test("a result whose task was lost in a restore keeps an idle pool running until ten minutes after the import", async (context) => {
+  test("an idle pool keeps running for ten minutes after a restore if it holds a result for an unknown task", async (context) => {
     const [backedUp, restored] = [
       await startCluster({ variables: { REPLICAS: "1" } }),
       await startCluster({ variables: { REPLICAS: "1" } }),

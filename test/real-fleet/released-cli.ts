@@ -1,6 +1,6 @@
 /**
- * Part of the `released-pools` trial: the last release's CLI and pool work with a circuit that has an input
- * list.
+ * Checks that the last release's CLI and pool work with a circuit whose definition lists its inputs. Part of
+ * the `released-pools` trial.
  */
 import assert from "node:assert/strict";
 import { execFile, spawn } from "node:child_process";

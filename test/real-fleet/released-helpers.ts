@@ -17,7 +17,7 @@ import { killOnExit, removeOnExit } from "../support/children.ts";
 
 const newDirectory = () => removeOnExit(mkdtempSync(join(tmpdir(), "troika-helpers-")));
 
-/** Starts the pool of a checkout with a circuit for each language, and checks each circuit. */
+/** Starts the pool from `checkout` with one circuit per language, and calls `check` for each circuit. */
 async function underPool(
   checkout: string,
   commands: Awaited<ReturnType<typeof buildProvers>>,
@@ -25,7 +25,7 @@ async function underPool(
   check: (client: Client, circuit: string) => Promise<void>,
 ): Promise<void> {
   const home = newDirectory();
-  // The pool of the last release may not know this field.
+  // Set `strict` only for the current pool, because the last release's pool may not support it.
   const strict = checkout === inCheckout("") && { strict: true };
   const entries = LANGUAGES.map((name) => [
     name,

@@ -21,9 +21,9 @@ const settings = (name: string): readonly string[] =>
     ([, value = ""]) => value,
   );
 
-test("the unit runs nvidia-modprobe with full privileges, and still starts if it is missing", () => {
-  // With NoNewPrivileges, CUDA cannot run the setuid program itself. "+" lifts the restrictions, and "-"
-  // ignores a failure.
+test("the systemd unit runs nvidia-modprobe with full privileges, and starts even if that program is missing", () => {
+  // NoNewPrivileges prevents CUDA from running the setuid nvidia-modprobe, so the unit runs it first. The "+"
+  // prefix lifts the unit's restrictions for that command, and "-" ignores its failure.
   expect(settings("NoNewPrivileges")).toEqual(["yes"]);
   expect(settings("ExecStartPre")).toEqual([expect.stringMatching(/^-\+.*nvidia-modprobe -c0 -u/)]);
 });
@@ -83,8 +83,8 @@ async function proving(
   return { fleet, machine, child, pid, exited, finishes };
 }
 
-describe.runIf(process.platform === "linux").concurrent("a pool finishes its proof and exits", () => {
-  test("when it is stopped the way its systemd unit specifies", async (context) => {
+describe.runIf(process.platform === "linux").concurrent("graceful shutdown", () => {
+  test("a pool finishes its proof when stopped as its systemd unit specifies", async (context) => {
     expect(settings("KillMode")).toEqual(["mixed"]);
     const DRAIN_MS = settings("Environment")
       .join("\n")
@@ -93,14 +93,15 @@ describe.runIf(process.platform === "linux").concurrent("a pool finishes its pro
     const { machine, child, exited, finishes } = await proving(context, settings("ExecStart").join(), {
       DRAIN_MS,
     });
-    // With `KillMode=mixed`, only the main process gets SIGTERM. Any that remain after it exits get SIGKILL.
+    // With `KillMode=mixed`, systemd sends SIGTERM only to the main process. Once that process exits, any
+    // remaining processes get SIGKILL.
     child.kill("SIGTERM");
     await machine.logs(" draining ");
     await finishes();
     expect(await exited).toEqual([0, null]);
   });
 
-  test("when it receives two signals in quick succession", async (context) => {
+  test("a pool still finishes its proof after two signals in quick succession", async (context) => {
     const { machine, child, exited, finishes } = await proving(context, "troika pool");
     // Use different signals, because identical ones could be coalesced before the pool sees them.
     child.kill("SIGINT");
@@ -110,7 +111,7 @@ describe.runIf(process.platform === "linux").concurrent("a pool finishes its pro
     expect(await exited).toEqual([0, null]);
   });
 
-  test("after a Ctrl-C that npm also forwards", async (context) => {
+  test("a pool still finishes its proof when npm forwards a duplicate Ctrl-C", async (context) => {
     const { machine, child, finishes } = await proving(context, "npx --no -c 'exec troika pool'");
     process.kill(-Number(child.pid), "SIGINT");
     await machine.logs(" draining ");
@@ -118,7 +119,7 @@ describe.runIf(process.platform === "linux").concurrent("a pool finishes its pro
   });
 
   test.for(["npx --no troika pool", "npm run prove"])(
-    "when only the npm process of `%s` is stopped",
+    "a pool started with `%s` finishes its proof and exits when npm receives SIGTERM",
     async (command, context) => {
       const { machine, child, finishes } = await proving(context, command);
       child.kill("SIGTERM");

@@ -40,23 +40,26 @@ describe.concurrent("transfers don't starve provers of disk space or slots", () 
       4e6,
       'trap "rm scratch" EXIT; sleep 0.5; head -c 13000000 /dev/zero > scratch && sleep 0.5 && echo $TROIKA_TASK_ID > "$0"',
     ],
-  ] as const)("with inputs of %s, at most one proof fails", async ([, bytes, prove], context) => {
-    const ARTIFACTS_DIR = smallDisk(context);
-    const shop = await open(context);
-    const file = shop.file("x".repeat(bytes));
-    const taskIds: string[] = [];
-    while (taskIds.length < 5) taskIds.push(await shop.submit(shop.name, { files: { trace: file } }));
-    const pool = await shop.pool({ [shop.name]: script(prove) }, { env: { ARTIFACTS_DIR } });
-    const count = (message: string) => pool.log.filter((line) => line.startsWith(message)).length;
-    await eventually("all are proved", async () => count("completed") === 5 || count("failed") > 1, 90_000);
-    expect(count("failed"), pool.log.join("\n")).toBeLessThanOrEqual(1);
-  });
+  ] as const)(
+    "at most one proof fails on a small disk, with inputs of %s",
+    async ([, bytes, prove], context) => {
+      const ARTIFACTS_DIR = smallDisk(context);
+      const shop = await open(context);
+      const file = shop.file("x".repeat(bytes));
+      const taskIds: string[] = [];
+      while (taskIds.length < 5) taskIds.push(await shop.submit(shop.name, { files: { trace: file } }));
+      const pool = await shop.pool({ [shop.name]: script(prove) }, { env: { ARTIFACTS_DIR } });
+      const count = (message: string) => pool.log.filter((line) => line.startsWith(message)).length;
+      await eventually("all are proved", async () => count("completed") === 5 || count("failed") > 1, 90_000);
+      expect(count("failed"), pool.log.join("\n")).toBeLessThanOrEqual(1);
+    },
+  );
 
   test.for([
     ["files", 'head -c 8000000 /dev/urandom > "$0"'],
     ["folders", 'mkdir "$0"; head -c 8000000 /dev/urandom > "$0/proof"'],
   ])(
-    "two sealed 8 MB %s that are finished at the same time are both delivered",
+    "two 8 MB result %s that finish at the same time are both sealed and delivered",
     async ([, write], context) => {
       const ARTIFACTS_DIR = smallDisk(context);
       const shop = await open(context);
@@ -127,7 +130,7 @@ describe.concurrent("transfers don't starve provers of disk space or slots", () 
     expect(await starts(3)).toBe(urgent);
   });
 
-  test("a task overtakes two downloads that receive one byte every three seconds", async (context) => {
+  test("a new task isn't blocked by two extremely slow downloads", async (context) => {
     const shop = await open(context);
     shop.bucket.answer = (_, response) => {
       const timer = setInterval(() => response.write("x"), 3_000);

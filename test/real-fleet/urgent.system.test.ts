@@ -42,8 +42,8 @@ async function open(context: TestContext) {
 const started = (pool: RunningPool, count: number) =>
   eventually(`${count} proofs have begun`, async () => pool.lines("starts").length >= count);
 
-describe.concurrent("a free slot gets the most urgent task that hasn't started", () => {
-  test("even if another pool has prefetched it behind a long proof", async (context) => {
+describe.concurrent("urgent tasks and prefetching", () => {
+  test("a free slot gets an urgent task that another pool has prefetched behind a long proof", async (context) => {
     const shop = await open(context);
     const pools = [await shop.pool({ [shop.name]: PROVE }), await shop.pool({ [shop.name]: PROVE })];
     await shop.submit(2);
@@ -63,7 +63,7 @@ describe.concurrent("a free slot gets the most urgent task that hasn't started",
     expect(quick?.lines("starts")[1]).toBe(urgent);
   });
 
-  test("even if it is queued and the pool has prefetched six others", async (context) => {
+  test("a queued urgent task starts before the six tasks that the pool has prefetched", async (context) => {
     const shop = await open(context);
     const artifactsDir = mkdtempSync(join(tmpdir(), "troika-urgent-"));
     const [over, firstEnds] = [new AbortController(), Promise.withResolvers<void>()];
@@ -95,7 +95,8 @@ describe.concurrent("a free slot gets the most urgent task that hasn't started",
     firstEnds.resolve();
     await eventually("all have begun", async () => starts.length === 8);
     expect(starts.indexOf(urgent)).toBe(1);
-    // Only the task that was displaced is downloaded twice.
+    // There are nine downloads for eight tasks, because the prefetched task that the urgent one displaced is
+    // downloaded twice.
     expect(shop.bucket.requests).toHaveLength(9);
   });
 });

@@ -72,7 +72,8 @@ interface Failures {
   readonly lacking_memory: Set<string>;
 }
 
-// These values are promised in the manual, so we deliberately don't import them from the implementation.
+// The manual promises these values. We hardcode them instead of importing them, so that the checks also catch
+// a change in the implementation.
 const PAUSE_MAX_MS = 60_000;
 const LOSSES_MAX = 10;
 const REPAIR_MOVES_MAX = 4;
@@ -121,7 +122,8 @@ export class Checks implements MachineObserver {
         this.#repaired.add(command.worker_id);
       if (outcome.type === "attempt-ended" && outcome.attempt.outcome !== "released")
         this.#repaired.delete(outcome.attempt.worker_id);
-      // A request can outlive its pool, so a machine may have vanished before its lease is granted.
+      // A pull can arrive after the pool that sent it has exited. A lease granted to such a pool counts as
+      // interrupted from the start.
       for (const { lease_id } of "leases" in outcome ? outcome.leases : []) {
         const { worker_id = "", boot_id = "" } = this.#cluster.state.lease(lease_id)?.attempt ?? {};
         if (!this.machines.some((machine) => machine.runs(worker_id, boot_id)))
@@ -131,8 +133,8 @@ export class Checks implements MachineObserver {
   }
 
   /**
-   * If the command assigns a task to a free slot, returns a function that checks the choice once it is
-   * applied.
+   * If the command may assign a task to a free slot, returns a callback to run after the command is applied.
+   * The callback checks that no more urgent task was skipped.
    */
   #observeChoice(command: CommandBody): ((outcome: Outcome) => void) | undefined {
     const { state } = this.#cluster;
@@ -179,7 +181,8 @@ export class Checks implements MachineObserver {
     const { task_id, plan, worker_id, founding } = attempt;
     const { now } = this.#agenda;
     const isKnown = founding === this.#cluster.founding;
-    // A response that allows the task to start may already be in flight when the circuit is paused.
+    // Allow for network latency. When the circuit is paused, a response that lets the task start may already
+    // be in flight.
     const heardAt = (this.paused.get(plan.circuit) ?? now) + this.#scenario.network.latency_ms;
     if (machine.plan.phases && isKnown && now > heardAt + FRESH_MS)
       this.#violated("prefetches", `${task_id} began on ${worker_id} while its circuit was paused`);
@@ -207,8 +210,8 @@ export class Checks implements MachineObserver {
   }
 
   /**
-   * Snapshots the recorded failures and moves. Returns a function that rolls them back, for use when the
-   * cluster is restored from a backup.
+   * Snapshots the recorded failures and wasted prefetches. Returns a function that rolls them back to this
+   * snapshot, for use when the cluster is restored from a backup.
    */
   backUp(): () => void {
     const known = structuredClone(this.#failures);
@@ -237,7 +240,8 @@ export class Checks implements MachineObserver {
   }
 
   removed({ worker_id }: Machine, taskId: string): void {
-    // An unknown task is a violation too, because a cluster that is being restored may still import it.
+    // Dropping the result of an unknown task is also a violation, because the cluster may be in the middle of
+    // a restore and import that task later.
     const status = this.#cluster.state.task(taskId)?.status ?? "unknown";
     if (status !== "completed" && status !== "expired")
       this.#violated("keeps-results", `${worker_id} dropped its result for ${taskId}, which is ${status}`);
@@ -258,8 +262,8 @@ export class Checks implements MachineObserver {
       }
       const since = this.#idleSince.get(pool) ?? now;
       this.#idleSince.set(pool, since);
-      // Allow extra time, because leases that the pool doesn't know about use up its capacity until they
-      // expire.
+      // Allow a few lease durations of extra time. The cluster may have granted leases that the pool never
+      // received, and those count against the pool's capacity until they expire.
       if (now - since <= PAUSE_MAX_MS + 3 * lease_ms + this.#sparedLoadMs(pool, task)) continue;
       const invariant = task.status === "pending" ? "works" : "prefetches";
       this.#violated(invariant, `${pool.worker_id} idles for ${now - since} ms beside ${task.task_id}`);
@@ -295,9 +299,9 @@ export class Checks implements MachineObserver {
   }
 
   /**
-   * Returns whether a worker should take back a task that it has failed. Since state machine version 13, a
-   * repaired worker does so, unless it ran out of memory, only one attempt remains, or the task has moved too
-   * often.
+   * Returns whether a worker that has failed a task should reclaim it from another worker that has prefetched
+   * it. Since state machine version 13, a repaired worker does so, unless it ran out of memory on the task,
+   * only one attempt remains, or the task has already moved between workers too often.
    */
   #takesBack(task: TaskRecord, workerId: string): boolean {
     if (this.#cluster.state.rules < 13 || !this.#repaired.has(workerId)) return false;
@@ -306,9 +310,10 @@ export class Checks implements MachineObserver {
   }
 
   /**
-   * Returns how long the pool may leave a task to a machine that already has the key loaded
-   * (docs/design/scheduling.md). That machine's proof must be expected to finish within one key load time,
-   * and may then overrun by one more.
+   * Returns how much longer the pool may stay idle because a busy machine already has the task's key loaded
+   * (docs/design/scheduling.md). The scheduler waits for that machine if its current proof is expected to
+   * finish in less time than loading the key takes. The proof may overrun by the same amount, so we allow
+   * twice the load time.
    */
   #sparedLoadMs(pool: Machine, { task_id, circuit }: OpenTask): number {
     const hasKey = (other: Machine): boolean =>

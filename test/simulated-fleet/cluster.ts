@@ -30,7 +30,7 @@ const NEVER = Number.POSITIVE_INFINITY;
 export class Cluster {
   /** Incremented each time the cluster is recreated for a restore. */
   founding = 0;
-  /** The state machine version with which commands are stamped. */
+  /** The state machine version to stamp on each command. */
   rules: number;
   records = createMemoryRecords();
   state: StateMachine = createStateMachine({ records: this.records });
@@ -77,7 +77,10 @@ export class Cluster {
     return outcome;
   }
 
-  /** Returns a nonce for lease IDs. The index is never reset, so IDs aren't reused after a restore. */
+  /**
+   * Returns a nonce for lease IDs, derived from the log index. The simulator never resets that index, so
+   * lease IDs aren't reused after a restore.
+   */
   nonce(): string {
     return this.#index.toString(16).padStart(16, "0");
   }

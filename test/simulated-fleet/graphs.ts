@@ -45,7 +45,8 @@ export class GraphChecks {
     const { state, records } = this.#cluster;
     for (const [taskId, { failed_parent, attempts }] of records.live("tasks")) {
       if (failed_parent === undefined) continue;
-      // A late result may have completed the failed parent in the meantime.
+      // The parent may no longer have a failed status, because a late result can complete a failed task. Its
+      // attempts still show the earlier outcome.
       const { status, attempts: tried = [] } = state.task(failed_parent) ?? {};
       const hasFailed =
         status === "failed" || status === "expired" || tried.some(({ earlier_outcome }) => earlier_outcome);
@@ -60,8 +61,8 @@ export class GraphChecks {
   }
 
   /**
-   * Expires the retention of all finished tasks in a copy of the state, and checks that the children's
-   * parents survive. Then cancels the children, and checks that no finished task remains.
+   * Checks retention on a copy of the state. Deleting all finished tasks must spare the parents of
+   * `children`. Once the children are canceled, deleting again must leave no finished task behind.
    */
   #tryRetention(children: readonly TaskRecord[]): void {
     this.#cluster.state.takeChanges();

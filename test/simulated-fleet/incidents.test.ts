@@ -4,8 +4,8 @@ import { fault, HOUR, LARGE, MINUTE, many, NEVER, SECOND } from "./stories.ts";
 
 const SMALL = { memory: 1 };
 /**
- * A temporarily broken machine and a small one. The small one keeps proving short tasks, so the circuit looks
- * healthy, but it leaves before the other is repaired.
+ * Two machines: one that is temporarily broken, and a small one. The small machine keeps proving short tasks,
+ * which makes the circuit look healthy, but it shuts down before the broken machine is repaired.
  */
 const BROKEN_BESIDE_SMALL = [fault(0, 10 * MINUTE, "unknown", 0.1), { ...SMALL, to: 5 * MINUTE }];
 const LARGE_AMONG_SHORT = [
@@ -236,8 +236,8 @@ incident("the URLs of 300 tasks have expired, ahead of good tasks", {
 incident("a new machine joins every hour while an unprovable task is queued", {
   machines: [{}, ...many(72, (nth) => ({ from: nth * HOUR, to: (nth + 1.5) * HOUR }))],
   tasks: [{ proof_ms: 70 * MINUTE, share: 1, flaw: "machine" }],
-  // New machines keep arriving for three days. The task ends at its first failure in the last round, but most
-  // machines leave before their attempt gets that far.
+  // New machines keep joining for three days. Once the task is in its last round, its next failure is final.
+  // That still takes a while, because most machines shut down before their attempt has had time to fail.
   bounds: { bad_ended_at: 48 * HOUR, commands: 510 },
 });
 
@@ -289,7 +289,10 @@ incident("a two-hour proof fails three times just before finishing", {
   bounds: { done_at: 8 * HOUR + MINUTE, commands: 30 },
 });
 
-/** The good machine fails the task three times before the other joins. */
+/**
+ * The first machine is briefly broken and fails the task three times, which leaves one attempt. Then a
+ * permanently broken machine joins.
+ */
 const ONE_ATTEMPT_LEFT = {
   machines: [fault(0, 4 * SECOND), { from: 4 * SECOND, ...fault(0, NEVER, "machine") }],
   tasks: [{ proof_ms: MINUTE }],
@@ -322,8 +325,8 @@ incident("an urgent task reaches a pool that has prefetched another", {
   bounds: { done_at: 23 * MINUTE + SECOND, commands: 30 },
 });
 
-// The pool is cut off while the cluster is empty, so the import brings back the record of its earlier
-// process.
+// The pool is offline while the new cluster is empty, so it can't register before the import. The import
+// therefore restores the worker record from before the pool's restart.
 incident("a pool that has restarted since the backup delivers its running proof to the restored cluster", {
   machines: [{}],
   tasks: [{ proof_ms: HOUR }],

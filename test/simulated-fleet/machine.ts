@@ -50,8 +50,9 @@ export class Machine {
   worker_id = "";
   readonly #world: World;
   /**
-   * `#stops` and `#cuts` are counters, because incidents can overlap. A machine is off until its first
-   * `start`.
+   * The number of incidents that currently keep the machine stopped (`#stops`) or disconnected (`#cuts`).
+   * These are counters because incidents can overlap. `#stops` begins at 1, since a machine is off until its
+   * first `start`.
    */
   #stops = 1;
   #cuts = 0;

@@ -14,11 +14,14 @@ import type { NetworkPlan } from "./scenario.ts";
 import type { VirtualClock } from "./virtual-clock.ts";
 
 const TIMEOUT_MS = 10_000;
-/** A pool notices a silent socket after two pings. */
+/** How long a pool takes to notice a dead socket, which is two ping intervals. */
 const PINGS_MS = 6_000;
-/** The leader closes a socket a minute after its last ping, and checks that every ten seconds. */
+/**
+ * How long the leader may take to close a dead socket: a one-minute ping timeout, plus up to ten seconds
+ * until the next check.
+ */
 const SILENT_SOCKET_MS = 70_000;
-/** The leader tells another worker of a task if the first has not pulled it within this time. */
+/** How long a notified worker has to pull a task before the leader notifies another worker. */
 const HEAD_START_MS = 500;
 const RECONNECTS = { first_ms: 500, max_ms: 30_000 };
 
@@ -63,7 +66,7 @@ export class Link {
     this.client = { workers } as unknown as Client;
   }
 
-  /** Call it when the machine loses its network. */
+  /** Silently breaks the socket for work hints. Called when the machine loses its network. */
   cut(): void {
     this.#hints?.cut();
   }

@@ -7,7 +7,8 @@ import type { KeyLoadCosts, TaskRecord } from "../../src/state-machine/index.ts"
 import type { Cluster } from "./cluster.ts";
 import type { Machine } from "./machine.ts";
 
-// These values are promised in the manual, so we deliberately don't import them from the implementation.
+// The manual promises these values. We hardcode them instead of importing them, so that the checks also catch
+// a change in the implementation.
 const PRIORITY_MS = 60_000;
 const MOVES_MAX = 2;
 
@@ -41,7 +42,8 @@ export function findSkippedTask(
 ): string | undefined {
   const own = state.task(choice.task_id);
   if (own === undefined) return undefined;
-  // A worker that would have to load the key may leave a circuit's last tasks to workers that have it loaded.
+  // Skip the check if this worker would have to load the circuit's key. The scheduler may then reserve the
+  // circuit's last few tasks for workers that already have the key loaded.
   if ((choice.change_ms?.[own.circuit] ?? 0) > 0) return undefined;
   if (state.rules < 13 && choice.by === "consent" && !mayMove(own)) return undefined;
   for (const open of records.openTasks()) {
@@ -56,12 +58,14 @@ export function findSkippedTask(
     if (last?.phase !== "waiting" || last.outcome !== undefined) continue;
     if (last.worker_id !== machine.worker_id) {
       if (mayMove(other)) return task_id;
-      // This pool may still hold the task, until it hears that the task has moved. It cannot start it.
+      // Another worker has the lease. This pool may still list the task until it learns of the move, but it
+      // can't start the task.
       continue;
     }
     const held = machine.attempts.find((attempt) => attempt.task_id === task_id);
     const wasReady = held?.state === "ready" && held.since < choice.asked_at;
-    // A pool keeps the order in which it got its tasks, also if a priority is raised later.
+    // Ignore a task whose priority was raised after submission, because a pool doesn't reorder tasks that it
+    // has already received.
     if (choice.by === "consent" && wasReady && held.plan.priority === other.priority) return task_id;
   }
   return undefined;

@@ -72,7 +72,8 @@ export class PoolChecks {
     const { state, founding } = this.#cluster;
     const allowedMs = 2 * this.#scenario.lease_ms;
     const hasFreeSlot = attempts.filter((attempt) => attempt.state === "proving").length < plan.slots;
-    // An urgent task keeps a slot free during its download.
+    // A free slot isn't a symptom while a download is running, because the pool may be reserving the slot for
+    // an urgent task that is still downloading.
     const downloads = attempts.some((attempt) => attempt.state === "downloading");
     for (const attempt of attempts) {
       const { task_id, since } = attempt;

@@ -116,8 +116,8 @@ export class SimulatedProver implements Prover {
   }
 
   /**
-   * Returns why a proof that starts now will fail, and after what fraction of its duration, or undefined if
-   * it won't.
+   * Decides whether a proof that starts now will fail. Returns the cause and the fraction of the proving time
+   * that passes before the failure, or undefined if the proof will succeed.
    */
   #failureOf(task: TaskPlan): { readonly cause: Cause | "kills"; readonly share: number } | undefined {
     const { plan, disk } = this.#machine;

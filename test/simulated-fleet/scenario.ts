@@ -32,7 +32,7 @@ export interface TaskPlan {
   readonly deadline_ms: number | undefined;
   /** The number of otherwise successful attempts that fail with a lost connection. */
   readonly hiccups: number;
-  /** The fraction of the proving time after which a failure caused by this task occurs. */
+  /** How far into the proof a failure caused by this task occurs, as a fraction of the proving time. */
   readonly share: number;
   /**
    * A defect that makes the task fail on every machine. With `dead-host`, its input can never be downloaded,
@@ -76,7 +76,7 @@ export interface MachinePlan {
   readonly prefetch_adapts: boolean;
   /** Whether the machine's proxy supports WebSockets. If not, the pool falls back to long polling. */
   readonly sockets: boolean;
-  /** How long its pool waits for running proofs when it is stopped. */
+  /** How long the pool waits for running proofs to finish during a graceful shutdown. */
   readonly drain_ms: number;
   /** Whether the machine gets a new worker ID on each restart. */
   readonly spot: boolean;
@@ -125,8 +125,8 @@ const FLAWS = ["unknown", "unknown", "machine", "memory", "dead-host", "kills"] 
 const NEVER = Number.POSITIVE_INFINITY;
 
 /**
- * Gives about half of the tasks parents from among the preceding few, which produces chains, trees and
- * diamonds.
+ * Makes about half of the tasks depend on some of the few tasks just before them, which produces chains,
+ * trees and diamonds.
  */
 function withParents(tasks: readonly TaskPlan[], random: Random): readonly TaskPlan[] {
   return tasks.map((task, nth) => {
@@ -143,8 +143,8 @@ function withParents(tasks: readonly TaskPlan[], random: Random): readonly TaskP
 export function withMidRunUpgrade(scenario: Scenario): Scenario {
   const { seed, incidents, fault_wait_ms } = scenario;
   const random = new Random(seed ^ 0x5a5a5a5a);
-  // Aim for the interesting periods: most tasks are proved early, and last rounds start after
-  // `fault_wait_ms`.
+  // Time the upgrade to hit one of two busy periods: the start of the run, when most tasks are proved, or the
+  // time after `fault_wait_ms`, when failing tasks enter their last round.
   const at = Math.round(
     random.chance(0.25) ? fault_wait_ms * (1 + random.next()) : (fault_wait_ms / 2) * random.next() ** 2,
   );
@@ -164,9 +164,11 @@ export function scenarioOf(seed: number, hasGraphs = seed % 3 === 0): Scenario {
   // Keep large backlogs and fleets rare, because they are slow to simulate.
   const size = seed % 1_000 === 0 ? 10_000 : spread(3, seed % 50 === 0 ? 1_000 : 60);
   const fleet = Math.max(spread(1, random.chance(0.1) ? 50 : 6), Math.ceil(size / 400));
-  // A failing fleet writes log entries every minute, so only small fleets get proofs that take hours.
+  // Only small fleets get proofs that take hours. Failing machines write log entries every minute, so a long
+  // run with a large fleet would be too slow to simulate.
   const usualMs = spread(2_000, (3 * 3_600_000) / Math.max(fleet, size / 20) ** 2 + 20_000);
-  // Scale the lease, because hours of heartbeats at the default interval would dominate the run time.
+  // Use longer leases for longer proofs. Otherwise, simulating hours of heartbeats would dominate the run
+  // time.
   const leaseMs = Math.max(30_000, Math.round(usualMs / 4));
   const stormMs = Math.max(20 * leaseMs, 8 * usualMs);
 

@@ -9,11 +9,11 @@ const SEEDS = [
   61, // A pool restarts with a result in its spool.
   71, // A circuit is paused while a pool has prefetched one of its tasks.
   73, // The response that grants a lease to an idle pool is lost.
-  349, // The only good machine is lost in the last round.
+  349, // The only working machine is lost during a task's last round.
   391, // A backup is restored while a machine is broken.
-  358, // An idle machine leaves a task to one that has its key.
-  550, // In the last round, one machine's lost connection must not keep the task from the others.
-  541, // A new lease goes ahead of one that has itself overtaken others.
+  358, // An idle machine leaves a task to a machine that already has the key loaded.
+  550, // A lost connection on one machine must not keep others from trying a task in its last round.
+  541, // A new lease overtakes a lease that had already overtaken others.
   1384, // A twice-failed task at the head of the queue must not hide an urgent one.
   565, // An overdue prefetched task must not overtake a more urgent one.
 ];
@@ -57,7 +57,7 @@ test.each([
 });
 
 // This is a regression test for a bug in the pool, but the seed triggers it only on state machine version 12.
-test("an urgent task goes first even if the response with its lease was delayed", async () => {
+test("an urgent task starts first even if the response that grants its lease is delayed", async () => {
   expect((await simulate(scenarioOf(8_400_750), { rules: 12 })).violations).toEqual([]);
 });
 

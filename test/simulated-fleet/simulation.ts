@@ -202,8 +202,8 @@ async function run(
 
   for (const { name, proof_ms, load_ms } of circuits) {
     const { circuit, ...command } = putCircuit(name);
-    // The limit covers one proof, plus the download for pools that don't report phases. It deliberately
-    // excludes time spent waiting for a slot.
+    // The circuit's time limit covers one proof, plus the input download, which counts as run time for pools
+    // that don't report phases. It deliberately leaves no allowance for waiting for a slot.
     const maxRuntimeMs = Math.ceil(load_ms + proof_ms * (1 + SPREAD_MAX * SLOWNESS_MAX)) + 2 * lease_ms;
     const isCutOff = incidents.some(({ type }) => type === "offline" || type === "restore");
     cluster.apply({
@@ -253,8 +253,8 @@ function horizonOf({ tasks, circuits, fault_wait_ms }: Scenario): number {
     (sum, task) => sum + SLOWNESS_MAX * task.proof_ms + task.download_ms + loadMs,
     0,
   );
-  // Failing a task takes up to twenty intervals between its failures, and a machine retries only one
-  // twice-failed task per minute.
+  // Allow 30 rounds of retries for the unprovable tasks. Such a task can take up to twenty retry intervals to
+  // fail permanently, and a machine retries only one repeatedly failing task per minute.
   const flawed = tasks.filter(({ flaw }) => flaw !== undefined);
   const roundMs = flawed.reduce((sum, task) => sum + PAUSE_MAX_MS + SLOWNESS_MAX * task.proof_ms, 0);
   const lastMs = tasks.reduce((last, task) => Math.max(last, task.at), 0);

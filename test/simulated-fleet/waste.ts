@@ -1,12 +1,16 @@
 /**
- * Checks the `waste` invariant. A prefetch is wasted when the cluster takes the task back while filling a
- * free slot. That may happen twice per task. Every further time, it must result in an attempt at the task
- * itself, at a more urgent task of the same circuit, or, if the task has failed twice, at any task.
+ * Checks the `waste` invariant. A prefetch is wasted when the cluster takes the task back from its pool while
+ * filling a free slot.
+ *
+ * Each task may waste two prefetches. After that, each wasted prefetch must be followed by an attempt, either
+ * at the task itself or at a more urgent task of the same circuit. If the task has failed twice, an attempt
+ * at any task counts.
  */
 import type { CommandBody, TaskRecord } from "../../src/state-machine/index.ts";
 import type { Cluster } from "./cluster.ts";
 
-// This value is promised in the manual, so we deliberately don't import it from the implementation.
+// The manual promises this value. We hardcode it instead of importing it, so that the check also catches a
+// change in the implementation.
 const MOVES_MAX = 2;
 const FILLS_SLOTS: readonly CommandBody["type"][] = ["grant-leases", "complete-lease", "start-leases"];
 
@@ -17,7 +21,7 @@ export class WasteChecks {
   readonly #prefetched = new Set<string>();
   /** The number of wasted prefetches of each task. */
   #wasted = new Map<string, number>();
-  /** The tasks whose latest wasted prefetch hasn't resulted in an attempt yet. */
+  /** The tasks that have wasted more than `MOVES_MAX` prefetches, with no attempt since the latest one. */
   readonly #owing = new Set<string>();
 
   constructor(cluster: Cluster, violated: (text: string) => void) {
@@ -25,7 +29,9 @@ export class WasteChecks {
     this.#violated = violated;
   }
 
-  /** Updates the prefetched leases after a command, and records any that it wasted. */
+  /**
+   * Updates the set of prefetched leases after a command, and records any prefetches that the command wasted.
+   */
   applied(command: CommandBody): void {
     const { state } = this.#cluster;
     for (const leaseId of this.#prefetched) {

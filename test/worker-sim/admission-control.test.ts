@@ -25,7 +25,7 @@ test("a large proof waits for memory, runs alone, and isn't overtaken by small o
   }
 });
 
-test("a proof that cannot fit is left to another machine", async () => {
+test("a proof that can't fit in memory fails as a machine fault, so that another machine can try it", async () => {
   await expect(new Machine({ memory_gb: 4 }).enter({ bytes: 9 * GB }, signal)).rejects.toMatchObject({
     code: "out-of-memory",
     fault: "machine",
@@ -39,7 +39,7 @@ function builtIn(zkey: string, keyGb: number, ownGb: number, fallbackGb = 4 * ke
 const isWaiting = (promise: Promise<unknown>) =>
   Promise.race([promise.then(() => false), setImmediate(true)]);
 
-test("proofs that share a key reserve its memory only once, in addition to the pool's own", async () => {
+test("proofs that share a key reserve the key's memory only once", async () => {
   const machine = new Machine({ memory_gb: 8 }, 1 * GB);
   const [a, b] = [builtIn("a", 3, 1), builtIn("b", 3, 1)];
   expect(machine.room(a)).toBe(4);
@@ -61,7 +61,7 @@ test("a built-in proof that needs more memory than the machine has is rejected",
   );
 });
 
-test("fallbacks release their memory while they wait, and run one at a time before any new proof", async () => {
+test("proofs waiting for the fallback prover release their memory, and then run one at a time ahead of new proofs", async () => {
   const machine = new Machine({ memory_gb: 5 });
   const enter = () => machine.enter(builtIn("a", 1, 1), signal);
   const [first, second, good] = [await enter(), await enter(), await enter()];
@@ -77,7 +77,7 @@ test("fallbacks release their memory while they wait, and run one at a time befo
   expect(await waiting()).toEqual([false, false, false]);
 });
 
-test("a proof that waits for the disk lends its memory to a fallback, and gets it back before any new proof", async () => {
+test("a proof waiting for disk space lends its memory to a fallback proof, and resumes ahead of new proofs", async () => {
   const machine = new Machine({ memory_gb: 5 });
   const enter = () => machine.enter(builtIn("a", 1, 1), signal);
   const [wrong, blocked] = [await enter(), await enter()];
@@ -113,8 +113,8 @@ test("a canceled fallback doesn't block other proofs", async () => {
   expect(machine.spare_bytes / GB).toBe(2);
 });
 
-// The other pool may have a fallback that waits in the same way, and then neither would ever release its
-// lock.
+// This guards against a deadlock. If each of two pools had a fallback stuck behind a proof that is waiting
+// for the other pool's lock, neither pool would ever release its lock.
 test.runIf(process.platform === "linux")(
   "a fallback isn't blocked by a proof that is waiting for another pool's lock",
   async () => {
@@ -134,7 +134,7 @@ test.runIf(process.platform === "linux")(
   },
 );
 
-test("a fallback that can never fit fails its attempt as no-proof", async () => {
+test("an attempt fails with no-proof if the fallback prover needs more memory than the pool has", async () => {
   const proof = await new Machine({ memory_gb: 4.5 }, 1 * GB).enter(builtIn("a", 1, 1), signal);
   await expect(proof.fallBack()).rejects.toMatchObject({
     code: "no-proof",

@@ -61,7 +61,7 @@ test("a task doesn't start if its grant is resent while the circuit is paused", 
   expect({ proved, released }).toEqual({ proved: ["other"], released: ["paused"] });
 });
 
-test("an urgent task goes first although the lease that it should overtake is gone", async () => {
+test("an urgent task still starts first if the lease that it was told to overtake no longer exists", async () => {
   const { runner, proved } = recordedRunner();
   runner.take([leaseOf("running"), leaseOf("usual"), leaseOf("urgent", { ahead_of: "gone" })]);
   const leases = [{ lease_id: "urgent", directive: "continue", ahead_of: "usual" }];

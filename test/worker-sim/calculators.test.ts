@@ -26,8 +26,8 @@ const script = (text: string) => ({ witness: ["sh", "-c", text, "{input}", "{wit
 const CALCULATE = `if grep -q '"s":"13"' "$0"; then ${REJECT}; fi; cp "$2/mul.wtns" "$1"`;
 const [RIGHT, STALE] = [script(CALCULATE), script(REJECT)];
 /**
- * Returns a stale calculator and a correct one. For inputs with the signal `n`, the correct one waits until
- * the stale one has rejected such an input.
+ * Returns a stale calculator and a correct one. To make sure that the stale calculator gets a task, the
+ * correct one blocks on any input with the signal `n` until the stale one has rejected such an input.
  */
 function staleFirst(mark: string) {
   const ifNumbered = (command: string) => `if grep -q '"n":' "$0"; then ${command}; fi`;
@@ -99,7 +99,7 @@ test("stale calculators don't fail valid inputs while a working machine is avail
   expect(all.some(({ attempt = 1 }) => attempt > 1)).toBe(true);
 }, 90_000);
 
-test("a bad input fails immediately if no other worker could take it, or if the calculator has an accepted proof", async () => {
+test("a bad input fails on its first attempt if no other worker is eligible, or if the calculator is known to work", async () => {
   await troika("circuits", "add", "alone", ...NATIVE);
   const failed = { attempt: 1, error: expect.stringMatching(/^invalid-input/) };
   await machine("first", { alone: RIGHT }, "alone", {
@@ -136,7 +136,8 @@ async function afterOneAttempt(circuit: string) {
 test("a valid input waits while the only correct calculator is offline", async () => {
   await troika("circuits", "add", "spot", ...NATIVE);
   /**
-   * Installs a calculator in its own directory, and returns an entry whose command differs only in that path.
+   * Installs a calculator in its own directory, and returns its provers file entry. The entries for different
+   * calculators differ only in that path.
    */
   function installed(place: string, { witness: [, , text = ""] }: typeof RIGHT) {
     mkdirSync(at(place));
@@ -172,7 +173,7 @@ test("a calculator that is replaced mid-task doesn't inherit the trust earned by
   expect(error).toMatch(/^input-unconfirmed/);
 });
 
-test("a calculator with accepted proofs can fail a bad input immediately, even on a new pool", async () => {
+test("a calculator that has led to an accepted proof is trusted to reject bad inputs, even on a new pool", async () => {
   await troika("circuits", "add", "moved", ...NATIVE);
   for (const place of ["here", "there"]) writeFileSync(at(place), "");
   const entryAt = (place: string) => ({ moved: { witness: [...RIGHT.witness, at(place)] } });
@@ -186,7 +187,7 @@ test("a calculator with accepted proofs can fail a bad input immediately, even o
   });
 });
 
-test("a rebuilt calculator can fail a bad input once it has an accepted proof of its own", async () => {
+test("a rebuilt calculator is trusted to reject bad inputs once one of its witnesses leads to an accepted proof", async () => {
   await troika("circuits", "add", "rebuilt", ...NATIVE);
   const first = await machine("old-build", { rebuilt: RIGHT }, "rebuilt");
   await ended("rebuilt", { input: { p: 2, s: 3 } });
@@ -200,8 +201,8 @@ test("a rebuilt calculator can fail a bad input once it has an accepted proof of
 test("a calculator whose .dat file doesn't match the key can't fail tasks, even before the circuit's first proof", async () => {
   const { witness_size } = await readProvingKey(mul.zkey);
   /**
-   * Creates a calculator with a fake .dat file, which contains a hash map of the inputs, the signal of each
-   * witness value, and then constants.
+   * Creates a calculator with a fake .dat file. Like a real one, the file contains the input hash map, then
+   * one signal index for each of the witness's `values`, and then the constants.
    */
   function withDat(name: string, values: number) {
     const words = [...Array(3 * 256).fill(0), ...Array(values).keys(), 2 ** 62];
@@ -221,7 +222,7 @@ test("a calculator whose .dat file doesn't match the key can't fail tasks, even 
   expect((await afterOneAttempt("fitting")).error).toMatch(/^invalid-input/);
 });
 
-test("with separate tenants, another token's pool can confirm a rejection, so a bad input still fails", async () => {
+test("with TENANTS=separate, a pool with a different token can confirm that an input is invalid", async () => {
   const tokens = Object.entries({ root: "operator", stale: "prover", right: "prover" }).map(
     ([name, role]) => ({
       name,
@@ -254,7 +255,7 @@ test("with separate tenants, another token's pool can confirm a rejection, so a 
   expect(all.some(({ attempt = 1 }) => attempt > 1)).toBe(true);
 });
 
-test("the wasm double-checks a rejection by a calculator that has no accepted proof", async () => {
+test("if an unproven native calculator rejects an input, the pool double-checks it with the circuit's wasm", async () => {
   await troika("circuits", "add", "with-wasm", "--zkey", mul.zkey, "--wasm", mul.wasm);
   const { log } = await machine("only", { "with-wasm": STALE }, "with-wasm");
   expect(await ended("with-wasm", { input: { p: 2, s: 5 } })).toMatchObject({
@@ -267,7 +268,7 @@ test("the wasm double-checks a rejection by a calculator that has no accepted pr
   );
 });
 
-test("a misordered --public is rejected if there is a .sym file, and otherwise fails tasks with wrong-registration", async () => {
+test("--public signals in the wrong order are caught at registration with a .sym file, or at proving time without one", async () => {
   const { zkey, sym } = circuitFiles("ordered");
   copyFileSync(zkey, at("lone.zkey"));
   const add = (key: string, names: string, ...flags: string[]) =>
@@ -289,7 +290,7 @@ test("a misordered --public is rejected if there is a .sym file, and otherwise f
     expect((await ended("batched", body)).error).toMatch(/^wrong-registration: .*regist/);
 });
 
-test("a pattern picks up new circuit versions, and an exact name or longer pattern takes precedence", async () => {
+test("a wildcard in the provers file matches newly added circuits, and the most specific entry wins", async () => {
   const writes = (text: string) => ({ run: ["sh", "-c", `printf ${text} > "$0"`, "{output}"], strict: true });
   const entries = {
     "e*": writes("short"),

@@ -5,7 +5,7 @@ import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
 import { circuitFiles } from "../circuits/index.ts";
 
-test("proving threads use the command's compile cache, but child processes don't inherit it", () => {
+test("proving threads share the CLI's compile cache, but child processes don't inherit it", () => {
   const directory = mkdtempSync(join(tmpdir(), "troika-compile-cache-"));
   onTestFinished(() => rmSync(directory, { recursive: true }));
   const [script, cache] = [join(directory, "prove.mjs"), join(directory, "cache")];
@@ -22,8 +22,8 @@ test("proving threads use the command's compile cache, but child processes don't
     console.log("NODE_COMPILE_CACHE" in process.env);
     await close();`,
   );
-  // A thread with its own environment parses Node's options again, and must tolerate those that apply to the
-  // process.
+  // Pass some process-wide options. Node parses its options again for a worker thread that has its own
+  // environment, and these must not keep the thread from starting.
   const flags = ["--max-old-space-size=1000", "--use-openssl-ca"];
   const env = { NODE_OPTIONS: flags.join(" ") };
   expect(execFileSync(process.execPath, [...flags, script], { env, encoding: "utf8" })).toBe("false\n");

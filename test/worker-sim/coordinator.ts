@@ -21,7 +21,7 @@ export interface Coordinator {
   readonly failed: Map<string, Body>;
   /** The progress values reported in heartbeats. */
   readonly progress: Set<unknown>;
-  /** Tasks whose proofs are to be stopped. */
+  /** The IDs of canceled tasks. Heartbeat responses tell workers to stop proving them. */
   readonly cancelled: Set<string>;
   close(): Promise<void>;
 }

@@ -45,7 +45,7 @@ test("exit code 65 is never retried, regardless of stderr", () => {
   expect(blame("invalid-input", "malloc failed")).toEqual({ cause: "task", retryable: false });
 });
 
-test("the pool believes that a lease is unknown or lost only from the cluster that granted it", () => {
+test("the pool gives up an unknown or lost lease only if the report comes from the cluster that granted it", () => {
   expect([true, false].map((same) => afterRefusal("lease-unknown", same))).toEqual(["drop", "keep"]);
   expect([true, false].map((same) => afterDirective("lost", same))).toEqual(["stop", "go-on"]);
   expect([afterRefusal("lease-superseded", false), afterDirective("cancel", false)]).toEqual([
@@ -54,7 +54,7 @@ test("the pool believes that a lease is unknown or lost only from the cluster th
   ]);
 });
 
-test("a lease that the cluster may have revoked doesn't start without permission", () => {
+test("a proof waits for confirmation before starting if the cluster may have revoked its lease", () => {
   const fresh = { phases: true, held_ms: 10, reported_waiting: false };
   const changes = [{}, { held_ms: 1_000 }, { reported_waiting: true }, { held_ms: 1_000, phases: false }];
   expect(changes.map((change) => canStartUnconfirmed({ ...fresh, ...change }))).toEqual([
@@ -71,7 +71,7 @@ test("a pull is limited by lease capacity, machine capacity and the maximum hear
   expect(changes.map((change) => leasesToPull({ ...idle, ...change }))).toEqual([4, 1, 2, 0, 1]);
 });
 
-test("the cost of switching to a circuit is its first proof's extra time, unless it will already be loaded", () => {
+test("a circuit's key load cost is estimated from how much longer its first proof took than later ones", () => {
   const timings = new Map([
     ["a", { first_ms: 2_200, later_ms: 200 }],
     ["b", { first_ms: 900 }],
@@ -93,7 +93,7 @@ test.each([
   expect(prefetchDepth(before, fetchMs, proofMs)).toBe(depth);
 });
 
-test("the prover's output can blame the machine, but the pool's own wording can't", () => {
+test("machine faults are detected from the prover's output, never from the pool's own error message", () => {
   const output = "out of memory";
   expect(new ProverError("no-proof", "no proof of the circuit out-of-memory-v1").fault).toBe("task");
   for (const options of [{ output }, { cause: new Error(output) }, { cause: output }])

@@ -39,7 +39,7 @@ function poolOn(cores: number, bytes: number, env = {}, kernelFiles: Record<stri
 
 const proofOf = (bytes: number) => ({ bytes, built_in: { zkey: "a", key_bytes: 0, fallback_bytes: 0 } });
 
-test("the default threads leave most of the memory for proofs, from 1 to 192 cores and 1 to 512 GB", () => {
+test("the default thread count leaves most of the memory for proofs, on machines of all sizes", () => {
   for (const cores of [1, 2, 3, 4, 8, 16, 24, 28, 37, 64, 96, 128, 192]) {
     for (const gb of [1, 1.074, 1.5, 2, 2.147, 3, 4.295, 8, 16, 32, 64, 128, 256, 512]) {
       const { threads, machine } = poolOn(cores, gb * 1e9);
@@ -53,7 +53,7 @@ test("the default threads leave most of the memory for proofs, from 1 to 192 cor
   }
 });
 
-test("the default depends on MEMORY_GB and PROOF_CORES, and CONCURRENCY overrides it", () => {
+test("the default thread count depends on MEMORY_GB and PROOF_CORES, and CONCURRENCY overrides it", () => {
   const threadsWith = (env: object) => poolOn(24, 64e9, env).threads;
   expect(threadsWith({ MEMORY_GB: "2" })).toBe(4);
   expect(threadsWith({ MEMORY_GB: "2", PROOF_CORES: "1" })).toBe(9);
@@ -109,6 +109,9 @@ test.for([
   ["a v2 quota below one core", v2("max", "50000"), 1],
   ["a lower v2 quota on the parent", v2("400000", "800000"), 4],
   ["v2 without a quota", v2("max", "max"), 96],
-] as const)("a pool on a 96-core host finds its cores and memory under %s", ([, files, cores]) => {
-  expect([poolOn(96, 0, {}, files).threads, installedMemory()]).toEqual([cores, 64e9]);
-});
+] as const)(
+  "a pool on a 96-core host detects its cgroup's CPU and memory limits, given %s",
+  ([, files, cores]) => {
+    expect([poolOn(96, 0, {}, files).threads, installedMemory()]).toEqual([cores, 64e9]);
+  },
+);

@@ -49,7 +49,7 @@ afterAll(async () => {
   rmSync(directory, { recursive: true });
 });
 
-test("an input list is shown only on request, and survives an export and import", async () => {
+test("a circuit's input signals are listed only on request, and survive a backup and import", async () => {
   expect((await troika("circuits", "show", "shapes")).output).toMatch(/^inputs .*m\[4\].*hidden/ms);
   const { circuits } = cluster.client;
   expect(JSON.stringify([await circuits.get("mul"), await circuits.list()])).not.toContain('"inputs"');
@@ -77,7 +77,7 @@ test("the error for a missing or doubled input wrapper shows the expected shape"
   await expect(finished("mul", { input: { input } })).rejects.toThrow(/twice.*\{"input":\{"p":…\}\}/);
 });
 
-test("a failed constraint points to pool --try, which prints log() and saves only an unsealed input", async () => {
+test("a failed constraint can be debugged with pool --try, which never saves a sealed task's input", async () => {
   const input = { p: 2, s: 13 };
   const saved = () => globSync("troika-try-*/*", { cwd: directory }).map(at);
   const printed: string[] = [];
@@ -160,13 +160,13 @@ test("circuits add --try rejects URLs that fetch can download but a pool can't",
   await expect(tryUrl("/gzip")).rejects.toThrow("Content-Encoding: gzip");
   await expect(tryUrl("/9")).rejects.toThrow("redirects");
   expect((await tryUrl("/1")).output).not.toContain("private address");
-  // A pool that has a token doesn't trust loopback addresses.
+  // Set a token, because a pool that uses one doesn't download from loopback addresses by default.
   vi.stubEnv("TROIKA_TOKEN", "any");
   onTestFinished(() => void vi.stubEnv("TROIKA_TOKEN", undefined));
   expect((await tryUrl("/1")).output).toContain("private address");
 });
 
-test("an old wasm doesn't fail the tasks of a circuit that an absent worker has proved", async () => {
+test("an outdated wasm doesn't fail tasks if another worker has proved the circuit before", async () => {
   const { circuits, tasks, workers } = cluster.client;
   await add("bypassed", mul2.wasm, mul.zkey);
   const input = { p: 11, s: 3 };

@@ -67,7 +67,7 @@ test("after two SIGHUPs and a closed stdout, a pool finishes its proof and delet
   const { pool, exited, completed, inputs, finish } = await proving('exec "$@"');
   expect(inputs()).toHaveLength(1);
   pool.kill("SIGHUP");
-  // Leaving the loop closes the pipe.
+  // Breaking out of the loop also closes the pool's stdout, as closing its terminal would.
   for await (const chunk of pool.stdout) if (String(chunk).includes(" draining ")) break;
   pool.kill("SIGHUP");
   finish();

@@ -1,4 +1,7 @@
-/** Tests the table of leases that a pool holds, which must never exceed its slots or accept a lease twice. */
+/**
+ * Tests the table of leases that a pool holds. It must never hold more leases than it has slots, or accept
+ * the same lease twice.
+ */
 import { setImmediate } from "node:timers/promises";
 import { expect, test } from "vitest";
 import type { LeaseOffer } from "../../src/api/workers.ts";

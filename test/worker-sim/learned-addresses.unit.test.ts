@@ -138,7 +138,7 @@ test.each(["down", "cut-off"] as const)(
   },
 );
 
-test("a 401 is final only from a configured host; after one from a learned host, the pool tries the others", async () => {
+test("a 401 from a configured host is final, but a 401 from a learned host triggers failover", async () => {
   const hosts = await Promise.all([startHost(), startHost(), startHost()]);
   const [first, second, third] = hosts;
   first.members = hosts.map(({ url }, at) => member(at + 1, { client_urls: [url] }));
@@ -168,7 +168,7 @@ test("an API error doesn't trigger failover, and configured addresses are tried 
   expect(second.trusted).toEqual([]);
 });
 
-test("a learned address of a different cluster never receives the token, even over the socket, and the pool logs advice", async () => {
+test("a pool never sends its token to a learned address that now belongs to a different cluster", async () => {
   const { first, second, pool } = await startLearned();
   first.state = "down";
   second.founding_id = "restored";
@@ -297,7 +297,7 @@ test.each([
   expect(pool.lines.join().includes(ONE_HOST)).toBe(warns);
 });
 
-test("with a single server, a pool reports an unreachable configured address, but doesn't warn about having one host", async () => {
+test("a pool with a single-server cluster warns about an unreachable address, but not about having only one host", async () => {
   const [server, mistyped] = await Promise.all([startHost(), startHost()]);
   server.members = [member(1, { client_urls: [server.url] })];
   mistyped.state = "down";
@@ -334,7 +334,7 @@ function bookFor(url: string) {
   };
 }
 
-test("a member that is down keeps its addresses, and one that has moved or was removed does not", async () => {
+test("a pool remembers the addresses of a host that is down, but not of one that has moved or been removed", async () => {
   const learn = bookFor("https://a");
   const named = (number: number) => member(number, { client_urls: [`https://name-${number}`] });
   await learn(named(2), named(3), named(4));

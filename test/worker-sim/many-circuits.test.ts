@@ -73,14 +73,14 @@ async function setting(count: number, roomFor: number, { tokens = false, has_key
   return { client, pool, loads, prove, stored: () => readdirSync(join(directory, "files")).length };
 }
 
-test("a pool evicts unused keys for a circuit that has a task, even with separate tenants", async () => {
+test("a pool evicts unused keys to make space for a waiting task's key, even with separate tenants", async () => {
   const { prove, stored, pool } = await setting(5, 2, { tokens: true });
   for (const name of [...names(5), "c-0"]) await prove(name);
   expect(stored()).toBe(2);
   expect(pool.log.filter((line) => /^(circuit not ready|failed)/.test(line))).toEqual([]);
 }, 90_000);
 
-test("a circuit that is in use keeps its key, while others come and go", async () => {
+test("a frequently used circuit's key isn't evicted to make space for other circuits", async () => {
   const { prove, pool } = await setting(5, 2);
   for (const name of names(5).slice(1)) {
     await prove("c-0");
@@ -93,19 +93,19 @@ test("two busy circuits alternate without thrashing when only one key fits", asy
   const { prove, loads } = await setting(2, 1);
   const beganMs = performance.now();
   const proofs = [0, 0];
-  // Each circuit has tasks until both have had 12 proofs, so neither gets its turn because the other has run
-  // out.
+  // Keep submitting tasks for both circuits until each has 12 proofs. That forces the pool to switch circuits
+  // while the current one still has work.
   const keepBusy = async (n: number) => {
     for (; Math.min(...proofs) < 12; proofs[n] = (proofs[n] ?? 0) + 1) await prove(`c-${n}`);
   };
   await Promise.all([0, 0, 0, 0, 1, 1, 1, 1].map(keepBusy));
-  // Each circuit keeps its key for at least 1.5 s here, and we allow extra loads at the start and for the
-  // last tasks. This bound is loose on a slow machine, so served-circuits.unit.test.ts checks the exact
-  // duration with a fake clock.
+  // In this setup, a key stays for at least 1.5 s before it can be evicted. Allow one key load per 1.5 s,
+  // plus three for the start and the last tasks. This bound is loose on a slow machine, so
+  // served-circuits.unit.test.ts checks the exact duration with a fake clock.
   expect(loads()).toBeLessThanOrEqual(3 + (performance.now() - beganMs) / 1_500);
 }, 90_000);
 
-test("keys that fit are fetched in advance, and one that can never fit is reported without dropping them", async () => {
+test("a key that can never fit on disk is reported, and doesn't evict the keys that do fit", async () => {
   const { client, pool, prove, stored } = await setting(2, 2);
   expect(stored()).toBe(2);
   const { file_id } = await client.files.upload(Buffer.alloc(3 * KEY_BYTES));
@@ -116,7 +116,7 @@ test("keys that fit are fetched in advance, and one that can never fit is report
   expect(pool.log.join()).not.toContain("circuit evicted");
 });
 
-test("a pool with 105 circuits also proves tasks for those beyond the 100 that it first offers", async () => {
+test("a pool proves tasks for all 105 circuits, even though it advertises only 100 at a time", async () => {
   const { client, prove } = await setting(105, 105, { has_keys: false });
   const offered = await eventually("100 circuits are offered", async () => {
     const { items } = await client.workers.list();

@@ -76,7 +76,7 @@ test("CIRCUITS accepts patterns, for built-in and registered circuits", async ()
   expect(log.join()).not.toMatch(/other-v1|age-\*/);
 });
 
-test("a running pool advertises a new circuit once its files are downloaded, proves it, and withdraws it when retired", async () => {
+test("a running pool picks up a newly registered circuit, and stops advertising it once it is retired", async () => {
   await start({});
   await until("the pool is registered", () => announced("pool-1").length === 1);
   server.cuts.push(0, 0, 0);

@@ -10,7 +10,7 @@ test("there is no estimate before the first proof of a circuit", () => {
   expect(progress.of("range", 500)).toBeUndefined();
 });
 
-test("progress is elapsed time divided by the usual proving time, in hundredths and below 1", () => {
+test("progress is the elapsed fraction of the usual proving time, rounded to two decimals and capped at 0.95", () => {
   const progress = new Progress();
   progress.took("merkle", 1_000);
   expect([0, 256, 900, 60_000].map((ms) => progress.of("merkle", ms))).toEqual([0, 0.26, 0.9, 0.95]);

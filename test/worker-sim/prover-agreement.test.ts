@@ -1,6 +1,6 @@
-// Compares our verifier with snarkjs on many modifications of a real proof. Ours may be stricter, never more
-// lenient: snarkjs must accept every proof that ours accepts. Re-randomised proofs are valid, so both must
-// accept them.
+// Compares our verifier with snarkjs on many mutations of a real proof. Ours may be stricter, but it must
+// never accept a proof that snarkjs rejects. Re-randomized proofs are valid, so both verifiers must accept
+// them.
 
 import { bn254 } from "@noble/curves/bn254.js";
 import { groth16 } from "snarkjs";

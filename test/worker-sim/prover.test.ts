@@ -30,13 +30,13 @@ const prover = createProver({ threads: 1, cores: 2 });
 beforeAll(() => startSnarkjs());
 afterAll(() => prover.close());
 
-describe("a proof made in a thread", () => {
+describe("proving on a thread", () => {
   test.each([
     [1, 0],
     [6, 5],
     [1000, 999],
   ])(
-    "for %i leaves and index %i has the task's public signals, and passes both our verifier and snarkjs",
+    "a Merkle proof with %i leaves and index %i passes both our verifier and snarkjs",
     async (count, index) => {
       const { job, public_inputs } = task(leaves(count), index);
       const proved = await prover.prove(job);
@@ -47,7 +47,7 @@ describe("a proof made in a thread", () => {
     },
   );
 
-  test("is valid for one task and leaf only, not for an equal leaf at another index or another task", async () => {
+  test("a proof can't be reused for another task, or for an identical leaf at another index", async () => {
     const twins = ["07", "07"];
     const first = task(twins, 0, "00000000-0000-4000-8000-00000000000a");
     const proved = await prover.prove(first.job);
@@ -61,7 +61,7 @@ describe("a proof made in a thread", () => {
   });
 });
 
-describe("a job that cannot be proved fails with a reason", () => {
+describe("jobs that can't be proved", () => {
   const { job } = task(["01"], 0);
   const input = job.input as Record<string, unknown>;
 
@@ -77,7 +77,7 @@ describe("a job that cannot be proved fails with a reason", () => {
       false,
     ],
     ["an index after the last leaf", { ...job, input: { ...input, leaf_index: 1 } }, "invalid-input", false],
-  ])("%s", async (_, bad, code, retryable) => {
+  ])("a job with %s fails with the right error code", async (_, bad, code, retryable) => {
     const error = await prover.prove(bad).then(
       () => undefined,
       (reason: unknown) => reason,

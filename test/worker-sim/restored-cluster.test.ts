@@ -14,8 +14,9 @@ const OPTIONS = { variables: { REPLICAS: "1", LEASE_MS: "9000" } };
 const WORKER = { worker_id: "fixed", max_concurrent_tasks: 1, circuits: [] };
 
 /**
- * Backs up a cluster in which the worker is registered with `boot_id`, and starts a pool with the boot ID
- * "running". Then stops that cluster, so that the pool fails over to the restored one.
+ * Backs up a cluster in which the worker is registered with `bootId`, and imports the backup into a second
+ * cluster. Then starts a pool with the boot ID "running" and stops the first cluster, so that the pool fails
+ * over to the restored one.
  */
 async function afterBackup(context: TestContext, bootId: string, hasTask: boolean) {
   const [first, restored] = [
@@ -79,7 +80,7 @@ test("a pool that has restarted since the backup registers again, and delivers i
   await expect(ended).rejects.toThrow("Another process has registered");
 });
 
-test("a pool that was idle during a restore still yields to a later process", async (context) => {
+test("a pool that was idle during a restore still exits when a newer process takes over its worker ID", async (context) => {
   const { ended, workers } = await afterBackup(context, "running", false);
   await workers.register({ ...WORKER, boot_id: "later" });
   await expect(ended).rejects.toThrow("Another process has registered");

@@ -17,7 +17,7 @@ beforeAll(async () => {
 });
 afterAll(() => cluster.stop());
 
-test("a worker rejects a witness on its own only after two identical failures, and only if no other worker is online", async () => {
+test("a wrong witness must be confirmed by another machine, or by a second identical failure if none is online", async () => {
   const job = { circuit: "merkle", task_id: await submitTask(cluster) };
   const client = createClient({ url: cluster.url });
   const isFinalFor = (id: string, fingerprint = "same") =>
@@ -61,10 +61,11 @@ test.each([
   await native.remove();
 });
 
-test("if the attempts are hidden, earlier failures don't count, and a large fleet adds only a few attempts", async () => {
+test("a pool that can't read a task's attempts still confirms a wrong witness within a few more attempts", async () => {
   const ids = Array.from({ length: 5 }, (_, at) => `hidden-${at}`);
   for (const id of ids) await new TestProver(cluster, id).register();
-  // To a pool, another tenant's task looks like one that doesn't exist.
+  // Use a random task ID to simulate another tenant's task. To a pool, both look like a task that doesn't
+  // exist.
   const job = { circuit: "merkle", task_id: crypto.randomUUID(), fingerprint: "same" };
   const client = createClient({ url: cluster.url });
   const isFinalAt = (id: string, attempt: number) =>
@@ -75,7 +76,7 @@ test("if the attempts are hidden, earlier failures don't count, and a large flee
   expect(await isFinalAt("hidden-1", 5)).toBe(true);
 });
 
-test("a mismatched wasm fails a task only after the workers that may not need it have tried", async () => {
+test("a mismatched wasm doesn't fail a task until workers that may not use the wasm have tried it", async () => {
   const client = createClient({ url: cluster.url });
   const { task_id } = await client.tasks.submit("preimage", { input: { preimage: ["9", "9"] } });
   const job = { circuit: "preimage", task_id, fingerprint: "same", wasm: "mismatched" } as const;

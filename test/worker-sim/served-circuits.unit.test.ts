@@ -56,7 +56,7 @@ async function overbooked(turnMsMin = 0, usedAt = (): number | undefined => unde
   return { served, circuits, problems };
 }
 
-test("a key that loses its space to another download causes no warning, and evicts an unused key when it gets a task", async () => {
+test("a key that doesn't fit in the cache causes no warning, and replaces an unused key once a task needs it", async () => {
   const { served, circuits, problems } = await overbooked();
   expect(problems).toEqual([]);
   await served.meet({ waiting: new Map([["b", { waited_ms: 0, has_provers: false }]]), is_partial: false });
@@ -69,7 +69,7 @@ test("a pool that can't see which circuits have tasks still suggests raising ART
   expect(problems.join()).toContain("Raise ARTIFACTS_GB");
 });
 
-test("two busy circuits competing for the cache each keep their key for a full turn", async () => {
+test("when two busy circuits compete for the cache, each keeps its key for at least turn_ms_min", async () => {
   const TURN_MS = 1_500;
   vi.useFakeTimers({ toFake: ["Date"] });
   onTestFinished(() => void vi.useRealTimers());

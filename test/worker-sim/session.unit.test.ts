@@ -6,8 +6,8 @@ import { createClient } from "../../src/client/index.ts";
 import { createSession } from "../../worker-sim/pool/worker/session.ts";
 
 /**
- * Simulates a session, and returns the times of its heartbeats in seconds. Only the first one succeeds, so
- * the lease expires at 60 s.
+ * Simulates a session, and returns the times of its heartbeats in seconds. Only the first heartbeat succeeds,
+ * so the lease expires at 60 s. The others get a 429 response with `headers`.
  */
 async function heartbeats(
   headers: Record<string, string>,
@@ -40,7 +40,7 @@ async function heartbeats(
   });
   vi.spyOn(Date, "now").mockImplementation(() => now);
   vi.spyOn(timers, "setTimeout").mockImplementation(async (ms = 0) => {
-    // The pool calls this before each pull.
+    // A real pool calls `confirmLeases` before each pull, so call it between heartbeats here too.
     await session.confirmLeases();
     now += ms;
     if (now > 90_000) over.abort();
@@ -69,14 +69,15 @@ test("heartbeats wait for Retry-After", async () => {
   expect((await heartbeats({ "retry-after": "12" })).slice(0, 5)).toEqual([0, 10, 22, 34, 46]);
 });
 
-test("a Retry-After longer than the lease is shortened, so that heartbeats are retried before it expires", async () => {
+test("a long Retry-After is shortened, so that heartbeats are retried before the lease expires", async () => {
   const times = await heartbeats({ "retry-after": "3600" });
   expect(times.map(Math.floor)).toEqual([0, 10, 35, 47, 53, 56, 58, 59, 59, 60, 70, 80]);
 });
 
-test("heartbeats continue while re-registering a rejected circuit keeps failing", async () => {
+test("heartbeats continue while the pool's attempts to re-register a rejected circuit are failing", async () => {
   const over = new AbortController();
-  // The second response simulates a restored cluster that hasn't imported its backup yet.
+  // The circuits that each registration response accepts. The second list is empty, as in a new cluster that
+  // hasn't imported its backup yet.
   const given = [["merkle"], []];
   let unanswered = 0;
   let heartbeats = 0;

@@ -82,7 +82,7 @@ test("a result's file is moved into the spool, made private, and deleted with th
   expect(readdirSync(directory)).toEqual([]);
 });
 
-test("a directory is spooled without copying, can be read in slices as a tar file, and is deleted afterward", async () => {
+test("a result directory is spooled without copying, and can be read back as a tar archive", async () => {
   const output = join(directory, "result");
   mkdirSync(join(output, "é b/empty"), { recursive: true });
   const files = {
@@ -185,7 +185,7 @@ test("an unreadable, unrelated file doesn't hide the spooled results", async () 
   expect((await spool.left()[Symbol.asyncIterator]().next()).value).toMatchObject(RESULT);
 });
 
-test("a failed write is retried until the result is delivered, without moving the file that the upload is reading", async () => {
+test("a failed spool write is retried without disturbing the file that is being uploaded", async () => {
   const [place, output] = [join(directory, "spool"), join(directory, "receipt")];
   writeFileSync(place, "");
   writeFileSync(output, "bytes");

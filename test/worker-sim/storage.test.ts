@@ -2,7 +2,7 @@
 import { expect, test, vi } from "vitest";
 import { openStorage } from "../../worker-sim/pool/storage.ts";
 
-// Simulate a user with no entry in /etc/passwd, because only root could really switch to one.
+// Mock a user with no entry in /etc/passwd, because actually switching to such a user would require root.
 vi.mock(import("node:os"), async (original) => ({
   ...(await original()),
   homedir() {

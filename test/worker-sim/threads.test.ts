@@ -97,7 +97,7 @@ function isWorkerThread(task: string): boolean {
 }
 
 test.runIf(process.platform === "linux")(
-  "a proof on any thread gets one helper for each idle core, and the helpers stay for the next proof",
+  "a proof gets one helper thread per idle core, and later proofs reuse those helpers",
   async () => {
     const count = () => readdirSync("/proc/self/task").filter(isWorkerThread).length;
     const { job, verify } = builtIn("merkle", { leaves: ["01"] });
@@ -125,9 +125,9 @@ test.runIf(process.platform === "linux")(
   },
 );
 
-// The next two tests guard against crashes that are rare races, so they check for the causes instead. The
-// first is nodejs/node#53238.
-test("thread modules avoid top-level await, during which terminating the thread can crash the pool", async () => {
+// The next two tests guard against crashes caused by rare races. The crashes are hard to reproduce, so the
+// tests check for their preconditions instead. For the first one, see nodejs/node#53238.
+test("thread modules don't use top-level await, which can crash the pool when a thread is terminated", async () => {
   const directory = fileURLToPath(new URL("../../worker-sim/prover", import.meta.url));
   const { errors } = await build({
     entryPoints: [join(directory, "thread/main.ts"), join(directory, "built-in/helper.ts")],
@@ -154,8 +154,8 @@ test("V8 doesn't garbage-collect WebAssembly code during proofs, which can crash
   const module = new URL("../../worker-sim/prover/dispatch/threads.ts", import.meta.url).href;
   const { job } = builtIn("preimage", { preimage: ["1", "2"] });
   const output = `${execFileSync(process.execPath, ["-e", script, module, JSON.stringify(job)])}`;
-  // A collection that began while the modules were loading, before any thread existed, may still report its
-  // end.
+  // Match only the start of a garbage collection. A harmless one may have started while the modules were
+  // loading, before any thread existed, and its end can still appear in the trace.
   expect(output.match(/Starting GC|proved/g)).toEqual(["proved"]);
 });
 
@@ -183,7 +183,7 @@ test.runIf(process.platform === "linux")(
   },
 );
 
-describe("RAPIDSNARK", () => {
+describe("proving with rapidsnark", () => {
   const scratch = join(directory, "scratch");
   const SNARKJS = fileURLToPath(new URL("../../node_modules/snarkjs/build/cli.cjs", import.meta.url));
   function program(script: string) {
@@ -193,7 +193,7 @@ describe("RAPIDSNARK", () => {
   const job = { ...mul, input: CIRCUITS.mul.input };
   const { signal } = new AbortController();
 
-  test("proves a built-in circuit, and deletes the witness afterward", async () => {
+  test("a built-in circuit is proved, and its witness file is deleted afterward", async () => {
     const rapidsnark = program('touch "$0.ran"; exec "$NODE" "$SNARKJS" groth16 prove "$@"');
     const prover = createProver({ threads: 1, rapidsnark });
     const { job, verify } = builtIn("preimage", { preimage: ["1", "2"] });
@@ -201,7 +201,7 @@ describe("RAPIDSNARK", () => {
     expect([existsSync(`${rapidsnark.program}.ran`), readdirSync(scratch)]).toEqual([true, []]);
   });
 
-  test("is used only for Groth16 on BN254, and its failures are reported", async () => {
+  test("rapidsnark is used only for Groth16 on BN254, and its failures are reported", async () => {
     const failing = program("echo no memory >&2; exit 3");
     await expect(proveNatively(failing, threads.run, job, signal)).rejects.toMatchObject({
       code: "exit-3",
@@ -216,7 +216,7 @@ describe("RAPIDSNARK", () => {
   });
 
   // The following tests are modeled on main_prover.cpp and prover.cpp in iden3/rapidsnark 0.0.1 to 0.0.8.
-  test("may omit the curve field, and may pad both files with NUL as 0.0.7 does", async () => {
+  test("output without a curve field is accepted, with or without the NUL padding of rapidsnark 0.0.7", async () => {
     const { job, verify } = builtIn("preimage", { preimage: ["1", "2"] });
     const made = await threads.run(job);
     if (made.type !== "proved") expect.unreachable();
@@ -230,7 +230,7 @@ describe("RAPIDSNARK", () => {
     }
   });
 
-  test("fails the attempt if it produces an invalid proof", async () => {
+  test("an invalid proof fails the attempt", async () => {
     const { proof, public_inputs } = recorded("mul");
     const files = [{ ...proof, pi_c: proof.pi_a }, public_inputs].map((part) =>
       written(JSON.stringify(part)),
@@ -240,7 +240,7 @@ describe("RAPIDSNARK", () => {
   });
 
   test.runIf(availableParallelism() > 1 && openCoreSets(1))(
-    "is pinned to its share of the cores, and concurrent proofs get different cores",
+    "concurrent proofs are pinned to different cores",
     async () => {
       const coreSets = openCoreSets(1);
       const telling = {
@@ -254,7 +254,7 @@ describe("RAPIDSNARK", () => {
     },
   );
 
-  test("isn't used for circuits without public signals, which 0.0.8 can't prove", async () => {
+  test("rapidsnark isn't used for circuits without public signals, which version 0.0.8 can't prove", async () => {
     const nopub = { ...job, files: circuitFiles("nopub"), input: CIRCUITS.nopub.input, expected: [] };
     expect(await proveNatively(program("exit 1"), threads.run, nopub, signal)).toBeUndefined();
   });
@@ -277,7 +277,7 @@ describe("RAPIDSNARK", () => {
     });
   });
 
-  test("is stopped when its task is aborted", async () => {
+  test("rapidsnark is stopped when its task is aborted", async () => {
     const slow = program('touch "$0.ran"; sleep 600');
     const abort = new AbortController();
     const proving = proveNatively(slow, threads.run, job, abort.signal);
@@ -287,7 +287,7 @@ describe("RAPIDSNARK", () => {
     expect(readdirSync(scratch)).toEqual([]);
   });
 
-  test("must point to an executable when the pool starts", () => {
+  test("the pool doesn't start unless RAPIDSNARK points to an executable", () => {
     expect(readPoolConfiguration({ RAPIDSNARK: process.execPath }).rapidsnark).toBe(process.execPath);
     for (const RAPIDSNARK of [directory, join(directory, "none")]) {
       expect(() => readPoolConfiguration({ RAPIDSNARK })).toThrow("must be the path of an executable");

@@ -5,7 +5,7 @@ import { join } from "node:path";
 import { expect, test } from "vitest";
 import { tokenFile } from "../../worker-sim/pool/connection/token-file.ts";
 
-test("the file must contain a token at startup, and the last valid token is used if it later doesn't", ({
+test("an invalid token file is an error at startup, but later the pool falls back to the last valid token", ({
   onTestFinished,
 }) => {
   const directory = mkdtempSync(join(tmpdir(), "troika-token-"));

@@ -1,6 +1,6 @@
 /**
- * Tests the wrapper between a pool and the prover of a sealed task. test/cluster/sealed.test.ts covers sealed
- * tasks end to end.
+ * Tests the prover wrapper that decrypts a sealed task's input and encrypts its result.
+ * test/cluster/sealed.test.ts covers sealed tasks end to end.
  */
 import { execFileSync } from "node:child_process";
 import { randomBytes } from "node:crypto";
@@ -74,7 +74,7 @@ test("a sealed lease from an older router isn't proved, and doesn't use up an at
   await expect(proveWith(async () => PROVED, old)).rejects.toMatchObject({ fault: "transient" });
 });
 
-test("a Noir proof must match an expected return value that appears only in the envelope", async () => {
+test("a sealed Noir task fails if its return value differs from the expected value in its encrypted input", async () => {
   const abiType = { kind: "array", length: 2, type: { kind: "field" } } as const;
   const abi: Abi = { parameters: [], return_type: { abi_type: abiType, visibility: "public" } };
   const { input, sealed } = await seal(

@@ -172,7 +172,7 @@ describe("a running pool", () => {
     await completed(taskId);
   });
 
-  test("reports why a result is waiting to be sealed, and gives its slot to the next task in the meantime", async () => {
+  test("frees a task's slot while its result waits for disk space to be sealed, and reports the reason", async () => {
     const room = deferred<void>();
     onTestFinished(() => room.resolve());
     const waiting = await submitShort();
@@ -224,7 +224,7 @@ describe("a running pool", () => {
     );
   });
 
-  test("doesn't long-poll in its first pull, because the idle timer starts with the response", async () => {
+  test("doesn't long-poll on its first pull, which would delay the start of the idle timer", async () => {
     const waits: number[] = [];
     startPool({
       fetch(url, init) {
@@ -236,13 +236,13 @@ describe("a running pool", () => {
     expect(waits[0]).toBe(0);
   });
 
-  test("logs that its circuit isn't registered if the cluster is empty, instead of blaming the key", async () => {
+  test("reports an unregistered circuit as missing, rather than as a key mismatch", async () => {
     const started = startPool({ prover: { ...prover, circuits: [{ name: "age-v1", vk_hash: "00" }] } });
     await logged(started, "rejected these circuits", "age-v1: there is no such circuit");
     expect(started.log.join()).not.toMatch(/different keys|vk_hash/);
   });
 
-  test("stops the proof of a cancelled task, and the thread takes the next task", async () => {
+  test("stops a proof when the cluster tells it to, and reuses the thread for the next task", async () => {
     // This task fails when its only attempt times out, and a heartbeat response then tells the pool to stop.
     const hopeless = await submitShort({ max_runtime_ms: 1, max_attempts: 1 });
     let begun = 0;
@@ -292,7 +292,7 @@ describe("a cancellation", () => {
     const { status } = await cluster.post(`/api/v1/tasks/${taskId}/cancel`, {});
     expect(status).toBe(200);
     await eventually("the slot is free", async () => started.pool.held === 0);
-    // Check that it stopped because of the cancellation, and not because the lease was lost.
+    // Check that the proof stopped because of the cancellation, and not because the lease was lost.
     await logged(started, "told to stop", taskId, '"directive":"cancel"');
     expect(aborted).toBe(1);
     await completed(await submitShort());
@@ -328,7 +328,7 @@ describe("after a failure", () => {
     return { started, task_id: taskId, mend };
   }
 
-  test("a proof that was made while the leader was stopped is delivered to the next leader in the same attempt", async () => {
+  test("a proof that finishes during a leader failover is delivered without a second attempt", async () => {
     const { task_id } = await proveWithout([await leaderOf(cluster)]);
     await completed(task_id);
     expect(await attemptsOf(cluster, task_id)).toHaveLength(1);
@@ -376,7 +376,7 @@ describe("after a failure", () => {
     },
   );
 
-  test("a lease is fetched again if the response that granted it was lost, even while another pull waits", async () => {
+  test("a pool recovers a lease whose grant it never received, even while it has a long poll open", async () => {
     const started = startPool();
     await logged(started, "registered");
     // Pull under the pool's identity, so that the cluster grants it a lease that it never hears about.
@@ -401,7 +401,7 @@ describe("after a failure", () => {
     await completed(await submitShort());
   });
 
-  test("a pool whose token is rejected reconnects its socket, so that the old one doesn't keep it marked active", async () => {
+  test("a pool replaces its socket when its token is rejected, so that the old socket doesn't keep the worker active", async () => {
     let revoked = false;
     const problem = { code: "unauthorized", detail: "the token is unknown", retryable: false };
     const { pool } = startPool({
@@ -491,7 +491,7 @@ describe("draining", () => {
     const { pool, ended } = startPool({ fetch: nowhere });
     await asked.promise;
     pool.drain();
-    // It must finish before any timer could fire or any response could arrive.
+    // The pool must exit before any timer could fire or any response could arrive.
     expect(await Promise.race([ended.then(() => "ended"), setImmediate("waits")])).toBe("ended");
   });
 });

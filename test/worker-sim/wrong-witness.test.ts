@@ -33,8 +33,8 @@ const server = await startFileServer();
 const rules = { hosts: {}, loopback: true };
 const cache = await openArtifactCache({ directory: join(directory, "cache"), bytes_max: 1e9, rules });
 /**
- * The fingerprints of rejected witnesses. The stub below confirms every rejection, so only the attempt's own
- * checks protect the task.
+ * The fingerprints of the witnesses that the prover has rejected. The stub below confirms every rejection
+ * without asking a cluster, so only the prover's local checks can keep a valid task from failing.
  */
 const rejections: string[] = [];
 const prover = createProver({
@@ -85,7 +85,7 @@ test.each(SCHEMES)("$protocol on $curve: a wrong witness is rejected", async (sc
 });
 
 test.each(SCHEMES)(
-  "$protocol on $curve: a machine that corrupts its proofs blames itself",
+  "$protocol on $curve: corrupted proofs are blamed on the machine rather than the witness",
   async (scheme) => {
     corruptProofs(2);
     const error = await attempt(`${scheme.protocol}-${scheme.curve}`, served(await witnessOf("mul", scheme)));
@@ -95,7 +95,7 @@ test.each(SCHEMES)(
   },
 );
 
-test("without the built-in prover, the second proof completes a task whose first was corrupted", async () => {
+test("with snarkjs, a corrupted proof is recomputed within the same attempt", async () => {
   corruptProofs(1);
   const witness = await witnessOf("mul", { protocol: "groth16", curve: "bls12381" });
   expect(await attempt("groth16-bls12381", served(witness))).toMatchObject({ public_inputs: ["6", "2"] });
@@ -110,25 +110,28 @@ test("an unreduced public signal is accepted, even without the built-in prover",
 test.each([
   ["in a value", (content: Buffer) => withFlippedBit(content, 0)],
   ["in its header", (content: Buffer) => content.fill(0, 0, 1)],
-])("a witness file that is damaged %s is the machine's fault, sealed or not", async (_, damage) => {
-  const witness = await witnessOf("mul");
-  const { identity, recipient } = await newIdentity();
-  const sealed = await new Response(
-    await encryptStream(new Blob([new Uint8Array(witness)]).stream(), recipient),
-  ).arrayBuffer();
-  interceptThreadJobs((order) => {
-    const path = order.task_files?.witness;
-    if (path !== undefined) writeFileSync(path, damage(Buffer.from(witness)));
-    return order;
-  });
-  for (const file of [served(witness), { ...served(Buffer.from(sealed)), key: identity }])
-    expect(await attempt("groth16-bn128", file)).toMatchObject({ code: "files-missing", fault: "machine" });
-  expect(rejections).toEqual([]);
-});
+])(
+  "a witness file that is corrupted on disk (%s) is blamed on the machine, whether or not it is sealed",
+  async (_, damage) => {
+    const witness = await witnessOf("mul");
+    const { identity, recipient } = await newIdentity();
+    const sealed = await new Response(
+      await encryptStream(new Blob([new Uint8Array(witness)]).stream(), recipient),
+    ).arrayBuffer();
+    interceptThreadJobs((order) => {
+      const path = order.task_files?.witness;
+      if (path !== undefined) writeFileSync(path, damage(Buffer.from(witness)));
+      return order;
+    });
+    for (const file of [served(witness), { ...served(Buffer.from(sealed)), key: identity }])
+      expect(await attempt("groth16-bn128", file)).toMatchObject({ code: "files-missing", fault: "machine" });
+    expect(rejections).toEqual([]);
+  },
+);
 
 test("a machine that fails its self-test doesn't reject witnesses", async () => {
   const right = await witnessOf("mul");
-  // The self-test gets a witness that can't be proved.
+  // Make the self-test fail by emptying the input of its `preimage` proof.
   interceptThreadJobs((order) => (order.circuit === "preimage" ? { ...order, input: {} } : order));
   const error = await attempt("groth16-bn128", served(withFlippedBit(right, 0)));
   expect(error).toMatchObject({ code: "prover-crashed", fault: "machine", retryable: true });
@@ -150,7 +153,7 @@ test.each(SCHEMES.filter(({ protocol }) => protocol !== "groth16"))(
   },
 );
 
-test("snarkjs runs only in the first attempt at a wrong witness", async () => {
+test("a wrong witness is double-checked with snarkjs only on the task's first attempt", async () => {
   const witness = served(withFlippedBit(await witnessOf("mul"), 0));
   const job = { circuit: "groth16-bn128", task_id: randomUUID(), input: {}, files: { witness } };
   let runs = 0;
@@ -197,7 +200,7 @@ test.each([
   ["mul2", "plonk"],
   ["mul3", "groth16"],
 ] as const)(
-  "the wasm of %s with another circuit's %s key needs snarkjs only once, but a confirmation for each task",
+  "the %s wasm with a mismatched %s key fails each task, but runs snarkjs only once",
   async (name, protocol) => {
     const { prove, snarkjs } = withWasm(name, { protocol, curve: "bn128" });
     for (let task = 0; task < 3; task++)
@@ -207,7 +210,7 @@ test.each([
   },
 );
 
-test("after a mismatch, a task's second proof uses a fresh copy of the key, even on a busy pool", async () => {
+test("a wasm mismatch is double-checked with a freshly loaded key, even while other proofs use the cached key", async () => {
   const { prove } = withWasm("mul2");
   await prove();
   const ids = [randomUUID(), randomUUID()];
@@ -233,7 +236,7 @@ function overwrite(path: string, content: Buffer): void {
   utimesSync(path, 0, 0);
 }
 
-// The wasm of mul2 calculates a wrong witness, and that of nopub rejects the input.
+// These cover both kinds of failure: mul2's wasm computes a wrong witness, and nopub's rejects the input.
 test.each(["mul2", "nopub"] as const)(
   "a cached wasm that has been silently overwritten with %s is downloaded again",
   async (other) => {
@@ -246,7 +249,7 @@ test.each(["mul2", "nopub"] as const)(
 );
 
 test.each(["mul2", "nopub"] as const)(
-  "an attempt succeeds even if the calculator in memory has been replaced by that of %s",
+  "an attempt succeeds even if the thread has cached the wrong calculator (%s)",
   async (other) => {
     const { wasm, prove, snarkjs } = withWasm("mul");
     const path = await cache.take(wasm);
@@ -264,14 +267,15 @@ test.each(["mul2", "nopub"] as const)(
   },
 );
 
-test("a damaged key that stays loaded after its file was replaced isn't mistaken for a mismatch", async () => {
+test("a corrupt in-memory key isn't mistaken for a wasm mismatch after the key file has been repaired", async () => {
   const files = circuitFiles("nopub");
   const artifacts = { wasm: served(readFileSync(files.wasm)), zkey: served(readFileSync(files.zkey)) };
   prover.add({ source: "registered", name: "busy", vk_hash: "", system: "groth16", signals: [], artifacts });
-  // This changes the first coefficient, so the key still loads.
+  // Corrupt the first coefficient, which isn't detected when the key is loaded.
   const damaged = changedKey(files.zkey, (section) => section("terms").fill(1, 16, 20));
   overwrite(await cache.take(artifacts.zkey), readFileSync(damaged));
-  // A busy pool can't unload the key, because other proofs are always using it.
+  // Keep passing the corrupt key to the threads. This simulates a busy pool, which can't unload a key while
+  // other proofs are using it.
   let key: LoadedKey | undefined;
   interceptThreadJobs((order) => {
     if (order.circuit !== "busy" || order.built_in === undefined) return order;

@@ -93,7 +93,10 @@ export const fleet: readonly Mutation[] = [
     file: "worker-sim/pool/jobs/job-runner.ts",
     before: "jobs.putAhead(job, ahead_of);",
     after: "",
-    killer: test(ADVICE, "an urgent task goes first although the lease that it should overtake is gone"),
+    killer: test(
+      ADVICE,
+      "an urgent task still starts first if the lease that it was told to overtake no longer exists",
+    ),
   },
   {
     id: "crash-taken-for-timeout",

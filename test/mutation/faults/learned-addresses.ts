@@ -11,7 +11,7 @@ export const learnedAddresses: readonly Mutation[] = [
     before: "({ founding_id }) => founding_id === this.founding_id",
     after: "() => true",
     killer: killer(
-      "a learned address of a different cluster never receives the token, even over the socket, and the pool logs advice",
+      "a pool never sends its token to a learned address that now belongs to a different cluster",
     ),
   },
   {
@@ -75,7 +75,7 @@ export const learnedAddresses: readonly Mutation[] = [
     before: "earlier?.[key] ?? ",
     after: "",
     killer: killer(
-      "a member that is down keeps its addresses, and one that has moved or was removed does not",
+      "a pool remembers the addresses of a host that is down, but not of one that has moved or been removed",
     ),
   },
 ];

@@ -188,7 +188,7 @@ export const links: readonly Mutation[] = [
     after: "96",
     killer: test(
       "test/worker-sim/artifacts/hosts.test.ts",
-      "behind NAT64, %s is public like the IPv4 address inside",
+      "the NAT64 address %s is public, because its embedded IPv4 address is public",
     ),
   },
 ];

@@ -7,7 +7,7 @@ const CALCULATOR = "worker-sim/prover/calculator/calculator-code.ts";
 const FILES_TEST = "test/circuits/files.test.ts";
 const IN_TURN = test(
   MACHINE_TEST,
-  "fallbacks release their memory while they wait, and run one at a time before any new proof",
+  "proofs waiting for the fallback prover release their memory, and then run one at a time ahead of new proofs",
 );
 
 export const memory: readonly Mutation[] = [
@@ -17,10 +17,7 @@ export const memory: readonly Mutation[] = [
     file: MACHINE,
     before: "if (built_in === undefined || this.#keys.has(built_in.zkey)) continue;",
     after: "if (built_in === undefined) continue;",
-    killer: test(
-      MACHINE_TEST,
-      "proofs that share a key reserve its memory only once, in addition to the pool's own",
-    ),
+    killer: test(MACHINE_TEST, "proofs that share a key reserve the key's memory only once"),
   },
   {
     id: "fallback-starves",
@@ -57,7 +54,7 @@ export const memory: readonly Mutation[] = [
     after: "",
     killer: test(
       "test/worker-sim/groth16/key-cache.unit.test.ts",
-      "proofs that start together share one load, which another takes over if the first is cancelled",
+      "concurrent proofs load their shared key once, and a waiting proof restarts the load if it is canceled",
     ),
   },
   {

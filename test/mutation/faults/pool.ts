@@ -86,7 +86,7 @@ export const pool: readonly Mutation[] = [
     after: "const share = Math.min(runningMs / Math.max(typicalMs, 1), 1);",
     killer: test(
       "test/worker-sim/progress.test.ts",
-      "progress is elapsed time divided by the usual proving time, in hundredths and below 1",
+      "progress is the elapsed fraction of the usual proving time, rounded to two decimals and capped at 0.95",
     ),
   },
   {
@@ -116,7 +116,7 @@ export const pool: readonly Mutation[] = [
     after: "...files",
     killer: test(
       "test/worker-sim/artifacts/cache.test.ts",
-      "at its size limit the cache deletes the least recently used file, never one that a pool uses",
+      "a full cache evicts the least recently used file, but never a file that is in use",
     ),
   },
   {
@@ -160,7 +160,7 @@ export const pool: readonly Mutation[] = [
     after: "",
     killer: test(
       "test/worker-sim/commands/command-prover.test.ts",
-      "a timeout, even if SIGTERM is ignored and a child has left the process group",
+      "a timeout kills all processes, even if they ignore SIGTERM or have left the process group",
     ),
   },
   {
@@ -204,7 +204,7 @@ export const pool: readonly Mutation[] = [
     after: "Infinity",
     killer: test(
       "test/worker-sim/default-threads.unit.test.ts",
-      "the default threads leave most of the memory for proofs, from 1 to 192 cores and 1 to 512 GB",
+      "the default thread count leaves most of the memory for proofs, on machines of all sizes",
     ),
   },
   {

@@ -17,7 +17,7 @@ const PLONK_AGREEMENT = "test/worker-sim/plonk/agreement.test.ts";
 const PLONK_CHECKS = "test/worker-sim/plonk/checks.test.ts";
 const FRESH_FACTORS = test(
   PLONK_AGREEMENT,
-  "each proof draws eleven fresh factors, and each factor changes its own commitments",
+  "each of the eleven random blinding factors affects the commitments that it should",
 );
 const DAMAGED_KEY = test(PLONK_CHECKS, "a key with %s is reported as corrupt");
 const BLINDING = test(
@@ -67,7 +67,10 @@ export const prover: readonly Mutation[] = [
     file: DISPATCH,
     before: 'forSnarkjs.set(zkey, "failed");\n        keys.forget(zkey);',
     after: "keys.forget(zkey);",
-    killer: test(CHECKS, "after the built-in prover fails once, the key is always proved with snarkjs"),
+    killer: test(
+      CHECKS,
+      "after the built-in prover fails with a key, all later proofs with that key use snarkjs",
+    ),
   },
   {
     id: "snarkjs-beside-the-key",
@@ -116,7 +119,7 @@ export const prover: readonly Mutation[] = [
     file: `${COMMON}/stages.ts`,
     before: "waitForParts(progress, first)",
     after: "waitForParts(progress, 0)",
-    killer: test(HELPERS, "a part waits until another thread has finished the stage before it"),
+    killer: test(HELPERS, "a stage doesn't start until another thread has finished the previous stage"),
   },
   {
     id: "helper-not-recalled",
@@ -124,7 +127,7 @@ export const prover: readonly Mutation[] = [
     file: `${BUILT_IN}/helpers.ts`,
     before: "Atomics.store(recalled, 0, 1);",
     after: "void recalled;",
-    killer: test(HELPERS, "a helper gives its core to a new job after its current part"),
+    killer: test(HELPERS, "a helper thread finishes its current part and then yields its core to a new job"),
   },
   {
     id: "lost-part-awaited",
@@ -132,7 +135,7 @@ export const prover: readonly Mutation[] = [
     file: `${BUILT_IN}/helpers.ts`,
     before: "abandon(state.work.progress);\n      this.#assign();",
     after: "void state;\n      this.#assign();",
-    killer: test(HELPERS, "if a helper dies, its proof fails instead of waiting for the lost part"),
+    killer: test(HELPERS, "a proof fails instead of hanging when one of its helper threads dies"),
   },
   {
     id: "cancellation-ends-all-helpers",
@@ -175,7 +178,7 @@ export const prover: readonly Mutation[] = [
     after: "confirmed.size > 0",
     killer: test(
       "test/worker-sim/groth16/invalid-proofs.test.ts",
-      "snarkjs confirms the failure of each task once, and an interrupted confirmation does not count",
+      "a failed proof is double-checked with snarkjs only once per task, unless that check is interrupted",
     ),
   },
   {
@@ -186,7 +189,7 @@ export const prover: readonly Mutation[] = [
     after: "true",
     killer: test(
       "test/worker-sim/groth16/invalid-proofs.test.ts",
-      "snarkjs confirms the failure of each task once, and an interrupted confirmation does not count",
+      "a failed proof is double-checked with snarkjs only once per task, unless that check is interrupted",
     ),
   },
   {
@@ -195,7 +198,7 @@ export const prover: readonly Mutation[] = [
     file: `${GROTH16}/derivation.ts`,
     before: "terms[at + SIDE] === 1 ? terms[at + SIGNAL] : undefined",
     after: "undefined",
-    killer: test(DERIVATION, "both methods give the same proof for %s"),
+    killer: test(DERIVATION, "derived and original points give the same proof for constraints with %s"),
   },
   {
     id: "negative-scalar-cut",
@@ -203,7 +206,7 @@ export const prover: readonly Mutation[] = [
     file: `${COMMON}/msm.ts`,
     before: ">> signShift",
     after: ">>> signShift",
-    killer: test(AGREEMENT, "an MSM reads negative scalars with windows of every width"),
+    killer: test(AGREEMENT, "an MSM handles negative scalars at every window width"),
   },
   {
     id: "derived-opposites-stay",
@@ -211,7 +214,7 @@ export const prover: readonly Mutation[] = [
     file: `${COMMON}/point-list.ts`,
     before: "vanished[pair++] === 1",
     after: "vanished[pair++] === 2",
-    killer: test(DERIVATION, "both methods give the same proof if the points are %s"),
+    killer: test(DERIVATION, "derived and original points give the same proof if the key's H points are %s"),
   },
   {
     id: "derived-at-once",
@@ -221,7 +224,7 @@ export const prover: readonly Mutation[] = [
     after: "true",
     killer: test(
       SWITCHES,
-      "points are derived once their savings reach their cost, and the next pool reads them from the disk",
+      "points are derived once a key is used enough to justify it, and a later pool reads them from disk",
     ),
   },
   {
@@ -232,7 +235,7 @@ export const prover: readonly Mutation[] = [
     after: "on_coset",
     killer: test(
       SWITCHES,
-      "a key that would gain less than a tenth never switches, and one that stops gaining switches back",
+      "a key switches to derived points only if they save at least 10%, and switches back when they stop helping",
     ),
   },
   {
@@ -274,7 +277,7 @@ export const prover: readonly Mutation[] = [
     file: `${BUILT_IN}/derived-file.ts`,
     before: "!stored.equals(hash.digest())",
     after: "false",
-    killer: test(SWITCHES, "a file with %s is deleted, and not used"),
+    killer: test(SWITCHES, "a derived points file with %s is deleted instead of being used"),
   },
   {
     id: "bad-points-go-to-snarkjs",
@@ -282,7 +285,10 @@ export const prover: readonly Mutation[] = [
     file: DISPATCH,
     before: "runOrThrow(job, withoutDerivedPoints(key), signal)",
     after: "runOrThrow(job, key, signal)",
-    killer: test(SWITCHES, "wrong points cause one retry with the built-in prover, and are then discarded"),
+    killer: test(
+      SWITCHES,
+      "incorrect derived points are discarded, and the proof is retried without falling back to snarkjs",
+    ),
   },
   {
     id: "wrong-witness-discards-points",
@@ -292,7 +298,7 @@ export const prover: readonly Mutation[] = [
     after: "await",
     killer: test(
       SWITCHES,
-      "proofs with derived points are valid, and a wrong witness leaves the points alone",
+      "proofs with derived points are valid, and a wrong witness doesn't cause the points to be discarded",
     ),
   },
   {
@@ -303,7 +309,7 @@ export const prover: readonly Mutation[] = [
     after: "",
     killer: test(
       "test/worker-sim/artifacts/cache.test.ts",
-      "a derived file takes only spare space, outlives its pool, and is deleted before any downloaded file",
+      "a derived file is cached only if there is spare space, and is evicted before any downloaded file",
     ),
   },
   {
@@ -360,7 +366,10 @@ export const prover: readonly Mutation[] = [
     file: `${PLONK}/commitments.ts`,
     before: "return commit(powers, polynomials);",
     after: ";",
-    killer: test(PLONK_AGREEMENT, "a round that has lost a helper is computed again, with the same factors"),
+    killer: test(
+      PLONK_AGREEMENT,
+      "a round is recomputed with the same blinding factors if its helper thread dies",
+    ),
   },
   {
     id: "plonk-helped-once",
@@ -370,7 +379,7 @@ export const prover: readonly Mutation[] = [
     after: 'port1.once("message"',
     killer: test(
       PLONK_AGREEMENT,
-      "a helper thread joins each round that a proof offers, and computes the same points",
+      "a helper thread computes the same commitments as the proving thread, in every round",
     ),
   },
   {
@@ -435,7 +444,7 @@ export const prover: readonly Mutation[] = [
     after: "BYTES_PER_DOMAIN_ELEMENT * domain",
     killer: test(
       PLONK_CHECKS,
-      "the reservation covers all arrays of a key and a proof, even if no garbage is collected",
+      "the memory reservation covers everything that key loading and proving allocate",
     ),
   },
   {

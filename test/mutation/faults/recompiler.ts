@@ -14,11 +14,11 @@ const FALLS_BACK = test(
 const FIRST = test(FALLBACK, "the first recompiled witness is compared with the original's");
 const SAMPLED = test(
   FALLBACK,
-  "later witnesses are sampled, and a disagreement also discards those in flight",
+  "later witnesses are spot-checked, and a mismatch also discards the recompiled witnesses in flight",
 );
 const COMPARES = test(
   FALLBACK,
-  "a comparison uses the original's verdict and witness, and reports any difference",
+  "when both calculators run, the original's result is used and any disagreement is reported",
 );
 const EDGES = test(DIFFERENTIAL, "every operator matches circom's on every pair of edge values");
 
@@ -63,7 +63,7 @@ export const recompiler: readonly Mutation[] = [
     after: "true",
     killer: test(
       FALLBACK,
-      "the calculator is blamed only if the witnesses differ, regardless of whether the proofs succeed",
+      "the recompiled calculator is blamed for a failed proof only if its witness differs from the original's",
     ),
   },
   {

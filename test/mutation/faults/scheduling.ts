@@ -48,7 +48,7 @@ export const scheduling: readonly Mutation[] = [
     after: "const replaces = job.keeps_slot && this.#finished",
     killer: test(
       "test/simulated-fleet/simulation.test.ts",
-      "an urgent task goes first even if the response with its lease was delayed",
+      "an urgent task starts first even if the response that grants its lease is delayed",
     ),
   },
   {

@@ -10,7 +10,7 @@ export const strict: readonly Mutation[] = [
     file: "worker-sim/commands/strict-response.ts",
     before: "error === null && exit === 0",
     after: "!error && exit === 0",
-    killer: test(STRICT, "fails with any other value of error or exit"),
+    killer: test(STRICT, "a response fails the attempt if its error isn't null or its exit isn't 0"),
   },
   {
     id: "strict-any-object",
@@ -18,7 +18,7 @@ export const strict: readonly Mutation[] = [
     file: "worker-sim/commands/strict-response.ts",
     before: '(hasOnly("error", "exit") || isResult(object))',
     after: "true",
-    killer: test(STRICT, "may print any other line between two writes"),
+    killer: test(STRICT, "lines that only resemble a response don't end the job early"),
   },
   {
     id: "strict-exit",
@@ -26,7 +26,7 @@ export const strict: readonly Mutation[] = [
     file: "worker-sim/commands/long-running-program.ts",
     before: "isOneShot = !strict && ",
     after: "isOneShot = ",
-    killer: test(STRICT, "fails if it exits during its first job without responding"),
+    killer: test(STRICT, "the attempt fails if the program exits during its first job without responding"),
   },
   {
     id: "strict-writer-awaited",
@@ -34,7 +34,7 @@ export const strict: readonly Mutation[] = [
     file: "worker-sim/results/result-completeness.ts",
     before: "if (expected.strict) {",
     after: "if (false) {",
-    killer: test(STRICT, "fails if it leaves a writer running, which could be killed halfway"),
+    killer: test(STRICT, "the attempt fails if a leftover process still has the result open for writing"),
   },
   {
     id: "strict-late-change",
@@ -42,7 +42,7 @@ export const strict: readonly Mutation[] = [
     file: "worker-sim/commands/attempt/steps.ts",
     before: "if (change) throw change;",
     after: "",
-    killer: test(STRICT, "fails if its result changes while it is checked"),
+    killer: test(STRICT, "the attempt fails if the result changes while the check command runs"),
   },
   {
     id: "strict-late-answer",

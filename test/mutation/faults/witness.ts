@@ -2,7 +2,10 @@
 import { type Mutation, test } from "../mutation.ts";
 
 const COMMAND = "test/worker-sim/commands/witness-command.test.ts";
-const DECIMALS = test(COMMAND, "a witness command receives reduced decimal strings at full precision");
+const DECIMALS = test(
+  COMMAND,
+  "a witness command receives its inputs as exact decimal strings, reduced modulo the field order",
+);
 const WRONG = "test/worker-sim/wrong-witness.test.ts";
 
 export const witness: readonly Mutation[] = [
@@ -44,7 +47,10 @@ export const witness: readonly Mutation[] = [
     file: "worker-sim/prover/dispatch/dispatch.ts",
     before: "other.fingerprint === made.fingerprint",
     after: "true",
-    killer: test(WRONG, "$protocol on $curve: a machine that corrupts its proofs blames itself"),
+    killer: test(
+      WRONG,
+      "$protocol on $curve: corrupted proofs are blamed on the machine rather than the witness",
+    ),
   },
   {
     id: "damaged-witness-rejected",
@@ -52,7 +58,10 @@ export const witness: readonly Mutation[] = [
     file: "worker-sim/prover/dispatch/diagnosis.ts",
     before: "!== witnessSha256",
     after: '=== ""',
-    killer: test(WRONG, "a witness file that is damaged %s is the machine's fault, sealed or not"),
+    killer: test(
+      WRONG,
+      "a witness file that is corrupted on disk (%s) is blamed on the machine, whether or not it is sealed",
+    ),
   },
   {
     id: "self-test-ignored",
@@ -70,7 +79,7 @@ export const witness: readonly Mutation[] = [
     after: "rejectedHere.has(key)",
     killer: test(
       "test/worker-sim/second-opinion.test.ts",
-      "a worker rejects a witness on its own only after two identical failures, and only if no other worker is online",
+      "a wrong witness must be confirmed by another machine, or by a second identical failure if none is online",
     ),
   },
 ];

@@ -87,7 +87,7 @@ test("a file that changed on the server is rejected, whether or not its length c
   expect(stored()).toEqual([]);
 });
 
-test("a pool detects a cached file that changed on disk, while it uses the file and after a restart", async () => {
+test("a cached file that is modified on disk is downloaded again, whether or not the pool has restarted", async () => {
   const file = serve("/a.zkey", MB);
   const cache = await cacheOf();
   for (const next of [cache, cache, await cacheOf()]) {
@@ -99,7 +99,7 @@ test("a pool detects a cached file that changed on disk, while it uses the file 
   expect(readFileSync(await cache.take(file)).equals(file.content)).toBe(true);
 });
 
-test("at its size limit the cache deletes the least recently used file, never one that a pool uses", async () => {
+test("a full cache evicts the least recently used file, but never a file that is in use", async () => {
   const [a, b, c, d] = [serve("/a", 2 * MB), serve("/b", 2 * MB), serve("/c", 2 * MB), serve("/d", 2 * MB)];
   const [one, two] = [await cacheOf(7 * MB), await cacheOf(7 * MB)];
   for (const file of [a, b, c]) await one.take(file);
@@ -116,7 +116,7 @@ test("at its size limit the cache deletes the least recently used file, never on
   expect(stored()).toHaveLength(3);
 });
 
-test("a derived file takes only spare space, outlives its pool, and is deleted before any downloaded file", async () => {
+test("a derived file is cached only if there is spare space, and is evicted before any downloaded file", async () => {
   const [a, b, c] = [serve("/a", 2 * MB), serve("/b", 2 * MB), serve("/c", 2 * MB)];
   const one = await cacheOf(7 * MB);
   await one.take(b);
@@ -303,7 +303,7 @@ test.each([
   await expect(placing).rejects.toThrow(`file trace: ${expected}`);
 });
 
-test("on a volume without hard links, the error states the requirement and blames the machine", async () => {
+test("on a volume without hard links, a download fails as a machine fault that mentions hard links", async () => {
   const link = vi.spyOn(disk, "link").mockImplementation(async (existing) => {
     await disk.stat(existing);
     throw Object.assign(new Error("EIO: i/o error"), { code: "EIO" });

@@ -1,4 +1,4 @@
-/** A pool does not download from private addresses, regardless of who registered the circuit. */
+/** Checks that a pool doesn't download from private addresses, regardless of who registered the circuit. */
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { download } from "../../../worker-sim/artifacts/download.ts";
 import { type AllowedHosts, isPublicAddress, routeTo } from "../../../worker-sim/artifacts/hosts.ts";
@@ -48,7 +48,7 @@ test.each(["1.1.1.1", "172.32.0.1", "2606:4700::1111", "::ffff:1.1.1.1"])("%s is
 });
 
 test.each(["64:ff9b::101:101", "64:ff9b::1.1.1.1", "0064:FF9B:0:0:0:0:ac20:1"])(
-  "behind NAT64, %s is public like the IPv4 address inside",
+  "the NAT64 address %s is public, because its embedded IPv4 address is public",
   (address) => {
     expect(isPublicAddress(address)).toBe(true);
     expect(() => route(`https://[${address}]/a`)).not.toThrow();

@@ -98,108 +98,105 @@ describe("a registered circuit", () => {
   });
 });
 
-describe.runIf(process.platform === "linux")(
-  "a failed command reports an error and leaves no processes behind",
-  () => {
-    const fork = "sleep 600 & setsid sleep 600 &";
-    test.each<[string, string, string, string | RegExp, Partial<Command>]>([
-      ["exit code 65", "echo no proof exists >&2; exit 65", "invalid-input", /^no proof exists$/, {}],
-      ["another exit code", `${fork} echo 'out of luck' >&2; exit 3`, "exit-3", /^out of luck$/, {}],
-      [
-        "a long stderr",
-        "yes 0123456789abcde | head -c 9000 >&2; echo end >&2; exit 1",
-        "exit-1",
-        /^[0-9a-e\n]{1900,}end$/,
-        {},
-      ],
-      ["a signal", "kill -KILL $$", "killed-SIGKILL", "killed by SIGKILL", {}],
-      ["a crash", "kill -SEGV $$", "killed-SIGSEGV", "killed by SIGSEGV", {}],
-      ["no output", "true", "no-proof", "stdout has no JSON object", {}],
-      ["nonsense in files", 'echo "[1" > "$2"', "no-proof", "proof.json is not JSON", {}],
-      ["a huge result", 'head -c 5000000 /dev/zero > "$2"', "no-proof", "is larger than", {}],
-      ["a huge stdout", "head -c 9000000 /dev/zero", "no-proof", "stdout has no JSON object", {}],
-      [
-        "a full disk",
-        `${fork} head -c 40000000 /dev/zero > big; sleep 600`,
-        "disk-limit",
-        "more than 0.02 GB",
-        {},
-      ],
-    ])("%s", async (_, text, code, message, more) => {
-      const { prover, mark } = script(text, more);
-      const error: ProverError = await prover.prove(job).then(
-        () => Promise.reject(new Error("it proved")),
-        (reason) => reason,
-      );
-      expect(error).toMatchObject({ code, retryable: code !== "invalid-input" });
-      expect(error.message).toMatch(message);
-      expect(Buffer.byteLength(error.message)).toBeLessThanOrEqual(2_000);
-      expect(remainingProcesses(mark)).toEqual([]);
-      expect(proofDirectories()).toEqual([]);
-    });
-
-    test("a program that does not exist", async () => {
-      const proving = proverOf(["/nowhere/rapidsnark"]).prove(job);
-      await expect(proving).rejects.toThrow(/\/nowhere\/rapidsnark could not be started: .* Correct "run"/);
-    });
-
-    test.each(["python3 prove.py", "/nowhere/prove {input}"])(
-      "a command line as one string: %s",
-      async (line) => {
-        await expect(proverOf([line]).prove(job)).rejects.toThrow(
-          'In "run", list the program and each argument as',
-        );
-      },
+describe.runIf(process.platform === "linux")("failed commands", () => {
+  const fork = "sleep 600 & setsid sleep 600 &";
+  test.each<[string, string, string, string | RegExp, Partial<Command>]>([
+    ["exit code 65", "echo no proof exists >&2; exit 65", "invalid-input", /^no proof exists$/, {}],
+    ["another exit code", `${fork} echo 'out of luck' >&2; exit 3`, "exit-3", /^out of luck$/, {}],
+    [
+      "a long stderr",
+      "yes 0123456789abcde | head -c 9000 >&2; echo end >&2; exit 1",
+      "exit-1",
+      /^[0-9a-e\n]{1900,}end$/,
+      {},
+    ],
+    ["a signal", "kill -KILL $$", "killed-SIGKILL", "killed by SIGKILL", {}],
+    ["a crash", "kill -SEGV $$", "killed-SIGSEGV", "killed by SIGSEGV", {}],
+    ["no output", "true", "no-proof", "stdout has no JSON object", {}],
+    ["nonsense in files", 'echo "[1" > "$2"', "no-proof", "proof.json is not JSON", {}],
+    ["a huge result", 'head -c 5000000 /dev/zero > "$2"', "no-proof", "is larger than", {}],
+    ["a huge stdout", "head -c 9000000 /dev/zero", "no-proof", "stdout has no JSON object", {}],
+    [
+      "a full disk",
+      `${fork} head -c 40000000 /dev/zero > big; sleep 600`,
+      "disk-limit",
+      "more than 0.02 GB",
+      {},
+    ],
+  ])("a command that fails with %s is reported and cleaned up", async (_, text, code, message, more) => {
+    const { prover, mark } = script(text, more);
+    const error: ProverError = await prover.prove(job).then(
+      () => Promise.reject(new Error("it proved")),
+      (reason) => reason,
     );
+    expect(error).toMatchObject({ code, retryable: code !== "invalid-input" });
+    expect(error.message).toMatch(message);
+    expect(Buffer.byteLength(error.message)).toBeLessThanOrEqual(2_000);
+    expect(remainingProcesses(mark)).toEqual([]);
+    expect(proofDirectories()).toEqual([]);
+  });
 
-    test("the error for a script with CRLF says to convert it", async () => {
-      const file = join(root, "crlf.sh");
-      writeFileSync(file, "#!/bin/sh\r\n", { mode: 0o755 });
-      expect(await proverOf([file]).findProblems()).toMatchObject([
-        { reason: expect.stringContaining("Save it with LF line endings.") },
-      ]);
-    });
+  test("the error for a missing program says to correct the run field", async () => {
+    const proving = proverOf(["/nowhere/rapidsnark"]).prove(job);
+    await expect(proving).rejects.toThrow(/\/nowhere\/rapidsnark could not be started: .* Correct "run"/);
+  });
 
-    test("the error for a script that is not executable says to make it executable", async () => {
-      const file = join(root, "prove.sh");
-      writeFileSync(file, "#!/bin/sh\n", { mode: 0o644 });
-      await expect(proverOf([file]).prove(job)).rejects.toThrow(
-        `permission denied. Make it executable with \`chmod +x ${file}\`.`,
+  test.each(["python3 prove.py", "/nowhere/prove {input}"])(
+    "the error for the single string %s says to list each argument separately",
+    async (line) => {
+      await expect(proverOf([line]).prove(job)).rejects.toThrow(
+        'In "run", list the program and each argument as',
       );
-    });
+    },
+  );
 
-    test("a timeout, even if SIGTERM is ignored and a child has left the process group", async () => {
-      const child = "trap '' TERM; while :; do sleep 1; done";
-      const { prover, mark } = script(`setsid sh -c "${child}" "$0" & ${child}`);
-      await expect(prover.prove({ ...job, max_runtime_ms: 1_500 })).rejects.toMatchObject({
-        code: "timed-out",
-      });
-      expect(remainingProcesses(mark)).toEqual([]);
-    });
+  test("the error for a script with CRLF says to convert it", async () => {
+    const file = join(root, "crlf.sh");
+    writeFileSync(file, "#!/bin/sh\r\n", { mode: 0o755 });
+    expect(await proverOf([file]).findProblems()).toMatchObject([
+      { reason: expect.stringContaining("Save it with LF line endings.") },
+    ]);
+  });
 
-    test("a canceled lease sends SIGTERM first, so that the program can clean up", async () => {
-      const sign = join(root, randomUUID());
-      const { prover, mark } = script(
-        `trap 'echo cleaned > ${sign}; exit 1' TERM; touch ${sign}; while :; do sleep 0.1; done`,
-        { grace_s: 60 },
-      );
-      const abort = new AbortController();
-      const proving = prover.prove(job, { signal: abort.signal });
-      const ended = expect(proving).rejects.toMatchObject({ name: "AbortError" });
-      await until("the command runs", () => existsSync(sign));
-      abort.abort();
-      await ended;
-      expect(readFileSync(sign, "utf8")).toBe("cleaned\n");
-      expect(remainingProcesses(mark)).toEqual([]);
+  test("the error for a script that is not executable says to make it executable", async () => {
+    const file = join(root, "prove.sh");
+    writeFileSync(file, "#!/bin/sh\n", { mode: 0o644 });
+    await expect(proverOf([file]).prove(job)).rejects.toThrow(
+      `permission denied. Make it executable with \`chmod +x ${file}\`.`,
+    );
+  });
+
+  test("a timeout kills all processes, even if they ignore SIGTERM or have left the process group", async () => {
+    const child = "trap '' TERM; while :; do sleep 1; done";
+    const { prover, mark } = script(`setsid sh -c "${child}" "$0" & ${child}`);
+    await expect(prover.prove({ ...job, max_runtime_ms: 1_500 })).rejects.toMatchObject({
+      code: "timed-out",
     });
-  },
-);
+    expect(remainingProcesses(mark)).toEqual([]);
+  });
+
+  test("canceling a proof sends SIGTERM first, so that the program can clean up", async () => {
+    const sign = join(root, randomUUID());
+    const { prover, mark } = script(
+      `trap 'echo cleaned > ${sign}; exit 1' TERM; touch ${sign}; while :; do sleep 0.1; done`,
+      { grace_s: 60 },
+    );
+    const abort = new AbortController();
+    const proving = prover.prove(job, { signal: abort.signal });
+    const ended = expect(proving).rejects.toMatchObject({ name: "AbortError" });
+    await until("the command runs", () => existsSync(sign));
+    abort.abort();
+    await ended;
+    expect(readFileSync(sign, "utf8")).toBe("cleaned\n");
+    expect(remainingProcesses(mark)).toEqual([]);
+  });
+});
 
 test("a GPU runs one proof at a time, and the command sees only its own GPU", async () => {
   const log = join(root, "gpus.log");
   const gpus = [`GPU-${randomUUID()}`, `GPU-${randomUUID()}`];
   const text = `echo "begin $CUDA_VISIBLE_DEVICES" >> ${log}; sleep 0.3; echo "end $CUDA_VISIBLE_DEVICES" >> ${log}; exit 1`;
-  // Two pools on one machine.
+  // Simulate two pools that share the GPUs of one machine.
   const pools = [script(text, { gpus }).prover, script(text, { gpus }).prover];
   expect(pools.map(({ slots }) => slots)).toEqual([2, 2]);
   await Promise.allSettled(pools.flatMap((prover) => [1, 2, 3, 4].map(() => prover.prove(job))));
@@ -244,6 +241,6 @@ describe("a program input given as a URL", () => {
   });
 });
 
-test("a command that needs an artifact missing from the circuit is rejected before the pool takes a lease", () => {
+test("adding a circuit fails if its command needs an artifact that the circuit doesn't have", () => {
   expect(() => proverOf(["prove", "{elf}"])).toThrow("needs {elf}, but the circuit was registered without");
 });

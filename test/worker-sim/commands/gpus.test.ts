@@ -18,8 +18,8 @@ function groupsOf(circuits: object, env: NodeJS.ProcessEnv = {}) {
   return readProversFile(path, env).groups;
 }
 
-describe.runIf(process.platform === "linux").concurrent("a GPU", () => {
-  test("is given up by an idle program, and reacquired for its next proof", async () => {
+describe.runIf(process.platform === "linux").concurrent("sharing GPUs", () => {
+  test("an idle program releases its GPU to another pool, and is restarted for its next proof", async () => {
     const run = ["sh", "-c", 'while read -r out; do echo $$ > "$out"; echo {}; done'];
     const entry = { run, job: "{output}", gpus: [gpu()] };
     const [first, second] = [serve(entry), serve(entry)];
@@ -29,7 +29,7 @@ describe.runIf(process.platform === "linux").concurrent("a GPU", () => {
     expect(pids.map((pid) => pids.indexOf(pid))).toEqual([0, 0, 2, 3]);
   });
 
-  test("that is listed twice runs two proofs at once", async () => {
+  test("a GPU that is listed twice runs two proofs concurrently", async () => {
     const [device, directory] = [gpu(), mkdtempSync(join(root, "begun-"))];
     const script = `touch ${directory}/$$; until [ $(ls ${directory} | wc -l) = 2 ]; do sleep 0.05; done; ${SAYS_GPU}`;
     const pool = serve({ run: ["sh", "-c", script, "{output}"], gpus: [device, device] });
@@ -37,7 +37,7 @@ describe.runIf(process.platform === "linux").concurrent("a GPU", () => {
       expect(readFileSync(output, "utf8")).toBe(device);
   });
 
-  test("is not free while a proof on two GPUs uses it", async () => {
+  test("a proof that uses two GPUs blocks a proof that needs one of them", async () => {
     const [one, other, busy] = [gpu(), gpu(), join(root, randomUUID())];
     const script = `touch ${busy}; until [ -e ${busy}.seen ]; do sleep 0.05; done; sleep 1; rm ${busy}; ${SAYS_GPU}`;
     const both = serve({ run: ["sh", "-c", script, "{output}"], gpus: [`${one},${other}`] }).prove(TASK);

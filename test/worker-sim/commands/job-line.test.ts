@@ -28,7 +28,7 @@ const REPORTS = `
     console.log("{}");
   });`;
 
-test("{job} is one line of JSON with the id and all paths of a task, with or without files", async () => {
+test("{job} expands to one line of JSON with the task's ID and file paths", async () => {
   const entry = { run: [process.execPath, "-e", REPORTS], job: "{job}" };
   const prover = serve(entry, { artifacts: { key: stored("a key"), wasm: stored("no witness") } });
   for (const files of [{}, { trace: stored("a trace") }]) {
@@ -51,7 +51,7 @@ test("{job} is one line of JSON with the id and all paths of a task, with or wit
   }
 });
 
-test("{job} counts as using the task's files, for circuits whose proofs are verified", async () => {
+test("a command for a verified circuit can accept task files through {job} alone", async () => {
   const run = ["/bin/sh", "-c", `while read -r _; do echo '{"seal":"0x01","journal":"0x"}'; done`];
   const prover = serve({ run, job: "{job}" }, { system: "risc0" });
   const { proof } = await prover.prove({ ...TASK, files: { trace: stored("a trace") } });

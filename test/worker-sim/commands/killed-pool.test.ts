@@ -50,7 +50,8 @@ describe.runIf(process.platform === "linux")("after kill -9", () => {
     expect(remainingProcesses(mark).length).toBeGreaterThanOrEqual(3);
     pool.kill("SIGKILL");
     await once(pool, "exit");
-    // Another test's pool may already have killed the last process.
+    // At most the child that left the process group remains. A pool in another test may already have killed
+    // it too.
     await until("the guard has ended the group", () => remainingProcesses(mark).length <= 1);
     await killOrphansOfDeadPools();
     expect(remainingProcesses(mark)).toEqual([]);
@@ -75,14 +76,14 @@ describe.runIf(process.platform === "linux")("after kill -9", () => {
     expect(readdirSync(cache)).toContain("spool");
   });
 
-  test("of both the pool and its guards, the next pool kills all remaining processes", async () => {
+  test("the next pool kills all leftover processes if the guards were killed along with their pool", async () => {
     const pool = await startPool();
     const exited = once(pool, "exit");
     const [guard = Number.NaN] = remainingProcesses("guard.ts").filter((pid) =>
       remainingProcesses(mark).includes(pid),
     );
-    // Freeze the pool, so that it can't react when its guard dies, while other tests' pools still leave its
-    // processes alone.
+    // Freeze the pool so that it can't react when we kill its guard. We don't kill the pool first, because
+    // pools in other tests would then clean up its processes before we could count them.
     pool.kill("SIGSTOP");
     process.kill(guard, "SIGKILL");
     const left = remainingProcesses(mark).filter((pid) => pid !== guard);

@@ -70,7 +70,10 @@ function script(text: string, mark: string): readonly string[] {
   return ["/bin/sh", "-c", `while read -r line; do ${text}; done`, mark];
 }
 
-/** Adds a program whose proofs aren't verified here, so that tests see exactly what the script wrote. */
+/**
+ * Registers a RISC Zero circuit. The prover doesn't verify these proofs, so tests see exactly what the script
+ * wrote.
+ */
 function add(name: string): void {
   const circuit = { name, source: "registered", vk_hash: "", system: "risc0" } as const;
   prover.add({ ...circuit, signals: [], artifacts: {} });

@@ -3,7 +3,7 @@ import { execFileSync } from "node:child_process";
 import { readdirSync, readFileSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
 
-/** On a busy machine, the first proof of a thread can take half a minute. */
+/** The timeout is generous, because a thread's first proof can take half a minute on a busy machine. */
 const TIMEOUT_MS = 45_000;
 
 /**

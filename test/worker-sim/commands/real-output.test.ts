@@ -66,7 +66,7 @@ const GOROUTINES = `\n${lines(60, (nth) => `goroutine ${nth} [select]:\nmain.(*p
 const BACKTRACE = `tack backtrace:\n${lines(80, (nth) => `  ${nth}: host::step_${nth}\n             at ./src/step.rs:1:1`)}`;
 const NODE_TRACE = `----- Native stack trace -----\n\n${lines(60, (nth) => `${String(nth).padStart(2)}: 0xb7a940 v8::internal::Step${nth}() [node]`)}`;
 
-describe("the reason for a failure", () => {
+describe("failure reasons", () => {
   test.each([
     ["Go without memory", "machine", "", "fatal error: runtime: out of memory", `\n${GOROUTINES}`],
     ["a Go panic", "task", LOG, "panic: index out of range [7]", `\n${GOROUTINES}`],
@@ -112,7 +112,7 @@ describe("the reason for a failure", () => {
       "Guest panicked: Out of memory!",
       "",
     ],
-  ])("is preserved for %s, and blamed on the %s", async (_, fault, before, reason, after) => {
+  ])("for %s, the error keeps the reason and blames the %s", async (_, fault, before, reason, after) => {
     const stderr = written(before + reason + after);
     const error = await serve({ run: ["sh", "-c", 'cat "$0" >&2; exit 2', stderr] }).failure();
     expect(failureMessage(error.message, {})).toContain(reason);
@@ -120,7 +120,7 @@ describe("the reason for a failure", () => {
     expect(error.fault).toBe(fault);
   });
 
-  test("is preserved when a long-running program dies, with input values redacted", async () => {
+  test("a long-running program's crash message is reported with input values redacted", async () => {
     const stderr = written(`panic: 123456789012 is no leaf\n${GOROUTINES.repeat(20)}`);
     const { failure } = serve({ run: ["sh", "-c", 'read _; cat "$0" >&2; exit 2', stderr], job: "go" });
     expect(failureMessage((await failure()).message, { key: 123456789012 })).toBe(
@@ -129,10 +129,10 @@ describe("the reason for a failure", () => {
   });
 });
 
-describe("the output of a failed command", () => {
+describe("saving the output of failed commands", () => {
   const sealed = { recipient: "", envelope: "" };
 
-  test("is saved with the beginning and end of both streams", async () => {
+  test("the saved output includes the beginning and end of stdout and stderr", async () => {
     const print = (name: string) => `echo ${name} begins; yes | head -c 900000; echo ${name} ends`;
     const { failure, kept } = serve({ run: ["sh", "-c", `${print("out")}; (${print("err")}) >&2; exit 1`] });
     const error = await failure();
@@ -148,7 +148,7 @@ describe("the output of a failed command", () => {
   });
 
   test.each([false, true])(
-    "is saved after a sealed task only if LOG_SEALED_ERRORS is set (%s)",
+    "once a program has run a sealed task, its output is saved only with LOG_SEALED_ERRORS (set: %s)",
     async (keepsSealed) => {
       const run = ["sh", "-c", `while read _; do echo '{"error":"secret"}'; done`];
       const { failure, kept } = serve({ run, job: "go" }, { keeps_sealed: keepsSealed });
@@ -159,10 +159,11 @@ describe("the output of a failed command", () => {
   );
 });
 
-describe("a long-running program", () => {
+describe("responses from long-running programs", () => {
   /**
-   * Writes half a result, then prints the task ID, which tests use to pass in the line under test. If the
-   * input contains "logs", it then finishes the result and responds with success.
+   * A prover that writes half a result and then prints its task ID. Tests set the task ID to the line that
+   * they want it to print. If the input contains "logs", the prover then finishes the result and reports
+   * success.
    */
   const SCRIPT = `while read -r output input line; do
     printf half > "$output"; printf '%s\\n' "$line"
@@ -180,14 +181,14 @@ describe("a long-running program", () => {
     ['{"ok":false}', "exit-1", '"ok": false'],
     ['{"success":false,"msg":"no leaf"}', "exit-1", "no leaf"],
     ["{'error': 'printed by Python'}", "exit-1", "printed by Python"],
-  ])("fails if it responds with %s", async (taskId, code, message) => {
+  ])("the response %s fails the attempt", async (taskId, code, message) => {
     expect(await program().failure({ task_id: taskId })).toMatchObject({
       code,
       message: expect.stringContaining(message),
     });
   });
 
-  test("succeeds with an empty error, and triggers one warning for undocumented responses", async () => {
+  test("an empty error field counts as success, and undocumented responses log a single warning", async () => {
     const { prove, logged } = program();
     for (const taskId of ["{}", '{"error":"","exit":0}', '{"error":null}', '{"ok":true,"msg":"done"}'])
       await prove({ task_id: taskId });
@@ -196,7 +197,7 @@ describe("a long-running program", () => {
     expect(logged).toEqual([expect.stringContaining("recognized response")]);
   });
 
-  test("may log JSON while writing its result", async () => {
+  test("a JSON log line printed while the result is being written isn't taken as the response", async () => {
     const { prove } = program();
     for (const taskId of ['{"lvl":"info"}', '{"severity":"INFO","error":null}', '{"msg":"writing"}']) {
       const { output = "" } = await prove({ task_id: taskId, input: { logs: true } });
@@ -204,14 +205,14 @@ describe("a long-running program", () => {
     }
   });
 
-  test("doesn't complete the next task with output left over after a logged error", async () => {
+  test("a response that arrives after a logged error doesn't complete the next task", async () => {
     const { prove, failure } = program();
     await failure({ task_id: '{"lvl":"warn","error":"slow"}', input: { logs: true } });
     const { output = "" } = await prove({ task_id: '{"lvl":"info"}', input: { logs: true } });
     expect(readFileSync(output, "utf8")).toBe("whole");
   });
 
-  test("times out if it never finishes loading", async () => {
+  test("a program that never finishes loading times out", async () => {
     const { failure } = serve({ run: ["sleep", "600"], job: "go", load_s: 0.1 });
     expect(await failure({ max_runtime_ms: 100 })).toMatchObject({ code: "timed-out" });
   });
@@ -233,8 +234,8 @@ test.runIf(process.platform === "linux")(
     }
     const spy = vi.spyOn(MemoryMeter.prototype, "sample").mockImplementation(watched);
     onTestFinished(() => spy.mockRestore());
-    // Two processes hold their memory until the pool has taken a complete sample. One of them is outside the
-    // process group.
+    // Start two memory-hungry processes, one of them outside the process group. Both stay alive until the
+    // pool has taken a complete memory sample.
     const pause = `touch "${held}"; until [ -e "${seen}" ]; do sleep 0.05; done`;
     const both = `mkfifo p; "$0" "$1" > p & a=$!; setsid "$0" "$1" > p & head -n 2 p; ${pause}; kill $a $!; wait`;
     const script = `while read -r size output; do [ $size = small ] || { ${both}; }; sleep 0.1; echo r > "$output"; echo {}; done`;
@@ -257,7 +258,8 @@ test("a result finished while the pool was frozen is accepted, even if the time 
   let frozenAt: number | undefined;
   const proved = prover.prove({
     ...{ circuit: "c", task_id: "t", input: {} },
-    // The limit passes during the freeze, however long the command takes to start.
+    // Compute the limit on each read, so that it expires 100 ms into the freeze no matter how long the
+    // command takes to start.
     get max_runtime_ms() {
       return (frozenAt ?? performance.now()) - since + 100;
     },

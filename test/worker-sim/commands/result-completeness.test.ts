@@ -31,37 +31,37 @@ async function resultOf(prover: CommandProver, taskId = "task-1"): Promise<strin
   return readFileSync((await prover.prove({ ...TASK, task_id: taskId })).output ?? "", "utf8");
 }
 
-describe.runIf(process.platform === "linux").concurrent("a command that exits with 0", () => {
+describe.runIf(process.platform === "linux").concurrent("commands that exit with code 0", () => {
   test.each([
     ["has the file open", '{ head -c 1; sleep 1; cat; } > "$1"'],
     ["is the second command in a pipeline", '{ head -c 1; sleep 1; cat; } | cat > "$1"'],
     ["has not opened the file yet", 'sleep 1; cat > "$1"'],
     ["has left the process group", `setsid sh -c 'head -c 1; sleep 1; cat' > "$1"`],
     ["has an empty environment", `exec env -i sh -c 'head -c 1; sleep 1; cat' > "$1"`],
-  ])("delivers its complete result if a background writer %s", async (_, writer) => {
+  ])("the pool waits for a background writer that %s", async (_, writer) => {
     const script = `{ printf w; sleep 0.1; printf hole; } > >(${writer})`;
     expect(await resultOf(command(script))).toBe("whole");
   });
 
-  test("delivers its complete result when it is compressed in the background", async () => {
+  test("the pool waits for a result that is being compressed in the background", async () => {
     const { output = "" } = await command('seq 300000 > >(gzip -9 > "$1")').prove(TASK);
     expect(gunzipSync(readFileSync(output)).toString()).toMatch(/^1\n.*\n300000\n$/s);
   });
 
-  test("delivers a directory only after its last file is closed", async () => {
+  test("a result directory is delivered only after its last file is closed", async () => {
     const script = 'mkdir -p "$1/a"; exec 3> "$1/a/b"; printf w >&3; { sleep 1; printf hole >&3; } &';
     const { output = "" } = await command(script).prove(TASK);
     expect(readFileSync(join(output, "a/b"), "utf8")).toBe("whole");
   });
 
-  test("may print its result through a slow pipe", async () => {
+  test("a result printed through a slow pipe is read in full", async () => {
     const run = ["bash", "-c", `echo '{"seal":"0x01","journal":"0x"}' > >(sleep 1; cat)`];
     const { proof } = await serve({ run }, { system: "risc0" }).prove(TASK);
     expect(proof).toMatchObject({ seal: "0x01" });
   });
 
   test.each([0, 3_600])(
-    "does not wait for a daemon that only reads, with a grace_s of %i",
+    "the pool doesn't wait for a daemon that only reads the result (grace_s: %i)",
     async (graceS) => {
       const mark = `troika-test-${randomUUID()}`;
       const script = 'printf whole > "$1"; (exec -a "$0" sleep 600 < "$1") &';
@@ -70,18 +70,18 @@ describe.runIf(process.platform === "linux").concurrent("a command that exits wi
     },
   );
 
-  test("fails if a process is still writing after grace_s", async () => {
+  test("the attempt fails if a process is still writing the result after grace_s", async () => {
     const script = 'exec 3> "$1"; printf half >&3; sleep 600 &';
     await expect(resultOf(command(script, { grace_s: 0.3 }))).rejects.toThrow("still writing");
   });
 
-  test("fails if a process modifies the result while being terminated", async () => {
+  test("the attempt fails if a leftover process modifies the result while being terminated", async () => {
     const daemon = `trap 'printf mo >> "$1"; exit' TERM; touch ready; sleep 600 & wait`;
     const script = `printf half > "$1"; (${daemon}) & until [ -e ready ]; do sleep 0.02; done`;
     await expect(resultOf(command(script))).rejects.toThrow("still writing");
   });
 
-  test("fails if it exited only because its guard was signaled", async () => {
+  test("the attempt fails if the command exited only because its guard process received SIGTERM", async () => {
     const script = `trap 'exit 0' TERM; printf half > "$1"; kill $PPID; sleep 600 & wait`;
     await expect(resultOf(command(script))).rejects.toMatchObject({
       code: "killed-SIGTERM",
@@ -90,8 +90,8 @@ describe.runIf(process.platform === "linux").concurrent("a command that exits wi
   });
 });
 
-describe.runIf(process.platform === "linux").concurrent("a long-running program", () => {
-  test("fails on error responses in the styles of various languages", async () => {
+describe.runIf(process.platform === "linux").concurrent("long-running programs", () => {
+  test("error responses are recognized in the JSON conventions of various languages", async () => {
     const prover = program(`printf half > "$out"; printf '%s\\n' "$id"`);
     for (const [response, code, message] of [
       ['{"Error":"no leaf","Exit":1}', "exit-1", "no leaf"],
@@ -116,7 +116,7 @@ describe.runIf(process.platform === "linux").concurrent("a long-running program"
     }
   });
 
-  test("succeeds with empty error fields in those styles, and may log non-fatal errors", async () => {
+  test("empty error fields and logged warnings don't fail the attempt", async () => {
     const log = `echo '{"level":"warn","err":"slow","status":"failed"}'`;
     const prover = program(`${log}; printf whole > "$out"; printf '%s\\n' "$id"`);
     for (const response of [
@@ -130,7 +130,7 @@ describe.runIf(process.platform === "linux").concurrent("a long-running program"
       expect(await resultOf(prover, response)).toBe("whole");
   });
 
-  test("can still send its real response after an unrecognized line", async () => {
+  test("the pool still reads the real response after an unrecognized JSON line", async () => {
     const prover = program(
       `{ printf w; echo '{"step":1}' >&2; sleep 1; printf hole; } 2>&1 > "$out"; echo "$id"`,
     );
@@ -138,7 +138,7 @@ describe.runIf(process.platform === "linux").concurrent("a long-running program"
     expect(await resultOf(prover, "{}")).toBe("whole");
   });
 
-  test("is stopped if its result stays open after an unrecognized line, so a late response can't complete another job", async () => {
+  test("a program is stopped if it prints an unrecognized line and never closes its result", async () => {
     const slow = `exec 3> "$out"; printf half >&3; echo '{"step":1}'; sleep 600`;
     const prover = program(`if [ $id = slow ]; then ${slow}; fi; printf whole > "$out"; echo {}`, {
       grace_s: 0.3,
@@ -147,13 +147,13 @@ describe.runIf(process.platform === "linux").concurrent("a long-running program"
     expect(await resultOf(prover, "next")).toBe("whole");
   });
 
-  test("doesn't complete a job with a late response to the previous one", async () => {
+  test("a late response to one job doesn't complete the next job", async () => {
     const late = `printf whole > "$out"; echo '{"step":1}'; read -r out id; echo {}`;
     const prover = program(`${late}; sleep 1; printf whole > "$out"; echo {}`);
     expect([await resultOf(prover), await resultOf(prover)]).toEqual(["whole", "whole"]);
   });
 
-  test("fails if it crashes after an unrecognized line", async () => {
+  test("a crash after an unrecognized JSON line fails the attempt", async () => {
     const prover = program(`exec 3> "$out"; printf half >&3; echo '{"step":1}'; sleep 0.2; kill -KILL $$`);
     await expect(resultOf(prover)).rejects.toMatchObject({ code: "killed-SIGKILL" });
   });
@@ -161,7 +161,7 @@ describe.runIf(process.platform === "linux").concurrent("a long-running program"
   test.each([
     ["{}", {}],
     ["DONE", { done: "DONE" }],
-  ])("may finish writing in the background after responding with %s", async (response, more) => {
+  ])("the pool waits for a background writer after the program responds with %s", async (response, more) => {
     const prover = program(
       `exec 3> "$out"; printf w >&3; { sleep 1; printf hole >&3; } & exec 3>&-; echo $id`,
       more,
@@ -169,12 +169,12 @@ describe.runIf(process.platform === "linux").concurrent("a long-running program"
     expect(await resultOf(prover, response)).toBe("whole");
   });
 
-  test("may write its result from an orphaned process that hasn't opened the file yet", async () => {
+  test("the pool waits for an orphaned writer that hasn't opened the result file yet", async () => {
     const prover = program(`({ sleep 1; printf whole > "$out"; } &); echo {}`);
     expect([await resultOf(prover), await resultOf(prover)]).toEqual(["whole", "whole"]);
   });
 
-  test("is asked to exit if it never closes its result, which flushes the rest", async () => {
+  test("a program that never closes its result is asked to exit, so that it flushes the remaining data", async () => {
     const script = `trap 'printf hole >&3' EXIT; exec 3> "$out"; printf w >&3; echo {}`;
     const prover = program(script, { grace_s: 1 });
     expect([await resultOf(prover), await resultOf(prover)]).toEqual(["whole", "whole"]);
@@ -188,12 +188,12 @@ describe.runIf(process.platform === "linux").concurrent("a long-running program"
       "in its third job",
       `if ((++n == 3)); then printf half > "$out"; exit; fi; printf $id >> "$out"; echo {}`,
     ],
-  ])("may exit with 0 %s without failing a task", async (_, script) => {
+  ])("no task fails if the program exits with code 0 %s", async (_, script) => {
     const prover = program(script);
     for (const taskId of ["a", "b", "c", "d"]) expect(await resultOf(prover, taskId)).toBe(taskId);
   });
 
-  test("is retried only once if it exits with 0 without responding", async () => {
+  test("a job is retried only once if the program exits with code 0 without responding", async () => {
     const starts = join(root, randomUUID());
     const prover = program(
       `if [ $id = bad ]; then echo >> ${starts}; exit; fi; printf $id > "$out"; echo {}`,
@@ -206,16 +206,16 @@ describe.runIf(process.platform === "linux").concurrent("a long-running program"
   test.each([
     ["on several lines", `printf '{\\n  "error": "no leaf",\\n  "exit": 65\\n}\\n'`],
     ["without a trailing newline before exiting", `printf '{"error":"no leaf","exit":65}'; exit`],
-  ])("fails with an error that it prints %s", async (_, response) => {
+  ])("an error response is recognized when the program prints it %s", async (_, response) => {
     const failure = { code: "invalid-input", message: "no leaf" };
     await expect(resultOf(program(`printf half > "$out"; ${response}`))).rejects.toMatchObject(failure);
   });
 
-  test("may respond after logging a line with a lone brace", async () => {
+  test("a log line with a lone opening brace doesn't hide the response that follows", async () => {
     expect(await resultOf(program(`echo {; printf whole > "$out"; echo {}`))).toBe("whole");
   });
 
-  test("fails normally and is restarted if it prints a multi-megabyte line", async () => {
+  test("a multi-megabyte output line fails only the current attempt", async () => {
     const long = `printf '{"error":"'; head -c 5000000 /dev/zero | tr '\\0' x; echo '"}'`;
     const prover = program(`printf whole > "$out"; if [ $id = long ]; then ${long}; else echo {}; fi`);
     const failure = { code: "exit-1", fault: "task", message: expect.stringContaining("a line of more") };
@@ -223,13 +223,13 @@ describe.runIf(process.platform === "linux").concurrent("a long-running program"
     expect(await resultOf(prover)).toBe("whole");
   });
 
-  test("may exit after each result instead of responding, which logs a warning", async () => {
+  test("a program that exits instead of responding still delivers its result, with a warning", async () => {
     const prover = program(`printf $id > "$out"; exit`);
     expect([await resultOf(prover, "a"), await resultOf(prover, "b")]).toEqual(["a", "b"]);
     expect(prover.logged).toEqual([NOT_STRICT, expect.stringContaining("without responding")]);
   });
 
-  test("may log JSON lines even if it exits instead of responding", async () => {
+  test("a program that logs JSON and exits instead of responding still delivers its result", async () => {
     const prover = program(`exec 3> "$out"; echo '{"step":1}'; sleep 0.2; printf $id >&3; exit`);
     expect([await resultOf(prover, "a"), await resultOf(prover, "b")]).toEqual(["a", "b"]);
   });
@@ -244,12 +244,13 @@ describe.runIf(process.platform === "linux").concurrent("a long-running program"
     const cut = `exec 3> "$out"; ${log} printf half >&3; exit`;
     const prover = program(`if [ $id = cut ]; then ${cut}; fi; printf whole > "$out"; echo {}`);
     await resultOf(prover);
-    // The first job is retried in a restarted program, and the second goes to yet another fresh one.
+    // Run the bad job twice. The first run reaches the existing process and is retried after a restart. The
+    // second starts in a fresh process.
     for (let job = 0; job < 2; job++)
       await expect(resultOf(prover, "cut")).rejects.toMatchObject({ code: "no-proof" });
   });
 
-  test("doesn't complete a task by exiting after a log line, even if its partial result has stopped changing", async () => {
+  test("a partial result is rejected if a program that normally responds logs a line and exits immediately", async () => {
     const cut = `exec 3> "$out"; printf half >&3; echo '{"step":1}'; exit`;
     const prover = program(`if [ $id = cut ]; then ${cut}; fi; printf whole > "$out"; echo {}`);
     await resultOf(prover);
@@ -271,18 +272,15 @@ describe.runIf(process.platform === "linux").concurrent("a long-running program"
     ["the code in a traceback", "task", `${TRACEBACK}    unless_out_of_memory()\nError: a\n`, "a"],
     ["OOM alongside a guest panic", "task", NO_MEMORY, "Guest panicked: no leaf"],
     ["OOM after a long log", "machine", "step\n".repeat(100_000) + NO_MEMORY, "it failed"],
-  ])(
-    "has its error response classified using stderr (%s): the %s is blamed",
-    async (_, fault, stderr, error) => {
-      const file = join(root, randomUUID());
-      writeFileSync(file, stderr);
-      const prover = program(`cat ${file} >&2; printf '%s\\n' "$id"`);
-      const response = JSON.stringify({ error, exit: 1 });
-      await expect(resultOf(prover, response)).rejects.toMatchObject({ fault, message: error });
-    },
-  );
+  ])("given %s on stderr, an error response is blamed on the %s", async (_, fault, stderr, error) => {
+    const file = join(root, randomUUID());
+    writeFileSync(file, stderr);
+    const prover = program(`cat ${file} >&2; printf '%s\\n' "$id"`);
+    const response = JSON.stringify({ error, exit: 1 });
+    await expect(resultOf(prover, response)).rejects.toMatchObject({ fault, message: error });
+  });
 
-  test("leaves no processes behind when it exits between jobs", async () => {
+  test("a program that exits between jobs leaves no processes behind", async () => {
     const mark = `troika-test-${randomUUID()}`;
     await resultOf(program(`(exec -a ${mark} sleep 600) & printf whole > "$out"; echo {}; exit`));
     await until("its daemon has ended", () => remainingProcesses(mark).length === 0);

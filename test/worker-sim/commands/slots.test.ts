@@ -17,7 +17,7 @@ afterEach(() => void vi.useRealTimers());
 
 const fail = () => slots.with({ circuit: "c", signal }, async (slot: Slot) => slots.failed(slot));
 
-test("a GPU that fails while another runs a long proof gets growing cooldowns, until it succeeds again", async () => {
+test("a GPU that keeps failing while another one works is disabled for increasing periods, until it succeeds", async () => {
   const long = Promise.withResolvers<void>();
   const proving = slots.with({ circuit: "c", signal }, () => long.promise);
   expect([await fail(), await fail(), await fail()]).toEqual([false, false, true]);
@@ -41,7 +41,7 @@ test.runIf(process.platform === "linux").each([
   [0, false],
   [300_000, true],
 ])(
-  "after a proof during which another pool has waited for %i ms, the program yields: %s",
+  "a program gives up its GPU after a proof only if another pool has waited long enough (%i ms: %s)",
   async (waitedMs, yields) => {
     vi.useRealTimers();
     const over = new AbortController();

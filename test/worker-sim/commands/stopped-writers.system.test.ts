@@ -20,9 +20,10 @@ const WHOLE = `0x${"ab".repeat(PIECES)}`;
 const { serve } = scriptedProvers();
 
 /**
- * Shell functions shared by the scripts. `$id` has the form N-STOP: `pieces` writes the result in pieces, and
- * performs STOP after piece N. That either freezes the writer, signals the guard, or signals both the program
- * and its guard, as a service manager would.
+ * Shell functions shared by the scripts. `pieces` writes the result in several pieces, and interrupts itself
+ * as specified by the task ID in `$id`. For example, "3-freeze" freezes the writer after the third piece.
+ * "3-guard" signals the guard process instead, and "3-TERM" signals both the program and its guard, as a
+ * service manager would.
  */
 const PRELUDE = `
   pieces() {
@@ -64,7 +65,7 @@ describe
   .runIf(process.platform === "linux")
   .concurrent(`a truncated result is never accepted (seed ${SEED})`, () => {
     test.each(Object.entries(WAYS).map(([name, way], nth) => ({ name, nth, ...way })))(
-      "from $name",
+      "an interrupted prover fails its attempt (output mode: $name)",
       async ({ nth, script, job, done, system = "external" }) => {
         const random = new Random(SEED * 100 + nth);
         const out = system === "external" ? "{output}" : "{proof}";
@@ -93,7 +94,8 @@ describe
 test.runIf(process.platform === "linux")(
   "exit code 0 never masks a signal that the guard received first",
   async () => {
-    // When a frozen guard resumes, its threads race to handle the two pending signals.
+    // Freeze the guard, send it SIGTERM, and exit with 0. When the guard resumes, its threads race to handle
+    // the pending SIGTERM and SIGCHLD.
     const script =
       "sleep 0.05; kill -STOP $PPID; sleep 0.02; kill $PPID; (sleep 0.02; kill -CONT $PPID) & exit 0";
     for (let round = 0; round < 30; round++) {
@@ -141,7 +143,8 @@ test.runIf(hasPython && process.platform === "linux")(
     const directory = mkdtempSync(join(tmpdir(), "troika-hidden-"));
     context.onTestFinished(() => rmSync(directory, { recursive: true }));
     chmodSync(directory, 0o755);
-    // PR_SET_DUMPABLE is 4. Programs that hold secrets clear it, as ssh-agent does.
+    // `prctl(4, 0)` is PR_SET_DUMPABLE with the value 0, which hides the process's open files in /proc.
+    // Programs that hold secrets, such as ssh-agent, do this.
     const writer = `
 import ctypes, sys, time
 ctypes.CDLL(None).prctl(4, 0, 0, 0, 0)

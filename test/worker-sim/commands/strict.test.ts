@@ -34,8 +34,8 @@ async function resultOf(prover: CommandProver, taskId = "task-1"): Promise<strin
   return readFileSync((await prover.prove({ ...TASK, task_id: taskId })).output ?? "", "utf8");
 }
 
-describe.runIf(process.platform === "linux").concurrent("a strict job program", () => {
-  test("succeeds and stays loaded if its response contains at most a null error and exit 0", async () => {
+describe.runIf(process.platform === "linux").concurrent("long-running programs in strict mode", () => {
+  test("an empty response, a null error and exit 0 all count as success", async () => {
     const prover = program(`printf $((++n)) > "$out"; ${SAY_ID}`);
     const responses = [
       "{}",
@@ -49,7 +49,7 @@ describe.runIf(process.platform === "linux").concurrent("a strict job program", 
     expect(prover.logged).toEqual([]);
   });
 
-  test("fails with any other value of error or exit", async () => {
+  test("a response fails the attempt if its error isn't null or its exit isn't 0", async () => {
     const prover = program(`printf half > "$out"; ${SAY_ID}`);
     for (const [response, code, message] of [
       ['{"error":{}}', "exit-1", '"error": {}'],
@@ -65,13 +65,13 @@ describe.runIf(process.platform === "linux").concurrent("a strict job program", 
     }
   });
 
-  test("stays loaded after an invalid input", async () => {
+  test("the program keeps running after it reports an invalid input", async () => {
     const prover = program(`printf $((++n)) > "$out"; ${SAY_ID}`);
     await expect(resultOf(prover, '{"error":"no leaf","exit":65}')).rejects.toThrow("no leaf");
     expect(await resultOf(prover, "{}")).toBe("2");
   });
 
-  test("may print any other line between two writes", async () => {
+  test("lines that only resemble a response don't end the job early", async () => {
     const lines = [
       '{"segment":1}',
       '{"ok":true}',
@@ -84,7 +84,7 @@ describe.runIf(process.platform === "linux").concurrent("a strict job program", 
     expect(await resultOf(prover, lines.join("\\n"))).toBe("whole");
   });
 
-  test("triggers one warning for JSON lines that aren't responses, while its job keeps waiting", async () => {
+  test("JSON lines that aren't responses are ignored, with a single warning", async () => {
     const prover = program(`printf whole > "$out"; printf '{"ok":"secret"}\\n{"ok":true}\\n'`);
     const stop = new AbortController();
     const proving = prover.prove(TASK, { signal: stop.signal });
@@ -95,14 +95,14 @@ describe.runIf(process.platform === "linux").concurrent("a strict job program", 
     expect(prover.logged.join()).not.toContain("secret");
   });
 
-  test("fails if it exits during its first job without responding", async () => {
+  test("the attempt fails if the program exits during its first job without responding", async () => {
     for (const log of ["", `echo '{"step":1}';`])
       await expect(resultOf(program(`printf half > "$out"; ${log} exit`))).rejects.toThrow(
         "without responding",
       );
   });
 
-  test("may exit after each response", async () => {
+  test("the program may exit after each response", async () => {
     const prover = program(`printf $id > "$out"; echo {}; exit`);
     expect([await resultOf(prover, "a"), await resultOf(prover, "b")]).toEqual(["a", "b"]);
   });
@@ -110,12 +110,15 @@ describe.runIf(process.platform === "linux").concurrent("a strict job program", 
   test.each([
     ["{}", {}],
     ["DONE", { done: "DONE" }],
-  ])("fails if its result is still open when it responds with %s", async (response, more) => {
-    const prover = program(`exec 3> "$out"; printf half >&3; echo $id`, { grace_s: 1, ...more });
-    await expect(resultOf(prover, response)).rejects.toThrow("still open for writing");
-  });
+  ])(
+    "the attempt fails if the result is still open when the program responds with %s",
+    async (response, more) => {
+      const prover = program(`exec 3> "$out"; printf half >&3; echo $id`, { grace_s: 1, ...more });
+      await expect(resultOf(prover, response)).rejects.toThrow("still open for writing");
+    },
+  );
 
-  test("fails if its result changes while it is checked", async () => {
+  test("the attempt fails if the result changes while the check command runs", async () => {
     const wait = (name: string) => `until [ -e ${name} ]; do sleep 0.02; done`;
     const prover = program(
       `cd "$dir"; printf w > output; echo {}; ${wait("a")}; printf ho >> output; touch b`,
@@ -130,20 +133,17 @@ describe.runIf(process.platform === "linux").concurrent("a strict job program", 
     ["a logged error", '{"level":"warn","error":"slow"}', "{}", {}],
     ["an early success", "{}", "{}", {}],
     ["an error before its done text", '{"error":"no leaf"}', "DONE", { done: "DONE" }],
-  ])(
-    "doesn't complete the next job with a late response that follows %s",
-    async (_, early, response, more) => {
-      const late = `${SAY_ID}; IFS=$'\\t' read -r dir id; printf half > "$dir/output"`;
-      const prover = program(
-        `if [ "$id" = next ]; then printf whole > "$out"; else ${late}; fi; echo ${response}`,
-        { grace_s: 1, ...more },
-      );
-      await expect(resultOf(prover, early)).rejects.toMatchObject({ name: "ProverError" });
-      expect(await resultOf(prover, "next")).toBe("whole");
-    },
-  );
+  ])("a late response that follows %s doesn't complete the next job", async (_, early, response, more) => {
+    const late = `${SAY_ID}; IFS=$'\\t' read -r dir id; printf half > "$dir/output"`;
+    const prover = program(
+      `if [ "$id" = next ]; then printf whole > "$out"; else ${late}; fi; echo ${response}`,
+      { grace_s: 1, ...more },
+    );
+    await expect(resultOf(prover, early)).rejects.toMatchObject({ name: "ProverError" });
+    expect(await resultOf(prover, "next")).toBe("whole");
+  });
 
-  test("may respond with the result itself", async () => {
+  test("the program may respond with the proof itself", async () => {
     const prover = program(
       `echo '{"seal":"begun"}'; echo '{"seal":"0x01","journal":"0x"}'`,
       {},
@@ -153,24 +153,24 @@ describe.runIf(process.platform === "linux").concurrent("a strict job program", 
   });
 });
 
-describe.runIf(process.platform === "linux").concurrent("a strict command", () => {
-  test("succeeds by exiting with 0, even if it leaves behind a daemon that only reads", async () => {
+describe.runIf(process.platform === "linux").concurrent("one-shot commands in strict mode", () => {
+  test("exit code 0 counts as success, even if a leftover daemon is reading the result", async () => {
     expect(await resultOf(command('printf whole > "$1"'))).toBe("whole");
     expect(await resultOf(command('printf whole > "$1"; sleep 600 < "$1" &'))).toBe("whole");
   });
 
-  test("triggers a warning if it leaves a process running, which could write later", async () => {
+  test("the pool warns if the command leaves a process running", async () => {
     const [tidy, untidy] = [command('printf whole > "$1"'), command('printf whole > "$1"; sleep 600 &')];
     await Promise.all([resultOf(tidy), resultOf(untidy)]);
     expect([tidy.logged, untidy.logged]).toEqual([[], [expect.stringContaining("left a process running")]]);
   });
 
-  test("fails if it leaves a writer running, which could be killed halfway", async () => {
+  test("the attempt fails if a leftover process still has the result open for writing", async () => {
     const script = 'exec 3> "$1"; printf half >&3; { sleep 15; kill -KILL $BASHPID; } &';
     await expect(resultOf(command(script))).rejects.toThrow("still open for writing");
   });
 
-  test("fails if a process modifies the result while being terminated", async () => {
+  test("the attempt fails if a daemon modifies the result while being terminated", async () => {
     const ready = join(root, randomUUID());
     const daemon = `trap 'printf mo >> "$1"; exit' TERM; touch "${ready}"; sleep 600 & wait`;
     const script = `printf half > "$1"; (${daemon}) & until [ -e "${ready}" ]; do sleep 0.02; done`;
@@ -178,7 +178,7 @@ describe.runIf(process.platform === "linux").concurrent("a strict command", () =
   });
 });
 
-test("only an external circuit with neither strict nor check gets a warning", () => {
+test("the pool recommends strict mode only for external circuits that have neither strict nor check", () => {
   const run = ["true"];
   expect(serve({ run }).logged).toEqual([expect.stringContaining('"strict": true')]);
   for (const prover of [

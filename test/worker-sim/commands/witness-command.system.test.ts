@@ -72,7 +72,7 @@ const ENTRIES = {
   absent: { witness: ["./absent", ...FILES] },
 };
 
-describe.skipIf(!canBuild)("a witness command", () => {
+describe.skipIf(!canBuild)("witness commands", () => {
   let directory: string;
   let cluster: Cluster;
   let client: Client;
@@ -149,7 +149,7 @@ describe.skipIf(!canBuild)("a witness command", () => {
   });
 
   test.each(["mul", "plonk", "with-run"])(
-    "%s receives large integers at full precision, inline and from a file",
+    "the calculator for %s receives large integers at full precision, both inline and from a file",
     async (name) => {
       const publicInputs = ["18014398509481986", "2"];
       const workerId = name === "with-run" ? "cpu.with-run" : "cpu";
@@ -164,13 +164,13 @@ describe.skipIf(!canBuild)("a witness command", () => {
     },
   );
 
-  test("takes precedence over a wasm, receives reduced decimal strings, and can't dump core", async () => {
+  test("a witness command is used instead of the wasm, with normalized inputs and core dumps disabled", async () => {
     const s = String(FIELD_ORDER - 3n);
     expect(await submit("with-wasm", '{"p":true,"s":"-3"}')).toMatchObject({ public_inputs: [s, "1"] });
     expect(readFileSync(at("seen"), "utf8")).toBe(`0\n00000000\n{"p":"1","s":"${s}"}`);
   });
 
-  test("accepts buses both as flat lists and as objects", async () => {
+  test("a bus input can be given as a flat list or as objects", async () => {
     const { input } = CIRCUITS.shapes;
     const { public_inputs } = recorded("shapes");
     for (const hidden of [
@@ -186,16 +186,16 @@ describe.skipIf(!canBuild)("a witness command", () => {
       });
   });
 
-  test("receives the task's context", async () => {
+  test("the calculator receives the task's context signal", async () => {
     expect(await ended("bound", { input: { s: 3 } })).toMatchObject({ status: "completed" });
   });
 
-  test("runs concurrently in all of the pool's slots", async () => {
+  test("calculators run concurrently in all of the pool's slots", async () => {
     const both = await Promise.all([3, 4].map((s) => ended("together", { input: { p: 2, s } })));
     expect(both.map(({ status }) => status)).toEqual(["completed", "completed"]);
   });
 
-  test("can output a witness as an external result, and is skipped for a task that supplies that witness", async () => {
+  test("one task can compute a witness that a dependent task proves without running its own calculator", async () => {
     const { task_id } = await ended("external", { input: { p: 2, s: "0x7" } });
     for (const name of ["crashing", "with-run"])
       expect(await ended(name, { input: { p: 2 }, after: { witness: task_id } })).toMatchObject({
@@ -222,19 +222,22 @@ describe.skipIf(!canBuild)("a witness command", () => {
       { input: { p: 2, s: 3 }, expect: { signal_0: 7 } },
       "the public signal signal_0 differs from the value that the task expects",
     ],
-  ])("fails %j immediately, without leaking the circuit's log output", async (body, reason) => {
-    for (const name of ["mul", "with-run", "hidden-exit"]) {
-      const task = await ended(name, body);
-      expect(task).toMatchObject({
-        status: "failed",
-        error: `invalid-input: ${reason}`,
-      });
-      expect(task.attempt).toBe(1);
-    }
-    expect(JSON.stringify(log)).not.toMatch(/\bs is \d/);
-  });
+  ])(
+    "the task %j fails on its first attempt, without leaking the circuit's log output",
+    async (body, reason) => {
+      for (const name of ["mul", "with-run", "hidden-exit"]) {
+        const task = await ended(name, body);
+        expect(task).toMatchObject({
+          status: "failed",
+          error: `invalid-input: ${reason}`,
+        });
+        expect(task.attempt).toBe(1);
+      }
+      expect(JSON.stringify(log)).not.toMatch(/\bs is \d/);
+    },
+  );
 
-  test("can't fail a task if its real .dat file shows that it was built for a different key", async () => {
+  test("a calculator can't fail a task if its .dat file shows that it was built for a different key", async () => {
     for (const name of ["mul", "shapes"] as const) {
       const { witness_size } = await readProvingKey(circuitFiles(name).zkey);
       expect(await witnessSizeOf([at(`${name}_cpp/${name}`)])).toBe(witness_size);
@@ -254,7 +257,7 @@ describe.skipIf(!canBuild)("a witness command", () => {
     );
   });
 
-  test("proves sealed tasks, and withholds the reason when one fails", async () => {
+  test("sealed tasks are proved, and their failure reasons are withheld", async () => {
     const sealed = async (s: number) =>
       ended("mul", await seal("mul", { input: { p: 2, s } }, { recipient, public: ["p"] }));
     expect(await sealed(5)).toMatchObject({ status: "completed", public_inputs: ["10", "2"] });
@@ -264,7 +267,7 @@ describe.skipIf(!canBuild)("a witness command", () => {
   });
 
   test.each(["cancellation", "time limit"])(
-    "is stopped by a %s, and leaves no files behind",
+    "a %s stops the calculator and removes its files",
     async (cause) => {
       // The limit must be long enough for the command to start, even on a busy machine.
       const limit = cause === "time limit" ? { max_runtime_ms: 10_000, max_attempts: 1 } : {};
@@ -295,7 +298,7 @@ describe.skipIf(!canBuild)("a witness command", () => {
   });
 
   test.each(["mul", "with-run"])(
-    "pool --try shows the command of %s, and verifies the proof",
+    "pool --try %s prints the witness command and verifies the proof",
     async (name) => {
       expect((await tryEntry(name)).output).toMatch(/^\$ '.*mul_cpp\/mul' .*s is 3.*The proof is valid/ms);
     },

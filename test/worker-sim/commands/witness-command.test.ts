@@ -45,7 +45,7 @@ function calculate(job: Partial<ThreadJob>): Promise<string> {
   });
 }
 
-test("a witness command receives reduced decimal strings at full precision", async () => {
+test("a witness command receives its inputs as exact decimal strings, reduced modulo the field order", async () => {
   writeFileSync(at("input.json"), '{"s":9007199254740993}');
   await calculate({ input: { p: [true, "-3", "0x10"] }, task_files: { input: at("input.json") } });
   expect(JSON.parse(readFileSync(at("seen"), "utf8"))).toEqual({

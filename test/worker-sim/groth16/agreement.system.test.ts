@@ -29,9 +29,10 @@ test.each(keys)(
   600_000,
 );
 
-// snarkjs would be too slow here, so we verify the proof instead. With this synthetic key, only a correct
-// proof is valid, and the key generator uses independent arithmetic.
-test("proves with a synthetic key that has more long scalars than a sparse MSM copies at a time", async () => {
+// Comparing with snarkjs would be too slow for this key, so we verify the proof instead. That is a meaningful
+// check: the synthetic key accepts only correct proofs, and its generator doesn't share the prover's
+// arithmetic.
+test("the proof is valid when a sparse MSM has to copy its full-size scalars in several batches", async () => {
   const directory = mkdtempSync(join(tmpdir(), "troika-agreement-"));
   onTestFinished(() => rmSync(directory, { recursive: true }));
   const prefix = join(directory, "key");
@@ -50,8 +51,8 @@ test("proves with a synthetic key that has more long scalars than a sparse MSM c
 test("more than 4 GiB of terms reach a helper thread intact", async () => {
   const { zkey } = circuitFiles("bits");
   const key = await loadKey(zkey, await readProvingKey(zkey));
-  // The padding consists of terms for signal 0, which the prover skips when that signal is 0. It is never
-  // written to, so it uses no physical memory.
+  // Pad the key with zeroed terms. They all refer to signal 0, which we set to zero so that the prover skips
+  // them. Nothing writes to the padding, so it uses no physical memory.
   const paddingBytes = 44 * Math.ceil(2 ** 32 / 44);
   const terms = new SharedArrayBuffer(paddingBytes + key.terms.byteLength);
   new Uint8Array(terms, paddingBytes).set(new Uint8Array(key.terms));
@@ -65,8 +66,8 @@ test("more than 4 GiB of terms reach a helper thread intact", async () => {
   expect(await unblindedProof({ ...key, terms }, witness, 2)).toBe(expected);
 }, 600_000);
 
-// Use a child process, because V8 flags are process-wide. AVX2 needs the optimizing compiler, which without
-// --no-liftoff would kick in too late for a single proof.
+// Use a child process, because V8 flags are process-wide. Only V8's optimizing compiler emits AVX2, and it
+// would normally kick in too late for a single proof, so we force it with --no-liftoff.
 test.each(["with", "without"])(
   "proofs match snarkjs on 1, 2, 3 and 16 threads, %s AVX2",
   async (mode) => {

@@ -41,7 +41,7 @@ test.each([
   ["at infinity", [0]],
 ])("proofs match snarkjs for a key whose points are %s", (_, signs) => {
   const zkey = changedKey(circuitFiles("shapes").zkey, (section) => {
-    // These are alpha and beta.
+    // Use the header's alpha (in G1) and beta (in G2) as valid points to fill the key with.
     const [g1, g2] = [section("header").subarray(84, 148), section("header").subarray(212, 340)];
     for (const name of ["A", "B", "C", "H"] as const) {
       const [points, point] = [section(name), name === "B" ? g2 : g1];
@@ -104,7 +104,7 @@ test("a single bucket correctly accumulates several batches of points", () => {
   expect({ x, y }).toEqual(BASE.multiply(5_000n).toAffine());
 });
 
-test("an MSM reads negative scalars with windows of every width", async () => {
+test("an MSM handles negative scalars at every window width", async () => {
   await mclReady;
   const { Point } = bn254.G1;
   const values = [-1n, -(2n ** 40n) - 3n, -(bn254.fields.Fr.ORDER - 5n), 7n];

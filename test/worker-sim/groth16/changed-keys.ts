@@ -14,7 +14,7 @@ export function changedKey(zkey: string, change: (section: SectionOf) => unknown
   return changedSections(zkey, GROTH16_SECTION, change);
 }
 
-/** Like `changedKey`, for a key whose sections have these ids. */
+/** Like `changedKey`, but for any key format. `ids` maps section names to their IDs in the file. */
 export function changedSections<Name extends string>(
   zkey: string,
   ids: Readonly<Record<Name, number>>,

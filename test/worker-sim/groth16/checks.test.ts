@@ -17,7 +17,7 @@ afterAll(() => threads.close());
 const files = circuitFiles("mul");
 const job = { circuit: "mul", task_id: "task", input: CIRCUITS.mul.input, files };
 
-test("two proofs of one input are valid, and differ in all three points", async () => {
+test("two proofs of the same input are both valid, and differ in all three points", async () => {
   const verify = keyVerifier(groth16, recorded("mul").verifying_key);
   const points = new Set<string>();
   for (const made of [await threads.run(job), await threads.run(job)]) {
@@ -29,7 +29,7 @@ test("two proofs of one input are valid, and differ in all three points", async 
   expect([points.size, faults]).toEqual([6, []]);
 });
 
-test("an unsatisfying witness fails as no-proof, leaks no values, and isn't blamed on the prover", async () => {
+test("an invalid witness fails as no-proof, with an error that doesn't reveal witness values", async () => {
   const error = await threads
     .run({ ...job, task_id: "wrong", files: { ...files, wasm: circuitFiles("mul2").wasm } })
     .catch((e) => e);
@@ -56,9 +56,10 @@ test("a loaded key is evicted before snarkjs runs if there is no spare memory", 
   await expect(run(files.wasm)).rejects.toMatchObject({ code: "key-mismatch" });
 });
 
-test("after the built-in prover fails once, the key is always proved with snarkjs", async () => {
+test("after the built-in prover fails with a key, all later proofs with that key use snarkjs", async () => {
   onTestFinished(() => void faults.splice(0));
-  // The loaded key is missing the private signal's point, which has no effect as long as that signal is 0.
+  // Cache a broken key, in which the private signal's point is zeroed. The first proof still succeeds,
+  // because that signal is 0.
   const zkey = changedKey(files.zkey, (section) => section("C").fill(0));
   const run = (s: number) =>
     threads.run({ ...job, task_id: "fault", input: { p: 2, s }, files: { ...files, zkey } });

@@ -1,6 +1,7 @@
-// Checks that derived points produce the same unblinded proofs as the key's own points. This holds for any
-// points, any constraints and any witness whose signal 0 is 1, so we build synthetic keys from a real key's
-// points. switches.test.ts covers valid proofs.
+// Checks that a key's derived points (see derivation.ts) produce the same unblinded proofs as its original
+// points. This holds for any points, any constraints and any witness whose signal 0 is 1, so we can use
+// synthetic keys assembled from a real key's points. Their proofs don't verify, but switches.test.ts tests
+// with a real key.
 
 import { bn254 } from "@noble/curves/bn254.js";
 import { bytesToNumberLE, numberToBytesLE } from "@noble/curves/utils.js";
@@ -153,20 +154,23 @@ const SHAPES = [
   [64, 1],
 ] as const;
 
-test.each(Object.entries(ROWS))("both methods give the same proof for %s", async (name, row) => {
-  const random = seeded(name.length);
-  for (const [domain, used] of SHAPES) await expectSameProofs(random, keyOf(random, domain, used, row));
-});
+test.each(Object.entries(ROWS))(
+  "derived and original points give the same proof for constraints with %s",
+  async (name, row) => {
+    const random = seeded(name.length);
+    for (const [domain, used] of SHAPES) await expectSameProofs(random, keyOf(random, domain, used, row));
+  },
+);
 
 test.each(Object.entries(POINTS))(
-  "both methods give the same proof if the points are %s",
+  "derived and original points give the same proof if the key's H points are %s",
   async (name, pointOf) => {
     const random = seeded(name.length);
     await expectSameProofs(random, keyOf(random, 32, 32, ROWS["checks of bits"], pointOf));
   },
 );
 
-test("helper threads and precomputations give the same proof for a domain of several chunks", async () => {
+test("derived points give the same proof with helper threads or precomputation, in a multi-chunk domain", async () => {
   const random = seeded(1);
   const mixed: Row = (random) => random.pick(Object.values(ROWS).slice(0, 3))(random);
   const key = keyOf(random, 1_024, 700, mixed);
@@ -178,7 +182,7 @@ test("helper threads and precomputations give the same proof for a domain of sev
   expect(await unblindedProof(withPrecomputations(derived), witness, 1)).toBe(expected);
 }, 120_000);
 
-test("both methods count zero rows and small negative products as (almost) free", () => {
+test("zero rows and small negative products add almost nothing to the estimated MSM size", () => {
   const random = seeded(2);
   const witness = witnessOf(random, WITNESSES.zeros);
   const checks = keyOf(random, 64, 40, ROWS["checks of bits"]);

@@ -1,5 +1,5 @@
-// Preloaded into a pool to inject an arithmetic bug that the self-test misses. In the pool's threads, it
-// turns one subtraction in the generated WebAssembly into an addition.
+// This module is preloaded into a pool to inject an arithmetic bug that the prover's self-test doesn't catch.
+// In the pool's worker threads, it turns one subtraction in the generated WebAssembly into an addition.
 import { isMainThread } from "node:worker_threads";
 
 const SUBTRACT = Buffer.from([0xfd, 0xf1, 0x01]);

@@ -32,57 +32,64 @@ const SHAPES: [string, [weights: number[], sign?: -1][], subtrahends: number[]][
 describe.each([
   ["Fp", bn254.fields.Fp],
   ["Fr", bn254.fields.Fr],
-])("in %s", (_, { ORDER: p }) => {
-  test.each(SHAPES)("%s gives the right residue, with weight 1", (_, terms, subtrahendWeights) => {
-    const random = seeded(1);
-    const field = new Field(p);
-    const weights = new Map<number, number>();
-    const vector = (weight: number) => {
-      const address = field.reserve();
-      weights.set(address, weight);
-      return address;
-    };
-    const products = terms.map(([factors, sign]) => {
-      const [a = 0, b = a] = factors.map(vector);
-      return (sign ? [a, b, sign] : [a, b]) satisfies Product as [number, number, -1?];
-    });
-    const subtrahends = subtrahendWeights.map(vector);
-    const total = products.reduce((sum, [a, b]) => sum + (weights.get(a) ?? 0) * (weights.get(b) ?? 0), 0);
-    expect(total).toBeLessThanOrEqual(WEIGHT_MAX);
-    const out = field.reserve();
-    field.generator.define("run", () => field.multiply(out, products, subtrahends));
-    const { doubles, routine } = field.instantiate(0);
+])("arithmetic in %s", (_, { ORDER: p }) => {
+  test.each(SHAPES)(
+    "multiplication is correct and its result stays within bounds for %s",
+    (_, terms, subtrahendWeights) => {
+      const random = seeded(1);
+      const field = new Field(p);
+      const weights = new Map<number, number>();
+      const vector = (weight: number) => {
+        const address = field.reserve();
+        weights.set(address, weight);
+        return address;
+      };
+      const products = terms.map(([factors, sign]) => {
+        const [a = 0, b = a] = factors.map(vector);
+        return (sign ? [a, b, sign] : [a, b]) satisfies Product as [number, number, -1?];
+      });
+      const subtrahends = subtrahendWeights.map(vector);
+      const total = products.reduce((sum, [a, b]) => sum + (weights.get(a) ?? 0) * (weights.get(b) ?? 0), 0);
+      expect(total).toBeLessThanOrEqual(WEIGHT_MAX);
+      const out = field.reserve();
+      field.generator.define("run", () => field.multiply(out, products, subtrahends));
+      const { doubles, routine } = field.instantiate(0);
 
-    for (const round of range(100)) {
-      for (const [address, weight] of weights) {
-        // Lane 0 is the worst case: each number's limbs are maximal and share a sign, so nothing in a column
-        // cancels.
-        const common = random.pick([1, -1]);
-        for (const lane of range(4)) {
-          for (const i of range(6)) {
-            const largest = i === 5 ? Number((2n * BigInt(weight) * p) >> 220n) - weight : weight * LIMB_MAX;
-            const sign = lane < 2 ? common : random.pick([1, -1]);
-            const less =
-              lane === 0
-                ? round % 2
-                : lane < 3
-                  ? random.below(2 ** 20)
-                  : Number(random.bigBelow(BigInt(largest)));
-            doubles[laneAt(address, lane) + 4 * i] = sign * (largest - less);
+      for (const round of range(100)) {
+        for (const [address, weight] of weights) {
+          // SIMD lane 0 holds the worst case for overflow. All limbs of a number have the maximum magnitude and
+          // the same sign, so the partial products add up without canceling.
+          const common = random.pick([1, -1]);
+          for (const lane of range(4)) {
+            for (const i of range(6)) {
+              const largest =
+                i === 5 ? Number((2n * BigInt(weight) * p) >> 220n) - weight : weight * LIMB_MAX;
+              const sign = lane < 2 ? common : random.pick([1, -1]);
+              const less =
+                lane === 0
+                  ? round % 2
+                  : lane < 3
+                    ? random.below(2 ** 20)
+                    : Number(random.bigBelow(BigInt(largest)));
+              doubles[laneAt(address, lane) + 4 * i] = sign * (largest - less);
+            }
           }
         }
+        routine("run")();
+        for (const lane of range(4)) {
+          const value = (address: number) => valueOfLimbs(limbsIn(doubles, address, lane));
+          const sum = products.reduce(
+            (all, [a, b, sign = 1]) => all + BigInt(sign) * value(a) * value(b),
+            0n,
+          );
+          const taken = subtrahends.reduce((all, address) => all + value(address), 0n);
+          expect(((value(out) + taken) * R - sum) % p).toBe(0n);
+          expect(Math.max(...limbsIn(doubles, out, lane).map(Math.abs))).toBeLessThanOrEqual(LIMB_MAX);
+          expect(100n * size(value(out))).toBeLessThan((subtrahends.length === 0 ? 77n : 128n) * p);
+        }
       }
-      routine("run")();
-      for (const lane of range(4)) {
-        const value = (address: number) => valueOfLimbs(limbsIn(doubles, address, lane));
-        const sum = products.reduce((all, [a, b, sign = 1]) => all + BigInt(sign) * value(a) * value(b), 0n);
-        const taken = subtrahends.reduce((all, address) => all + value(address), 0n);
-        expect(((value(out) + taken) * R - sum) % p).toBe(0n);
-        expect(Math.max(...limbsIn(doubles, out, lane).map(Math.abs))).toBeLessThanOrEqual(LIMB_MAX);
-        expect(100n * size(value(out))).toBeLessThan((subtrahends.length === 0 ? 77n : 128n) * p);
-      }
-    }
-  });
+    },
+  );
 
   test("any 256-bit value reduces to its residue, and multiples of p reduce to all-zero limbs", () => {
     const random = seeded(2);

@@ -1,5 +1,5 @@
-// Tests how helper threads are shared between proofs. The proofs are paused at their first part, so that no
-// test depends on thread timing.
+// Tests how helper threads are shared between proofs. A proof's work is split into parts, and the tests pause
+// each proof by holding back its first part, so that they don't depend on thread timing.
 
 import { once } from "node:events";
 import { Worker } from "node:worker_threads";
@@ -60,7 +60,7 @@ test("a running proof takes over the core of a job that finishes", async () => {
   const helpers = helpersFor(2);
   const other = helpers.begin();
   const proof = startPausedProof(helpers, key, first, 2);
-  // The offer arrives in the next turn of the event loop.
+  // Let the proof's request for helpers arrive, which happens in the next turn of the event loop.
   for (let turn = 0; turn < 2; turn++) await new Promise(setImmediate);
   expect(workers.size).toBe(0);
   await other.end();
@@ -70,7 +70,7 @@ test("a running proof takes over the core of a job that finishes", async () => {
   expect(proof.finish()).toBe(expected[0]);
 });
 
-test("a helper gives its core to a new job after its current part", async () => {
+test("a helper thread finishes its current part and then yields its core to a new job", async () => {
   const helpers = helpersFor(2);
   const proof = startPausedProof(helpers, key, first, 2);
   await proof.joinedBy(1);
@@ -95,7 +95,7 @@ test("canceling a proof terminates only its own helpers, and other proofs remain
   expect(other.finish()).toBe(expected[1]);
 });
 
-test("if a helper dies, its proof fails instead of waiting for the lost part", async () => {
+test("a proof fails instead of hanging when one of its helper threads dies", async () => {
   const proof = startPausedProof(helpersFor(2), key, first, 2);
   await proof.joinedBy(1);
   await Promise.all(Array.from(workers, (worker) => worker.terminate()));
@@ -113,7 +113,7 @@ test("a proof that has lost a helper is computed again without helpers", () => {
   expect(offer).toHaveBeenCalledOnce();
 });
 
-test("a part waits until another thread has finished the stage before it", async () => {
+test("a stage doesn't start until another thread has finished the previous stage", async () => {
   const written = sharedArray(Int32Array, 1);
   const seen: unknown[] = [];
   const stages = [
@@ -135,7 +135,7 @@ test("a part waits until another thread has finished the stage before it", async
   expect(seen).toEqual([7]);
 });
 
-test("a proof offers its work once if a core is idle, and never in a full pool", () => {
+test("a proof requests helper threads once if a core is idle, and not at all if every core is busy", () => {
   const offersWith = (cores: number) => {
     const offers: Work[] = [];
     computeMsms(key, first, { cores: () => cores, offer: (work) => offers.push(work) });
@@ -171,7 +171,8 @@ test("data that one witness leaves in a thread's memory doesn't affect the next 
   await unblindedProof(key, first, 1);
   const afterFirst = memories.map((doubles) => doubles.slice());
   await unblindedProof(key, second, 1);
-  // Each number that depends on the witness becomes NaN, which would spread to any result that used it.
+  // Overwrite every value that differs between the two witnesses with NaN. If the next proof read any of
+  // them, the NaN would propagate to its result.
   let poisoned = 0;
   for (const [m, doubles] of memories.entries()) {
     for (let i = 0; i < doubles.length; i++) {

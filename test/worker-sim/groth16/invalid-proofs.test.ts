@@ -17,7 +17,7 @@ import { directory } from "./changed-keys.ts";
 const threads = startThreads(1, 1);
 afterAll(() => threads.close());
 
-test.each(SCHEMES)("$protocol on $curve proves 6 = 2·3, and gives no proof of 7 = 2·3", async (scheme) => {
+test.each(SCHEMES)("$protocol on $curve proves 6 = 2·3, but returns no proof for 7 = 2·3", async (scheme) => {
   const files = circuitFiles("mul", scheme);
   const job = { circuit: "mul", task_id: crypto.randomUUID(), input: CIRCUITS.mul.input, files };
   expect(await threads.run(job)).toMatchObject({ type: "proved", public_inputs: ["6", "2"] });
@@ -32,7 +32,7 @@ test.each(SCHEMES)("$protocol on $curve proves 6 = 2·3, and gives no proof of 7
   });
 });
 
-test("snarkjs confirms the failure of each task once, and an interrupted confirmation does not count", async () => {
+test("a failed proof is double-checked with snarkjs only once per task, unless that check is interrupted", async () => {
   const files = circuitFiles("mul");
   const content = emptyWitness(await readProvingKey(files.zkey));
   for (const [i, value] of [1, 6, 2, 4].entries()) content[WITNESS_HEAD_BYTES + i * ELEMENT_BYTES] = value;

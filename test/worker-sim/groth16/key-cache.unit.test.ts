@@ -27,7 +27,10 @@ function open(spareBytes: number) {
     keys.end(use);
     return wasRead ? undefined : (key as typeof loaded);
   }
-  /** Proves with each key (one letter per path), and returns the letters of the cache hits. */
+  /**
+   * Simulates one proof per letter of `paths`, using the letter as the key's path. Returns the letters that
+   * were cache hits.
+   */
   async function hits(paths: string): Promise<string> {
     let found = "";
     for (const path of paths) if (await prove(path)) found += path;
@@ -51,7 +54,7 @@ test("a key stays loaded after a canceled proof, and after a snarkjs proof if me
   expect(await prove("a")).toBe(loaded);
 });
 
-test("proofs that start together share one load, which another takes over if the first is cancelled", async () => {
+test("concurrent proofs load their shared key once, and a waiting proof restarts the load if it is canceled", async () => {
   const { keys } = open(0);
   const reads: PromiseWithResolvers<typeof loaded>[] = [];
   function read() {
@@ -80,7 +83,7 @@ test("a key that is in use isn't loaded a second time after its circuit is retir
   expect(await prove("a")).toBe(loaded);
 });
 
-test("precomputation runs in the background, only for MSMs that benefit, and is evicted when memory is low", async () => {
+test("a heavily used MSM gets precomputed points, which are evicted when memory is low", async () => {
   const { keys, memory, prove } = open(Infinity);
   for (let proof = 0; proof < 200; proof++)
     expect((await prove("a"))?.bases.H.precomputation).toBeUndefined();
@@ -91,12 +94,13 @@ test("precomputation runs in the background, only for MSMs that benefit, and is 
   await keys.load(running, expect.unreachable);
   await prove("idle");
   memory.spare_bytes = 2 * KEY_BYTES;
-  // The precomputation's memory is free only once no proof reads it.
+  // The next proof has to wait, because the precomputed points can't be freed while the running proof still
+  // uses them.
   const next = prove("a");
   expect(await Promise.race([next, setImmediate("waits")])).toBe("waits");
   keys.end(running);
   const key = await next;
   expect([key?.terms === loaded.terms, key?.bases.H.precomputation]).toEqual([true, undefined]);
-  // Without the precomputation, the idle key fits.
+  // Evicting the precomputed points freed enough memory, so the idle key is still cached.
   expect((await prove("idle")) === loaded).toBe(true);
 });

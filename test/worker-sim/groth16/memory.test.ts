@@ -38,14 +38,14 @@ test("a mix of keys, wrong witnesses and cancellations finishes without exceedin
   const kinds = await Promise.all(
     KINDS.map(async (kind) => {
       const { demand } = await estimateOf(kind.files, BUILT_IN);
-      // A fallback's fixed overhead would dwarf these tiny keys, so use the ratio that a large key would
-      // have.
+      // Override the memory estimate for the snarkjs fallback, whose fixed overhead would dwarf these tiny
+      // keys. Twice the built-in prover's memory is realistic for a large key.
       const fallbackBytes = 2 * needed([demand]);
       const builtIn = { ...(demand.built_in ?? expect.unreachable()), fallback_bytes: fallbackBytes };
       return { ...kind, demand: { ...demand, built_in: builtIn } };
     }),
   );
-  // The limit fits the largest proof together with one small proof, but not two.
+  // Choose a limit that lets the largest proof run alongside one small proof, but not alongside two.
   const sizes = kinds.map(({ demand }) => needed([demand]));
   const limit = Math.max(...sizes) + 1.5 * Math.min(...sizes);
   const machine = new Machine({ memory_gb: limit / 1e9 });

@@ -50,8 +50,8 @@ test("a proof whose helpers can't start does all the work itself", async () => {
   const { link, end } = new Helpers(2).begin();
   onTestFinished(end);
   const help = helpThrough(link);
-  // Offer the work up front, because this is also the main thread, which must see the offer while parts
-  // remain.
+  // Request helpers before starting the proof. In this test, the proof blocks the main thread, which would
+  // otherwise see the request only after all the work is done.
   help.offer(createWork(loaded, witness, msmSizesOf(loaded, witness), 2));
   await expect.poll(() => vi.mocked(Worker).mock.calls.length, { timeout: 60_000 }).toBeGreaterThan(0);
   const { msms } = computeMsms(loaded, witness, help);

@@ -40,8 +40,8 @@ export function withPrecomputations(key: Groth16Key): Groth16Key {
 }
 
 /**
- * Begins a proof whose first part is held back. Each helper that joins then claims a part of a later stage,
- * and waits.
+ * Starts a proof, but holds back its first part until `release` is called. Later stages depend on that part,
+ * so each helper thread that joins ends up claiming a later part and blocking on it.
  */
 export function startPausedProof(helpers: Helpers, key: Groth16Key, witness: Uint32Array, threads: number) {
   const work: Work = { ...createWork(key, witness, msmSizesOf(key, witness), threads), threads_max: threads };

@@ -67,7 +67,7 @@ const { circuitMaker } = await import("../plonk/circuits.ts");
 const { derive } = await import("../../../worker-sim/prover/groth16/derivation.ts");
 const { loadKey } = await import("../../../worker-sim/prover/groth16/key.ts");
 await startSnarkjs();
-/** This PLONK circuit is large enough for helpers. */
+/** A PLONK circuit that is large enough to use helper threads. */
 const helped = await circuitMaker(directory, 8)({ gates: 256, publics: 2, sums: [40] }, Number(flags.seed));
 const switching = circuitFiles("bits").zkey;
 const derived = derive(await loadKey(switching, await readProvingKey(switching)));

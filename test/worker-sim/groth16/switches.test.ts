@@ -39,7 +39,10 @@ const counted = computeMsms(key, witness);
 const msmSizes = Object.entries(counted.msm_sizes);
 const costs = derivationCosts(key);
 const { on_coset, on_domain } = proofAdditions(key, msmSizes, counted.domain_sizes);
-/** The number of proofs whose savings equal the cost of the derivation, excluding thread startup. */
+/**
+ * How many proofs it takes for the time saved by derived points to pay for deriving them, ignoring thread
+ * startup.
+ */
 const BREAK_EVEN = Math.floor(costs.derive.additions / (on_coset - on_domain));
 const KEY_BYTES = [
   key.terms,
@@ -89,14 +92,14 @@ function threadStarts(): () => number {
 }
 
 /**
- * Resolves when the next thread to start has exited. A derivation has the lowest priority, so a busy machine
- * can delay it for minutes.
+ * Waits for the next new thread to exit. This can take minutes on a busy machine, because a derivation thread
+ * runs at the lowest priority.
  */
 function nextThreadExit(): Promise<unknown> {
   return new Promise((resolve) => process.once("worker", (thread) => thread.once("exit", resolve)));
 }
 
-test("points are derived once their savings reach their cost, and the next pool reads them from the disk", async () => {
+test("points are derived once a key is used enough to justify it, and a later pool reads them from disk", async () => {
   const disk = storeIn(directory);
   const { prove, switches, file } = open(disk);
   const [starts, exit] = [threadStarts(), nextThreadExit()];
@@ -115,7 +118,7 @@ test("points are derived once their savings reach their cost, and the next pool 
   expect([switches, next.switches, starts()]).toEqual([["derived"], ["cached"], 1]);
 }, 600_000);
 
-test("a key that would gain less than a tenth never switches, and one that stops gaining switches back", async () => {
+test("a key switches to derived points only if they save at least 10%, and switches back when they stop helping", async () => {
   const { prove, switches } = open(withFile());
   let U = 0;
   while (proofAdditions(key, msmSizes, { U, Q: U }).on_domain < 0.92 * on_coset) U++;
@@ -127,7 +130,7 @@ test("a key that would gain less than a tenth never switches, and one that stops
   expect(await prove(0)).toBe(false);
 });
 
-test("multiples are freed if their derived points were evicted while they were being precomputed", async () => {
+test("a precomputation is freed if its derived points are evicted before it finishes", async () => {
   const { keys, prove } = open(withFile());
   await expect.poll(() => prove(), SLOW).toBe(true);
   const exit = nextThreadExit();
@@ -146,7 +149,8 @@ test("multiples are freed if their derived points were evicted while they were b
 test("derived points are evicted before their key, and are later reloaded from disk", async () => {
   const { keys, memory, prove, read, switches } = open(withFile());
   await expect.poll(() => prove(), SLOW).toBe(true);
-  // Half of this is enough for the idle key, but not for its derived points too.
+  // Idle keys may use half of the spare memory. That leaves enough for this key, but not for its derived
+  // points.
   memory.spare_bytes = 2 * KEY_BYTES;
   keys.end(await keys.begin("another"));
   expect(await prove(0)).toBe(false);
@@ -156,7 +160,7 @@ test("derived points are evicted before their key, and are later reloaded from d
   expect(switches).toEqual(["cached", "cached"]);
 });
 
-test("a key whose points keep being evicted waits longer and longer before it reads them again", async () => {
+test("reloading derived points backs off exponentially if they keep being evicted", async () => {
   const { keys, memory, prove } = open(withFile());
   for (const patience of [1, 4, 16, 64]) {
     await prove(Math.ceil((patience * costs.read.additions) / (on_coset - on_domain)) - 1);
@@ -170,7 +174,7 @@ test("a key whose points keep being evicted waits longer and longer before it re
   }
 });
 
-test("the backoff for reloading points shrinks again while the key uses them", async () => {
+test("the reload backoff shrinks again while the derived points are in use", async () => {
   const { keys, memory, prove } = open(withFile());
   const proofsPerRead = Math.ceil(costs.read.additions / (on_coset - on_domain));
   for (let evictions = 0; evictions < 6; evictions++) {
@@ -183,7 +187,7 @@ test("the backoff for reloading points shrinks again while the key uses them", a
   }
 }, 60_000);
 
-test("points whose file the cache has deleted are no longer evicted first", async () => {
+test("derived points are no longer the first to be evicted once their file has been deleted", async () => {
   const { keys, memory, prove, file } = open(withFile());
   await expect.poll(() => prove(), SLOW).toBe(true);
   rmSync(file);
@@ -195,7 +199,7 @@ test("points whose file the cache has deleted are no longer evicted first", asyn
 test("points that aren't on disk survive memory pressure that would evict an ordinary idle key", async () => {
   const { keys, memory, prove, read, switches } = open(withFullDisk());
   /**
-   * Briefly reserves all but `spare_bytes` of the memory, as a snarkjs fallback does after a wrong witness.
+   * Briefly reserves all but `spareBytes` of the memory, as a snarkjs fallback does after a wrong witness.
    */
   async function reserveAllBut(spareBytes: number): Promise<void> {
     memory.spare_bytes = spareBytes;
@@ -205,7 +209,8 @@ test("points that aren't on disk survive memory pressure that would evict an ord
   const [starts, exit] = [threadStarts(), nextThreadExit()];
   await prove(2 * BREAK_EVEN);
   await expect.poll(starts, SLOW).toBe(1);
-  // The derivation takes more than half of this.
+  // The running derivation needs more than half of these 100 MB, which exceeds what an ordinary idle key may
+  // use.
   await reserveAllBut(100e6);
   await exit;
   await expect.poll(() => prove(0), SLOW).toBe(true);
@@ -311,14 +316,14 @@ test.each<[string, (content: Buffer) => Uint8Array]>([
   ["no content", () => new Uint8Array()],
   ["a huge count", (content) => content.fill(0xff, 0, 4)],
   ["the points of another key", () => Buffer.concat([...encodeDerived("another", derived).content])],
-])("a file with %s is deleted, and not used", async (_, change) => {
+])("a derived points file with %s is deleted instead of being used", async (_, change) => {
   const { prove, switches, file } = open(withFile());
   changeFile(file, change);
   await expect.poll(() => prove().then(() => existsSync(file)), SLOW).toBe(false);
   expect(switches).toEqual([]);
 });
 
-test("a proof's reservation covers its buffers when using derived points, and the size estimate covers the points", async () => {
+test("the memory estimates cover both the derived points and the proofs that use them", async () => {
   const switched = { ...key, bases: { ...key.bases, ...derived } };
   const { matrix, quotient } = createWork(switched, witness, msmSizesOf(switched, witness), 1);
   const bytes = [matrix, witness, ...Object.values(quotient)].reduce(
@@ -351,14 +356,14 @@ function openThreads(points = derived) {
   return { run, prove, beforeSnarkjs, file: disk.pathOf(zkey) };
 }
 
-test("wrong points cause one retry with the built-in prover, and are then discarded", async () => {
+test("incorrect derived points are discarded, and the proof is retried without falling back to snarkjs", async () => {
   const { prove, beforeSnarkjs, file } = openThreads(withWrongPoints(derived));
   await expect.poll(prove, SLOW).toEqual(["cached", "bad points"]);
   expect(await prove()).toEqual(["cached", "bad points"]);
   expect([existsSync(file), beforeSnarkjs.mock.calls]).toEqual([false, []]);
 }, 120_000);
 
-test("proofs with derived points are valid, and a wrong witness leaves the points alone", async () => {
+test("proofs with derived points are valid, and a wrong witness doesn't cause the points to be discarded", async () => {
   const { run, prove, file } = openThreads();
   await expect.poll(prove, SLOW).toEqual(["cached"]);
   const wrong = changedKey(zkey, () => {});
@@ -392,7 +397,7 @@ function failingWithPoints(fail: () => ThreadResponse, store?: DerivedStore) {
 }
 
 test.each(["prover-crashed", "out-of-memory"] as const)(
-  "%s with derived points neither fails the task nor deletes their file",
+  "the error %s during a proof with derived points doesn't fail the task or delete the points file",
   async (code) => {
     const disk = withFile();
     const proveMany = failingWithPoints(() => {
@@ -405,7 +410,7 @@ test.each(["prover-crashed", "out-of-memory"] as const)(
   },
 );
 
-test("after an allocation failure, the next attempt runs without derived points, even if the retry also failed", async () => {
+test("derived points are dropped after an out-of-memory error, even if retrying without them also failed", async () => {
   let hasPoints = false;
   let hasMemory = true;
   const dispatcher = createDispatcher(
@@ -427,7 +432,7 @@ test("after an allocation failure, the next attempt runs without derived points,
   expect(hasPoints).toBe(false);
 });
 
-test("bad points are not derived twice", async () => {
+test("points aren't derived again after they have produced an invalid proof", async () => {
   const proveMany = failingWithPoints(() => ({ type: "unproved" }));
   const [starts, exit] = [threadStarts(), nextThreadExit()];
   await proveMany(2 * BREAK_EVEN);

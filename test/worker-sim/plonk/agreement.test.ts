@@ -37,8 +37,8 @@ const largeKey = await keyOf(large);
 const largeWitness = await loadWitness(large.witness, largeKey.header.witness_size);
 
 /**
- * Generates a 512-bit number for each blinding factor. A prover that used fewer bits would get different
- * factors.
+ * Generates a random 512-bit number for each blinding factor. If the prover used only some of those bits, it
+ * would compute different factors and fail the comparison with snarkjs.
  */
 function randomNumbers(seed: number): bigint[] {
   const random = seeded(seed);
@@ -88,7 +88,7 @@ test.each<[string, Shape]>([
   expect(JSON.stringify(own)).toBe(JSON.stringify(await snarkjsProof(circuit, numbers)));
 });
 
-test("each proof draws eleven fresh factors, and each factor changes its own commitments", async () => {
+test("each of the eleven random blinding factors affects the commitments that it should", async () => {
   const [key, numbers] = [await keyOf(small), randomNumbers(1)];
   const { proof: first } = await ownProof(key, small, numbers);
   const rounds = [["A", "B", "C"], ["Z"], ["T1", "T2", "T3"]];
@@ -96,7 +96,8 @@ test("each proof draws eleven fresh factors, and each factor changes its own com
   for (const [i, fresh] of randomNumbers(2).entries()) {
     const made = await ownProof(key, small, numbers.with(i, fresh));
     expect(made).toEqual(await snarkjsProof(small, numbers.with(i, fresh)));
-    // All later rounds change too, because their challenges do.
+    // Look only at the first round whose commitments change. All later rounds change too, because their
+    // challenges are derived from the earlier commitments.
     const changed = rounds.map((names) =>
       names.filter((name) => `${made.proof?.[name]}` !== `${first?.[name]}`),
     );
@@ -125,7 +126,7 @@ test.each([1, 2, 16])(
   },
 );
 
-test("a helper thread joins each round that a proof offers, and computes the same points", async () => {
+test("a helper thread computes the same commitments as the proving thread, in every round", async () => {
   const offers: CommitmentWork[] = [];
   await proveLarge(largeKey, 2, (work) => offers.push(work));
   expect(offers.length).toBeGreaterThan(1);
@@ -143,7 +144,7 @@ test("a helper thread joins each round that a proof offers, and computes the sam
   }
 });
 
-test("a round that has lost a helper is computed again, with the same factors", async () => {
+test("a round is recomputed with the same blinding factors if its helper thread dies", async () => {
   const offer = vi.fn((work: CommitmentWork) => abandon(work.progress));
   expect(await proveLarge(largeKey, 2, offer)).toEqual(expected);
   expect(offer).toHaveBeenCalled();
@@ -166,7 +167,8 @@ test("a key is stored entirely in shared memory, and proofs never write to it", 
 test("data that one proof leaves in a thread's memory doesn't affect the next", async () => {
   const { doubles, first_register, fft } = workspace();
   await proveLarge(largeKey);
-  // NaN would spread to any result that used it.
+  // Fill the scratch memory with NaN. If the next proof read any stale value, the NaN would propagate to its
+  // result.
   doubles.fill(Number.NaN, first_register / 8, fft.power / 8 + 24);
   expect(await proveLarge(largeKey)).toEqual(expected);
 });

@@ -64,7 +64,7 @@ function withWrongWitness({ job, witness }: Circuit): ThreadJob {
   return { ...job, task_files: { witness: `${witness}.wrong` } };
 }
 
-test("two proofs of one witness have no number in common", async () => {
+test("two proofs of the same witness have no coordinate or evaluation in common", async () => {
   const numbers: string[] = [];
   for (let i = 0; i < 2; i++) {
     const made = await threads.run(small.job, undefined, noSnarkjs);
@@ -86,7 +86,7 @@ test("a wrong witness fails as no-proof, leaks no values, and is confirmed by sn
   expect([beforeSnarkjs.mock.calls.length, faults]).toEqual([1, []]);
 });
 
-test("the gate check accepts a valid witness and rejects an invalid one, for a key that takes several reads", async () => {
+test("the gate check distinguishes valid from invalid witnesses when the key is read in several chunks", async () => {
   const check = async ({ task_files }: ThreadJob) =>
     violatedGates(
       large.zkey,
@@ -117,7 +117,8 @@ test("a wrong witness is blamed on the task even with no public signals, where s
 
 test("a bug in the built-in prover isn't blamed on the task, even with no public signals", async () => {
   const circuit = await make({ gates: 40, publics: 0, sums: [4, 9] }, 6);
-  // Swap two coefficients that the built-in prover reads. The key's evaluations at the gates remain correct.
+  // Simulate a prover bug by swapping two coefficients that the built-in prover reads. The key's evaluations
+  // at the gates are unchanged, so the witness still passes the gate check.
   const zkey = changedSections(circuit.zkey, PLONK_SECTION, (section) => swap(section("Ql"), 0, 32));
   const job = { ...circuit.job, files: { zkey } };
   for (let attempt = 0; attempt < 2; attempt++)
@@ -133,7 +134,7 @@ test.skipIf(process.platform !== "linux")("snarkjs leaves no file open after a w
   expect(paths.filter((path) => path.includes(circuit.job.circuit))).toEqual([]);
 });
 
-test("a failure of the built-in prover is counted, and the key is proved with snarkjs from then on", async () => {
+test("a built-in prover failure is reported, and later proofs with that key use snarkjs", async () => {
   onTestFinished(() => void faults.splice(0));
   // The built-in prover loads a key with two swapped coefficients, which we repair before snarkjs reads it.
   const zkey = changed((section) => swap(section("Ql"), 0, 32));
@@ -203,7 +204,7 @@ test.each<[string, (section: SectionOf) => unknown, string]>([
   });
 });
 
-/** Returns a sparse file with the sizes of a key for this many gates. */
+/** Creates a sparse key file whose sections are sized for `domain` gates, and returns its path. */
 function keyOfSize(domain: number): string {
   const zkey = changed((section) => section("header").writeUInt32LE(domain, HEADER.domain));
   const { Qm, Ql, Qr, Qo, Qc, sigma, lagrange, powers } = PLONK_SECTION;
@@ -247,7 +248,7 @@ async function withAllocations<Result>(run: () => Result): Promise<[Awaited<Resu
 
 const ALONE = { cores: () => 1, offer() {} };
 
-test("the reservation covers all arrays of a key and a proof, even if no garbage is collected", async () => {
+test("the memory reservation covers everything that key loading and proving allocate", async () => {
   const { zkey, witness } = await circuitMaker(directory, 12)({ gates: 4_096, publics: 1, sums: [4_000] }, 4);
   const header = await readProvingKey(zkey);
   const { demand } = await estimateOf({ zkey }, BUILT_IN);
@@ -260,7 +261,7 @@ test("the reservation covers all arrays of a key and a proof, even if no garbage
   expect(loadBytes).toBeLessThanOrEqual(demand.bytes + (demand.built_in?.key_bytes ?? 0));
 });
 
-test("a key's points are precomputed after some proofs, and the key counts against the spare memory", async () => {
+test("a frequently used PLONK key gets precomputed points, and is evicted when memory is low", async () => {
   const key = await loadPlonkKey(large.zkey, await readProvingKey(large.zkey));
   const { msm_sizes } = proveUnchecked(key, await loadWitness(large.witness, key.header.witness_size), ALONE);
   let spareBytes = Infinity;
@@ -276,7 +277,8 @@ test("a key's points are precomputed after some proofs, and the key counts again
   for (let proof = 0; proof < 20; proof++) keys.count("key", msm_sizes);
   await expect.poll(() => use(), { timeout: 60_000 }).toBeDefined();
 
-  // Idle keys get half of the spare memory.
+  // Idle keys may use only half of the spare memory, so with 1.8 times its size to spare, this key must be
+  // evicted.
   const keyBytes = (await estimateOf({ zkey: large.zkey }, BUILT_IN)).demand.built_in?.key_bytes ?? 0;
   spareBytes = 1.8 * keyBytes;
   await use();

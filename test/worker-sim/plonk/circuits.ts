@@ -97,8 +97,8 @@ export const HEADER = { signals: 72, publics: 76, domain: 80, additions: 84, gat
 const HEADER_SECTION_BYTES = HEADER.Qm + 8 * 64 + 128;
 
 /**
- * Makes the first signals of a key public. snarkjs can verify proofs for the result, but cannot prove with
- * it.
+ * Patches a key so that its first `publics` signals are public. snarkjs can verify proofs with the patched
+ * key, but can't generate them.
  */
 function declarePublic(zkey: string, publics: number): void {
   const content = readFileSync(zkey);

@@ -15,8 +15,8 @@ import type { Random } from "../../proofs/random.ts";
 const PACKAGES = join(import.meta.dirname, "../../../node_modules");
 
 /**
- * Returns a program's calculator, whose witness contains every signal. It may include files from
- * `circomlib/`.
+ * Compiles a circom program, and returns its wasm witness calculator. Optimizations are off, so the witness
+ * contains every signal. The source may include files from `circomlib/`.
  */
 export function compileCircom(source: string, compiler = join(PACKAGES, "circom2/cli.js")): Buffer {
   // circom runs in WASI, and can open only files below its working directory.
@@ -25,7 +25,8 @@ export function compileCircom(source: string, compiler = join(PACKAGES, "circom2
     writeFileSync(join(cwd, "main.circom"), source);
     if (source.includes("circomlib/"))
       cpSync(join(PACKAGES, "circomlib/circuits"), join(cwd, "circomlib"), { recursive: true });
-    // For programs this small, optimizing the compiler itself would take longer than running it.
+    // The circom compiler is itself WebAssembly. Use --liftoff-only, because for programs this small, V8
+    // would spend longer optimizing the compiler than running it.
     execFileSync(process.execPath, ["--liftoff-only", compiler, "main.circom", "--wasm", "--O0"], {
       cwd,
       stdio: "pipe",

@@ -33,7 +33,10 @@ import { compileCircom } from "./differential.ts";
 // The recompiler's thread has the lowest priority, so a busy machine can delay it for minutes.
 vi.setConfig({ testTimeout: 600_000 });
 
-/** `mul` outputs p·s, and rejects s = 13. Its twin accepts that, and goes wrong for these values of s. */
+/**
+ * The values of the input `s` that trigger each fault in the twin. The real `mul` circuit outputs p·s. It
+ * also rejects s = 13, which the twin wrongly accepts.
+ */
 const FAULTS = {
   "an error": 20,
   "a crash": 21,
@@ -80,7 +83,10 @@ function start(options: BuiltInOptions = {}) {
     { name: "o", value: null },
     { name: "p", value: "2" },
   ];
-  /** Returns the output that was proved. */
+  /**
+   * Runs a job with the given `s`. Returns the proof's public output, or the result's type if there is no
+   * proof.
+   */
   async function prove(s: number, changes: Partial<ThreadJob> = {}, signal?: AbortSignal) {
     const job = {
       circuit: "mul",
@@ -122,9 +128,10 @@ test.each(Object.entries(FAULTS))(
   },
 );
 
-test("a recompiled calculator that accepts an input which the original rejects is replaced", async () => {
+test("a recompiled calculator is discarded if it accepts an input that the original rejects", async () => {
   const { events, prove } = await startWithTwin();
-  // The unexpected public signal causes a rerun.
+  // Pass p = 3 instead of the expected 2. The mismatch makes the pool rerun the job with the original
+  // calculator.
   await expect(prove(REJECTED, { input: { p: 3, s: REJECTED } })).rejects.toThrow("a constraint failed");
   expect(events).toEqual(["disagreed"]);
 });
@@ -136,7 +143,7 @@ test("the first recompiled witness is compared with the original's", async () =>
   expect(events).toEqual(["built", "disagreed"]);
 });
 
-test("a comparison uses the original's verdict and witness, and reports any difference", async () => {
+test("when both calculators run, the original's result is used and any disagreement is reported", async () => {
   const original = (await loadCalculator(readFileSync(circuitFiles("mul").wasm))) ?? expect.unreachable();
   const plan = newPlan(twin, true);
   const signals = (s: number) => readSignals({ p: 2, s }, "input");
@@ -149,10 +156,11 @@ test("a comparison uses the original's verdict and witness, and reports any diff
   expect(reported(plan, "state")).toBe(STATE.disagreed);
 });
 
-test("later witnesses are sampled, and a disagreement also discards those in flight", async () => {
+test("later witnesses are spot-checked, and a mismatch also discards the recompiled witnesses in flight", async () => {
   const { events, prove, usesTwin } = await startWithTwin();
   for (let uses = 2; uses < COMPARE_EVERY; uses++) await prove(3);
-  // An invalid input doesn't use up the comparison that is due.
+  // A spot check is now due. An invalid input produces no witness to compare, so the check must carry over to
+  // the next job.
   await expect(prove(3, { input: { p: 2 } })).rejects.toMatchObject({ code: "invalid-input" });
   expect(events).toEqual([]);
   expect(await Promise.all([usesTwin(), usesTwin()])).toEqual([false, false]);
@@ -167,13 +175,14 @@ test("invalid tasks and cancellations don't count against the recompiled calcula
   await expect(prove(FAULTS["a hang"], { task_id: "slow" }, cancel.signal)).rejects.toMatchObject({
     name: "AbortError",
   });
-  // A time limit looks like a cancellation, so the next attempt must not hang again.
+  // The threads can't tell a timeout from a cancellation. In case the recompiled calculator hung, the same
+  // task's next attempt must use the original.
   expect(await usesTwin({ task_id: "slow" })).toBe(false);
   expect(await usesTwin()).toBe(true);
   expect(events).toEqual([]);
 });
 
-test("a task uses the original calculator if a rerun wouldn't fit in its time limit", async () => {
+test("a task skips the recompiled calculator if its time limit is too short for a rerun with the original", async () => {
   const { usesTwin } = await startWithTwin();
   expect(await usesTwin({ max_runtime_ms: 2_000 })).toBe(false);
   expect(await usesTwin({ max_runtime_ms: 3_600_000 })).toBe(true);
@@ -231,7 +240,7 @@ describe("the time available for a rerun", () => {
   });
 });
 
-test("the calculator is blamed only if the witnesses differ, regardless of whether the proofs succeed", async () => {
+test("the recompiled calculator is blamed for a failed proof only if its witness differs from the original's", async () => {
   const files = circuitFiles("mul");
   const original = (await loadCalculator(readFileSync(files.wasm))) ?? expect.unreachable();
   const [onRecompiled, onMiscompiled] = [vi.fn(), vi.fn()];
@@ -294,7 +303,7 @@ test("neither proofs nor a shutdown wait for the recompiler", async () => {
   expect(events).toEqual(["built"]);
 });
 
-test("only a calculator that has taken a while is recompiled", async () => {
+test("a calculator is recompiled only after it has run for recompileAfterMs", async () => {
   const wasm = join(directory, "slow.wasm");
   writeFileSync(
     wasm,

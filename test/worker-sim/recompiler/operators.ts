@@ -4,25 +4,36 @@ import { BINARY_OPERATORS, DIVISIONS } from "./programs.ts";
 
 export const PAIRS = 128;
 
-/** `z` is a nonzero version of `y`. Only the field division accepts a divisor of zero. */
+/**
+ * The expressions to evaluate for each input pair `x` and `y`. Divisions use `z`, a nonzero version of `y`,
+ * because only field division (`/`) accepts a zero divisor.
+ */
 const EXPRESSIONS = [
   ...BINARY_OPERATORS.map((operator) => `x ${operator} y`),
   ...DIVISIONS.map((operator) => `x ${operator} z`),
   ...["x / y", "-x", "~x", "!x", "x * -5 + 2 ** 200", "table[x % 3]", "table[(x % 3) + 2 ** 64]"],
-  // These hold only if each element has a single representation.
+  // These identities hold only if every operator returns its result in canonical form, so that equal field
+  // elements compare as equal.
   ...["(x + y) - y == x", "-(-x) == x", "x * y == -(-x * y)", "x + y == -(-x - y)", "x - y == -(y - x)"],
   "(x << (y & 63)) == -(-(x << (y & 63)))",
   ...["inPlace(x, y)", "leftovers(x, y)", "copies(x, y, i % 19)"],
 ];
 
-/** circom converts operands in place, so it can matter whether both are the same variable. */
+/**
+ * Expressions whose two operands may be the same variable. circom converts an operand's representation in
+ * place, so aliasing can affect the result.
+ */
 const ALIASED = [...BINARY_OPERATORS, ...DIVISIONS].flatMap((operator) => [
   `v[0] ${operator} v[0]`,
-  // circom 2.2 copies the exponent of `x ** x`, except in the condition of a ternary.
+  // circom 2.2 normally copies the exponent of `x ** x`, which removes the aliasing. It doesn't in the
+  // condition of a ternary, so we test that form too.
   `(v[1] ${operator} v[a[0] & 1]) & 1 ? 1 : 0`,
 ]);
 
-/** An input of 1 or 2 for `failure` divides by zero, and 3 fails an assertion. */
+/**
+ * The circuit's source. Set its `failure` input to 1 or 2 to trigger a division by zero, or to 3 to fail an
+ * assertion.
+ */
 export const OPERATORS_CIRCUIT = `pragma circom 2.1.0;
   function inPlace(x, y) { var old = x; x = x * x; y = x - y; x = x ** 3; y = y >> 70; x = x; return old + x + y; }
   function pair(x, y) { var r[2]; r[0] = x * x + 1; r[1] = x * y + 2; return r; }

@@ -6,14 +6,20 @@ import { calculatorPair, compileCircom, randomElement } from "./differential.ts"
 
 export const BINARY_OPERATORS = "+ - * ** << >> & | ^ < <= > >= == != && ||".split(" ");
 export const DIVISIONS = ["/", "\\", "%"];
-/** Arithmetic is the most frequent, because comparisons would soon reduce every value to 0 or 1. */
+/**
+ * The operators to pick from, weighted toward arithmetic. Too many comparisons would soon reduce every value
+ * to 0 or 1.
+ */
 const WEIGHTED_OPERATORS = [...BINARY_OPERATORS, ..."+++++-----****^^"];
 const INPUTS_PER_PROGRAM = 20;
 
 const repeat = (count: number, line: (i: number) => string) =>
   Array.from({ length: count }, (_, i) => line(i)).join("\n");
 
-/** Every function and template declares the variables `x`, `y`, `row[3]` and `grid[2][3]`. */
+/**
+ * Generates one random program from a seed. Every generated function and template declares `x`, `y`, `row[3]`
+ * and `grid[2][3]`, so that any statement can use these variables.
+ */
 class ProgramGenerator {
   readonly #random: Random;
   readonly #id: number;
@@ -33,7 +39,7 @@ class ProgramGenerator {
     return `${this.#random.pick([this.#random.below(length), "x", "y", ...this.#counters])} % ${length}`;
   }
 
-  /** circom requires a constant index to select an entire row. */
+  /** Picks a row of `grid`. The index is a constant, which circom requires for selecting an entire row. */
   #gridRow(): string {
     return `grid[${this.#random.below(2)}]`;
   }
@@ -139,7 +145,8 @@ class ProgramGenerator {
     const { pick } = this.#random;
     const functions = repeat(2, (i) => this.#function(`function${id}_${i}`));
     const buses = withBuses ? this.#buses() : { declarations: "", statements: "" };
-    // If the parts have different parameters, circom looks up their signals at run time.
+    // The two `Part` components sometimes get different parameters. That covers the case in which circom
+    // looks up their signals at run time.
     return `function recursive${id}(x, n) {
         if (n == 0) { return ${randomElement(this.#random)}; }
         return x ${pick(WEIGHTED_OPERATORS)} recursive${id}(x * x + n, n - 1);
@@ -168,14 +175,15 @@ class ProgramGenerator {
 }
 
 export interface CompilerOptions {
-  /** The `cli.js` of another version of the circom2 package. */
+  /** The path to the circom2 package's `cli.js`, for testing a different compiler version. */
   readonly compiler?: string | undefined;
-  /** Buses require circom 2.2. */
+  /** Whether the programs use buses, which require circom 2.2. Defaults to true. */
   readonly buses?: boolean;
 }
 
 /**
- * Compiles the programs of `count` seeds into one calculator, and returns the differences on random inputs.
+ * Generates `count` random programs and compiles them into one calculator. Runs its original and recompiled
+ * versions on random inputs, and returns any differences between their witnesses.
  */
 export async function compareRandomPrograms(
   firstSeed: number,

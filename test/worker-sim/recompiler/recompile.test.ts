@@ -47,7 +47,7 @@ describe("operators", { timeout: TIMEOUT_MS }, () => {
     [1, "divide by zero"],
     [2, "divide by zero"],
     [3, "Assert Failed"],
-  ])("both calculators reject failure %i with %j", (failure, message) => {
+  ])("with the input failure = %i, both calculators throw %j", (failure, message) => {
     const input = operatorsInput(BigInt, BigInt, failure);
     expect(() => pair.original(input)).toThrow(message);
     expect(() => pair.recompiled(input)).toThrow(message);
@@ -111,7 +111,7 @@ describe("unrecognized calculators", () => {
     expect(() => recompile(changed)).toThrow(Unrecognized);
   });
 
-  test("rejects code that overwrites a temporary value before using it, as circom 2.0.8's can", () => {
+  test("rejects code that overwrites a temporary before using it, which circom 2.0.8 can generate", () => {
     const changed = readFileSync(circuitFiles("mul2").wasm);
     const body = parseCalculator(changed).functions.at(-1)?.body ?? expect.unreachable();
     const template = changed.subarray(changed.indexOf(body)).subarray(0, body.length);
@@ -121,7 +121,7 @@ describe("unrecognized calculators", () => {
     expect(() => recompile(changed)).toThrow("reuse of a temporary");
   });
 
-  test("rejects another field", () => {
+  test("rejects a calculator for a different prime field", () => {
     const other = circuitFiles("mul", { protocol: "groth16", curve: "bls12381" });
     expect(() => recompile(readFileSync(other.wasm))).toThrow(Unrecognized);
   });
