@@ -1,6 +1,6 @@
 /**
- * Writes one line for each event of a pool, in the format of the cluster's logs. Inputs, proofs, tokens and
- * complete lease ids are never logged.
+ * Logs a pool event as one line, in the same format as the cluster's logs. Inputs, proofs, tokens and full
+ * lease IDs are never logged.
  */
 import { pairsOf } from "../src/telemetry/log.ts";
 import { printable } from "../src/telemetry/printable.ts";

@@ -1,6 +1,6 @@
 // The part of snarkjs that Troika calls; the package ships no types of its own.
 declare module "snarkjs" {
-  /** A path, or a file in memory: `{type: "mem"}` to write to, the same with `data` to read from. */
+  /** A path or an in-memory file. Pass `{type: "mem"}` for an output, and also set `data` for an input. */
   type File = string | Uint8Array | { type: "mem"; data?: Uint8Array };
 
   interface Curve {

@@ -16,7 +16,10 @@ import { THIS_PROCESS } from "../../process/proc.ts";
 import { removeAfterExit } from "../../process/remove-after-exit.ts";
 import { evictToFit, isFull, privateDirectory, removeStale, TOUCH_MS } from "./eviction.ts";
 
-/** The probe fills a block, because even a full file system can store a smaller file in its inode. */
+/**
+ * The size of the test file that `probe` writes. It takes a full block, because a smaller file could be
+ * stored in its inode and the write would succeed even on a full disk.
+ */
 const PROBE_BYTES = 4_096;
 
 /**
@@ -29,7 +32,7 @@ process.on("exit", () => {
     try {
       rmSync(held, { recursive: true, force: true, maxRetries: 3 });
     } catch {
-      // The next pool tries again.
+      // Ignore the error. The next pool to open the cache removes stale directories.
     }
   }
 });
@@ -76,7 +79,8 @@ export class CacheDirectory {
     try {
       ignoreInGit(this.root, ["/files/", "/parts/", "/held/"]);
     } catch {
-      // The disk may be full, and the cache must still be able to evict files.
+      // The .gitignore file is optional. Failing here on a full disk would keep the cache from evicting
+      // files.
     }
   }
 

@@ -62,7 +62,7 @@ export async function openArtifactCache(options: ArtifactCacheOptions): Promise<
   const closing = new AbortController();
   const context = { directory, claims, workspaces, maxBytes, rules, store, signal: closing.signal };
   const circuitFiles = new CircuitFileCache(context);
-  // A pool that went down with its machine or container couldn't remove its private inputs.
+  // Remove any private inputs left behind by a pool whose machine or container crashed.
   await removeStale(root).catch(() => {});
 
   return {
@@ -94,7 +94,8 @@ async function withAttemptDirectory<Result extends object>(
     const result = await workspaces.run(path, () => use(path));
     if (!("output" in result) || typeof result.output !== "string") return result;
     const output = join(directory.held, `output-${randomUUID()}`);
-    // A directory that a container created may belong to another user. We can't move it then, so we copy it.
+    // If a container created the output as another user, we may not be able to move it, so fall back to
+    // copying.
     const original = result.output;
     await rename(original, output).catch(() => cp(original, output, { recursive: true }));
     hasResult = true;

@@ -121,8 +121,8 @@ export class CircuitFileCache {
 }
 
 /**
- * Returns the path that this pool may download to, taking over the longest abandoned part if there is one.
- * Returns undefined while another pool is downloading the same file.
+ * Claims the right to download a file, and returns the path to write to. If there are abandoned partial
+ * downloads, it resumes the largest one. Returns undefined while another pool is downloading the same file.
  */
 async function claimPart(directory: CacheDirectory, sha256: string): Promise<string | undefined> {
   const { parts, owner } = directory;
@@ -142,14 +142,15 @@ async function claimPart(directory: CacheDirectory, sha256: string): Promise<str
   }
   for (const { path } of spare) await rm(path, { force: true });
   await touch(own);
-  // Two pools can get this far simultaneously. Each then sees the other's part, and both back off.
+  // Two pools can reach this point at the same time. If so, each sees the other's partial file, and both back
+  // off.
   if ((await others()).every(isStale)) return own;
   await abandonPart(directory, own);
   await sleep(Math.random() * POLL_MS);
   return undefined;
 }
 
-/** Marks a part as abandoned, so that another download can resume it immediately. */
+/** Marks a partial download as abandoned, so that any pool can resume it immediately. */
 async function abandonPart(directory: CacheDirectory, part: string): Promise<void> {
   directory.activeParts.delete(part);
   await utimes(part, EPOCH, EPOCH).catch(falseIfMissing);

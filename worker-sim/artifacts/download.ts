@@ -13,8 +13,8 @@ const REDIRECTS_MAX = 5;
 /** A connection is considered dead after this long without data. */
 const IDLE_MS = 20_000;
 /**
- * Statuses that mean our credentials were rejected, so another pool may still succeed. S3 returns 400 for an
- * expired session token.
+ * HTTP statuses that mean this pool's credentials were rejected. A pool with different credentials may still
+ * succeed. The list includes 400 because S3 returns it for an expired session token.
  */
 const CREDENTIALS_REFUSED: readonly number[] = [400, 401, 403, 407];
 const REFUSAL_LENGTH_MAX = 2_000;

@@ -52,7 +52,7 @@ export async function entries(directory: string, names?: RegExp): Promise<Entry[
   for (const name of await readdir(directory)) {
     if (names?.test(name) === false) continue;
     const path = join(directory, name);
-    // Another pool may remove it at any time.
+    // Another pool may have removed the file since we listed the directory.
     const stats = await statOf(path);
     if (stats !== undefined) found.push(Object.assign(stats, { name, path }));
   }
@@ -114,7 +114,10 @@ export interface SpaceRequest {
   readonly bytes: number;
   /** The bytes that other downloads have yet to write. */
   readonly promised: number;
-  /** The cache's size limit. It is infinite for inputs, because it applies only to circuit files. */
+  /**
+   * The cache's size limit. Pass Infinity for a task's input, because the limit applies only to circuit
+   * files.
+   */
   readonly bytes_max: number;
 }
 
@@ -124,13 +127,18 @@ type Files = readonly { readonly sha256: string; readonly bytes: number }[];
 export interface CacheSpace {
   /** Returns how many bytes of these files aren't cached yet. */
   absent(files: Files): number;
-  /** Returns how many bytes must be freed before all of these files fit, or at most 0 if they already do. */
+  /**
+   * Returns how many bytes must be freed for all of these files to fit. The result is zero or negative if
+   * they already fit.
+   */
   lacking(files: Files): number;
 }
 
 const sum = (all: readonly Entry[]): number => all.reduce((total, entry) => total + entry.size, 0);
 
-/** A file with more than one link is in use by a pool. */
+/**
+ * Whether no pool is using the file. Pools pin files with hard links, so an unused file has exactly one link.
+ */
 const isUnused = ({ nlink }: Entry): boolean => nlink === 1;
 
 /**

@@ -16,7 +16,10 @@ import { downloadStored, type Store } from "./stored.ts";
 
 export interface Artifact {
   readonly url: string;
-  /** Set if the file is in the cluster's store. In that case, `url` is only a label for messages. */
+  /**
+   * Set if the file is in the cluster's store. Such a file is downloaded by ID, and `url` is used only in
+   * messages.
+   */
   readonly file_id?: string | undefined;
   readonly sha256: string;
   readonly bytes: number;
@@ -45,8 +48,8 @@ const BACKOFF = { first_ms: 150, max_ms: 10_000 };
 const RETRY_AFTER_MS_MAX = 60_000;
 
 /**
- * Downloads the rest of the file at `path`, which must already exist. Deletes it if the server has the wrong
- * file. Rejects with `ArtifactProblem`.
+ * Downloads an artifact to `path`, resuming after any data that is already there. The local file must exist,
+ * and is deleted if the server has the wrong content. Rejects with `ArtifactProblem`.
  */
 export async function fetchFile(artifact: Artifact, path: string, options: FetchOptions): Promise<void> {
   const { signal, retry_for_ms } = options;
@@ -110,7 +113,8 @@ async function receive(
   try {
     size = response?.start ?? size;
     await file.truncate(size);
-    // A resumed file is hashed at the end, because reading gigabytes now would let the connection time out.
+    // Hash the data as it arrives, unless we are resuming. A resumed file is hashed at the end, because the
+    // connection could time out while we reread the gigabytes that are already on disk.
     const runningHash = size === 0 ? createHash("sha256") : undefined;
     let checkedAt = size;
     for await (const chunk of response?.chunks ?? []) {

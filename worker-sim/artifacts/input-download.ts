@@ -47,8 +47,8 @@ export async function downloadInput(
 }
 
 /**
- * Downloads the input once it fits on the disk. Until then, it waits for the attempts ahead of its own. The
- * attempt that is first in line may also evict prefetched tasks.
+ * Downloads an input as soon as there is enough disk space. If space is short, it waits for the attempts that
+ * are ahead in line to free theirs. The attempt that is first in line may also evict prefetched tasks.
  */
 async function fetchWhenSpaceAllows(
   { directory, claims, workspaces }: CacheContext,
@@ -60,7 +60,8 @@ async function fetchWhenSpaceAllows(
   const own = workspaces.of(path);
   const earlierInputBytes = own?.input_bytes ?? 0;
   /**
-   * The attempts that were ahead when this one became first in line. Waiting for later ones could starve it.
+   * The attempts to wait for. The set is frozen when this attempt becomes first in line, so that a stream of
+   * newer attempts can't starve it.
    */
   let awaited: ReadonlySet<Workspace> | undefined;
   const ahead = () => workspaces.ahead(own).filter((other) => awaited?.has(other) ?? true);
@@ -75,7 +76,8 @@ async function fetchWhenSpaceAllows(
       const others = ahead();
       const need = { url: artifact.url, bytes, bytes_max: Infinity };
       const problem = await claims.claimAndEvict(path, need, workspaces.reserved(others));
-      // Only the first in line keeps its claim while it waits, so smaller inputs can overtake the others.
+      // A waiting download keeps its disk claim only if it is first in line. The others release their claims,
+      // so that smaller inputs can go ahead of them.
       if (problem !== undefined && !isFirst) claims.release(path);
       else if (own !== undefined) own.input_bytes = earlierInputBytes + artifact.bytes;
       if (problem === undefined) return;
@@ -92,7 +94,8 @@ async function fetchWhenSpaceAllows(
     } catch (error) {
       if (others === 0 || !isFull(Object(error).cause)) throw error;
     }
-    // A proof has written more than expected and filled the disk. It has priority, so we free our space.
+    // A running proof wrote more than expected and filled the disk. Proofs take priority over downloads, so
+    // discard our partial file and wait.
     await truncate(path);
     while (ahead().length >= others) await wait();
   }

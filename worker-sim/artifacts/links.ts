@@ -2,7 +2,7 @@
 import { link, symlink } from "node:fs/promises";
 import { ArtifactProblem } from "./problem.ts";
 
-/** Network and FUSE file systems disagree on how to report this. */
+/** The error codes that mean links aren't supported. Network and FUSE file systems use a variety of them. */
 const UNSUPPORTED: readonly unknown[] = ["EIO", "EPERM", "ENOTSUP", "ENOSYS", "EXDEV", "EMLINK"];
 
 function explain(kind: string, cause: NodeJS.ErrnoException): never {

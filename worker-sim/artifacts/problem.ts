@@ -1,7 +1,7 @@
 import type { FailureCause } from "../../src/state-machine/records.ts";
 
 export interface ProblemOptions {
-  /** The default is `machine`. */
+  /** What caused the failure. Defaults to `machine`. */
   readonly fault?: FailureCause;
   readonly gone?: boolean;
   readonly isDiskError?: boolean;
@@ -33,9 +33,10 @@ export class ArtifactProblem extends Error {
 }
 
 /**
- * Redacts an error message about a task's file, so that it is safe to show to any token. The URL's path may
- * be secret, and the hash would let a reader confirm guesses about the contents. An object key is replaced
- * entirely with `name`, because replacing only part of it would show a key that doesn't exist.
+ * Redacts an error message about a task's file, so that it is safe to show to any API caller. We remove the
+ * URL because its path may be secret, and the hash because it would let a reader confirm guesses about the
+ * contents. A bucket object key is replaced entirely with `name`, because a partly redacted key would look
+ * like a real key that doesn't exist.
  */
 export function redactFileMessage(
   message: string,

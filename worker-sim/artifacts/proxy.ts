@@ -61,8 +61,9 @@ function matches(url: URL, entry: string): boolean {
 export interface TunnelOptions {
   readonly proxy: URL;
   /**
-   * If set, we resolve the host with this function and send the checked IP address to the proxy, which might
-   * otherwise resolve the name differently.
+   * If set, we resolve and validate the host with this function, and ask the proxy to connect to the
+   * resulting IP address. Given the host name, the proxy might resolve it to an address that we haven't
+   * checked.
    */
   readonly lookup?: LookupFunction | undefined;
   readonly signal: AbortSignal;

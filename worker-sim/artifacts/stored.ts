@@ -8,7 +8,10 @@ import { ArtifactProblem } from "./problem.ts";
 
 export type Store = Pick<FileCalls, "read"> & Partial<Pick<FileCalls, "result">>;
 
-/** Replaces the cluster's error message, which refers to a bucket object that the user has never seen. */
+/**
+ * The message for a `file-lost` error. We don't show the cluster's own message, because it refers to a bucket
+ * object that the user has never seen.
+ */
 const LOST = "the cluster's store has lost this file. Restore it from a backup, or upload it again.";
 
 export function downloadStored(

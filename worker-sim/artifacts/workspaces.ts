@@ -15,7 +15,9 @@ const RECENT_PROOFS = 10;
  */
 const MEASURE_MS = { first: 50, max: 2_000, growth: 1.1 };
 const WAIT_MS = 50;
-/** If less than this is free after a failure, we assume that a full disk caused it. */
+/**
+ * If a proof fails with fewer than this many bytes free, we assume that it failed because the disk was full.
+ */
 const FULL_BYTES = 1e6;
 const FULL_DISK = /no space left|quota exceeded|ENOSPC/i;
 
@@ -33,7 +35,7 @@ export interface Occupant {
   giveUp(): void;
 }
 
-/** Tracks the disk usage of one attempt: first its directory, and then its result until that is delivered. */
+/** Tracks the disk usage of one attempt, from the creation of its directory until its result is delivered. */
 export interface Workspace {
   readonly directory: string;
   /** `ended` means that the proof has released its slot, but we don't know yet whether it succeeded. */
@@ -152,7 +154,8 @@ export class Workspaces {
       const fits = await this.#ensureSpace(bytes, free, others("fetching"));
       signal.throwIfAborted();
       if (needed() > bytes) continue;
-      // If a proof has just finished, wait for its outcome first, because a failure may raise our estimate.
+      // If another proof has just finished, wait for its outcome. If it ran out of disk space, our estimate
+      // of the space needed may go up.
       if (others("ended").length === 0) {
         if (fits) break;
         if (others("proving").length === 0 && !this.evict(own) && others("delivering").length === 0) break;
@@ -178,9 +181,9 @@ export class Workspaces {
   }
 
   /**
-   * Raises a circuit's estimate if its proof failed because the disk was full. We don't know how much it
-   * needed, so later proofs reserve all the space that it could have used. We measure that after the failure,
-   * to exclude anything that other programs wrote in the meantime.
+   * Raises a circuit's disk usage estimate after one of its proofs fails on a full disk. We don't know how
+   * much space the proof needed, so later proofs reserve all the space that is available to this pool. That
+   * amount is measured after the failure, so it excludes anything that other programs wrote during the proof.
    */
   async #recordFailure(own: Workspace, error: unknown): Promise<void> {
     const free = await freeBytes(this.#directory);

@@ -38,7 +38,7 @@ interface ManifestEntry {
   /** How the keys were made. */
   readonly setup: string;
   readonly made_with: Readonly<Record<string, string | number>>;
-  /** The hash by which provers and the cluster identify the verifying key. */
+  /** The hash that provers and the cluster use to identify the verifying key. */
   readonly vk_hash: string;
   /** SHA-256 of the constraint system, which is not committed. */
   readonly r1cs?: string;

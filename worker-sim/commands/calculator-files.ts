@@ -20,7 +20,7 @@ async function hashOf(path: string): Promise<string> {
   const known = hashes.get(path);
   if (known?.version === version) return known.hash;
   const sha256 = createHash("sha256");
-  // A program can be executable without being readable.
+  // A program can be executable but not readable, so fall back to its metadata if we can't hash it.
   const hash = pipeline(createReadStream(path), sha256).then(
     () => sha256.digest("hex"),
     () => version,
@@ -30,9 +30,10 @@ async function hashOf(path: string): Promise<string> {
 }
 
 /**
- * Returns a fingerprint that identifies a calculator across machines. It covers the command's arguments and
- * the contents of the files that they refer to. The `.dat` file alone isn't enough, because two versions of a
- * circuit that differ in one comparison have identical `.dat` files.
+ * Returns a fingerprint that identifies a witness calculator across machines. It covers the command's
+ * arguments and the contents of the files that they refer to. Hashing only circom's `.dat` file wouldn't be
+ * enough, because a small change to the circuit, such as a different comparison, can leave that file
+ * unchanged.
  */
 export async function fingerprintOf(command: readonly string[]): Promise<string> {
   const parts = await Promise.all(

@@ -1,10 +1,10 @@
 /**
- * Decides whether to believe a witness calculator that rejects an input.
+ * Decides whether to trust a witness calculator that rejects an input.
  *
  * A rejection fails the task permanently, but a calculator built from a different version of the circuit can
  * reject valid inputs. So we trust a calculator only after one of its witnesses has led to an accepted proof
  * in this process. Until then, we confirm rejections with the circuit's wasm. If the circuit has no wasm, a
- * rejection is final unless `doubtOf` finds a reason to question it.
+ * rejection is final unless `reasonToDistrust` finds a reason to question it.
  */
 import { join } from "node:path";
 import type { Client } from "../../src/client/index.ts";
@@ -21,14 +21,16 @@ export interface Calculated {
   readonly path: string;
   /** The fingerprint of the calculator that wrote the witness. */
   readonly calculator?: string;
-  /** Call it when the cluster has accepted the proof of this witness. */
+  /**
+   * Marks the calculator as trusted. Call it once the cluster accepts the proof generated from this witness.
+   */
   readonly onAccepted?: () => void;
 }
 
 export interface CalculatorTrust {
   /**
-   * Like `calculateWitness`, but an untrusted calculator's rejection is either confirmed or reported as this
-   * machine's fault.
+   * Wraps `calculateWitness`. If an untrusted calculator rejects the input, we double-check the rejection,
+   * and blame this machine instead of the task if it remains in doubt.
    */
   calculate(run: WitnessRun): Promise<Calculated>;
 }
@@ -57,8 +59,8 @@ export function calculatorTrust(client: Client, workerId: string, log: PoolLog):
       if (proven.length > 0)
         return "All accepted proofs of this circuit came from a different calculator. The task will wait for that one, or until this one has proved another task.";
     }
-    // Do this even if the fingerprint matches, because identical wrapper scripts can call different
-    // calculators.
+    // Seek a second opinion even if this fingerprint has produced accepted proofs, because identical wrapper
+    // scripts can call different calculators.
     const task = { ...run.job, attempt: run.attempt ?? 1 };
     if (!(await opinionsOn(client, workerId, task, run.launch.signal)).has_second_opinion) return undefined;
     return "This calculator hasn't produced an accepted proof since its pool started, so another worker will check its verdict.";

@@ -13,8 +13,9 @@ export class CommandCircuits {
   readonly #warnOnce: WarnOnce;
   readonly #served = new Map<string, RegisteredCircuit>();
   /**
-   * For each circuit, the required files that at least one task has attached. A name that no task has used
-   * may be a typo in the provers file. Entries are retained when a circuit is removed.
+   * For each circuit, the names of the required task files that we have seen on at least one task. If no task
+   * has ever supplied a file, its name may be misspelled in the provers file. Entries are retained when a
+   * circuit is removed.
    */
   readonly #seenFiles = new Map<string, Set<string>>();
 

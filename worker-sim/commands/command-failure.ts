@@ -65,8 +65,8 @@ function statedFailureOf(
 export type StepOutcome = CommandOutcome & { readonly field: "witness" | "run" | "check" };
 
 /**
- * Returns the peak memory usage of an attempt's commands, and optionally saves their output. If `isSecret`
- * is set, memory usage is withheld like the output, because it can depend on the input.
+ * Returns the peak memory usage of an attempt's commands, and optionally saves their output. Both can reveal
+ * something about the input, so they are normally withheld if `isSecret` is set.
  *
  * @param failedOutputs Where to save the output. Pass it only for a failed attempt.
  */

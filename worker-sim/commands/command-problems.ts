@@ -7,7 +7,8 @@ import type { Slots } from "./slots.ts";
 import { findRelativePaths, whyNotStartable } from "./startable.ts";
 
 /**
- * How long a circuit is withdrawn after a start failure that we can't check for, such as a missing loader.
+ * How long the worker stops taking a circuit's tasks after its command fails to start. This applies to causes
+ * that our checks can't detect, such as a missing dynamic loader.
  */
 const NOT_STARTED_MS = 30_000;
 
@@ -25,9 +26,12 @@ interface CommandProblemsOptions {
  */
 export class CommandProblems {
   readonly #options: CommandProblemsOptions;
-  /** The explanation for each entry whose script can't be found, as determined by `checkEntries`. */
+  /** Maps each entry whose script can't be found to an error message. `checkEntries` fills it in. */
   readonly #missingScripts = new Map<string, string>();
-  /** The last start failure of each circuit's command, and when it expires, by `Date.now()`. */
+  /**
+   * The latest start failure of each circuit's command. `until` is its expiry time, as a `Date.now()`
+   * timestamp.
+   */
   readonly #startFailures = new Map<string, { readonly reason: string; readonly until: number }>();
 
   constructor(options: CommandProblemsOptions) {
@@ -67,8 +71,8 @@ export class CommandProblems {
     for (const circuit of [...circuits.served.keys()]) {
       const entry = circuits.entryOf(circuit);
       if (!byEntry.has(entry)) byEntry.set(entry, await this.#entryProblem(entry));
-      // We can detect when this problem is fixed, so the circuit needn't wait for its start failure to
-      // expire.
+      // Our checks found the cause, so they will also notice when it is fixed. Drop the recorded start
+      // failure, so that the circuit can resume without waiting for it to expire.
       if (byEntry.get(entry) !== undefined) this.#startFailures.delete(circuit);
       const failed = this.#startFailures.get(circuit);
       const reason = byEntry.get(entry) ?? (failed && Date.now() < failed.until ? failed.reason : undefined);

@@ -15,8 +15,8 @@ export function needsRestart(cause: FailureCause, errorsInARow: number): boolean
 }
 
 /**
- * The proving times of a circuit. `first_ms` is that of a proof for which the prover had to load the proving
- * key, and `later_ms` is that of a proof with the key already loaded.
+ * How long a circuit takes to prove. `first_ms` includes loading the proving key, and `later_ms` is measured
+ * with the key already loaded.
  */
 export interface Timings {
   readonly first_ms?: number;

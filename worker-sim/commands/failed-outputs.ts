@@ -17,7 +17,7 @@ const FILES_MAX = 100;
 const SWEEP_EVERY_MS = 300_000;
 
 export interface FailedOutputs {
-  /** Whether to also save output that may contain a sealed input. */
+  /** Whether to save a command's output even if it may contain a sealed task's input. */
   readonly keeps_sealed: boolean;
   /** Saves `text` to a new file and returns its path, or undefined if the write fails. */
   keep(text: string): Promise<string | undefined>;
@@ -71,7 +71,7 @@ export function openFailedOutputs(keepsSealed: boolean, root = tmpdir()): Failed
         await writeFile(path, text, { mode: 0o600 });
         return path;
       } catch {
-        // A full disk must not hide the failure itself.
+        // Saving is best effort. An error here, such as a full disk, must not mask the command's failure.
         return undefined;
       }
     },

@@ -25,9 +25,11 @@ export interface JobResponse {
 const LEVELS = ["level", "lvl", "severity"];
 const RESULT_FIELDS = ["proof", "seal"];
 const OUTCOME_FIELDS = ["error", "exit", "ok", "success"];
-/** Other languages' names for `error`. Loggers use them too. */
+/**
+ * Alternative names for the `error` field that are common in other languages. They also appear in log lines.
+ */
 const ERROR_ALIASES = ["err", "errors", "exception"];
-/** Other languages' names for a child's exit code. */
+/** Field names that other languages use for a child process's exit code. */
 const EXIT_ALIASES = ["exitcode", "exit_code", "returncode"];
 const EMPTY_ERRORS = ["null", "false", "0", '""', "[]"];
 /**
@@ -65,7 +67,8 @@ export function parseLenientResponse(line: string): JobResponse | undefined {
   const undocumented = Object.keys(object).length > 0 && !has([...RESULT_FIELDS, ...OUTCOME_FIELDS]);
   const likeExit = EXIT_ALIASES.find((name) => Number(object[name]));
   if (!undocumented || likeExit === undefined) return { undocumented };
-  // Exit code 65 would fail the task permanently, but a child process may use it to mean something else.
+  // Report 65 as a generic failure. We treat 65 as invalid input, which fails the task permanently, but this
+  // code came from the program's child process and may mean something else.
   const exit = Number(object[likeExit]) === 65 ? 1 : object[likeExit];
   return { failure: failureOf({ ...object, exit }, likeExit), may_be_log: true };
 }

@@ -18,15 +18,16 @@ interface LongRunningJobsOptions {
 }
 
 /**
- * Sends jobs to long-running programs, and remembers across their restarts how each circuit's program
- * behaves.
+ * Sends jobs to long-running programs. It also tracks how each circuit's program behaves, and keeps that
+ * information when the program restarts.
  */
 export class LongRunningJobs {
   readonly #options: LongRunningJobsOptions;
   /** Each circuit's latest proving times, with and without loading its key. */
   readonly #timings = new Map<string, Timings>();
   /**
-   * The circuits whose program has responded to a job. For these, exiting without a response isn't a success.
+   * The circuits whose program has responded to at least one job. If such a program later exits without
+   * responding, we don't treat that as a success.
    */
   readonly #responding = new Set<string>();
   /** The circuits whose program has reported success in a documented format. */
@@ -58,7 +59,8 @@ export class LongRunningJobs {
     const { longRunning } = slot;
     if (sealed !== undefined) longRunning.knows_secrets = true;
     const sentAt = performance.now();
-    // Programs built on our clients' helpers take `{job}`, and always respond.
+    // A job template of just `{job}` indicates a program that uses the prover helper from one of our client
+    // libraries. Such programs always respond.
     const usesHelper =
       circuits.commandOf(circuit)?.job?.trim() === "{job}" && !circuits.served.get(circuit)?.artifacts.job;
     const outcome = await longRunning.program.prove({

@@ -34,8 +34,8 @@ export interface LongRunningJob extends Limits {
   /** Whether the program is known to respond to jobs. If so, exiting without a response isn't a success. */
   readonly mustRespond: boolean;
   /**
-   * Whether the program is known to report success in a documented format. If so, an unrecognized line before
-   * it exits is treated as a log line.
+   * Whether the program is known to report success in a documented format. If such a program prints an
+   * unrecognized line and then exits, we treat the line as log output instead of a response.
    */
   readonly respondsAsDocumented: boolean;
 }
@@ -46,11 +46,11 @@ interface ObservedBehavior {
   documented?: boolean;
   /** The program responded in an undocumented format. */
   undocumented?: boolean;
-  /** The program responded while its result was still open, so we had to ask it to exit. */
+  /** The program responded while it still had its result file open, so we had to ask it to exit. */
   left_open?: boolean;
   /** The program responded to earlier jobs, but exited with code 0 instead of responding to this one. */
   retired?: boolean;
-  /** The program has never responded, so we treated its exit code 0 as the response. */
+  /** The program has never printed a response, so we treated exiting with code 0 as success. */
   one_shot?: boolean;
 }
 
@@ -111,8 +111,8 @@ export function startLongRunning(
   let hasResponded = false;
   let respondsToJobs = false;
   /**
-   * Set once an undocumented response has completed a job. If that was only a log line, the real response may
-   * arrive during a later job.
+   * Set once we have accepted a line in an undocumented format as a job's response. If that line was just log
+   * output, the real response may arrive during a later job.
    */
   let mayLag = false;
   let current: Promise<unknown> | undefined;
@@ -193,11 +193,13 @@ export function startLongRunning(
     const watch = { expected, stdout: () => line, processes, grace_ms };
     const evidence = await waitForCompleteResult({ ...watch, is_announced: !hasNewOrphan() });
     if (evidence.flaw === undefined && hasExited()) {
-      // The result may be closed only because the program was killed after it responded.
+      // Check how the program exited. If it was killed after responding, its result file is closed but may be
+      // incomplete.
       const outcome = await afterExit(expected, line);
       if (outcome.flaw || STOP_SIGNALS.includes(outcome.signal ?? "")) return outcome;
     }
-    // The program itself is supposed to keep running, so only an orphan counts as left running.
+    // A long-running program is expected to outlive its job, so report `left_running` only for an orphaned
+    // child process.
     const leftRunning = evidence.left_running === true && hasNewOrphan();
     return {
       code: 0,
@@ -208,9 +210,9 @@ export function startLongRunning(
   }
 
   /**
-   * Checks that the result is complete after an apparent success, for an entry without `strict`. Returns
-   * undefined if the response turns out to be a log line, for example because another one arrives while we
-   * wait.
+   * Checks that the result is complete after a non-strict program appears to report success. Returns
+   * undefined if the response turns out to be a log line, for example because a second response arrives while
+   * we wait.
    */
   async function checkResult(
     { line, undocumented }: ParsedResponse,
@@ -242,8 +244,8 @@ export function startLongRunning(
       if (undocumented && respondsAsDocumented) return undefined;
       // The program kept writing its result after this line and then exited, so the line wasn't its response.
       if (mustRespond && !isAnnounced && evidence.changed) return undefined;
-      // Exiting also closes the result, so check how the program exited. A crash after it finished is
-      // harmless, but a stop signal may have interrupted the write.
+      // The result file may be closed only because the program exited, so check how it exited. A crash after
+      // the result was finished is harmless, but a stop signal may have interrupted the write.
       const outcome = await afterExit(expected, line);
       if (waited || outcome.code === 0 || STOP_SIGNALS.includes(outcome.signal ?? "")) return outcome;
     }

@@ -211,7 +211,7 @@ export function readProversFile(path: string, env: NodeJS.ProcessEnv = process.e
   }
   const parsed = file.safeParse(json, { error: describeIssue });
   if (!parsed.success) {
-    // A misspelled field also causes other issues, so it is reported first.
+    // Report an unknown field first, because a misspelled field name often causes the other issues.
     const { issues } = parsed.error;
     const issue = issues.find(({ code }) => code === "unrecognized_keys") ?? issues[0];
     throw wrong(`${issue?.path.join(".") || "it"} ${issue?.message}`);
@@ -251,14 +251,15 @@ function visibleGpus(
   wrong: (reason: string) => SettingProblem,
 ): readonly string[] {
   const gpus = gpusIn(CUDA_VISIBLE_DEVICES);
-  // Schedulers hide all GPUs with values such as -1 and NoDevFiles.
+  // Require real GPU IDs, because job schedulers set the variable to values such as -1 or NoDevFiles to mean
+  // no GPUs.
   if (gpus.length > 0 && gpus.every((gpu) => /^(?:\d+$|GPU-|MIG-)/.test(gpu))) return gpus;
   throw wrong(
     `${circuit} has "gpus": "visible", while CUDA_VISIBLE_DEVICES lists no GPUs. Set that variable, or list the GPUs`,
   );
 }
 
-/** Returns a warning if a command would get a GPU that the pool itself was not given. */
+/** Returns a warning if the command's `gpus` includes a GPU that isn't in the pool's CUDA_VISIBLE_DEVICES. */
 export function foreignGpus({ gpus = [] }: Command, env: NodeJS.ProcessEnv): string | undefined {
   const given = env.CUDA_VISIBLE_DEVICES;
   const foreign = gpusIn(gpus.join(",")).filter((gpu) => given !== undefined && !gpusIn(given).includes(gpu));
@@ -267,8 +268,8 @@ export function foreignGpus({ gpus = [] }: Command, env: NodeJS.ProcessEnv): str
 }
 
 /**
- * Expands `{folder}`, and resolves a relative program path against it. This is needed because commands run in
- * a different working directory.
+ * Replaces `{folder}` with the provers file's directory, and resolves a relative program path against that
+ * directory. This is needed because commands run in a different working directory.
  */
 function resolveCommandPaths([program = "", ...args]: readonly string[], directory: string): string[] {
   const found = program.includes("/") && !program.startsWith("{") ? resolve(directory, program) : program;

@@ -30,7 +30,7 @@ const REQUEST_INTERVAL_MS_MAX = 5_000;
 export interface Slot {
   readonly device: string | undefined;
   longRunning?: {
-    /** The circuit that this program was started for. It never receives jobs for any other. */
+    /** The circuit that this program was started for. The program receives jobs only for this circuit. */
     readonly circuit: string;
     /** The program's working directory, which is removed after it exits. */
     readonly directory: string;
@@ -72,8 +72,8 @@ export interface Slots {
   /** Records a failure or a rejected proof, and returns whether the slot is now in cooldown. */
   failed(slot: Slot): boolean;
   /**
-   * Clears the failures that preceded an accepted proof. Failures that occurred while we waited for the
-   * verdict still count.
+   * Records that the cluster accepted a proof, and clears the slot's failures from before `provedAt`.
+   * Failures that occurred while we waited for the verdict still count.
    */
   accepted(slot: Slot, provedAt: number): void;
   /**

@@ -21,7 +21,8 @@ const START_ERRORS: Readonly<Record<string, string>> = {
 };
 
 function remedyFor(program: string, reason: string, field: string): string {
-  // Looking up a missing program fails with EACCES instead of ENOENT if a directory in PATH is unreadable.
+  // Match EACCES as well as ENOENT, because a missing program causes EACCES if any directory in PATH is
+  // unreadable.
   if (/ENOENT|EACCES/.test(reason) && HAS_ARGUMENTS.test(program))
     return `In "${field}", list the program and each argument as separate strings, because the command doesn't run in a shell`;
   if (reason.includes("EACCES")) return `Make it executable with \`chmod +x ${program}\``;
@@ -38,15 +39,15 @@ function remedyFor(program: string, reason: string, field: string): string {
  * @param field The command's key in the provers file, such as "run".
  */
 export function startFailureMessage(program: string, reason: string, field: string): string {
-  // The reason may be a bare code, or Node's message, which ends with one.
+  // `reason` is either a bare error code or a Node error message that ends with the code.
   const code = reason.slice(reason.lastIndexOf(" ") + 1);
   return `${program} could not be started: ${START_ERRORS[code] ?? reason}. ${remedyFor(program, reason, field)}.`;
 }
 
 const INTERPRETER = /^(?:python[\d.]*|node|(?:ba|da|z)?sh|ruby|perl|bun)$/;
 /**
- * Matches an absolute script path without placeholders. We require an extension, because Node can resolve a
- * path without one to a different file name.
+ * Matches an absolute script path without placeholders. We require a file extension, because Node adds a
+ * missing extension itself, so the path as written may not exist.
  */
 const SCRIPT_PATH = /^\/[^{]*\.(?:py|sh|[cm]?[jt]s|rb|pl)$/;
 
@@ -57,8 +58,8 @@ function scriptOf(program: string, args: readonly string[]): string | undefined 
 
 /**
  * Finds arguments that appear to be paths relative to the provers file. They won't resolve, because commands
- * run in a different directory. The mistake is `certain` for an interpreter's script, whereas any other
- * argument could refer to a different file with the same name.
+ * run in a different directory. `certain` is set if the argument is an interpreter's script. Any other
+ * argument might refer to a different file that happens to have the same name.
  */
 export function findRelativePaths(
   [program = "", ...args]: readonly string[],
@@ -90,7 +91,8 @@ export async function whyNotStartable(
 
 /** Returns the reason why the program can't be started, or undefined if we find none. */
 export async function findStartError(program: string, PATH: string | undefined): Promise<string | undefined> {
-  // Windows looks up programs differently, and placeholders aren't expanded until a proof runs.
+  // Skip the check on Windows, which looks up programs differently, and for paths with placeholders, which
+  // aren't expanded until a proof runs.
   if (process.platform === "win32" || program.includes("{")) return undefined;
   if (!program.includes("/") && PATH === undefined) return undefined;
   const paths = program.includes("/")
@@ -115,7 +117,7 @@ async function errorOf(path: string): Promise<string | undefined> {
 }
 
 async function findInterpreterError(path: string): Promise<string | undefined> {
-  // A binary can be executable without being readable.
+  // Skip the check if we can't open the file, because a binary can be executable without being readable.
   const file = await open(path).catch(() => undefined);
   if (file === undefined) return undefined;
   const { buffer } = await file.read(Buffer.alloc(FIRST_LINE_BYTES)).finally(() => file.close());

@@ -41,8 +41,8 @@ const BAD_INPUT = [
  */
 const DIVIDED_BY_ZERO = { signal: "SIGFPE", code: 136, line: /\bFloating point exception\b/ };
 /**
- * Matches the error for a missing `.dat` file. The calculator also prints the file's name, but aborts before
- * flushing that line.
+ * Matches the calculator's error for a missing `.dat` file. We can't match on the file name, because the
+ * calculator aborts before it flushes the line that contains it.
  */
 const NO_DAT_FILE = /'std::system_error'\s+what\(\):\s+open: /;
 
@@ -73,7 +73,8 @@ export async function calculateWitness({
 }: WitnessRun): Promise<string> {
   const { directory, signal } = launch;
   const paths = { directory, input: join(directory, SIGNALS_FILE), witness: join(directory, WITNESS_FILE) };
-  // A circuit that is proved by a command may have no zkey, or a key in a different format.
+  // The key is optional here, because a command prover's circuit may have no zkey, or a key in a different
+  // format.
   const key = await readProvingKey(files.zkey ?? "").catch(() => undefined);
   const signalsFile = { path: paths.input, order: key?.order ?? FIELD_ORDER };
   // Send exact numbers as strings, because class instances don't survive being posted to a thread.

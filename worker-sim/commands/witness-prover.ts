@@ -66,7 +66,8 @@ export function createWitnessProver(options: WitnessProverOptions): WitnessProve
       disk_bytes_max: diskBytesMax,
       signal,
       spectator,
-      // Measure memory only for `--try`. A task would misreport the calculator's peak as the entire proof's.
+      // Measure memory only for `--try`. For a real task, the calculator's peak would be misreported as the
+      // peak of the entire proof.
       measures_memory: spectator !== undefined,
       grace_ms: command.grace_s * 1_000,
       runtimeLimit: () => (turn ? turn.limit() : job.max_runtime_ms),

@@ -19,7 +19,7 @@ export interface AdmissionHandle {
    * @param loadAllowanceMs Extra time to allow for a program that must load its key first.
    */
   begin(loadAllowanceMs?: number): Promise<void>;
-  /** Extends the time limit when it turns out, after `begin`, that a program must load its key. */
+  /** Extends the time limit to allow for loading a key. Use it if that need arises only after `begin`. */
   loads(loadAllowanceMs: number): void;
   /** Releases the slot early. Otherwise, the pool releases it after the prover has cleaned up. */
   end(): void;

@@ -29,7 +29,8 @@ export interface ProofJob {
   /** The public inputs that the proof must have. A null entry means that the prover determines that value. */
   readonly public_inputs?: readonly (string | null)[];
   /**
-   * The task's context. Set only for a registered circuit that has a context signal, whose `input` omits it.
+   * The task's context. Set only for a registered circuit with a context signal, because `input` doesn't
+   * include the context for such circuits.
    */
   readonly context?: string | undefined;
   readonly attempt?: number;

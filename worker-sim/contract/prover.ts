@@ -39,7 +39,10 @@ export interface ProveOptions {
   /** Called with the progress from 0 to 1, if the prover knows it. */
   readonly onProgress?: (share: number) => void;
   readonly turn?: AdmissionHandle | undefined;
-  /** Awaited before snarkjs proves, so that the pool can reserve its memory. */
+  /**
+   * Called and awaited before snarkjs starts proving, so that the pool can reserve the memory that snarkjs
+   * needs.
+   */
   readonly beforeSnarkjs?: (() => Promise<void>) | undefined;
 }
 
@@ -52,8 +55,8 @@ export interface Prover {
    */
   prove(job: ProofJob, options?: ProveOptions): Promise<Proved>;
   /**
-   * Whether `prove` requests admission for this job itself, through `turn`, after downloading its files. If
-   * not, the pool calls `prove` only once the job has been admitted.
+   * Whether `prove` downloads this job's files first and then requests admission through `turn`. If false,
+   * the pool admits the job before it calls `prove`.
    */
   takesTurn?(job: ProofJob): boolean;
   /**

@@ -62,7 +62,7 @@ export interface Blame {
   /** What caused the failure. Only failures caused by the task count toward its `max_attempts`. */
   readonly cause: FailureCause;
   readonly lacks?: "memory";
-  /** Whether the task may succeed elsewhere or later. */
+  /** Whether a retry may succeed, either later or on another worker. */
   readonly retryable: boolean;
 }
 

@@ -9,8 +9,8 @@ import { truncateMiddle } from "../../src/state-machine/truncate.ts";
 const FATAL =
   /^(?:panic: |fatal error: |runtime: out of memory|SIG[A-Z]+: |thread '.* panicked at |The application panicked|memory allocation of |terminate called )/i;
 /**
- * On x86 Linux, the zkVM SP1 shows the output of its guest (the program being proved) only in its debug log,
- * after this prefix.
+ * Matches the prefix of SP1's debug log lines. On x86 Linux, that log is the only place where SP1 prints the
+ * output of its guest (the program being proved).
  */
 const SP1_LOG = /^.* CHILD sp1_\S+: /;
 /**
@@ -34,8 +34,8 @@ const FATAL_LINES = 4;
 const FATAL_LENGTH_MAX = 600;
 const LAST_LINES = 5;
 /**
- * Matches the start of a Python traceback, even after a child's output without a newline. It skips the nested
- * tracebacks of an exception group.
+ * Matches the start of a Python traceback. The match can begin mid-line, because a child process's output may
+ * not end with a newline. Tracebacks nested in an exception group don't match.
  */
 const PYTHON_TRACEBACK = /(?: {2}\+ Exception Group |(?<!\| ))Traceback \(most recent call last\):$/;
 const PYTHON_CHAIN = /^(?:During handling of the above exception|The above exception was the direct cause)/;
@@ -47,8 +47,8 @@ const RUST_PANIC = /^thread '.* panicked at /;
 const REPORT_LINES_MAX = 20;
 
 /**
- * A Python traceback or a Rust panic. It may come from a wrapper that only reports the failure of the real
- * prover, its child process.
+ * A Python traceback or a Rust panic. It may not be the root cause, because a wrapper that runs the real
+ * prover as a child process also prints one when the child fails.
  */
 interface Report {
   readonly is_panic: boolean;
@@ -116,8 +116,9 @@ export class FailureReason {
   }
 
   /**
-   * The text to search for signs of a machine fault, such as running out of memory. It is empty if a zkVM's
-   * guest program panicked, because the guest has the same amount of memory on every machine.
+   * The text to search for signs of a machine fault, such as running out of memory. It is empty if a zkVM
+   * guest panicked. A guest has the same memory limit everywhere, so even running out of memory isn't the
+   * machine's fault.
    */
   get blaming(): string {
     return this.#fromGuest ? "" : this.fatal || this.#last.join("\n");

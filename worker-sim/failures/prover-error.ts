@@ -58,7 +58,7 @@ export class ProverError extends Error {
   /** What caused the failure. Only a failure caused by the task is certain to count toward `max_attempts`. */
   readonly fault: FailureCause;
   readonly lacks: "memory" | undefined;
-  /** Whether the task may succeed elsewhere or later. */
+  /** Whether a retry may succeed, either later or on another worker. */
   readonly retryable: boolean;
   /** Whether proving failed because the witness doesn't satisfy the proving key. */
   readonly unsatisfiedKey: boolean;

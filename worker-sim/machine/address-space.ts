@@ -27,7 +27,7 @@ function numberIn(file: string, pattern: RegExp): number | undefined {
     const [, digits] = pattern.exec(readFileSync(`/proc/self/${file}`, "utf8")) ?? [];
     return digits === undefined ? undefined : Number(digits);
   } catch {
-    // A sandbox can hide /proc.
+    // /proc may be unavailable in a sandbox.
     return undefined;
   }
 }

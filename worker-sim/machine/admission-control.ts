@@ -63,8 +63,8 @@ export interface Reservation {
    */
   fallBack(): Promise<void>;
   /**
-   * Releases the memory while this proof waits for other proofs. Those may need the memory, so keeping it
-   * could deadlock.
+   * Releases this proof's memory while it waits for other proofs to finish. Holding on to it could cause a
+   * deadlock, because those proofs may need it.
    */
   suspend(): void;
   /** Waits to reacquire any memory that `suspend` released. */
@@ -97,7 +97,8 @@ export class Machine extends EventEmitter<{ change: [] }> {
   readonly #waiting: symbol[] = [];
   /**
    * Admitted proofs that are waiting to reacquire memory. They take priority over the new proofs in
-   * `#waiting`. Otherwise the two could deadlock, because admitted proofs still count toward `max_proofs`.
+   * `#waiting`. An admitted proof still counts toward `max_proofs`, so queuing it behind a new proof that is
+   * blocked by that limit would deadlock.
    */
   readonly #regaining: symbol[] = [];
 
@@ -127,9 +128,9 @@ export class Machine extends EventEmitter<{ change: [] }> {
   }
 
   /**
-   * Prevents snarkjs fallbacks, which any client can trigger, from using `protectedBytes()` of the unreserved
-   * memory. A fallback waits for other proofs to finish instead. While it runs, new proofs must leave that
-   * memory free too.
+   * Keeps `protectedBytes()` of the unreserved memory off limits to snarkjs fallbacks, because any client can
+   * trigger a fallback. A fallback that would need this memory waits for other proofs to finish instead.
+   * While a fallback is running, new proofs can't use the protected memory either.
    */
   protect(protectedBytes: () => number): void {
     this.#protectedBytes = protectedBytes;
@@ -154,9 +155,9 @@ export class Machine extends EventEmitter<{ change: [] }> {
    */
   assertFits({ bytes, built_in }: Demand): void {
     const needed = bytes + (built_in?.key_bytes ?? 0);
-    // Estimates for other provers are generous, so we allow up to twice the limit. The built-in prover's
-    // estimate is accurate, so it must also fit in the machine's actual memory. No proof may exceed the
-    // address space limit.
+    // We tend to overestimate other provers' memory, so we allow an estimate of up to twice the limit. The
+    // estimate for the built-in prover is accurate, so it must also fit in the machine's physical memory. No
+    // proof may exceed the address space limit.
     const existing = built_in === undefined ? Infinity : Math.max(this.memory_bytes, installedMemory());
     if (needed <= Math.min(2 * this.memory_bytes, existing - this.#fixedBytes, this.#addressBytes)) return;
     throw new ProverError("out-of-memory", this.#tooLargeMessage(needed));
@@ -196,9 +197,9 @@ export class Machine extends EventEmitter<{ change: [] }> {
       while (this.#waiting[0] !== ticket || this.room(demand) < 1) await once(this, "change", { signal });
       this.#proofs++;
       try {
-        // Locks enforce `max_proofs` across the pools of this machine. The lock is taken before the memory is
-        // reserved. Otherwise two pools could deadlock: in each, a proof that holds a lock would wait for
-        // memory that a proof without a lock has reserved.
+        // These locks enforce `max_proofs` across all pools on this machine. Acquire the lock before
+        // reserving memory. In the opposite order, a proof could hold memory while waiting for a lock, while
+        // the lock holders wait for memory, which could deadlock two pools.
         const locks = Array.from({ length: this.max_proofs ?? 0 }, (_, index) => `proof-${index}`);
         if (locks.length > 0) unlock = await lockOneOf(locks, signal);
         while (this.#regaining.length > 0 || this.#fitting(demand) < 1)

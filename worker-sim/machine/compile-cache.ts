@@ -1,8 +1,9 @@
 import module from "node:module";
 
 /**
- * Returns the options that let a new thread use the compile cache, which the CLI enables only for the main
- * thread. Setting the variable in `process.env` would also pass it to users' commands.
+ * Returns the worker options that enable Node's compile cache in a new thread. The CLI enables the cache only
+ * for the main thread. We don't set NODE_COMPILE_CACHE in `process.env`, because users' commands would
+ * inherit it.
  */
 export function compileCacheOptions(): { readonly env?: Record<string, string> } {
   // Node 20 has no compile cache.

@@ -9,8 +9,8 @@ import { runInNewContext } from "node:vm";
 import { BroadcastChannel } from "node:worker_threads";
 
 /**
- * A thread forces a collection once its proofs have processed this many scalars in total. By then, they have
- * left about 20 MB of garbage, and have run for a hundred times as long as a collection takes.
+ * A thread forces a garbage collection after its proofs have processed this many scalars. That corresponds to
+ * about 20 MB of garbage, and keeps the collection overhead at about 1% of proving time.
  */
 const SCALARS_MAX = 100_000;
 const CHANNEL = "troika: collect garbage";
@@ -27,7 +27,10 @@ export function collectNow(): void {
   gc?.();
 }
 
-/** Collects after the caller has returned, when its variables no longer keep any buffer alive. */
+/**
+ * Schedules a garbage collection for after the caller returns, so that the caller's local variables don't
+ * keep any buffers alive.
+ */
 function collectSoon(): void {
   if (isDue) return;
   isDue = true;

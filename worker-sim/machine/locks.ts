@@ -41,7 +41,8 @@ export async function lockGpu(
     release();
     throw error;
   }
-  // A killed pool releases its lock immediately, but its command may take another second to exit.
+  // If the previous lock holder was killed, its command may still be using the GPU for another second. Make
+  // sure that it is gone.
   await killOrphansOfDeadPools();
   return release;
 }

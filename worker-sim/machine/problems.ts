@@ -1,6 +1,6 @@
 /**
- * Tracks the reasons why a machine cannot prove, for all circuits or for one. The pool withdraws those
- * circuits from its registration, and sends the reasons instead.
+ * A reason why this machine can't prove one circuit, or any circuit. The pool removes the affected circuits
+ * from its registration, and reports the reason to the cluster.
  */
 
 import type { Registration } from "../../src/api/workers.ts";

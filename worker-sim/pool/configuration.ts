@@ -16,7 +16,7 @@ export interface PoolConfiguration extends MachineLimits {
   /** Set to false to ignore the addresses that the hosts advertise. */
   readonly learn_addresses?: false;
   readonly token?: string | (() => string);
-  /** Tasks can require these labels. */
+  /** Labels that describe this pool's workers. Tasks can require specific labels. */
   readonly labels?: Readonly<Record<string, string>>;
   readonly worker_id: string;
   /** The number of proofs that run at the same time. */
@@ -68,7 +68,9 @@ const DRAIN_MS_MAX = 7 * 24 * 3_600_000;
  * probably meant as seconds.
  */
 const IDLE_EXIT_MS_MIN = 1_000;
-/** A worker may have 32 labels, and the pool adds four. */
+/**
+ * The maximum number of user-defined labels. A worker can have 32 labels, and the pool adds four of its own.
+ */
 const LABELS_MAX = 28;
 const PORT_MAX = 65_535;
 const ARTIFACTS_GB_MAX = 1_000_000;

@@ -8,7 +8,7 @@ export function circuitPauseMs(earlierPauses: number): number {
 }
 
 /**
- * The error codes with which the cluster permanently rejects a lease or proof. Any other error may be
+ * The error codes that mean the cluster has permanently rejected a lease or proof. Any other error may be
  * temporary.
  */
 const PERMANENT_ERROR_CODES: ReadonlySet<string> = new Set([
@@ -55,10 +55,11 @@ export function afterDirective(
 export const FRESH_MS = 1_000;
 
 /**
- * Whether a proof may start without a heartbeat that confirms its lease first. Newer clusters (`phases` is
- * true) know which leases are only prefetched, and can revoke them, to give the task to an idle worker or
- * because its circuit is paused. With such a cluster, only a recent lease that was never reported as waiting
- * may skip the confirmation.
+ * Whether a proof may start without first confirming its lease in a heartbeat.
+ *
+ * Newer clusters (`phases` is true) can revoke a prefetched lease, either to give the task to an idle worker
+ * or because its circuit is paused. With those clusters, we skip the confirmation only if the lease is recent
+ * and we have never reported it as waiting.
  */
 export function canStartUnconfirmed(lease: {
   readonly phases: boolean;
@@ -73,9 +74,9 @@ const TURNAROUND_MS = 1_000;
 const DEPTH_MAX = 6;
 
 /**
- * Returns how many tasks to prefetch for each proving slot: enough to keep the slot busy until the next task
- * has arrived with its files. The worker must register again for each change, so there is hysteresis: the
- * number falls only when it is four times too high.
+ * Returns how many tasks to prefetch per proving slot: enough to keep the slot busy until the next task and
+ * its files arrive. Every change forces the worker to re-register, so we lower the depth only when it is more
+ * than four times what is needed.
  */
 export function prefetchDepth(before: number, fetchMs: number, proofMs: number): number {
   const needed = (TURNAROUND_MS + fetchMs) / Math.max(proofMs, 1);
@@ -96,7 +97,7 @@ export interface LeaseCounts {
   readonly held: number;
   /** The number of leases whose proof hasn't started. */
   readonly unstarted: number;
-  /** The number of unstarted leases that may wait. */
+  /** The maximum number of leases to prefetch. */
   readonly prefetch: number;
   /** How many more proofs could start now, given the machine's memory and `MAX_PROOFS`. */
   readonly room: number;

@@ -14,9 +14,9 @@ const POLL_MS = 100;
  */
 const START_MS = 60_000;
 /**
- * If a restored cluster doesn't know the lease of a finished result, an idle pool waits this long after the
- * import in case it receives the task again. After that, the task presumably isn't in the backup or is
- * running elsewhere.
+ * How long an idle pool keeps running after a restore if it has a result that the restored cluster doesn't
+ * recognize. The cluster may still assign it that task. After this time, we assume that the task isn't in the
+ * backup or is running elsewhere.
  */
 const AFTER_IMPORT_MS = 600_000;
 

@@ -50,9 +50,8 @@ export interface ProofRequest {
   /**
    * The paths of the task's files by name, if it has any. The files are deleted when your function finishes.
    *
-   * Unless the request has `output`, your function must read this property. Otherwise the attempt fails,
-   * because part of the input was ignored. In such requests the property also isn't enumerable, so copying
-   * the request omits it.
+   * If the request has no `output`, your function must read this property, or the attempt fails for ignoring
+   * part of the input. The property is then also non-enumerable, so a copy of the request won't include it.
    */
   readonly files?: Readonly<Record<string, string>>;
   /**
@@ -66,8 +65,8 @@ export interface ProofRequest {
    */
   readonly public_inputs: readonly (string | null)[];
   /**
-   * The required value of the public signal that the circuit registered with `from: "context"`, if it has
-   * one.
+   * The value that the proof's context signal must have. Set only if the circuit was registered with a public
+   * signal marked `from: "context"`.
    */
   readonly context: string | undefined;
   /** Aborted if the task is canceled or reassigned to another worker. The result is then ignored. */
@@ -249,7 +248,7 @@ async function work(
           await turn?.begin();
           return callProveFunction(options, { ...job, input }, paths, signal, onProgress);
         }
-        // A task without files and without an external result needs no disk.
+        // Skip the working directory if the task has no input files and writes no result file.
         if (job.files === undefined && !external.has(job.circuit)) return prove({});
         return cache.attempt(async (directory) =>
           prove({
@@ -305,9 +304,9 @@ const WRITE_GRACE_MS = 10_000;
 class FilesUnread extends Error {}
 
 /**
- * Fails the attempt if the function never reads `request.files`. Such a function has seen only a part of the
- * task's input, so neither its proof nor its `InputError` counts. The property is not enumerable, so that
- * copying the request does not count as reading it.
+ * Calls the proving function, and fails the attempt if it never reads `request.files`. Such a function has
+ * ignored part of the task's input, so we can trust neither its proof nor an `InputError` that it throws. The
+ * property is non-enumerable, so that copying the request doesn't count as reading it.
  */
 async function withFilesRead(
   prove: Prove | Produce,

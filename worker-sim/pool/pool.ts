@@ -1,7 +1,7 @@
 /**
- * Runs all workers of one process, each as a `PoolWorker`: one for the provers in threads, and one for each
- * group of external prover commands. Each has its own slots, so that a long queue for one prover does not
- * block the others. They share one watcher of the registered circuits.
+ * Runs all of a process's workers. There is one `PoolWorker` for the thread-based provers, and one for each
+ * group of prover commands. Each worker has its own slots, so that a long queue for one prover doesn't block
+ * the others. All workers share a single watcher for the cluster's circuit list.
  */
 
 import { randomUUID } from "node:crypto";
@@ -239,8 +239,8 @@ export async function createPool(options: PoolOptions): Promise<Pool> {
   function subpoolOf(circuit: RegisteredCircuit): Subpool | undefined {
     const { name, system, artifacts, rows = 0, abi } = circuit;
     if (!isChosen(name)) return undefined;
-    // The first estimate of a proof's memory is a lower bound from the size of the proving key, so that a
-    // pool with too little memory skips the download. `onDownloaded` refines the estimate.
+    // Start with a lower bound on the proof's memory, based on the size of the proving key, so that a pool
+    // with too little memory can skip the download. `onDownloaded` refines the estimate.
     if (!demands.has(name))
       demands.set(name, { bytes: (artifacts.zkey?.bytes ?? 0) + MEMORY_PER_ROW * rows });
     if (!isVerified(system)) external.add(name);
@@ -295,9 +295,8 @@ export async function createPool(options: PoolOptions): Promise<Pool> {
       try {
         await Promise.race([Promise.all(subpools.map(({ pool }) => pool.run())), following]);
       } finally {
-        // If the cluster has refused one worker because another process took over its id, that process has
-        // the other ids too. The workers therefore stop without a drain request, which would drain the new
-        // process.
+        // Stop the workers without sending drain requests. If we are exiting because a new process has taken
+        // over one worker ID, it has taken over the others too, so our requests would drain the new process.
         for (const { pool } of subpools) pool.stop();
         shutdown.abort();
         for (const { prover } of subpools.toReversed()) await prover.close();

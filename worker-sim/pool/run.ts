@@ -12,8 +12,8 @@ import { spoolDirectory } from "./storage.ts";
 import { PoolRefused } from "./worker/session.ts";
 
 /**
- * Guesses whether the pool runs under `nohup`. Node resets the ignored SIGHUP, so the only sign is that the
- * output goes to a file or to /dev/null.
+ * Guesses whether the pool is running under `nohup`. We can't check whether SIGHUP is ignored, because Node
+ * resets that at startup. So we check whether stdout is redirected to a file or to /dev/null.
  */
 function outlivesTerminal(): boolean {
   const output = fstatSync(process.stdout.fd);
@@ -61,7 +61,7 @@ export async function runPool(env: NodeJS.ProcessEnv): Promise<void> {
       );
       log("metrics", { port });
     } catch (error) {
-      // The pool can prove without metrics.
+      // Only warn, because the pool can still prove tasks without its metrics server.
       log(
         `couldn't serve metrics. ${metricsAdvice(error)}`,
         { port: metrics_port, error: String(error) },
@@ -76,6 +76,6 @@ export async function runPool(env: NodeJS.ProcessEnv): Promise<void> {
     throw error;
   }
   log("ended");
-  // Open connections or threads would keep the process running.
+  // Exit explicitly, because open connections or threads would keep the process running.
   process.exit(0);
 }

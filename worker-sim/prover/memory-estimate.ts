@@ -27,15 +27,17 @@ const HELPERS_SHARE = 0.25;
  */
 const FIXED_SHARE = 0.5;
 
-/** A loaded point has six doubles for each coordinate in the base field, and the index of its scalar. */
+/**
+ * The sizes of points in memory: six doubles per base field element, plus the index of the point's scalar.
+ */
 const [G1_BYTES, G2_BYTES] = [100, 196];
 /** Covers the built-in prover's two copies of the witness, and the MSMs' position lists. */
 const BYTES_PER_SIGNAL = 80;
 /** Covers the quotient's three polynomials, the twiddle factors, and the scalars of H. */
 const BYTES_PER_DOMAIN_ELEMENT = 210;
 /**
- * A loaded PLONK key has eleven columns, eight polynomials on cosets, a point, three wires and at most one
- * addition for each gate.
+ * The memory per gate for a loaded PLONK key. It covers eleven columns, eight polynomials on cosets, one
+ * point, three wire indexes and at most one addition.
  */
 const PLONK_KEY_BYTES_PER_GATE = 2_250;
 /**
@@ -66,8 +68,8 @@ const CIRCOM_1_BYTES_PER_SIGNAL = 260;
 /** An allowance for the calculator's stack, which grows its memory beyond the initial size. */
 const CALCULATOR_STACK_BYTES = 16e6;
 /**
- * How much of a wasm to read to find its memory section. That follows the function list, which takes about
- * one byte per function.
+ * How many bytes of a wasm file to read to find its memory section. That section comes after the function
+ * list, which takes about one byte per function.
  */
 const CALCULATOR_HEAD_BYTES = 1e6;
 
@@ -152,7 +154,8 @@ export async function estimateOf(
   if (header === undefined || !has.built_in) return { demand: { bytes: snarkjsBytes } };
   if (!fits(header)) return { demand: { bytes: snarkjsBytes }, warning: sizeWarning(header) };
   const { key_bytes, proof_bytes } = await builtInBytes(zkey, header);
-  // A recompiled calculator needs cells in addition to the memory that the wasm declares.
+  // A recompiled calculator adds an 8-byte cell for each of circom's 40-byte value slots
+  // (recompiler/representation.ts), on top of the memory that the wasm declares.
   const cellBytes = Math.ceil(wasm_bytes / SLOT_TO_CELL_RATIO);
   const bytes = calculator + cellBytes + BYTES_PER_SIGNAL * header.witness_size + proof_bytes;
   return { demand: { bytes, built_in: { zkey, key_bytes, fallback_bytes: snarkjsBytes + FALLBACK_BYTES } } };

@@ -20,8 +20,9 @@ type Task = Pick<ProofJob, "circuit" | "task_id" | "attempt">;
 export interface Rejection extends Task {
   readonly fingerprint: string;
   /**
-   * Omitted if the task supplied its own witness. It is "mismatched" if another task has already shown that
-   * the wasm doesn't match the zkey, and "suspect" otherwise.
+   * What we know about the wasm that calculated the witness. It is "mismatched" if another task has already
+   * shown that the wasm doesn't match the zkey, and "suspect" otherwise. Omitted if the task supplied its own
+   * witness.
    */
   readonly wasm?: "suspect" | "mismatched";
 }
@@ -38,7 +39,7 @@ export interface Opinions {
   readonly is_rejected_elsewhere: boolean;
   /** Whether another worker can take the task, and has not rejected it yet. */
   readonly has_second_opinion: boolean;
-  /** Whether one of those workers may be able to prove the task without the circuit's wasm. */
+  /** Whether a worker that hasn't tried the task yet may be able to prove it without the circuit's wasm. */
   readonly mayBypassWasm: boolean;
 }
 
@@ -63,8 +64,9 @@ async function readOpinions(
     .filter(({ error }) => error?.startsWith(UNCONFIRMED))
     .map((rejected) => rejected.worker_id);
   if (task === undefined) {
-    // Tenant isolation hides other tokens' attempts and workers, so go by the number of provers. Allow two
-    // attempts for each other worker, because one may be lost.
+    // Tenant isolation hides other tokens' attempts and workers from us, so estimate from the circuit's
+    // prover count whether they have all tried. Allow two attempts per other worker, in case an attempt is
+    // lost.
     const provers = (await client.overview({ signal })).circuits?.[circuit]?.provers;
     if (provers !== undefined) {
       const othersRemain = attempt <= 2 * (provers - 1);
@@ -125,7 +127,10 @@ export function opinionsOn(...args: Parameters<typeof readOpinions>): Promise<Op
  */
 const HIDDEN_ATTEMPTS_MAX = 4;
 const REMEMBERED_MAX = 10_000;
-/** The fingerprint with which a worker of this process last rejected each task's witness, oldest first. */
+/**
+ * The fingerprint of the latest witness rejection in this process, keyed by worker ID and task ID. Entries
+ * are ordered oldest first.
+ */
 const rejectedHere = new Map<string, string>();
 
 /**
@@ -141,8 +146,9 @@ export async function confirmsWrongWitness(
   signal: AbortSignal,
 ): Promise<boolean> {
   const { task_id, attempt = 1, fingerprint, wasm } = task;
-  // A pool that can't confirm a wrong witness, such as one with rapidsnark, only ever produces an invalid
-  // proof or none.
+  // Don't wait for workers that have already failed this task without a diagnosis. Some pools, such as those
+  // that use rapidsnark, can never confirm a wrong witness. They just produce an invalid proof or none at
+  // all.
   const opinions = await opinionsOn(client, workerId, task, signal, true);
   const key = `${workerId} ${task_id}`;
   const isRepeated = wasm === "mismatched" || rejectedHere.get(key) === fingerprint;

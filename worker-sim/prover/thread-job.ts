@@ -34,7 +34,10 @@ export interface ThreadJob extends Pick<ProofJob, "circuit" | "task_id" | "input
   readonly log_file?: string;
   /** The circuit's input list, for error messages. */
   readonly inputs?: readonly ListedInput[] | undefined;
-  /** Set by the dispatcher if the calculator has been recompiled, or may be later. */
+  /**
+   * Which calculator to run. The dispatcher sets this if the calculator has been recompiled or is eligible
+   * for recompiling.
+   */
   readonly plan?: WitnessPlan;
   /** Path of a Noir program, whose witness the thread writes to `witness_file`. */
   readonly noir?: string;
@@ -61,17 +64,20 @@ export interface ThreadJob extends Pick<ProofJob, "circuit" | "task_id" | "input
   /** If set, the thread only loads the key for the built-in prover. */
   readonly load_key?: true;
   /**
-   * Set when snarkjs runs because the built-in prover failed. Its memory reservation doesn't cover extra
-   * threads, or anything cached after the proof.
+   * Set when snarkjs runs because the built-in prover failed. A fallback's memory reservation doesn't cover
+   * extra threads or a cached engine, so snarkjs runs single-threaded and is freed afterward.
    */
   readonly is_fallback?: boolean;
-  /** If the job yields no valid proof, its result is `Unproved` with a fingerprint, instead of an error. */
+  /**
+   * If set, a job that yields no valid proof returns `Unproved` with a fingerprint instead of failing with an
+   * error.
+   */
   readonly diagnose?: boolean;
   /** The wasm and the zkey are known not to match, so a diagnosis doesn't need snarkjs. */
   readonly is_mismatched?: boolean;
   /**
-   * The loaded key may come from a damaged file, so every diagnosis needs snarkjs, which reads the current
-   * one.
+   * Set if the loaded key may have come from a damaged file. A diagnosis must then use snarkjs, which rereads
+   * the key from disk.
    */
   readonly is_key_suspect?: boolean;
 }
@@ -107,7 +113,8 @@ export type ThreadResponse =
   /** The built-in prover does not accept this key. */
   | { readonly type: "unsuited" }
   /**
-   * There is no proof, but the cached calculator was at fault. The job should be rerun with `original_wasm`.
+   * The proof failed because the cached calculator produced a wrong witness. The job should be rerun with
+   * `original_wasm`.
    */
   | { readonly type: "miscalculated" }
   | {

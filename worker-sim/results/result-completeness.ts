@@ -13,8 +13,8 @@ import { ProverError } from "../failures/prover-error.ts";
 import { namesIn } from "./tar.ts";
 
 /**
- * How long a result must go without a writer to count as complete. This is longer than a script normally
- * pauses between two files.
+ * A result counts as complete once nothing has written to it for this long. This is longer than the usual gap
+ * when a script writes two files in a row.
  */
 export const QUIET_PERIOD_MS = 500;
 const POLL_MS = 50;

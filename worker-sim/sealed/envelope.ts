@@ -1,8 +1,9 @@
 /**
- * Decrypts and validates a sealed task's envelope. Anyone with access to a backup could resubmit a copy of an
- * envelope, so it specifies exactly which task it is valid for. We compare the task's cleartext values only
- * with values that were also cleartext in the original task. Comparing them with a secret would let an
- * attacker confirm a guess.
+ * Decrypts and validates a sealed task's envelope.
+ *
+ * Anyone with access to a backup could resubmit a copy of an envelope, so each envelope specifies exactly
+ * which task it is valid for. We check the task only against envelope fields that were also public in the
+ * original task. Checking against a secret field would let an attacker confirm a guess.
  */
 import { isDeepStrictEqual } from "node:util";
 import * as z from "zod";

@@ -1,6 +1,6 @@
 /**
- * The messages that we report to the cluster when a sealed task fails. Each is fixed by the error code,
- * because the original message might contain a secret.
+ * The messages that we report to the cluster when a sealed task fails. We use a fixed text for each error
+ * code, because the original message might contain a secret.
  */
 import { ProverError, type ProverErrorCode } from "../failures/prover-error.ts";
 

@@ -78,8 +78,8 @@ async function tryTruncate(path: string, size: number): Promise<void> {
 }
 
 /**
- * Moves a file, or a directory's tar archive, to `stack` in chunks, starting with the last. Returns the chunk
- * sizes in that order.
+ * Moves the contents of a file, or of a directory's tar archive, to the `stack` file in reverse chunk order.
+ * Returns the chunk sizes in the order written.
  */
 async function moveToStack(path: string, stack: FileHandle, sealing: Sealing): Promise<number[]> {
   const from = await open(path, "r");

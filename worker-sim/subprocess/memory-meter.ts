@@ -5,8 +5,9 @@ import { setTimeout as sleep } from "node:timers/promises";
 const FIRST_DELAY_MS = 10;
 const DELAY_MS_MAX = 250;
 /**
- * The delay between samples, as a multiple of the time that a sample takes. To count shared pages once, the
- * kernel walks all page tables, which takes about a second per 100 GB.
+ * The delay between samples, as a multiple of the time that a sample takes. Sampling can be expensive: to
+ * avoid double-counting shared pages, the kernel walks all page tables, which takes about a second per 100
+ * GB.
  */
 const DELAY_PER_SAMPLE_TIME = 10;
 /** If one process accounts for this fraction of the total, double-counting shared pages is negligible. */
@@ -67,8 +68,8 @@ export class MemoryMeter {
    */
   async peakUntil(signal: AbortSignal): Promise<number | undefined> {
     let peak = 0;
-    // Back off very slowly until the program is running, because its guard process can take longer to start
-    // than a small proof takes to run.
+    // Keep the delay short until the program is running. Its guard process can take longer to start than a
+    // small proof takes to run, so with a faster backoff we could miss the proof entirely.
     for (
       let delayMs = FIRST_DELAY_MS;
       ;

@@ -40,7 +40,8 @@ export async function execute(
   signal: AbortSignal,
 ): Promise<string> {
   signal.throwIfAborted();
-  // The program is detached, so that Ctrl-C in a terminal lets the pool finish its proofs.
+  // Detach the program, so that Ctrl-C in the terminal doesn't kill it and the pool can finish its running
+  // proofs.
   const child = spawn(program, args, { env, stdio: ["ignore", "pipe", "pipe"], detached: true });
   const { pid } = child;
   if (pid === undefined) {

@@ -66,7 +66,7 @@ export function createTail(onProgress: OnProgress): Tail {
 
 function lastBytes(text: string, bytes: number): string {
   const end = Buffer.from(text.trim()).subarray(-bytes);
-  // Truncating may have split a multibyte character, so drop its remains.
+  // Truncation may have split a multibyte character, so strip any leading replacement characters.
   return end.toString().replace(/^\uFFFD+/, "");
 }
 

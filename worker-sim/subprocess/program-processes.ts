@@ -23,8 +23,9 @@ export function followProcesses(
     const [guard, group] = [program.guard, program.group()];
     if (process.platform !== "linux") return group !== undefined && isGroupAlive(group) ? [group] : [];
     const now = new Map<number, boolean>();
-    // Any one of these signs is enough, because a daemon loses its parent and process group, and a process
-    // with a fresh environment loses the marker.
+    // A process belongs to the program if its parent, its process group or its environment marker says so. We
+    // check all three, because a daemon changes its parent and group, and a process with a fresh environment
+    // loses the marker.
     function isOwn(pid: number): boolean {
       const { parent = 0, group: its = 0 } = statOf(pid) ?? {};
       return parent === guard || its === group || now.get(parent) === true || hasMark(pid, mark);

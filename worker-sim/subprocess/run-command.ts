@@ -119,8 +119,8 @@ export interface CommandOutcome extends Concluded {
   /** The part of stderr that explains the failure. */
   readonly stderr: string;
   /**
-   * For a long-running program, `stderr` holds its error response, and this holds the parts of its actual
-   * stderr to search for signs of a machine fault. They must not be shown to clients.
+   * The parts of a long-running program's real stderr to search for signs of a machine fault. (For such a
+   * program, the `stderr` field holds its error response instead.) This text must not be shown to clients.
    */
   readonly privateStderr?: readonly string[];
   /** The program key that a long-running program reported with its failure. */
@@ -165,8 +165,8 @@ export async function conclude(
   program.release();
   const ended = await program.ended;
   if (expected === undefined || evidence === undefined) return ended;
-  // Leave it to the caller to detect a missing result, because one printed to stdout may still have been in
-  // the pipe when we checked.
+  // Don't report a missing result here, and let the caller check for that. A result printed to stdout may
+  // still have been in the pipe when we looked.
   return {
     ...ended,
     evidence,
@@ -294,8 +294,8 @@ async function fits(directories: readonly string[], bytesMax: number): Promise<b
   let bytes = 0;
   let files = 0;
   /**
-   * The inodes of hard-linked files that we have already counted. A task's file may have a second link that
-   * includes its extension.
+   * The inodes of hard-linked files that we have already counted. A task's file can appear twice, because we
+   * link it under a second name that includes its extension.
    */
   const linked = new Set<bigint>();
   const open = [...directories];

@@ -1,6 +1,6 @@
 /**
- * Takes one attempt through a command prover. It prepares the files (prepare.ts), waits for a slot, runs the
- * commands (steps.ts), and records what the outcome reveals about the slot's program and GPU.
+ * Runs one attempt with a command prover. It prepares the files (prepare.ts), waits for a slot and runs the
+ * commands (steps.ts). The outcome is then used to track the health of the slot's program and GPU.
  */
 import { type SpareGuard, startSpareGuard } from "../../../process/guarded.ts";
 import type { ProofJob } from "../../contract/proof-job.ts";
@@ -72,11 +72,13 @@ function handleFailure(
   { circuit, sealed }: ProofJob,
   error: ProverError,
 ): ProverError {
-  // In these cases the program itself works, and restarting it would only load the same key again.
+  // Don't count these errors against the program. It is working correctly, and a restart would only reload
+  // the same key.
   if (error.code === "other-program" || error.code === "input-unconfirmed") return error;
   const { longRunning } = slot;
   if (error.code === "not-started") problems.recordStartFailure(circuit, error.message);
-  // A program that responded too early may respond again, which we would mistake for its next job's success.
+  // The program reported success before its result was complete, so replace it. It may still send a second
+  // response, which we would mistake for the response to the next job.
   if (longRunning && circuits.commandOf(circuit)?.strict && error.code === "no-proof")
     longRunning.broken = true;
   // A non-retryable error is caused by the input, so it doesn't count against the program or its GPU.

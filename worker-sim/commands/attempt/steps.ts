@@ -54,7 +54,7 @@ export class AttemptSteps {
     if (command.job !== undefined && !slot.longRunning?.used) this.loadAllowanceMs = loadAllowanceOf(command);
   }
 
-  /** Rejects with `ProverError` if a step fails. */
+  /** Runs the steps in order, and returns the proof. Rejects with `ProverError` if a step fails. */
   async run(spare: SpareGuard | undefined): Promise<Proved> {
     const { circuit, command, signal } = this.#attempt;
     const startedAt = performance.now();
@@ -70,7 +70,10 @@ export class AttemptSteps {
     return { ...result, duration_ms: Math.round(performance.now() - startedAt) };
   }
 
-  /** Uses the entry's `witness` command, unless there is none or the task supplies its own witness. */
+  /**
+   * Writes the witness file with the entry's `witness` command. If there is no such command, or the task
+   * supplies its own witness, a prover thread writes the file instead.
+   */
   async #writeWitness(values: Placeholders): Promise<void> {
     const { threads, trust } = this.#context;
     const { job, circuit, command, circuitFiles, taskFiles, signal } = this.#attempt;
@@ -150,8 +153,8 @@ export class AttemptSteps {
   }
 
   /**
-   * Returns the options for a process that serves only this attempt, so its environment can identify the
-   * task.
+   * Returns the launch options for a one-shot command. The process handles only this attempt, so we pass the
+   * task ID and attempt number in its environment.
    */
   #oneShot(commandLine: readonly string[], values: Placeholders): Launch & AttemptLimits {
     const { task_id, attempt } = this.#attempt.job;

@@ -5,14 +5,14 @@
 import type { Client } from "../../../src/client/index.ts";
 
 export interface Waiting {
-  /** How long the oldest due task has waited. */
+  /** How long the oldest runnable task has been waiting. */
   readonly waited_ms: number;
   /** Whether other workers can take all of these tasks. */
   readonly has_provers: boolean;
 }
 
 export interface CircuitDemand {
-  /** The circuits that have due tasks. */
+  /** The circuits that have tasks ready to run. */
   readonly waiting: ReadonlyMap<string, Waiting>;
   /** Whether the overview may have omitted circuits that have tasks. */
   readonly is_partial: boolean;
@@ -22,8 +22,9 @@ export interface CircuitDemand {
 const LOOKUPS_MAX = 10;
 
 /**
- * Returns a function that polls the demand, given the circuits that the pool isn't offering. That function
- * returns `hidden` if the cluster doesn't report circuits to this token.
+ * Creates a function that polls the cluster for waiting tasks. It takes the names of the circuits that the
+ * pool isn't currently offering, and returns "hidden" if the cluster doesn't report per-circuit data to this
+ * token.
  */
 export function demandReader(
   client: Client,

@@ -25,8 +25,8 @@ export interface Usage {
 
 export interface EvictionTimeouts {
   /**
-   * A circuit is idle after this time without a lease. It covers the gap between a caller's consecutive
-   * tasks.
+   * A circuit counts as idle after this long without a lease. The delay keeps it from being evicted in the
+   * short gaps between a client's tasks.
    */
   readonly idle_ms: number;
   readonly turn_ms_min: number;

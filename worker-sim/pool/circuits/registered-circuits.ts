@@ -23,7 +23,7 @@ export interface FollowOptions extends Omit<ServedOptions, "pause_ms" | "timeout
    * have.
    */
   readonly wanted?: readonly string[];
-  /** Whether one of the pool's provers already offers this circuit, as they do for built-in ones. */
+  /** Whether one of the pool's provers already offers this circuit, for example because it is built in. */
   readonly offers?: (name: string) => boolean;
   /**
    * Returns the number of WebSocket messages from the cluster so far. The cluster sends one when the list of
@@ -95,7 +95,8 @@ async function followList(
       log(
         "this pool has nothing to prove, because the token excludes all of its circuits. Unless you are about to register a matching circuit, rotate the token with different --circuits and restart the pool",
         { ...(excluded !== "" && { excluded }), limited_to: limitedTo },
-        // It is normal to start a pool before its circuit is registered.
+        // Don't warn if nothing is excluded, because it is normal to start a pool before its circuit is
+        // registered.
         excluded === "" ? "info" : "warn",
       );
     else if (excluded === "") log("the token is limited to some circuits", { limited_to: limitedTo });
@@ -143,7 +144,7 @@ async function followList(
     while (!signal.aborted && messages() === seen && Date.now() < served.retry_at) {
       const next = nextMessage();
       if (next === undefined) return;
-      // A download can fail during this wait, which brings the next retry forward.
+      // Cap the wait, because a download that fails in the meantime may schedule an earlier retry.
       const waitMs = Math.min(served.retry_at - Date.now(), 3 * readEveryMs);
       const over = new AbortController();
       const timer = sleep(waitMs, undefined, { signal: AbortSignal.any([signal, over.signal]) });

@@ -44,8 +44,8 @@ export interface Subpool {
   /** Throws if the machine has too little memory for the circuit. */
   readonly assertFits?: (circuit: string) => void;
   /**
-   * Called with the paths of the circuit's files after their download, so that the estimate of a proof's
-   * memory can be refined.
+   * Called with the paths of the circuit's files once they are downloaded, so that the pool can refine its
+   * memory estimate.
    */
   readonly onDownloaded?: (
     circuit: RegisteredCircuit,
@@ -82,7 +82,8 @@ interface CircuitEntry extends Holder {
   served_at: number;
   dropped_at: number;
   /**
-   * How many times in a row the circuit was loaded for waiting tasks without the pool receiving any of them.
+   * The number of consecutive times that we loaded this circuit because it had waiting tasks, but then
+   * received none of them.
    */
   futile_loads: number;
   /** Whether the circuit was loaded on demand, as opposed to preloaded. */
@@ -158,8 +159,8 @@ export class ServedCircuits {
     const staleAt = Date.now() + timeouts.idle_ms;
     let space: CacheSpace | undefined;
     /**
-     * Set once a circuit is waiting for busy ones to become evictable, so that later circuits can't take the
-     * space it needs.
+     * Set once a circuit has to wait until busy circuits can be evicted. It stops the circuits behind it in
+     * line from taking the space that it needs.
      */
     let isReserved = false;
     for (const entry of wanted) {
@@ -173,8 +174,8 @@ export class ServedCircuits {
         isReserved = evicted === undefined && mayPreempt;
         if (evicted === undefined) continue;
         const dropping = Promise.all(evicted.map((other) => this.#drop(other, demand)));
-        // Eviction waits for running proofs, which can take hours. In that case, a later call will find the
-        // space free.
+        // Eviction waits for the circuit's running proofs, which can take hours. If it doesn't finish
+        // quickly, let it continue in the background. A later call will use the freed space.
         if (!(await this.#within(timeouts.idle_ms, dropping))) return;
         space = await cache.room();
         if (!this.#isDormant(entry) || this.#shortageOf(entry, space) !== undefined) return;
@@ -187,8 +188,9 @@ export class ServedCircuits {
   }
 
   /**
-   * Tries to load all dormant circuits, so that their errors tell the operator what to change. We use this if
-   * the cluster doesn't report demand, because they would otherwise stay dormant forever.
+   * Tries to load all dormant circuits, so that each one that doesn't fit reports an error to the operator.
+   * We use this if the cluster doesn't report which circuits have tasks, because those circuits would
+   * otherwise stay dormant forever with no explanation.
    */
   async reportDormant(): Promise<void> {
     for (const entry of this.#in("dormant")) if (this.#isDormant(entry)) await this.#start(entry, false);
@@ -317,8 +319,8 @@ export class ServedCircuits {
 
   /**
    * Releases the files of a circuit whose download ran out of space, and returns whether the pool can recover
-   * without the operator. Another download may have taken the space after we measured it. That is harmless if
-   * evicting other circuits would free enough, or already has.
+   * on its own. Another download may have used the space after we measured it. The pool can recover if the
+   * circuit would fit after evicting others, or if it fits now.
    */
   async #wasOvertaken(entry: CircuitEntry): Promise<boolean> {
     entry.state = "leaving";
@@ -411,8 +413,9 @@ export class ServedCircuits {
     const { name } = circuit;
     this.#known.delete(name);
     subpool.prover.remove(name);
-    // Keep the files until the circuit's running proofs finish. Those proofs may still be needed, because a
-    // cluster that is being restored lists no circuits until it has imported its backup.
+    // Let the circuit's running proofs finish before releasing its files. The circuit may be missing only
+    // temporarily, because a cluster that is being restored lists no circuits until it has imported its
+    // backup.
     void subpool.pool.doneWith(name).then(() => this.#releaseFiles(entry));
     this.#options.log(
       "circuit no longer listed: it was retired, or the cluster has not imported its backup yet",
@@ -430,8 +433,8 @@ function isDiskError(error: unknown): boolean {
 }
 
 /**
- * Whether the cache rejected the download because it wouldn't fit. Unlike a failed write, that error has no
- * system error as its cause.
+ * Whether the cache rejected the download up front because it wouldn't fit. We can tell this apart from a
+ * failed write because there is no underlying system error.
  */
 function isOutOfSpace(error: unknown): boolean {
   return isDiskError(error) && Object(error).cause.cause === undefined;

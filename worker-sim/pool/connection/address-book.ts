@@ -93,15 +93,16 @@ export class AddressBook implements Fallback {
     if (!(result instanceof ClientError) || isRefusal(result) || result.code === "rate-limited")
       return result;
     const untried = (): readonly string[] => this.urls.filter((url) => !tried.includes(url));
-    // Another call may have found learned addresses meanwhile.
+    // Probe the addresses, unless a concurrent request has already failed over to learned addresses that we
+    // haven't tried.
     if (!untried().some((url) => this.#fallbackUrls.includes(url))) await this.review(signal);
     signal?.throwIfAborted();
     return untried().length === 0 ? result : this.#roundAt(untried(), round);
   }
 
   /**
-   * Tries a request at `urls`. Each host has its own `TROIKA_TOKENS`, so an `unauthorized` error is final
-   * only if it comes from a configured address.
+   * Sends a request to `urls`. An `unauthorized` error is final only if it comes from a configured address.
+   * Each host has its own `TROIKA_TOKENS`, so a host at a learned address may simply not know our token.
    */
   async #roundAt(urls: readonly string[], round: Round): Promise<Response | ClientError> {
     const result = await round(urls);
@@ -181,7 +182,8 @@ export class AddressBook implements Fallback {
       URL.canParse(url) &&
       new URL(url).origin === url &&
       new URL(url).protocol === scheme &&
-      // A host's loopback address would lead to the pool's own machine.
+      // Skip loopback addresses advertised by a remote cluster, because they would point to the pool's own
+      // machine.
       (!isLocal(url) || configured.some(isLocal)) &&
       !configured.includes(url);
     if (learned?.founding_id !== this.founding_id) this.#checked &&= { urls: [], at: 0 };

@@ -28,7 +28,8 @@ async function readOwn(path: string): Promise<Learned> {
   const file = await open(path, constants.O_RDONLY | constants.O_NONBLOCK);
   try {
     const stats = await file.stat();
-    // This file determines where we send the token, and other users may be able to write to its directory.
+    // Trust the file only if we own it and it isn't world-writable. It determines where we send the token,
+    // and other users may have write access to its directory.
     if (process.getuid !== undefined && (stats.uid !== process.getuid() || (stats.mode & 0o002) !== 0))
       throw new Error("another user can change it");
     if (!stats.isFile() || stats.size > BYTES_MAX)

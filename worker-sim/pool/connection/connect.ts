@@ -77,7 +77,7 @@ export async function connect(given: ClientOptions, pool: ConnectOptions): Promi
     const { founding_id, serves } = seen ?? {};
     if (configured.includes(url)) book.noteFounding(founding_id);
     else if (founding_id !== book.founding_id) book.lost(url);
-    // A partitioned host may have a stale membership list.
+    // Learn only from a healthy host, because a partitioned host may have a stale membership list.
     if (founding_id === undefined || !serves || !book.urls.includes(url)) return undefined;
     const known = book.founding_id;
     const view = await createClient({ ...options, urls: [url] })

@@ -6,13 +6,16 @@
 import type { PoolLog } from "../../log.ts";
 import type { ProbeResult } from "./address-book.ts";
 
-/** DNS and firewalls change without notice, so a good result also expires. */
+/**
+ * How often to recheck the addresses even if they all worked, because DNS records and firewall rules can
+ * change at any time.
+ */
 const RECHECK_MS = 300_000;
 
 export interface Known {
   readonly urls: readonly string[];
   readonly founding_id: string | undefined;
-  /** The number of voters on hosts, which is zero on Cloudflare. */
+  /** The number of self-hosted voting replicas. It is zero for a cluster on Cloudflare. */
   readonly voters: number;
 }
 

@@ -12,8 +12,8 @@ function read(path: string): string {
 }
 
 /**
- * Explains why the token file is unusable. It includes the path only if that exists, because the user may
- * have passed the token itself by mistake.
+ * Explains why the token file is unusable. The message includes the path only if it exists on disk, because
+ * the user may have passed the token itself as the path by mistake.
  */
 function describeTokenFileError(path: string, error: unknown): string {
   const inside = join(path, "token");
@@ -46,7 +46,7 @@ export function tokenFile(path: string): () => string {
   }
   return () => {
     try {
-      // Only a regular file is read again. The path may be a pipe, whose second read would block.
+      // Reread only regular files. The path may be a pipe, and reading a pipe a second time would block.
       if (statSync(path).isFile()) token = read(path);
     } catch {
       // The last token stays in use, and the next request reads the file again.

@@ -28,13 +28,13 @@ import { type FinishedProof, SPOOL_RETENTION_MS, type Spool, type SpooledResult 
  */
 const ROUND_MS = 30_000;
 /**
- * The first round of retries is shorter, so that the task's status soon shows why its result is late. It
- * still outlasts a leader election.
+ * The first round of retries is shorter, so that the reason for a delay appears in the task's status sooner.
+ * It is still long enough to ride out a leader election.
  */
 const FIRST_ROUND_MS = 3_000;
 /**
- * How many results left by an earlier run we send concurrently, so that one stuck delivery doesn't block the
- * rest.
+ * The maximum number of concurrent deliveries of results from an earlier run. Sending several at a time keeps
+ * one stuck delivery from blocking the rest.
  */
 const REDELIVERY_CONCURRENCY = 8;
 /**
@@ -158,8 +158,8 @@ export async function deliverProof(
       const upload = { ...options, signal: AbortSignal.any([signal, cancelled]) };
       completion.proof = { file_id: (await uploadResult(client, lease_id, output, upload)).file_id };
     }
-    // Don't abort this request on `cancelled`. It may be what finished the task, and its response carries the
-    // next lease.
+    // Don't abort this request on `cancelled`. The cancellation may be a result of this very request
+    // completing the task, and we need the response because it carries the next lease.
     return client.workers.complete(
       lease_id,
       { ...completion, calculator, peak_memory_bytes, next: next?.() },
@@ -258,14 +258,13 @@ export function keepUntilImported(
     spool.kept.delete(task_id);
     await spool.remove(kept);
   }
-  // `ask` rejects only when the pool shuts down. The result then stays on disk, where the pool's next run
-  // finds it.
+  // `poll` rejects only when the pool shuts down. The result stays on disk for the pool's next run.
   poll().catch(() => {});
 }
 
 /**
- * Delivers the results that earlier runs of a pool have left on disk, each under the worker id that proved
- * it. It never rejects.
+ * Delivers the results that earlier runs of the pool left on disk. Each is sent with the ID of the worker
+ * that proved it. Never rejects.
  */
 export async function deliverSpool(sender: Sender, spool: Spool): Promise<void> {
   const { signal } = sender;
@@ -293,9 +292,9 @@ export async function deliverSpool(sender: Sender, spool: Spool): Promise<void> 
 }
 
 /**
- * Checks whether the cluster knows a lease without sending the result, which a different cluster must not
- * see. We send a completion with a dummy worker ID. That has no effect, and fails with `lease-superseded`
- * only if the lease exists.
+ * Checks whether the cluster knows a lease, without revealing the result to what may be a different cluster.
+ * We send a completion with a dummy worker ID. That has no effect, and fails with `lease-superseded` only if
+ * the lease exists.
  */
 function probeLease(sender: Sender, { lease_id, task_id }: FinishedProof): Promise<Delivered> {
   const dummy = {

@@ -68,9 +68,9 @@ export interface SpooledResult extends FinishedProof {
 
 export interface RetainedResult extends FinishedProof {
   /**
-   * When the cluster finished importing a backup that didn't contain this result's lease, as a
-   * `performance.now()` timestamp. An idle pool delays its exit for a while after that, in case it receives
-   * the task again.
+   * When the restored cluster finished importing its backup, as a `performance.now()` timestamp. Set only if
+   * the backup didn't contain this result's lease. An idle pool delays its exit for a while after the import,
+   * in case it is assigned the task again.
    */
   readonly imported_at?: number | undefined;
 }
@@ -87,8 +87,8 @@ export interface Redelivery {
 
 export interface Spool {
   /**
-   * Writes a result durably, and moves its file `output` into the spool. If the disk fails, the call logs a
-   * warning and resolves anyway. The write is then retried in the background, until `remove` is called or
+   * Durably writes a result, and moves its `output` file into the spool. If the write fails, this logs a
+   * warning and resolves anyway. The write is then retried in the background until `remove` is called or
    * `signal` is aborted.
    */
   put(result: FinishedProof, signal?: AbortSignal): Promise<FinishedProof>;
@@ -131,8 +131,8 @@ export function openSpool(directory: string, urls: readonly string[], log: PoolL
   let failing = false;
   let pauses = new AbortController();
   /**
-   * For each lease whose result could not be written, a function that stops the retries and waits for the
-   * current one to end.
+   * The background retries of failed writes, by lease ID. Each value is a function that stops the retries and
+   * waits for any write in progress.
    */
   const retrying = new Map<string, () => Promise<void>>();
   const unwritten = new Set<string>();
@@ -163,8 +163,8 @@ export function openSpool(directory: string, urls: readonly string[], log: PoolL
   }
 
   /**
-   * Writes a result atomically, and returns undefined if that fails. The original `output` file stays,
-   * because an upload may be reading it.
+   * Writes a result atomically, and returns undefined on failure. It leaves the original `output` file in
+   * place, because an upload may be reading it.
    */
   async function write(given: FinishedProof): Promise<FinishedProof | undefined> {
     const [partial, output] = [pathOf(given, "partial"), pathOf(given, "output")];

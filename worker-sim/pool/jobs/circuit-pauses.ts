@@ -6,14 +6,17 @@
 import type { WorkerProblem } from "../../machine/problems.ts";
 import { circuitPauseMs } from "../decisions.ts";
 
-/** Keep this short. The cluster truncates a long reason, which must still show both program keys. */
+/**
+ * The advice appended to a pause's reason. Keep it short, because the cluster truncates long reasons and both
+ * program keys must remain visible.
+ */
 const ADVICE = "Restart the pool with the right program, or register this one.";
 
 export class CircuitPauses {
   readonly #pauses = new Map<string, { reason: string; until: number; count: number }>();
   /**
-   * The circuits that the pool is about to evict. Their leases are released as for a paused circuit, but they
-   * aren't reported as a problem.
+   * The circuits that the pool is about to evict. We release their leases as if they were paused, but don't
+   * report a problem.
    */
   readonly withdrawn = new Set<string>();
 

@@ -30,9 +30,7 @@ export interface JobAdmission {
   readonly free_slots: number;
   /** The number of jobs whose download is stalled because the file's server is failing. */
   readonly stalled: number;
-  /**
-   * Whether a task was released because of `MAX_PROOFS`, and the machine has been at that limit ever since.
-   */
+  /** Whether we had to release a task because of `MAX_PROOFS` and the machine is still at that limit. */
   readonly is_at_capacity: boolean;
 }
 
@@ -50,8 +48,8 @@ export interface JobAdmissionOptions {
    */
   readonly report: () => void;
   /**
-   * Called when the number of stalled downloads or of tasks to prefetch may have changed. Both affect how
-   * many leases the pool may hold.
+   * Called when the number of stalled downloads or the prefetch depth may have changed. Both affect the
+   * worker's lease limit.
    */
   readonly onResize: () => void;
 }
@@ -99,9 +97,8 @@ export function createJobAdmission(options: JobAdmissionOptions, giveUp: (job: J
   function handleFor(job: Job): AdmissionHandle & Pick<Reservation, "fallBack"> {
     let reservation: Reservation | undefined;
     /**
-     * Whether a download of this job has stalled. Its download time then counts as 0 when the pool calculates
-     * how many tasks to prefetch, because more prefetching does not help against a full disk or a failing
-     * server.
+     * Whether any of this job's downloads has stalled. If so, we ignore its download time when calculating
+     * the prefetch depth, because prefetching more doesn't help with a full disk or a failing server.
      */
     let stalledOnce = false;
     function endDownloads(): void {

@@ -42,8 +42,8 @@ export interface JobOutcomesOptions
    */
   readonly onLostResponse: () => void;
   /**
-   * Checks the machine after a fault, and withdraws the circuits that it cannot prove. It is awaited before
-   * the failure is reported, so that a broken machine gets no further task.
+   * Checks the machine after a fault, and withdraws the circuits that it can't prove. We await this before
+   * reporting the failure, so that a broken machine isn't assigned more tasks.
    */
   readonly onMachineFault: () => Promise<void>;
   readonly metrics: PoolMetrics;
@@ -109,9 +109,9 @@ export function createJobOutcomes(
     const { task_id, lease_id } = lease;
     jobs.move(job, "delivering");
     results.set(job, finished);
-    // Once a heartbeat has reported the upload, this lease no longer counts against the worker's limit, so
-    // the pool can pull the next task. A pool that prefetches more than two tasks for each slot has enough
-    // work without that heartbeat.
+    // Report the upload right away. The lease then stops counting against the worker's limit, so the pool can
+    // pull its next task. Skip this extra heartbeat if we prefetch more than two tasks per slot, because we
+    // already have enough work.
     if (finished.output !== undefined && options.prefetch() <= 2 * threads()) report();
     const provedAt = Date.now();
     const delivered = await deliverProof(
@@ -166,8 +166,8 @@ export function createJobOutcomes(
   }
 
   /**
-   * Handles a new lease of a task whose result the pool is already delivering from disk. The pool holds the
-   * lease without proving until that delivery has ended. Otherwise another worker would prove the task again.
+   * Handles a new lease for a task whose result is already being delivered from the spool. We don't prove the
+   * task, but we hold the lease until the delivery finishes, so that no other worker proves it again.
    */
   async function awaitRedelivery(job: Job, { result, completed }: Redelivery): Promise<void> {
     jobs.move(job, "delivering");

@@ -46,8 +46,8 @@ export interface JobRunner {
    */
   follow(response: HeartbeatResponse, listing: Listing): void;
   /**
-   * Returns how many leases to request. `ending` is the number of held leases that the same request
-   * completes.
+   * Returns how many leases to request. If the request also completes some leases, pass their count as
+   * `ending`, because they will no longer count toward the limit.
    */
   wanted(ending?: number): Pick<PullRequest, "change_ms"> & { readonly max: number };
   /** The number of leases whose download is stalled because the file's server is failing. */

@@ -70,8 +70,8 @@ export interface Job {
   /** Set if the prover must load a proving key first. The job's time limit is extended by this much. */
   load_allowance_ms?: number | undefined;
   /**
-   * The prover's measurements, such as peak memory, and its callback for whether the cluster has accepted the
-   * proof.
+   * The prover's measurements, such as peak memory, and the callback that tells the prover whether the
+   * cluster accepted the proof.
    */
   proved?: Pick<Proved, "measured" | "onVerdict">;
   /** The proof's progress from 0 to 1, if the prover reports it. */
@@ -134,8 +134,8 @@ export class Jobs {
       cancel: new AbortController(),
     };
     this.#jobs.set(lease.lease_id, job);
-    // The job that this one should overtake may already be gone, because the response was slow or the cluster
-    // didn't let that job start. In that case, the new job goes ahead of all waiting jobs.
+    // The job that `ahead_of` refers to may already be gone, because the response was delayed or the cluster
+    // didn't let that job start. If so, put the new job ahead of all waiting jobs.
     const replaces = this.#finished.has(lease.ahead_of ?? "");
     const first = replaces ? this.all.find(({ state }) => state === "waiting") : undefined;
     this.putAhead(job, first?.lease.lease_id ?? lease.ahead_of);
@@ -191,10 +191,7 @@ export class Jobs {
     this.wake();
   }
 
-  /**
-   * Returns the first waiting job, if a slot is left for it after the slots that are reserved for urgent
-   * jobs.
-   */
+  /** Returns the first waiting job, or undefined if all free slots are reserved for urgent jobs. */
   next(freeSlots: number, hasSlot: ReadonlySet<Job>): Job | undefined {
     let free = freeSlots - Number(this.#awaitsLease !== undefined);
     for (const job of this.#jobs.values()) {
@@ -237,7 +234,10 @@ export class Jobs {
     this.wake();
   }
 
-  /** Removes a job without remembering its lease, so that the lease is accepted if it comes again. */
+  /**
+   * Removes a job without marking its lease as finished, so that we accept the lease if the cluster sends it
+   * again.
+   */
   suspend(job: Job): void {
     this.remove(job);
     this.#finished.delete(job.lease.lease_id);

@@ -1,9 +1,9 @@
 /**
- * Tells the cluster the phase of each lease: `fetching`, `waiting`, `proving` or `delivering`. Every
- * heartbeat lists the phases, and an extra heartbeat is sent when a new phase has lasted about a second.
+ * Reports the phase of each lease to the cluster: `fetching`, `waiting`, `proving` or `delivering`. Every
+ * heartbeat lists the phases, and we send an extra heartbeat once a new phase has lasted about a second.
  *
- * Reporting a shorter wait would delay the proof by a round trip: the cluster may move a waiting task to
- * another worker, so the pool must have such a lease confirmed by another heartbeat before the proof starts.
+ * We don't report shorter waits, because that would delay the proof by a round trip. The cluster may reassign
+ * a task that is reported as waiting, so the pool would have to confirm the lease before starting the proof.
  */
 import type { HeartbeatRequest } from "../../../src/api/workers.ts";
 import type { LeasePhase } from "../../../src/state-machine/records.ts";
@@ -11,7 +11,7 @@ import { FRESH_MS } from "../decisions.ts";
 import type { Job, Jobs } from "./jobs.ts";
 import type { Progress } from "./progress.ts";
 
-/** How long after a job changes we check whether the last heartbeat is out of date. */
+/** The delay between a change to a job and the check for unreported phases. */
 const CHECK_DELAY_MS = FRESH_MS / 4;
 
 export type Listing = HeartbeatRequest["leases"];

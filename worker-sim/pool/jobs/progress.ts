@@ -1,6 +1,6 @@
 /**
- * Estimates the progress of a proof, because snarkjs does not report it: the elapsed time divided by the
- * recent duration of proofs of the same circuit. It stays below 1 until the proof is finished.
+ * Estimates a proof's progress, which snarkjs doesn't report. The estimate is the elapsed time divided by the
+ * circuit's recent average proving time, and stays below 1 until the proof is finished.
  */
 const WEIGHT_OF_LATEST = 0.3;
 const UNFINISHED_MAX = 0.95;

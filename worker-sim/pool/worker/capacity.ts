@@ -20,8 +20,8 @@ export interface Capacity {
   /** Returns the number of leases that may wait for a slot. */
   prefetch(): number;
   /**
-   * Returns the total lease limit. Each download whose server is down raises it by one, so that it doesn't
-   * block other tasks.
+   * Returns the total lease limit. We allow one extra lease for each download that is stalled on a failing
+   * server, so that stalled tasks don't block others.
    */
   maxLeases(): number;
 }

@@ -6,7 +6,7 @@ import type { Lifecycle } from "./lifecycle.ts";
  */
 export class CircuitUsage {
   readonly #jobs: Jobs;
-  /** When the worker last held a lease of each circuit, by `Date.now()`. */
+  /** When the worker last held a lease for each circuit, as a `Date.now()` timestamp. */
   readonly #usedAt = new Map<string, number>();
 
   constructor(jobs: Jobs) {

@@ -16,15 +16,16 @@ export class ClusterView {
   /** Whether the cluster has responded to a pull. */
   hasPulled = false;
   /**
-   * Set when the response to a pull or a completion was lost, because it may have granted a lease. The
-   * response to the next heartbeat lists such leases.
+   * Set if the response to a pull or a completion was lost. That response may have granted us a lease, in
+   * which case the next heartbeat response will list it.
    */
   mayHaveMissedLease = false;
   /**
-   * The WebSocket's connection count at the last registration. Set only if the cluster doesn't track phases.
+   * How many times the WebSocket had connected as of the last registration. Set only if the cluster is too
+   * old to track phases. `mayBeUpgraded` uses it to detect a reconnection.
    */
   #connectionsWhenOutdated: number | undefined;
-  /** The WebSocket's connection count at the last successful heartbeat. */
+  /** How many times the WebSocket had connected as of the last successful heartbeat. */
   #connectionsAtHeartbeat = 0;
 
   recordRegistration(registered: Registered): void {
@@ -40,16 +41,17 @@ export class ClusterView {
   }
 
   /**
-   * Whether a cluster that didn't track phases may do so now. An upgrade closes the WebSocket, so the worker
-   * registers again after each reconnection to find out.
+   * Whether an older cluster may have been upgraded to a version that tracks phases. An upgrade closes the
+   * WebSocket, so the worker re-registers after each reconnection to find out.
    */
   get mayBeUpgraded(): boolean {
     return this.#connectionsWhenOutdated !== undefined && this.#connectionsWhenOutdated < this.#connections;
   }
 
   /**
-   * Whether the cluster may have been restored from a backup. A restore closes the WebSocket, and only a
-   * heartbeat's response identifies the cluster, so even an idle worker sends one after each reconnection.
+   * Whether the cluster may have been restored from a backup since the last heartbeat. A restore closes the
+   * WebSocket, and we learn the cluster's identity only from heartbeat responses. So even an idle worker
+   * sends a heartbeat after each reconnection.
    */
   get mayBeRestored(): boolean {
     return this.#connectionsAtHeartbeat < this.#connections;

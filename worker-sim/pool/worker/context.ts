@@ -6,7 +6,7 @@ import type { ClusterView } from "./cluster-view.ts";
 import type { Lifecycle } from "./lifecycle.ts";
 import type { PoolWorkerOptions } from "./options.ts";
 
-/** The parts of a worker that its registration, its pull loop and its shutdown share. */
+/** The components shared by a worker's registrar, pull loop and shutdown code. */
 export interface WorkerContext {
   readonly options: PoolWorkerOptions;
   readonly lifecycle: Lifecycle;

@@ -11,16 +11,13 @@ export interface PoolWorkerOptions {
   readonly client: Client;
   readonly prover: Prover;
   readonly worker_id: string;
-  /**
-   * A random ID for this run of the process, by which the cluster tells a restarted worker from its
-   * predecessor.
-   */
+  /** A random ID for this run of the process. The cluster uses it to detect that a worker has restarted. */
   readonly boot_id: string;
   /** The number of proofs that the prover can run concurrently. */
   readonly threads: number;
   /** The number of leases that may wait for a proving slot. Defaults to 1. */
   readonly prefetch?: number;
-  /** Whether to prefetch more tasks while proofs are short, or barely longer than their downloads. */
+  /** Whether to prefetch more tasks when proofs are fast compared with the time it takes to fetch a task. */
   readonly prefetch_adapts?: boolean;
   /**
    * Set this for proofs that can take hours. The worker then prefetches only if the cluster is new enough to
@@ -37,8 +34,8 @@ export interface PoolWorkerOptions {
   readonly drain_ms?: number;
   readonly capabilities?: readonly string[];
   /**
-   * The private keys that decrypt sealed (end-to-end encrypted) tasks. Without them, the worker receives
-   * none.
+   * The private keys that decrypt sealed (end-to-end encrypted) tasks. A worker without keys isn't assigned
+   * sealed tasks.
    */
   readonly unsealing?: Unsealing;
   readonly spool?: Spool;

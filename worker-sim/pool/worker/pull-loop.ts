@@ -33,8 +33,9 @@ export async function pullLoop(context: WorkerContext, session: Session): Promis
     }
     if (lifecycle.draining) return;
     const wanted = runner.wanted();
-    // The first pull also waits for a pending change to the registered lease limit, so that one pull, and
-    // thus one Raft log entry, can fetch all of the worker's tasks.
+    // Wait if we have no spare capacity. Before the first pull, also wait until any change to the lease limit
+    // has been registered. A single pull, which costs one Raft log entry, can then fill all of the worker's
+    // slots.
     if (wanted.max === 0 || (!cluster.hasPulled && capacity.maxLeases() !== jobs.leaseLimit)) {
       await jobs.changed();
       continue;

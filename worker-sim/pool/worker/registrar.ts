@@ -11,8 +11,8 @@ import type { PoolWorkerOptions } from "./options.ts";
 import { createSession, type Offer, type Session, type SessionOptions } from "./session.ts";
 
 /**
- * A heartbeat's response can list a lease that the worker hasn't received yet. The worker waits this long
- * before it assumes that the response that granted the lease was lost.
+ * How long to wait for a lease that a heartbeat response lists but that we haven't received yet. After this
+ * time, we assume that the grant was lost in transit.
  */
 const GRANT_IN_FLIGHT_MS = 250;
 
@@ -54,7 +54,8 @@ export class Registrar {
       onRegistered: (registered, offer) => this.#onRegistered(registered, offer),
       onHeartbeat: (response, listing) => this.#onHeartbeat(response, listing),
       mayRegister: () => !lifecycle.draining || jobs.size > 0,
-      // An idle worker needs no heartbeats while its WebSocket is open, because that shows that it is alive.
+      // An idle worker can skip heartbeats while its WebSocket is open, because the connection already shows
+      // that the worker is alive.
       skipsHeartbeat: () =>
         cluster.hints?.open === true &&
         jobs.size === 0 &&

@@ -19,8 +19,8 @@ import { LEASE_PERIODS_UNTIL_DEAD } from "../../../src/state-machine/records.ts"
 import type { PoolLog } from "../../log.ts";
 
 /**
- * How many failed registrations to ignore before logging, because a cluster that starts together with its
- * pool needs a few seconds.
+ * The number of failed registrations that we don't log. If the cluster and the pool start at the same time,
+ * the cluster needs a few seconds to come up.
  */
 const SILENT_FAILURES = 5;
 const HEARTBEAT_RETRY_MS = 500;
@@ -87,7 +87,7 @@ export interface SessionOptions {
   readonly listing: () => HeartbeatRequest["leases"];
   readonly onRegistered: (registered: Registered, offer: Offer) => void;
   readonly onHeartbeat: (response: HeartbeatResponse, listing: HeartbeatRequest["leases"]) => void;
-  /** Returns false while the pool drains and holds no lease, because it must not register again then. */
+  /** Whether the worker may re-register. It must not once the pool is draining and holds no leases. */
   readonly mayRegister: () => boolean;
   /** Whether the periodic heartbeat can be skipped right now. */
   readonly skipsHeartbeat: () => boolean;
@@ -106,15 +106,15 @@ export function createSession(options: SessionOptions): Session {
   /** When the server's last `Retry-After` expires. Retries and extra heartbeats wait until then. */
   let quietUntil = 0;
   /**
-   * Limits how often failed heartbeats are logged. They are retried twice a second, which would flood the log
-   * during an outage.
+   * When a heartbeat failure was last logged. We rate-limit these messages, because failed heartbeats are
+   * retried twice a second and would flood the log during an outage.
    */
   let failureLoggedAt = -Infinity;
   /** The circuits that the cluster has accepted in any registration. */
   const accepted = new Set<string>();
   /**
-   * When to register again. It is set while the cluster refuses a circuit. Such a cluster may be in the
-   * middle of a restore, and then accepts the circuit after it has imported its backup.
+   * When to re-register. Set while the cluster is rejecting one of our circuits. We keep trying because the
+   * cluster may be in the middle of a restore, and will accept the circuit once it has imported its backup.
    */
   let nextRegistration: { readonly at: number; readonly since: number } | undefined;
   /** Identifies the cluster that last accepted this process. The ID changes when a cluster is restored. */
@@ -224,8 +224,8 @@ export function createSession(options: SessionOptions): Session {
   }
 
   /**
-   * Caps a server's `Retry-After` at half the time until the leases expire. Once they have expired, the cap
-   * is one heartbeat interval, because a heartbeat can still resume them.
+   * Returns the longest `Retry-After` that we honor, which is half the time left until our leases expire.
+   * After they expire, the limit is one heartbeat interval, because a heartbeat can still revive them.
    */
   function maxRetryDelay(): number {
     const leftMs = confirmedAt + LEASE_PERIODS_UNTIL_DEAD * leaseMs - Date.now();

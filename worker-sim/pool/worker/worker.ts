@@ -34,15 +34,15 @@ export interface PoolWorker {
    * The number of leases that the worker holds. It can exceed `slots` while results on disk await delivery.
    */
   readonly held: number;
-  /** The number of leases that the worker has registered to hold, including prefetched ones. */
+  /** The worker's registered lease limit, which includes prefetched tasks. */
   readonly slots: number;
   /** Runs until the worker has drained. Rejects with `PoolRefused` if the cluster rejects the worker. */
   run(): Promise<void>;
   /** Registers the worker with its current circuits. Call it whenever they change. */
   announce(): Promise<void>;
   /**
-   * Tells the cluster why the worker can't prove a circuit. An undefined `reason` clears the problem, which
-   * the next `announce` reports.
+   * Tells the cluster why the worker can't prove a circuit. Pass undefined to clear the problem. The cluster
+   * then finds out on the next call to `announce`.
    */
   setProblem(circuit: string, reason: string | undefined): Promise<void>;
   /** Resolves when no proof of this circuit is running or waiting. */
@@ -51,7 +51,7 @@ export interface PoolWorker {
    * Stops offering a circuit, waits for its proofs, and calls `remove`, which must remove it from the prover.
    */
   withdraw(circuit: string, remove: () => void): Promise<void>;
-  /** Returns when the worker last held a lease of this circuit, by `Date.now()`. */
+  /** Returns when the worker last held a lease for this circuit, as a `Date.now()` timestamp. */
   usedAt(circuit: string): number | undefined;
   /**
    * Stops pulling, delivers the running proofs that finish within `drain_ms`, and releases all other tasks.

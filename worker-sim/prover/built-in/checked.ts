@@ -28,7 +28,11 @@ const loader = readFileSync(createRequire(import.meta.url).resolve(MCL_LOADER), 
 const bn254 = bn254OnMcl(compileModule(Buffer.from(moduleIn(loader), "base64")));
 const verifiers = new Map<string, KeyVerifier>();
 
-/** Returns a cached verifier for the verifying key inside a proving key. @throws {BadFile} if that verifying key is malformed */
+/**
+ * Returns a cached verifier for the verifying key embedded in a proving key.
+ *
+ * @throws {BadFile} If the verifying key is malformed.
+ */
 function verifierOf(header: ProvingKey): KeyVerifier {
   const { verifying_key } = header;
   const protocol = verifying_key.protocol === "plonk" ? plonk : groth16;
@@ -81,7 +85,11 @@ function dropFault(error: unknown): undefined {
   return undefined;
 }
 
-/** Loads and validates a proving key. Returns undefined if a bug in our arithmetic prevents that. @throws {BadFile | ProverError} */
+/**
+ * Loads and validates a proving key. Returns undefined if loading fails because of a bug in our arithmetic.
+ *
+ * @throws {BadFile | ProverError} If the file is damaged, or we run out of memory.
+ */
 export async function loadChecked(path: string, header: ProvingKey): Promise<LoadedKey | undefined> {
   verifierOf(header);
   return loadAnyKey(path, header).catch(dropFault);

@@ -14,8 +14,8 @@ import type { Bases } from "../common/msm.ts";
 import type { DerivedBases } from "../groth16/key.ts";
 
 /**
- * Increase this whenever the layout of a point or the meaning of the derived points changes, including the
- * rule for the shift.
+ * The file format's version. Increase it whenever the point layout or the definition of the derived points
+ * changes, including the rule that sets `is_shifted`.
  */
 export const DERIVED_FORMAT = 1;
 /** The file is hashed in chunks of this size, so that the main thread can keep sending heartbeats. */

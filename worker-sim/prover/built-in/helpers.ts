@@ -63,7 +63,7 @@ interface Helper {
 const sharedInteger = () => new Int32Array(new SharedArrayBuffer(4));
 
 /**
- * Returns the object through which a proof asks the main thread for helper threads. Call this in the proving
+ * Creates the handle that a proof uses to request helper threads from the main thread. Call it in the proving
  * thread.
  */
 export function helpThrough({ port, cores, running }: HelpLink): Help<Work> {
@@ -106,8 +106,8 @@ export class Helpers {
   }
 
   /**
-   * Counts a new job as occupying one core. Call this for every job of a proving thread, even one that uses
-   * no helper threads.
+   * Registers a new job, which counts as using one core. Call it for every job that runs on a proving thread,
+   * even if the job uses no helpers.
    */
   begin(): HelpedJob {
     const job: Job = {};
@@ -195,15 +195,15 @@ export class Helpers {
       if (helper.state !== "ending") helper.state = "idle";
       this.#assign();
     });
-    // The error is ignored, because its message could quote a secret of the witness. The "exit" event
-    // follows, and handles the failure.
+    // Ignore the error, because its message could contain secret witness values. The "exit" handler deals
+    // with the failure.
     worker.on("error", () => {});
     worker.on("exit", () => {
       const { state } = helper;
       this.#helpers.delete(helper);
       if (state === "starting") this.#noStartBeforeMs = performance.now() + START_COOLDOWN_MS;
-      // The helper may have died in the middle of a part of the proof. The shared work is cancelled, or other
-      // threads would wait for that part forever.
+      // The helper may have died while working on a part of the proof. Abandon the shared work, so that other
+      // threads don't wait for that part forever.
       if (typeof state === "object" && state.work !== undefined) abandon(state.work.progress);
       this.#assign();
     });

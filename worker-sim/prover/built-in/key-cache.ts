@@ -41,10 +41,7 @@ export interface KeyUse {
 
 interface Entry {
   key: LoadedKey;
-  /**
-   * For each set of points, the additions that precomputed points would have saved in this key's proofs so
-   * far.
-   */
+  /** For each MSM, how many point additions precomputation would have saved in this key's proofs so far. */
   readonly savings: Map<string, number>;
 }
 
@@ -133,7 +130,9 @@ export class KeyCache {
     return this.#slack();
   }
 
-  /** The memory that `begin` could free only by waiting for other proofs, or by wasting a derivation. */
+  /**
+   * The memory that `begin` can't reclaim without waiting for other proofs or discarding a derivation's work.
+   */
   get pinnedBytes(): number {
     return Math.max(this.#protectedBytes(), this.#bytesInUse());
   }
@@ -197,7 +196,7 @@ export class KeyCache {
     this.#entries.set(path, entry);
     for (const [msm, size] of msmSizes) {
       const bases = basesOf(entry.key)[msm];
-      // Derived points can be evicted during a proof.
+      // Skip an MSM whose derived points were evicted during the proof.
       if (bases === undefined) continue;
       const width = bestWidth(size, true);
       const saved = additions(size, bestWidth(size, false), false) - additions(size, width, true);
@@ -217,8 +216,8 @@ export class KeyCache {
   }
 
   /**
-   * Records the work that derived points would have saved in a Groth16 proof, and obtains them once the
-   * savings justify the cost.
+   * Records how much work derived points would have saved in a Groth16 proof. Once the savings justify the
+   * cost, the points are derived or loaded from disk.
    */
   countOnDomain(path: string, counts: Counts): void {
     const key = this.#entries.get(path)?.key;
@@ -232,7 +231,7 @@ export class KeyCache {
    * file.
    */
   async dropDerived(path: string, spoiled: LoadedKey, circuit: string, wereInvalid: boolean): Promise<void> {
-    // Another proof may already have dropped them.
+    // Do nothing if another proof has already dropped these points.
     if (basesOf(this.#entries.get(path)?.key).U?.points !== basesOf(spoiled).U?.points) return;
     if (wereInvalid) await this.#switches.discard(path, circuit);
     else this.#switches.evict(path);
@@ -313,8 +312,8 @@ export class KeyCache {
   }
 
   /**
-   * Returns the bytes that would be expensive to lose: a running derivation, derived points without a file,
-   * and the keys of both.
+   * Returns the size of the data that would be expensive to recompute: a running derivation, derived points
+   * that aren't saved on disk, and the keys that they belong to.
    */
   #costlyBytes(): number {
     const costly = [...this.#entries].filter(([path]) => this.#switches.isCostly(path));
@@ -378,14 +377,15 @@ export class KeyCache {
       entry.key = withPrecomputations(entry.key, (name, old) =>
         name === msm && old.points === bases.points ? precomputation : old.precomputation,
       );
-      // The points now count as part of their key, and must not count twice until the thread has exited.
+      // The points are now counted as part of their key. Zero this count, so that they aren't counted twice
+      // while the thread exits.
       this.#building = { helper, bytes: 0 };
       void helper.terminate();
     });
     helper.postMessage({ type: "precompute", bases, width } satisfies Request);
     await once(helper, "exit").catch(() => {});
     this.#building = undefined;
-    // The result is garbage if its key or its derived points were evicted in the meantime.
+    // If the key or its derived points were evicted in the meantime, the result is unused, so free it.
     collectEverywhere();
   }
 }

@@ -36,8 +36,8 @@ const BACKOFF = 4;
 export interface SwitchOptions {
   readonly store?: DerivedStore | undefined;
   /**
-   * Admission control for proofs that snarkjs redoes, for example after a wrong witness. We use it to keep
-   * those proofs from displacing a running derivation.
+   * Admission control for snarkjs fallbacks, which run after a wrong witness, for example. We use it to keep
+   * a fallback from taking the memory of a running derivation.
    */
   readonly fallbacks?: Pick<Machine, "bytes_beside_fallback" | "protect"> | undefined;
   readonly onSwitch?: (circuit: string, source: "derived" | "cached") => void;
@@ -65,8 +65,8 @@ export interface KeyHolder {
 interface Tally {
   sizes: DomainSizes;
   /**
-   * The point additions that derived points have saved, or would have saved, since the last switch,
-   * derivation attempt or change to `patience`.
+   * The number of point additions that derived points have saved, or would have saved. It resets on each
+   * switch, derivation attempt or change to `patience`.
    */
   savings: number;
   /**
@@ -99,7 +99,8 @@ export class Switches {
   readonly #tallies = new Map<string, Tally>();
   readonly #jobs = new Map<string, Job>();
   /**
-   * The keys for which this process has derived bad points. Deriving them again would give the same result.
+   * The keys whose derived points turned out to be wrong. We don't derive them again, because the result
+   * would be the same.
    */
   readonly #barred = new Set<string>();
   /** Resolves when the thread of the latest derivation has exited. */
@@ -123,7 +124,7 @@ export class Switches {
   isCostly(path: string): boolean {
     const job = this.#jobs.get(path);
     if (job?.derives) return !job.abort.signal.aborted;
-    // Any pool that shares the cache can delete the file at any time.
+    // Check the disk each time, because any pool that shares the cache may have deleted the file.
     return this.#tallies.get(path)?.source !== undefined && !existsSync(this.#fileOf(path) ?? "");
   }
 
@@ -203,8 +204,8 @@ export class Switches {
   }
 
   /**
-   * Reads a key's points or derives them, if the savings and the spare memory allow it. A failure only costs
-   * time.
+   * Loads a key's derived points from disk or computes them, if the savings justify it and there is enough
+   * spare memory. A failure is harmless, because proofs also work without them.
    */
   async #obtain(path: string, source: DerivationSource, tally: Tally, circuit: string): Promise<void> {
     const { read, derive } = derivationCosts(source);
@@ -213,15 +214,16 @@ export class Switches {
     const job: Job = { abort: new AbortController(), bytes: read.bytes, derives: false };
     const { signal } = job.abort;
     this.#jobs.set(path, job);
-    // Another pool on this machine can write the file at any time, so each proof looks for it until this
-    // pool's own derivation starts.
+    // Always try the file first, because another pool on this machine may have written it since the last
+    // proof.
     let derived = await this.#read(path, { ...read, ...source.rows }, tally, signal);
     job.bytes = 0;
     const bytes = derive.bytes + THREAD_BYTES;
     const isWorthwhile = tally.savings >= START_ADDITIONS + derive.additions;
     if (derived === undefined && isWorthwhile && !signal.aborted && this.#mayDerive(path, bytes)) {
       Object.assign(job, { bytes, derives: true });
-      // A failed attempt is repeated only after further proofs have justified its cost again.
+      // Reset the savings, so that a failed derivation isn't retried until more proofs have justified its
+      // cost again.
       tally.savings = 0;
       derived = await this.#derive(source, signal);
       if (derived !== undefined) await this.#save(path, derived);
@@ -236,8 +238,8 @@ export class Switches {
   }
 
   /**
-   * Whether a derivation can start now. It never can under a virtual memory limit, because the address space
-   * for an extra thread is already allotted to proofs (address-space.ts).
+   * Whether a derivation can start now. Always false under a virtual memory limit, because address-space.ts
+   * leaves no address space for an extra thread.
    */
   #mayDerive(path: string, bytes: number): boolean {
     const isFree = ![...this.#jobs.values()].some(({ derives }) => derives);

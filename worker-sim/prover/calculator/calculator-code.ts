@@ -91,7 +91,7 @@ const SKIP_LEADING_ZEROS = Buffer.from(
  */
 export function withFastExponentiation(code: Uint8Array): Uint8Array {
   const patched = unlessMalformed(() => {
-    // circom 2 imports only functions, and these take the first indexes.
+    // Imported functions come first in the function index space, and all of circom 2's imports are functions.
     const imports = sectionOf(code, SECTION.import).content.number();
     const { start, end, content } = sectionOf(code, SECTION.code);
     const count = Math.min(content.number(), FUNCTIONS_SEARCHED);

@@ -86,8 +86,8 @@ export interface Calculator extends WitnessShape {
   /** Like `calculate`, but runs a recompiled version of this calculator. */
   calculateWith(recompiled: Recompiled, signals: SignalValues): Uint8Array;
   /**
-   * Returns a function that looks up an input signal's position by name, or returns undefined if there is no
-   * such input.
+   * Creates a function that looks up an input signal's position by name. The lookup returns undefined for an
+   * unknown input.
    */
   locator(publicCount: number): (name: string) => InputPosition | undefined;
 }
@@ -99,7 +99,7 @@ export interface InputPosition {
   readonly count: number | undefined;
 }
 
-/** The two halves of the FNV-1a hash by which a calculator finds a signal. */
+/** Returns the high and low 32 bits of a name's FNV-1a hash, which the calculator uses to look up signals. */
 function hashOf(name: string): readonly [high: number, low: number] {
   let hash = 0xcbf29ce484222325n;
   for (const byte of Buffer.from(name)) hash = BigInt.asUintN(64, (hash ^ BigInt(byte)) * 0x100000001b3n);

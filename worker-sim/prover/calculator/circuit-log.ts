@@ -1,6 +1,6 @@
 /**
- * Saves a circuit's `log()` output for `--try`. A running pool never does, because it contains private
- * values.
+ * Saves a circuit's `log()` output for `--try`. In normal operation, a pool never saves this output, because
+ * it contains private values.
  */
 import { writeFileSync } from "node:fs";
 import type { OnLog } from "./calculator.ts";

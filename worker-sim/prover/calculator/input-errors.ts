@@ -30,7 +30,7 @@ export function explainSignals(
     return `${mistake.name} needs ${values(mistake.expected)}, but has ${mistake.found}.`;
   const expects = inputs.length === 0 ? "" : ` ${circuit} expects ${listOf(inputs.map(declarationOf))}.`;
   const given = new Set(names);
-  // A bus can also be given as one flat array.
+  // A bus's fields aren't missing if the input provides the entire bus as one flat array.
   const missing = inputs
     .map(({ name }) => name)
     .filter((name) => !given.has(name) && !given.has(rootOf(name)));

@@ -1,6 +1,7 @@
-// Runs the calculators that recompiled-calculators.ts has chosen for a job, in its proving thread. In both
-// files, "the original" is the thread's cached calculator, whose rejections job-witness.ts rechecks with the
-// unmodified wasm.
+// Calculates a job's witness in its proving thread, following the plan chosen by recompiled-calculators.ts.
+//
+// In both files, "the original" means the thread's cached calculator, as opposed to the recompiled one. If
+// the original rejects an input, job-witness.ts double-checks with the unmodified wasm.
 
 import { hash } from "node:crypto";
 import { crc32 } from "node:zlib";
@@ -9,7 +10,10 @@ import { collectNow } from "../../machine/garbage-collection.ts";
 import type { Recompiled } from "../recompiler/recompile.ts";
 import { type Calculator, NoWitness } from "./calculator.ts";
 
-/** The progress of a job's witness. The last two are the outcomes of a comparison. */
+/**
+ * The states of a witness calculation. `agreed` and `disagreed` are the results of comparing both
+ * calculators.
+ */
 export const STATE = { notStarted: 0, calculating: 1, calculated: 2, rejected: 3, agreed: 4, disagreed: 5 };
 
 const FIELDS = {
@@ -20,7 +24,7 @@ const FIELDS = {
    * The CRC of a `calculated` witness. After a failed proof, it shows whether the calculator was to blame.
    */
   checksum: 2,
-  /** The original's CPU time, which a busy machine doesn't inflate. */
+  /** The original calculator's CPU time. Unlike elapsed time, it isn't inflated when the machine is busy. */
   originalCpuMs: 3,
 };
 type Field = keyof typeof FIELDS;
@@ -30,7 +34,10 @@ export interface WitnessPlan {
   readonly recompiled: Recompiled | undefined;
   /** Whether to run both calculators. The proof then uses the original's witness. */
   readonly compare: boolean;
-  /** Shared memory, which the main thread can read even during a hang or after a crash. */
+  /**
+   * The calculation's state and timings. They are in shared memory, so the main thread can read them even if
+   * the proving thread hangs or crashes.
+   */
   readonly report: Int32Array;
 }
 

@@ -44,7 +44,9 @@ const targets = new Int32Array(BATCH);
  */
 const freesSecond = new Uint8Array(BATCH);
 
-/** The positions in the input buffer of the points whose digit is not 0, and those digits. */
+/**
+ * The input buffer positions of the points with a nonzero digit. `nonzeroDigits` holds the matching digits.
+ */
 const nonzero = new Int32Array(BATCH);
 const nonzeroDigits = new Int32Array(BATCH);
 
@@ -78,7 +80,7 @@ export class Buckets {
   #pairs = 0;
   #freed = 0;
   /**
-   * The address from which new cells (memory for one point each) are allocated. The cells follow an input
+   * The address of the next unallocated cell. Each cell holds one point, and the cells start after an input
    * buffer of BATCH points.
    */
   #unused: number;
@@ -189,9 +191,9 @@ export class Buckets {
   }
 
   /**
-   * Runs the queued additions as one batch, and puts each sum back into its bucket. If that bucket holds
-   * another point by then, the two are queued as a new pair. If that fills the queue, it runs again
-   * immediately, so there is always space for one more pair afterward.
+   * Runs the queued additions as one batch, and returns each sum to its bucket. If the bucket has received
+   * another point in the meantime, the two are queued as a new pair. If the new pairs fill the queue, we run
+   * another batch immediately, so that the caller always has space for one more pair.
    */
   #addPairs(): void {
     const { group } = this;

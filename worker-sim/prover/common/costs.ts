@@ -39,9 +39,9 @@ export function bestWidth(size: number, isPrecomputed: boolean): number {
 }
 
 /**
- * Estimates the cost of an MSM for a frequently used key, whose points are precomputed unless there are too
- * many. Scalars too small to count toward `size` take one addition unless they are 0, and we assume that half
- * are 0.
+ * Estimates the cost of an MSM for a frequently used key, assuming that its points are precomputed if they
+ * fit the size limit. `size` doesn't account for very small scalars. Each of those costs one addition unless
+ * it is 0, and we assume that half of them are 0.
  */
 export function cheapestAdditions(size: number, points: number, degree = 1): number {
   const bytes = windowsOf(bestWidth(size, true)) * points * 2 * degree * LIMBS * 8;

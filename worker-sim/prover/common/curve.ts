@@ -43,7 +43,9 @@ export type Degree = 1 | 2;
  */
 export const BATCH = 1_024;
 
-/** The number from which the curve's field and order are constructed (Barreto and Naehrig 2005). */
+/**
+ * The BN curve parameter, which determines the field modulus and the group order (Barreto and Naehrig 2005).
+ */
 export const BN_PARAMETER = 4_965_661_367_192_848_881n;
 
 const { Fp } = bn254.fields;
@@ -51,8 +53,8 @@ const { Fp } = bn254.fields;
 const BETA = 18n * BN_PARAMETER ** 3n + 18n * BN_PARAMETER ** 2n + 9n * BN_PARAMETER + 1n;
 const V = VECTOR_BYTES;
 /**
- * The SIMD code handles four points at a time. Their 32-bit addresses take this many bytes in a list of
- * operands.
+ * The size in bytes of four 32-bit addresses in an operand list. The SIMD code processes four points per
+ * step.
  */
 const LIST_STEP = 4 * LANES;
 const element = new mcl.Fp();
@@ -118,9 +120,9 @@ function coordinatesOf(field: Field, degree: Degree) {
 }
 
 /**
- * Generates the WebAssembly routines for G1 or G2. Their lazy reduction is safe: field.ts lets the products
- * of a multiplication sum to 88 times a product of reduced elements, and the worst case here is 12 times (3x²
- * times 2y, for a doubling in G2).
+ * Generates the WebAssembly routines for G1 or G2. They stay within the bounds for lazy reduction: field.ts
+ * allows a total weight of 88 in a multiplication, and the worst case here is 12 (3x² times 2y, for a
+ * doubling in G2).
  */
 function defineGroup(field: Field, degree: Degree, layout: MemoryLayout): void {
   const { inverse, point, firsts, seconds, signs, slots } = layout;
@@ -137,8 +139,8 @@ function defineGroup(field: Field, degree: Degree, layout: MemoryLayout): void {
     return { x1, y1, x2, rise, run, before: at("before"), denominator: at("denominator") };
   };
 
-  // Maps the byte offset of four pairs of points in the lists `firsts` and `seconds` to the address of their
-  // scratch memory (their slot).
+  // Returns the address of the slot (scratch memory) for the four pairs at this byte offset in `firsts` and
+  // `seconds`.
   const slotAt = (offset: Code) =>
     generator.keepAddress(plus(slots, scaled(offset, offsets.bytes / LIST_STEP)));
 
@@ -429,8 +431,9 @@ export class Group {
   }
 
   /**
-   * If both points of a pair have the same x, the denominator of their slope is 0, and so is the product that
-   * the batch must invert. This recomputes the product, with the slope of the tangent for each such pair.
+   * Handles pairs whose two points have the same x. Such a pair's slope has a zero denominator, which makes
+   * the batch's product zero and impossible to invert. We recompute the product, using the tangent's slope
+   * for those pairs.
    */
   #replaceVerticalChords(count: number): void {
     const { bytes, before } = this.#slot;

@@ -65,8 +65,8 @@ export const PAIR_BYTES = 16;
 const FOLDED = LIMBS - 2;
 
 /**
- * Two factors, and −1 if their product is subtracted. If both factors are the same address, cheaper code for
- * a square is generated.
+ * A product of two factors. If `sign` is −1, the product is subtracted instead of added. If both factors have
+ * the same address, we generate cheaper squaring code.
  */
 export type Product = readonly [Address, Address, sign?: -1];
 
@@ -98,8 +98,8 @@ interface Step {
 const OPEN_COLUMNS = 2;
 
 /**
- * The state of a Montgomery multiplication while its code is generated, for two of the four field elements of
- * a vector.
+ * The code generator's state for one half of a Montgomery multiplication. Each half covers two of a vector's
+ * four field elements.
  */
 interface Half {
   readonly index: number;
@@ -109,22 +109,22 @@ interface Half {
   carry?: Code;
   readonly columns: Column[];
   /**
-   * For each of the lower six columns: its limb if it is folded, and otherwise the multiple of p that clears
-   * it.
+   * The reduction's multiplier for each of the lower six columns. For a folded column, it is the column's
+   * limb. Otherwise, it is the factor q for which adding q·p clears the column.
    */
   readonly multipliers: Code[];
   /** ROUNDER, which is loaded once for the whole multiplication. */
   readonly rounder: Code;
   /**
-   * A multiplication can subtract a sum s from its product. This is k ≈ s/p, an integer: subtracting s − k·p
-   * keeps the result small.
+   * The integer k ≈ s/p, where s is the sum of the subtrahends. We subtract s − k·p instead of s to keep the
+   * result small.
    */
   excess?: Code;
 }
 
 /**
- * Each operation appends code to the function that `generator` is defining. An operation's result may
- * overwrite an argument.
+ * Generates WebAssembly for field arithmetic. Each operation appends code to the function that `generator` is
+ * currently defining. An operation's result may overwrite one of its arguments.
  */
 export class Field {
   readonly generator = new Generator();
@@ -223,8 +223,8 @@ export class Field {
   }
 
   /**
-   * An FFT butterfly in place: x, y = x + y·factor/R, x − y·factor/R. The results are not reduced, so the
-   * bound on their size (their weight) is that of x plus that of one reduced element.
+   * Emits an in-place FFT butterfly: x, y = x + y·factor/R, x − y·factor/R. The results aren't reduced, so
+   * their weight (the bound on their size) is the weight of x plus 1.
    */
   butterfly(x: Address, y: Address, factor: Address): void {
     const { generator } = this;
@@ -280,7 +280,8 @@ export class Field {
   }
 
   /**
-   * Visits the blocks of 2 by 2 doubles that a transposition exchanges: two limbs of two arrays at a time.
+   * Calls `visit` for each 2×2 block of doubles to transpose. A block consists of two limbs from each of two
+   * arrays.
    */
   #eachSquare(
     list: Code,
@@ -318,7 +319,8 @@ export class Field {
   }
 
   /**
-   * Loads a constant from memory. V8 would build an immediate constant with several instructions at each use.
+   * Loads a constant from memory. This is faster than an immediate, which V8 would rebuild with several
+   * instructions at each use.
    */
   #double(value: number, { index }: Pick<Half, "index">): Code {
     const address = this.#doubles.get(value) ?? this.reserve();
@@ -402,7 +404,8 @@ export class Field {
   #subtrahend(half: Half, subtrahends: readonly Address[], limb: number): Code {
     const top = LIMBS - 1;
     const sum = (i: number) => subtrahends.map((s) => limbAt(s, i, half.index)).reduce((a, b) => add(a, b));
-    // Adding 3·2^51 rounds to an integer. V8 cannot widen the instruction `nearest` to AVX2.
+    // Round to an integer by adding and subtracting 3·2^51. We avoid the `nearest` instruction, because V8
+    // can't widen it to AVX2.
     const [share, rounder] = [
       this.#double(1 / (this.limbs[top] ?? 1), half),
       this.#double(3 * 2 ** 51, half),

@@ -144,8 +144,8 @@ export class Generator {
   }
 
   /**
-   * Generates a do-while loop around the code of `body`. Its address begins at `first`, and grows by `step`
-   * while it is below `end`.
+   * Emits a do-while loop around `body`. The loop variable is an address that starts at `first`, and
+   * increases by `step` until it reaches `end`.
    */
   loop(first: Address, end: Address, step: number, body: (address: Code) => void): void {
     const variable = this.#variable(TYPE.i32, codeOf(first));

@@ -6,7 +6,10 @@ import { type Progress, runNextPart, type Stage, waitForParts } from "./stages.t
 /** The protocol-independent fields that the main thread needs in order to assign helpers to a proof. */
 export interface SharedWork {
   readonly threads_max: number;
-  /** The number of scalars in the work's own buffers, which tells a thread when to collect its garbage. */
+  /**
+   * The number of scalars in the buffers allocated for this work. Threads use it to decide when to force a
+   * garbage collection.
+   */
   readonly scalar_count: number;
   readonly progress: Progress;
 }

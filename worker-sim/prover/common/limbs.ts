@@ -28,8 +28,8 @@ export function limbsOf(value: bigint): number[] {
 }
 
 /**
- * A vector interleaves the limbs of four field elements, its lanes. Given the vector's byte address, this
- * returns the index of one lane's lowest limb in a Float64Array of the memory.
+ * Returns the index of a lane's lowest limb in a Float64Array view of the memory. `vector` is the byte
+ * address of a vector, which interleaves the limbs of four field elements (its lanes).
  */
 export const laneAt = (vector: number, lane: number): number => (vector >> 3) + lane;
 
@@ -82,9 +82,9 @@ export function unpack(doubles: Float64Array, laneAt: number, words: Uint32Array
 }
 
 /**
- * Writes one field element of a SIMD vector into `words` as its residue from 0 to p − 1. The target words
- * must be 0. The element must be a result of `Field.multiply` with no `subtrahends`: only then is it surely
- * between −p and p, with the sign of its highest nonzero limb.
+ * Writes one field element of a SIMD vector to `words`, reduced to the range 0 to p − 1. The target words
+ * must be zeroed. The element must come from a `Field.multiply` without `subtrahends`. That guarantees that
+ * it lies between −p and p, and has the same sign as its highest nonzero limb.
  */
 export function pack(
   words: Uint32Array,

@@ -12,14 +12,15 @@ import { BATCH, type Degree } from "./curve.ts";
 import { bufferOf, LIMBS, range, WORDS } from "./limbs.ts";
 
 /**
- * Several narrow windows are processed at once, with about this many buckets in all. Bucket accumulation and
- * reduction both end with nearly empty batches of additions, each of which costs a field inversion, and
- * windows that are processed at once share those batches.
+ * The approximate total number of buckets when several narrow windows are processed together. Bucket
+ * accumulation and reduction both end with nearly empty batches of additions, and each batch costs a field
+ * inversion. Processing windows together lets them share those batches.
  */
 const BUCKETS_TOGETHER = 2 ** 14;
 /**
- * If most scalars fit the first window, only the other points matter for the higher windows. They are copied
- * into a contiguous buffer, this many at a time, so that each window reads them sequentially.
+ * How many points we copy into a contiguous buffer at a time for a sparse MSM. If most scalars fit in the
+ * first window, the higher windows need only the remaining points, and copying those lets each window read
+ * them sequentially.
  */
 const SELECTION_MAX = 4_096;
 
@@ -81,7 +82,7 @@ export function sharedArray<View>(
 }
 
 /**
- * Returns the number of buckets in a window. With `**` instead of a shift, V8 would calculate every bucket's
+ * Returns the number of buckets in a window. We use a shift because `**` would make V8 compute every bucket
  * index in floating point.
  */
 const setSizeOf = (width: number): number => (1 << (width - 1)) + 1;
@@ -128,7 +129,7 @@ function readDigits(
   const below = window * width - 1;
   const word = below >> 5;
   const shift = below & 31;
-  // Both loads are unconditional, so that V8 moves its checks of the array out of the loop.
+  // Keep both loads unconditional, so that V8 can hoist its array checks out of the loop.
   const [lowWord, highWord] = [Math.max(word, 0), Math.min(word + 1, WORDS - 1)];
   const lowMask = word < 0 ? 0 : -1;
   const signShift = word === WORDS - 1 ? 31 : 0;

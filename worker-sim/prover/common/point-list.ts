@@ -67,7 +67,7 @@ export class PointList {
     return this;
   }
 
-  /** Copies the finite points that are needed into shared memory. */
+  /** Copies the finite points for which `isNeeded` returns true into shared memory. */
   toBases(isNeeded: (index: number) => boolean): Bases {
     const kept = this.finite.map((finite, index) => Number(finite === 1 && isNeeded(index)));
     const count = kept.reduce((sum, one) => sum + one, 0);

@@ -12,7 +12,10 @@ import { movePoint, POINT_DOUBLES, type PointList } from "./point-list.ts";
 
 const { ORDER } = bn254.fields.Fr;
 const WIDTH = 5;
-/** A point's table contains its odd multiples up to 15, and then their images under the endomorphism. */
+/**
+ * The number of odd multiples (1, 3, …, 15) in a point's lookup table. They are followed in the table by
+ * their images under the endomorphism.
+ */
 const MULTIPLES = 2 ** (WIDTH - 2);
 /** Each half of a scalar is below 2^127, and its non-adjacent form can need one extra digit. */
 const DIGITS = 128;
@@ -30,8 +33,8 @@ function halvesOf(scalar: bigint): readonly bigint[] {
 }
 
 /**
- * Returns the digits of both halves of a scalar, interleaved and with the lowest first. The last one is not
- * 0.
+ * Returns the interleaved digits of a scalar's two halves, least significant first. High-order zeros are
+ * trimmed.
  */
 function digitsOf(scalar: bigint): Int8Array {
   const digits = new Int8Array(2 * DIGITS);
@@ -63,7 +66,7 @@ class Batch {
   readonly #indexes = new Int32Array(BATCH);
   /** Row d contains digit d of each point's scalar. */
   readonly #digits = new Int8Array(2 * DIGITS * BATCH);
-  /** An entry is 0 while that point's running sum is infinity. */
+  /** For each point, 0 if its running sum is the point at infinity, and 1 otherwise. */
   readonly #finite = new Uint8Array(BATCH);
   /** For each queued addition, the position within this batch of the point that it belongs to. */
   readonly #owners = new Int32Array(BATCH);

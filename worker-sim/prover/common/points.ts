@@ -68,8 +68,8 @@ export const totalInG1 = (results: readonly BitSums[]): G1 => total(results, 2, 
 export const totalInG2 = (results: readonly BitSums[]): G2 => total(results, 4, new mcl.G2(), g2);
 
 /**
- * Returns a point in the JSON format of snarkjs. mcl writes it as "1" and its affine coordinates, or as "0"
- * for infinity.
+ * Converts a point to snarkjs's JSON format. mcl prints a finite point as "1 x y" in affine coordinates, and
+ * the point at infinity as "0".
  */
 export function jsonOfG1(point: G1): readonly string[] {
   const [z = "0", x = "0", y = "1"] = point.getStr().split(" ");

@@ -64,12 +64,12 @@ export async function readBases(
 }
 
 /**
- * Returns the elements of a `.wtns` file, eight words for each. It reduces them, because a user's file may
- * hold larger numbers.
+ * Loads the elements of a `.wtns` file, at eight words per element. Each is reduced modulo the field order,
+ * because a user-supplied file may contain larger values.
  */
 export async function loadWitness(file: string | Uint8Array, size: number): Promise<Uint32Array> {
   const words = sharedArray(Uint32Array, size * WORDS);
-  // A buffer is a `.wtns` file from the witness calculator, which always ends with the elements.
+  // An in-memory witness comes from the calculator, which always puts the elements at the end of the file.
   if (typeof file !== "string") bytesOf(words).set(file.subarray(-words.byteLength));
   else await withSections(file, "wtns", (sections) => sections.fill(2, 0, bytesOf(words)));
   const highest = Number(Fr.ORDER >> 224n);

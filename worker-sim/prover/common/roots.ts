@@ -2,7 +2,7 @@
 
 import { bn254 } from "@noble/curves/bn254.js";
 
-/** The roots of unity in the keys of snarkjs are powers of this number. */
+/** A quadratic non-residue. snarkjs keys use its powers as their roots of unity. */
 export const NON_RESIDUE = 5n;
 
 const { Fr } = bn254.fields;

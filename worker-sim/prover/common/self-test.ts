@@ -17,8 +17,8 @@ export function selfTest(): string | undefined {
       [square, field.constant(R), -1],
     ]),
   );
-  // V8 uses AVX2 only in its optimising compiler, which a single call would not trigger. So the baseline
-  // compiler, Liftoff, is off for this test.
+  // Disable Liftoff, V8's baseline compiler, for this test. Only the optimizing compiler emits AVX2, and a
+  // single call wouldn't trigger it.
   setFlagsFromString("--no-liftoff");
   try {
     const { doubles, routine } = field.instantiate(0);

@@ -1,13 +1,14 @@
-// Shares the work of one proof between any number of threads, which may join and leave at any time.
+// Shares the work of one proof among any number of threads, which may join and leave at any time.
 //
-// The work is a sequence of stages, and each stage has independent parts. All parts are numbered in one
-// sequence, and a thread claims the next number with an atomic addition. The invariants:
+// The work is a sequence of stages, each of which consists of independent parts. The parts of all stages are
+// numbered consecutively, and a thread claims the next one with an atomic increment. The invariants are:
 //
-// 1. Each part is claimed once, and the thread that claims it finishes it or abandons the whole work.
-// 2. A part starts only when as many parts have finished as the earlier stages have. No later part can be
-//    among these, because it waits for at least the same count. The atomic counter also makes the writes of
-//    the earlier stages visible.
-// 3. Parts are claimed in order, so the earliest unfinished part never waits, and threads cannot deadlock.
+// 1. Each part is claimed exactly once. The thread that claims it either finishes it or abandons the entire
+//    work.
+// 2. A part starts only when the count of finished parts reaches the number of parts in all earlier stages.
+//    Those stages must then be complete, because every later part waits for at least the same count. The
+//    atomic counter also makes their writes visible.
+// 3. Parts are claimed in order, so the earliest unfinished part never waits, and threads can't deadlock.
 
 export interface Stage {
   readonly parts: number;
@@ -79,8 +80,7 @@ export function runNextPart(stages: readonly Stage[], progress: Progress): boole
       abandon(progress);
       throw error;
     }
-    // Only the last part of a stage to finish wakes the other threads, because they wait only for whole
-    // stages.
+    // Wake the other threads only when a stage is complete, because they never wait for individual parts.
     if (Atomics.add(counters, FINISHED, 1) + 1 === first + stage.parts) Atomics.notify(counters, FINISHED);
     return true;
   }

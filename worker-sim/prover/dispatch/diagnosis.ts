@@ -32,13 +32,14 @@ export function diagnosingProver(
   confirms: ConfirmsWrongWitness,
 ): (attempt: Attempt) => Promise<ThreadResult> {
   /**
-   * What we know about each pair of wasm and zkey. Two builds can agree on some inputs, so every task is
-   * still tried, and a pair that has ever produced a valid proof always gets the full diagnosis.
+   * The outcome so far for each pair of wasm and zkey. Files from different builds can still work for some
+   * inputs, so we try every task even for a mismatched pair. A pair that has ever produced a valid proof
+   * always gets the full diagnosis.
    */
   const pairs = new Map<string, "proved" | "mismatched">();
   /**
-   * The paths of keys that were found damaged at some point. A damaged copy remains loaded for as long as
-   * other proofs use it.
+   * The paths of keys that have ever been found damaged. They remain suspect, because a damaged copy stays in
+   * memory for as long as other proofs are using it.
    */
   const suspectKeys = new Set<string>();
 
@@ -133,7 +134,8 @@ export function diagnosingProver(
     }
     const fingerprint = await ruleOutMachine(attempt, result.fingerprint);
     const files = `the wasm and zkey of ${job.circuit}`;
-    // The earlier proofs may have come from a worker that doesn't use the wasm and is only restarting.
+    // The cluster has accepted proofs for this circuit, so don't fail the task permanently. Those proofs may
+    // have come from a worker that doesn't use the wasm and is temporarily offline.
     if (job.proved_before && pairs.get(pair) !== "proved")
       throw new ProverError(
         "input-unconfirmed",
@@ -155,7 +157,8 @@ export function diagnosingProver(
   return (attempt) => {
     const { job, order, witnessSha256, signal, beforeSnarkjs } = attempt;
     if (witnessSha256 !== undefined) return proveFromWitness(attempt);
-    // If a witness command has ever worked for this circuit, its pool can prove the task without the wasm.
+    // Don't diagnose a wasm mismatch if a witness command has ever worked for this circuit, because the pool
+    // with that command can prove the task without the wasm.
     const dependsOnWasm = order.task_files?.witness === undefined && !job.calculators?.length;
     return dependsOnWasm && order.wasm_sha256 !== undefined
       ? proveFromWasm(attempt)

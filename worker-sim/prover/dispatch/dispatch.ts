@@ -21,10 +21,7 @@ import { zkeyOf } from "../files/built-in-files.ts";
 import type { ThreadJob, ThreadResponse, ThreadResult, Unproved } from "../thread-job.ts";
 import { RecompiledCalculators, type RecompileOptions } from "./recompiled-calculators.ts";
 
-/**
- * The maximum number of tasks for which we remember that snarkjs confirmed a failure. The oldest are evicted
- * first.
- */
+/** How many tasks with a confirmed failure we remember. The oldest entries are evicted first. */
 const CONFIRMED_MAX = 100_000;
 /**
  * The errors that derived points can cause. All others are caused by the task's input or the circuit's files.
@@ -77,7 +74,10 @@ export function createDispatcher(runOnThread: RunOnThread, options: DispatchOpti
    */
   const forSnarkjs = new Map<string, "unsuited" | "failed">();
   const confirmed = new Set<string>();
-  /** Maps each task ID to the fingerprint that two of its failed proofs shared, oldest first. */
+  /**
+   * For each task whose proof failed twice in the same way, the failure's fingerprint. Entries are ordered
+   * oldest first.
+   */
   const diagnosed = new Map<string, string>();
   const triesBuiltIn = (zkey: string) => !options.off && !forSnarkjs.has(zkey);
 
@@ -97,8 +97,8 @@ export function createDispatcher(runOnThread: RunOnThread, options: DispatchOpti
     if (!hasDerivedPoints(key)) return proving;
     const first = await proving.catch(async (error: unknown) => {
       if (!(error instanceof ProverError && PROVER_FAILURES.includes(error.code))) throw error;
-      // Evict the derived points now. The retry may run out of memory too, and the task's next attempt should
-      // then have more available.
+      // After running out of memory, evict the derived points right away. If the retry fails too, the task's
+      // next attempt will then have more memory.
       if (error.code === "out-of-memory") await keys.dropDerived(zkeyOf(job), key, job.circuit, false);
       return undefined;
     });
@@ -142,8 +142,8 @@ export function createDispatcher(runOnThread: RunOnThread, options: DispatchOpti
 
   async function runWithoutKey(job: ThreadJob, signal?: AbortSignal): Promise<ThreadResult> {
     calculators.shrink();
-    // A job that prepares a witness command's input is followed by the proof, so mark its key as in use to
-    // keep it from being evicted.
+    // If this job prepares the input for a witness command, the proof will follow shortly. Mark its key as in
+    // use, so that the key isn't evicted.
     const use = await (job.signals_file ? keys.begin(zkeyOf(job), signal) : keys.begin(undefined, signal));
     const response = await runOrThrow(job, undefined, signal).finally(() => keys.end(use));
     if (response.type !== "loaded" && response.type !== "unsuited") return response;
@@ -182,8 +182,9 @@ export function createDispatcher(runOnThread: RunOnThread, options: DispatchOpti
       if (first?.type === "proved") return first;
       if (first?.type === "unproved" && isDiagnosed(job, first)) return first;
       if (first?.type === "unproved" && job.is_mismatched) {
-        // A damaged key in memory would also fail twice in the same way. The cached copy stays loaded while
-        // other proofs use it, so this proof loads its own, which its memory reservation covers.
+        // Use a freshly loaded key for the second try, because a key that is corrupted in memory would also
+        // fail the same way twice. We bypass the cache, which keeps its copy while other proofs are using it.
+        // This proof's memory reservation covers the extra copy.
         keys.forget(zkey);
         const second = await proveBuiltIn(job, deadlineMs, signal, { bypassCache: true }).finally(
           collectEverywhere,

@@ -28,11 +28,15 @@ const PAYOFF_MS = 5_000;
 /** This much of each witness's time goes into creating an instance, which recompiling doesn't speed up. */
 const OVERHEAD_MS = 2;
 export const COMPARE_EVERY = 100;
-/** The recompiled calculator may take this much longer than the original's slowest witness. */
+/**
+ * We assume that the recompiled calculator has hung if it exceeds the original's slowest time by this much.
+ */
 const GRACE_MS = 2_000;
 const WATCHDOG_TICKS = 10;
 const FAILED_TASKS_MAX = 10_000;
-/** The recompiler's thread needs a heap, and several copies of the file. */
+/**
+ * The memory estimate for the recompiler's thread, which needs a heap and several copies of the wasm file.
+ */
 const THREAD = { bytes: 80e6, fileCopies: 8 };
 
 export interface RecompileOptions {
@@ -67,8 +71,8 @@ interface Entry {
   /** The longest time that the original calculator has taken for a witness. */
   slowestMs: number;
   /**
-   * The longest time that a job has taken, including its proof. A timeout doesn't count, or every later limit
-   * would look too tight.
+   * The longest duration of a job so far, including its proof. Jobs that timed out are excluded, because they
+   * would make the time limit seem too tight to ever use the recompiled calculator.
    */
   slowestJobMs: number;
   recompiled: Recompiled | undefined;
@@ -78,7 +82,8 @@ interface Entry {
 }
 
 /**
- * Whether the recompiled calculator caused a job's failure, judging by the original's witness in the rerun.
+ * Whether the recompiled calculator caused a job's failure. We decide by comparing its outcome with that of
+ * the rerun, which used the original calculator.
  */
 function isToBlame(failed: WitnessPlan, rerun: WitnessPlan, limitMs: number): boolean {
   const [state, originalState] = [reported(failed, "state"), reported(rerun, "state")];
@@ -113,7 +118,10 @@ export class RecompiledCalculators {
    * with the original.
    */
   readonly #excluded = new Set<string>();
-  /** Later attempts at these tasks use the original, because a rerun may not fit in their time limit. */
+  /**
+   * The tasks that failed with a recompiled calculator. Their later attempts go straight to the original,
+   * because there may not be time to run both.
+   */
   readonly #failedTasks = new Set<string>();
   readonly #running = new Set<WitnessPlan>();
   #build: { readonly abort: AbortController; bytes: number } | undefined;
@@ -165,7 +173,8 @@ export class RecompiledCalculators {
     );
     this.#running.delete(plan);
     watchdog.stop();
-    // Another job may have found a disagreement in the meantime.
+    // Don't trust an unchecked witness if another job has meanwhile caught this calculator disagreeing with
+    // the original.
     const isTrusted = plan.compare || !this.#excluded.has(entry.wasm);
     if (first?.type === "proved" && isTrusted) return first;
 
@@ -202,7 +211,8 @@ export class RecompiledCalculators {
   #entryFor({ circuit, files, task_files, original_wasm }: ThreadJob): Entry | undefined {
     const { wasm, zkey } = files ?? builtInFiles(circuit);
     if (wasm === undefined || task_files?.witness !== undefined || original_wasm) return undefined;
-    // Under a limit on virtual memory, all addresses are already allotted to the proofs (address-space.ts).
+    // Don't recompile under a virtual memory limit, because the entire address space is already allotted to
+    // proofs (address-space.ts).
     if (ADDRESS_LIMIT !== undefined || this.#excluded.has(wasm)) return undefined;
     const entry = this.#entries.get(wasm) ?? {
       wasm,
@@ -220,7 +230,8 @@ export class RecompiledCalculators {
   }
 
   #planFor(entry: Entry, { task_id, max_runtime_ms = Infinity }: ThreadJob): WitnessPlan {
-    // A rerun shares the attempt's time limit, which must therefore cover a hang and two proofs.
+    // Use the original calculator unless the time limit leaves enough time for a hang and two proofs. A rerun
+    // would count toward the same limit.
     if (max_runtime_ms < 2 * (entry.slowestMs + GRACE_MS + entry.slowestJobMs)) return newPlan();
     if (entry.recompiled === undefined || this.#failedTasks.has(task_id)) return newPlan();
     const plan = newPlan(entry.recompiled, !entry.isChecked || entry.usesUntilComparison === 0);
@@ -228,7 +239,10 @@ export class RecompiledCalculators {
     return plan;
   }
 
-  /** Processes what a thread has reported, however its job ended. */
+  /**
+   * Updates an entry from the thread's report, whether or not the job succeeded, and starts recompiling if
+   * that now pays off.
+   */
   #record(entry: Entry, plan: WitnessPlan, circuit: string): void {
     const [state, originalMs] = [reported(plan, "state"), reported(plan, "originalMs")];
     entry.slowestMs = Math.max(entry.slowestMs, originalMs);
@@ -239,7 +253,8 @@ export class RecompiledCalculators {
       entry.isChecked = true;
       this.#options.onRecompiled?.(circuit);
     }
-    // An invalid input or a cancellation doesn't use up a comparison.
+    // If the comparison didn't finish, because of an invalid input or a cancellation, compare again on the
+    // next job.
     if (plan.compare && state !== STATE.agreed) entry.usesUntilComparison = 0;
     const paysOff = entry.spentMs >= (this.#options.recompileAfterMs ?? PAYOFF_MS);
     if (paysOff && entry.recompiled === undefined && this.#build === undefined)
@@ -265,8 +280,8 @@ export class RecompiledCalculators {
         this.#options.onUnrecognized?.(circuit, response.rejection);
       }
     } catch {
-      // The file has left the cache, or the system can't start another thread. Jobs continue with the
-      // original.
+      // The wasm was evicted from the cache, or the system can't start another thread. Jobs keep using the
+      // original calculator.
     } finally {
       this.#build = undefined;
     }

@@ -79,7 +79,8 @@ export function startThreads(
     group.free--;
     const { link, end } = helpers.begin();
     try {
-      // Jobs that arrive together must all count as running before the first one chooses its cores.
+      // Yield first, so that jobs that arrive together are all counted as running before any of them decides
+      // how many cores to use.
       await new Promise(process.nextTick);
       if (closed) throw wasClosed();
       const spread = group === groups[0] && helpers.running < cores;

@@ -31,7 +31,7 @@ const CURVES = new Map<bigint, CurveName>([
 const NON_RESIDUE = 5n;
 
 export const GROTH16_SECTION = { IC: 3, terms: 4, A: 5, B1: 6, B: 7, C: 8, H: 9 } as const;
-/** A term has three indexes and a coefficient. */
+/** The size of a constraint term, which consists of three 32-bit indexes and a coefficient. */
 const TERM_BYTES = 12 + ELEMENT_BYTES;
 
 export const PLONK_SECTION = {
@@ -48,7 +48,10 @@ export const PLONK_SECTION = {
   lagrange: 13,
   powers: 14,
 } as const;
-/** For each gate, a polynomial in a PLONK key has one coefficient and four values. */
+/**
+ * The field elements per gate that a PLONK key stores for each polynomial: one coefficient and four
+ * evaluations.
+ */
 export const PLONK_POLYNOMIAL_ELEMENTS = 5;
 /**
  * With a smaller domain, the quotient polynomial wouldn't fit in the extended domain, which is four times as
@@ -287,7 +290,7 @@ export function readProvingKey(path: string): Promise<ProvingKey> {
     const head = { protocol, curve, nPublic };
     if (protocol === "groth16") {
       await checkGroth16Sizes(sections, [variables, nPublic, domain], 2 * coordinateBytes);
-      // Only the prover needs beta and delta in G1.
+      // Skip beta and delta in G1, which aren't part of the verifying key.
       const [vkAlpha1, , vkBeta2, vkGamma2, , vkDelta2] = [g1(), g1(), g2(), g2(), g1(), g2()];
       const points = await section(GROTH16_SECTION.IC);
       const IC: string[][] = [];

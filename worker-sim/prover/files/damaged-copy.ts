@@ -6,7 +6,7 @@ import { ProverError } from "../../failures/prover-error.ts";
  * attempt with.
  */
 export async function invalidateDamagedCopy(path: string, description: string): Promise<ProverError> {
-  // A new modification time makes the cache check the file, and download it again.
+  // Touch the file, so that the cache rechecks its hash and downloads it again.
   await utimes(path, new Date(), new Date());
   return new ProverError(
     "key-mismatch",

@@ -28,8 +28,7 @@ export interface ProofPoints {
 }
 
 /**
- * A random scalar is reduced from this many bytes, twice its own size, so that the modulo bias is below
- * 2^−256.
+ * The number of random bytes per scalar. Using twice the scalar's size keeps the modulo bias below 2^−256.
  */
 const RANDOM_BYTES = 64;
 
@@ -59,8 +58,8 @@ export function blinded({ A, B, C }: ProofPoints, key: VerifyingKey): ProofPoint
 }
 
 /**
- * Returns the proof in the JSON format of snarkjs. mcl writes a point as "1" and its affine coordinates, or
- * as "0" for infinity.
+ * Converts a proof to snarkjs's JSON format. mcl prints a finite point as "1" followed by its affine
+ * coordinates, and the point at infinity as "0".
  */
 export function proofOf({ A, B, C }: ProofPoints): Record<string, unknown> {
   const [z, x0 = "0", x1 = "0", y0 = "1", y1 = "0"] = B.getStr().split(" ");

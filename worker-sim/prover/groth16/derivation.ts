@@ -43,7 +43,7 @@ import { HAS_A, HAS_B, type RowCounts, rowKindsOf } from "./rows.ts";
 import { COEFFICIENT, CONSTRAINT, SIDE, SIGNAL, TERM_WORDS } from "./terms.ts";
 
 const { Fr } = bn254.fields;
-/** A zkey stores each coefficient times 2^512. */
+/** Removes the factor of 2^512 that a zkey applies to each stored coefficient. */
 const UNSCALE = Fr.inv(Fr.create(1n << 512n));
 const TERMS_PER_BATCH = 8_192;
 
@@ -120,9 +120,10 @@ function coefficientOf(terms: Uint32Array, at: number): bigint {
 }
 
 /**
- * Multiplies the point of each term's constraint in `source` by the term's coefficient, and adds it to a
- * point of `target`.
- * @param targetOf returns the index of that point for the term at `at`, or undefined to skip the term
+ * For each term, multiplies `source[constraint]` by the term's coefficient, and adds the product to a point
+ * in `target`.
+ *
+ * @param targetOf Returns the index in `target` for the term at offset `at`, or undefined to skip the term.
  */
 function addTerms(
   target: PointList,
@@ -173,8 +174,8 @@ function deriveShiftedBases(source: DerivationSource, U: PointList, scratch: Poi
 export function derive(source: DerivationSource): DerivedBases {
   const n = source.header.domain;
   const kinds = rowKindsOf(new Uint32Array(source.terms), n);
-  // Point k of the FFT, times −2·g^k, is com(X^k). Each of U and Q divides by n once more, and so does the
-  // inverse FFT.
+  // Multiplying point k of the FFT by −2·g^k gives com(X^k). We also divide by n² here: once for the 1/n in
+  // the definitions of U and Q, and once to normalize the inverse FFT.
   const monomials = PointList.from(source.bases.H, n);
   fft(monomials);
   const factorOf = powersOf(rootOfUnity(2 * n), n, Fr.div(Fr.neg(2n), BigInt(n) ** 2n));

@@ -11,7 +11,7 @@ const MULTIPLICATION_ADDITIONS = 177;
 const ADDITION_MULTIPLICATIONS = 8;
 /** Reading a point from the disk and hashing it takes about as long as this many additions. */
 const READ_ADDITIONS = 2;
-/** A loaded point of G1 has six doubles for each coordinate, and the index of its scalar. */
+/** The size of a G1 point in memory: six doubles per coordinate, plus the index of its scalar. */
 const POINT_BYTES = 100;
 
 /**
@@ -28,7 +28,7 @@ export function proofAdditions(
     cheapestAdditions(sizes.A ?? 0, bases.A.indexes.length) +
     cheapestAdditions(sizes.B ?? 0, bases.B.indexes.length, 2) * G2_COST +
     cheapestAdditions(sizes.C ?? sizes.K ?? 0, bases.C.indexes.length);
-  // Each polynomial takes two FFTs, and four multiplications for each value between them.
+  // Each polynomial needs two FFTs, plus four multiplications per value in the step between the FFTs.
   const polynomial = (domain * (Math.log2(domain) + 4)) / ADDITION_MULTIPLICATIONS;
   return {
     on_coset: witness + 3 * polynomial + cheapestAdditions(domain, domain),

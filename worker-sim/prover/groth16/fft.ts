@@ -84,8 +84,8 @@ export function defineFft(field: Field) {
     ),
   );
   for (const transform of ["coset", "derivative"] as const) {
-    // Moves `factors` to a later frequency. For the derivative, a lane's factor for itself grows by
-    // subtracting a negative step.
+    // Advances `factors` to a later frequency by multiplying each factor by its step. The exception is the
+    // derivative's factor for d = 0, which grows additively. Its step is stored negated, so we subtract it.
     const advance = generator.define(`advance ${transform}`, (steps) => {
       for (const d of range(LANES)) {
         const [factor, step] = [factors + d * V, plus(steps, d * V)];
@@ -113,8 +113,8 @@ export function defineFft(field: Field) {
     /** The value of `factors` at frequency 0. The file's header calls them c(j − l). */
     first_factors: field.reserve(LANES),
     /**
-     * Entry t has four vectors, which advance `factors` by 2^t frequencies. The file's header would write
-     * them g^(2^t·e).
+     * Entry t holds the four vectors that advance `factors` by 2^t frequencies. In the notation of the file
+     * header, they are g^(2^t·e).
      */
     steps: field.reserve(LANES * ROUNDS_MAX),
   });

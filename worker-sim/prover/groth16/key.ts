@@ -72,7 +72,11 @@ async function readTerms(
   return terms.buffer;
 }
 
-/** Reads the constraints and the points of a zkey file into shared memory. @throws {BadFile} if the file is damaged */
+/**
+ * Reads a zkey's constraints and points into shared memory.
+ *
+ * @throws {BadFile} If the file is damaged.
+ */
 export function loadKey(path: string, header: ProvingKey): Promise<Groth16Key> {
   return withSections(path, "zkey", async (sections) => {
     const terms = await readTerms(sections, header);

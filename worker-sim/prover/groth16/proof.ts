@@ -23,8 +23,8 @@ export interface Work extends SharedWork {
   readonly key: Groth16Key;
   readonly witness: Uint32Array;
   /**
-   * The FFT's rows. This is a bare array, because V8 would free a wrapper object's hidden class after each
-   * proof, along with the optimized code that reads it.
+   * The FFT's rows. We don't wrap this array in an object, because V8 would discard the object's hidden class
+   * after each proof, along with the optimized code that reads it.
    */
   readonly matrix: Float64Array;
   readonly quotient: Quotient;

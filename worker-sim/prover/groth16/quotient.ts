@@ -53,8 +53,8 @@ const [SUMS, CONSTANTS] = [3, 2];
  */
 const SUM_WEIGHT_MAX = WEIGHT_MAX / 2;
 /**
- * With this modulus, `pack` writes a negative number in two's complement, so that a small one stays short in
- * an MSM.
+ * A zero modulus, which makes `pack` write negative numbers in two's complement. Small negative scalars then
+ * remain cheap in an MSM.
  */
 const SIGNED = Array<number>(LIMBS).fill(0);
 
@@ -144,14 +144,14 @@ export function quotientWorkspace(): ReturnType<typeof createWorkspace> {
 }
 
 /**
- * For each sum of a constraint in the current chunk, an upper bound on its weight: the number of reduced
- * values added up in it. The index, called a target, is four times the constraint's position in the chunk,
- * plus the number of the sum.
+ * An upper bound on the weight of each constraint sum in the current chunk, which is the number of reduced
+ * values added to it so far. It is indexed by "target": 4 × the constraint's position in the chunk + the
+ * sum's index.
  */
 const weights = new Uint8Array(4 * CHUNK_CONSTRAINTS);
 /**
- * For each of the four coefficient-times-signal products that are queued in `left` and `right`, the target to
- * which it will be added.
+ * The target (see `weights`) for each of the four products queued in `left` and `right`. Each product is a
+ * coefficient times a signal.
  */
 const targets = new Int32Array(LANES);
 
@@ -292,9 +292,8 @@ export function domainSizesOf({ sizes }: Quotient): DomainSizes {
 }
 
 /**
- * Returns the four stages that compute the quotient's scalars. The stages run in order, and threads share the
- * parts of each.
- * @param matrix and `quotient` come from `createQuotient`, and must not have been used before
+ * Returns the four stages that compute the quotient's scalars. The stages run in order, and each is split
+ * into parts that threads can share. `matrix` and `quotient` must be fresh buffers from `createQuotient`.
  */
 export function quotientStages(
   key: Groth16Key,
@@ -306,11 +305,12 @@ export function quotientStages(
   const { domain } = key.header;
   const { H, U, side_b } = quotient;
   const rows = bufferOf(matrix);
-  // The hot loops don't receive the key. V8 frees its hidden class after each proof, and would have to
-  // optimize them again.
+  // Pass the key's fields to the hot loops instead of the key object. V8 discards the object's hidden class
+  // after each proof, and would then have to reoptimize the loops.
   function evaluateChunk(chunk: number): void {
     const terms = termsOfChunk(new Uint32Array(key.terms), chunk);
-    // The buffers start as zeros, which is right for the rows that only pad the domain.
+    // Skip chunks without terms, such as the domain's padding. Their rows must be zero, and the buffers are
+    // already zeroed.
     if (terms.length > 0)
       storeChunk(sumTerms(witness, terms, domain, key.rows.is_shifted), rows, quotient, chunk);
   }

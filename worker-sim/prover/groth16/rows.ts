@@ -3,7 +3,7 @@
 
 import { CONSTRAINT, SIDE, SIGNAL, TERM_WORDS } from "./terms.ts";
 
-/** The flags of a row that has terms on side A or on side B. */
+/** Bit flags that indicate whether a row has terms on side A and on side B. */
 export const [HAS_A, HAS_B] = [1, 2];
 /**
  * The shift (derivation.ts) makes the derivation take two-thirds longer, so we use it only if it can help in

@@ -7,7 +7,10 @@ import { bytesToNumberLE } from "@noble/curves/utils.js";
 import type { ByWire } from "./key.ts";
 import { addToElement, type Column } from "./polynomials.ts";
 
-/** A factor is reduced from this many bytes, twice its own size, so that the modulo bias is below 2^−256. */
+/**
+ * The number of random bytes per blinding factor. Using twice the factor's size keeps the modulo bias below
+ * 2^−256.
+ */
 const RANDOM_BYTES = 64;
 
 const freshFactor = (): bigint => bn254.fields.Fr.create(bytesToNumberLE(randomBytes(RANDOM_BYTES)));

@@ -16,11 +16,11 @@ import {
 const { Qm, Ql, Qr, Qo, Qc } = PLONK_SECTION;
 /** The section IDs of qm, ql, qr, qo and qc. An FFLONK key stores the first three in a different order. */
 const SELECTORS = { plonk: [Qm, Ql, Qr, Qo, Qc], fflonk: [Qr, Qm, Ql, Qo, Qc] };
-/** An addition has two indexes and two factors. */
+/** The size of an addition record, which consists of two signal indexes and two factors. */
 const ADDITION_BYTES = 8 + 2 * ELEMENT_BYTES;
 /**
- * The distance between a selector's values at consecutive gates. Its evaluations follow its coefficients, and
- * every fourth one belongs to a gate.
+ * The byte distance between a selector's values at consecutive gates. The key stores a selector's evaluations
+ * after its coefficients, and only every fourth evaluation is at a gate.
  */
 const GATE_BYTES = 4 * ELEMENT_BYTES;
 const GATES_PER_READ = 256;
@@ -74,7 +74,7 @@ export function violatedGates(
     for (const name of ["A", "B", "C"] as const) wires.push(await read(sections, PLONK_SECTION[name]));
     const gates = sections.length(PLONK_SECTION.A) / 4;
     let violations: Hash | undefined;
-    // The first gates only copy the public signals, so every witness satisfies them.
+    // Skip the first `nPublic` gates. They only copy the public signals, so every witness satisfies them.
     for (let first = nPublic; first < gates; first += GATES_PER_READ) {
       const count = Math.min(GATES_PER_READ, gates - first);
       const selectors: Buffer[] = [];

@@ -37,7 +37,7 @@ import { VECTOR_DOUBLES, workspace } from "./workspace.ts";
 /** One value for each of the wires a, b and c. */
 export type ByWire<Value> = readonly [Value, Value, Value];
 
-/** An addition has the indexes of two signals, and then their two factors. */
+/** The size of an addition record in words: two signal indexes, followed by their two factors. */
 export const ADDITION_WORDS = 2 + 2 * WORDS;
 
 export interface PlonkKey {
@@ -62,7 +62,7 @@ export interface PlonkKey {
   readonly sigma_cosets: ByWire<Cosets>;
   /** L1, which is 1 at the first gate and 0 at all others. */
   readonly first_lagrange: Cosets;
-  /** The powers of the setup's secret in G1, with which all polynomials are committed. */
+  /** The powers of the trusted setup's secret in G1, which are used to commit to all polynomials. */
   readonly bases: { readonly powers: Bases };
 }
 

@@ -19,10 +19,12 @@ const productOf = (values: readonly bigint[]): bigint =>
   values.reduce((all, value) => Fr.mul(all, value), 1n);
 
 /**
- * Returns the values of z at the gates. z(w^i) is the product of the numerators before gate i, divided by
- * that of the denominators. It is computed as the numerators before gate i, times the denominators from gate
- * i on, over all denominators, which takes one division for each lane. The elements after the last gate
- * cancel out in that fraction, and their own results have no meaning.
+ * Returns the values of z at the gates. z(w^i) is the product of numerator/denominator over all gates before
+ * gate i.
+ *
+ * To get by with one division per lane, we compute it as (the numerators before gate i) × (the denominators
+ * from gate i onward) / (all denominators). The padding elements after the last gate cancel out in that
+ * fraction, and their own results are meaningless.
  */
 export function grandProduct(
   { n, root }: Domain,

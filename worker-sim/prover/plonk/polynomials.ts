@@ -29,7 +29,10 @@ import {
 export type Column = Float64Array;
 export type Cosets = Float64Array;
 
-/** Blinding raises the number of coefficients to at most n + 6, which is rounded up to whole vectors. */
+/**
+ * The extra elements in a column. A blinded polynomial has at most n + 6 coefficients, and we round that up
+ * to a whole number of vectors.
+ */
 const SPARE_ELEMENTS = 8;
 
 const { Fr } = bn254.fields;

@@ -103,8 +103,8 @@ export function provePlonk(
     eval_zw: evalZw,
   };
 
-  // Round 5: the openings. The paper's constant terms only make the remainders 0, and `divide` drops a
-  // remainder anyway.
+  // Round 5: the openings. We omit the paper's constant terms. They only serve to make the remainders 0, and
+  // `divide` discards the remainder anyway.
   const v = hash(xi, ...Object.values(evaluations));
   const xiToN = Fr.pow(xi, BigInt(n));
   const firstLagrange = Fr.div(Fr.sub(xiToN, 1n), Fr.create(BigInt(n) * (xi - 1n)));

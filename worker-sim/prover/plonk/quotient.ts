@@ -18,7 +18,7 @@ import { broadcast, copyElement, load, registers, store, workspace } from "./wor
 
 export interface QuotientInput extends Permutation {
   readonly alpha: bigint;
-  /** The blinded wire polynomials. The values of the first are overwritten. */
+  /** The blinded wire polynomials. `quotient` overwrites the first one, which it uses as scratch space. */
   readonly wires: ByWire<Cosets>;
   /** The blinded grand product. */
   readonly z: Cosets;

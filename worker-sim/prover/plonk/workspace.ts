@@ -1,9 +1,9 @@
-// A thread's WebAssembly code and memory for PLONK, whose size does not depend on the circuit.
+// A thread's WebAssembly code and memory for PLONK. Their size doesn't depend on the circuit.
 //
-// The code computes on REGISTERS, which are vectors of four field elements in WebAssembly memory. Polynomials
-// are arrays of such vectors outside that memory, so all threads can read those of a key, and the garbage
-// collector frees those of a proof. All elements are in Montgomery form. common/field.ts defines their
-// weights, and allows products whose weights add up to 88.
+// The code operates on "registers", which are vectors of four field elements in WebAssembly memory.
+// Polynomials are arrays of such vectors, and live outside that memory. That lets all threads read a key's
+// polynomials, and lets the garbage collector free a proof's. All elements are in Montgomery form.
+// common/field.ts defines an element's weight, and limits the total weight of a multiplication to 88.
 
 import { bn254 } from "@noble/curves/bn254.js";
 import { Field, R } from "../common/field.ts";

@@ -51,8 +51,8 @@ export type Operator = keyof typeof OPERATORS;
 export const isUnary = (operator: Operator): boolean => ["negate", "~", "!"].includes(operator);
 
 /**
- * Truncated SHA-256 hashes of the library. They differ because the number of imports shifts the indexes in
- * calls.
+ * Truncated SHA-256 hashes of the known builds of circom's library. There is more than one because the number
+ * of imports varies, which shifts the function indexes in calls.
  */
 const LIBRARY_HASHES = ["6f86317cec6964d429f0f1861bccab4d", "9262c5d92077f59e7db7468e9b932c1a"];
 const LATEST_MINOR_VERSION = 2;
@@ -126,7 +126,8 @@ function readSegment(reader: Reader): Segment {
 }
 
 /**
- * Returns the numbers at each `ANY` in the start of an exported function, or none if there is no such export.
+ * Matches `pattern` against the start of an exported function, and returns the operand captured by each
+ * `ANY`. Returns an empty array if the export doesn't exist.
  */
 function matchExport(functions: readonly CircomFunction[], name: string, ...pattern: Code): number[] {
   const body = functions.find(({ exportName }) => exportName === name)?.body;

@@ -55,7 +55,10 @@ export function decodeFunction(body: Uint8Array): { locals: Code; instructions: 
 /** Stands for any immediate operand in a pattern. */
 export const ANY = -1;
 
-/** If the pattern comes next, skips it and returns the number at each `ANY`. */
+/**
+ * Matches `pattern` at the reader's position. On success, it advances past the match and returns the operand
+ * captured by each `ANY`.
+ */
 export function match(reader: Reader, ...pattern: Code): number[] | undefined {
   const start = reader.at;
   const found: number[] = [];

@@ -1,7 +1,8 @@
-// The common case of each operator, in which the operands and the result are small. These few instructions
-// are inlined into loops, and also begin each operator's routine.
+// The fast path for each operator, which applies when the operands and the result are all small. A fast path
+// is only a few instructions, so we inline it into loops. Each operator's full routine also tries it first.
 //
-// The conditions rely on the word of a large element being between 2^62 and 2^62 + 2^33.
+// The checks rely on the fact that a large element's word is always between 2^62 and 2^62 + 2^33 (see
+// representation.ts).
 
 import type { Operator } from "./circom-module.ts";
 import {
@@ -70,11 +71,13 @@ function logical(combine: Instruction): FastPath {
 }
 
 export const FAST_PATHS: Partial<Record<Operation, FastPath>> = {
-  // With one large operand, the sum is at least 3·2^60. With two, it wraps around to about -2^63.
+  // Checking the sum also rules out large operands. With one large operand, the sum is at least 3·2^60. With
+  // two, it wraps around to about -2^63.
   "+": (a, b) => ({ applies: inRange(add(a, b)), result: add(a, b) }),
-  // Two tags would cancel out, so one operand has to be checked too.
+  // Checking the difference isn't enough, because the tags of two large operands would cancel out.
   "-": (a, b) => ({ applies: both(inRange(sub(a, b)), isSmall(b)), result: sub(a, b) }),
-  // One spare bit covers the rounding errors. A large operand passes only if the other one is 0.
+  // Estimate the product in floating point, with one bit of margin for rounding errors. A large operand
+  // passes this check only when multiplied by 0.
   "*": (a, b) => ({
     applies: ltDouble(absDouble(mulDouble(toDouble(a), toDouble(b))), double(2 ** (SMALL_BITS - 1))),
     result: mul(a, b),

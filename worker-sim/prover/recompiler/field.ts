@@ -49,11 +49,13 @@ function propagateCarries(fn: FunctionBuilder, columns: Digits): Digits {
 }
 
 /**
- * Reduces nine columns modulo P. Each must be from 0 up to 2^63 - 1, and the number must be below 2^33·P.
+ * Reduces a nine-column number modulo P. Each column must be in [0, 2^63), and the number must be below
+ * 2^33·P.
  *
- * The quotient is estimated from the two top columns. Ignoring the others (less than 2^238) lowers it by less
- * than 2^-15. The factor 1 - 2^-48 outweighs the four roundings, and lowers it by less than 2^-14. So the
- * truncated estimate is exact or one too small, and its product with a digit is below 2^62.
+ * We estimate the quotient from the top two columns. The other columns total less than 2^238, so ignoring
+ * them lowers the estimate by less than 2^-15. The factor 1 - 2^-48 keeps the four rounding errors from
+ * causing an overestimate, and lowers the estimate by less than 2^-14. The truncated estimate is therefore
+ * exact or one too small, and its product with a digit is below 2^62.
  */
 function reduceColumns(fn: FunctionBuilder, columns: Digits): Limbs {
   const top = add(at(columns, TOP), shr(at(columns, TOP - 1), BITS));
@@ -115,8 +117,8 @@ function divisionSteps(fn: FunctionBuilder, delta: Local, lowF: Value, lowG: Val
 }
 
 /**
- * Returns (u·x + v·y) / 2^29 modulo P. It adds less than 2^29·P to make the division exact, and nothing if it
- * is exact already. So the result's magnitude exceeds the larger of x's and y's by less than P.
+ * Returns (u·x + v·y) / 2^29 modulo P. If the division wouldn't be exact, we first add a multiple of P below
+ * 2^29·P to make it so. The result's magnitude is therefore less than max(|x|, |y|) + P.
  */
 function combine(fn: FunctionBuilder, [u, v]: Row, x: Digits, y: Digits): Digits {
   const columns = x.map((digit, i) => add(mul(u, digit), mul(v, at(y, i))));

@@ -1,5 +1,6 @@
-// The integer instructions that the recompiler emits. As in common/generator.ts, an expression is the code
-// that leaves its value on the stack. Arithmetic is on 64 bits, while conditions and addresses have 32.
+// The integer instructions that the recompiler emits. As in common/generator.ts, an expression is represented
+// by the code that pushes its value onto the stack. Arithmetic uses 64-bit values, while conditions and
+// addresses are 32-bit.
 
 import { type Code, flatten, signed, unsigned } from "../common/generator.ts";
 
@@ -89,7 +90,7 @@ export const both = instruction(0x71);
 export const either = instruction(0x72);
 /** Keeps the low 32 bits. */
 export const narrow = instruction(0xa7);
-/** Extends 32 bits with zeros. */
+/** Zero-extends a 32-bit value to 64 bits. */
 export const widen = instruction(0xad);
 
 export const toDouble = instruction(0xb9);
@@ -119,7 +120,7 @@ export function choose(condition: Code, yes: Value, no: Value): Code {
   return [condition, OP.if, TYPE.i64, int64(yes), OP.else, int64(no), OP.end];
 }
 
-/** Collects the statements of a function whose variables all have 64 bits. */
+/** Builds the body of a WebAssembly function whose local variables are all 64-bit integers. */
 export class FunctionBuilder {
   readonly #statements: Code[] = [];
   readonly #parameters: number;

@@ -33,7 +33,7 @@ import { LIMBS_OFFSET, P } from "./representation.ts";
 export type Limbs = readonly Value[];
 
 export const range = (length: number): number[] => Array.from({ length }, (_, i) => i);
-/** Returns one limb or digit of a number, which continues with zeros in both directions. */
+/** Returns the limb or digit at `index`, or 0 if the index is out of range. */
 export const at = (parts: readonly Value[], index: number): Value => parts[index] ?? 0;
 
 export function splitConstant(value: bigint, bits: number, count: number): bigint[] {
@@ -46,10 +46,11 @@ export const loadLimbs = (slot: Code): Limbs => range(4).map((i) => load(slot, L
 export const storeLimbs = (slot: Code, x: Limbs): Code =>
   range(4).map((i) => store(slot, LIMBS_OFFSET + 8 * i, at(x, i)));
 
-/** Returns the element that a word stands for, from 0 up to P - 1. */
+/** Expands a word into the limbs of the field element that it represents, in the range [0, P). */
 export function unpack(fn: FunctionBuilder, word: Code): Limbs {
   const x = fn.letAll([0, 0, 0, 0]);
-  // A negative number is added to P. P's lowest limb exceeds 2^60, so nothing is borrowed.
+  // A negative word represents P + word. P's lowest limb exceeds 2^60, so the addition never borrows from a
+  // higher limb.
   const small = P_LIMBS.map((limb, i) => add(and(shr(word, 63), limb), i === 0 ? word : 0));
   fn.if(
     isSmall(word),
@@ -91,7 +92,8 @@ function shift(fn: FunctionBuilder, x: Limbs, count: Code, forward: Instruction,
   const moved = fn.letAll(x);
   for (const limbs of [1, 2])
     fn.if(ne(and(count, 64 * limbs), 0), () => fn.setAll(moved, moved.slice(limbs)));
-  // The neighbor is shifted in two steps, because a single shift by 64 would leave it unchanged.
+  // Shift the adjacent limb in two steps. Shift counts are taken modulo 64, so a single shift by 64 would
+  // leave the limb unchanged instead of clearing it.
   return fn.letAll(
     moved.map((limb, i) => or(forward(limb, count), back(back(at(moved, i + 1), 1), sub(63, count)))),
   );
@@ -127,7 +129,7 @@ export function integerProduct(fn: FunctionBuilder, x: Limbs, y: Limbs, length: 
   for (const [i, factor] of left.entries()) {
     let carry: Value = 0;
     for (const [j, other] of right.entries()) {
-      // This is at most (2^32 - 1)² + 2·(2^32 - 1), which is 2^64 - 1.
+      // This sum can't overflow, because it is at most (2^32 - 1)² + 2·(2^32 - 1) = 2^64 - 1.
       const total = fn.let(sum([mul(factor, other), at(product, i + j), carry]));
       product[i + j] = and(total, 2 ** 32 - 1);
       carry = shrU(total, 32);

@@ -6,7 +6,7 @@ import { add32, type Code, int32, mul32 } from "./instructions.ts";
 export interface Term {
   readonly code: Code;
   readonly factor: number;
-  /** Set if the code only reads the local with this index. */
+  /** If the term's code is just a read of a local variable, that variable's index. */
   readonly local?: number | undefined;
 }
 

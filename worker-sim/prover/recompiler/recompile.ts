@@ -30,7 +30,8 @@ declare const WebAssembly: { readonly Module: new (bytes: Uint8Array) => object 
 const FLAG = { long: 0x80, montgomery: 0x40 };
 const FROM_MONTGOMERY = invert(1n << 256n, P);
 /**
- * V8 keeps the machine code of both its compilers, for up to about this many bytes per byte of WebAssembly.
+ * A rough upper bound on the bytes of machine code per byte of WebAssembly. V8 retains the output of both its
+ * baseline and its optimizing compiler.
  */
 const MACHINE_CODE_RATIO = 10;
 

@@ -28,7 +28,10 @@ import { PAGE_BYTES } from "../common/wasm-binary.ts";
 export const P = 21888242871839275222246405745257275088548364400416034343698204186575808495617n;
 export const SMALL_BITS = 60;
 export const SMALL_LIMIT = 1n << BigInt(SMALL_BITS);
-/** A constant's limbs never change, so its word can be copied without them. */
+/**
+ * Tags the word of a large constant. A constant's limbs never change, so an assignment can copy just the
+ * word.
+ */
 export const CONSTANT_TAG = 1n << 62n;
 export const VARIABLE_TAG = CONSTANT_TAG + (1n << 32n);
 
@@ -42,10 +45,16 @@ export const SLOT_TO_CELL_RATIO = SLOT_BYTES / CELL_BYTES;
  * constant-folded.
  */
 export const ONE_FIFTH = 0xcccccccd | 0;
-/** Stack space for recursive calls. With much more, V8 would collect garbage for every new instance. */
+/**
+ * The extra stack space for recursive calls, in slots. A much larger stack would make V8 run a garbage
+ * collection for every new instance.
+ */
 const RECURSION_SLOTS = 50_000;
 
-/** The addresses at which the regions start. All slots with cells are a multiple of 40 bytes apart. */
+/**
+ * The start address of each memory region. The distance between any two slots that have cells is a multiple
+ * of 40 bytes.
+ */
 export interface Layout {
   readonly signals: number;
   readonly scratch: number;

@@ -76,7 +76,8 @@ export const ROUTINE_TYPE: Code = [TYPE.function, 3, TYPE.i64, TYPE.i64, TYPE.i3
 const [a, b, destination] = [local(0), local(1), local(2)];
 
 /**
- * `IsZero` and `IsEqual` invert the same small numbers many times, so the inverses nearest to 0 are cached.
+ * How many inverses of small numbers to cache, centered on 0. circomlib's `IsZero` and `IsEqual` templates
+ * invert the same small numbers many times.
  */
 const CACHED_INVERSES = 8_192;
 /** The indexes of the scratch slots. The first three are for calls to circom's library. */
@@ -133,7 +134,7 @@ class Routine extends FunctionBuilder {
     return narrow(this.call("toCircom", word, 0, this.scratchCell(index)));
   }
 
-  /** Returns the result of circom's own operator. */
+  /** Emits code that calls circom's own implementation of the operator, and returns its result. */
   delegate(operator: Operator, rightSlot = SCRATCH.right): void {
     const result = this.slotOf(this.scratchCell(SCRATCH.result));
     const right = isUnary(operator) ? [] : this.toCircom(b, rightSlot);
@@ -147,7 +148,7 @@ class Routine extends FunctionBuilder {
     this.return(add(slot, VARIABLE_TAG));
   }
 
-  /** Returns the word of any element below P. */
+  /** Emits code that returns a reduced element as a word, using the small form if possible. */
   returnElement(x: Limbs): void {
     const [low = 0, ...high] = x;
     this.returnIf(isZero(orAll([shrU(low, SMALL_BITS), ...high])), low);
@@ -177,7 +178,8 @@ function ordering(operator: Operator, test: Instruction): SlowPath {
   return (fn) => {
     fn.returnIf(both(isSmall(a), isSmall(b)), widen(test(a, b)));
     const [x, y] = operands(fn);
-    // circom treats elements above P/2 as negative. These are below 2^252, so both are positive.
+    // circom treats elements above P/2 as negative. If both operands are below 2^252, neither is negative, so
+    // we can compare them directly.
     fn.if(areNatural(at(x, 3), at(y, 3)), () => {
       const sign = or(sub(0, subtractLimbs(fn, x, y).carry), widen(ne(differingBits(x, y), 0)));
       fn.return(widen(test(sign, 0)));
@@ -189,7 +191,7 @@ function ordering(operator: Operator, test: Instruction): SlowPath {
 function bitwise(combine: Instruction): SlowPath {
   return (fn) => {
     const [x, y] = operands(fn);
-    // The result is below 2^254, which is less than 2P.
+    // One reduction step is enough, because the result is below 2^254, which is less than 2P.
     const combined = x.map((limb, i) => combine(limb, at(y, i)));
     fn.returnElement(reduceOnce(fn, combined));
   };
@@ -206,7 +208,7 @@ function multiply(fn: Routine): void {
   fn.returnIf(eq(b, 1), fn.call("copy", a));
   const [x, y] = operands(fn);
   const secondLimbs = or(at(x, 1), at(y, 1));
-  // The product of two numbers below 2^126 is less than P.
+  // If both factors are below 2^126, their product is less than P and needs no reduction.
   fn.if(isZero(orAll([shrU(secondLimbs, 62), ...x.slice(2), ...y.slice(2)])), () => {
     fn.if(isZero(secondLimbs), () => fn.returnElement(integerProduct(fn, x, y, 1)));
     fn.returnElement(integerProduct(fn, x, y, 2));
@@ -245,7 +247,7 @@ function remainder(fn: Routine): void {
   fn.delegate("%");
 }
 
-/** Squares and multiplies, starting at the exponent's highest bit. */
+/** Computes `a ** b` by square-and-multiply, starting at the exponent's highest bit. */
 function power(fn: Routine): void {
   fn.returnIf(both(eq(a, 2), ltU(b, FIELD_BITS)), fn.call("<<", 1, b));
   fn.if(geU(b, SMALL_LIMIT), () => fn.delegate("**"));
@@ -282,9 +284,9 @@ function rightShift(fn: Routine): void {
 }
 
 /**
- * Copies `b` elements in ascending order, starting at the cell `a`, and stores their words itself.
- * Big-integer libraries pass long arrays that contain mostly zeros, so it copies blocks of small numbers
- * where it can.
+ * Copies `b` elements from the cell at `a` to the destination, in ascending order. Unlike other routines, it
+ * stores the resulting words itself. Big-integer libraries pass long arrays of mostly zeros, so we copy small
+ * numbers in blocks where possible.
  */
 function copyArray(fn: Routine): void {
   const [from, to, left] = [a, fn.let(widen(destination)), b];
@@ -316,7 +318,7 @@ function toCircom(fn: Routine): void {
   fn.return(widen(slot));
 }
 
-/** Converts the element in circom's format whose address is `a`. */
+/** Converts the circom-format element at address `a` to a word. */
 function fromCircom(fn: Routine): void {
   fn.emit(fn.callLibrary(LIBRARY.toLongNormal, narrow(a)));
   fn.returnElement(fn.letAll(loadLimbs(narrow(a))));

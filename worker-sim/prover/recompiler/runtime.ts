@@ -52,8 +52,8 @@ export function adaptRuntime(
   const callsExactly = (...positions: number[]) => slotCalls.join() === positions.join();
 
   if (exportName === "setInputSignal") {
-    // circom stores an input as a 32-bit integer if the two are equal, and otherwise copies it. We always
-    // copy.
+    // circom checks whether an input fits in 32 bits, and if so stores it as a short integer instead of
+    // calling `copy`. We make that check always fail, so that every input goes through our copier.
     recognize(callsExactly(LIBRARY.toInt, LIBRARY.areEqual, LIBRARY.copy), exportName);
     const patched = instructions.map(({ code }, i) => {
       if (callees[i] === LIBRARY.areEqual) return [OP.drop, OP.drop, int32(0)];
@@ -61,9 +61,9 @@ export function adaptRuntime(
     });
     return bytesOf(locals, patched);
   }
-  // read-witness.ts replaces this function.
+  // Stub out `getWitness`, because read-witness.ts reads the witness directly from memory.
   if (exportName === "getWitness") return bytesOf(NO_LOCALS, OP.unreachable, OP.end);
-  // The pool discards the output of `log()`.
+  // Make this function a no-op, because the pool discards the output of `log()`.
   if (isLogConverter(body, library)) return bytesOf(NO_LOCALS, OP.end);
   recognize(callsExactly(), "runtime function");
   return body;

@@ -19,6 +19,6 @@ function respond(wasm: Uint8Array): RecompilerResponse {
   }
 }
 
-// On other systems, this would lower the priority of the entire process.
+// Lower the thread's priority only on Linux. On other systems, the call would affect the entire process.
 if (process.platform === "linux") setPriority(constants.priority.PRIORITY_LOW);
 parentPort?.postMessage(respond(readFileSync(workerData)));

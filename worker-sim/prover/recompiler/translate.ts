@@ -39,8 +39,9 @@ import { cellAt, type Layout, ONE_FIFTH, SLOT_BYTES } from "./representation.ts"
 import { callRoutine, type Target } from "./routines.ts";
 
 /**
- * The largest functions, in bytes, into which fast paths are inlined. Long stretches without a loop rarely
- * run often, and V8's optimizer needs too much time and memory for very large functions.
+ * The maximum function sizes, in bytes, for inlining fast paths. The limit is lower outside loops, because
+ * long straight-line code is seldom hot. Even loops have a limit, because V8's optimizer needs too much time
+ * and memory for very large functions.
  */
 const INLINING_LIMITS = { everywhere: 4_000, inLoops: 200_000 };
 const OPERATOR_AT = new Map(
@@ -54,13 +55,13 @@ export type Constants = ReadonlyMap<number, bigint>;
 /** An operand whose code hasn't been emitted yet. */
 interface Operand extends Linear {
   /**
-   * Set if this is the address of an operator's result. It computes and stores the result, and leaves its
-   * word.
+   * Set if this operand is the address of an operator's result. The code computes and stores that result, and
+   * leaves its word on the stack.
    */
   readonly result?: Code;
 }
 
-/** An address in the form that loads and stores take. */
+/** A cell's address, split into the base and the constant offset that load and store instructions take. */
 interface Cell {
   readonly base: Code;
   readonly offset: number;
@@ -157,7 +158,8 @@ class Translator {
       return variable([evaluate(this.#popInteger()), code]);
     }
     if (opcode !== OP.set && opcode !== OP.tee) return undefined;
-    // Constants have no cells, so their addresses mustn't become pointers.
+    // Reject code that stores a constant's address in a local. We would later translate that pointer to a
+    // cell, but constants have no cells.
     recognize(this.#constantAt(top) === undefined, "pointer to a constant");
     if (this.#frameCells.has(immediate)) return undefined;
     // Older versions of circom write `tee` as `set` and `get`.
@@ -197,18 +199,21 @@ class Translator {
     const slot = this.#popInteger();
     const [pointer, ...indexes] = slot.terms;
     recognize(pointer?.factor === 1 && indexes.length === 0 && isPure(slot), "destination of an operator");
-    // We read an operand earlier than circom does, which is equivalent only if nothing overwrites it
-    // meanwhile.
+    // Reject code that overwrites a temporary whose value is still pending. We read operands earlier than
+    // circom does, so we would see a different value.
     recognize(!liveResults.some(({ offset }) => offset === slot.offset), "reuse of a temporary");
     const cell = this.#cellOf(slot);
     let word = this.#apply(operator, left, right, addressOf(cell));
     if (operator === "**" && rightSlot) {
-      // Evaluating the addresses twice only stores the same temporary values again.
+      // Check at run time whether both operands are the same slot (see `selfPower` in routines.ts).
+      // Evaluating the addresses a second time is safe, because it only stores the same temporary values
+      // again.
       const selfPower = callRoutine(this.#target, "selfPower")(left, right ?? UNUSED, addressOf(cell));
       word = choose(eq32(evaluate(leftSlot), evaluate(rightSlot)), selfPower, word);
     }
     const stored = [set(this.#a, word), store(cell.base, cell.offset, this.#a)];
-    // circom normally pushes the same address again, for whatever uses the result.
+    // circom normally pushes the result's address next, as an operand for a later call. If so, defer the
+    // computation, so that the call can use the word directly.
     if (this.#reader.skip(flatten(add32(pointer.code, int32(slot.offset)))))
       this.#operands.push({ ...slot, result: [stored, this.#a] });
     else this.#emit(stored);
@@ -247,14 +252,18 @@ class Translator {
     return true;
   }
 
-  /** Returns the code for an operation's word. */
+  /**
+   * Returns code that computes an operation's result as a word, inlining the fast path if the function is
+   * small enough.
+   */
   #apply(operation: Operation, left: Code, right: Code | undefined, destination: Code): Code {
     const routine = callRoutine(this.#target, operation);
     const limit = this.#blocks.includes(OP.loop) ? INLINING_LIMITS.inLoops : INLINING_LIMITS.everywhere;
     const [a, b] = [this.#a, right ? this.#b : UNUSED];
     const fast = this.#reader.bytes.length <= limit && FAST_PATHS[operation]?.(a, b);
     if (!fast) return routine(left, right ?? UNUSED, destination);
-    // The left operand waits on the stack, because evaluating the right one can overwrite both locals.
+    // Keep the left operand on the stack until the right operand has been evaluated, because that evaluation
+    // can overwrite both locals.
     const operands = [left, right ? set(this.#b, right) : [], set(a)];
     return [operands, choose(fast.applies, fast.result, routine(a, b, destination))];
   }
@@ -297,7 +306,10 @@ class Translator {
     return operand;
   }
 
-  /** Emits the deferred operands first, so that everything is evaluated in its original order. */
+  /**
+   * Emits `code`, after first flushing any deferred operands so that the original evaluation order is
+   * preserved.
+   */
   #emit(code: Code): void {
     for (const operand of this.#operands.splice(0))
       flatten([operand.result ? [operand.result, OP.drop] : [], evaluate(operand)], this.#output);

@@ -18,8 +18,8 @@ export function assertExpected(
   const reason = `the public signal ${wrong.name} differs from the value that the task expects`;
   const isMisplaced = wrong.is_input && public_inputs.includes(wrong.value ?? "");
   if (!isMisplaced) throw invalidInput(reason);
-  // A calculator always puts each input in the right position, so the client can be at fault only if it
-  // supplied the witness.
+  // The expected value is at a different position. If the client supplied the witness, the client may be at
+  // fault. Otherwise the registration must be wrong, because a calculator always places its inputs correctly.
   if (task_files?.witness !== undefined)
     throw invalidInput(
       `${reason}. The witness has that value at a different position, so the registration may have the wrong order. ${ORDER}`,

@@ -31,9 +31,9 @@ export async function fingerprintOf(
 }
 
 /**
- * A Groth16 key has no matrix C, so its constraints can't be checked one by one. Instead, this hashes the
- * factor by which a proof misses the verification equation, in which all blinding cancels out. It doesn't use
- * the verifier, because that may be what is broken.
+ * Computes the fingerprint of an invalid Groth16 proof. The key has no C matrix, so we can't check the
+ * constraints individually. Instead, we hash the ratio between the two sides of the verification equation, in
+ * which all blinding cancels out. We don't use our own verifier, because it may be the faulty component.
  */
 function residueOf(
   { verifying_key: key, order }: ProvingKey,
@@ -60,7 +60,8 @@ function residueOf(
     if (fields.Fp12.eql(residue, fields.Fp12.ONE)) return undefined;
     return createHash("sha256").update(fields.Fp12.toBytes(residue)).digest("hex");
   } catch {
-    // A point is outside its group, which no witness can cause.
+    // One of the points isn't a valid group element. A wrong witness can't cause that, so there is no
+    // fingerprint.
     return undefined;
   }
 }

@@ -138,7 +138,7 @@ function asUnknownSignal(error: unknown, calculator: Calculator | undefined): un
   return new WrongSignals({ type: "unknown", name }, []);
 }
 
-/** Reads the wasm again, and compiles exactly the bytes whose hash it has checked. */
+/** Rereads the wasm, verifies its hash, and compiles those same bytes without our patches. */
 async function originalCalculator(
   { circuit, wasm_sha256 }: ThreadJob,
   wasm: string,

@@ -164,7 +164,8 @@ async function proveWithSnarkjs(
       throw UNSATISFIED.test(String(error)) ? unsatisfiedKeyError(circuit) : error;
     })
     .finally(() => dropsEngine && dropEngine(curve, engineCores));
-  // A witness file may hold numbers above the field's order, which snarkjs returns as they are.
+  // Reduce the public signals. A witness file may contain values above the field order, and snarkjs returns
+  // them unreduced.
   const publicInputs = publicSignals.map((signal) => String(BigInt(signal) % header.order));
   onProof({ proof, public_inputs: publicInputs });
   if (protocol !== "fflonk") assertValid(circuit, header, { proof, public_inputs: publicInputs });

@@ -24,7 +24,7 @@ const CALL_LENGTH_MAX = 200;
 /** The extra fields that noir_js attaches to its errors. */
 interface ExecutionError extends Error {
   readonly rawAssertionPayload?: { readonly selector: string };
-  /** The outermost call comes first, and each has the form "at SOURCE (PATH:LINE:COLUMN)". */
+  /** The Noir call stack, outermost call first. Each entry has the form "at SOURCE (PATH:LINE:COLUMN)". */
   readonly noirCallStack?: readonly string[];
 }
 
