@@ -41,7 +41,8 @@ export async function assertUnchanged(
   signal: AbortSignal,
 ): Promise<void> {
   const current = await client.circuits.get(known.name, { signal });
-  // A retired circuit may have lost its files, but it keeps its `vk_hash`.
+  // A retired circuit may no longer list its files. In that case we compare only `vk_hash`, which is always
+  // kept.
   const { artifacts = known.artifacts } = current as RegisteredCircuit;
   const hasSameFiles = ["zkey", "wasm"].every(
     (kind) => artifacts?.[kind]?.sha256 === known.artifacts?.[kind]?.sha256,

@@ -37,7 +37,7 @@ async function withCall(
   const { timeout_ms } = settings;
   const signal = timeout_ms === undefined ? new AbortController().signal : AbortSignal.timeout(timeout_ms);
   const key = await readKey(zkey);
-  // The message starts like snarkjs's own, which programs may match.
+  // Start with the same words as snarkjs's error message, because programs may match on that text.
   if (key.protocol !== protocol)
     throw new Error(
       `zkey file is not ${protocol}. Use a ${protocol} key, or prove with snarkjs.${key.protocol} instead.`,

@@ -36,7 +36,8 @@ export function createProving(protocol: Protocol, findEntry: () => string | unde
   }
   return {
     async fullProve(input, wasm, zkey) {
-      // Copy the input synchronously. With snarkjs, callers may modify it without waiting for the promise.
+      // Copy the input before the first await, because snarkjs lets callers modify it as soon as the call
+      // returns.
       const copy = copyOf(input) as object;
       return (await loadProver()).fullProve(protocol, copy, wasm, zkey);
     },

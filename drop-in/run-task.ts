@@ -102,7 +102,9 @@ async function removeTask(client: Client, taskId: string, isOpen: boolean): Prom
   }
 }
 
-/** Uploads the order's file, and returns the body of the submission. */
+/**
+ * Uploads the task's input or witness file, if it has one, and returns the request body for the submission.
+ */
 async function prepareSubmission(
   { client, recipient }: Settings,
   { circuit, input, clear, file }: Order,
@@ -127,7 +129,8 @@ async function prepareSubmission(
   const stored = await sealedFile?.upload(client, options);
   const request = { input, ...(file && stored && { files: { [file.name]: stored } }) };
   const body = await seal(circuit.name, request, { recipient, public: Object.keys(clear) });
-  // `seal` also leaves an input named `return` unencrypted, but that input is only public in Noir.
+  // `seal` always leaves an input named `return` unencrypted, because that name is public in Noir. Here it
+  // could be private, so check that nothing outside `clear` was left unencrypted.
   if (Object.keys(body.input).some((name) => !Object.hasOwn(clear, name)))
     throw new Error("Nothing was sent: `return` is not an input of the circuit.");
   return body;
@@ -166,13 +169,15 @@ async function attempt(
   const isOwn = status !== "cached";
   let task: TaskResponse | undefined;
   try {
-    // A reload discards all tasks. So if the task still exists after this check, it belongs to this build.
+    // Make sure that the circuit hasn't been rebuilt. A rebuild discards all tasks, so a task that still
+    // exists after this check must belong to the caller's build.
     await retrier.repeat(() => assertUnchanged(client, circuit, retrier.signal), RESTORE_MS);
     task = await waitForTask(client, task_id, retrier);
   } finally {
     if (isOwn) await removeTask(client, task_id, task === undefined);
   }
-  // We may be sharing the task with an identical call, which cancels it on its own timeout. If so, resubmit.
+  // If an identical call created the task, that call may have timed out and canceled it. In that case, we
+  // resubmit.
   return !isOwn && (task?.status === "cancelled" || task?.status === "expired") ? undefined : task;
 }
 

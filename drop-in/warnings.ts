@@ -11,7 +11,7 @@ import { printable } from "../src/telemetry/printable.ts";
  */
 const KEY_MESSAGES = ["groth16", "plonk", "fflonk"].map((protocol) => `zkey file is not ${protocol}`);
 const WITNESS_MESSAGE = "Invalid witness length";
-/** A smaller file can't contain a prover, so we can skip reading most modules. */
+/** Files below this size are too small to contain a prover, which lets us skip reading most modules. */
 const PROVER_BYTES_MIN = 8_000;
 /** Matches the files that make up the two snarkjs entry points that the hook already patches. */
 const REPLACED = /[\\/]snarkjs[\\/](?:src[\\/][^\\/]+|build[\\/]main\.cjs)$/;

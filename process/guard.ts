@@ -84,7 +84,7 @@ export function signalGroup(group: number, signal: NodeJS.Signals): void {
   }
 }
 
-/** Sends SIGTERM to the group, and SIGKILL after `grace_ms` if a process is left. */
+/** Sends SIGTERM to the process group, then SIGKILL if any process is still running after `graceMs`. */
 export async function terminateGroup(group: number, graceMs: number): Promise<void> {
   signalGroup(group, "SIGTERM");
   const terminatedAt = performance.now();

@@ -128,7 +128,7 @@ export function startGuarded(program: Program, spare?: SpareGuard): Guarded {
     guard.on("exit", async (code, signal) => {
       // Node can report the exit before it has read the guard's last messages.
       if (guard.connected) await new Promise((resume) => guard.once("disconnect", resume));
-      // If the guard was killed, its group is still running.
+      // If the guard was killed, it had no chance to stop the program's process group, so we do that here.
       if (group !== undefined) await terminateGroup(group, ending ? program.grace_ms : 0);
       resolve(outcome ?? { code, signal });
     });

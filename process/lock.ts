@@ -82,8 +82,8 @@ export function acquireLock(directory: string, running: Running): Lock {
           `A cluster is already running on ${directory} (process ${held?.pid ?? "unknown"}, ${held?.router_url ?? "address unknown"}). Stop it with Ctrl-C or \`kill ${held?.pid ?? ""}\` first.`,
         );
       }
-      // The stale lock is moved aside before it is removed, and put back if another launcher has replaced it
-      // in between.
+      // Another launcher may have just replaced the stale lock with its own. So instead of deleting the file
+      // directly, we rename it, check it again, and put it back if its holder is alive.
       try {
         renameSync(file, `${own}.stale`);
         const moved = readLock(`${own}.stale`);

@@ -4,7 +4,7 @@ export class Problem extends Error {
   readonly exitCode: number;
 
   constructor(message: string, exitCode = 1) {
-    // The sentence may end with the message of another error, which has its own final punctuation.
+    // Avoid doubled punctuation when the message ends by quoting another error's message.
     super(message.replace(/([.?])\.$/, "$1"));
     this.exitCode = exitCode;
   }

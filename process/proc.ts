@@ -22,7 +22,8 @@ export function processIds(): readonly number[] {
 
 /** The threads of this process, apart from the main thread. {@link statOf} accepts their ids. */
 export function otherThreadIds(): readonly number[] {
-  // This differs from `process.pid` if /proc belongs to another PID namespace.
+  // Read the main thread's ID from /proc. It differs from `process.pid` if /proc belongs to another PID
+  // namespace.
   const main = onLinux(() => readlinkSync("/proc/self"));
   return (onLinux(() => readdirSync("/proc/self/task")) ?? []).filter((id) => id !== main).map(Number);
 }

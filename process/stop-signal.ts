@@ -19,7 +19,7 @@ async function waitForForwardedSignals(): Promise<void> {
   const pause = () => sleep(FORWARD_POLL_MS, undefined, { ref: false });
   while (npmMayHoldSignal()) await pause();
   await pause();
-  // After a stall, timers run before the signals that arrived during it.
+  // Yield once more, because after a stall, Node runs expired timers before it delivers pending signals.
   await nextTurn();
 }
 
@@ -52,7 +52,7 @@ export function listenForStop(
       return;
     }
     stop();
-    // A terminal that closes can send SIGHUP twice.
+    // Don't count SIGHUP as a second stop request, because a closing terminal can send it twice.
     if (name === "SIGHUP") return;
     if (firstSignalAt === undefined) {
       firstSignalAt = performance.now();

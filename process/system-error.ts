@@ -29,19 +29,19 @@ export function describeError(error: unknown, subject?: string): string {
   const about = (path: string | undefined, reason: string): string => (path ? `${path}: ${reason}` : reason);
   if (!isSystemError(error)) return about(subject, error instanceof Error ? error.message : String(error));
   const { code = "", errno = 0, syscall = "", message } = error;
-  // Only Node's own message includes the address of a network error.
+  // Keep Node's own message for network errors, because it includes the address.
   if ("address" in error || "hostname" in error) return about(subject, message);
   const reason = getSystemErrorMap().get(errno)?.[1] ?? message;
   const path = subject ?? error.path;
   if (syscall.startsWith("spawn")) return `couldn't run ${path ?? "a program"}: ${reason}`;
-  // Either of the two paths could be at fault.
+  // Operations such as rename have a source and a destination. Mention both, since either could be at fault.
   if ("dest" in error) return about(subject ?? `couldn't ${syscall} ${path} to ${error.dest}`, reason);
   return (path && PATH_ERRORS[code]?.(path)) || about(path, reason);
 }
 
 /**
- * Like {@link describeError}, for a file that was being created. In that case, it is the directory that can
- * be missing.
+ * Like {@link describeError}, but for a file that was being created, where ENOENT means that the parent
+ * directory is missing.
  */
 export function describeWriteError(error: unknown, path: string): string {
   const isMissing = isSystemError(error) && error.code === "ENOENT";

@@ -43,8 +43,8 @@ export interface TestCluster {
   /** The lines that the Worker and the pool have logged, oldest first. */
   readonly logs: readonly string[];
   /**
-   * Registers a circuit from local files, as `troika circuits add` does. Rejects with the message of that
-   * command.
+   * Registers a circuit from local files by running `troika circuits add`. If that fails, rejects with the
+   * command's error message.
    */
   addCircuit(name: string, files: CircuitFiles): Promise<RegisteredCircuit>;
   /** Waits for a leader, and returns its name. Rejects if the cluster has no quorum. */

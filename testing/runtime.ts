@@ -39,7 +39,7 @@ export const TEST_VARIABLES = {
 /**
  * Starts the Worker, and resolves once it is listening.
  *
- * @param direct Whether `url` should bypass Miniflare's proxy, whose overhead is as large as the cost of most
+ * @param direct Whether `url` should bypass Miniflare's proxy, which roughly doubles the cost of most
  *   requests.
  */
 export async function startRuntime(

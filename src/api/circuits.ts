@@ -110,7 +110,7 @@ type FieldOf<Union> = Union extends unknown ? keyof Union : never;
 type Complete<
   Table extends {
     readonly systems: Record<Stored["system"], number>;
-    // The router takes `inputs` out of the definition.
+    // `inputs` needs no entry, because the router removes it from the definition.
     readonly fields: Record<Exclude<FieldOf<Stored>, "inputs">, number>;
     readonly artifact: Record<keyof Stored["artifacts"][string], number>;
   },

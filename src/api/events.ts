@@ -26,7 +26,7 @@ const kindName = /^[A-Za-z_][A-Za-z0-9_]{0,63}$/;
 
 const body = z.record(z.string(), z.unknown());
 
-/** Returns the schema of `{Kind:{…}}`, which has exactly one kind. */
+/** Returns the schema for an event of the form `{Kind:{…}}`, whose only key is the event's kind. */
 const oneOf = (known: Readonly<Record<string, z.ZodType>>) =>
   z.record(z.string(), z.unknown()).superRefine((kinds, context) => {
     const names = Object.keys(kinds);

@@ -72,12 +72,12 @@ export function wordsParameter<Word extends string>(words: readonly Word[]) {
 
 const cursorMessage = "must be the next_cursor of an earlier page";
 
-/** The sequence number of the last task on the page. */
+/** The pagination cursor for tasks, which is the sequence number of the last task on the previous page. */
 export const taskCursorParameter = z
   .string({ error: cursorMessage })
   .regex(/^[1-9]\d{0,14}$/, { error: cursorMessage });
 
-/** The name of the last worker on the page. */
+/** The pagination cursor for workers, which is the name of the last worker on the previous page. */
 export const workerCursorParameter = identifier;
 
 export const idempotencyKey = z
@@ -92,7 +92,7 @@ export const instant = z.iso
 /** The OpenAPI type for a field that is validated by its handler instead of a schema, such as a proof. */
 export const ANY_OBJECT = { type: "object", additionalProperties: true } as const;
 
-/** RFC 3339, UTC, with milliseconds. */
+/** An RFC 3339 timestamp in UTC, with millisecond precision. */
 export const time = z.iso.datetime({ precision: 3 });
 
 export const warnings = z

@@ -11,7 +11,7 @@ const durations = z
     "Task counts by duration, with one column for each value in `bounds_ms` and a final column for longer times. A task is counted in the first column whose bound it doesn't exceed. A column with no tasks is empty.",
   );
 
-/** Every column is as long as `times`, or empty. */
+/** One circuit's time series. Each is either empty or has one value per entry in `times`. */
 const circuitHistory = z
   .object({
     circuit: z

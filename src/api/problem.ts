@@ -125,7 +125,7 @@ export interface Problem {
   /** Advice about routes, headers or curl, which the CLI and the client libraries don't show. */
   readonly http_hint?: string;
   readonly errors?: readonly FieldError[];
-  /** Set if retrying can't help, although it usually does for this code. */
+  /** Set to false to mark this error as non-retryable even though its code is normally retryable. */
   readonly retryable?: false | undefined;
   /** Sent as `Retry-After` with status 429 or 503, in whole seconds. The default is 1 s. */
   readonly retry_after_ms?: number;

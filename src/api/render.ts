@@ -22,7 +22,7 @@ type Defined<Fields> = {
   >;
 };
 
-/** A copy without the fields that are undefined. */
+/** Returns a copy of `fields` without its undefined values. */
 export function withoutUndefined<Fields extends object>(fields: Fields): Defined<Fields> {
   const defined = Object.entries(fields).filter(([, value]) => value !== undefined);
   return Object.fromEntries(defined) as Defined<Fields>;

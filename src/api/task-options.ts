@@ -11,7 +11,10 @@ export interface OptionFacts {
    * requests with different values are different tasks, and a misspelled option name is rejected.
    */
   readonly decides_result: boolean;
-  /** Whether `seal()` passes the option through unencrypted. Any other field could be a misplaced secret. */
+  /**
+   * Whether `seal()` sends the option unencrypted. This is an allowlist, because any other field could
+   * contain a secret by mistake.
+   */
   readonly clear: boolean;
   /**
    * Whether older clusters would ignore the option and prove the wrong thing. If so, the client submits the

@@ -43,8 +43,9 @@ export const taskName = z.string().min(1).max(NAME_CHARACTERS_MAX);
 const REQUIRED_LABELS_MAX = 8;
 
 /**
- * The labels in a task's `requires`. We check the keys before zod does, because it would report an error for
- * each of a million labels, and silently drop one named `__proto__`.
+ * The labels in a task's `requires`. We check the keys ourselves first, because zod would report a separate
+ * error for every invalid label, even if there were a million, and would silently drop a label named
+ * `__proto__`.
  */
 export const requiredLabels = z.preprocess(
   (given: Readonly<Record<string, string>>, context) => {
@@ -137,8 +138,8 @@ export type Submission = z.output<typeof submission>;
 const BATCH_ITEMS_MAX = 500;
 
 /**
- * The handler validates each item separately with {@link batchItem}, so that one invalid item does not fail
- * the others.
+ * A batch of submissions. The items aren't validated here: the handler checks each one against {@link
+ * batchItem}, so that one invalid item doesn't fail the whole batch.
  */
 export const batch = z.object({
   items: z
@@ -310,7 +311,8 @@ export const taskView = z.object({
   task_id: z.uuid(),
   status: taskStatus,
   circuit_type: z.string(),
-  // A step of a Cloudflare Workflow cannot return a task if one of its fields has the type `unknown`.
+  // The cast lets a Cloudflare Workflow step return a task. Workflows don't accept return types with
+  // `unknown` fields.
   proof: (z.unknown() as z.ZodType<NonNullable<unknown>>).meta(ANY_OBJECT).optional(),
   merkle_root: z.string().optional(),
   public_inputs: z

@@ -91,7 +91,8 @@ function failureMessages(
   { fault, for: cause }: Wait,
 ): readonly string[] {
   const [code] = error.split(":");
-  // A pool reports this as a fault of its machine only so that the attempt doesn't count.
+  // Don't blame the machine for this error. The pool labels it a machine fault only to keep the attempt from
+  // counting toward `max_attempts`.
   if (fault && code === "input-unconfirmed")
     return [
       `${fault.worker_id} found a problem with the input or the circuit's files, which another attempt has to confirm.`,

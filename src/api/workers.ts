@@ -282,7 +282,8 @@ export type HeartbeatResponse = z.output<typeof heartbeatResponse>;
 
 export const completion = z.object({
   worker_id: identifier,
-  // The proof is not validated here, because anything that is not a proof must count as a failed attempt.
+  // Accept any value here. A malformed proof must count as a failed attempt, so the schema must not reject
+  // the request.
   proof: z
     .unknown()
     .nonoptional()
@@ -368,8 +369,8 @@ function errorCodeLike(given: unknown): string {
 }
 
 /**
- * Fixes or drops invalid fields that are only informational or request more work. Rejecting a heartbeat,
- * completion or failure report over one of these could waste hours of proving.
+ * Fixes or drops invalid values in nonessential fields, which are informational or only request more tasks.
+ * Rejecting a heartbeat, completion or failure report over one of these could waste hours of proving.
  */
 export const reportRepairs: Repairs = {
   progress: (given) => (typeof given === "number" ? Math.min(Math.max(given, 0), 1) : undefined),

@@ -65,8 +65,8 @@ export async function parseIdentities(
 }
 
 /**
- * The last recipient that passed validation. Validating costs as much as sealing a task, and most programs
- * use only one recipient.
+ * Caches the last recipient that passed validation. Validating costs as much as sealing a task, and most
+ * programs use only one recipient.
  */
 let lastRecipient: string | undefined;
 

@@ -8,14 +8,14 @@ export const nodeOptions: typeof OfNode.nodeOptions = () => ({});
 export const describeAddress: typeof OfNode.describeAddress = (url) => url;
 export const isNodeFetch: typeof OfNode.isNodeFetch = () => false;
 export const clusterFetch = (): typeof fetch => fetch.bind(globalThis);
-// A browser doesn't reveal why a connection failed.
+// Browsers don't reveal why a connection failed, so there is nothing to classify.
 export const connectionFailure: typeof OfNode.connectionFailure = () => undefined;
 export const isWrongLocalScheme: typeof OfNode.isWrongLocalScheme = () => false;
 export const reasonOf: typeof OfNode.reasonOf = (error) => String(Object(error).message || error);
 export const streamPart: typeof OfNode.streamPart = () => {
   throw new Error("streamed uploads require Node");
 };
-// Minifiers remove calls to empty functions.
+// These stubs are empty so that minifiers can remove the calls to them.
 export function checkAwaited(): void {}
 export function checkDestination(): void {}
 export function checkTaskId(): void {}

@@ -20,11 +20,11 @@ function parse(list: string, asBytes: boolean): ContractArgument[] {
   return JSON.parse(json, (_, value) => (typeof value === "string" && !asBytes ? BigInt(value) : value));
 }
 
-/** Returns undefined if the text is not calldata. */
+/** Parses calldata into a verifier contract's arguments. Returns undefined if the text isn't calldata. */
 export function parseCalldata(text: string): readonly ContractArgument[] | undefined {
   const [, proof, signals] = CALLDATA.exec(text.replace(/["\s]/g, "")) ?? [];
   if (proof === undefined || signals === undefined) return undefined;
-  // The proof consists of numbers only if it is a list of quoted values. Otherwise, keep it as hex: FFLONK's
-  // contract, for example, takes `bytes32[24]`.
+  // Convert the proof's values to bigints only if they are a list of quoted values. Otherwise, the contract
+  // expects bytes (`bytes32[24]` for FFLONK, for example), so keep them as hex strings.
   return [...parse(proof, !text.startsWith('["')), ...parse(signals, false)];
 }

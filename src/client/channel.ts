@@ -76,7 +76,7 @@ export interface Call {
   readonly wait_ms?: number;
   /** If true, the timeout only covers the response headers, and the body may take any amount of time. */
   readonly streamed?: boolean;
-  /** Returns true for responses outside 2xx that are not errors. */
+  /** Returns true to treat a non-2xx response as a success. */
   readonly accept?: (response: Response) => boolean;
   readonly signal?: AbortSignal | undefined;
   readonly retry_for_ms?: number | undefined;
@@ -184,8 +184,8 @@ export function createChannel(options: ClientOptions, fallback?: Fallback): Chan
   const send = fetchOf(options);
   const prober = new HostProber(() => fallback?.known ?? urls, send);
   /**
-   * Calls that have already abandoned an unresponsive host. Each call does that only once, because the call
-   * itself may be what keeps the host too busy to respond.
+   * Calls that have already failed over from an unresponsive host. Each call fails over only once, because
+   * the call itself may be keeping the host too busy to respond to probes.
    */
   const failedOver = new WeakSet<Call>();
   /** Calls with an attempt that timed out after their deadline. They aren't retried. */
@@ -289,7 +289,7 @@ export function createChannel(options: ClientOptions, fallback?: Fallback): Chan
       }
       call.onFailure?.(result);
       fallback?.lost(url, result);
-      // The other addresses belong to the same service and have the same rate limit.
+      // Don't try the other addresses, because they belong to the same service and have the same rate limit.
       if (result.code === "rate-limited") return result;
       // A non-retryable error from Troika is final. An unexpected response may have come from a proxy in
       // front of this one address, so in that case we still try the others.

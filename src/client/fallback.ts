@@ -1,6 +1,6 @@
 import type { ClientError } from "./errors.ts";
 
-/** Tries each of these addresses once. */
+/** Sends a request to each of these addresses in turn, at most once each, until one succeeds. */
 export type Round = (urls: readonly string[]) => Promise<Response | ClientError>;
 
 /** Lets a client fail over to addresses beyond those in its options. Only pools use this. */
@@ -12,8 +12,8 @@ export interface Fallback {
   /** Runs `round` against `urls`. If that fails and `review` finds other addresses, tries those too. */
   send(round: Round, signal: AbortSignal | undefined): Promise<Response | ClientError>;
   /**
-   * Records a failure. Unless `error` came from Troika itself, a different server may be at this address next
-   * time.
+   * Records that a request to `url` failed. After a lost connection, an unexpected response or a rejected
+   * token, we can no longer assume that the same server is at that address.
    */
   lost(url: string, error?: ClientError): void;
   /**

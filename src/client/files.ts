@@ -49,9 +49,9 @@ export interface UploadOptions extends TransferOptions {
   readonly sha256?: string;
   readonly idempotency_key?: string;
   /**
-   * How long the cluster keeps an otherwise unused file after a rejection, so that a corrected request can
-   * reuse it. This applies when the request that refers to the file is permanently rejected, which makes the
-   * client release its hold. Defaults to ten minutes.
+   * How long the cluster keeps the file if the request that uses it is permanently rejected, so that a
+   * corrected request can reuse it. On such a rejection, the client releases its hold, and the file is
+   * deleted after this period unless something else needs it. Defaults to ten minutes.
    */
   readonly keep_ms?: number;
   /**
@@ -314,7 +314,8 @@ export function fileCalls(channel: Channel, defaultRetryMs = RETRY_FOR_MS): File
     try {
       await finish(source, opened, options);
     } catch (error) {
-      // Release our hold. Without an idempotency key, a call that resumes the upload will add its own.
+      // Release this upload's hold. Without an idempotency key, a later call that resumes the upload adds a
+      // new hold, so this one would be left over.
       if (options.idempotency_key === undefined && (error as ClientError | undefined)?.code !== "unreachable")
         await releaseHold(file_id, {
           keep_ms: options.resumable === false ? 0 : RESUMABLE_MS,

@@ -11,8 +11,8 @@ import { nodeOptions } from "./node-fetch.ts";
 import { at, query } from "./paths.ts";
 
 /**
- * The server sends this before it closes the socket, because the runtime reports the end of a connection
- * late.
+ * The message that the server sends just before closing the socket. We act on it because the runtime is slow
+ * to report a closed connection.
  */
 const OVER = JSON.stringify({ type: "over" });
 /** The ping interval. The runtime responds to pings without waking the replica. */

@@ -31,7 +31,7 @@ function take(fileId: string): Release | undefined {
  * Releases one hold on each file. This never rejects, because the caller already has an error to report and
  * holds eventually expire anyway.
  *
- * @param keepMs Overrides the `keepMs` that was passed to the upload.
+ * @param keepMs Overrides the upload's `keep_ms` option.
  */
 export async function releaseHolds(fileIds: Iterable<string>, keepMs?: number): Promise<void> {
   const releases = Array.from(fileIds, take);
@@ -87,7 +87,7 @@ async function releaseIfRefused(fileIds: readonly string[], error: unknown): Pro
     await releaseHolds(fileIds);
 }
 
-/** Like {@link naming}, but for a batch, whose items are accepted or rejected individually. */
+/** Like {@link settleHoldsAfter}, but for a batch, whose items are accepted or rejected individually. */
 export async function settleBatchHoldsAfter<
   Result extends {
     readonly items: readonly {

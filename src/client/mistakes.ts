@@ -26,7 +26,10 @@ export function checkTaskId(id: unknown): void {
     );
 }
 
-/** Fails before the download starts, with the same `code` that opening the file would produce. */
+/**
+ * Throws if `path` is a directory or its parent is missing, so that we fail before the download starts. The
+ * error has the same `code` that opening the file would produce.
+ */
 export function checkDestination(path: string): void {
   const fs = nodeModule("fs");
   if (fs === undefined || typeof path !== "string") return;

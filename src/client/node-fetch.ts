@@ -118,7 +118,7 @@ export function nodeOptions(url: string): object {
   return { dispatcher: { dispatch, isMockActive: Object(globalDispatcher()).isMockActive } };
 }
 
-/** The host and port of the proxy through which Node sends requests for `url`, if there is one. */
+/** Returns the host and port of the proxy that Node uses for `url`, if any. */
 function proxyOf(url: string): string | undefined {
   if (directDispatcher() === undefined) return undefined;
   const variable = (name: string) => process?.env[name] || process?.env[name.toUpperCase()];
@@ -150,8 +150,8 @@ export function clusterFetch(
 }
 
 /**
- * Whether `send` is known to be Node's `fetch`, which accepts a stream as a body and follows the proxy
- * variables.
+ * Whether `send` is known to be Node's `fetch`, which supports streaming request bodies and honors the proxy
+ * environment variables.
  */
 export function isNodeFetch(send: typeof fetch): boolean {
   return native.has(send);

@@ -52,8 +52,8 @@ export function operationCalls(channel: Channel, client: ClientOptions): Operati
   }
 
   /**
-   * Pages through the operations committed after the log index `after`. Returns the log index up to which we
-   * have now seen them all.
+   * Yields the operations committed after the log index `after`, one page at a time. Returns the log index
+   * that we have caught up to.
    */
   async function* listCommitted(
     after: number,

@@ -104,8 +104,8 @@ export async function seal(circuit: string, request: SealedRequest, sealing: Sea
   const [plain] = Object.entries(files ?? {}).find(([, file]) => typeof file?.key !== "function") ?? [];
   if (plain !== undefined)
     throw notSent(`the file ${plain} is not sealed; encrypt and upload it with sealFile()`);
-  // In Noir, `return` specifies the program's expected result, which is public. A private input can only have
-  // that name in a circuit without public inputs.
+  // Treat `return` as public too, because in Noir it is the program's expected result. We skip this if no
+  // inputs are public, because that is the only case in which a private input can be named `return`.
   const paths = (names.length > 0 ? [...names, "return"] : []).map(pathOf);
   const clear = publicPart(input, [...new Set(paths)]) as object;
   const text = encodeBody({

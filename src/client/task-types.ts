@@ -52,7 +52,10 @@ type Covers<Given, Valid> = Valid extends readonly unknown[]
     ? true
     : never;
 
-/** A body whose options have wider types than those of `TaskRequest`, such as `unknown`, but may be valid. */
+/**
+ * A request body whose options are loosely typed (as `unknown`, for example), but could still be valid for
+ * `TaskRequest` at runtime.
+ */
 export type LooseRequest<Body> = Body & {
   readonly [Name in keyof Body]: Name extends OptionName
     ? true extends MayBe<Body[Name], TaskRequest[Name]>
@@ -67,7 +70,7 @@ export interface BatchTask<Input = unknown> extends Optional<Omit<BatchItem, "ci
   readonly input?: Input;
 }
 
-/** Like `NoInfer`, which needs TypeScript 5.4. */
+/** A substitute for `NoInfer`, which requires TypeScript 5.4. */
 export type Explicit<Type> = [Type][Type extends unknown ? 0 : never];
 
 /**

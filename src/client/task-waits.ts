@@ -155,7 +155,8 @@ class TaskWaiter {
       this.#longPolls--;
       for (const taskId of taskIds) if (this.#awaited.has(taskId)) this.#uncovered.add(taskId);
     } else {
-      // The ids stay uncovered, so that the next long poll takes them over and the short polls can stop.
+      // Put the IDs back in `#uncovered`, so that the next long poll can pick them up and we can stop short
+      // polling.
       for (const taskId of taskIds) this.#uncovered.add(taskId);
       this.#shortPolls++;
       await this.#pollTasks(taskIds, SHORT_WAIT_S);
@@ -195,8 +196,8 @@ class TaskWaiter {
       const { ended, not_found } = await this.#poll<EndedTasks>(call, wait);
       return [...ended, ...not_found.map(notFound)];
     } catch (error) {
-      // One malformed ID makes the cluster reject the entire request. We only check the format afterward,
-      // because a user's mock may accept any ID.
+      // One malformed ID makes the cluster reject the entire request, so report such IDs as not found. We
+      // check the format only after a rejection, because a user's mock may accept any ID.
       const malformed = hasCode(error, "invalid-request") ? taskIds.filter((id) => !TASK_ID.test(id)) : [];
       if (malformed.length > 0) return malformed.map(notFound);
       if (!hasCode(error, "not-found", "version-unknown")) throw error;

@@ -9,7 +9,7 @@ import { FIELD_ORDER, parseDecimal } from "./field.ts";
 export function decimalBelow(bound: bigint, limit: string) {
   const digits = (bound - 1n).toString().length;
   const must = `must be a decimal string without leading zeros, and less than ${limit}`;
-  // `abort` keeps refinements of the whole object from running with invalid numbers.
+  // If the number is invalid, `abort` stops zod from running the enclosing object's refinements on it.
   const problem = { error: must, abort: true };
   return z
     .string({

@@ -98,8 +98,8 @@ export function changesValue(number: string): boolean {
 }
 
 /**
- * Like `changesValue`, but also true for an integer such as 1234567890123456800, which prints unchanged but
- * has a different value in calculations.
+ * Like `changesValue`, but also true for an integer such as 1234567890123456800, whose nearest double prints
+ * the same digits but isn't exactly equal to it.
  */
 export function losesDigits(number: string): boolean {
   if (/[.eE]/.test(number)) return changesValue(number);

@@ -15,8 +15,8 @@ export function hashToField(bytes: Uint8Array): bigint {
 }
 
 /**
- * Generates 248 random bits as a decimal string. The blinding stops others from testing guessed inputs
- * against the public signals.
+ * Generates a task's blinding value: 248 random bits, as a decimal string. It stops others from testing
+ * guessed inputs against the public signals.
  */
 export function newBlinding(): string {
   return bytesToField(crypto.getRandomValues(new Uint8Array(ELEMENT_BYTES))).toString();
@@ -27,7 +27,9 @@ export function fieldToHex(element: bigint): string {
   return `0x${element.toString(16).padStart(64, "0")}`;
 }
 
-/** The pattern allows 115 digits, because the coordinates of BLS12-381 are that long. */
+/**
+ * Matches a decimal without leading zeros. It allows up to 115 digits, the length of a BLS12-381 coordinate.
+ */
 const CANONICAL_DECIMAL = /^(?:0|[1-9][0-9]{0,114})$/;
 
 /**

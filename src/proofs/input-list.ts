@@ -1,6 +1,7 @@
 /**
- * A circom circuit's input list has the name and length of every input, public or private. It only helps
- * people to write an input and to understand a failure. No task is ever validated against it.
+ * An entry in a circom circuit's input list, which gives the name and length of every input, public or
+ * private. The list only helps users write inputs and understand failures. Tasks are never validated against
+ * it.
  */
 
 export interface ListedInput {

@@ -9,8 +9,8 @@ export class Malformed extends Error {
 }
 
 /**
- * The proof's public values differ from those that its task requires. Repairing the prover's machine wouldn't
- * help.
+ * Thrown when a proof's public values don't match what its task requires. This isn't a machine fault, so
+ * repairing the prover's machine wouldn't help.
  */
 export class StatementMismatch extends Malformed {}
 

@@ -85,8 +85,8 @@ export function readSignals(
       }
       if (signals.has(name)) throw invalid(name, "is given twice");
       signals.set(name, values);
-      // Stop early, because the full names can use 90 times as much memory as the JSON, which would exhaust a
-      // router.
+      // Enforce the limit as we go, because the expanded names can use 90 times as much memory as the JSON,
+      // enough to run a router out of memory.
       if (isPublic !== undefined && signals.size > SIGNALS_MAX) {
         throw new InvalidField(field, `has more than ${SIGNALS_MAX} public signals`);
       }

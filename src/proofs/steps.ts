@@ -2,8 +2,8 @@
 // each yield, while a prover runs them straight through.
 
 /**
- * Reports whether another computation, such as a batch, has already done this one's work, leaving only a
- * short final step.
+ * Returns true if this computation has only a short final step left, because its work was already done
+ * elsewhere, for example in a batch.
  */
 export type IsDecided = () => boolean;
 

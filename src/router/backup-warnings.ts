@@ -29,7 +29,8 @@ export function lastBackupAt(reported: readonly Reported[]): string | undefined 
 
 export function backupWarnings(reported: readonly Reported[]): readonly string[] {
   const reports = reported.flatMap(({ node_id, seen }) => (seen.ok ? { ...seen.value, node_id } : []));
-  // A host's job also saves the server's settings, and can fail after it has reported to the cluster.
+  // Check each host's job too. It can fail after reporting the backup to the cluster, because it also has to
+  // save the server's settings.
   const jobs = reports.flatMap(({ node_id, last_backup_ms: ms }) =>
     typeof ms === "number" ? { node_id, ms } : [],
   );

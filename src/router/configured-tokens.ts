@@ -1,6 +1,6 @@
 /**
- * Collects `TROIKA_TOKENS` from all hosts. Each host has its own file, so a list or a revocation that reads
- * only one would miss secrets.
+ * Collects `TROIKA_TOKENS` from all hosts. Each host has its own settings file, so listing or revoking tokens
+ * based on a single host would miss secrets.
  */
 import type { ClusterView } from "../api/members.ts";
 import { problem, type Result } from "../api/problem.ts";

@@ -19,8 +19,8 @@ export type FaultTolerance = Pick<Overview, "failures_tolerated_now" | "degraded
 
 export function faultToleranceOf(view: GroupView): FaultTolerance {
   const failuresToleratedNow = toleratedNow(view);
-  // A single server isn't degraded. Check the voters too, because the original hosts of a cluster that has
-  // grown are still configured for one replica.
+  // An intentional single-server setup isn't degraded. We also check the voter count, because after a single
+  // server grows into a cluster, its original host is still configured for one replica.
   const suffices = failuresToleratedNow !== 0 || (view.configured === 1 && (view.voters ?? 1) < 3);
   return {
     failures_tolerated_now: failuresToleratedNow,

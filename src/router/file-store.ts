@@ -13,8 +13,8 @@ const NOT_ALONE =
   "a cluster with several hosts can't store files on one host's disk: set S3_URL, S3_ACCESS_KEY_ID and S3_SECRET_ACCESS_KEY on every host (docs/one-server.md#grow-to-three-hosts)";
 
 /**
- * Returns a message if the store doesn't have space for another part. The router has to check this, because
- * the replicas don't know.
+ * Returns a message if the file store has no space for another upload part. The router checks this itself,
+ * because the replicas don't know how much space is free.
  */
 export async function storeRefusals({
   configuration,

@@ -77,8 +77,8 @@ export class HostMembership {
   }
 
   /**
-   * Returns why the router must not call `stub`, or undefined if it may. Rejects if that host can't be
-   * reached.
+   * Returns an error if the peer behind `stub` doesn't list this host as a member, or undefined if the router
+   * may call it. Rejects if the peer can't be reached.
    */
   async refusalAt(peer: ReplicaName, stub: ReplicaStub): Promise<Unavailable | undefined> {
     if (!(stub instanceof RemoteReplica)) return undefined;

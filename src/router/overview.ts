@@ -70,8 +70,8 @@ function circuitsFor(
     // Hide the details, because the worker may belong to another token, and its last error may concern
     // another circuit.
     .map(([name, one]) => [name, { ...one, repair: one.repair && { worker_id: "hidden" } }] as const);
-  // The list contains the busiest circuits, so if it includes an idle one, none of the omitted circuits has
-  // tasks.
+  // The list contains only the busiest circuits. If even one of those is idle, the omitted circuits can't
+  // have any tasks.
   const hidesTasks =
     circuits_omitted !== undefined && Object.values(circuits).every((one) => one.waiting + one.leased > 0);
   return { circuits: Object.fromEntries(allowed), circuits_omitted: hidesTasks ? 1 : undefined };

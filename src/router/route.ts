@@ -264,7 +264,8 @@ async function validateRequest<Path extends string, Query extends z.ZodObject, B
   }
   if (body?.ok === false) return body;
   const input = { params: params.value, query: query?.value, body: body?.value, received: received?.value };
-  // A part without a schema has the type never, so handlers cannot use it.
+  // The cast is safe: a query or body without a schema is undefined here, but is typed as `never`, so
+  // handlers can't use it.
   return { ok: true, value: input as Input<Path, Query, Body> };
 }
 

@@ -172,7 +172,8 @@ async function dispatch(
   });
 
   const client = clientNetwork(request);
-  // The address is checked before authentication, so that the limit also slows attempts to guess a token.
+  // Apply the per-address rate limit before authentication, so that it also slows down attempts to guess a
+  // token.
   const tooFast =
     client === undefined ? undefined : rateProblem({ request, configuration }, "address", client);
   const early = tooFast ?? originProblem(request, configuration);
@@ -183,7 +184,8 @@ async function dispatch(
   const { route } = match;
   const name = replica === undefined ? route.path : `/replicas/:id${route.path}`;
   const isOpen = route.access === "open";
-  // This precedes authentication, because a 401 would keep a client from trying the other hosts.
+  // Check this host's membership before authenticating. A host outside the cluster might return 401, which
+  // would stop the client from trying the other hosts.
   const membership =
     !isOpen || READINESS.includes(route.path) ? options.membership?.(configuration) : undefined;
   const absence = membership && (await membership.absence());

@@ -12,7 +12,7 @@ import { closestMatch, lettersOf } from "../config/closest-match.ts";
 export const WARNINGS_MAX = 20;
 const NAME_LENGTH_MAX = 64;
 /**
- * The number of unknown fields is limited, because each is compared with the known names, which takes time.
+ * Limits the number of unknown fields in a request, because checking each one for misspellings takes time.
  */
 const UNKNOWN_FIELDS_MAX = 20_000;
 
@@ -67,17 +67,18 @@ function isUnset(value: unknown): boolean {
 function contentLike(name: string, fields: object, objects: readonly z.ZodObject[]): string | undefined {
   const given = fields as Readonly<Record<string, unknown>>;
   const has = (field: string): boolean => objects.some(({ shape }) => field in shape);
-  // Work out which fields apply here. Only registered circuits accept `files`, and we recognize their schemas
-  // by `expect`. `sealed` matters for every task, even if only to reject it, and we recognize task schemas by
-  // `after`.
+  // Work out which content fields apply to this schema. `files` applies only to registered circuits, whose
+  // schemas are the ones with an `expect` field. `sealed` applies to all task schemas, which are the ones
+  // with an `after` field, even if the circuit would only reject it.
   const taken = CONTENTS.filter((field) => has({ files: "expect", sealed: "after" }[field] ?? field));
   const letters = lettersOf(name);
   const meansAfter = has("expect") && WORDS_FOR_AFTER.test(letters);
   const resembled = meansAfter
     ? "after"
     : closestMatch(WORDS_FOR_FILES.test(letters) ? "files" : name, taken);
-  // A task with files or parents is valid without `input`, so a field that resembles no option is probably a
-  // misplaced input. Resembling `name` doesn't count, because too many words do, such as `names` and `game`.
+  // A task with files or parents is valid without `input`, so validation wouldn't catch inputs placed at the
+  // top level. Treat a field that resembles no option as such an input. We ignore resemblance to the `name`
+  // option, because too many words are close to it, such as `names` and `game`.
   const isStray = has("expect") && (closestMatch(name, namesOf(objects)) ?? "name") === "name";
   const meant = resembled ?? (isStray ? "input" : undefined);
   if (meant === undefined || isUnset(given[name]) || (meant === "leaf_index" && given[name] === 0))
@@ -139,8 +140,8 @@ export class Warnings {
   }
 
   /**
-   * Warns about unknown query parameters. Returns a problem if one is a safety check that belongs in the
-   * body.
+   * Warns about unknown query parameters. Returns a problem for a safety option, such as `dry_run`, that
+   * belongs in the body.
    */
   checkQuery(query: object, schema: z.ZodObject | undefined, body: Schema | undefined): Problem | undefined {
     for (const name of Object.keys(query)) {

@@ -12,7 +12,7 @@ import { inOneStep } from "../steps.ts";
 import example from "./example.json" with { type: "json" };
 import verifyingKey from "./verifying-key.json" with { type: "json" };
 
-/** Version of the signed message, the first input of its hash. */
+/** The version of the signed message's format, which is the first value hashed into the message. */
 const CREDENTIAL = 1n;
 
 const pointMust = "must be a list of two coordinates, as decimal strings";

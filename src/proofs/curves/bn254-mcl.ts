@@ -63,7 +63,7 @@ export function bn254OnMcl(module: object): Curve {
   mcl.__wasm_call_ctors();
   if (mcl.mclBn_init(BN_SNARK1, UNIT_SIZES) !== 0)
     throw new Error("this build of mcl has unexpected type sizes");
-  // These settings make `isValid` check only the equation of the curve.
+  // Turn off mcl's subgroup checks, so that `isValid` checks only the curve equation.
   mcl.mclBn_verifyOrderG1(0);
   mcl.mclBn_verifyOrderG2(0);
   const digits = mcl.malloc(FR_BYTES);

@@ -7,14 +7,14 @@ declare const group: unique symbol;
 export type G1 = { readonly [group]: 1 };
 export type G2 = { readonly [group]: 2 };
 
-/** An element of the quadratic extension: c0, c1. */
+/** An element of the quadratic extension field, as its coefficients [c0, c1]. */
 export type Fp2 = readonly [bigint, bigint];
 export type Term = readonly [point: G1, scalar: bigint];
 export type Pair = readonly [G1, G2];
 
 /**
- * The part of noble's `IField` that verifiers use. It is declared here, because the client's types include
- * this file but not noble.
+ * The subset of noble's `IField` that verifiers use. We declare it here instead of importing it, because the
+ * client's type declarations include this file but not noble's types.
  */
 interface PrimeField {
   readonly ORDER: bigint;
@@ -51,7 +51,7 @@ export interface Curve {
    */
   g1(x: bigint, y: bigint): G1 | undefined;
   g2(x: Fp2, y: Fp2): G2 | undefined;
-  /** Whether a point of the curve is in the subgroup of prime order. */
+  /** Whether a curve point is in the prime-order subgroup. */
   inG1(point: G1): boolean;
   inG2(point: G2): boolean;
   /** Returns the affine coordinates, or (0, 0) for the point at infinity. */
@@ -66,7 +66,10 @@ export interface Curve {
   pairingsCancel(pairs: readonly Pair[]): boolean;
 }
 
-/** This many multiplications or subgroup checks in G1 take about as long as a pairing check. */
+/**
+ * How many G1 multiplications or subgroup checks to run before yielding. Together, they take about as long as
+ * one pairing check.
+ */
 export const POINTS_PER_STEP = 32;
 
 export function* sumInSteps(curve: Curve, terms: readonly Term[]): Steps<G1> {

@@ -3,7 +3,7 @@
 
 export const MCL_LOADER = "mcl-wasm/dist/mcl_c.js";
 
-/** Returns the module in base64. */
+/** Extracts the base64-encoded module from the loader's source code. */
 export function moduleIn(loader: string): string {
   const [, base64] = /wasmBase64 = '([^']+)'/.exec(loader) ?? [];
   if (base64 !== undefined) return base64;

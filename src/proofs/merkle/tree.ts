@@ -10,7 +10,7 @@ export const DEPTH = 10;
 /** How many hashes to compute before yielding. This takes about 4 ms on an idle core. */
 const HASHES_PER_STEP = 50;
 
-/** The version of the statement, the first input of every tag. */
+/** The statement's version number, which is the first value hashed into every leaf tag. */
 const STATEMENT = 1n;
 
 interface Path {
@@ -52,8 +52,8 @@ export function* merklePathSteps(leaves: readonly string[], index: number): Step
   const hashes: Hashes = { left: 2 * leaves.length + DEPTH > HASHES_PER_STEP ? 0 : HASHES_PER_STEP };
   let nodes = yield* hashInSteps(hashes, leaves, (each) => poseidon([leafValue(each)]));
   let position = index;
-  // Only the nodes that have a leaf below them are computed; to the right of them, everything is a zero
-  // subtree.
+  // Compute only the nodes above real leaves. Every node to their right is the root of an empty subtree,
+  // whose hash we already know.
   for (const zero of zeros) {
     siblings.push(nodes[position ^ 1] ?? zero);
     nodes = yield* hashInSteps(hashes, pairsOf(nodes, zero), (pair) => poseidon(pair));

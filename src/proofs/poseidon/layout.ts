@@ -22,7 +22,7 @@ export const FIXED = {
 const FIXED_ELEMENTS = 3;
 
 export interface Width {
-  /** The number of inputs, plus one element of capacity. */
+  /** The size of the state: one element per input, plus one capacity element. */
   readonly width: number;
   readonly partial: number;
   /** The start address of each array of constants. */
@@ -34,13 +34,13 @@ export interface Width {
     /** The constants that are added to lane 0 before its S-box, by partial round. */
     readonly partialConstants: number;
     /**
-     * The coefficients with which the other lanes are added to lane 0, indexed by partial round and lane
-     * (starting at 1).
+     * The coefficients for mixing the other lanes into lane 0, indexed by partial round and lane (starting at
+     * 1).
      */
     readonly rows: number;
     /**
-     * The coefficients with which lane 0 is added to the other lanes, indexed by partial round and lane
-     * (starting at 1).
+     * The coefficients for mixing lane 0 into the other lanes, indexed by partial round and lane (starting at
+     * 1).
      */
     readonly columns: number;
     /**

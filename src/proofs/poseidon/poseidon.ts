@@ -10,7 +10,10 @@ import { ELEMENT, FIXED, FULL_ROUNDS, LIMB_BITS, LIMBS, SCRATCH, WIDTHS, type Wi
 
 type Hash = (inputs: readonly bigint[]) => bigint;
 
-/** A compiled WebAssembly module. Our runtimes' type definitions don't share a type for it. */
+/**
+ * A compiled WebAssembly module. We use `object`, because the runtimes that we support have no common type
+ * for it.
+ */
 type WasmModule = object;
 
 interface Exports {

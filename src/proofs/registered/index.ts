@@ -91,7 +91,9 @@ const PART_NAMES: Readonly<Record<string, string>> = {
   signals: "list of public signals",
 };
 
-/** Describes the immutable parts in which two definitions differ, such as "wasm file". */
+/**
+ * Lists the immutable parts that differ between two definitions, using readable names such as "wasm file".
+ */
 export function changedParts(before: CircuitDefinition, after: CircuitDefinition): readonly string[] {
   const differing = (a: Record<string, unknown>, b: Record<string, unknown>): string[] =>
     Object.keys({ ...a, ...b }).filter((name) => JSON.stringify(a[name]) !== JSON.stringify(b[name]));

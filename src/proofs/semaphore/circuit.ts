@@ -1,8 +1,9 @@
 // The semaphore circuit (Semaphore v4, depth 20) proves that a member of the group with the given root sent a
 // message. Each member has one nullifier per scope.
 //
-// We use Semaphore's own circuit and ceremony keys, so any Semaphore verifier accepts these proofs. That also
-// fixes the four public signals, so we hash the task's context into the message.
+// We use Semaphore's own circuit and ceremony keys, so any Semaphore verifier accepts these proofs. That
+// circuit has exactly four public signals and none for the task's context, so we hash the context into the
+// message instead.
 
 import { sha256 } from "@noble/hashes/sha2.js";
 import { keccak_256 } from "@noble/hashes/sha3.js";

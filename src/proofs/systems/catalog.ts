@@ -29,7 +29,10 @@ export interface SystemFacts {
    * always required.
    */
   readonly proved_with: readonly string[] | false;
-  /** Whether the dashboard verifies proofs itself. Such a system has an entry in `protocols.ts`. */
+  /**
+   * Whether the dashboard can verify this system's proofs in the browser. If so, the system needs an entry in
+   * `protocols.ts`.
+   */
   readonly in_browser: boolean;
 }
 

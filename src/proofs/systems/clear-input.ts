@@ -6,8 +6,8 @@ import type { Abi } from "./noir/abi.ts";
 import { refuseSecretFields } from "./noir/values.ts";
 
 /**
- * The parts of a definition that declare which inputs are public. zkVM programs and external circuits have
- * neither.
+ * The fields of a definition that declare which inputs are public. Both are omitted for zkVM programs and
+ * external circuits.
  */
 export interface PublicParts {
   readonly signals?: PublicSignals | undefined;

@@ -4,7 +4,10 @@ import * as z from "zod";
 import type { CanonicalInput, Json } from "../circuit.ts";
 import { ExactNumber } from "../exact-numbers.ts";
 
-/** A presigned URL with a session token can be longer than 2,048 characters. */
+/**
+ * The URL length limit. The usual 2,048 characters aren't enough for some presigned URLs with a session
+ * token.
+ */
 const URL_LENGTH_MAX = 4_096;
 const ARTIFACTS_MAX = 16;
 export const INPUT_BYTES_MAX = 1_000_000_000;
@@ -60,7 +63,8 @@ const namedFile = z
   })
   .partial()
   .superRefine((file, context) => {
-    // JSON.stringify turns a promise or a Blob into an empty object.
+    // An empty object usually means that the caller passed a promise or a Blob, which JSON.stringify turns
+    // into `{}`.
     if (Object.keys(file).length === 0)
       return context.addIssue({
         code: "custom",

@@ -136,7 +136,7 @@ export interface Submission {
 export interface Accepted {
   /** All public signals, including those that the prover determined. */
   readonly public_inputs: readonly string[];
-  /** The output of a program, as "0x" and hexadecimal digits. */
+  /** A zkVM program's output, as 0x-prefixed hex. */
   readonly public_values?: string;
   /** The proof to store with the task, if it differs from the one submitted. */
   readonly proof?: unknown;

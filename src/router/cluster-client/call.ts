@@ -104,7 +104,7 @@ function brokenBy(replica: ReplicaName, error: unknown): Broken {
   };
 }
 
-/** Waits for `result`, but returns `broken` after `timeout_ms`. The underlying call isn't canceled. */
+/** Waits for `result`, but returns `broken` after `timeoutMs`. The underlying call isn't canceled. */
 export async function within<Value>(
   timeoutMs: number,
   replica: ReplicaName,

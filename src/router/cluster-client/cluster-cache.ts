@@ -105,7 +105,8 @@ export class ClusterCache {
     this.#refreshedAt = Date.now();
     const seen = await ask(local, own);
     if (seen === undefined) return;
-    // A learner reports the address of the voter that it is about to replace.
+    // If the local replica is a learner, the address recorded under its name belongs to the voter that it
+    // will replace, so don't treat that address as ours.
     this.#localRecordedAddress = seen.learner ? undefined : seen.addresses?.[local];
     this.learn(seen);
   }

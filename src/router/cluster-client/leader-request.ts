@@ -76,7 +76,8 @@ function monotonicClock(): () => number {
 
 /**
  * Probes all replicas for the leader. Concurrent requests in the isolate share one probe.
- * @param seen When the last probe that this request used was started. Only a newer probe's result is
+ *
+ * @param seen The start time of the last probe that this request used. Only a newer probe's result is
  *   returned.
  */
 function sharedProbe(

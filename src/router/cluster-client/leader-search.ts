@@ -102,7 +102,7 @@ export interface Search {
   /** The replicas that we have called and are still waiting for. */
   readonly inFlight: readonly ReplicaName[];
   readonly overloaded: readonly ReplicaName[];
-  /** The replica that was chosen last, and the newest term that was known to have a leader at that time. */
+  /** The most recently chosen replica, and the latest term known to have a leader when we chose it. */
   readonly last: { readonly replica: ReplicaName; readonly term: number };
   /**
    * The number of redirects since the last backoff. It is limited, because replicas with outdated views can
@@ -347,8 +347,8 @@ function afterProbe(before: Decision, found: Found | undefined, situation: Situa
   // reporting a dead leader.
   if (leader === undefined || (search.inFlight.length === 0 && !isReady)) return search;
   const next = withLeader(search, leader, found?.term ?? 0);
-  // If this leader has just declined the request, the backoff continues, unless the leader has been elected
-  // in a newer term since.
+  // Don't call the leader again if we are already waiting on it or it has just declined the request. In the
+  // second case, we wait out the backoff unless it has since been reelected in a newer term.
   if (isAwaited || (leader === next.last.replica && next.hint.term === next.last.term)) return next;
   return call(withLog(next, { from: next.inFlight.join(","), to: leader, overdue: true }), leader, situation);
 }

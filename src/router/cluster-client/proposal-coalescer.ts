@@ -20,8 +20,8 @@ const BATCH_CHARACTERS_MAX = 1_000_000;
  */
 const UNBATCHED_MS = 10_000;
 /**
- * Proposals wait in one queue (a `Link`) for each replica and value of `wait_ms`. Clients choose that value,
- * so the number of queues needs a limit.
+ * The maximum number of proposal queues (`Link`s). There is one per replica and `wait_ms` value, and clients
+ * choose that value, so the number would otherwise be unbounded.
  */
 const LINKS_MAX = 100;
 

@@ -21,8 +21,8 @@ const NEVER = Number.NEGATIVE_INFINITY;
 const EMPTY: TokenVersion = { founding_id: undefined, index: 0 };
 
 /**
- * Shows that no change newer than this version was committed before `askedAt`. That time is {@link NEVER} if
- * too few replicas have responded.
+ * Evidence that no token change newer than this version was committed before `askedAt`. If too few replicas
+ * have responded, `askedAt` is {@link NEVER}.
  */
 interface Evidence extends TokenVersion {
   readonly askedAt: number;
@@ -39,9 +39,9 @@ interface Heard extends Holder {
 }
 
 /**
- * Returns the latest time as of which we have responses from a quorum of the voters in `view`. We match
- * voters by identity, because a replaced replica has the same name as its replacement. Older releases report
- * only names.
+ * Returns the latest time T such that a quorum of the voters in `view` has responded to queries sent at or
+ * after T. We match voters by identity, because a replaced replica has the same name as its replacement. For
+ * older releases, which report only names, we match by name.
  */
 function majorityAt(view: Leadership, responses: readonly Heard[]): number {
   const names = view.voters ?? view.members ?? [];
@@ -179,8 +179,8 @@ export class TokenCache {
   }
 
   /**
-   * Whether a version comes from a different cluster than the cache. That includes an empty table, because a
-   * cluster's table never becomes empty again.
+   * Whether a table version comes from a different cluster than the cached one. An empty table counts as
+   * different if the cache isn't empty, because a cluster's table never goes back to being empty.
    */
   #isOfOtherCluster({ founding_id }: TokenVersion): boolean {
     return this.#version.index > 0 && founding_id !== this.#version.founding_id;

@@ -38,7 +38,7 @@ interface Waiter {
 export class ConcurrencyLimiter {
   readonly #max: number;
   #slots: readonly Slot[] = [];
-  /** The oldest waiter comes first. One that is woken and finds no slot keeps its place. */
+  /** The waiters, oldest first. A waiter keeps its position if it wakes up and finds no free slot. */
   readonly #waiting = new Set<Waiter>();
   /** The time by which every waiter will have polled again, unless its request was dropped. */
   #polledBy = 0;
@@ -116,9 +116,12 @@ export class ConcurrencyLimiter {
   }
 }
 
-/** One limiter for each kind of computation, so that they do not wait for each other. */
+/**
+ * Limits concurrent statement computations. Each kind of computation has its own limiter, so that one kind
+ * can't hold up another.
+ */
 export const statements = new ConcurrencyLimiter(2);
 /** Limits the verification of proofs that complete a task. */
 export const verifications = new ConcurrencyLimiter(2);
-/** Limits the checks of `POST /api/v1/proofs/verify`. */
+/** Limits concurrent verifications for `POST /api/v1/proofs/verify`. */
 export const proofChecks = new ConcurrencyLimiter(1);

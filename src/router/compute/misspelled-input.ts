@@ -1,4 +1,7 @@
-/** Points out the unknown field that was probably meant as a built-in circuit's missing input. */
+/**
+ * Adds a "did you mean" hint when a built-in circuit's input is missing and an unknown field looks like a
+ * misspelling of it.
+ */
 import type { FieldError } from "../../api/problem.ts";
 import { TASK_OPTIONS } from "../../api/task-options.ts";
 import { closestMatch, lettersOf } from "../../config/closest-match.ts";
@@ -11,7 +14,10 @@ import { isObject } from "../../proofs/systems/circom/protocol.ts";
 const PREFIX_LENGTH = 3;
 const FIELDS_CHECKED_MAX = 100;
 
-/** Adds a hint to `error` if it is about one of the circuit's `fields` that `input` misspells. */
+/**
+ * If `error` reports a missing field and `input` contains a likely misspelling of it, adds a hint to the
+ * error.
+ */
 export function withMisspelling(error: FieldError, input: unknown, fields: readonly string[]): FieldError {
   const missing = fields.find((name) => [`/${name}`, `/input/${name}`].includes(error.pointer));
   if (missing === undefined || !isObject(input) || Object.hasOwn(input, missing)) return error;

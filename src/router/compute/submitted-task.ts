@@ -24,7 +24,9 @@ type Fields = Readonly<Record<string, unknown>>;
 /** A task as it appears in the request, before validation. */
 export interface ReceivedTask {
   readonly value: unknown;
-  /** `value` with exact numbers, which only the input of a registered circuit may have. */
+  /**
+   * The same as `value`, but with numbers at full precision. Only a registered circuit's input may use these.
+   */
   readonly exact: unknown;
   readonly warnings: Warnings;
 }
@@ -56,7 +58,9 @@ const OTHER_CIRCUIT: FieldError = {
 
 const refused = (problem: Problem): Result<never> => ({ ok: false, problem });
 
-/** Returns a problem if the task has an envelope although it cannot be sealed. */
+/**
+ * Returns a problem if a sealed task uses a built-in circuit or `after`, neither of which supports sealing.
+ */
 function sealingProblem(circuit: TaskCircuit, value: unknown): Problem | undefined {
   const { sealed = null, after = null } = isObject(value) ? value : ({} as Fields);
   if (sealed === null || (circuit.registered && after === null)) return undefined;
@@ -91,8 +95,9 @@ function withDefaultInput(value: unknown): unknown {
 }
 
 /**
- * Drops null conditions from a zkVM task's `expect`, because typed clients send all three and set only one. A
- * null signal is a mistake, so we leave it for validation to reject.
+ * Drops null conditions from a zkVM task's `expect`, because typed clients send all of `sha256`, `prefix` and
+ * `equals` but set only one. For other circuits, a null in `expect` is a mistake, so we leave it for
+ * validation to reject.
  */
 function expectOf({ circuit_type }: TaskCircuit, expect: unknown): unknown {
   if (!isObject(expect) || factsOf(circuit_type)?.states !== "public-values") return expect ?? undefined;
@@ -152,8 +157,8 @@ function misplacedProblem(circuit: TaskCircuit, value: unknown, isNested: boolea
 }
 
 /**
- * Explains an `input` that hides all of a built-in circuit's fields, which would otherwise be reported as
- * missing.
+ * Returns a specific error if a built-in circuit's `input` is a string or is wrapped twice. Otherwise, the
+ * user would only be told that all of its fields are missing.
  */
 function hiddenInputProblem(circuit: TaskCircuit, value: unknown): Problem | undefined {
   if (circuit.registered || !isObject(value)) return undefined;

@@ -172,7 +172,7 @@ class TokenCheck {
       found = find();
     }
     if (found.type === "unknown") {
-      // The token may have been created a moment ago.
+      // Refresh the token cache, because the token may have been created a moment ago.
       const isCurrent = await questions.catchUp(() => find().type !== "unknown");
       found = find();
       if (found.type === "unknown" && !isCurrent) return { ok: false, problem: UNCONFIRMED };
@@ -211,11 +211,11 @@ class TokenCheck {
   }
 
   /**
-   * Rechecks the token when a replica served a stale read before we could load any token table. That
-   * replica's table may have revoked the token, so we try to load it now.
+   * Rechecks the token when a replica served a stale read before we could load any token table. The token may
+   * be revoked in that replica's table, so we try to load the table now.
    *
-   * A report that the replica has no table is also enough. A duplicate cluster that has stopped itself
-   * reports none, but must still be able to export its data.
+   * We also proceed if the replica reports that it has no table. That happens when a cluster has stopped
+   * itself because it is a duplicate, and operators must still be able to export its data.
    */
   async #checkAfterStaleRead(replica: string): Promise<Problem | undefined> {
     const { copy } = this.#refresher;

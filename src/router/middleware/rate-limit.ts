@@ -14,7 +14,10 @@ import type { Configuration } from "../../config/configuration.ts";
 const RATE_PER_S_DEFAULT = 500;
 /** The default burst size, as a number of seconds' worth of requests. */
 const BURST_S = 2;
-/** Beyond this number, the least recently used bucket is deleted. It would soon be full again anyway. */
+/**
+ * The maximum number of buckets. Beyond it, we evict the least recently used one, which is harmless because
+ * it would soon have refilled anyway.
+ */
 const BUCKETS_MAX = 10_000;
 
 interface Bucket {
@@ -38,7 +41,7 @@ export class RateLimit {
     return this.#buckets.size;
   }
 
-  /** Returns 0 if the request is allowed, and otherwise the milliseconds until the next one is. */
+  /** Returns 0 if the request is allowed. Otherwise, returns how many milliseconds the client must wait. */
   take(key: string, now: number): number {
     const bucket = this.#buckets.get(key) ?? { tokens: this.#burst, at: now };
     const earned = (Math.max(0, now - bucket.at) / 1_000) * this.#perS;

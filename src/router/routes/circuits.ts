@@ -150,8 +150,8 @@ export const circuitRoutes: readonly Route[] = [
     handle: async (context, { params: { circuit: name }, query }) => {
       const builtIn = circuitsOf(context.configuration).get(name);
       if (builtIn !== undefined) {
-        // The key is built in, so a stale read is enough. That needs no leader, and doesn't wake an idle
-        // cluster.
+        // A built-in circuit's key is compiled in, so we only need to read whether it is paused. A stale read
+        // is enough for that: it needs no leader, and doesn't wake an idle cluster.
         const list = await context.cluster.read({ type: "circuits", limit: 1 }, "stale");
         const view = withPause(renderBuiltIn(builtIn), list.ok ? list.value.result.paused : undefined);
         return json(context, 200, { ...view, verifying_key: builtIn.verifying_key });
@@ -204,8 +204,8 @@ export const circuitRoutes: readonly Route[] = [
       const resolved = await definitionWithFiles(context, body);
       if (!resolved.ok) return resolved.problem;
       const definition = resolved.value;
-      // `circuits add --dry-run` deliberately sends a reserved name, so every deployment-specific check must
-      // come before this one.
+      // Keep this after every deployment-specific check. `circuits add --dry-run` deliberately sends a
+      // reserved name, so that it can run those checks without registering anything.
       if (isReservedName(name))
         return problem(
           "circuit-exists",

@@ -133,8 +133,8 @@ export const eventRoutes: readonly Route[] = [
         ...(follow ? { follow } : {}),
       });
       if (!read.ok) return read.problem;
-      // A single replica's stream reports that replica's partitions, so it must keep working without a
-      // quorum.
+      // Treat a stream from a specific replica as a stale read. It reports when that replica is partitioned,
+      // so its token check must keep working without a quorum.
       const stale = consistency === "stale" || context.replica !== undefined;
       if (read.value instanceof Response)
         return forwardStream(follow ? whileAuthenticated(read.value, context.guard, stale) : read.value);

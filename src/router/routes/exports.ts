@@ -81,7 +81,8 @@ class Import {
     this.#pending.push(item.value);
     this.#characters += text.length;
     const full = this.#pending.length >= CALL_LINES || this.#characters >= CALL_CHARACTERS;
-    // The first line is sent alone, because the response says which lines earlier requests have imported.
+    // Send the header line on its own, because the response tells us how many lines earlier requests already
+    // imported, so that we can skip them.
     return full || item.value.type === "export" ? this.send() : undefined;
   }
 

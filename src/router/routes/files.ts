@@ -256,8 +256,8 @@ export const fileRoutes: readonly Route[] = [
       const put = await awaitStore(context, held ?? putPart(store, key, body as Bytes, bytes));
       if (!put.ok) return put.problem;
       const noted = await propose(context, { type: "put-file-part", file_id, part, tag }, "file");
-      // Delete the new object only if it was definitely rejected. After any other error its tag may be in the
-      // log, so it stays until the file is deleted.
+      // Delete the object that we just wrote only if the part was definitely rejected. After any other error,
+      // the command may have committed and may refer to the object, so we keep it until the file is deleted.
       const isRefused = !noted.ok && ["file-complete", "file-not-found"].includes(noted.problem.code);
       const unused = noted.ok ? noted.value.replaced : isRefused && tag;
       if (unused) await awaitStore(context, store.delete([partKey(file_id, part, unused)]));

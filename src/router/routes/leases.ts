@@ -248,8 +248,8 @@ export const leaseRoutes: readonly Route[] = [
       const verified = await verifyFor(context, task, { proof, public_inputs });
       if (verified.type === "problem") return verified.problem;
       if (verified.type === "invalid" && !accepted) {
-        // This counts as a failed attempt if the lease is current. For a statement mismatch, don't wait for
-        // the machine to be repaired, because that wouldn't help.
+        // An invalid proof counts as a failed attempt if the lease is current. For a statement mismatch, omit
+        // `fault_wait_ms`, because waiting for the machine to be repaired wouldn't help.
         const { reason, mismatch } = verified;
         const wait = !mismatch && {
           fault_wait_ms: context.configuration.machine_fault_wait_ms,

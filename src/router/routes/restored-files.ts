@@ -1,4 +1,7 @@
-/** Puts the files of a backup into the store, and removes those that the cluster does not use. */
+/**
+ * Routes for restoring a backup's files to the file store, and for deleting restored files that the cluster
+ * doesn't use.
+ */
 
 import * as z from "zod";
 import {

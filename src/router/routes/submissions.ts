@@ -56,8 +56,8 @@ const ENTRY_BYTES = 1_500_000;
 const TASK_BYTES = 1_024;
 const BYTES_PER_CHARACTER = 2;
 /**
- * Each parent counts as this many characters, which limits an entry to 1,500 parents. Replicas have to read
- * and update records for each one.
+ * When sizing a log entry, each parent task counts as this many characters. That limits an entry to 1,500
+ * parents, because replicas have to read and update records for each one.
  */
 const PARENT_CHARACTERS = 500;
 /**
@@ -390,8 +390,8 @@ const lenientRoutes: readonly Route[] = [
     },
     problems: ["circuit-not-allowed", "no-file-store", "idempotency-key-reused", ...WRITE_PROBLEMS],
     handle: async (context, { body: { items }, received }) => {
-      // Reject the entire batch. Otherwise an idempotency key could replay a response that was meant for a
-      // token with access to more circuits.
+      // Reject the entire batch if the token may not use one of its circuits. Otherwise, an idempotency key
+      // could replay a response that was meant for a token with access to more circuits.
       for (const circuit of items.map(circuitOfItem)) {
         const excluded = circuit === "" ? undefined : circuitProblem(circuit, context.caller);
         if (excluded !== undefined) return excluded;
@@ -426,7 +426,8 @@ const lenientRoutes: readonly Route[] = [
         const entry = await submitEntry(context, { tasks, characters, client_key: clientKey });
         if (!entry.ok) {
           if (nth === 0) return entry.problem;
-          // The following entries would fail for the same reason.
+          // Fail all remaining items without submitting them, because their log entries would fail for the
+          // same reason.
           for (const index of valid.keys()) if (!results.has(index)) fail(index, entry.problem);
           break;
         }

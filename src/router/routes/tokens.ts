@@ -58,11 +58,12 @@ async function collectSecrets(
   const variable = [...new Map(named.map((secret) => [secret.sha256, secret])).values()];
   const { tokens } = context.cluster;
   const records = () => [...tokens.copy.records.values()].filter((record) => record.name === name);
-  // The token may have been created a moment ago.
+  // Refresh the token cache, because the token may have been created a moment ago.
   if (unchecked.length > 0) await tokens.catchUp(() => variable.length > 0 || records().length > 0);
   const stored = records();
-  // Revoking must work while a host is down. If the token was created in the cluster, that host can have its
-  // own secret for it only if the name was issued twice, so we don't warn about the host.
+  // Revoking must work while a host is down, so we don't warn about unreachable hosts for a token that was
+  // created in the cluster's table. Such a host could have its own secret with this name only if the name had
+  // been issued twice.
   const isOnlyStored =
     !isInstallerToken(name) &&
     variable.length === 0 &&
@@ -103,7 +104,8 @@ async function overlapProblem(
     found.filter((one) => !isOnAll(one)),
   );
   if (partial === undefined) return undefined;
-  // A retry of a committed rotation must not be rejected, because its caller would discard the new secret.
+  // Before rejecting, check whether this is a retry of a rotation that has already committed. Rejecting that
+  // would make the caller discard the new secret.
   const unconfirmed = await confirmTokenCache(context);
   if (unconfirmed !== undefined) return unconfirmed;
   if (context.cluster.tokens.copy.records.has(sha256)) return undefined;

@@ -1,4 +1,7 @@
-/** Task IDs and file IDs look alike, so people often pass a task's ID to get its result. */
+/**
+ * Gives a helpful error when a task ID is used as a file ID. The two look alike, so people often make this
+ * mistake when downloading a result.
+ */
 import type { Problem } from "../../api/problem.ts";
 import type { RequestContext } from "../route.ts";
 

@@ -62,10 +62,10 @@ export const workerRoutes: readonly Route[] = [
       context,
       { body: { capabilities: announced, reads_parents, recipients = [], prefetch, problems, ...worker } },
     ) => {
-      // `reads_parents` is a separate field instead of a capability, so that an older router ignores it. The
-      // worker couldn't fetch a parent's result through such a router.
+      // `reads_parents` is a separate field so that older routers ignore it. If it were a capability, they
+      // would record it, and the worker would receive tasks whose parent results it can't fetch through them.
       const capabilities = reads_parents ? [...new Set([...announced, PARENTS_CAPABILITY])] : announced;
-      // Accept only the circuits for which the worker has the same key as we do. Its other proofs would fail
+      // Accept a circuit only if the worker's verifying key matches ours. Otherwise, its proofs would fail
       // verification.
       const known = circuitsOf(context.configuration);
       const names = worker.circuits.map(({ name }) => name).filter((name) => !known.has(name));
@@ -249,8 +249,8 @@ export const workerRoutes: readonly Route[] = [
       "An invalid `progress`, `phase` or `note` doesn't fail the request. It is corrected or ignored, and reported in `warnings`.",
     body: heartbeat,
     repairs: reportRepairs,
-    // Allow a large body, because each of a thousand leases can have a note, such as that the store rejected
-    // its result.
+    // Allow a large body, because a heartbeat can list a thousand leases, each with a note (for example, that
+    // the store rejected its result).
     bodyBytesMax: ITEM_BYTES_MAX,
     responses: { 200: { description: "A directive for each lease.", body: heartbeatResponse } },
     problems: ["worker-unknown", "not-owner", "boot-superseded", ...WRITE_PROBLEMS],

@@ -11,8 +11,8 @@ import { COMMITMENT_HASHES } from "../gnark/hashes.ts";
 import type { Dialect, Fields, Protocol } from "./protocol.ts";
 
 /**
- * The size limit for a key, in which each BLS12-381 point takes 242 bytes. Even with its signals, a
- * definition still fits in one database row.
+ * The size limit for a verifying key's JSON, where a BLS12-381 point takes 242 bytes. It is low enough that
+ * the key and its signal list fit in one database row.
  */
 const KEY_BYTES_MAX = 1_000_000;
 /**
@@ -46,8 +46,8 @@ export const inputList = z
   .max(INPUTS_MAX);
 
 /**
- * Validates only the key's header fields, so that a key for the wrong protocol can later be rejected with a
- * clear reason.
+ * Validates only the key's header fields. A key for the wrong protocol passes this schema, so that a later
+ * check can reject it with a clearer error.
  */
 const verifyingKeySchema = z
   .looseObject({ protocol: z.string(), curve: z.string(), nPublic: z.int().nonnegative() })
@@ -104,8 +104,8 @@ export function orIssue(context: z.core.$RefinementCtx, read: () => unknown): un
 }
 
 /**
- * Copies `commitment_hash` into the verifying key. It has to be covered by `vk_hash`, and a browser verifies
- * proofs with only the key.
+ * Copies `commitment_hash` into the verifying key, so that `vk_hash` covers it and so that it is available to
+ * the browser's verifier, which only has the key.
  */
 function withHashInKey(definition: KeyedDefinition, dialect: Dialect | undefined): KeyedDefinition {
   if (!dialect?.hasCommitments(definition.verifying_key)) return definition;

@@ -8,12 +8,12 @@ import { parseElement } from "../../curves/points.ts";
 import { catchMalformed, Malformed } from "../../malformed.ts";
 import { memoizeSteps, type Steps } from "../../steps.ts";
 
-/** A key or a proof in the format of snarkjs, before it is checked. */
+/** An unvalidated key or proof in snarkjs format. */
 export type Fields = Readonly<Record<string, unknown>>;
 
 /**
- * Checks a proof's pairing equation. The first step may only parse, because the router runs it immediately,
- * before it queues the rest of the verification.
+ * Checks a proof's pairing equation. Implementations must do no more than parsing before their first yield,
+ * because the router runs that step immediately and queues only the rest.
  */
 export type Equation = (proof: Fields, signals: readonly bigint[]) => Steps<boolean>;
 
@@ -24,12 +24,12 @@ export interface Protocol<Name extends string = string> {
   readonly curves: readonly string[];
   /** The fields of a key that verification uses, besides protocol, curve and nPublic. */
   readonly keyFields: readonly string[];
-  /** The fields of a proof under this key, besides protocol and curve. */
+  /** Returns the fields that a proof for this key must have, besides protocol and curve. */
   proofFields(key: Fields): readonly string[];
   /** Throws if the key is malformed or would let anyone forge proofs. */
   checkKey(curve: Curve, key: Fields): Steps<void>;
   prepare(curve: Curve, key: Fields): Steps<Equation>;
-  /** The arguments of a contract's `verifyProof`, for a valid proof on BN254. */
+  /** Formats a valid BN254 proof as the arguments for a verifier contract's `verifyProof`. */
   calldata(proof: Fields, signals: readonly unknown[]): string;
   readonly dialect?: Dialect;
 }

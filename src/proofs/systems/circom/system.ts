@@ -29,7 +29,7 @@ function inDecimal<Signals>(signals: Signals): Signals {
 
 function outputOf({ dialect }: Protocol): z.ZodType<ProverOutput> {
   const proof = z.record(z.string(), z.unknown());
-  // The API takes an object, so the bytes of a binary proof are wrapped in one.
+  // The API requires the proof to be an object, so wrap a hex-encoded binary proof as `{proof}`.
   const given = z.preprocess(
     (value) => (dialect && typeof value === "string" ? { proof: value } : value),
     proof,
@@ -74,8 +74,8 @@ export function circuitSystem<Name extends string>(
       const verify = keyVerifier(protocol, verifying_key);
       return function* (statement, { proof: given, public_inputs: submitted = [] }) {
         const publicInputs = protocol.dialect ? inDecimal(submitted) : submitted;
-        // The statement may contain hex too, because the route that verifies a proof without a task takes it
-        // from the caller.
+        // Convert the statement to decimal too. When a proof is verified without a task, the statement comes
+        // from the caller and may contain hex.
         const error = signalDifference(signals, inDecimal(statement.public_inputs), publicInputs);
         if (error !== undefined) throw error;
         const proof = protocol.dialect ? yield* protocol.dialect.proof(given, verifying_key) : given;

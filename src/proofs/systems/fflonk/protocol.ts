@@ -39,8 +39,8 @@ export const fflonk: Protocol<"fflonk"> = {
 };
 
 /**
- * Validates the key's roots. Our verifier doesn't use them, but clients download the key from us and may pass
- * it to one that does.
+ * Validates the roots of unity in the key. Our verifier doesn't use them, but clients download the key from
+ * us and may pass it to another verifier that does.
  */
 function checkRoots(curve: Curve, key: Fields): void {
   const { w, w3, w4, w8, wr } = parseScalars(curve, key, ["w", ...ROOTS]);
@@ -89,7 +89,7 @@ function equationOf(curve: Curve, key: Fields): Equation {
     const [z0, z1, z2] = [y ** 8n - xi, y ** 4n - xi, here * shifted];
     const r0 = atY(ql, qr, qo, qm, qc, s1, s2, s3);
     const r1 = atY(a, b, c, t0);
-    // C2 is opened at xi and at xi·w: the Chinese remainder theorem joins the two remainders.
+    // C2 is opened at both xi and xi·w, so combine the two remainders using the Chinese remainder theorem.
     const r2 = divide(Fr, atY(z, t1, t2) * shifted - atY(zw, t1w, t2w) * here, xi - xiw);
     const [q1, q2] = [divide(Fr, alpha * z0, z1), divide(Fr, alpha ** 2n * z0, z2)];
     const isValid = setup.opens(
@@ -104,9 +104,9 @@ function equationOf(curve: Curve, key: Fields): Equation {
       ],
     );
 
-    // Unlike us, the Solidity verifier interpolates, and it rejects a proof unless `inv` is the inverse of
-    // the product of all its denominators. The interpolation contributes Z'(h)·(y - h) for each root h of the
-    // three divisors Z.
+    // Check `inv` too, although we don't need it. The Solidity verifier uses interpolation, and rejects a
+    // proof unless `inv` is the inverse of the product of all its denominators. The interpolation contributes
+    // Z'(h)·(y - h) for each root h of the three divisors Z.
     const derivatives = -(8n ** 8n * 4n ** 4n * 3n ** 6n) * xi ** 12n * xiw ** 2n * (xi - xiw) ** 6n;
     if (isValid && Fr.create(inv * derivatives * z0 * (z1 * z2) ** 2n * vanishing * denominator) !== 1n) {
       throw new Malformed("inv is not the inverse that verifier contracts require");

@@ -66,7 +66,8 @@ export function* equationHolds(
     alpha * (l + beta * zeta + gamma) * (r + beta * u * zeta + gamma) * (o + beta * u * u * zeta + gamma);
   const linearisedValue = Fr.create(first * alpha ** 2n - inputs - permuted * (o + gamma));
   if (proof.linearised !== undefined && proof.linearised !== linearisedValue) return false;
-  // Blinding gives each part of the quotient two more coefficients than there are gates.
+  // The quotient's parts are zeta^(n + 2) apart, because blinding gives each part n + 2 coefficients instead
+  // of n.
   const step = Fr.pow(zeta, n + 2n);
   const linearised = sum([
     ...commitments.map((point, i): Term => [point, qcp[i] ?? 0n]),
@@ -87,8 +88,8 @@ export function* equationHolds(
   const folding = transcript(curve);
   const v = folding("gamma", [zeta, ...digests, ...claimed, shifted_value]);
   const foldedValue = claimed.reduceRight((total, value) => Fr.create(total * v + value), 0n);
-  // gnark picks a random weight for the second opening. Hashing both openings and everything before them has
-  // the same effect.
+  // gnark combines the two openings using a random weight. We get the same effect by deriving the weight from
+  // a hash of both openings and the transcript so far.
   const weight = folding("weight", [opening, shifted_opening]);
   const openings = sum([
     [opening, 1n],

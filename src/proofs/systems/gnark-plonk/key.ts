@@ -45,11 +45,14 @@ export interface PlonkKey {
   readonly n: bigint;
   /** The generator of the domain. */
   readonly w: bigint;
-  /** The second and third column of wires lie on the cosets u and u². */
+  /** The coset shift. The second and third wire columns use the domain shifted by u and u², respectively. */
   readonly u: bigint;
   readonly S: Three<G1>;
   readonly selectors: Readonly<Record<(typeof SELECTORS)[number], G1>>;
-  /** The gate at `root` takes the hash of a commitment as a public input. */
+  /**
+   * For each commitment, its selector `Qcp` and the domain element `root` of the gate that takes the
+   * commitment's hash as a public input.
+   */
   readonly commitments: readonly { readonly Qcp: G1; readonly root: bigint }[];
   readonly hash: ReturnType<typeof commitmentHash>;
   /**
@@ -147,7 +150,8 @@ export function parseKey(curve: Curve, key: Fields): PlonkKey {
     w,
     u,
     S: three(key.S, "S", (point, name) => readG1(curve, point, name)),
-    // A selector that no gate uses is the zero polynomial, whose commitment is infinity.
+    // Allow the point at infinity here. An unused selector is the zero polynomial, which commits to that
+    // point.
     selectors: byName(SELECTORS, (name) => readG1OrInfinity(curve, key[name], name)),
     commitments,
     hash: commitmentHash(key.commitment_hash, "BSB22-Plonk"),

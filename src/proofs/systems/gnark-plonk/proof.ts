@@ -21,7 +21,7 @@ export interface PlonkProof {
    * from the other fields.
    */
   readonly linearised: bigint | undefined;
-  /** The values of l, r, o, s1 and s2 at zeta, and then that of each commitment's selector. */
+  /** The evaluations at zeta of l, r, o, s1 and s2, followed by each commitment's selector. */
   readonly values: readonly bigint[];
   readonly opening: G1;
   /** The value of Z at w·zeta. */

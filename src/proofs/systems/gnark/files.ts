@@ -67,8 +67,9 @@ export function groth16Key(from: Decoder): Fields {
 }
 
 /**
- * Decodes a Groth16 proof. This also accepts the output of `MarshalSolidity`, which has no length prefix for
- * the commitments, and omits them and their proof of knowledge if there are none.
+ * Decodes a Groth16 proof. This also accepts the output of `MarshalSolidity`, which differs in two ways: the
+ * commitment list has no length prefix, and a proof without commitments omits both the list and its proof of
+ * knowledge.
  */
 export function groth16Proof(from: Decoder): Fields {
   const proof = { Ar: from.g1(), Bs: from.g2(), Krs: from.g1() };

@@ -1,5 +1,5 @@
-// How gnark turns points and scalars of BN254 into bytes, and a commitment into an element of the scalar
-// field.
+// Implements gnark's byte encoding for BN254 points and scalars, and its hashes from a commitment to a
+// scalar.
 
 import { expand_message_xmd } from "@noble/curves/abstract/hash-to-curve.js";
 import { sha256 } from "@noble/hashes/sha2.js";

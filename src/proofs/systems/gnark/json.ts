@@ -1,5 +1,5 @@
-// The numbers and points of gnark's JSON, as Go's encoding/json writes them. A point is `{X, Y}`, and
-// infinity is (0, 0).
+// Reads numbers and points in gnark's JSON format, as written by Go's encoding/json. A point is `{X, Y}`, and
+// the point at infinity is (0, 0).
 
 import { bn254 } from "../../curves/bn254.ts";
 import type { Curve, G1, G2 } from "../../curves/curve.ts";

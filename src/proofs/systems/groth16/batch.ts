@@ -24,13 +24,13 @@ import type { KeyPoints } from "./key.ts";
 
 const WEIGHT_BYTES = 16;
 /**
- * Bounds the waiting set, in which abandoned proofs stay until a batch picks them up. Once it is full, a new
- * proof joins only when its own verification is scheduled.
+ * Limits the set of proofs waiting for a batch, because proofs from abandoned requests stay in it until a
+ * batch picks them up. If the set is full, a new proof isn't added until its own verification gets to run.
  */
 const WAITING_MAX = 256;
 /**
- * The size below which failures don't shrink the batch. Smaller batches don't save enough to cover the cost
- * of the weights.
+ * Failed batches reduce the batch size, but never below this. In a smaller batch, applying the random weights
+ * would cost more than batching saves.
  */
 const BATCH_MIN = 4;
 /**
@@ -52,7 +52,7 @@ interface Claim {
   state: "waiting" | "alone" | "valid" | Malformed;
 }
 
-/** A proof that is part of a batch. Its points are in their subgroups. */
+/** A proof's random weight within a batch. Only proofs that have passed their subgroup checks get one. */
 interface Weighted {
   readonly weight: bigint;
   /** The claim's point `a`, multiplied by `weight`. */
@@ -87,8 +87,8 @@ export function batchedEquation(curve: Curve, { alpha, beta, gamma, delta, IC }:
   }
 
   /**
-   * Every proof needs its own subgroup checks, even in a batch, because many weights would cancel out a
-   * small-order component.
+   * Checks that a proof's points are in their subgroups. This can't be batched, because many of the random
+   * weights would cancel a point's small-order component and so hide it.
    */
   function checkSubgroups({ a, b, c }: Claim): Claim["state"] {
     if (!curve.inG1(a)) return outsideSubgroup("pi_a");

@@ -12,7 +12,10 @@ import { fieldsOf, g2List, listOf, readG2 } from "../gnark/json.ts";
 
 export const COMMITMENT_KEY_FIELDS = ["PublicAndCommitmentCommitted", "CommitmentKeys", "commitment_hash"];
 
-/** The subgroup checks of this many keys take about as long as a pairing check. */
+/**
+ * How many commitment keys to parse before yielding. Their subgroup checks take about as long as one pairing
+ * check.
+ */
 const KEYS_PER_STEP = 2;
 
 interface CommitmentKeys {

@@ -78,7 +78,7 @@ export const gnark: Dialect = {
   },
 };
 
-/** Returns the commitment fields in the form of gnark 0.12 and later, whichever version wrote them. */
+/** Normalizes a key's commitment fields to the format that gnark 0.12 and later use. */
 function commitmentFields({
   PublicAndCommitmentCommitted: committed,
   CommitmentKeys,

@@ -79,7 +79,10 @@ const types = z
   });
 export type Abi = z.output<typeof types>;
 
-/** Checks the nesting depth first, because the type schema is recursive. */
+/**
+ * The ABI schema with a depth check in front, so that deeply nested input never reaches the recursive type
+ * schema.
+ */
 export const abi = z
   .looseObject({})
   .refine((given) => isNestedUpTo(LEVELS_MAX, given), { error: "is nested too deeply", abort: true })

@@ -46,8 +46,8 @@ const LOG_SIZE_MAX = 26n;
 /** The row of the first public input. In keys from bb 3 and bb 4, it is 1. */
 export const RESERVED_ROWS = 5;
 /**
- * bb appends two points to the program's public inputs, and delivers them inside the proof. They take this
- * many words.
+ * The size, in words, of the two points that bb appends to the program's public inputs. They are delivered as
+ * part of the proof.
  */
 const PAIRING_WORDS = 8n;
 /**
@@ -101,7 +101,7 @@ export function checkKey(key: string, target: Target, publicWords: number): void
     rest.slice(i * limbs, (i + 1) * limbs).reduceRight((high, low) => (high << LOW_BITS) + low, 0n);
   for (let point = 0; point < KEY_POINTS; point++) {
     const [x, y] = [coordinate(2 * point), coordinate(2 * point + 1)];
-    // A selector that no gate uses is the point at infinity.
+    // Allow the point at infinity, which is the commitment to an unused selector.
     if (x === 0n && y === 0n) continue;
     if (x >= bn254.Fp.ORDER || y >= bn254.Fp.ORDER || bn254.g1(x, y) === undefined)
       throw new Malformed(`point ${point} of the key is not on the curve`);

@@ -122,8 +122,8 @@ export const noir: ProofSystem<typeof definition> = {
   verifier: (given) =>
     function* (statement, { proof: submitted, public_inputs = [] }) {
       const count = signalCount(given);
-      // Check the statement's length too, because the route that verifies a proof without a task takes it
-      // from the caller.
+      // Check the statement's length too. When a proof is verified without a task, the statement comes from
+      // the caller.
       if (statement.public_inputs.length !== count)
         throw new Malformed(`the public inputs must be a list of length ${count}`);
       const error = signalDifference(given.signals, statement.public_inputs, public_inputs);

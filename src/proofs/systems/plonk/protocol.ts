@@ -32,7 +32,10 @@ export const plonk: Protocol<"plonk"> = {
   },
 };
 
-/** A selector that no gate uses is the zero polynomial, whose commitment is infinity. */
+/**
+ * Parses the key's selector commitments. An unused selector is the zero polynomial, so the point at infinity
+ * is allowed.
+ */
 function parseSelectors(curve: Curve, key: Fields): Record<(typeof SELECTORS)[number], G1> {
   const unused = (name: string): boolean => JSON.stringify(key[name]) === '["0","1","0"]';
   if (SELECTORS.every(unused))

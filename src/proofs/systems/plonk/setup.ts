@@ -68,13 +68,16 @@ interface Evaluations {
   /** The public input polynomial, PI(xi) = -sum s[i]·L_i(xi). */
   readonly inputs: bigint;
   /**
-   * The product of the denominators of the L_i in `inputs`. It includes that of L_1 even if there are no
-   * signals.
+   * The product of the denominators of the L_i terms in `inputs`. L_1's denominator is included even if there
+   * are no signals.
    */
   readonly denominator: bigint;
 }
 
-/** The polynomials that the verifier evaluates itself, with L_i(xi) = w^i·(xi^n - 1) / (n·(xi - w^i)). */
+/**
+ * Evaluates the polynomials that the verifier computes itself at xi, using L_i(xi) = w^i·(xi^n - 1) / (n·(xi
+ * - w^i)).
+ */
 export function evaluateAt(
   { Fr }: Curve,
   { n, w }: Pick<Setup, "n" | "w">,

@@ -124,8 +124,8 @@ function* verifyRisc0(
 }
 
 /**
- * Computes the digest of a receipt claim. The eight zero bytes are its exit code: 0 for "halted", and 0 for
- * the program's own code.
+ * Computes the digest of a receipt claim. The eight zero bytes encode the exit status: a system code of 0,
+ * meaning "halted", followed by the program's own exit code of 0.
  */
 function claimDigest(imageId: Uint8Array, journalDigest: Uint8Array): Uint8Array {
   const output = structDigest("risc0.Output", [journalDigest, ZERO]);

@@ -17,8 +17,8 @@ const VERSION = "v6.1.0";
 /** The variants of `SP1Proof`. */
 const KINDS = ["core", "compressed", "PLONK", "Groth16"];
 /**
- * The size of the Merkle tree of SP1's recursion programs. We check the index ourselves, because the verifier
- * ignores any bits above the tree's height.
+ * The size of the Merkle tree of SP1's recursion programs. We range-check a proof's leaf index ourselves,
+ * because SP1's verifier ignores any index bits above the tree's height.
  */
 const RECURSION_KEYS = { count: 185_862, height: 18 };
 /** A generous limit: SP1's recursion tables have only a few hundred columns in total. */
@@ -218,7 +218,7 @@ const restOfShardProof = struct({
 
 /** The claims in a proof file. None of them can be trusted until the verifier has accepted `proof`. */
 export interface ProofFile {
-  /** The `SP1Proof`, from which all fields but `public_values` were read. */
+  /** The serialized `SP1Proof`. All the other fields except `public_values` were read from it. */
   readonly proof: Uint8Array;
   /** The digest of the program's key. */
   readonly program: readonly number[];

@@ -1,4 +1,5 @@
-// The two ways in which SP1 wraps its proof for contracts. Both have the same versions and public signals.
+// SP1's two wrappers for on-chain verification, Groth16 and PLONK. They have the same versions and public
+// signals.
 
 import { bn254 } from "../../curves/bn254.ts";
 import type { Curve } from "../../curves/curve.ts";

@@ -14,7 +14,7 @@ export const PUBLIC_VALUES_BYTES_MAX = 256_000;
  */
 const PREFIX_BYTES_MAX = 4_096;
 
-/** A condition as a task stores it. */
+/** A task's condition on the public values, in its stored form. */
 export type PublicValuesCondition = { readonly sha256: string } | { readonly prefix: string };
 
 const hexadecimal = (max: number) =>
