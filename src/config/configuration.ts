@@ -27,14 +27,15 @@ type Profile = Variables["PROFILE"];
 /** Settings for a process that communicates with replicas on other hosts. */
 export interface Hosts {
   /**
-   * The name of this process's replica. Undefined if it runs several replicas that are being migrated to
-   * hosts.
+   * The name of this process's replica. Undefined if the process runs several replicas, as it does during a
+   * migration to separate hosts.
    */
   readonly own?: string;
   /** Where clients reach this host. */
   readonly url?: string;
   /**
-   * The addresses that this host advertises to pools. `url` may just be a listen address, such as `0.0.0.0`.
+   * The addresses that this host advertises to pools. They are separate from `url`, which may be just a
+   * listen address, such as `0.0.0.0`.
    */
   readonly client_urls?: readonly string[];
   /**
@@ -46,7 +47,10 @@ export interface Hosts {
    * TLS.
    */
   readonly certificate_expires?: number;
-  /** The path of that certificate in the host's directory, such as `tls/public.pem`. */
+  /**
+   * The path of the certificate that expires first, relative to the host's directory, such as
+   * `tls/public.pem`.
+   */
   readonly certificate_file?: string | undefined;
 }
 
@@ -93,12 +97,15 @@ export interface Configuration {
    */
   readonly file_part_kib: number;
   readonly file_hold_ms: number;
-  /** How long after a task's first machine fault we wait before such faults can fail the task. */
+  /**
+   * The grace period after a task's first machine fault. Machine faults can't fail the task until it has
+   * passed.
+   */
   readonly machine_fault_wait_ms: number;
   /** The target time for clearing a circuit's work, used to compute `troika_circuit_wanted_slots`. */
   readonly scaling_target_ms: number;
   readonly retention_ms: number;
-  /** How long new tasks keep their input and blinding. */
+  /** How long new tasks retain their input and their blinding value. */
   readonly input_retention: Variables["INPUT_RETENTION"];
   readonly operation_ttl_ms: number;
   /** How many events to retain. By default, all are retained. */
@@ -131,13 +138,13 @@ export interface Configuration {
   readonly hosts?: Hosts;
   /** The ID that a rolling deployment uses to tell which replicas already run its code. */
   readonly deployment?: string;
-  /** In a local cluster, the port of coordinator-1. The other replicas use the following ports. */
+  /** In a local cluster, the port of coordinator-1. The other replicas use consecutive ports after it. */
   readonly local_port_base?: number;
   /** Only in a local cluster: requests without a token must have this value in {@link LAUNCHER_HEADER}. */
   readonly launcher_secret?: string;
   /**
-   * A leader that receives no incoming events starts a new Worker invocation when the current one reaches
-   * this age or number of subrequests.
+   * Limits on the age and subrequest count of a Worker invocation. If the leader reaches either limit and no
+   * incoming event has started a new invocation, it starts one itself.
    */
   readonly invocation: { readonly age_ms: number; readonly subrequests: number };
 }
@@ -167,7 +174,8 @@ export const GEO_STICKINESS_MS = 1_500;
 const balanced: Knobs = {
   heartbeat_ms: 75,
   leader_stickiness_ms: 300,
-  // The range is narrow, because replicas that campaign at the same time do not split the votes.
+  // A narrow range is enough, because our elections avoid split votes even when replicas campaign at the same
+  // time.
   election_ms: [300, 400],
   partition_detection_ms: 3_000,
   recovery_retry_ms: 500,
@@ -235,8 +243,8 @@ function keysFrom({ PEER_KEYS, PEER_SECRET }: Variables): Hosts["keyOf"] {
 }
 
 /**
- * By default, the backlog may use 20% of storage. The leader lets storage fill to 45%, which leaves more than
- * half of that for finished tasks.
+ * By default, the backlog may use 20% of storage. The leader caps total usage at 45%, which leaves at least
+ * 25% for finished tasks.
  */
 const BACKLOG_BYTES_PER_MB = 200_000;
 

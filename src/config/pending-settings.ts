@@ -17,8 +17,8 @@ export interface Pending {
   readonly keeps_events?: boolean;
   readonly keeps_inputs?: boolean;
   /**
-   * The lifetimes in the edited file. A record's lifetime is fixed when it is written, so we already use
-   * these if they are longer.
+   * The TTLs in the edited file. A record's TTL can't change after it is written, so if these are longer than
+   * the running values, we apply them without waiting for a restart.
    */
   readonly operation_ttl_ms?: number;
   readonly file_hold_ms?: number;

@@ -77,7 +77,8 @@ export function storedRole(role: Role): Rights {
 }
 
 /**
- * Whether the token uses fields that older routers ignore, so that they would grant it the wrong permissions.
+ * Whether the token uses fields that older routers ignore. Those routers would grant such a token the wrong
+ * permissions.
  */
 export function hasNewerRights({ backup, circuits }: Rights): boolean {
   return backup !== undefined || circuits !== undefined;

@@ -1,6 +1,6 @@
 /**
- * The schema for the settings, which are all strings. Each error message completes the sentence
- * `CONFIGURED_TOKENS is "value", but it must be …`.
+ * The schema for the settings, which are all strings. Each error message completes the sentence `SETTING_NAME
+ * is "value", but it must be …`.
  */
 import * as z from "zod";
 import { JURISDICTIONS } from "./regions.ts";

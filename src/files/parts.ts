@@ -22,8 +22,8 @@ const PAUSE_MS = 5_000;
  */
 const COPY_BYTES = 2 ** 16;
 /**
- * A read returns only what has arrived, often 4 KiB. If the store allows it, the copy waits for this many
- * bytes instead.
+ * How many bytes to buffer before each write, for stores that tolerate pauses in an upload. A plain read
+ * returns only what has already arrived, often just 4 KiB.
  */
 const COLLECTED_BYTES = 2 ** 18;
 
@@ -102,7 +102,7 @@ class WaitTracker {
     this.#since = now;
   }
 
-  /** The length of the current wait for the store. */
+  /** How long the upload has been blocked on the store, or 0 if it is waiting for the client. */
   get stalled_ms(): number {
     return this.#party === "store" ? Date.now() - this.#since : 0;
   }
@@ -212,8 +212,9 @@ export async function* piecesOf(
   try {
     for (let piece = await next; piece !== undefined; piece = await next) {
       next = open(++part);
-      // A failed stream loses its last bytes, so a client may resume just before a missing part. Check the
-      // second part before sending anything, so that the client receives a proper error.
+      // Open the second part before sending anything. An aborted download loses its last bytes, so the client
+      // may resume just before a missing part, and should then receive a proper error instead of another
+      // aborted stream.
       if (part === first + 1) await next;
       else next.catch(() => undefined);
       yield piece;

@@ -2,7 +2,10 @@
 import { PartLost, piecesOf, type StoredFile } from "./parts.ts";
 import type { ByteRange, FileStore, Filled, FillingReader } from "./store.ts";
 
-/** Limits how long hashing one chunk blocks the thread, which the replica shares on a self-hosted machine. */
+/**
+ * The chunk size limits how long hashing blocks the thread. On a self-hosted machine, the replica runs on the
+ * same thread.
+ */
 const CHUNK_BYTES = 2 ** 18;
 /** The delays between retries. The sequence restarts whenever data arrives. */
 const RETRY_DELAYS_MS = [100, 500, 2_000];

@@ -28,8 +28,8 @@ export interface BackupObject {
   readonly sha256: string;
   readonly content?: { readonly body: Bytes; readonly bytes: number };
   /**
-   * Whether this cluster has a record of the object, with a matching file hash. If so, different contents
-   * under its key are corrupt and can be overwritten.
+   * Whether this cluster has a record of the object, with a matching file hash. If so, and the stored object
+   * differs from the backup, the stored copy is corrupt and can be overwritten.
    */
   readonly is_recorded: boolean;
 }

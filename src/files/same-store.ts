@@ -12,8 +12,8 @@ import type { Bytes, FileStore } from "./store.ts";
 export type Probe = string | null;
 
 /**
- * A host's result of looking for the probe. `same` means that it found the probe and can also write to that
- * bucket.
+ * What a host reports after looking for the probe. `same` means that it found the probe and can also write to
+ * that bucket.
  */
 export type StoreFinding =
   | { readonly type: "same" | "other" | "none" }
@@ -131,7 +131,8 @@ export async function compareStores(
   }
   if (isStoreDown && !excusesOutage) {
     note(own, written);
-    // A write that was slow, or that seemed to fail, may still store the probe.
+    // Delete the probe once the write settles, because a write that timed out or reported an error may still
+    // have stored it.
     void writing?.finally(() => bucket?.delete([keyOf(id)])).catch(() => {});
     return { outages, differences };
   }
@@ -146,7 +147,8 @@ export function withRemedy(clauses: readonly string[]): string | undefined {
 }
 
 /**
- * Explains why a host cannot join with its store, and what to do. Returns undefined if no reason is known.
+ * Returns a message explaining why a host's file store prevents it from joining, and how to fix that. Returns
+ * undefined if no problem was found.
  */
 export async function storeDifference(
   ...args: Parameters<typeof compareStores>

@@ -35,7 +35,10 @@ export interface FileStore {
    * stored.
    */
   put(key: string, body: Bytes): Promise<void>;
-  /** Stores a body that the proxy of a local cluster has held back (`cli/disk-store/held-parts.ts`). */
+  /**
+   * Stores a request body that a local cluster's proxy is holding instead of forwarding to the Worker.
+   * `ticket` identifies the body (see `cli/disk-store/held-parts.ts`).
+   */
   putHeld?(key: string, ticket: string): Promise<void>;
   /** Reads an object, or a range of it. Returns undefined if it doesn't exist. */
   get(key: string, range?: ByteRange): Promise<Bytes | undefined>;

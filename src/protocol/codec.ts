@@ -129,7 +129,7 @@ export interface PeerBody extends PeerHeader {
   readonly messages: readonly PeerMessage[];
   /** JSON-encoded events. Used only by `/peer/ephemeral`. */
   readonly events?: readonly string[];
-  /** The owner of each event, or "". Absent if no event has an owner. */
+  /** The owner of each event, or "" for an event without one. Omitted if no event has an owner. */
   readonly owners?: readonly string[];
 }
 

@@ -16,9 +16,9 @@ export interface ReplicaNamespace<Id, Stub> {
 }
 
 /**
- * Restricts a namespace to a jurisdiction. Returns undefined if there is none, or if we are running on plain
- * workerd, which doesn't support jurisdictions. That isn't an error, because a local cluster may run with a
- * deployed cluster's settings.
+ * Restricts a namespace to a jurisdiction. Returns undefined if no jurisdiction is given, or if we are
+ * running on plain workerd, which doesn't support them. We don't treat that as an error, because a local
+ * cluster may run with a deployed cluster's settings.
  */
 export function inJurisdiction<Id, Stub>(
   namespace: ReplicaNamespace<Id, Stub>,

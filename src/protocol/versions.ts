@@ -24,12 +24,12 @@ export const VERSIONS = {
   /** The database schema. Version 3 added a table for bodies that don't fit in one row. */
   tables: { oldest: 2, newest: 3 },
   /**
-   * The format of rows that pack several records, which are also sent in snapshots. Since version 3, an index
+   * The format of rows that pack several records, which are also sent in snapshots. Since format 3, an index
    * entry can also describe a task that has been assigned before.
    *
-   * Versions 4 and 5 mark the state of state machine versions 8 and 9, so that older releases reject it. They
-   * are written only once all replicas support them. Later state machine versions need no bump here, because
-   * this code already rejects state from a version that it doesn't support.
+   * Formats 4 and 5 mark data written by state machine versions 8 and 9, so that older releases reject it. We
+   * write them only once all replicas support them. Later state machine versions need no new format, because
+   * this release already rejects data from a state machine version that it doesn't support.
    */
   pages: { oldest: 2, newest: 5 },
   /** The format of individual records, which are also sent in snapshots. */
@@ -40,8 +40,8 @@ export const VERSIONS = {
 export const PLAIN_PAGES = 3;
 
 /**
- * Returns the page format to write for a state machine version. It is the oldest format that ensures that
- * releases without that version reject the state.
+ * Returns the page format to write for a state machine version. We choose the oldest format that still keeps
+ * a release from loading the data if it doesn't support that version.
  */
 export function pagesFor(rules: number): number {
   if (rules < 8) return PLAIN_PAGES;

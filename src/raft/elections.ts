@@ -74,8 +74,8 @@ export function onPreVoteRequest<Command>(state: ReplicaState<Command>, request:
   const response = { type: "pre-vote-response", from: state.id, to, granted } as const;
   state.outbox.sendNow({ ...response, term: granted ? term : state.term });
   if (granted) state.yieldTo(to);
-  // The sender can't win, but it has evidently lost the leader too. Ask again, since it may now grant a
-  // pre-vote that it rejected earlier.
+  // The sender's log is too old to win, but its campaign shows that it has lost the leader too. Resend our
+  // own pre-vote requests, since it may now grant one that it rejected earlier.
   else if (!mayWin && state.role.type === "pre-candidate") requestPreVotes(state);
 }
 
@@ -117,8 +117,9 @@ function canVoteFor<Command>({ vote, leader }: ReplicaState<Command>, candidate:
 }
 
 /**
- * The election restriction (§3.6.1). A learner votes too: it may have been promoted by an entry that it has
- * not received yet, and candidates count only the voters of their own configuration.
+ * Checks the election restriction (§3.6.1): the candidate's log must be at least as up to date as ours.
+ * Learners vote too, because they may have been promoted by an entry that they haven't received yet. This is
+ * safe because a candidate counts only the voters in its own configuration.
  */
 function isUpToDate<Command>(state: ReplicaState<Command>, candidate: LogPosition): boolean {
   return state.configuration !== undefined && state.log.isCoveredBy(candidate);

@@ -23,7 +23,10 @@ export function onAppendRequest<Command>(
   state.outbox.sendAfterPersist({ ...response, outcome: { type: "matched", through } });
 }
 
-/** Whether the entries can follow `previous` in a log. */
+/**
+ * Whether the entries directly follow `previous`, with consecutive indexes and terms that never decrease or
+ * exceed the leader's.
+ */
 function isContiguous<Command>({ term, previous, entries }: AppendRequest<Command>): boolean {
   let last: LogPosition = previous;
   for (const entry of entries) {

@@ -75,7 +75,10 @@ export class Leadership<Command> {
   #uncommittedBytes = 0;
   #transfer: Transfer | undefined;
 
-  /** Must be called directly before the term's first entry is appended. */
+  /**
+   * Create the instance immediately before appending the term's first entry, because it assumes that the next
+   * log index belongs to that entry.
+   */
   constructor(context: LeaderContext<Command>, now: Millis) {
     this.#context = context;
     this.#barrier = context.log.last.index + 1;
@@ -120,8 +123,8 @@ export class Leadership<Command> {
   }
 
   /**
-   * The highest index that may be committed. Entries of earlier terms are not committed by counting copies
-   * (§3.6.2).
+   * The highest index that can be committed now. This is 0 until a quorum has stored an entry from the
+   * current term, because replication alone isn't enough to commit entries from earlier terms (§3.6.2).
    */
   get committable(): LogIndex {
     const agreed = this.#tracker.quorumReached(this.#context.log.durable, ({ matched }) => matched);

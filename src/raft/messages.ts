@@ -76,9 +76,9 @@ interface ConfigurationEntry extends EntryHeader {
 }
 
 /**
- * The no-op entry with which a leader begins its term. Committing it commits all entries before it;
- * entries of earlier terms are never committed by counting copies (§3.6.2). A leader also appends
- * one to find out which replicas can store entries now.
+ * The no-op entry that a leader appends at the start of its term. Committing it also commits all earlier
+ * entries, which a leader may not commit just because a quorum has stored them (§3.6.2). A leader also
+ * appends a barrier to test which replicas can currently store entries.
  */
 interface BarrierEntry extends EntryHeader {
   readonly type: "barrier";
@@ -115,7 +115,7 @@ interface Envelope {
   readonly term: Term;
 }
 
-/** Asks whether the receiver would vote for the sender in `term`, which has not begun (§9.6). */
+/** Asks whether the receiver would vote for the sender if it started an election in `term` (§9.6). */
 export interface PreVoteRequest extends Envelope {
   readonly type: "pre-vote-request";
   readonly lastLog: LogPosition;
@@ -181,7 +181,7 @@ export interface Heartbeat extends Envelope {
   readonly type: "heartbeat";
   readonly commit: LogIndex;
   readonly round: Round;
-  /** The leader proposes to stop all timers until the next request. */
+  /** Whether the leader is proposing to go idle, which stops all timers until the next request. */
   readonly quiesce: boolean;
 }
 

@@ -114,7 +114,8 @@ class Node<Command> implements Raft<Command> {
         break;
       case "snapshot-offer":
         onSnapshotOffer(state, message);
-        // A late offer can show a leader that its own entries are committed.
+        // A delayed snapshot offer can advance the commit index even on a leader, which may complete a
+        // membership change.
         this.#commitAsLeader();
         break;
       case "timeout-now":

@@ -20,7 +20,7 @@ export class Outbox<Command> {
     this.#handedOut = stored;
   }
 
-  /** Queues a message that does not depend on this replica's disk. */
+  /** Queues a message that can be sent without waiting for this replica's writes to become durable. */
   sendNow(message: Message<Command>): void {
     this.#sendNow.push(message);
   }

@@ -1,7 +1,10 @@
 /**
- * What a leader knows about each follower and learner. As in etcd, entries are sent in one of three
- * states: `probe` (one append at a time, to find the last matching entry), `replicate` (a stream, limited
- * by the appends in flight) and `snapshot` (none, until the snapshot is installed).
+ * Tracks the leader's replication progress for each follower and learner. As in etcd, a peer is in one of
+ * three states:
+ *
+ * - `probe`: we send one append at a time, to find the last matching entry.
+ * - `replicate`: we stream appends, up to the in-flight limits.
+ * - `snapshot`: we send no appends until the peer has installed a snapshot.
  */
 import type { ConfigurationHistory } from "./configuration-history.ts";
 import type { Configuration, LogIndex, Millis, ReplicaId, Round } from "./messages.ts";

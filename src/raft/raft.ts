@@ -137,7 +137,7 @@ export interface Raft<Command> {
   /** When {@link tick} must be called next; `undefined` while nothing is scheduled. */
   readonly wakeAt: Millis | undefined;
 
-  /** The time that an entry would get if it were appended now. Never earlier than that of the last entry. */
+  /** The timestamp that a new entry would receive now. It is never earlier than the last entry's. */
   readonly entryTime: Millis;
 
   /**
@@ -163,8 +163,8 @@ export interface RaftOptions<Command> {
    */
   readonly preVote: boolean;
   /**
-   * Voters ignore elections while they hear from a leader, and a leader that does not hear from a
-   * majority steps down (§4.2.3, §6.2).
+   * Enables two checks: voters ignore elections while they are hearing from a leader (§4.2.3), and a leader
+   * steps down if it stops hearing from a quorum (§6.2).
    */
   readonly checkQuorum: boolean;
   /**
@@ -256,12 +256,13 @@ export interface HardState {
 }
 
 /**
- * Synchronous access to the durable log. Entries that are not reported durable yet are in the core's memory.
+ * Provides synchronous access to the durable log. The core keeps newer entries in memory until the host
+ * reports them as durable.
  */
 export interface LogReader<Command> {
-  /** Index of the oldest entry; `lastIndex + 1` if there is none. */
+  /** The index of the oldest entry, or `lastIndex + 1` if the log is empty. */
   readonly firstIndex: LogIndex;
-  /** Index of the newest entry, or that of the snapshot if there is none. */
+  /** The index of the newest entry, or the snapshot's last index if the log is empty. */
   readonly lastIndex: LogIndex;
   /**
    * Returns an entry's term, or undefined if the index is outside the log. It must also work for
@@ -294,7 +295,8 @@ export interface Ready<Command> {
   /** The batch's sequence number, starting at 1. */
   readonly sequence: number;
   /**
-   * Messages that do not depend on this replica's disk. Followers can write while the leader does (§10.2.1).
+   * Messages that can be sent before `persist` is durable. This lets followers write in parallel with the
+   * leader (§10.2.1).
    */
   readonly sendNow: readonly Message<Command>[];
   readonly persist?: Persist<Command>;
@@ -313,7 +315,10 @@ export interface Persist<Command> {
   readonly snapshot?: SnapshotDescriptor;
   readonly entries: readonly Entry<Command>[];
   readonly hardState?: HardState;
-  /** False if only hints changed: the write may wait for the next one if `sendAfterPersist` is empty. */
+  /**
+   * False if only the `commit` and `leader` hints changed. The host may then defer this write until the next
+   * one, provided that `sendAfterPersist` is empty.
+   */
   readonly mustSync: boolean;
 }
 
@@ -369,7 +374,7 @@ export type Refusal =
   | { readonly type: "transferring"; readonly successor: ReplicaId }
   /** The leader has not heard from a majority within `timing.leaderStickiness`. */
   | { readonly type: "no-quorum" }
-  /** `limits.uncommittedBytes` is reached. */
+  /** The proposal would exceed `limits.uncommittedBytes`. */
   | { readonly type: "overloaded" }
   /** A command exceeds `limits.entryBytes`. */
   | { readonly type: "too-large" }

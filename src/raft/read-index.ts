@@ -1,13 +1,13 @@
 /**
- * Linearizable reads without a log entry (§6.4): the leader notes its commit index, a majority confirms
- * that it still leads, and the read is granted at that index.
+ * Implements linearizable reads without a log entry (§6.4). The leader records its commit index, confirms
+ * with a quorum that it is still the leader, and then grants the read at that index.
  *
- * A read is confirmed by a numbered round of messages that began after the read was asked, so a late
- * response to an earlier round cannot confirm it. One round is open at a time. Reads that arrive
- * meanwhile share the next one, which limits reads to one round of messages per round trip.
+ * Confirmation uses a numbered round of messages that starts after the read arrives, so a late response to an
+ * earlier round can't confirm it. Only one round is open at a time. Reads that arrive in the meantime share
+ * the next round, so there is at most one round per network round trip.
  *
- * A read that another replica asks for needs no round if the two are a majority. That replica was in the
- * leader's term after the read had begun, so no majority had elected a later leader by then.
+ * A read forwarded by another replica needs no round if that replica and the leader form a quorum. Both were
+ * still in the leader's term after the read began, so no newer leader could have been elected by then.
  */
 import type { LogIndex, Round } from "./messages.ts";
 import type { ReadId, ReadResult } from "./raft.ts";
@@ -43,8 +43,9 @@ export class PendingReads {
   }
 
   /**
-   * Returns the reads that need no round, and those of the open round if a majority has confirmed the round
-   * and their index is committed. A new leader's index is not committed until its first entry is.
+   * Removes and returns the reads that can be granted. Reads that needed no round always qualify. Reads in
+   * the open round qualify once a quorum has confirmed it and their read index is committed, which on a new
+   * leader means waiting for its first entry to commit.
    */
   grant(confirmed: Round, commit: LogIndex): readonly ReadResult[] {
     const granted = this.#granted;

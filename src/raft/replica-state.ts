@@ -113,8 +113,8 @@ export class ReplicaState<Command> {
 
   /**
    * Whether this replica can skip the pre-vote, because it led the current term before restarting. Its
-   * election can't depose anyone: it only advances to the next term, and any newer leader has already reached
-   * that term.
+   * election can't depose anyone: it only increments the term by one, and any newer leader is already in that
+   * term or a later one.
    */
   get canSkipPreVote(): boolean {
     return this.term === this.#ledTerm;

@@ -240,7 +240,8 @@ export class Engine {
     raft.extendTimeouts(adaptiveTimeout.slack_ms);
     const calls = status.role !== "follower" && status.role !== "learner";
     raft.tick(this.#clock.read(), logClock.update(raft.entryTime, calls ? status.configuration : undefined));
-    // Workers had no chance to send heartbeats during the skipped time, so restart their timeouts.
+    // If log time jumped forward, restart the workers' timeouts, since they had no chance to send heartbeats
+    // during the skipped time.
     if (logClock.takeForwardJump() > this.#options.configuration.lease_ms / 2)
       this.#leader?.restartLiveness();
   }
@@ -303,8 +304,8 @@ export class Engine {
   }
 
   /**
-   * Whether log time is ahead of the wall clocks. If so, it only advances while the leader's timer is
-   * running.
+   * Whether log time is ahead of the wall clocks. If so, the leader must keep its timer running, or log time
+   * would stop advancing.
    */
   get #isLogAhead(): boolean {
     return this.logClock.log_ahead_ms >= CLOCK_TOLERANCE_MS;
@@ -417,7 +418,7 @@ export class Engine {
     else this.event(() => {});
   }
 
-  /** Whether the group is idle although its leader's alarm should have woken it. */
+  /** Whether the cluster is still idle even though the leader's alarm should have woken it. */
   get isAlarmOverdue(): boolean {
     if (!this.quiescence.idle) return false;
     const due = nextJobAt(this.stateMachine, this.#options.configuration);
@@ -615,8 +616,8 @@ export class Engine {
       cutOff: () => {
         this.quiescence.noLeader();
         this.eventStreams.endMovableStreams();
-        // A restarted leader of an idle cluster can still have workers' sockets, even though this instance
-        // was never elected.
+        // Close the workers' sockets even if this instance was never elected. It may have inherited them from
+        // an earlier instance that led the idle cluster.
         this.#options.notifier.closeAll("this replica cannot reach the others");
       },
     });

@@ -35,8 +35,8 @@ export const QUEUE_BYTES_MAX = 8 * MB;
 /** The maximum size of the in-memory log cache. */
 export const LOG_CACHE_BYTES_MAX = 2 * MB;
 /**
- * The maximum size of the entries applied since the last checkpoint. The records that they changed stay in
- * memory, and they must be replayed at startup.
+ * The maximum total size of the entries applied since the last checkpoint. This bounds both the changed
+ * records held in memory and the log that must be replayed at startup.
  */
 export const PENDING_BYTES_MAX = 4 * MB;
 /** The higher limit that applies while a snapshot transfer is postponing checkpoints. */
@@ -46,7 +46,7 @@ export const LOG_TAIL_BYTES_MAX = 32 * MB;
 
 /** The memory reserved for everything except records, across all replicas. */
 const OTHER_MEMORY_MB = 44;
-/** The fraction of the memory budget for records at which we start rejecting commands that create them. */
+/** We reject commands that create records once this fraction of the records' memory budget is in use. */
 const MEMORY_SHARE = 0.75;
 /**
  * The corresponding fraction of the storage budget. It is below half because a downloaded snapshot is stored

@@ -67,7 +67,8 @@ export class ReadyLoop {
     let wrote = this.#writeDeferred();
     for (let ready = raft.takeReady(); ready; ready = raft.takeReady()) {
       wrote = this.#process(ready) || wrote;
-      // One event may apply more entries than memory can hold without a checkpoint.
+      // Write a checkpoint between batches if necessary, because a single event can apply more changes than
+      // fit in memory.
       wrote = checkpoints.takeIfLarge() || wrote;
     }
     return wrote;

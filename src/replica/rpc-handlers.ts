@@ -173,7 +173,8 @@ export async function refusalOfListener(
   const refusal = () =>
     tokenRefusal(context.engine, listener) ?? listenerRefusal(listener, context.engine.stateMachine);
   if (refusal() === undefined) return undefined;
-  // Waking the group costs nothing extra here, because the worker's registration would wake it too.
+  // Wake the cluster to confirm the rejection against up-to-date state. That costs nothing extra, because the
+  // worker would wake it anyway by registering again.
   await quiescence.wake();
   const declined = await prepareRead("linearizable", context);
   if (declined !== undefined) return declined;

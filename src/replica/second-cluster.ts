@@ -1,11 +1,11 @@
 /**
  * Handles a host that has accidentally bootstrapped a second cluster. That happens if it starts without its
- * storage or marker file, and its configuration lists no other hosts. It finds out when the original
+ * storage or marker file, and its configuration lists no other hosts. The host finds out when the original
  * cluster's leader calls it, and then stops permanently.
  *
- * Only a leader's call counts, because a leader has had a quorum, whereas a follower could be left over from
- * an abandoned cluster. And a replica stops only if it has never had peers, which shows that no operator has
- * built on it.
+ * Two conditions keep us from stopping the wrong cluster. The caller must be a leader, because a leader has
+ * had a quorum, whereas a follower could be left over from an abandoned cluster. And this replica must never
+ * have had peers, because adding peers would show that an operator means to use this cluster.
  */
 import type { Configuration } from "../config/configuration.ts";
 import type { PeerBody } from "../protocol/codec.ts";
@@ -32,7 +32,10 @@ export class SecondCluster {
   readonly #founding: Founding;
   #source: ExportSource | undefined;
 
-  /** Loads the stopped cluster from storage. Returns undefined if this replica isn't one. */
+  /**
+   * Loads the stopped cluster from storage. Returns undefined unless this replica was stopped for
+   * bootstrapping a second cluster.
+   */
   static in(store: Store, configuration: Configuration): SecondCluster | undefined {
     const stop = store.state("second_cluster");
     const founding = stop && store.state("founding");

@@ -12,7 +12,7 @@ import type { StateMachine } from "../../state-machine/index.ts";
 const OVERDUE_RETRY_MS = 1_000;
 
 export interface WakeAlarmOptions extends Pick<Configuration, "lease_ms" | "log_tail_ms"> {
-  /** When the first of the leader's timed jobs is due. */
+  /** Returns when the leader's next scheduled job is due. */
   readonly nextJobAt: (stateMachine: StateMachine) => number | undefined;
   /** Sets the Durable Object alarm to the given time, or deletes it if `at` is undefined. */
   readonly setAlarm: (at: number | undefined) => void;
@@ -73,9 +73,9 @@ export class WakeAlarm {
   }
 
   /**
-   * Sets a backup alarm on a self-hosted follower when the cluster goes idle, in case the leader's clock is
-   * set back and delays its alarm. If a job already looks overdue here, we leave it to the others, because
-   * our own clock may be the wrong one.
+   * Sets a fallback alarm on a self-hosted follower when the cluster goes idle, in case the leader's clock is
+   * set back and delays the leader's alarm. We skip this if a job already looks overdue, because our own
+   * clock may be the wrong one.
    */
   setAsFallback(stateMachine: StateMachine, now: number): void {
     if ((this.#options.nextJobAt(stateMachine) ?? now) > now) this.setForTasks(stateMachine, now);

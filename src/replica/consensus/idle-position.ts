@@ -36,8 +36,9 @@ export class IdlePosition {
   }
 
   /**
-   * Stores the end of the log as the idle position, unless it is already stored or isn't committed. It can be
-   * uncommitted after a restart, because replicas also start out quiescent.
+   * Stores the end of the log as the idle position, unless it is already stored or isn't committed. The
+   * commit check is needed because a restarted replica starts out quiescent even if it has uncommitted
+   * entries.
    */
   set(status: Status): void {
     const { term, lastLog, commit } = status;

@@ -50,15 +50,15 @@ export class LogClock {
   /** The voters whose clocks are wrong, and how far they are ahead. */
   wrong: ReadonlyMap<string, number> = NONE;
   /**
-   * Whether log time is reliable enough to timestamp an entry. If not, it may be behind, and the responses in
-   * flight will correct it.
+   * Whether log time is reliable enough to timestamp an entry. If false, it may lag until the pending peer
+   * responses bring fresh clock readings.
    */
   settled = false;
   readonly #options: LogClockOptions;
   readonly #readings = new Map<string, Reading>();
   #time = 0;
   #updatedAt: number;
-  /** The time since which we have continuously had recent readings from a quorum. */
+  /** The start of the current unbroken period with recent readings from a quorum. */
   #majoritySince: number | undefined;
   #jumpedMs = 0;
 

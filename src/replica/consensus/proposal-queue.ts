@@ -20,7 +20,10 @@ import { toDeclined } from "./raft-node.ts";
 const QUEUE_COMMANDS_MAX = 10_000;
 /** After this many single-command batches in a row, we stop waiting and append commands immediately. */
 const SINGLE_BATCHES_MAX = 4;
-/** Even then, every Nth command still waits, to check whether batching has become worthwhile again. */
+/**
+ * While we are appending immediately, every Nth command still waits, to check whether batching has become
+ * worthwhile again.
+ */
 const PROBE_EVERY = 16;
 
 export type ProposeResponse = Applied | Appended | Declined;

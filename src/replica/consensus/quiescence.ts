@@ -16,8 +16,9 @@ import type { LeadershipState } from "./leadership.ts";
 import { Timeouts } from "./timeouts.ts";
 
 /**
- * A leader that was interrupted may fail again, so it waits this many heartbeat intervals for another leader
- * before it campaigns. The others notice its silence after 1.5 intervals.
+ * After an unclean restart, a former leader waits this many heartbeat intervals before campaigning. It may
+ * crash again, so we prefer that another replica take over. The others notice its absence after 1.5
+ * intervals.
  */
 const HEARTBEATS_AFTER_INTERRUPTION = 3;
 
@@ -123,9 +124,8 @@ export class Quiescence {
   }
 
   /**
-   * Called for health and status requests, which don't wake an idle cluster. However, if this replica was
-   * interrupted while active, or found no leader when it last woke, it uses them to periodically try to
-   * rejoin.
+   * Periodically tries to rejoin the cluster if this replica was interrupted while active, or found no leader
+   * when it last woke. It is called for health and status requests, which otherwise never wake a replica.
    */
   retryIfInterrupted(): void {
     if (this.#closed || !this.quiesced || this.idleSince !== undefined) return;
@@ -133,10 +133,11 @@ export class Quiescence {
   }
 
   /**
-   * The wake-up in progress, if this replica is the only voter. Status requests should wait for it. A
-   * single-voter cluster never records an idle position, so a new instance doesn't apply its last entries
-   * until it is elected. A monitor that polls less often than the platform evicts the replica would otherwise
-   * never see them.
+   * The wake-up in progress, if this replica is the only voter. Status requests should wait for it.
+   *
+   * A single-voter cluster never records an idle position, so a new instance doesn't apply its last entries
+   * until it is elected. If the platform evicts the replica between a monitor's polls, every poll reaches a
+   * new instance, and without this wait would always miss those entries.
    */
   get wakingAlone(): Promise<void> | undefined {
     const { configuration, id } = this.#options.raft.status;
@@ -167,13 +168,16 @@ export class Quiescence {
     }
     const isOther = leader !== undefined && leader !== id;
     if (!isOther || !(await peers.wake(leader, configuration.heartbeat_ms))) event(() => this.#campaign());
-    // A sole voter has already won by now. Its log clock only settles in the next event, and there is no peer
-    // to trigger one.
+    // A sole voter has already won the election, but its log clock won't settle until the next event. It has
+    // no peers to trigger one, so run an empty event.
     if (this.#options.raft.status.role === "leader") event(() => {});
     await this.#waitForLeader(configuration.election_ms[1]);
   }
 
-  /** Campaigns, unless the Raft core has already started to because this replica was the last leader. */
+  /**
+   * Starts an election, unless one is already running. The Raft core starts one automatically if this replica
+   * was the last leader.
+   */
   #campaign(): void {
     const { raft } = this.#options;
     if (raft.status.role === "follower") raft.campaign();
@@ -196,8 +200,8 @@ export class Quiescence {
   }
 
   /**
-   * Whether this instance has heard from a leader. A new instance is quiescent even though it never agreed to
-   * go idle.
+   * Whether this instance is the leader or has heard from one. This distinguishes a replica that agreed to go
+   * idle from a new instance, which merely starts out quiescent.
    */
   #hasHeardLeader({ role, leader }: Status): boolean {
     return role === "leader" || (leader !== undefined && this.#options.peers.heardAt(leader) > 0);

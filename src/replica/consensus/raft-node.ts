@@ -90,7 +90,8 @@ export function startCore(options: {
       configuration.log_tail_entries >= LAGGING_TAIL_ENTRIES_MIN &&
       sharesThread(configuration.cluster_id, nameOf(peer)),
     isCongested: options.isCongested,
-    // The platform starts an instance for any request, including those that must not wake the cluster.
+    // Start idle, because the platform creates an instance for any request, including those that must not
+    // wake the cluster.
     startQuiesced: configuration.sleep_after_ms > 0,
   });
 }

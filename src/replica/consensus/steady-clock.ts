@@ -15,8 +15,8 @@
  */
 export const STEP_BACK_MS_MAX = 2_000;
 /**
- * A local cluster accepts a longer delay, because WSL steps the clock back by a few seconds about twice a
- * minute.
+ * The same limit for a local cluster. It is higher because WSL sets the clock back by a few seconds about
+ * twice a minute.
  */
 export const LOCAL_STEP_BACK_MS_MAX = 10_000;
 

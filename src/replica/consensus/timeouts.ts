@@ -18,7 +18,7 @@ export class Timeouts {
   readonly #timer = new LazyTimer(() => this.#fire());
   #due = Number.POSITIVE_INFINITY;
 
-  /** Calls `end` after `ms` or a little later. Returns a function that cancels this. */
+  /** Calls `end` after `ms` or slightly later. Returns a function that cancels the timeout. */
   add(ms: number, end: () => void): () => void {
     const timeout = { at: Date.now() + ms, end };
     this.#pending.add(timeout);

@@ -17,7 +17,7 @@ export interface InvocationLimits {
 /** Recreating the timer has a cost, so incoming requests do it only about this often. */
 const RENEW_AFTER_MS_MAX = 1000;
 const RENEW_AFTER_SUBREQUESTS_MAX = 250;
-/** The time that must pass before the alarm is set again. */
+/** The minimum interval between attempts to get a new invocation through the alarm. */
 const RENEW_AGAIN_MS = 1000;
 
 export class InvocationTimer {

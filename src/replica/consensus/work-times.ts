@@ -29,7 +29,7 @@ export class WorkTimes {
     if (replayed || index <= this.#counted) return;
     if (outcome.type === "granted" || outcome.type === "registered" || outcome.type === "completed") {
       for (const { task_id, attempt, granted_at } of outcome.leases) {
-        // The outcome also lists leases that were granted before.
+        // Count only first attempts that this entry granted, because the outcome also lists earlier leases.
         if (attempt !== 1 || granted_at !== time) continue;
         const task = stateMachine.task(task_id);
         if (task !== undefined)

@@ -1,7 +1,7 @@
 /**
  * Limits the number of open event streams and long polls on a replica, and shares the slots fairly between
- * tokens. When all slots are in use, a new client can evict the oldest client of the token that holds the
- * most.
+ * tokens. When all slots are in use, we find the token that holds the most slots, and may evict its oldest
+ * client to admit a new one.
  */
 import type { Declined } from "../../protocol/rpc.ts";
 import { Timeouts } from "../consensus/timeouts.ts";
@@ -66,8 +66,8 @@ export class ClientSlots {
   }
 
   /**
-   * Evicts the oldest client of the token with the most slots, unless that would leave it with fewer than
-   * `owner`.
+   * Frees a slot for `owner` by evicting the oldest client of the token that holds the most slots. Does
+   * nothing if that token would end up with fewer slots than `owner`.
    */
   #evictFor(owner: string): boolean {
     let most: ReadonlySet<() => void> = new Set();

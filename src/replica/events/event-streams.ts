@@ -25,12 +25,13 @@ const CHUNK_CHARACTERS = 128 * 1024;
 /** How long clients should wait before reconnecting. */
 const RETRY_MS = 1_000;
 /**
- * How long to batch new events after each send, per open stream. A write costs about the same for one event
- * as for many, so this limits streaming to roughly 10% of the replica's time, however many streams there are.
+ * After each send, we batch new events for this long multiplied by the number of open streams. A write costs
+ * about the same for one event as for many, so this limits streaming to roughly 10% of the replica's time,
+ * however many streams there are.
  */
 const COLLECT_MS_PER_STREAM = 2;
 /**
- * In workerd, shorter timers take this long anyway. If the batching delay would be less, we send events
+ * The shortest delay that workerd's timers achieve. If the batching delay would be shorter, we send events
  * immediately.
  */
 const COLLECT_MS_MIN = 10;
@@ -163,8 +164,8 @@ export class EventStreams {
       this.#streams.delete(stream);
       release();
     };
-    // Everything applied so far is safe to send, because the platform holds the response headers until it is
-    // durable.
+    // Everything applied so far is safe to send, because the platform holds the response headers until
+    // earlier writes are durable.
     const stream = new EventStream({
       heartbeats: this.#heartbeats,
       feed,
@@ -219,7 +220,7 @@ class EventStream {
   readonly body: ReadableStream<Uint8Array>;
   readonly reports: boolean;
   readonly by: Caller | undefined;
-  /** When the client last read from the stream, or was waiting to. */
+  /** The last time that the client read from the stream or was waiting for data. */
   takenAt: number;
   readonly #feed: () => FeedReader;
   readonly #now: () => number;
@@ -261,8 +262,8 @@ class EventStream {
     this.body = new ReadableStream<Uint8Array>(
       {
         pull: (controller) => this.#pull(controller),
-        // The platform only reports a disconnect on the second write after it, so this can take up to two
-        // heartbeats.
+        // The platform doesn't report a disconnect until we have written twice more, so this callback can be
+        // up to two heartbeats late.
         cancel: () => this.#onClosed(),
       },
       { highWaterMark: 0 },

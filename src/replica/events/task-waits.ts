@@ -12,8 +12,8 @@ import { type ClientSlots, noFreeSlot, type WaitResult } from "./client-slots.ts
  */
 export const WATCHED_IDS_MAX = 40_000;
 /**
- * Once that limit is reached, a wait for several tasks returns after this delay, so its client falls back to
- * polling.
+ * Once `WATCHED_IDS_MAX` is reached, a wait for several tasks just returns after this delay, so the client
+ * falls back to polling.
  */
 const WAIT_AT_CAPACITY_MS = 1_000;
 

@@ -74,7 +74,8 @@ export class Admission {
   }
 
   /**
-   * An error message if the state has reached its memory or storage limit, so that no records may be created.
+   * An error message if the state has reached its memory or storage limit, in which case no new records may
+   * be created.
    */
   get stateFull(): string | undefined {
     const { memory_bytes, database_bytes } = usageOf(
@@ -90,7 +91,7 @@ export class Admission {
     return undefined;
   }
 
-  /** An error message if the log is full, so that no client commands may be appended. */
+  /** An error message if the log is full, in which case no client commands may be appended. */
   get logFull(): string | undefined {
     const { max_log_entries } = this.#configuration;
     const { entriesSinceCheckpoint: entries } = this.#checkpoints;
@@ -99,8 +100,8 @@ export class Admission {
   }
 
   /**
-   * Sets `full` on an `advance-tasks` command if there is no capacity for more open tasks. It needs this
-   * because it can reopen tasks when it continues a pipeline's retry.
+   * Sets `full` on an `advance-tasks` command if there is no capacity for more open tasks. The command needs
+   * to know, because it can reopen tasks while retrying a pipeline.
    */
   limited(body: CommandBody): CommandBody {
     if (body.type !== "advance-tasks") return body;

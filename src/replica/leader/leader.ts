@@ -90,7 +90,7 @@ export class Leader {
   readonly #inProgress = new Set<CommandBody["type"]>();
   /** The earliest time at which each failed maintenance command may be retried. */
   readonly #pausedUntil = new Map<CommandBody["type"], number>();
-  /** When the latest delayed task that we are staying awake for becomes due. It may be in the past. */
+  /** The due time of the last delayed task that kept the cluster awake. It may be in the past. */
   #retryDue = Number.NEGATIVE_INFINITY;
   #freedSpaceAt = Number.NEGATIVE_INFINITY;
   #closed = false;
@@ -168,8 +168,8 @@ export class Leader {
   }
 
   /**
-   * Proposes starting the prefetched tasks that a heartbeat reports as proving, or returns undefined if there
-   * are none. Await this before responding to the heartbeat.
+   * Proposes a `start-leases` command for any prefetched tasks that the heartbeat reports as proving. Returns
+   * undefined if there are none. Await the result before responding to the heartbeat.
    */
   startProofs(heartbeat: WorkerHeartbeat): Promise<ProposeResponse> | undefined {
     const command = this.#liveness.starts(heartbeat);
@@ -187,8 +187,8 @@ export class Leader {
   }
 
   /**
-   * Proposes a client's command. A completion may also request new tasks. If there isn't enough memory for
-   * their inputs, we drop that part, and the worker pulls them later.
+   * Proposes a client's command. A `complete-lease` command may also request new tasks. If there isn't enough
+   * memory for their inputs, we complete the lease without granting any, and the worker pulls them later.
    */
   propose(command: Command, timeouts: ProposeTimeouts): Promise<ProposeResponse> {
     const { proposals } = this.#options;
@@ -356,8 +356,8 @@ export class Leader {
       // If the command was declined, a later tick proposes it again.
       if (response.type !== "applied") return;
       if (response.outcome.type === "refused") this.#pausedUntil.set(type, now + FAILURE_BACKOFF_MS);
-      // Force another tick. The one that followed this entry couldn't propose the next slice, because this
-      // one was still marked as in flight.
+      // Force another tick to propose the next batch. The tick that ran when this entry was applied couldn't,
+      // because the command was still marked as in flight.
       this.#tickedIndex = 0;
       this.#options.event(() => {});
     });

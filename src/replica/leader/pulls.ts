@@ -14,8 +14,8 @@ import { type WaitingPull, WaitingPulls } from "./waiting-pulls.ts";
 
 const PULLS_WAITING_MAX = 10_000;
 /**
- * The maximum number of workers that may pass on a circuit's tasks before we stop offering them in this
- * event.
+ * The maximum number of unsuccessful offers per circuit. After this many workers turn out to be unable to
+ * take its tasks, we stop trying until the next event.
  */
 const FAILED_OFFERS_MAX = 16;
 
@@ -109,12 +109,12 @@ export class Pulls {
     if (this.#waiting.of(workerId).length > 0) this.#changed.add(workerId);
   }
 
-  /** Offers the due tasks of a circuit to as many workers as there are tasks. */
+  /** Offers a circuit's due tasks to waiting workers, until all of the tasks are reserved. */
   #offerTasks(circuit: string, now: number): void {
     if (this.#allReserved(circuit)) return;
     const cheapest = this.#waiting.cheapestFor(circuit);
-    // Every event tries the same cheapest workers first. If too many of them pass, fall back to round-robin
-    // order so that the others aren't starved.
+    // Every event tries the same lowest-cost workers first. If too many of them can't take a task, fall back
+    // to round-robin order so that the others aren't starved.
     if (cheapest === undefined || !this.#offerAmong(cheapest, circuit, now))
       this.#offerAmong(this.#waiting.workersFor(circuit), circuit, now);
   }
@@ -157,7 +157,7 @@ export class Pulls {
     const worker = stateMachine.workerRecord(worker_id);
     const circuits = worker?.circuits ?? [];
     const nothing = grantable === "no-task" || grantable === "no-slot";
-    // A pull that can wait does not compete for tasks that other pulls are about to get.
+    // Also keep waiting if in-flight grants have already reserved all the tasks that this worker could take.
     const wait =
       nothing || (grantable === "yes" && circuits.every((circuit) => this.#allReserved(circuit, worker)));
     if (wait && now < waiting.until) {

@@ -19,9 +19,9 @@ const NEVER = Number.POSITIVE_INFINITY;
 /** A job that the leader runs when it is due. All times are in log time. */
 export interface TimedJob {
   readonly type: CommandBody["type"];
-  /** When the job must run, even if the group has to wake for it. */
+  /** Returns when the job must run. An idle cluster wakes up at that time. */
   dueAt(state: StateMachine, configuration: Configuration): number;
-  /** Whether the job may run early, when the cluster is writing entries anyway. */
+  /** Whether the job may run before it is due. Checked only when the cluster is writing entries anyway. */
   mayRun?(state: StateMachine, configuration: Configuration, time: number): boolean;
   /**
    * Returns the command to propose, or resolves to undefined to skip this run. The promise must never reject.

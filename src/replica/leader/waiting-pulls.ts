@@ -24,7 +24,7 @@ export class WaitingPulls {
   readonly #workers = new Map<string, WaitingWorker>();
   /** The available workers for each circuit, starting with the one that was least recently offered a task. */
   readonly #byCircuit = new Map<string, Set<string>>();
-  /** When the first pull of each worker times out. */
+  /** The earliest pull timeout for each worker. */
   readonly #deadlines = new Deadlines();
   #size = 0;
   /** The number of workers whose latest pull includes circuit switching costs (`change_ms`). */
@@ -34,7 +34,7 @@ export class WaitingPulls {
     return this.#size;
   }
 
-  /** When the first pull times out. */
+  /** The earliest time at which any pull times out. */
   get firstDeadline(): number | undefined {
     return this.#deadlines.first?.at;
   }

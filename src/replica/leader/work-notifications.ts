@@ -214,8 +214,8 @@ export class WorkNotifier {
       const preview = stateMachine.grantable(worker_id, boot_id, 1, now, connection.change_ms);
       if (preview === "no-slot") this.#maybeFree.delete(worker_id);
       else if (notified_at !== undefined) {
-        // Give a worker that already has the key loaded a head start, before notifying one that would have to
-        // load it.
+        // Give a worker that already has the proving key in memory a head start, before notifying one that
+        // would have to load it.
         if (cost_ms === 0 && connection.change_ms !== undefined && now < notified_at + HEAD_START_MS) tasks--;
         continue;
       }

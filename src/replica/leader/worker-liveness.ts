@@ -39,7 +39,7 @@ interface WatchedWorker {
   /** The circuit switching costs from the worker's last pull. */
   change_ms: KeyLoadCosts | undefined;
   proposed: { readonly state: WorkerState; readonly at: Instant } | undefined;
-  /** When to check this worker next. Any of its entries in `#agenda` with a different time are stale. */
+  /** When to check this worker next. Any of its entries in `#schedule` with a different time are stale. */
   check_at: Instant | undefined;
 }
 
@@ -149,9 +149,9 @@ export class WorkerLiveness {
   }
 
   /**
-   * Returns the command that starts the prefetched tasks which this heartbeat reports as proving, if any. It
-   * must be applied before we respond, because such a task can still be reassigned to an idle worker or held
-   * back for a more urgent one.
+   * Returns a `start-leases` command for any prefetched tasks that this heartbeat reports as proving. The
+   * command must be applied before we respond, because until then, such a task can be reassigned to an idle
+   * worker or held back for a more urgent task.
    */
   starts({ worker_id, boot_id, leases }: WorkerHeartbeat): CommandBody | undefined {
     const reports = leases.flatMap((one) => {
@@ -207,8 +207,8 @@ export class WorkerLiveness {
         propose.push(...this.#proposeExpiry(leaseId, "missing", now));
     }
     for (const [leaseId, at] of this.#proposedLeases) {
-      // If we didn't just retry an overdue proposal, it is no longer needed. Drop it so that `nextDue`
-      // doesn't stay in the past.
+      // Forget proposals that are no longer needed, so that `nextDue` doesn't stay in the past. If an overdue
+      // proposal were still needed, the code above would have just retried it.
       if (!this.#stateMachine.lease(leaseId)?.current || at + this.#retryMs <= now)
         this.#proposedLeases.delete(leaseId);
     }
@@ -230,8 +230,8 @@ export class WorkerLiveness {
       times.push(Math.max(imported.at, this.#startedAt) + this.#deadMs);
     const next = this.#nextCheck();
     if (next !== undefined) times.push(next.at);
-    // Newly registered workers aren't being watched yet. They can't time out for a full lease period, so this
-    // is soon enough to pick them up.
+    // Schedule a check to start tracking newly registered workers. It doesn't have to be immediate, because
+    // they can't time out for a full lease period.
     if (this.#registrations !== stateMachine.registrations) times.push(this.#checkedAt + this.#retryMs);
     for (const [leaseId, at] of this.#proposedLeases) {
       if (stateMachine.lease(leaseId)?.current) times.push(at + this.#retryMs);

@@ -57,7 +57,9 @@ export class Identity {
   };
   #discovering = false;
   #discoveredAt = Number.NEGATIVE_INFINITY;
-  /** The incarnations to which we have sent the founding record, and when we may resend it to each. */
+  /**
+   * For each incarnation that we have sent the founding record to, the earliest time that we may resend it.
+   */
   readonly #informed = new Map<string, number>();
 
   /** Loads the replica's identity. On the very first start, it generates and stores a random incarnation. */
@@ -172,8 +174,8 @@ export class Identity {
   async #bootstrapBlocker(): Promise<Waiting | undefined> {
     const { name, configuration, marker, claim } = this.#options;
     const isFounder = name === replicaNames(configuration)[0];
-    // If a cluster has shrunk to one host, that host can have any name, and has no peer to tell it that it
-    // lost its storage.
+    // A cluster that has shrunk to one host may have kept any replica, not just the first. That host has no
+    // peer to detect that it lost its storage, so it relies on the marker file.
     const isAlone = isFounder ? configuration.replicas === 1 : configuration.addresses.size === 1;
     if (isAlone && (await marker?.exists())) {
       const reason =
@@ -213,7 +215,7 @@ export class Identity {
 
   /**
    * Sends the founding record to a member that reports having no configuration. If its incarnation differs
-   * from the one in `id`, this tells it that it has lost its storage.
+   * from the one in `id`, the member learns from this message that it has lost its storage.
    */
   async inform(id: string, incarnation: string): Promise<void> {
     const { configuration, transport, now, silenced, log } = this.#options;
@@ -246,7 +248,8 @@ export class Identity {
       checkVersion("messages", `introduction of ${name}`, introduction);
       return introduction;
     } catch {
-      // Bootstrapping waits for the unreachable replica, which the health endpoint reports.
+      // Ignore the error. Bootstrapping keeps waiting for the unreachable replica, and the health endpoint
+      // reports that.
       return undefined;
     }
   }

@@ -45,7 +45,10 @@ export class JoinedMarker {
     return ok;
   }
 
-  /** Writes the file once for each instance. Never rejects: after a failure, a later call tries again. */
+  /**
+   * Writes the marker file, unless this instance has already done so. Never rejects: after a failure, a later
+   * call retries.
+   */
   write(): Promise<void> {
     this.#writing ??= this.#put().catch((error: unknown) => {
       this.#warn(`bootstrap: ${this.#path} cannot be written in this host's directory: ${String(error)}`);

@@ -25,8 +25,8 @@ import type { MovedMembers } from "./moved-members.ts";
  */
 export const LINK_CHECK_TIMEOUT_MS = 1_500;
 /**
- * The longer timeout for measuring distant hosts. A new connection takes three round trips, so they may never
- * respond to a normal check in time.
+ * The longer timeout for measuring latency to distant hosts. Opening a connection takes three round trips, so
+ * such hosts may never respond within the normal timeout.
  */
 const DISTANT_MS = 10_000;
 /**
@@ -189,8 +189,8 @@ export class LinkCheck {
   }
 
   /**
-   * Queries every peer, and wakes this replica unless a quorum is idle at the same log position. If one is,
-   * the remaining replicas can't commit anything, so it is safe to stay idle.
+   * Queries every peer, and wakes this replica unless a quorum is idle at the same log position. With a
+   * quorum idle, the remaining replicas can't commit anything, so it is safe to stay idle.
    */
   async #check({ needsLeader }: { readonly needsLeader: boolean }): Promise<void> {
     const { id, onHost, raft, peers, roundTrips, members, leadership, quiescence, now, log } = this.#options;

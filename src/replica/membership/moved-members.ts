@@ -1,12 +1,13 @@
 /**
  * Detects members whose hosts have changed address.
  *
- * A member has one address in the log and another in `host.json`. Either may be outdated, and during a
- * migration they can point to two different replicas with the same name. So we use the one in the log, unless
- * the member doesn't respond there and the same incarnation responds at the configured one.
+ * A member has a recorded address in the log and a configured address in `host.json`. Either may be outdated,
+ * and during a migration they can point to two different replicas with the same name. So we use the recorded
+ * address, unless the member doesn't respond there and the same incarnation responds at the configured
+ * address.
  *
- * The leader then records the new address in the log, from which routers and hosts with an outdated
- * `host.json` learn it.
+ * The leader then records the new address in the log, so that routers and hosts with an outdated `host.json`
+ * learn it too.
  */
 import { idOf, nameOf } from "../../protocol/replica-id.ts";
 import type { Introduction } from "../bootstrap.ts";

@@ -173,8 +173,8 @@ export class StateAgreement {
   }
 
   /**
-   * Replaces our diverged tables with the downloaded ones, provided that we have also applied their last
-   * entry. Returns whether it did.
+   * Replaces our diverged tables with a downloaded snapshot, provided that we have already applied the
+   * snapshot's last entry. Returns true if the tables were replaced.
    */
   install(snapshot: SnapshotDescriptor): boolean {
     const { store, applier, log } = this.#options;

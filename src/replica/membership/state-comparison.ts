@@ -52,7 +52,7 @@ export class StateComparison {
     this.#reports.set(member, { point, differsSince });
   }
 
-  /** Forgets all reports, after a change of the leader or of this replica's tables. */
+  /** Discards all reports. Call it when the leader changes or this replica's tables are replaced. */
   clear(): void {
     this.#reports.clear();
   }
@@ -93,7 +93,7 @@ export class StateComparison {
 
   /**
    * Whether a member's state matched ours at `index`. Digests are cumulative, so a match at any later index
-   * implies that.
+   * also counts.
    */
   #agreesUpTo(member: string, index: LogIndex): boolean {
     const report = this.#reports.get(member);

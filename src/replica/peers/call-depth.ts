@@ -10,8 +10,8 @@
 /** The depth of an external event, meaning an alarm or a request from the router. */
 export const EXTERNAL_DEPTH = 1;
 /**
- * Raft messages have a higher limit than other calls, so during a snapshot transfer it is the follower that
- * waits for alarms, and not the leader.
+ * Raft messages have a higher depth limit than other calls. During a snapshot transfer, the follower
+ * therefore reaches its limit first and waits for an alarm, while the leader keeps sending.
  */
 const RAFT_DEPTH_MAX = 12;
 const OTHER_DEPTH_MAX = 8;

@@ -63,14 +63,14 @@ export interface PeerCalls {
 
 /** The founding record as it is sent to another replica. */
 export interface FoundingMessage extends Founding {
-  /** The incarnation under which the group knows the receiver. */
+  /** The receiver's incarnation according to the cluster's membership. */
   readonly known_as?: string;
 }
 
 export interface MemberCommand {
   readonly v: number;
   readonly founding: Founding;
-  /** The incarnation for which the command is meant. */
+  /** The intended recipient's incarnation. */
   readonly incarnation: string;
   readonly action: "join" | "retire" | "resume" | "leave";
 }

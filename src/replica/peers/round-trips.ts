@@ -12,7 +12,10 @@ import type { Distance } from "../../protocol/rpc.ts";
  */
 const SAMPLES = 3;
 
-/** The longest round trip that leaves a leader time for a write and for jitter. */
+/**
+ * Returns the longest acceptable round trip, which leaves a third of the leader timeout for a write and for
+ * jitter.
+ */
 function limitOf(leaderStickinessMs: number): number {
   return Math.round((2 * leaderStickinessMs) / 3);
 }

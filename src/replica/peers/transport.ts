@@ -164,8 +164,8 @@ export function respond({ url }: Request, responseText: string | undefined): Res
 }
 
 /**
- * The longest that we set the timer for. It can outlive the calls, and the object can't hibernate until it
- * fires.
+ * The maximum timer duration. It is short because the timer can outlive the calls, and the Durable Object
+ * can't hibernate until it fires.
  */
 const TIMER_MS_MAX = 1_000;
 

@@ -80,8 +80,8 @@ export class Checkpoints {
   }
 
   /**
-   * Writes a checkpoint in the middle of an event, if the pending changes are too large to wait until it
-   * finishes.
+   * Writes a checkpoint in the middle of an event, if the pending changes are too large to keep in memory
+   * until the event ends.
    */
   takeIfLarge(): boolean {
     const bytes = this.pendingBytes;

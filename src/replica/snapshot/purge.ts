@@ -15,13 +15,13 @@ export class Purge {
   readonly #checkpoint: () => boolean;
   readonly #downloading: () => boolean;
   /**
-   * Purges up to this index leave a partly downloaded snapshot alone, because its download may resume after a
-   * restart.
+   * Purges up to this index don't delete a partially downloaded snapshot, because the download may resume
+   * after a restart.
    */
   #stagedKeptThrough: number | undefined;
   /**
-   * The index up to which the log has been purged, and the segments still to purge. It is keyed by the record
-   * store, so that it resets when that is replaced.
+   * The purge's progress: the index up to which the log has been purged, and the remaining segments. It is
+   * keyed by the record store, so that replacing the store resets the progress.
    */
   readonly #progress = new WeakMap<object, { readonly index: number; readonly segments: number[] }>();
 
@@ -48,8 +48,8 @@ export class Purge {
     // replacement tables.
     if (index === 0 || store.differsAt !== undefined) return false;
     if (index > this.#stagedKeptThrough && !this.#downloading()) {
-      // We caught up without the partly downloaded snapshot, so no later download would overwrite the inputs
-      // in it.
+      // Delete any partially downloaded snapshot, which may contain erased inputs. We caught up without it,
+      // so no later download is going to overwrite it.
       store.dropStaged();
       this.#stagedKeptThrough = index;
     }

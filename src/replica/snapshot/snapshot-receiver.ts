@@ -45,8 +45,8 @@ export class SnapshotReceiver {
    */
   #stopWaiting = (): void => {};
   /**
-   * Whether concurrent writes have forced this download to redo work. If so, we stop yielding to them, or it
-   * might never finish.
+   * Whether writes on the sender have forced this download to redo work. If so, we stop yielding to the event
+   * loop between chunks, because the download might otherwise never finish.
    */
   #overtaken = false;
 

@@ -59,7 +59,10 @@ export type TransferResponse =
       readonly same?: true;
       /** The checkpoint that the pinned tables represent. Returned by `pin` once no changes remain. */
       readonly snapshot?: SnapshotDescriptor;
-      /** The digest of all records, live rows or arrivals. Included in the final response for each. */
+      /**
+       * The digest of all rows of the requested kind (records, live rows or arrivals). Included only in the
+       * final response for that kind.
+       */
       readonly check?: RowsCheck;
     }
   /**
@@ -229,7 +232,8 @@ export class SnapshotSender {
     if (held !== undefined) {
       const theirs = rows.filter((row) => !isAfter(positionOf(row), held.through));
       const digest = RowsDigest.of(theirs);
-      // If our chunk doesn't cover all of their rows, the digests won't match, and we just send the chunk.
+      // Skip the rows that the receiver already has, if they match ours. If our chunk covers only some of
+      // them, the digests differ, and we just send the chunk.
       if (digest.equals(held)) {
         transfer.records.merge(digest);
         transfer.after = held.through;

@@ -28,8 +28,8 @@ export async function metricsOf(view: ReplicaView): Promise<string> {
   // Read the engine's metrics before awaiting any files, because the engine may change in the meantime.
   const text = stateMetrics(view);
   const [reported] = view.engine?.stateMachine.backups ?? [];
-  // Prefer the time from the host's backup job, which isn't complete until it has also saved the server's
-  // settings.
+  // Prefer the completion time from the host's backup job to the one reported to the cluster, because the job
+  // also has to save the server's settings.
   const lastMs = (await view.configuration.lastBackup?.()) ?? reported?.time;
   const backup = family(
     "troika_backup_completed_seconds",

@@ -108,8 +108,8 @@ export class ArrivalIndex {
     }
     if (this.#changed) rows += this.#put(this.#number, this.#newest);
     this.#changed = false;
-    // The cleanup queue doesn't survive a restart. To reach those buckets eventually, each write after a
-    // deletion also checks an arbitrary one.
+    // The cleanup queue is lost on restart. So that the forgotten buckets are eventually cleaned up, each
+    // write after a deletion also checks one arbitrary bucket.
     const picked = this.#removed === undefined ? undefined : this.#full[this.#removed % this.#full.length];
     if (picked !== undefined) this.#needsCleanup.add(picked);
     this.#removed = undefined;

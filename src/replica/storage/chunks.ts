@@ -14,7 +14,7 @@ const ROWS_FIRST = 8;
 
 /**
  * Reads as many rows as fit in `charactersMax`, but always at least one. We query their sizes first instead
- * of stopping early, because an unfinished cursor keeps its table locked, so that it can't be dropped.
+ * of abandoning the cursor partway, because an open cursor locks its table and prevents us from dropping it.
  */
 export function readChunk<Row extends Record<string, string | number | null>>(
   sql: SqlStorage,

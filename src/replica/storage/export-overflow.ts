@@ -47,8 +47,8 @@ export class ExportOverflow implements Overflow {
       this.#grew(bytes);
       return number;
     } catch {
-      // Never throw. This runs while an entry is being applied, whose outcome must be the same as on replicas
-      // that aren't exporting.
+      // Never throw. This runs while a log entry is being applied, and the entry must have the same outcome
+      // here as on replicas that aren't exporting.
       return undefined;
     }
   }

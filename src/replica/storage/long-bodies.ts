@@ -2,8 +2,8 @@
  * Stores records that are too large for one row. The body is split across rows of a separate table, and the
  * record's own row has an empty body.
  *
- * All record size limits are far below the row limit, so this is only a safety net in case we have missed
- * one. Without it, an oversized write would fail on every replica, and again after every restart.
+ * All record size limits are far below the row limit, so this is only a safety net for a record that we
+ * forgot to limit. Without it, an oversized write would fail on every replica, and again after every restart.
  */
 
 import { utf8Length } from "../../proofs/utf8.ts";

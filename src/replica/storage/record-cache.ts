@@ -48,8 +48,8 @@ const BODIES_MAX = 4;
 const CLEANED_MAX = 2_000;
 
 /**
- * The memory overhead of one record, excluding its text, or of one index entry and its derived data. It is
- * based on a measurement in which three replicas with 127,000 waiting tasks filled a 128 MB heap.
+ * The estimated memory for one record (excluding its text), or for one index entry and its derived data. We
+ * measured that three replicas with 127,000 waiting tasks fill a 128 MB heap.
  */
 const ENTRY_BYTES = 270;
 /** A parsed record uses about two bytes of memory per character of JSON. */

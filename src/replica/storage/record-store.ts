@@ -50,8 +50,8 @@ export class RecordStore implements Records {
   /** The changes to table rows that are waiting for the next checkpoint. Null marks a deletion. */
   readonly #unwritten = new Map<StoredTable, Map<string, unknown>>();
   /**
-   * The highest row key in the tasks table. Task IDs are time-ordered, so we can tell without a query that a
-   * new one isn't stored.
+   * The highest row key in the tasks table. Task IDs are time-ordered, so a new task usually has a higher
+   * key, which tells us without a query that it isn't in the table.
    */
   #lastTask: string;
   /**

@@ -177,7 +177,8 @@ export class Store {
     checkTables(this.#sql, this.#generation);
     if (identity === undefined) return;
     const { v, ...value } = identity;
-    // No migration is needed, because the tables added in version 3 are created when the others are opened.
+    // No migration is needed, because opening the table set creates any missing tables, including those added
+    // in version 3.
     if (v < VERSIONS.tables.newest) this.setState("identity", value);
   }
 
@@ -331,7 +332,7 @@ export class Store {
   }
 
   /**
-   * Writes the records that have changed since the last checkpoint, atomically with its position in the log.
+   * Writes a checkpoint. The changed records and the checkpoint's log position are stored in one transaction.
    */
   writeCheckpoint(
     snapshot: SnapshotDescriptor,

@@ -59,8 +59,8 @@ export class StoredMetrics {
 }
 
 /**
- * Adds a router's request counts to the stored totals, and returns those. Routers are short-lived, so they
- * store their metrics on a replica.
+ * Adds a router's request counts to the stored totals, and returns the new totals. Routers are short-lived,
+ * so they store their metrics on a replica.
  */
 export function addRequests(store: Store, added: readonly Series[]): readonly Series[] {
   const known = store.state("requests")?.series ?? [];

@@ -52,8 +52,9 @@ export class TrackedRecords extends RecordStore {
   }
 
   /**
-   * This also covers `newestTasks`, which does all of its reading here. An error from `refs` or `search` counts
-   * as a storage error too, so commands should pass only plain arrays.
+   * Tracks errors from task searches, including `newestTasks`, which does all of its reading through this
+   * method. An error thrown by `refs` or `search` would be mistaken for a storage error, so commands should
+   * pass only plain arrays.
    */
   override findTasks<Ref extends { readonly task_id: string }>(
     refs: Iterable<Ref>,
