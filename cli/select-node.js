@@ -25,8 +25,8 @@ export function isNewEnough(/** @type {string} */ version) {
 }
 
 /**
- * Returns why this Node cannot run Troika, if it can't. A clone is TypeScript, and some distributions build
- * Node without support for it.
+ * Returns the reason this Node can't run Troika, or undefined if it can. A Git clone runs from TypeScript
+ * sources, and some distributions build Node without TypeScript support.
  */
 function shortcoming() {
   if (!isNewEnough(process.versions.node)) return "is too old";
@@ -55,8 +55,8 @@ function fetchNode(/** @type {string} */ spec) {
     ["exec", "--yes", `--package=${spec}`, "--", "node", "-p", print],
     {
       env,
-      // npm loads settings and packages from its working directory. Root's may be writable by a service, like
-      // /tmp.
+      // As root, don't run npm in the current directory. npm loads settings and packages from there, and it
+      // could be one that services can write to, such as /tmp.
       cwd: process.getuid?.() === 0 ? new URL("../..", import.meta.url) : undefined,
       encoding: "utf8",
       stdio: ["ignore", "pipe", "inherit"],
@@ -107,7 +107,8 @@ function missingFlags() {
  * mirror the child's exit status.
  */
 function relaunch(/** @type {string} */ node) {
-  // The child is detached. Otherwise Ctrl-C would reach it twice, which means "do not wait for proofs".
+  // Detach the child, or it would receive Ctrl-C both from the terminal and from us. A second Ctrl-C makes it
+  // exit without waiting for running proofs.
   const child = spawn(node, [...missingFlags(), ...process.execArgv, ...process.argv.slice(1)], {
     env: { ...process.env, [RELAUNCHED]: "1" },
     stdio: ["inherit", "inherit", "inherit", "ipc"],
@@ -127,7 +128,8 @@ function relaunch(/** @type {string} */ node) {
 }
 
 /**
- * Calls `main`, here or in a new process with the same arguments. `PATH` stays as it is.
+ * Calls `main` in this process if its Node can run Troika, and otherwise relaunches the command with the same
+ * arguments on one that can. `PATH` is left unchanged.
  * @param {() => Promise<unknown>} main
  */
 export async function onNewEnoughNode(main) {

@@ -101,8 +101,8 @@ export interface Target {
   readonly scratch: string;
   readonly requireSpace: RequireSpace;
   /**
-   * The IDs of the files that this run has already verified, so that we don't hash them again for a second
-   * export.
+   * The IDs of the files that this run has already verified, so that we don't hash them again if the run
+   * takes a second export.
    */
   readonly intact: Set<string>;
   /**
@@ -170,8 +170,8 @@ export async function downloadFiles(
       if (!(error instanceof ClientError && error.retryable && (await servesOthers(client, files, file))))
         throw error;
     }
-    // Small files give up quickly and let the probes wait out an outage. Large files keep retrying, because
-    // giving up would restart the download from the beginning.
+    // Retry a small file only briefly, because the probes in `servesOthers` will wait out any outage. Keep
+    // retrying a large file, because a new attempt would restart its download from the beginning.
     const options = { ...transfer, ...(file.bytes <= LARGE_BYTES && { retry_for_ms: RETRY_MS }) };
     const attempt = () => download(client, file, damaged.has(file), target, options);
     const absence = await attempt()

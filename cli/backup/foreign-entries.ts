@@ -10,7 +10,8 @@ import { isPart, UUID, yieldSometimes } from "./file-copy.ts";
 import { BACKUP_ENTRIES } from "./generations.ts";
 
 /**
- * Returns whether an entry belongs to the backup or, for one of its directories, the layout of the contents.
+ * Classifies a directory entry. Returns true for one of the backup's files, false for a foreign entry, or a
+ * nested layout for one of the backup's subdirectories.
  */
 type Layout = (entry: Dirent) => Layout | boolean;
 

@@ -10,7 +10,7 @@ import { flush } from "../../process/files/flush.ts";
 import { warn } from "../terminal/output.ts";
 import { isPart, removeTree, yieldSometimes } from "./file-copy.ts";
 
-/** We run fsyncs concurrently, because the disk can serve several with a single flush. */
+/** How many fsyncs to run concurrently. The disk can complete several of them with a single flush. */
 const CONCURRENT_SYNCS = 16;
 
 export const isDirectory = (path: string): boolean =>

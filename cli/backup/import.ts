@@ -140,8 +140,8 @@ async function importDirectory(run: Import, backup: OpenedExport): Promise<void>
   const { channel, path, flags } = run;
   const findings = await hashFiles(path, backup);
   if (!flags.acceptLoss) requireIntact(path, backup, findings);
-  // A directory with nothing but an export, such as a surviving host's, relies on the old bucket. `finish`
-  // checks that it has the files.
+  // If the directory contains only an export (from a surviving host, for example), the files must still be in
+  // the old bucket. `finish` checks that they are.
   const isExportOnly =
     backup.manifest === undefined && !["files", FOUNDING].some((name) => existsSync(join(path, name)));
   if (backup.manifest === undefined && !isExportOnly)
@@ -150,7 +150,7 @@ async function importDirectory(run: Import, backup: OpenedExport): Promise<void>
     );
   for (const held of heldIn(path))
     warn(`${held} may contain data that the cluster had lost before this backup was taken`);
-  // The files go first, because a task can be leased as soon as the last line is imported.
+  // Restore the files before the records, because a task can be leased as soon as the last line is imported.
   const restore = { channel, export_id: backup.head.export_id, folder: join(path, "files") };
   // Ignore `group-not-empty` here. Importing the lines will report why the cluster rejected the files.
   const restored = await restoreFiles(restore, findings.hashes).catch((error: unknown) => {

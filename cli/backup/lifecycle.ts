@@ -130,7 +130,7 @@ export async function holdGenerationIfLost(
     if (isComparable && !(await isMissingDataFrom(generation, last))) return;
     const held = join(folder, prefix + unnumbered(path));
     await rename(path, held);
-    // The new name is synced first, so that a power loss can't lose both.
+    // Sync the destination directory first, so that the backup survives a power loss under at least one name.
     await flush(folder);
     await flush(dirname(path));
     const reason = isComparable
@@ -238,7 +238,8 @@ async function evict(directory: string, generation: string, bytes: number): Prom
   // As in `expire`, move other people's files out before the rename.
   await rescueForeignEntries(generation, BACKUP_LAYOUT);
   const before = freeBytes(directory);
-  // We wait for all of the space but settle for half, because other programs write to the disk too.
+  // Wait for all of the space to be freed, but accept half after the timeout, because other programs may be
+  // writing to the same disk.
   const enough = before + Math.ceil(bytes / 2);
   const expected = Math.max(enough, before + bytes - UNFREED_BYTES);
   // The marker is durable before anything is deleted, so a crash can't make the next run evict another
@@ -260,9 +261,9 @@ export async function forgetEvictions({ folder }: Workspace): Promise<void> {
 }
 
 /**
- * Evicts the oldest generations until `next` fits, or none if it wouldn't fit anyway. If there isn't enough
- * space for both backups, the last one isn't kept as a generation. A backup that must be held is never given
- * up, so in that case we return "full".
+ * Evicts the oldest generations until `next` fits. Evicts nothing if deleting them all wouldn't be enough. If
+ * `next` and `last` can't both fit, we skip keeping `last` as a generation, unless it must be held, in which
+ * case we return "full".
  *
  * @param fate Whether `last` should be held, kept as a generation, or dropped.
  */
@@ -309,7 +310,7 @@ export async function repair({ folder, scratch }: Workspace, file: FileRecord): 
       const partial = join(scratch, `${file.file_id}.repair`);
       await duplicate(partPath(scratch, file, part), partial);
       await rename(partial, partPath(files, file, part));
-      // A rename does nothing if both names are links to one file.
+      // If both paths were links to the same file, the rename did nothing and left the temporary link behind.
       await rm(partial, { force: true });
     }
     await flush(join(files, file.file_id));

@@ -119,10 +119,12 @@ function isDeniedInside(directory: string, error: unknown): error is NodeJS.Errn
 }
 
 /**
- * A backup's files are private to the user who wrote them, so a manual run with sudo locks out a job that
- * runs as an ordinary user. Both runs then print the command that repairs this. Root doesn't run it
- * automatically, because it can't tell whether it is now the regular job itself, and a recursive chown in
- * another user's directory can be redirected with links.
+ * Runs a backup, and prints a chown command if the directory's files belong to the wrong user.
+ *
+ * Only the user who wrote a backup can read it, so one manual run with sudo locks out a job that runs as an
+ * ordinary user. Both the manual run and the failing job print the command. We don't run it automatically as
+ * root, because the regular job may now run as root, and because links in another user's directory could
+ * redirect a recursive chown.
  */
 export async function withOwnerAdvice(directory: string, backUp: () => Promise<void>): Promise<void> {
   const ownerOfExport = () => statSync(join(directory, EXPORT), { throwIfNoEntry: false })?.uid;

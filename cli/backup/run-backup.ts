@@ -102,7 +102,7 @@ interface Run extends Workspace {
   readonly settings: DirectorySettings;
   /** The backup that this run replaces. */
   readonly last: LastBackup | undefined;
-  /** A first backup has been started here, but none has completed. */
+  /** Whether a first backup was started in this directory but never completed. */
   readonly is_new: boolean;
   readonly target: Target;
 }
@@ -180,8 +180,8 @@ async function collect(run: Run): Promise<Collected> {
     await removeLeftovers(run, next);
     if (flags.filesFrom) await requireCopied(client, target.folder, next.files);
     const absent = await downloadFiles(client, next.files, target);
-    // During a long download, tasks finish and their inputs are erased. A newer export has their results, and
-    // needs few additional files.
+    // If the cluster deleted a file during the download (because its task finished), take another export. The
+    // newer one includes that task's result, and needs few additional files.
     const isOutdated = !flags.filesFrom && [...absent.values()].includes("deleted");
     if (!isOutdated || round === EXPORTS_MAX) return { next, origin, is_held: isHeld, absent };
     await removeTree(file);
@@ -275,8 +275,8 @@ async function report({ folder, flags, settings }: Run, { next, absent }: Collec
   try {
     const channel = createChannel(clientOptions(flags, REPORT_RETRY_MS));
     await channel({ method: "POST", path: "/api/v1/cluster/backups", body, expects: NO_CONTENT });
-    // Only a confirmed report is recorded, because the next run treats one that the cluster doesn't know as
-    // data loss.
+    // Record the report only after the cluster confirms it. If the cluster doesn't remember a recorded
+    // report, the next run concludes that it has lost data.
     await writeDirectorySettings(folder, { ...settings, reported_ms: next.head.applied_time });
   } catch (error) {
     // A cluster accepts reports only once its upgrade is finalized, and already warns about that itself.
@@ -309,8 +309,8 @@ function printResult({ folder, flags }: Run, { next, origin, absent }: Collected
 
 /** Runs one backup while holding the lease. The steps are ordered so that a crash at any point is safe. */
 async function replaceBackup(workspace: Workspace, flags: BackupFlags): Promise<void> {
-  // Recover. A killed run's scratch directory may still contain the manifest of the latest export, so it is
-  // cleared second.
+  // Recover from a killed run. Finish publishing its backup before clearing its scratch directory, which may
+  // still contain the latest export's manifest.
   await finishPublishing(workspace);
   await clearScratch(workspace);
   const run = await begin(workspace, flags);
@@ -321,7 +321,8 @@ async function replaceBackup(workspace: Workspace, flags: BackupFlags): Promise<
     const collected = await prepareOrFreeSpace(run);
     const latest = { day: collected.origin.created_at.slice(0, 10), file_ids: idsOf(collected.next) };
     await publish(run);
-    // Until now, the previous export needed its files. If we crash here, the next run cleans up instead.
+    // Now that the previous export has been replaced, delete the files that only it needed. If we crash
+    // first, the next run deletes them.
     await removeOtherFiles(target.folder, latest.file_ids, requireLease);
     await forgetEvictions(run);
     await expire(run, settings.keep_days ?? 0, latest, last);
@@ -330,8 +331,8 @@ async function replaceBackup(workspace: Workspace, flags: BackupFlags): Promise<
     await report(run, collected);
     printResult(run, collected);
   } finally {
-    // A run may always delete its own scratch directory, but their shared parent only while it holds the
-    // lease.
+    // Always delete our own scratch directory. `clearScratch` also deletes those of other runs, so it throws
+    // if we have lost the lease.
     await removeTree(run.scratch);
     await clearScratch(run);
   }

@@ -29,7 +29,7 @@ interface Verdict {
   readonly files: readonly string[];
 }
 
-/** Returns a cache key that is equal for copies whose parts are hard links to the same data. */
+/** Returns a cache key for a copy of a file. Copies that are hard links to the same data share a key. */
 function linksOf(directory: string, file: FileRecord): string | undefined {
   try {
     const parts = file.parts.map((_, part) => statSync(partPath(directory, file, part), { bigint: true }));

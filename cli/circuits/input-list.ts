@@ -35,8 +35,8 @@ export async function readInputList(
 }
 
 /**
- * Returns a warning if the list must be left out. Until an upgrade is finalized, an older router might reject
- * it.
+ * Returns a warning if the cluster can't store the input list yet. Until an upgrade is finalized, an older
+ * router might reject a definition that includes the list.
  */
 export async function whyNotStored(client: Client): Promise<string | undefined> {
   // If the cluster is unreachable, the registration itself will report that.

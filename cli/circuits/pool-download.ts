@@ -16,8 +16,9 @@ import { isUrl, type Source } from "./source.ts";
 const PRIVATE_HOSTS_MAX = 6;
 
 /**
- * Replaces the downloaded copies of these files. Returns a warning for each host that pools must allow first.
- * @throws {Problem} If a pool couldn't download one of them.
+ * Downloads each URL again as a pool would, overwriting our earlier copy. Returns a warning for each private
+ * host that pools need to list in their provers file.
+ * @throws {Problem} If a pool wouldn't be able to download one of the files.
  */
 export async function downloadLikePool(sources: readonly Source[], target: Target): Promise<string[]> {
   const cluster = urlOf(target);

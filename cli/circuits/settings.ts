@@ -29,8 +29,8 @@ export async function registeredAs(client: Client, name: string): Promise<Regist
 }
 
 /**
- * Returns the settings to merge into a definition. For flags that weren't passed, uses the values of the
- * existing circuit, `existing`.
+ * Returns the settings to merge into a definition. A setting whose flag wasn't passed keeps its value from
+ * the existing circuit.
  */
 export function settingsOf(
   { maxRuntime, setup }: SettingFlags,

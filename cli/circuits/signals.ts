@@ -152,8 +152,8 @@ export async function symbolSignals(
   for (const [name, count] of others) {
     const location = locate(name);
     if (location === undefined) break;
-    // Skip this check if there is only one input. Setting it runs the circuit, so we may have located an
-    // output that copies it.
+    // Skip this check if the circuit has only one input. Locating an input requires setting it, which would
+    // then run the whole circuit, so the position that we found may belong to an output with the same value.
     if (location.index !== undefined && input_size > 1)
       throw stale(`the input ${name} is public in the wasm`);
     named += count;

@@ -90,7 +90,8 @@ export async function tryCircuit(
   const { public_inputs, warnings = [] } = result.statement;
   const input = { ...submission.input, ...(receiver && { [receiver.name]: context }) };
   const expected = elementNames(signals).map((name, i) => ({ name, value: public_inputs[i] ?? null }));
-  // Check that estimation works on these files, because a pool runs it before accepting the circuit's tasks.
+  // Check that we can estimate the resources for these files, because a pool does so before accepting the
+  // circuit's tasks.
   await withFileErrors("A circuit file", () => estimateOf(files, { rapidsnark: false, built_in: true }));
   const logging = { log_file: join(candidate.scratch, "circuit.log"), original_wasm: true };
   const threads = startThreads(1);

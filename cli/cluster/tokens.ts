@@ -80,8 +80,8 @@ export function connect(target: TargetFlags): Client {
 }
 
 /**
- * Whether an error proves that nothing changed. Every retry of a request would get the same one of these
- * errors, so no earlier attempt can have succeeded.
+ * Whether an error proves that the request changed nothing. Any earlier attempt would have failed with the
+ * same error, so it can't have succeeded either.
  */
 const isUnchanged = (error: unknown): boolean =>
   hasCode(
@@ -128,7 +128,7 @@ function warnOfQuorum(name: string, before: Listed): void {
 const ifAny = (uncheckedHosts: readonly UncheckedHost[]) =>
   uncheckedHosts.length > 0 && { unchecked_hosts: uncheckedHosts };
 
-/** Lists the tokens, and the hosts whose own tokens are missing from the list. */
+/** Lists the cluster's tokens, along with any hosts whose local tokens couldn't be checked. */
 export async function survey(client: Client, failure: string) {
   const { items, unchecked_hosts } = await orAdvice(failure, client.tokens.list());
   return { items, unchecked: unchecked_hosts ?? (await uncheckedByOlderHost(client)) };
@@ -183,7 +183,7 @@ export async function makeToken(options: Options): Promise<void> {
   const old = own.findLast(({ expires }) => expires === undefined) ?? own.at(-1);
   if (rotate && old === undefined && unchecked.length > 0)
     throw mayHaveSurvived(`${UNCHANGED}, because no token ${name} was found`, name, unchecked);
-  // Hosts check this too, but only since release 0.9.0.
+  // Check this in the CLI too, because hosts before release 0.9.0 don't.
   if (rotate && overlap > 0 && unchecked.length > 0 && own.some(({ source }) => source === "variable"))
     throw new Problem(
       `${UNCHANGED}, because ${describeUnchecked(unchecked)}. An old secret of ${name} may have been removed there, and an overlap would make it valid on every host. Retry when all hosts can be checked, or use --overlap 0.`,

@@ -13,8 +13,8 @@ import { installationOf } from "../system/paths.ts";
 const KEEP_DAYS_MAX = 3_650;
 
 /**
- * Prevents backups of a rehearsal server. A restored cluster is allowed to take over the directory that it
- * was restored from, which here would be production's.
+ * Rejects a backup of a rehearsal server. A restored cluster may replace the backup that it was restored
+ * from, so a rehearsal could overwrite the production backup.
  */
 function refuseRehearsal(): void {
   const paths = installationOf(process.env.TROIKA_TOKEN_FILE);

@@ -199,7 +199,7 @@ async function list(flags: TargetFlags): Promise<void> {
   const rows = items.map((circuit) => [
     circuit.name,
     sourceOf(circuit),
-    // External circuits have no key, so they all share the same `vk_hash`.
+    // Omit the hash for external circuits. They have no key, so they all share the same `vk_hash`.
     circuit.source === "built-in" || isVerified(circuit.system) ? circuit.vk_hash.slice(0, 16) : "none",
     workOf(loads.get(circuit.name)),
     circuit.description ?? "",

@@ -43,7 +43,8 @@ const FIRST_FLAG = "--first";
 const SECRET = /^(?:TROIKA_TOKENS(?:_\d+)?|S3_SECRET_ACCESS_KEY)$/;
 
 /**
- * Runs `wrangler deploy` with these arguments. Returns its targets, like `queue.example.com (custom domain)`.
+ * Runs `wrangler deploy` with the given arguments, and returns the deployed routes, such as
+ * `queue.example.com (custom domain)`.
  */
 export type Wrangler = (args: readonly string[]) => Promise<readonly string[]>;
 
@@ -180,7 +181,8 @@ export async function deploy({
   // With any of these flags, skip the automatic setup. The user is responsible for tokens and the file store.
   const known = dry || skip || first || secrets_file !== undefined ? undefined : await fetchLayout();
   const founding = known && (await FirstDeployment.of(target, known, read));
-  // Replicas that share a script may have bootstrapped already, and moving them requires a token.
+  // An unfinished single-script deployment may already have bootstrapped the cluster. Moving its replicas
+  // into separate scripts requires a token, so that setup must be finished first.
   if (founding && rolling && isBootstrapped(known, cluster_id) && !deployedPeers(known, cluster_id))
     throw new Problem(
       `${script} was uploaded as a single script, and its setup isn't complete. Deploy once without ${ROLLING_FLAG}, then again with it. Nothing was deployed.`,

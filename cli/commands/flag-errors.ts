@@ -4,13 +4,15 @@ import { Problem } from "../../process/problem.ts";
 import { ClientError } from "../../src/client/errors.ts";
 
 /**
- * Flags whose names differ from their fields. Those with different units, such as --delay, must not be
- * listed.
+ * Maps API fields to flags, where their names differ. Don't list a flag such as --delay, whose unit differs
+ * from its field's.
  */
 const FLAGS: Readonly<Record<string, string>> = { worker_id: "--worker", tags: "--tag" };
 const FIELD_POINTER = /^\/(filter\/)?(\w+)(?:\/(\d+))?$/;
 
-/** Returns the error unchanged unless the invalid field came from one of the command's flags. */
+/**
+ * Replaces the field name in a validation error with the flag that set it. Returns any other error unchanged.
+ */
 export function withFlagName(error: unknown, command: Command): unknown {
   if (!(error instanceof Problem && error.cause instanceof ClientError)) return error;
   const [, filter, name = "", index] = FIELD_POINTER.exec(error.cause.errors[0]?.pointer ?? "") ?? [];

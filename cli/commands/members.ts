@@ -44,7 +44,8 @@ function show({ json }: TargetFlags, response: object, message: string): void {
 function orFailure<Result>(failed: string, command: Promise<Result>): Promise<Result> {
   const explained = command.catch((error: unknown) => {
     if (!(error instanceof ClientError) || !UNKNOWN_OUTCOMES.has(error.code)) throw error;
-    // No request is sent to an untrusted server, and `troika cluster` would fail in the same way.
+    // If we don't trust the server's certificate, the request was never sent. Don't suggest `troika cluster`,
+    // which would fail in the same way.
     if (isUntrusted(error.cause)) throw asProblem(error);
     const what = "The command may still have taken effect. Check `troika cluster`, or rerun the command";
     return orProblem(what, command);
@@ -110,8 +111,8 @@ async function grow({ name: hosts, ...flags }: GrowFlags): Promise<void> {
 }
 
 /**
- * Returns the names of the initial `admin` tokens that may also work on other hosts. Their secrets are on the
- * first server's disk.
+ * Returns the names of the initial `admin` tokens that may also work on other hosts. They need to be rotated
+ * when the first server is removed, because their secrets remain on its disk.
  */
 async function sharedAdmins(client: Client): Promise<readonly string[]> {
   const isOther = (host: string): boolean => host !== FIRST_REPLICA;
@@ -126,7 +127,7 @@ async function sharedAdmins(client: Client): Promise<readonly string[]> {
 }
 
 async function remove(nodeId: string, flags: TargetFlags): Promise<void> {
-  // Check before the removal, because the removed host may be our only address.
+  // List the tokens before removing the host, because it may be the only one whose address we have.
   const admins = nodeId === FIRST_REPLICA ? await sharedAdmins(clientFor(flags, 0)) : [];
   const removed = await orFailure(`${nodeId} was not removed`, clientFor(flags).cluster.remove(nodeId));
   show(flags, removed, `${nodeId} was removed.`);

@@ -291,7 +291,8 @@ export async function tryEntry(env: NodeJS.ProcessEnv, trial: Trial): Promise<vo
   );
   const directory = await mkdtemp(join(tmpdir(), "troika-try-"));
   const { rapidsnark: program, groth16_prover, proof_cores: cores } = configuration;
-  // The cache removes this directory even after a crash, so a sealed task's values don't stay on disk.
+  // Keep the log in the cache's scratch directory, which is removed even after a crash, so that a sealed
+  // task's values don't stay on disk.
   const logFile = join(cache.scratch, "circuit.log");
   const savesInput = task !== undefined && task.sealed_to === undefined;
   const threads = createProver({
@@ -316,7 +317,8 @@ export async function tryEntry(env: NodeJS.ProcessEnv, trial: Trial): Promise<vo
     log,
     spectator: {
       started(run) {
-        // If this is the check command, the prover has already responded.
+        // Stop waiting for the prover's response. By the time the check command starts, the prover has
+        // responded.
         stopWatching();
         beganMs ??= performance.now();
         console.log(printable(`$ ${run.map(shellWord).join(" ")}`));

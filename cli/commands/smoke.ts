@@ -81,8 +81,8 @@ function clientAt(url: string, token: string | undefined): Client {
 }
 
 /**
- * Polls `poll` until it succeeds. A string result is an error message, and the last one is thrown after
- * `timeout_ms`.
+ * Calls `poll` until it succeeds. A string result is an error message, and the last one is thrown after
+ * `timeoutMs`.
  */
 async function until<Found>(timeoutMs: number, poll: () => Promise<Found | string>): Promise<Found> {
   for (const deadline = Date.now() + timeoutMs; ; ) {

@@ -45,7 +45,8 @@ async function reloaderFor({ watch, pool }: StartFlags, terminal: Terminal): Pro
     throw new UsageProblem(
       "--watch restarts its own pool for each build, so it can't be used with --no-pool. To use your own provers, set PROVERS_FILE.",
     );
-  // Checking a build queries the local cluster, but the user's token belongs to a different one.
+  // Discard the user's token. It belongs to a different cluster, and would otherwise be sent to the local one
+  // when we check a build.
   delete process.env.TROIKA_TOKEN;
   delete process.env.TROIKA_TOKEN_FILE;
   const { parseWatched } = await import("../reload/watched-circuit.ts");

@@ -46,7 +46,7 @@ const VERBS: readonly Synonym[] = [
   ["pool", [...LIST, "status"], "workers"],
 ];
 
-/** These need an ID after them, because the verb alone could be a worker's name. */
+/** Synonyms that apply only when followed by an ID, because the verb alone could be a worker's name. */
 const VERBS_WITH_ID: readonly Synonym[] = [
   ["workers", SHOW, "workers"],
   ["workers", ["drain"], "drain"],

@@ -46,7 +46,8 @@ async function change(action: Action, id: string | undefined, flags: ChangeFlags
   const client = clientFor(flags);
   if (id !== undefined) {
     const taskId = await resolveTaskId(client, id);
-    // Retrying is idempotent, so its response doesn't show whether the task was already waiting.
+    // Fetch the task first to see whether it is already pending. A retry is idempotent, so its response
+    // doesn't tell us.
     const before = action === "retry" && !json ? await client.tasks.get(taskId) : undefined;
     const changed = await client.tasks[action](taskId);
     if (before?.status === "pending")

@@ -29,7 +29,10 @@ interface TasksFlags extends TargetFlags {
   readonly limit: number;
 }
 
-/** Reads pages until it has enough tasks, because a page can be short or empty although older tasks match. */
+/**
+ * Fetches pages until we have `limit` tasks. One request isn't enough, because a page can be short or empty
+ * even when more tasks match.
+ */
 async function newest(
   client: Client,
   filter: TaskFilter & { readonly limit: number },

@@ -1,8 +1,8 @@
 /**
- * Turns errors from the cluster and the operating system into the CLI's messages.
+ * Converts cluster and operating system errors into CLI messages.
  *
- * The cluster reports what happened in words that suit any client. We add the command that helps, which we
- * choose by the error's code and never by its text.
+ * The cluster's messages aren't specific to any client, so we append a suggested CLI command. We choose it by
+ * the error's code, never by its text.
  */
 import { existsSync, readFileSync } from "node:fs";
 import { commandLine } from "../../process/installation.ts";
@@ -47,7 +47,10 @@ function adviceFor(code: ClientError["code"]): string | undefined {
   }
 }
 
-/** Node ignores a CA file that it can't use, sometimes without a warning. */
+/**
+ * Explains why the file in `NODE_EXTRA_CA_CERTS` is unusable, if it is. Node ignores such a file, sometimes
+ * without a warning.
+ */
 function caFileError(): string | undefined {
   const path = process.env.NODE_EXTRA_CA_CERTS;
   if (!path) return undefined;

@@ -76,7 +76,8 @@ export function withTarget(command: Command, needsCluster = (_: OptionValues) =>
     .option("--json", "print JSON")
     .hook("preAction", async (_, called) => {
       if (!needsCluster(called.opts())) return;
-      // This is true only for root, since other users can't see the file.
+      // On an installed host, default to root's credentials. Other users can't see this file, so they aren't
+      // affected.
       if (existsSync(join(PATHS.admin, "url")))
         (await import("./default-target.ts")).defaultToServer(PATHS.admin, called.opts());
       const { TROIKA_TOKEN_FILE } = process.env;

@@ -1,10 +1,11 @@
 /**
- * Connects an installed host's own commands and backup job to that host, whatever its certificate and DNS
- * say.
+ * Lets the CLI and the backup job connect to the host installed on this machine, regardless of its
+ * certificate and DNS records.
  *
  * They use the host's local address, which a publicly trusted certificate doesn't cover. At that one address,
  * we therefore also accept the exact certificate that the host saved when it started. The TLS handshake
- * proves that the server has its private key. Every other certificate and address is verified as usual.
+ * proves that the server has the matching private key. Every other certificate and address is verified as
+ * usual.
  */
 import { X509Certificate } from "node:crypto";
 import { closeSync, constants, existsSync, openSync, readSync } from "node:fs";
@@ -20,9 +21,9 @@ const HANDSHAKE_MS = 10_000;
 const CERTIFICATE_BYTES_MAX = 65_536;
 
 /**
- * Returns the certificate with which the host last started. The backup job can't switch to the service's
- * user, so root reads the file itself, in a way that is safe even if the service has put a link or a pipe
- * there.
+ * Returns the certificate that the host saved at its last startup. The backup job can't switch to the
+ * service's user, so we read the file as root, with flags that are safe even if the service has replaced it
+ * with a symlink or a pipe.
  */
 function servedCertificate(paths: Paths): X509Certificate | undefined {
   const { O_RDONLY, O_NOFOLLOW, O_NONBLOCK } = constants;
@@ -76,8 +77,8 @@ function connectToHost(url: URL, paths: Paths): Promise<TLSSocket> {
 }
 
 /**
- * Makes this process accept the host's certificate at the address in root's credentials, which the service
- * can't change.
+ * Makes this process trust the local host's certificate. The address comes from root's credentials, so the
+ * service can't tamper with it.
  */
 export function trustOwnHost(paths: Paths): void {
   const file = join(paths.admin, "url");

@@ -41,7 +41,7 @@ export interface DeployTarget {
   /** The configuration's variables, merged with any `--var` flags. */
   readonly vars: Readonly<Record<string, unknown>>;
   readonly environment: string | undefined;
-  /** The name under which wrangler uploads. */
+  /** The script name that wrangler will deploy to. */
   readonly script: string;
   /** Whether Workers Builds has overridden the name that the user chose. */
   readonly is_renamed: boolean;
@@ -83,8 +83,8 @@ function splitFlags(args: readonly string[]): { readonly flags: Flags; readonly 
 }
 
 /**
- * Reads the environment as wrangler will see it, including `.env` files. We use its function for local
- * secrets, which is the only access to its loader.
+ * Reads the environment as wrangler will see it, including `.env` files. Wrangler doesn't export its `.env`
+ * loader, so we go through the function that loads secrets for local development.
  */
 async function variablesIn(directory: string, flags: Flags): Promise<Variables> {
   const { unstable_getVarsForDev } = await import("wrangler");

@@ -1,9 +1,10 @@
 /**
- * Sets up a cluster whose Worker doesn't exist yet, or was uploaded without tokens by a plain
+ * Sets up a new cluster. Its Worker either doesn't exist yet, or was uploaded without tokens by a plain
  * `wrangler deploy`.
  *
- * It saves an operator token in a directory next to the configuration before it sends anything, and adds the
- * address only once the cluster is healthy. A directory without an address therefore marks a run to resume.
+ * Before uploading anything, we save an operator token in a directory next to the configuration. We add the
+ * cluster's address only once it is healthy, so a directory without an address indicates an interrupted run
+ * that we should resume.
  */
 import { hash } from "node:crypto";
 import { existsSync, mkdirSync, readdirSync } from "node:fs";
@@ -32,7 +33,10 @@ const OPERATOR = "admin";
  */
 const idOf = (token: string): string => hash("sha256", `deployment ${token}`).slice(0, BUCKET_ID_DIGITS);
 
-/** Whether any of the cluster's scripts has tokens that the run with this ID didn't upload. */
+/**
+ * Checks whether any of the cluster's scripts has tokens from somewhere other than the setup identified by
+ * `id`.
+ */
 async function hasOtherTokens(
   { script, vars }: DeployTarget,
   layout: Layout,

@@ -5,7 +5,8 @@ import type { Deployed, ReadDeployed } from "./deployed.ts";
 
 export interface Layout {
   /**
-   * The number of scripts. It always covers every bound script, because any of them may contain a replica.
+   * The number of scripts. This includes every script that the main one has a binding to, because any of them
+   * may contain a replica.
    */
   readonly replicas: number;
   /** The scripts that are already deployed, keyed by name. */

@@ -67,9 +67,9 @@ async function isWorkersDevEnabled(
 }
 
 /**
- * Returns the value of `workers_dev` that keeps the address of an existing Worker as it is, or undefined if
- * the configuration already does.
- * @throws {Problem} if the state of the address is unknown
+ * Returns the `workers_dev` value needed to keep an existing Worker's workers.dev address on or off, or
+ * undefined if no override is needed.
+ * @throws {Problem} If we can't determine whether the address is enabled.
  */
 export async function workersDevToKeep(root: string, target: DeployTarget): Promise<boolean | undefined> {
   const { config, path, script } = target;

@@ -58,7 +58,8 @@ export async function writeObject(directory: string, key: string, content: Incom
     pipeAndFree(content, file);
     await Promise.all([finished(content), finished(file)]);
     await flush(partial);
-    // These two calls are synchronous, so that no deletion removes the empty directory between them.
+    // Use synchronous calls, so that a concurrent deletion can't remove the new, empty directory before the
+    // rename.
     mkdirSync(dirname(path), { recursive: true, mode: 0o700 });
     renameSync(partial, path);
   } catch (error) {

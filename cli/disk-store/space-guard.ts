@@ -6,8 +6,8 @@ import { megabytes } from "../terminal/progress.ts";
 /** Caps the reserve at this fraction of the disk, for the sake of small disks. */
 const RESERVE_SHARE_MAX = 0.1;
 /**
- * The reserve multiplier for uploads other than results. Results get more space because tasks must finish
- * before their inputs can be deleted.
+ * Uploads other than results must leave this multiple of the reserve free. That keeps some space for results,
+ * because tasks must finish before their inputs can be deleted.
  */
 const INPUT_RESERVE_FACTOR = 1.5;
 

@@ -31,7 +31,8 @@ export function withPublicName(text: string, earlier: readonly string[] = []): r
  */
 export function listeningHost(own: string, publicNames: readonly string[], hosts: number): string {
   const remote = publicNames.filter((name) => !isLoopback(urlHost(name)));
-  // Several hosts on one machine cannot all listen on all addresses.
+  // Keep the peer address if there is no public name, or if several hosts share this machine, since they
+  // can't all bind the same port on every interface.
   if (remote.length === 0 || (hosts > 1 && isLoopback(own))) return own;
   return (
     remote.find((name) => isIP(name) === 0) ?? (remote.some((name) => isIP(name) === 6) ? "[::]" : "0.0.0.0")

@@ -28,11 +28,14 @@ const settings = z.object({
 export type HostSettings = z.output<typeof settings>;
 
 /**
- * The file names in `tls` of the certificate that the host presents to its peers, and to clients if there is
- * no {@link PUBLIC_CERTIFICATE}.
+ * The file names of the host's certificate and key in `tls/`. The host presents this certificate to its
+ * peers, and to clients if there is no {@link PUBLIC_CERTIFICATE}.
  */
 export const HOST_CERTIFICATE = { key: "host.key", certificate: "host.pem" } as const;
-/** The file names in `tls` of an optional, operator-supplied certificate that clients already trust. */
+/**
+ * The file names of the optional public certificate and key in `tls/`. The operator supplies a certificate
+ * that clients already trust.
+ */
 export const PUBLIC_CERTIFICATE = { key: "public.key", certificate: "public.pem" } as const;
 
 function whyNotHost(directory: string): string {

@@ -42,8 +42,8 @@ const record = z.looseObject({
    */
   old_cluster: oldCluster.optional(),
   /**
-   * Set if the server only rehearses a restore. `bucket` identifies production's bucket, which it must never
-   * use.
+   * Set if this server is only a restore rehearsal. `bucket` identifies the production bucket, which the
+   * server must never use.
    */
   rehearsal: z.object({ bucket: z.string().optional() }).optional(),
   restore: z

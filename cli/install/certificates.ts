@@ -51,7 +51,10 @@ export function validityError(certificate: string): string | undefined {
   return undefined;
 }
 
-/** Throws if a file that the host's user couldn't read does exist, which indicates a permission problem. */
+/**
+ * Throws a {@link Problem} if `path` exists. We call this for files that the host's user couldn't read, where
+ * an existing file indicates a permission problem.
+ */
 function requireAbsent(path: string): void {
   const stats = lstatSync(path, { throwIfNoEntry: false });
   if (stats === undefined) return;

@@ -39,7 +39,8 @@ async function createDirectories(machine: Machine, paths: Paths): Promise<void> 
     mkdirSync(directory, { recursive: true, mode: 0o700 });
     chmodSync(directory, 0o700);
   }
-  // chown changes the top directory last, so the service can't enter it until the rest is done.
+  // Checking the top directory's owner is enough, because chown changes it last. That also keeps the service
+  // out until everything inside has been changed.
   if (statSync(paths.host).uid !== Number(await machine.run("id", "-u", HOST_USER)))
     await machine.run("chown", "-R", "-P", `${HOST_USER}:`, realPath(paths.host));
 }
@@ -159,8 +160,8 @@ export function startStep(installation: Installation, { is_joining = false } = {
 }
 
 /**
- * Returns the step that imports a backup. A client's write would make the import impossible to finish, so the
- * host listens on a random loopback port until then, even across reboots.
+ * Returns the step that imports a backup. A write from a client would make the import impossible to finish,
+ * so the host listens on a random loopback port until the import is complete, even across reboots.
  */
 export function importStep(installation: Installation, { record, server, rehearsal }: Restore): Step {
   const { machine, paths, options, plan } = installation;

@@ -171,7 +171,8 @@ export async function installHost(machine: Machine, options: InstallOptions): Pr
       await printNextSteps(installation.paths, plan, joined);
     }
   } finally {
-    // Print the warnings even on failure, because the rerun may no longer know that it follows a restore.
+    // Print the warnings even on failure, because a rerun doesn't repeat the restore warnings once the import
+    // is complete.
     for (const warning of plan.warnings) warn(warning);
   }
   if (plan.backup !== undefined || plan.isRehearsal || hasClusterJob(machine)) return;

@@ -68,8 +68,8 @@ export async function replicaWithCa({ paths, record, host }: Installed): Promise
   const replica = record && readdirSync(paths.hosts).find((name) => name === host.settings.replica);
   if (replica === undefined || !existsSync(join(paths.hosts, replica, "host.json"))) return undefined;
   const rootCopy = await readHost(join(paths.hosts, replica));
-  // Once the record ties root's directory to this host, its keys may differ from the host's, and will replace
-  // them.
+  // If the record already links root's directory to this host, don't compare the keys. Root's keys may
+  // differ, and will replace the host's.
   const isOwn =
     record?.host?.replica === replica ? identity(rootCopy) === identity(host) : isSameHost(rootCopy, host);
   if (!isOwn) return undefined;

@@ -90,8 +90,8 @@ async function clusterOf(host: HostFiles) {
 }
 
 /**
- * The tokens that the invited host shares with this one. The first server's `admin` is among them only if the
- * other members have it too: releases up to 0.8.0 left it on one host, or gave each host its own, and an
+ * Selects the tokens to copy to the invited host. The first server's `admin` token is included only if the
+ * other members have it too. Releases up to 0.8.0 kept it on one host, or gave each host its own, and an
  * invitation must not spread such a token.
  */
 async function sharedTokens(

@@ -24,8 +24,8 @@ import { findSettingsMismatch, otherVoters } from "./settings-check.ts";
  */
 const CATCH_UP_MS = 10 * 60_000;
 /**
- * Advice for mismatched settings. They must be copied by hand, because a rerun keeps those of the first
- * attempt.
+ * Advice for a settings mismatch. The operator has to copy the file by hand, because rerunning the installer
+ * keeps the settings from the first attempt.
  */
 const REMEDY =
   "Copy /var/lib/troika/variables.json from another host to this one, and rerun the command. If `troika cluster` reports that the hosts' settings differ, fix that first.";
@@ -60,7 +60,10 @@ async function applyChange(link: ClusterLink, change: Change, own: Addressee): P
   throw new Problem(`${own.name} has not joined: ${response.detail}. Fix the problem and rerun the command.`);
 }
 
-/** Returns the learner that becomes a voter together with this host, or undefined if there is no other. */
+/**
+ * Finds another running learner to promote together with this host. Returns undefined if there are no other
+ * learners.
+ */
 async function partnerAmong(link: ClusterLink, learners: readonly Member[]): Promise<string | undefined> {
   for (const { node_id, address, incarnation } of learners) {
     const introduction = await link.introduction({ name: node_id, address: address ?? "" }).catch(() => {});
@@ -125,8 +128,8 @@ export async function joinCluster(machine: Machine, { founding_id, replaces }: P
 
   let view = await link.leaderView();
   try {
-    // Both checks precede the first change of membership. `promote` repeats them, because catching up can
-    // take minutes.
+    // Check the old replica and our settings before changing the membership. `promote` repeats both checks,
+    // because catching up can take minutes.
     await eviction.check(incarnation);
     const listed = ownIn(view);
     if (listed === undefined || !isVoter(listed)) await requireCurrentVariables(view);

@@ -148,8 +148,9 @@ function provideNode({ node }: Machine): readonly Step[] {
 }
 
 /**
- * Files that are unpacked under /usr/local/lib inherit SELinux's label for libraries. systemd would run such
- * a program without executable memory, and Node would abort. `restorecon` labels those in `bin` as programs.
+ * Returns a step that gives our binaries the right SELinux labels. Files unpacked under /usr/local/lib are
+ * labeled as libraries, so systemd would run Node without access to executable memory, and it would abort.
+ * `restorecon` relabels the files in `bin` as executables.
  */
 function labelPrograms({ root, node, run }: Machine): readonly Step[] {
   if (!existsSync(join(root, "sys/fs/selinux/enforce"))) return [];
@@ -191,7 +192,8 @@ function warnOfNpmCommands(): void {
 /** Appends a step that deletes old versions, if we are running from a release archive. */
 export function withCleanup({ root, run }: Machine, steps: readonly Step[]): readonly Step[] {
   async function cleanUp(): Promise<void> {
-    // tar doesn't sync. After a power loss, the units must find this version intact.
+    // Flush this version to disk before deleting the others, because tar doesn't sync and the services need
+    // an intact copy after a power loss.
     await run("sync", "-f", INSTALLATION, pathsIn(root).units);
     deleteOldVersions(root, INSTALLATION);
     warnOfNpmCommands();

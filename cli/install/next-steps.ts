@@ -32,8 +32,8 @@ function printJoined({ settings, variables }: HostFiles, { view, is_voter, has_r
   print(
     `Tokens that existed only on the previous ${settings.replica} are no longer valid. If other hosts have copies of them, or someone else may have its disk, see docs/hosts.md#a-lost-or-stolen-disk.`,
   );
-  // Only the first host stores the secret of `admin`. The others may accept that token even if the invitation
-  // left it out.
+  // Suggest rotating `admin` only if the replaced host was the first one, since only its disk has that
+  // secret. Other hosts may accept the token even if the invitation left it out.
   if (settings.replica !== FIRST_REPLICA) return;
   const shared = readTokens("variables.json", variables)
     .map((entry) => entry.name)

@@ -30,7 +30,8 @@ export async function servingOldHosts(tokenFile: string | undefined): Promise<re
   const paths = installationOf(tokenFile);
   const old = paths && oldClusterIn(paths.hosts);
   if (paths === undefined || old === undefined) return [];
-  // The command's own addresses may be public names that still lead to the old cluster.
+  // Identify this host through its local URL, because the command's addresses may be public names that still
+  // point to the old cluster.
   const here = localUrl(await asOwnerOf(paths.host, () => readSettings(paths.host)));
   const [own, ...others] = await Promise.all([here, ...old.urls].map(identityAt));
   return old.urls.filter((_, at) => {

@@ -1,7 +1,4 @@
-/**
- * Deletes the versions that other release archives have left next to this one, unless something still uses
- * them.
- */
+/** Deletes other versions of Troika that were unpacked next to this one, unless they are still in use. */
 import { existsSync, readdirSync, readFileSync, readlinkSync, rmSync, statSync } from "node:fs";
 import { basename, dirname, join } from "node:path";
 import { describeError } from "../../process/system-error.ts";
@@ -10,8 +7,8 @@ import { pathsIn } from "../system/paths.ts";
 import { print, warn } from "../terminal/output.ts";
 
 /**
- * Only a release archive creates such a name. The Node that other installers copy is in `lib/troika`, which
- * doesn't match.
+ * Matches the directory that a release archive unpacks to. It doesn't match `lib/troika`, where other
+ * installations keep their copy of Node.
  */
 const VERSION_DIRECTORY = /^troika-\d+\.\d+\.\d+(-[\w.]+)?-(x64|arm64)-[\da-f]{8}$/;
 const UNIT_DIRECTORIES = [

@@ -44,7 +44,8 @@ export async function confirmToken(directory: string, create: () => Promise<void
       await createClient({ url, token, retry_for_ms: 0 }).session();
       return;
     } catch (error) {
-      // A host from `hosts init` is installed before the operator adds it to the cluster.
+      // This isn't a failure, because a host created by `hosts init` is installed before the operator adds it
+      // to the cluster.
       if (hasCode(error, "not-founded", "storage-lost", "removed"))
         return warn(`the token in ${directory} can't be tested until this host is part of a cluster`);
       if (hasCode(error, "unauthorized") && !isReplaced) {
@@ -59,7 +60,10 @@ export async function confirmToken(directory: string, create: () => Promise<void
   }
 }
 
-/** Adds a new token to `file`, unless the one in `directory` is valid there. No other token changes. */
+/**
+ * Creates a token and adds it to `file`, unless `file` already lists the token saved in `directory` without
+ * an expiry. Other tokens are left unchanged.
+ */
 export async function ensureToken(file: string, directory: string, stem: string, role: Role): Promise<void> {
   const { sha256 } = tokenEntry(stem, role, textsIn(directory, ["token"]).token?.trim() ?? "");
   async function add(): Promise<string | undefined> {

@@ -89,8 +89,8 @@ export async function planRestore(found: Found, options: InstallOptions): Promis
 }
 
 /**
- * Returns the backup from which a repeated `--restore` should add missing files, unless the server's own
- * backups have since replaced it.
+ * When `--restore` is rerun on a restored server, returns the backup to import missing files from. Returns
+ * undefined if the server's own backups have since replaced it.
  */
 export async function planRefill(
   found: Found,

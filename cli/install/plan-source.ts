@@ -138,7 +138,8 @@ export async function planSource(
           ? `The directory ${directory} doesn't exist. To join a cluster, copy its invitation here first. To create a new server, omit the directory, and pass the server's DNS name or IP address with --public-name.`
           : `${directory} doesn't exist. A successful installation deletes its invitation, so omit the directory when you rerun the installer.`,
     );
-  // With production's names, a rehearsal would direct its own clients and pools to production.
+  // Default a rehearsal's name to localhost. If it inherited production's public names, its clients and pools
+  // would connect to production.
   const defaults = restore?.rehearsal && { publicName: ["localhost"] };
   return found.type === "empty"
     ? planFirstSource(found, { ...defaults, ...options }, restore?.server)

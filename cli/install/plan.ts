@@ -1,6 +1,6 @@
 /**
- * Decides what `hosts install` will do, and rejects what it must not do. Nothing here changes the machine.
- * host.ts has the overview.
+ * Plans a `hosts install` run, and rejects unsafe or invalid requests. Nothing here modifies the machine. See
+ * host.ts for an overview.
  */
 import { existsSync } from "node:fs";
 import { resolve } from "node:path";

@@ -33,7 +33,7 @@ const UNIT = "troika-pool.service";
 const STATE = "/var/lib/troika-pool/";
 const START_MS = 120_000;
 const REGISTRATION_MS = 5_000;
-/** A pool probes its addresses within this time after it has connected. */
+/** How long a pool may take to probe the cluster's addresses after connecting. */
 const PROBES_MS = 20_000;
 /** Maps each path setting to the `test` flag for the access that the pool needs. */
 const ACCESS: Variables = {
@@ -60,7 +60,9 @@ function withVariables(text: string, variables: NodeJS.Dict<string>): string {
   return `${[...kept, ...added.sort()].join("\n")}\n`;
 }
 
-/** Unless the token directory has its own CA, the service keeps the one that the operator set in pool.env. */
+/**
+ * Falls back to the CA that the operator configured in pool.env, if the token directory doesn't include one.
+ */
 async function withCustomCA(credentials: Credentials, path: string | undefined): Promise<Credentials> {
   if (credentials.authority !== undefined || !path || !existsSync(path)) return credentials;
   return { ...credentials, authority: await asOwnerOf(path, () => readCertificates(path)) };

@@ -25,7 +25,8 @@ async function missingVoters(host: OwnHost): Promise<readonly string[]> {
     }),
   );
   const quorum = Math.floor(voters.length / 2) + 1;
-  // A cluster that has already lost its quorum can't be harmed by the restart, which may be the repair.
+  // Allow the restart if the cluster has already lost its quorum. It can't make things worse, and may fix the
+  // problem.
   if (healths.filter((health) => health !== undefined).length < quorum) return [];
   const missing = voters.filter(
     ({ node_id }, at) => node_id !== own.name && healths[at]?.status !== "healthy",

@@ -53,8 +53,8 @@ export function bucketOf({ S3_URL = "" }: Texts): string | undefined {
 }
 
 /**
- * Returns the old server's settings, overridden by `--variables`. Its bucket is dropped unless it is reused,
- * and so are the tokens of individual hosts.
+ * Returns the old server's settings, overridden by `--variables`. Host-specific tokens are always dropped.
+ * The bucket settings are dropped unless `reuseBucket` is set.
  */
 export function restoredVariables(old: Texts, given: Texts, reuseBucket: boolean): Texts {
   if (reuseBucket && !old.S3_URL)

@@ -26,7 +26,8 @@ import { ownHost, ownView, peersIn } from "./cluster-link.ts";
 import { readHost, readPublicPair, textsIn } from "./host-files.ts";
 
 /**
- * Release 0.7.0 gave a restored export this name during the new server's first backup into the same folder.
+ * The name that release 0.7.0 gave to a restored export while the new server wrote its first backup to the
+ * same directory.
  */
 const RESTORED_FILE = "restored.jsonl";
 
@@ -86,8 +87,8 @@ export function readServerBackup(directory: string): ServerBackup {
 }
 
 /**
- * Tells the host when its last backup was completed. Zero means that a job is installed, and has not
- * succeeded yet.
+ * Records the time of the last successful backup in the host's directory. Zero means that the job is
+ * installed but hasn't succeeded yet.
  */
 export function reportBackup({ host }: Paths, completedMs: number): Promise<void> {
   return asOwnerOf(host, () =>

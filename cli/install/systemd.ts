@@ -70,8 +70,8 @@ export async function restart<Result>(
   const { run } = machine;
   const property = (name: string) => run("systemctl", "show", "--value", `--property=${name}`, unit);
   await run("systemctl", "enable", unit);
-  // systemd refuses to start a unit that has failed too often. A unit that has never run has nothing to
-  // reset.
+  // Clear the failure count, because systemd won't start a unit that has failed too often. Ignore errors,
+  // since a unit that has never run has nothing to reset.
   await run("systemctl", "reset-failed", unit).catch(() => {});
   await run("systemctl", "restart", unit);
   const invocation = await property("InvocationID");

@@ -62,7 +62,8 @@ export async function ensureCertificate(directory: string, now: number): Promise
   const file = (name: string): string => join(directory, name);
   const certificateFile = file("certificate.pem");
   const authority = await ensureIdentity(file("key.pem"), certificateFile, now);
-  // A user may have put a server's certificate there, for example from mkcert.
+  // If the certificate isn't a CA, serve it directly. The user may have supplied their own, for example from
+  // mkcert.
   const server = new X509Certificate(authority.certificate).ca
     ? await ensureIdentity(file("server-key.pem"), file("server.pem"), now, authority)
     : authority;

@@ -1,6 +1,6 @@
 /**
- * The logs of a local cluster, one file for each replica. The Worker writes the lines of all replicas to one
- * pipe. Each line names its replica in the field `replica=`. Lines without this field are from wrangler.
+ * Writes a local cluster's logs, with one file per replica. All replicas share one output pipe, so we route
+ * each line by its `replica=` field. Lines without that field come from wrangler.
  */
 import { appendFileSync, mkdirSync, renameSync, statSync } from "node:fs";
 import { join } from "node:path";
@@ -17,7 +17,7 @@ const REPLICA_FIELD = /(?:^|\s)replica=(coordinator-\d+|router)(?:\s|$)/;
 // biome-ignore lint/suspicious/noControlCharactersInRegex: terminal colours begin with ESC
 const COLOR = /\u001b\[[0-9;]*m/g;
 
-/** Name of the log, without `.log`, that a line of the Worker's output belongs to. */
+/** Returns the name of the log (without `.log`) for a line of the Worker's output. */
 export function logOf(line: string): string {
   return REPLICA_FIELD.exec(line)?.[1] ?? "wrangler";
 }
@@ -28,7 +28,7 @@ export interface Logs {
   write(name: string, line: string): void;
   /** Returns a log's most recent lines from the current run. */
   recent(name: string, count?: number): readonly string[];
-  /** Writes the lines that have been collected. */
+  /** Writes the buffered lines to disk. */
   flush(): void;
 }
 

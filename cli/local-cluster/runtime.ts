@@ -34,7 +34,7 @@ export interface RuntimeOptions {
   readonly logs: Logs;
   /** Port of the runtime. Clients use the ports of the proxies (local-proxy.ts). */
   readonly port: number;
-  /** Variables of the Worker that other users of the machine must not see. */
+  /** Worker variables that must be hidden from other users on this machine. */
   readonly secrets: Readonly<Record<string, string>>;
   /** Prints a line to the terminal. */
   readonly say: (line: string) => void;
@@ -111,9 +111,10 @@ export function wranglerEnvironment(layout: Layout): NodeJS.ProcessEnv {
     WRANGLER_REGISTRY_PATH: join(layout.directory, "registry"),
     // Changes to wrangler.toml take effect on the next start.
     WRANGLER_CI_DISABLE_CONFIG_WATCHING: "true",
-    // The explorer allows SQL queries of the replicas' tables without a token.
+    // Disable wrangler's local explorer, which would allow SQL queries on the replicas' tables without a
+    // token.
     X_LOCAL_EXPLORER: "false",
-    // Traces take about 5 kB for each request, and are never deleted.
+    // Disable tracing, which stores about 5 kB per request and never deletes it.
     X_LOCAL_OBSERVABILITY: "false",
     CLOUDFLARE_CF_FETCH_ENABLED: "false",
     CLOUDFLARE_LOAD_DEV_VARS_FROM_DOT_ENV: "false",
@@ -125,7 +126,8 @@ export function startRuntime(options: RuntimeOptions): Supervisor {
   const args = ["--import", ADD_SECRETS, ...wranglerArguments(options)];
   const warned = new Set<string>();
   const routeLine = (line: string): string => {
-    // Warnings about the settings are the only ones that come from neither a replica nor the router.
+    // Show configuration warnings in the terminal too. They are the only warnings with `replica=-`, because
+    // they come from neither a replica nor the router.
     const [, warning] = /^time=\S+ level=warn replica=- (.*)/.exec(line) ?? [];
     if (warning !== undefined && !warned.has(warning)) {
       warned.add(warning);

@@ -1,6 +1,5 @@
 /**
- * `npm start` and `npm run demo`: starts a cluster with a worker pool on this machine, and stops all of it at
- * the end.
+ * `npm start` and `npm run demo`: runs a local cluster with a worker pool, and shuts everything down on exit.
  */
 
 import { randomUUID } from "node:crypto";
@@ -36,7 +35,7 @@ import { tryNext } from "./try-next.ts";
 
 export interface RestartableCluster {
   readonly layout: Layout;
-  /** An address of the router at which requests don't wait for `upToDate`. */
+  /** A router URL that bypasses the wait for {@link Reloader.upToDate}. */
   readonly url: string;
   /** Restarts the cluster and its pool with empty state, and resolves once the cluster is ready. */
   restart(): Promise<void>;

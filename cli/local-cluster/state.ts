@@ -77,8 +77,8 @@ export function emptyState(layout: Layout): void {
 }
 
 /**
- * Checks the stored state, or creates the description of a new cluster. `created` is true for a new cluster.
- * @throws {Problem} if the state is damaged or belongs to another cluster
+ * Validates the existing state, or writes `cluster.json` for a new cluster and returns `created: true`.
+ * @throws {Problem} If the state is damaged or belongs to another cluster.
  */
 export function openState(layout: Layout): { readonly created: boolean; readonly createdAt: string } {
   const file = join(layout.directory, "cluster.json");

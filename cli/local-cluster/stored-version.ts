@@ -2,7 +2,7 @@
 import { existsSync, readdirSync } from "node:fs";
 import { join } from "node:path";
 
-/** Returns the oldest version of all replicas, or undefined if none has stored anything. */
+/** Returns the lowest schema version among the replicas, or undefined if none has stored any data. */
 export function storedVersion(persistDirectory: string): number | undefined {
   if (!existsSync(persistDirectory)) return undefined;
   // SQLite is loaded only here, because an import would slow every command down.

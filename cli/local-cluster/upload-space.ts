@@ -40,7 +40,7 @@ export function reserveSpace(
     const { bavail, bsize } = statfsSync(directory);
     available = bavail * bsize;
   } catch {
-    // The runtime creates the directory. If it cannot, it reports that itself.
+    // The runtime may not have created the directory yet. If it fails to, it reports the error itself.
     return undefined;
   }
   if (opens) return available < ENTRY_BYTES ? diskFull(directory, available) : undefined;

@@ -13,7 +13,10 @@ import { VERIFIER_MODULES, writeWorker } from "../worker/worker.ts";
 import { CONFIGURATION, isConfigured, prepareProject, projectConfiguration } from "./wrangler.ts";
 
 const LOCAL_ENTRY = ".local.wrangler.js";
-/** Production's tokens and the locations of its replicas. The hints would also conflict with `--replicas`. */
+/**
+ * Matches the production-only settings: tokens, peer settings and location hints. The hints would also
+ * conflict with `--replicas`.
+ */
 const PRODUCTION_VARIABLES = /^(?:TROIKA_TOKENS.*|PEERS|PEER_KEYS|PEER_SECRET|LOCATION_HINTS)$/;
 
 export interface LocalConfiguration {
@@ -22,7 +25,10 @@ export interface LocalConfiguration {
   readonly bucketUrl: string | undefined;
 }
 
-/** Writes the configuration. Outside a project, it writes the default one and the Worker to `scratch`. */
+/**
+ * Writes the local cluster's wrangler configuration. Outside a project, it writes the default configuration
+ * and the Worker bundle to `scratch`.
+ */
 export async function localConfiguration(root: string, scratch: string): Promise<LocalConfiguration> {
   if (!PACKAGED || isConfigured(root)) {
     const path = await prepareProject(root);
@@ -73,8 +79,9 @@ function withOptionalVerifiers(root: string, config: RawConfig): RawConfig {
 
 /** Removes production settings from a configuration's top level or one of its environments. */
 function withoutProduction(section: RawConfig, devVars: NodeJS.Dict<string>): RawConfig {
-  // wrangler would give local requests the host name of the first route or of `dev.host`, which a router
-  // without tokens rejects. `secrets` would hide settings in .dev.vars, and ask for production's secrets.
+  // Drop the routes and `dev`, because wrangler would use their hostname for local requests, and a router
+  // without tokens would reject those requests. Drop `secrets`, which would hide settings in .dev.vars and
+  // require the production secrets.
   const { route, routes, dev, secrets, vars = {}, r2_buckets = [], ...rest } = section;
   const canUseBucket = S3_VARIABLES.every((name) => devVars[name] ?? vars[name]);
   const isLocal = (name: string): boolean =>

@@ -23,8 +23,8 @@ export function wranglerProgram(): string {
 }
 
 /**
- * Returns the PATH for wrangler. A clone's build command must use the same Node as Troika, whereas a user's
- * project keeps their own.
+ * Returns the PATH for wrangler. In a clone, we put our own Node first, because the build command must use it
+ * too. In a user's project, the PATH is unchanged.
  */
 export function wranglerPath(): string | undefined {
   return PACKAGED ? process.env.PATH : [dirname(process.execPath), process.env.PATH].join(delimiter);

@@ -20,7 +20,7 @@ import type { Reloader, RestartableCluster } from "../local-cluster/start.ts";
 import type { Terminal } from "../terminal/terminal.ts";
 import { filesOf, readBuild, stampOf, type WatchedCircuit } from "./watched-circuit.ts";
 
-/** The files have settled once two consecutive polls agree. */
+/** How often to poll the files. We reload only once they are unchanged between two consecutive polls. */
 const POLL_MS = 300;
 
 export class BuildWatcher implements Reloader {
@@ -28,7 +28,10 @@ export class BuildWatcher implements Reloader {
   readonly #terminal: Terminal;
   /** The last usable build of each circuit. */
   readonly #builds = new Map<WatchedCircuit, Defined>();
-  /** The stamps of the files at the last check. Undefined until a check, and any reload, has finished. */
+  /**
+   * Each circuit's `stampOf` value at the last check. Undefined until that check and any resulting reload
+   * have finished.
+   */
   #checked: readonly string[] | undefined;
   #nextPoll = Promise.withResolvers<void>();
 

@@ -1,6 +1,4 @@
-/**
- * A circuit that `start --watch` follows: finds the files of its current build, checks them, and copies them.
- */
+/** Locates, validates and copies a circuit's build files for `start --watch`. */
 import { constants, existsSync, statSync } from "node:fs";
 import { copyFile, mkdir, rename } from "node:fs/promises";
 import { basename, dirname, join } from "node:path";
@@ -71,10 +69,10 @@ export function stampOf(circuit: WatchedCircuit): string {
 }
 
 /**
- * Checks the current build as `circuits add` would, and copies its files to where the local cluster serves
- * them. The copies keep this build usable while the compiler overwrites the originals.
+ * Validates the current build as `circuits add` would, and copies its files into the directory that the local
+ * cluster serves. The copies keep this build usable while the compiler overwrites the originals.
  *
- * @param url The address of the cluster, which is only read.
+ * @param url The cluster's address. We only query the cluster, and don't register anything.
  */
 export async function readBuild(circuit: WatchedCircuit, layout: Layout, url: string): Promise<Defined> {
   const stamp = stampOf(circuit);

@@ -1,4 +1,7 @@
-/** A host's log is less important than its service, so lines that cannot be written are dropped. */
+/**
+ * Writes a host's log on a best-effort basis. We drop lines that can't be written, so that logging never
+ * stops the host.
+ */
 import type { Writable } from "node:stream";
 
 /** How much output to buffer for a stalled reader before dropping lines. */

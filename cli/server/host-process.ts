@@ -40,8 +40,8 @@ interface HostProcessOptions extends HostOptions {
 }
 
 /**
- * Replacement addresses for machines without IPv6. workerd opens an IPv6 socket for each of the originals,
- * and exits if it can't.
+ * Maps listen addresses to their IPv4 equivalents, for machines without IPv6. workerd would otherwise try to
+ * open an IPv6 socket for them, and exit when that fails.
  */
 const IPV4_FALLBACKS: Readonly<Record<string, string>> = {
   "*": "0.0.0.0",
@@ -93,8 +93,9 @@ function publicTls({ settings, directory, worker }: HostOptions): TlsFiles | und
 }
 
 /**
- * Copies the certificate for clients to {@link SERVED_CERTIFICATE}, where local commands look it up. workerd
- * reads a public certificate from that copy, so it can restart even in the middle of a renewal.
+ * Copies the client-facing certificate to {@link SERVED_CERTIFICATE}, where local commands look it up. If it
+ * is a publicly trusted certificate, workerd reads the copy too, so that it can restart while the original is
+ * being renewed.
  */
 function copyServedCertificate(options: HostOptions): {
   readonly tls?: TlsFiles;

@@ -119,7 +119,9 @@ function truncateName(label: string): string {
 }
 
 /**
- * Only the cluster can fully check these two flags. Each replaces the input's own option, so it is at fault.
+ * Returns the cluster's error message, attributing it to `--deadline` or `--requires` where appropriate. Only
+ * the cluster can fully validate those flags. They override the input's options, so the invalid value must
+ * have come from the flag.
  */
 function rejectionOf({ errors, message }: ClientError, flags: TaskFlags): string {
   const [, field] = errors[0]?.pointer.split("/") ?? [];

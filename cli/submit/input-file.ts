@@ -20,8 +20,8 @@ import { warn } from "../terminal/output.ts";
 const SIGNALS_BYTES_MAX = 16 * 2 ** 20;
 
 /**
- * Parses a JSON or TOML file, or returns undefined if it is too large or in another format. The prover may
- * use its own format, and if not, the pool will report the error.
+ * Parses a JSON or TOML file, or returns undefined if it is too large or in another format. That isn't an
+ * error, because the prover may use its own format. If the file really is malformed, the pool will report it.
  */
 async function contentOf(path: string, bytesMax: number): Promise<unknown> {
   let text = "";

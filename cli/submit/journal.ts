@@ -77,8 +77,8 @@ export class Journal {
 }
 
 /**
- * Ignores the rejection of an earlier run's request, whose files may be gone or whose options may have been
- * wrong.
+ * Ignores the error if the cluster rejects a request saved by an earlier run, so that we can build a new one.
+ * The old request's files may be gone, or its options may have been wrong.
  */
 function unlessRefused(error: unknown): undefined {
   if (!(error instanceof ClientError && INPUT_REFUSALS.includes(error.code))) throw error;

@@ -1,7 +1,7 @@
 /**
  * Determines which inputs of a sealed task are sent unencrypted. The names must come from this machine,
- * because a malicious cluster could otherwise request every secret. The cluster's description of the circuit
- * can block a submission, but never reveal more.
+ * because a malicious cluster could otherwise claim that every input is public. The cluster's description of
+ * the circuit can make us reject a submission, but can never make us reveal more inputs.
  */
 import { existsSync } from "node:fs";
 import { readFile } from "node:fs/promises";

@@ -101,7 +101,9 @@ export interface ResultFlags extends IdentityFlag, Partial<Pick<TargetFlags, "ur
   readonly out?: string | undefined;
 }
 
-/** Returns a command for this task that reaches the same cluster, and saves the result in the same way. */
+/**
+ * Builds a suggested `proof` or `watch` command for this task, repeating the user's cluster and output flags.
+ */
 export function commandFor(verb: "proof" | "watch", taskId: string, flags: ResultFlags): string {
   const repeated = (["out", "identity", "url", "state"] as const).flatMap((name) => {
     const value = flags[name];

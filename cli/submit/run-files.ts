@@ -40,8 +40,8 @@ export class RunFiles {
   }
 
   /**
-   * Takes a hold on each shared file for one task. Once the cluster has the bytes, that costs one request for
-   * each file.
+   * Uploads the shared files if needed, and takes a hold on each for one task. After the first upload, this
+   * costs only one request per file.
    */
   holdShared(): Promise<Record<string, StoredFile>> {
     const held = this.#first?.then(() => this.#uploadShared()) ?? this.#uploadShared();

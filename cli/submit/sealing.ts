@@ -81,7 +81,8 @@ export async function sealingOf(
     throw new UsageProblem(
       `--seal is only for registered circuits. ${name} is built in, so the cluster needs to read its input.`,
     );
-  // The name goes into the envelope, so the cluster must not choose it.
+  // Check that the cluster returned the circuit that we asked for. Its name goes into the sealed envelope, so
+  // the cluster must not be able to substitute another.
   if (circuit.name !== name)
     throw new Problem(`The cluster returned a different circuit when asked for ${name}. Nothing was sent.`);
   const [own] = (await identitiesOf(flags))?.keys() ?? [];

@@ -30,8 +30,7 @@ export async function* chunksIn(
 }
 
 /**
- * Works like `body.pipe(target)`, but frees each chunk once it is written. So `body` must have no other
- * reader.
+ * Like `body.pipe(target)`, but frees each chunk once it is written, so nothing else may read from `body`.
  */
 export function pipeAndFree(body: IncomingMessage, target: Writable): void {
   const write = (chunk: Buffer<ArrayBuffer>): void => {

@@ -65,8 +65,8 @@ async function acquire({ folder, name, busy, wait_ms = WAIT_MS }: DirectoryLock)
     const outcome = await asOwnerOf(folder, () => take(folder, prefix, own));
     if (outcome === "taken") return () => asOwnerOf(folder, () => remove(join(folder, own)));
     if (outcome === "read-only") {
-      // A writable file may be mounted into this read-only directory, so we still need a lock. Fall back to a
-      // kind that any local user can hold.
+      // We can't create a lock file in a read-only directory, but we still need a lock, because a writable
+      // file may be mounted into it. Fall back to a machine-wide lock, which any local user can acquire.
       const id = hash("sha256", await realpath(folder).catch(() => folder));
       return lockOneOf([`${name}-${id}`], new AbortController().signal, { onWait });
     }

@@ -8,7 +8,7 @@ import { dirname, join, relative, resolve } from "node:path";
 import { Problem } from "../../process/problem.ts";
 import { PATHS } from "./paths.ts";
 
-/** `useradd --system` chooses ids below this one. */
+/** The lowest UID for human users. `useradd --system` assigns lower ones to services. */
 const FIRST_PERSON_UID = 1_000;
 /** GIDs below this are for groups of human users, such as `staff` and `users`. */
 const FIRST_SERVICE_GID = 101;
@@ -59,8 +59,8 @@ export function isRootAmongOthers(): boolean {
 }
 
 /**
- * Whether root must ignore `path`, because someone other than root or the sudo user created it, or still
- * could.
+ * Whether root must distrust `path`. That is the case if any of its components belongs to someone other than
+ * root or the sudo user, or if it doesn't exist, since another user could still create it.
  */
 export function isForeignToRoot(path: string): boolean {
   if (!isRootAmongOthers()) return false;

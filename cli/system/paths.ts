@@ -35,8 +35,9 @@ export type Paths = ReturnType<typeof pathsIn>;
 export const PATHS: Paths = pathsIn("/");
 
 /**
- * A starting host copies the certificate that it presents to clients to these paths in its directory. The
- * files in `tls` may be renewed while it runs. The key is copied only for a publicly trusted certificate.
+ * Where a host copies its client-facing certificate at startup, relative to its directory. We need a copy
+ * because the originals in `tls/` may be renewed while the host is running. The key is copied only for a
+ * publicly trusted certificate.
  */
 export const SERVED_CERTIFICATE = { key: "run/served.key", certificate: "run/served.pem" } as const;
 

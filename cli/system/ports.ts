@@ -5,7 +5,10 @@ import { setTimeout as sleep } from "node:timers/promises";
 
 const LOOPBACK = "127.0.0.1";
 const POLL_MS = 100;
-/** Firewalls and WSL's mirrored networking can drop a loopback connection instead of refusing it. */
+/**
+ * We need a timeout because firewalls and WSL's mirrored networking can silently drop a loopback connection
+ * instead of refusing it.
+ */
 const CONNECT_TIMEOUT_MS = 1_000;
 
 export type PortState = "free" | "in-use" | "forbidden" | "no-such-address";

@@ -30,9 +30,9 @@ WantedBy=multi-user.target
 }
 
 /**
- * The service of a host whose directory is /var/lib/troika.
- * @param linkTarget The real directory, if that path is a symbolic link, which `StateDirectory` rejects on
- *   Debian 12.
+ * Returns the systemd unit for a host in /var/lib/troika.
+ * @param linkTarget The real directory, if /var/lib/troika is a symlink. On Debian 12, `StateDirectory`
+ *   rejects symlinks.
  */
 export function hostUnit(name: string, service: Service, linkTarget?: string): string {
   const state =

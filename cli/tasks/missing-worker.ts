@@ -9,7 +9,8 @@ export const WORKER_MISSING_MS = 12_000;
 
 /**
  * Returns advice if no worker proves the circuit, or undefined if one does or we can't tell. For a circuit
- * without files, we mention that it needs a prover command, because pools don't log a missing one.
+ * without files, the advice mentions that it needs a prover command, because pools don't log that the command
+ * is missing.
  */
 export async function missingWorker(client: Client, name: string): Promise<string | undefined> {
   const [workers, anyWorkers, circuit] = await Promise.all([

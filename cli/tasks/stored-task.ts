@@ -1,4 +1,4 @@
-/** Reads a task with its input, which only an export contains. */
+/** Reads a task from a cluster export, which is the only way to retrieve its input. */
 import { Problem } from "../../process/problem.ts";
 import { renderCondition } from "../../src/api/render.ts";
 import type { SealedInput } from "../../src/api/sealed.ts";

@@ -14,8 +14,8 @@ export function megabytes(bytes: number): string {
 }
 
 /**
- * Formats a size in the unit that fits. A progress line uses {@link megabytes}, because its unit should not
- * change.
+ * Formats a size in B, kB, MB or GB. For progress lines, use {@link megabytes} instead, so that the unit
+ * doesn't change midway.
  */
 export function fileSize(bytes: number): string {
   if (bytes < 1e3) return `${bytes} B`;

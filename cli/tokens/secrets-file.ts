@@ -123,8 +123,8 @@ export function withTokens(
 /** Replaces the tokens in a secrets file, preserving its other secrets. */
 export async function writeTokens(file: string, tokens: readonly TokenEntry[]): Promise<void> {
   const secrets = { ...secretsIn(file) };
-  // Empty unused secrets instead of deleting them. An upload leaves omitted secrets unchanged, so their
-  // revoked tokens would stay valid.
+  // Set unused secrets to an empty list instead of deleting them. An upload leaves omitted secrets unchanged,
+  // so the revoked tokens in them would stay valid.
   for (const name of Object.keys(secrets)) if (MORE_TOKENS.test(name)) secrets[name] = "[]";
   Object.assign(secrets, secretsOf(tokens));
   try {

@@ -60,8 +60,8 @@ function digestOfSources(root: string): string {
 }
 
 /**
- * Runs the build and returns its files. Uses a private temporary directory, because other processes or users
- * may modify a host's.
+ * Runs the build and returns its files. We build in a private temporary directory, because other processes or
+ * users may modify a host's directory.
  */
 async function filesOf(build: Builder): Promise<Files> {
   const scratch = mkdtempSync(join(tmpdir(), "troika-build-"));

@@ -10,7 +10,7 @@ import { OPTIONAL_VERIFIERS } from "./optional-verifiers.ts";
 
 const PACKAGED_WORKER = join(INSTALLATION, "dist", "worker");
 
-/** The modules that a Worker imports to have every verifier. */
+/** The modules that a Worker must import to enable all optional verifiers. */
 export const VERIFIER_MODULES = OPTIONAL_VERIFIERS.map((name) =>
   PACKAGED ? join(PACKAGED_WORKER, `${name}.js`) : join(INSTALLATION, "src", `${name}.ts`),
 );
