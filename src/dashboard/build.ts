@@ -44,8 +44,8 @@ export async function dashboardFiles(): Promise<Readonly<Record<string, string>>
 }
 
 /**
- * Extracts mcl's WebAssembly from its loader. This is part of the dashboard's build because existing
- * configurations run only this script.
+ * Extracts mcl's WebAssembly from its JavaScript loader. We do this in the dashboard's build script because
+ * it is the only script that existing Wrangler configurations run.
  */
 export async function mclWasm(): Promise<Buffer> {
   const loader = await readFile(createRequire(import.meta.url).resolve(MCL_LOADER), "utf8");

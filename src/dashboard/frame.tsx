@@ -60,7 +60,8 @@ function Search() {
   const submit = (event: SubmitEvent): void => {
     event.preventDefault();
     if (text.value.trim() === "") return;
-    // A search through a long history takes a while. Its result is dropped if the user has moved on.
+    // Searching a long history takes a while, so discard the result if the user has navigated away or started
+    // another search in the meantime.
     const search = { from: location.hash };
     running.value = search;
     void resolveSearch(text.value).then((found) => {

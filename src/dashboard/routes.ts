@@ -19,7 +19,7 @@ export type ViewName = (typeof views)[number];
 
 export interface Route {
   readonly view: ViewName;
-  /** The thing that the view shows, such as the id of a task or the name of a circuit. */
+  /** Identifies the item to show, such as a task ID or a circuit name. */
   readonly id: string | undefined;
   readonly query: Readonly<Record<string, string>>;
 }

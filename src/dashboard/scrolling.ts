@@ -8,10 +8,10 @@ interface Route {
   readonly id: string | undefined;
 }
 
-// The browser would restore the position before the view is drawn.
+// Restore scroll positions ourselves, because the browser would do it before the view has rendered.
 history.scrollRestoration = "manual";
 
-/** The scroll positions, by the id that this module gives to each entry of the browser's history. */
+/** Saved scroll positions, keyed by the ID that this module assigns to each browser history entry. */
 const positions = new Map<string, number>();
 let entry = entryOf(history.state) ?? newEntry();
 /** The position to scroll to after the next render, or undefined to leave it unchanged. */
@@ -35,7 +35,7 @@ export function saveScrollPosition(from: Route, to: Route): void {
   positions.set(entry, scrollY);
   const known = entryOf(history.state);
   entry = known ?? newEntry();
-  // A change of the filter within a view keeps the scroll position.
+  // Keep the scroll position if only the filter changed.
   const isSame = from.view === to.view && from.id === to.id;
   wanted = known === undefined ? (isSame ? undefined : 0) : (positions.get(known) ?? 0);
 }

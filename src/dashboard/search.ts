@@ -5,7 +5,7 @@ import { type Filter, listFilter } from "./model/tasks/filter.ts";
 import { href } from "./routes.ts";
 
 const UUID = /^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$/i;
-/** Matches a short id as lists show it, or any part of an id. */
+/** Matches a partial task ID, including the abbreviated form that lists display. */
 const PART_OF_ID = /^[0-9a-f-]{4,36}((…|\.{3})[0-9a-f-]{0,32})?$/i;
 const FILTERS = new Set(["id", "status", "circuit", "tag", "worker_id"]);
 /** Maps search prefixes to the API's field names. */
@@ -76,7 +76,7 @@ async function hrefForUuid(text: string): Promise<string> {
  * circuit name, or filters such as `status:failed tag:night`.
  */
 export async function resolveSearch(text: string): Promise<string> {
-  // A name can have spaces, so `name:` takes the rest of the text.
+  // Names can contain spaces, so `name:` consumes the rest of the query.
   const [, others = text, name] = /^(.*?)(?:^|\s)name:\s*(.+)$/.exec(text.trim()) ?? [];
   const words = others.trim().split(/\s+/);
   const [first = ""] = words;

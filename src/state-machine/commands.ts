@@ -63,8 +63,8 @@ export interface SubmitTask extends Submission {
     readonly delay_ms?: number;
   };
   /**
-   * The task's display name. It is outside `task` so that older versions ignore it instead of storing it.
-   * During a deployment, some names are lost, but no tasks are rejected.
+   * The task's display name. This field is outside `task` so that older versions ignore it instead of storing
+   * it. As a result, tasks submitted during an upgrade may lose their names, but aren't rejected.
    */
   readonly name?: string;
   readonly client_key?: ClientKey;
@@ -368,7 +368,7 @@ export interface PauseCircuit extends CommandBase {
   readonly registered: boolean;
   readonly paused: boolean;
 }
-/** Records the location hint with which a replica was created. */
+/** Records the location hint that was used to create a replica. */
 export interface DescribeMember extends CommandBase {
   readonly type: "describe-member";
   readonly node_id: string;

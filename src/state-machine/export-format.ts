@@ -1,4 +1,4 @@
-/** The format of an export: JSON lines with the records as they are stored. */
+/** The export format: JSON Lines, with each record in its stored form. */
 import type { FileRecord } from "./file-records.ts";
 import type {
   CircuitDefinition,

@@ -36,9 +36,9 @@ export function circuitsWith(state: State, { file_id, references }: FileRecord):
 }
 
 /**
- * Whether the token's circuit restrictions allow access to the file. Ownership isn't enough, because an
- * earlier token with the same name may have covered more circuits. A file from before version 11 may not
- * record what uses it, in which case access requires an active upload hold.
+ * Whether the token's circuit restrictions allow access to the file. Ownership isn't enough, because the file
+ * may have been uploaded by an earlier token with the same name and broader access. A file from before
+ * version 11 may not record which tasks use it, in which case access requires an active upload hold.
  */
 export function isWithinLimit(state: State, file: FileRecord, by: Caller | undefined): boolean {
   if (by?.circuits === undefined || file.references.length === 0) return true;
@@ -79,7 +79,7 @@ export function leasedParents(state: State, by: Caller): ReadonlySet<string> {
   return new Set([...leasedTasks(state, by)].flatMap(parentIdsOf));
 }
 
-/** Whether the file is the result of a parent of a task leased to the caller's workers. */
+/** Whether one of the caller's workers needs the file because it is the result of a leased task's parent. */
 function isLeasedResult(state: State, file: FileRecord, by: Caller): boolean {
   const parents = leasedParents(state, by);
   const named = (file.tasks ?? []).map(([taskId]) => taskId).filter((taskId) => parents.has(taskId));

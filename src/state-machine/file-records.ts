@@ -113,7 +113,7 @@ export interface FileAmount {
 export interface FileUsage extends FileAmount {
   /** The portion that is still being uploaded, by token. */
   readonly unfinished?: readonly (FileAmount & { readonly owner: string })[];
-  /** The number of files that are marked `undeleted`. `error` is the store's last error for them. */
+  /** The number of files marked `undeleted`. `error` is the store's last error from trying to delete them. */
   readonly undeleted?: number;
   readonly error?: string;
 }
@@ -151,7 +151,7 @@ export type FileCommandBody =
         readonly emptied: boolean;
         readonly failed?: true;
       }[];
-      /** The store's last error for the files that have `failed`. */
+      /** The store's last error for the files marked `failed`. */
       readonly error?: string;
     };
 
@@ -159,7 +159,7 @@ export interface FileOutcome {
   readonly type: "file";
   readonly file_id: string;
   readonly state: FileRecord["state"];
-  /** `check-file` sets this if it ignored the result, because the file has changed since it was read. */
+  /** Set if `check-file` ignored the hash result because the file changed after it was read. */
   readonly outdated?: true;
   /** The part's previous tag, if `put-file-part` replaced it. */
   readonly replaced?: string;

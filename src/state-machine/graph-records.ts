@@ -27,7 +27,7 @@ export interface ParentResult {
  */
 export interface ChildrenRecord {
   readonly v: 1;
-  /** The ids of the children in order of arrival. A deleted child stays listed. */
+  /** The children's IDs, in submission order. Deleted children aren't removed from this list. */
   readonly ids: readonly string[];
   readonly total?: number;
   /** The number of unfinished children. The parent can't be deleted while it has any. */

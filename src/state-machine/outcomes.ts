@@ -12,7 +12,8 @@ import type { TokenSecret } from "./token-records.ts";
  */
 export interface StartAdvice {
   /**
-   * The ID of the first less urgent lease that the worker has prefetched. This lease should start before it.
+   * The ID of a lease that this one should start before: the first of the worker's prefetched leases that is
+   * less urgent.
    */
   readonly ahead_of?: string;
   /**
@@ -46,8 +47,8 @@ export interface LeaseGrant extends StartAdvice {
    */
   readonly calculators?: readonly string[];
   /**
-   * Whether this registered circuit has a recorded proving time, which any accepted proof provides unless it
-   * included a key load. Added along with `calculators`.
+   * Whether this registered circuit has a recorded proving time. Every accepted proof records one, unless the
+   * attempt included loading the key. The leader adds this field along with `calculators`.
    */
   readonly proved_before?: boolean;
   readonly max_runtime_ms?: number;
@@ -170,7 +171,10 @@ export type Outcome =
   | { readonly type: "done" }
   | Refused;
 
-/** Longer details are truncated, because they can quote the request and 64 outcomes share one record. */
+/**
+ * Error details are truncated to this length, because they can quote the request, and 64 cached outcomes must
+ * fit in one record.
+ */
 const DETAIL_CHARACTERS_MAX = 500;
 
 export function refused(code: RefusalCode, detail: string): Refused {

@@ -3,13 +3,13 @@
  * tokens, records have no owner, and every caller may see and change them.
  */
 
-/** The token with which a request was sent. */
+/** Identifies the token that made a request. */
 export interface Caller {
   /** Name of the token. */
   readonly owner: string;
-  /** The caller may change records of other owners. */
+  /** Set if the caller may modify other owners' records. */
   readonly operator?: true;
-  /** The caller does not see records of other owners. */
+  /** Set if the caller is an isolated tenant, which can't see other owners' records. */
   readonly separate?: true;
   /** The token is limited to the circuits whose names match one of these patterns. */
   readonly circuits?: readonly string[];

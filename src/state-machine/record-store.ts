@@ -169,7 +169,7 @@ export type FoundTask<Ref> = readonly [place: Ref, task: OpenTask | undefined];
 /** Synchronous access to every record, in memory or on disk. */
 export interface Records {
   get<T extends Table>(table: T, key: string): RecordTypes[T] | undefined;
-  /** Loads records that will be read soon, with one query. They need not exist. */
+  /** Preloads records that will be read soon, in a single query. The keys don't have to exist. */
   prefetch(table: Table, keys: readonly string[]): void;
   put<T extends Table>(table: T, key: string, record: RecordTypes[T]): void;
   /** Like `put`, but for a key that is known to be new, which avoids looking up the old record. */

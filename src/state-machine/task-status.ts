@@ -42,7 +42,7 @@ export function isWaiting(status: TaskStatus): status is StatusIn<"waiting"> {
   return STATUSES[status].phase === "waiting";
 }
 
-/** Whether the task is in the queue from which workers are served. */
+/** Whether a task with this status is in the queue that workers pull from. */
 export function isQueued(status: TaskStatus): boolean {
   return STATUSES[status].queued;
 }
@@ -55,7 +55,7 @@ export function hasEnded(status: TaskStatus): status is EndedStatus {
   return STATUSES[status].phase === "ended";
 }
 
-/** Whether the action changes every task that has this status. */
+/** Whether the action always has an effect on a task with this status. */
 export function allows(status: TaskStatus, action: TaskAction): boolean {
   return STATUSES[status][action];
 }

@@ -61,7 +61,7 @@ type QueryBody =
   | ({ readonly type: "dependents" } & DependentsQuery)
   /** Reads the result of a task. `prover` says whether the caller's token has the prover role. */
   | { readonly type: "result"; readonly task_id: string; readonly prover: boolean }
-  /** Returns up to `limit` of these tasks that have finished or don't exist. */
+  /** Reports which of these tasks have finished or don't exist, returning at most `limit` of them. */
   | { readonly type: "ended-tasks"; readonly task_ids: readonly string[]; readonly limit: number }
   /** Lists tasks, newest first. */
   | (TaskFilter & {
@@ -230,7 +230,10 @@ interface UnreadChildren {
   readonly position: number;
 }
 
-/** Finds the blocked descendants of these tasks that the caller would not cancel with this filter. */
+/**
+ * Finds blocked descendants of these tasks, excluding any that the caller's bulk cancellation with `filter`
+ * would cancel directly.
+ */
 export interface DependentsQuery extends WithCaller {
   readonly from: readonly UnreadChildren[];
   readonly filter: TaskFilter;
@@ -398,7 +401,7 @@ export interface HistoryView {
   readonly circuits: readonly CircuitHistory[];
 }
 
-/** The data of a lease that is needed to verify a proof. */
+/** The lease data that is needed to verify a proof. */
 export interface LeaseStatus {
   readonly task_id: string;
   readonly circuit: string;
@@ -539,11 +542,17 @@ export interface Counts {
   readonly fleet: { readonly pools: number; readonly slots: number; readonly busy: number };
   /** The number of open tasks, and the total size of their inputs. */
   readonly backlog: Backlog;
-  /** Circuits that have waiting or leased tasks, or workers, or are paused, in any order. */
+  /**
+   * The counts for each circuit that is paused, has workers, or has waiting or leased tasks, in no particular
+   * order.
+   */
   readonly circuits: readonly CircuitCounts[];
   /** Leases granted, by worker. */
   readonly tasks_assigned: Readonly<Record<string, number>>;
-  /** Leases granted to deleted workers, so that the sum never decreases. */
+  /**
+   * The number of leases granted to workers that have since been deleted. We keep it so that the total across
+   * all workers never decreases.
+   */
   readonly tasks_assigned_before: number;
   readonly commands_refused: number;
   /** Log entries that were skipped because the state machine failed to apply them. */

@@ -1,7 +1,7 @@
 import type { CircuitView } from "../../api/circuits.ts";
 import { client } from "./session.ts";
 
-/** Registered circuits come in pages of 100. */
+/** The maximum number of pages to fetch. Each page contains up to 100 registered circuits. */
 const PAGES_MAX = 10;
 
 export async function readCircuits(signal: AbortSignal): Promise<readonly CircuitView[]> {

@@ -53,8 +53,8 @@ function endWhenProved(): void {
 }
 
 /**
- * Calls `use` with a client for `replica`. A page served from one replica's local port can't reach the
- * others, so in that case we fall back to the page's own client.
+ * Calls `use` with a client for `replica`. Falls back to the page's own client if there is no route to that
+ * replica, which happens when the page was served from another replica's local port.
  */
 function withReplicaClient<Result>(replica: string, use: (of: Client) => Promise<Result>): Promise<Result> {
   return use(clientOf(replica)).catch((error: unknown) => {

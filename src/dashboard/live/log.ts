@@ -9,7 +9,7 @@ const PAGE = 500;
 
 async function lastIndex(): Promise<number> {
   const { applied_index = 0 } = overview.peek() ?? (await client.peek().overview());
-  // After an import, event positions can exceed the log index.
+  // After an import, event positions can exceed the applied log index, so use whichever is higher.
   const { last } = await client
     .peek()
     .events.list({ after: "latest", include: "system", consistency: "stale" });

@@ -15,7 +15,7 @@ const ROWS_MAX = 500;
 const REQUESTS_MAX = 5;
 
 export interface TaskRows extends List<TaskView> {
-  /** Number of newer tasks, up to the length of the list. */
+  /** The number of newer tasks that aren't shown yet, capped at the number of rows requested. */
   readonly fresh: number;
 }
 
@@ -59,7 +59,7 @@ function notAfter(time: string, { created_before }: Filter): string {
 export function useTaskList(filter: Filter): TaskList {
   const wanted = useSignal(PAGE);
   const start = useSignal<string | undefined>(undefined);
-  /** When the newest task of the list was created. */
+  /** The creation time of the newest task in the list. */
   const newest = useSignal<string | undefined>(undefined);
   /** True if the next read was requested by the user, rather than being a background refresh. */
   const userInitiated = useSignal(true);

@@ -7,21 +7,21 @@ type Failed = Pick<TaskView, "name" | "error" | "worker_id" | "circuit" | "compl
 
 export interface FailureGroup {
   /**
-   * The text that follows the worker's name, such as "took too long". Undefined if the cluster itself failed
-   * the tasks.
+   * What went wrong, phrased to follow the worker's name, such as "took too long". Undefined if the cluster
+   * itself failed the tasks.
    */
   readonly reason: string | undefined;
   /** The worker on which the tasks failed, if any. */
   readonly worker_id: string | undefined;
   readonly circuit: string;
   readonly count: number;
-  /** The names of the first few tasks that have one. */
+  /** The first few task names in the group. Unnamed tasks are skipped. */
   readonly names: readonly string[];
   /** When the group's most recent failure occurred. */
   readonly last: string | undefined;
   /** The prover's message about the failure, in one line. */
   readonly message: string | undefined;
-  /** Whether all tasks of the group have this message. */
+  /** Whether every task in the group failed with the same `message`. */
   readonly alike: boolean;
 }
 

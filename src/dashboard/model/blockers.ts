@@ -3,8 +3,10 @@ import type { CircuitOverview, Overview } from "../../api/overview.ts";
 
 export interface Blocker {
   /**
-   * `no-worker` means that no worker supports the circuit, `unmatched` that none meets the tasks'
-   * requirements, and `repair` that all of them appear to be broken.
+   * Why the tasks are blocked:
+   * - `no-worker`: no worker supports the circuit.
+   * - `unmatched`: no worker meets the tasks' requirements.
+   * - `repair`: all of the circuit's workers appear to be broken.
    */
   readonly kind: "no-worker" | "unmatched" | "repair";
   readonly circuit: string;

@@ -13,7 +13,7 @@ export interface Drill {
   readonly writable?: { readonly at_ms: number; readonly resolution_ms: number };
   /** The tasks that were leased when the drill started. */
   readonly proving: ReadonlySet<string>;
-  /** The tasks of `proving` whose proofs the new leader has accepted. */
+  /** The tasks in `proving` whose proofs the new leader has accepted. */
   readonly accepted: ReadonlySet<string>;
   readonly failure?: string;
   /** Set once the stopped replica has been restarted from this page. */

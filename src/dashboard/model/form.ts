@@ -97,7 +97,7 @@ function textOf({ kind }: InputField, value: Json | undefined): string {
 }
 
 export interface Reading {
-  /** The value is undefined if the field is left out. */
+  /** The field's JSON value, or undefined if the field is omitted. */
   readonly value: Json | undefined;
   /**
    * Errors for input that can't be converted to JSON. All other validation is left to the server, which has

@@ -12,13 +12,13 @@ export interface LogLine {
    */
   readonly id: string | undefined;
   readonly at: string | undefined;
-  /** `task.completed`, or the kind of an event that a client has written. */
+  /** The name of a system event, such as `task.completed`, or the kind of a client event. */
   readonly name: string;
   readonly words: readonly Segment[];
   readonly json: Readonly<Record<string, unknown>>;
 }
 
-/** Filters for system events, by the first part of their names. */
+/** The categories for filtering system events, keyed by the prefix of the event name. */
 export const subjects = {
   task: "Tasks",
   circuit: "Circuits",

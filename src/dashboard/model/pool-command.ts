@@ -21,8 +21,8 @@ export function poolCommand(
     "role" in replica && replica.certificate_expires !== undefined ? (replica.address ?? []) : [],
   );
   const hasPrivateCa = page.protocol === "https:" && hosts.length > 0;
-  // Replicas report only their peer addresses. All hosts use the same client port, so substitute this page's
-  // port.
+  // Replicas report only their peer addresses. All hosts use the same client port, so we get each host's
+  // client URL by replacing the peer port with this page's port.
   const urls = hosts.map((address) => {
     const url = new URL(address);
     url.port = page.port;

@@ -25,7 +25,7 @@ export type InputField = Common &
     | { readonly kind: "number" }
     | { readonly kind: "boolean" }
     | { readonly kind: "choice"; readonly options: readonly Json[] }
-    /** A period is entered like `10 min`, and its value is in milliseconds. */
+    /** A duration, entered as text such as `10 min` and submitted in milliseconds. */
     | { readonly kind: "period" }
     | { readonly kind: "time" }
     /** A circuit signal: a number or a list of numbers. */

@@ -3,7 +3,10 @@ import { isFlagged } from "../../api/failing-worker.ts";
 import type { WorkerView } from "../../api/workers.ts";
 import { slotUse } from "../../state-machine/pools.ts";
 
-/** The states of a slot. `off` means that it is unused, but its worker isn't currently receiving tasks. */
+/**
+ * The states of a slot. An `off` slot is unused but unavailable, because its worker isn't currently accepting
+ * tasks.
+ */
 export const slotStates = ["busy", "silent", "free", "off"] as const;
 export type SlotState = (typeof slotStates)[number];
 
@@ -49,14 +52,14 @@ export function countSlots(provers: readonly WorkerView[]): SlotCounts {
   return counts;
 }
 
-/** Cell sizes, each with the maximum number of slots that it is used for. */
+/** Cell sizes, which shrink as the fleet grows. Each size applies up to the given number of `slots`. */
 const SIZES = [
   { slots: 300, cell: 16, gap: 3 },
   { slots: 1_500, cell: 9, gap: 3 },
   { slots: Number.POSITIVE_INFINITY, cell: 6, gap: 2 },
 ] as const;
 const PROVER_GAP = 6;
-/** Above this many slots, each cell represents several. */
+/** If there are more slots than this, each cell represents multiple slots. */
 const CELLS_MAX = 10_000;
 
 /** A horizontal run of cells that belong to one worker. */

@@ -60,7 +60,7 @@ function propertiesOf(field: Field): readonly Property[] {
   return field.kind === "object" ? field.properties : [];
 }
 
-/** The names of all options, for the heading of their part of the form. */
+/** The heading of the form's options section, which lists every option's label. */
 export const OPTIONS_TITLE = propertiesOf(options)
   .map(({ label }, nth) => (nth === 0 ? label : label.toLowerCase()))
   .join(", ");
@@ -103,7 +103,7 @@ function registeredFields({ system, signals = [], inputs = [] }: RegisteredCircu
   ];
 }
 
-/** The body of `POST /api/v1/tasks/{circuit}`. */
+/** Builds the form field for the request body of `POST /api/v1/tasks/{circuit}`. */
 export function bodyFieldOf(circuit: CircuitView): ObjectField {
   const own =
     circuit.source === "registered"

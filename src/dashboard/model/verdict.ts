@@ -121,9 +121,9 @@ function withoutFiles(overview: Overview): Verdict | undefined {
 }
 
 /**
- * Describes an idle cluster, which may still have unassignable tasks or failed replicas, since neither keeps
- * it awake. Idling matters to users only on Cloudflare, so we don't mention it for a working self-hosted
- * cluster.
+ * Returns the health summary for an idle cluster. It may still have unassignable tasks or failed replicas,
+ * since neither keeps it awake. Being idle matters to users only on Cloudflare, so we don't mention it for a
+ * self-hosted cluster that can accept writes.
  */
 function idle(overview: Overview): Verdict | undefined {
   if (!overview.asleep || (isSelfHosted(overview) && canWrite(overview))) return undefined;
@@ -304,7 +304,7 @@ function refreshFailed({ code, status, message }: Failure, seen: Seen | undefine
  *
  * @param seen The latest overview, and when it arrived.
  * @param failure The error from the last refresh, if it failed.
- * @param leaderless_ms How long refreshes have been finding no leader.
+ * @param leaderless_ms How long the cluster has been without a leader, as observed by this page.
  */
 export function verdictOf(
   seen: Seen | undefined,

@@ -173,7 +173,7 @@ export function IconButton(props: {
   );
 }
 
-/** An item of a `<dl>`. */
+/** A name and its value in a `<dl>`. */
 export function Fact({
   name,
   wide,

@@ -1,8 +1,8 @@
 import { href } from "../routes.ts";
 
 /**
- * Shows a task's tags, which help users recognize it since its input is private. Each one links to all tasks
- * with that tag.
+ * Shows a task's tags, each linking to all tasks with that tag. Inputs are private, so tags help users tell
+ * tasks apart.
  */
 export function Tags({ of = [] }: { readonly of: readonly string[] | undefined }) {
   return of.map((tag) => (

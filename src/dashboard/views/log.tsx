@@ -209,7 +209,9 @@ function OperationLines() {
   );
 }
 
-/** When the stream was closed because there were too many events, the page counts log entries instead. */
+/**
+ * Shows the number of new log entries if we closed the event stream because events were arriving too fast.
+ */
 function TooMany() {
   const from = useSignal<number | undefined>(undefined);
   const index = overview.value?.applied_index;

@@ -18,7 +18,7 @@ import { href, navigate, route } from "../routes.ts";
 
 const PAGE = 500;
 const PROVERS_MAX = 5_000;
-/** The progress of tasks is kept up to date only while there are at most this many workers. */
+/** Live progress updates are disabled when there are more workers than this. */
 const LIVE_PROGRESS_WORKERS_MAX = 50;
 
 async function readProvers(signal: AbortSignal): Promise<readonly WorkerView[]> {

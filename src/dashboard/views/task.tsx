@@ -30,7 +30,7 @@ interface Found {
   readonly attempts: readonly AttemptView[];
 }
 
-/** Returns the fields of a task that change whenever its attempts change. */
+/** Returns a fingerprint that changes whenever the task's attempts change. */
 function stageOf({ status, attempt, attempts_spent, losses }: Task): string {
   return [status, attempt, attempts_spent, losses].join();
 }

@@ -12,7 +12,7 @@ import { BulkProgress, Selection } from "../parts/tasks/selection.tsx";
 import { TaskTable } from "../parts/tasks/table.tsx";
 import { href, route } from "../routes.ts";
 
-/** Moves the focus to the link of the next row, so that Enter opens it. */
+/** Focuses the task link in the next or previous row, so that Enter opens that task. */
 function moveFocus(by: 1 | -1): void {
   const links = [...document.querySelectorAll<HTMLElement>("[data-task] td:nth-child(3) a")];
   const row = document.activeElement?.closest("[data-task]");

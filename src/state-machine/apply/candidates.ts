@@ -12,8 +12,8 @@ import type { State } from "../state/state.ts";
 import { LEASED_STATEMENT_BYTES, statementBytes } from "../state/statement-bytes.ts";
 
 /**
- * The maximum number of tasks past their deadline to skip while looking for a candidate. The next
- * `advance-tasks` command removes them.
+ * The maximum number of expired tasks to skip while looking for a candidate. The next `advance-tasks` command
+ * removes them from the queue.
  */
 const EXPIRED_MAX = 500;
 
@@ -60,7 +60,7 @@ export class Candidates {
     return this.#doubted === "last" && undoubted.length === 0 ? all : undoubted;
   }
 
-  /** The candidate that the queue serves first, without fair sharing between circuits. */
+  /** Returns the first candidate in queue order, ignoring fair sharing between circuits. */
   first(): Candidate | undefined {
     return this.all().reduce<Candidate | undefined>(
       (first, candidate) => (first === undefined || this.before(candidate, first) ? candidate : first),

@@ -92,8 +92,10 @@ export function pauseCircuit(state: State, { name, registered, paused }: PauseCi
 
 /**
  * Returns an error if the circuit is unknown or retired. The router checks this too, but its cached
- * definition may be stale. A retry can store the error's detail in a task's `error`, so rewording it requires
- * a new state machine version.
+ * definition may be stale.
+ *
+ * Rewording these messages requires a new state machine version, because retrying a pipeline can store them
+ * in a task's `error`, which is replicated state.
  */
 export function circuitRefusal(
   { circuits }: State,

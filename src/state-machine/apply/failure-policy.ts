@@ -18,8 +18,8 @@ interface FailurePolicy {
    */
   isAnnouncedLoss(state: State, workerId: string, end: AttemptEnd): boolean;
   /**
-   * Whether an attempt that wasn't an announced loss counts as a failure, in which case the two methods below
-   * apply.
+   * Whether the attempt counts as a failure, in which case `afterFailure` and `recordFailure` apply. Not
+   * called if `isAnnouncedLoss` is true.
    */
   isFailure(end: AttemptEnd): boolean;
   /** Decides which workers may retry the pending task, or fails it. */

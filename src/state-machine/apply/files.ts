@@ -36,8 +36,9 @@ function revised({ checked: _, ...file }: FileRecord, change: Partial<FileRecord
 export function openFile(state: State, { file, hold_ms, limits, instead_of, by }: Of<"open-file">): Outcome {
   const due = state.now + hold_ms;
   const known = state.files.withContent({ ...file, ...ownedBy(by) });
-  // Reuse an existing file with the same content, unless it is outside the token's circuits. Knowing a hash
-  // must not grant access to another circuit's file, so such a token has to upload the bytes itself.
+  // Reuse an existing file with the same content, unless the token's circuit restrictions exclude that file.
+  // Knowing a hash must not grant access to another circuit's file, so a restricted token has to upload the
+  // bytes itself.
   if (known !== undefined && known.file_id !== instead_of && isWithinLimit(state, known, by))
     return put(state, { ...known, holds: state.files.holds(known) + 1, due });
   // A very late duplicate of this command must not recreate its file.
@@ -63,8 +64,8 @@ export function putFilePart(state: State, { file_id, part, tag, by }: Of<"put-fi
   const file = uploadedBy(state, file_id, by);
   const replaced = file?.parts[part];
   if (file === undefined || replaced === undefined) return fileNotFound(file_id);
-  // A duplicate must not report the part as replaced, or the router would delete an object that the file
-  // still uses.
+  // The same tag means that this command is a duplicate. Don't report the part as replaced, or the router
+  // would delete an object that the file still uses.
   if (replaced === tag) return outcomeOf(file);
   if (file.state === "complete")
     return refused("file-complete", `file ${file_id} is already complete, and can't be changed`);

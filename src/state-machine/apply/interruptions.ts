@@ -2,8 +2,8 @@
  * Moves a task to the back of the queue if pool shutdowns keep interrupting it.
  *
  * A task can cause those shutdowns itself, for example if its proof exhausts memory and gets the machine
- * evicted. It would then be assigned first every time. A long proof on spot machines looks the same, however,
- * so interruptions never fail a task.
+ * evicted. If it kept its queue position, it would be assigned first every time. We never fail a task for
+ * interruptions, though, because a long proof on spot machines shows the same pattern.
  */
 import type { AttemptRecord, TaskRecord } from "../records.ts";
 import { RULE } from "../rules.ts";
@@ -29,8 +29,8 @@ export function afterInterruption(state: State, pending: TaskRecord, attempt: At
 }
 
 /**
- * Whether the attempt may have started proving. A worker that doesn't report phases also releases tasks that
- * it has no capacity for, so its releases count only while it is draining.
+ * Whether the attempt may have started proving. If the worker doesn't report phases, we assume so only while
+ * it is draining, because such a worker also releases unstarted tasks when it has no capacity for them.
  */
 function mayHaveProved({ workers }: State, attempt: AttemptRecord): boolean {
   if (attempt.phase === "proving") return true;

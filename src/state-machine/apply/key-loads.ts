@@ -18,9 +18,9 @@ export interface PullContext {
 }
 
 /**
- * Whether to leave the task to the workers that are already proving its circuit, because they are expected to
- * start all of its tasks before this worker could load the key. We ignore proofs that are overdue by more
- * than the load time, which limits the cost of a wrong estimate.
+ * Whether to leave the task to the workers that are already proving its circuit. We do so if they are
+ * expected to start all of the circuit's tasks before this worker could load the key. To limit the cost of a
+ * wrong estimate, we don't count on a slot whose proof is overdue by more than the key load time.
  *
  * @param prefetches Whether this worker would have to finish another proof first.
  */
@@ -63,8 +63,8 @@ export function defersToWarmWorker(
 }
 
 /**
- * Whether this worker should load the key anyway, because the circuit has a failed task waiting that the
- * workers with the key may be unable to prove.
+ * Whether this worker should load the key instead of deferring to workers that already have it. That is the
+ * case if one of the circuit's tasks is waiting for a retry, because those workers may be unable to prove it.
  */
 export function loadsForRetry(state: State, { worker, now }: PullContext, circuit: string): boolean {
   if (state.rules < RULE.loadsForRetries) return false;

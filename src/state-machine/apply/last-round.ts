@@ -13,19 +13,19 @@ import { type AttemptEnd, BACKOFF_MAX_MS, spends } from "../state/task-lifecycle
 
 const HOUR_MS = 3_600_000;
 /**
- * The gap between two failures counts for at most the fault wait divided by this number, so that time without
- * any workers adds little to a task's failing time.
+ * Caps the gap between two failures at `MACHINE_FAULT_WAIT_MS` divided by this number, so that a period with
+ * no workers online adds little to a task's failing time.
  */
 const GAPS_PER_WAIT = 10;
 const FAILED_WORKERS_MAX = 128;
 /**
- * A task remembers more failed workers during its last round. This covers, for example, 50 machines with 8
- * GPUs each and one pool per GPU.
+ * The maximum number of failed workers that a task tracks during its last round. This is higher than the
+ * usual limit, and is enough for 50 machines with 8 GPUs each and one pool per GPU.
  */
 const ROUND_WORKERS_MAX = 512;
 /**
- * Limits the total size of the queue keys that record which workers each waiting task excludes. An entire
- * backlog can fail on an entire fleet, and we can't reject failure reports.
+ * Limits the total size of the queue keys that record which workers each waiting task excludes. We need a
+ * limit because every task in the backlog could fail on every worker, and we can't reject failure reports.
  */
 export const AVOIDANCE_BYTES_MAX = 16_000_000;
 /**
@@ -35,8 +35,8 @@ export const AVOIDANCE_BYTES_MAX = 16_000_000;
 const ROUNDS_MIN = 64;
 
 /**
- * Returns the maximum that one failure adds to a task's failing time. A backoff always counts in full;
- * otherwise, even a short fault wait would take ten backoffs to elapse.
+ * Returns the maximum time that one failure can add to a task's failing time. It is never less than the
+ * longest backoff, because otherwise even a short fault wait would take ten backoffs to elapse.
  */
 export function longestGap(waitMs: number): number {
   return Math.max(BACKOFF_MAX_MS, Math.floor(waitMs / GAPS_PER_WAIT));
@@ -54,8 +54,8 @@ export function withFailingTime(
 ): Failing {
   const { now } = state;
   if (failing.failed_at === undefined) {
-    // `failing_ms` is already set only if an earlier round was postponed, for example by a lost worker. In
-    // that case, the task must fail for another half of the wait.
+    // If `failing_ms` is already set, an earlier round was postponed, for example because a worker was lost.
+    // Cap it, so that the task must keep failing for another half of `waitMs` before the next round.
     const kept = failing.failing_ms && { failing_ms: Math.min(failing.failing_ms, Math.floor(waitMs / 2)) };
     return { ...failing, failed_at: now, ...kept };
   }
@@ -71,8 +71,8 @@ export function withFailingTime(
 }
 
 /**
- * Returns the start time for a new round, or undefined if memory is too low. Rounds start only while less
- * than half of the budget is in use, or they would keep evicting each other.
+ * Returns the start time for a new round, or undefined if memory is too low. A round starts only while less
+ * than half of the memory budget is in use. Without that headroom, rounds would keep evicting each other.
  */
 function roundStart(state: State, waitMs: number): Instant | undefined {
   if (state.rules < RULE.exactRounds) return roundStartByRules12(state.now, isFull(state), waitMs);
@@ -80,8 +80,9 @@ function roundStart(state: State, waitMs: number): Instant | undefined {
 }
 
 /**
- * Returns a round's start time up to version 12. The time is part of the task's queue key, so when memory is
- * low, we round it up to let tasks share keys. The round then waits for more workers.
+ * Returns a round's start time under version 12 and earlier. The time is part of the task's queue key, so
+ * when memory is low, we round it up to let tasks share keys. A later start means that the round also waits
+ * for workers that register in the meantime.
  */
 function roundStartByRules12(now: Instant, isFull: boolean, waitMs: number): Instant {
   const stepMs = isFull ? Math.max(HOUR_MS, waitMs) : 1;
@@ -98,9 +99,9 @@ function budgetUsage({ tasks: { queue } }: State): number {
 }
 
 /**
- * Enforces the memory limit: when memory is low, a task remembers only the worker that just failed it. This
- * postpones any last round, which could no longer tell when every worker has tried. The same happens if a
- * round involves more workers than a task can remember.
+ * Enforces the memory limit. If memory is low, or a round involves more workers than a task can track, the
+ * task forgets all failed workers except the one that just failed it. Its last round is then postponed,
+ * because we could no longer tell when every worker has tried.
  */
 export function enforceMemoryLimit(state: State, failing: Failing, workerId: string): Failing {
   if (state.rules < RULE.exactRounds || fitsBudget(state, failing)) return failing;
@@ -130,8 +131,9 @@ export function withoutRound(failing: Failing): Failing {
 }
 
 /**
- * Whether the task has been failing for a second full wait during its last round. Only transient failures
- * count, because broken machines would otherwise use up that time during a long round.
+ * Whether the task has kept failing for another full `waitMs` since its last round began. Only transient
+ * failures count toward that time, because failures on broken machines would otherwise use it up during a
+ * long round.
  */
 export function hasWaitedTwice(
   { rules }: State,
@@ -142,8 +144,8 @@ export function hasWaitedTwice(
 }
 
 /**
- * Whether the last round must remember this failure, because it was the final try of a worker that the round
- * was waiting for.
+ * Whether this failure was the final try of a worker that the last round was waiting for. The round must
+ * remember such failures to know when it is over.
  */
 function settlesRound({ workers }: State, { overdue_at }: Failing, one: WorkerFailure): boolean {
   const worker = workers.get(one.worker_id);
@@ -185,9 +187,9 @@ export function isRoundOver(state: State, task: TaskRecord, failing: Failing, wa
 }
 
 /**
- * Excuses a failure that would use the task's last attempt, if the task has had to forget a worker that used
- * an earlier one. We normally withhold the last attempt from such workers, but can't once they are forgotten.
- * The task then fails through a last round instead.
+ * Excuses a failure that would use up the task's last attempt, if its list of failed workers is incomplete.
+ * Normally, a worker that used up an earlier attempt doesn't get the last one, but we can't enforce that once
+ * the worker has been dropped from the list. The task then fails through a last round instead.
  */
 export function preserveLastAttempt({ rules }: State, task: TaskRecord, end: AttemptEnd): AttemptEnd {
   if (rules < RULE.exactRounds || !task.failing?.forgot || task.attempts_spent + 1 < task.max_attempts)

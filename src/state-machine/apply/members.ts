@@ -91,7 +91,7 @@ export class MemberRegistry {
     return { type: "done" };
   }
 
-  /** Returns the location hint with which a replica was added. */
+  /** Returns the location hint that was given when the replica was added. */
   location(nodeId: string): string | undefined {
     return this.#state.get("locations", nodeId)?.location_hint;
   }

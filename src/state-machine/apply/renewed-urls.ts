@@ -1,6 +1,6 @@
 /**
- * Updates an open task's URLs when it is resubmitted with new ones. Signed URLs expire, so they aren't part
- * of the content that identifies a duplicate.
+ * Updates an open task's URLs when it is resubmitted with new ones. Signed URLs expire, so deduplication
+ * ignores URLs, and a duplicate submission can carry fresh ones.
  */
 import type { SubmittedTask, TaskRecord } from "../records.ts";
 import type { State } from "../state/state.ts";
@@ -17,7 +17,7 @@ export function renewUrls(
   { input, input_bytes = 0, files }: SubmittedTask,
 ): void {
   const ofInput = urlOf(input) !== undefined && urlOf(input) !== urlOf(state.inputOf(open));
-  // Stored files are not replaced, because the holder of a lease may be reading them.
+  // Don't replace files in the cluster's store, because the worker that holds the lease may be reading them.
   const ofFiles = Object.entries(files ?? {}).filter(([name, file]) => {
     const before = open.files?.[name];
     return before !== undefined && !("file_id" in before) && before.url !== urlOf(file);

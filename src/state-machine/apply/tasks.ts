@@ -51,9 +51,10 @@ const CHILD_BYTES = 40;
 const FIRST_SLICE = { edges: 200, bytes: CHANGED_STATEMENT_BYTES / 2 } as const;
 
 /**
- * Applies a command, then runs the first slice of the propagation steps that it queued, unless older steps
- * are pending. A typical pipeline is therefore fully updated by the time the client gets its response, so
- * waiting for its last task doesn't return a stale failure.
+ * Applies a command, then starts propagating its effects through the pipeline, up to the `FIRST_SLICE`
+ * limits. We skip this if older propagation steps are still queued. A typical pipeline is fully updated
+ * before the client gets its response, so a client that then waits for the last task doesn't see a stale
+ * failure.
  */
 function withFirstSlice(state: State, apply: () => Outcome): Outcome {
   const isFirst = state.rules >= RULE.pipelinesActAsOne && state.graphs.firstStep === undefined;
@@ -154,7 +155,7 @@ function withoutDelay(task: SubmitTask["task"]): Omit<SubmitTask["task"], "delay
   return rest;
 }
 
-/** Loads the records that submissions will read. */
+/** Preloads the records that these submissions will read when they are applied. */
 export function prefetchSubmissions(state: State, commands: readonly Command[]): void {
   const ids: string[] = [];
   const contents = new Set<string>();
@@ -346,12 +347,15 @@ function firstDue(state: State, deadlines: Deadlines): TaskRecord | undefined {
   return task;
 }
 
-/** The `content_hash` for the record. It includes the owner, so that owners do not share tasks. */
+/**
+ * Returns the `content_hash` to store. It includes the owner, so that tasks aren't deduplicated across
+ * owners.
+ */
 function contentOf({ content_hash }: Pick<TaskRecord, "content_hash">, by: Caller | undefined): string {
   return by === undefined ? content_hash : `${content_hash} ${by.owner}`;
 }
 
-/** The task with the same content and owner, or with the same content and no owner. */
+/** Finds an existing task with the same content that either belongs to the caller or has no owner. */
 export function duplicateOf(
   state: State,
   task: Pick<TaskRecord, "content_hash">,

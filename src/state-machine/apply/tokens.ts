@@ -63,8 +63,8 @@ function expireBy(state: State, record: TokenRecord, time: number): void {
 }
 
 /**
- * Frees space by deleting the oldest revoked or expired secrets, which are then rejected as unknown. If that
- * wouldn't free enough, deletes nothing and returns false.
+ * Frees space by deleting the oldest revoked or expired secrets. Requests that use a deleted secret are still
+ * rejected, because it is now unknown. If this wouldn't free enough space, deletes nothing and returns false.
  */
 function freeSpace({ tokens }: State, bytes: number): boolean {
   let excessBytes = tokens.bytes + bytes - TOKEN_BYTES_MAX;
@@ -121,8 +121,8 @@ export function putToken(state: State, command: PutToken): Outcome {
   if (expires_at !== undefined && expires_at <= state.now)
     return refused("invalid-request", "expires must be in the future");
   const isFromSetting = variable.some((one) => one.sha256 === sha256);
-  // The caller's secrets file may be outdated, and contain a secret that has since been removed from
-  // `TROIKA_TOKENS`.
+  // Migrate a secret only if it is still in `TROIKA_TOKENS`. The caller's secrets file may be outdated and
+  // contain one that has since been removed.
   if (moved && !isFromSetting)
     return refused("token-conflict", `TROIKA_TOKENS has no token ${name} with this hash`);
   const old = validSecrets(state, command).filter((one) => one.sha256 !== sha256);

@@ -16,7 +16,7 @@ import { newestThatFit } from "./grant.ts";
 import { endLeasesOf } from "./leases.ts";
 import { requeueIfHalted } from "./prefetching.ts";
 
-/** Above this number of workers, dead ones are deleted, oldest registration first. */
+/** Once this many workers are registered, we delete dead ones, starting with the oldest registration. */
 export const WORKERS_MAX = 10_000;
 
 export function registerWorker(state: State, { worker, by }: RegisterWorker): Outcome {
@@ -59,7 +59,7 @@ export function registerWorker(state: State, { worker, by }: RegisterWorker): Ou
 
 export function setWorkerState(state: State, command: SetWorkerState): Outcome {
   const worker = state.workers.get(command.worker_id);
-  // A dead worker has to register again.
+  // Ignore the command for a dead worker, which can only come back by registering again.
   if (worker === undefined || worker.boot_id !== command.boot_id || worker.state === "dead")
     return { type: "done" };
   if (worker.state === command.state) return { type: "done" };
@@ -71,7 +71,7 @@ export function setWorkerState(state: State, command: SetWorkerState): Outcome {
       `worker-lost: ${worker.worker_id} was not heard of any more`,
     );
   }
-  // Ending the worker's leases may have changed its counts.
+  // Reread the worker's record, because ending its leases may have changed its counters.
   state.workers.put({
     ...worker,
     ...carriedOverFields(state.workers.get(worker.worker_id)),

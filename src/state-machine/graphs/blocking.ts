@@ -31,9 +31,9 @@ export function readRelative(state: State, taskId: string): TaskRecord | undefin
 }
 
 /**
- * Whether the caller may use this task as a parent. A submission can be deduplicated to an ownerless task
- * from before tokens were configured. We allow such a parent if it has an ordinary proof, which is public,
- * but not if it has a result file, which may be private.
+ * Whether the caller may use this task as a parent. The parent may have no owner, because a submission can be
+ * deduplicated against a task that was created before tokens were configured. We allow an ownerless parent if
+ * its result is an ordinary proof, which is public, but not if it is a file, which may be private.
  */
 function mayDependOn({ owner, verified, circuit }: TaskRecord, by: Caller | undefined): boolean {
   if (!mayUseCircuit(circuit, by)) return false;
@@ -91,8 +91,8 @@ export function failedByAncestor(state: State, task: TaskRecord, cause: string, 
 }
 
 /**
- * Returns the failure fields for a child of this parent. We don't copy the parent's own error, because
- * deleting the parent should delete that too.
+ * Returns the failure fields for a child of this parent. We don't copy the parent's error message, so that no
+ * copy of it remains after the parent is deleted.
  */
 export function parentFailureOf({
   task_id,

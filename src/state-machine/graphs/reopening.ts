@@ -16,9 +16,10 @@ import { type RetryRefusal, reopened } from "./retrying.ts";
 type Cause = Pick<TaskRecord, "failed_parent" | "error">;
 
 /**
- * Whether the root cause recorded in a failed parent is stale, because that task has been retried or now has
- * a failed ancestor itself. The child then blames its direct parent until a later step. Propagating stale
- * causes would rewrite the rest of the chain for every retried leaf.
+ * Whether the root cause recorded in a failed parent is stale, because the task it points to has been retried
+ * or now has a failed ancestor itself. If so, the child records its direct parent as the cause until a later
+ * step updates it. Propagating stale causes instead would rewrite the rest of the chain each time a leaf is
+ * retried.
  */
 function isOutdated(state: State, { failed_parent }: TaskRecord): boolean {
   if (failed_parent === undefined || state.rules < RULE.skipsOutdatedCauses) return false;
@@ -37,8 +38,8 @@ function causeOf(state: State, child: TaskRecord, refusalOf: RetryRefusal): Caus
   let other: Cause | undefined;
   for (const parentId of parentIdsOf(child)) {
     const parent = readRelative(state, parentId);
-    // Treat a parent that is newer than its child as missing. An import can create such a reference, but that
-    // task doesn't count this one as a child.
+    // Treat a parent that is newer than its child as missing. An import can create such a reference, but the
+    // child isn't registered with that parent.
     if (parent === undefined || parent.sequence >= child.sequence)
       other ??= { ...notReopened(`its parent ${parentId} was deleted`), failed_parent: parentId };
     else if (endedWithoutResult(parent)) {
@@ -60,7 +61,7 @@ export function reopenChild(state: State, childId: string, refusalOf: RetryRefus
   if (child?.status !== "failed" || child.failed_parent === undefined) return;
   const cause = causeOf(state, child, refusalOf);
   if (cause === undefined) {
-    // Keep this task's delay, because it isn't the one that the user retried.
+    // Keep the child's delay, because the user retried its ancestor and not the child itself.
     const { not_before = 0 } = child;
     const open = { ...reopened(state, child), ...(not_before > state.now && { not_before }) };
     state.putTask(reconcileWithParents(state, open), child);

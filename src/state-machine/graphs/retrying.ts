@@ -58,8 +58,8 @@ function parentsToRetry(
   for (const taskId of parentIdsOf(task)) {
     if ((seen.get(taskId) ?? task.sequence) < task.sequence) continue;
     const parent = readRelative(state, taskId);
-    // Treat a parent that is newer than its child as missing. An import can create such a reference, but that
-    // task doesn't count this one as a child.
+    // Treat a parent that is newer than its child as missing. An import can create such a reference, but the
+    // child isn't registered with that parent.
     if (parent === undefined || parent.sequence >= task.sequence)
       return { task_id: taskId, detail: `its ancestor ${taskId} was deleted` };
     seen.set(taskId, parent.sequence);

@@ -25,8 +25,8 @@ function edgesOf({ graphs }: State, type: GraphStep["type"], task: TaskRecord, l
     return { ids: parentIds.slice(graphs.reached), total: parentIds.length };
   }
   const { total, open } = graphs.childCounts(task.task_id);
-  // If the parent has been retried in the meantime, skip this step. Another one is queued when it finishes
-  // again.
+  // Skip this step if the parent has been retried in the meantime. A new step will be queued when the parent
+  // finishes again.
   if (type === "ended" && (!hasEnded(task.status) || open === 0)) return NO_EDGES;
   return { ids: graphs.children(task.task_id, graphs.reached, limit), total };
 }

@@ -19,7 +19,10 @@ import type { State } from "../state/state.ts";
 import { backoff, spends, taskEnd } from "../state/task-lifecycle.ts";
 
 export const FAULT_WAIT_MS_DEFAULT = 24 * 3_600_000;
-/** How long a task waits for another idle worker. One that hasn't pulled it by then is probably gone. */
+/**
+ * How long a failed task is reserved for other idle workers. An idle worker that hasn't pulled it by then is
+ * probably gone.
+ */
 export const AWAITS_IDLE_MS = 10_000;
 /**
  * A worker's cooldown for a task, as a multiple of its last attempt's duration. This limits the task to a
@@ -62,14 +65,15 @@ export function afterFailureByRules9(
   const firstFaultAt = before?.first_fault_at ?? (cause && now);
   const { fault_wait_ms = FAULT_WAIT_MS_DEFAULT } = fault;
   const overdue = firstFaultAt !== undefined && now >= firstFaultAt + fault_wait_ms;
-  // When the wait is over, every worker tries the task once more, because it may have been repaired since it
-  // failed.
+  // Once the machine fault wait has elapsed, every worker tries the task once more, because a worker may have
+  // been repaired since it failed.
   const round = before?.last_round ? "goes-on" : overdue ? "begins" : "begins-with-a-repeat";
   // Lift the restrictions halfway to the deadline, so that workers that have failed still have time to retry.
   const latest = deadline === undefined ? Number.POSITIVE_INFINITY : Math.floor((now + deadline) / 2);
   const repeats = again && cause !== undefined;
   const backoffUntil = repeats ? now + backoff(task_id, task.grants) : (before?.backoff_until ?? now);
-  // In the last round, a paused worker must get the chance to pull the task before those that have tried it.
+  // In the last round, give paused workers time to pull the task before workers that have already tried it
+  // can retry.
   const yieldsUntil = overdue ? backoffUntil + 2 * PAUSE_MAX_MS : now;
   const restUntil = repeats
     ? Math.min(Math.max(yieldsUntil, now + cooldownMs(task, attempt, now)), latest)
@@ -112,8 +116,8 @@ export function afterFailureByRules9(
 }
 
 /**
- * Returns the worker's cooldown for this task. There is no cooldown after its first attempt, so the one after
- * its second is doubled.
+ * Returns the worker's cooldown for this task. Its first attempt has no cooldown, so we double the cooldown
+ * after its second attempt to compensate.
  */
 function cooldownMs({ attempts }: TaskRecord, attempt: AttemptRecord, now: Instant): number {
   // The task was only prefetched, so it hasn't used any of the worker's proving time.
@@ -172,7 +176,10 @@ function allHaveTried(
   return awaited.length <= Math.max(0, counted.length - FAILED_WORKERS_MAX);
 }
 
-/** The maximum pause when the task is the more likely cause. It serves only to rate-limit failures. */
+/**
+ * The maximum pause when the task is more likely at fault than the machine. This pause only rate-limits
+ * failures.
+ */
 const SHORT_PAUSE_MS = 1_000;
 const PAUSE_MAX_MS = 60_000;
 

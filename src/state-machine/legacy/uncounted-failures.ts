@@ -1,6 +1,7 @@
 /**
- * Decides which failures don't count toward `max_attempts` in state machine version 8. A machine fault
- * doesn't count as long as some worker hasn't failed the task. Neither do the first few transient failures.
+ * Decides which failures don't count toward `max_attempts` in state machine version 8. The first few
+ * transient failures don't count. A machine fault doesn't count while there is still a worker that hasn't
+ * failed the task.
  */
 import type { AttemptRecord, FailureCause, TaskRecord } from "../records.ts";
 import { RULE } from "../rules.ts";

@@ -21,8 +21,8 @@ export function recordFailureByRules8(state: State, before: TaskRecord, attempt:
   const worker = state.workers.get(attempt.worker_id);
   if (state.rules < RULE.pausesWorkers || worker === undefined || !spends(attempt)) return;
   const { failures = 0, paused_until = 0 } = worker;
-  // Don't count a task that has failed before, because it may be the cause. Also skip leases granted before
-  // the end of the last pause, which already accounts for them.
+  // Don't count the failure if the task has failed before, because the task may be at fault. Also ignore
+  // leases that were granted before the last pause ended, because that pause already accounts for them.
   if (before.attempts_spent > 0 || attempt.granted_at < paused_until) return;
   if (before.attempts.some(({ cause }) => cause !== undefined)) return;
   const next = { ...worker, failures: failures + 1 };

@@ -9,8 +9,8 @@ import type { State } from "../state/state.ts";
 import type { CircuitView, Page, Query } from "../views.ts";
 
 /**
- * Limits how much verifying key data one page reads. Listings omit the keys, but still have to load them, and
- * keys with this many signals total up to 4 MB.
+ * Limits the total number of public signals in the verifying keys that one page reads. Listings omit the keys
+ * but still have to load them, and this limit corresponds to at most 4 MB.
  */
 const SIGNALS_READ_MAX = 16_384;
 
@@ -45,8 +45,9 @@ export function circuitsPage(
 }
 
 /**
- * Returns the verifying key hashes of the named circuits, omitting those that require a missing capability.
- * Older routers don't send capabilities, so their workers never receive such circuits.
+ * Returns the verifying key hashes of the named circuits, omitting any circuit that requires a capability
+ * that the worker doesn't have. Older routers don't send capabilities, so workers that register through them
+ * never receive such circuits.
  */
 export function circuitKeys(
   { circuits }: State,

@@ -1,6 +1,6 @@
 /**
- * Finds dependent tasks that a bulk cancellation doesn't select, but would cause to fail. Each query follows
- * a limited number of edges.
+ * Finds the tasks that a bulk cancellation would indirectly fail, because they depend on a canceled task but
+ * don't match the filter themselves. Each query follows a limited number of edges.
  */
 import { mayChange, maySee } from "../owners.ts";
 import type { State } from "../state/state.ts";

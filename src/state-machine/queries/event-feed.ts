@@ -18,8 +18,8 @@ const SCANNED_MAX = 1_000;
 const TEXTS_MAX = 500;
 
 /**
- * A reader's position: after the Critical event `seq` and, if it also reads system events, before the system
- * event `ordinal`.
+ * A reader's position in the feed. `seq` is the last Critical event that it read. If it also reads system
+ * events, `ordinal` is the next one to read.
  */
 export interface FeedCursor {
   readonly seq: number;
@@ -49,7 +49,7 @@ export interface FeedChunk {
   readonly items: readonly FeedItem[];
   /** Position after the last item that was read. */
   readonly cursor: FeedCursor;
-  /** More may follow, even if `items` is empty. */
+  /** Whether there may be more items to read. This can be true even if `items` is empty. */
   readonly more: boolean;
 }
 
@@ -95,7 +95,7 @@ export class Feed {
     });
   }
 
-  /** The amount by which cursors exceed log indexes after an import: see `ImportRecord`. */
+  /** The offset that is added to log indexes to form cursors after an import. See `ImportRecord`. */
   get offset(): number {
     return this.#state.imported?.offset ?? 0;
   }
@@ -195,7 +195,10 @@ export class Feed {
     return { items, cursor: { ...cursor, seq, ...(ordinal === undefined ? {} : { ordinal }) }, more };
   }
 
-  /** The next event after the position; undefined if there is none up to the log index `upTo`. */
+  /**
+   * Returns the next event after the given position, or undefined if there is none at or before log index
+   * `upTo`.
+   */
   #next(seq: number, ordinal: number | undefined, upTo: number): EventRecord | SystemEventEntry | undefined {
     const event = this.#state.get("events", String(seq + 1));
     const kept = ordinal !== undefined && ordinal < this.#systemEvents.kept[1];
@@ -233,7 +236,7 @@ export class Feed {
     return event;
   }
 
-  /** `seq` of the last Critical event up to a log index. */
+  /** Returns the `seq` of the last Critical event at or before a log index. */
   #seqUpTo(index: number): number {
     const { events_forgotten, event_count } = this.#state;
     return firstMatch(events_forgotten.seq, event_count, (seq) => this.#event(seq + 1).log_index > index);

@@ -196,7 +196,10 @@ function* inOrder<T extends Exported>(
   order: {
     readonly from: number;
     readonly to: number;
-    /** Up to {@link KEY_BATCH_SIZE} current keys after the position `after`, in order; fewer at the end. */
+    /**
+     * Returns the next {@link KEY_BATCH_SIZE} current keys after position `after`, in order. It returns fewer
+     * at the end of the table.
+     */
     readonly places: (after: number) => readonly OrderedKey[];
   },
 ): Generator<RecordTypes[T]> {

@@ -37,7 +37,7 @@ function* connected(
     yield task;
     if (task === undefined) continue;
     parents.push(...parentIdsOf(task));
-    // There is no need to collect more children, because the caller stops at this limit.
+    // Stop collecting children at this limit, because the caller won't read more tasks than that.
     if (children.size <= PIPELINE_TASKS_MAX)
       for (const childId of state.graphs.children(taskId, 0, PIPELINE_TASKS_MAX + 1)) children.add(childId);
   }

@@ -141,7 +141,7 @@ function endedPage(state: State, query: ChangeableQuery, before: number): Change
       return { ...byOwner(found, by), next_cursor: `e${last}` };
     last = entry.ordinal;
     read += wanted(entry) ? costOf(task) : ENTRY_BYTES;
-    // Skip stale entries. A task that was retried and finished again has a newer one.
+    // Skip stale entries. If a task was retried and finished again, it has a newer entry in the queue.
     const isCurrent = task?.status === entry.status && isFullRecord(task) && task.completed_at === entry.at;
     if (isCurrent && matches(state, task, query)) found.push(task);
   }
@@ -179,7 +179,7 @@ function costOf(task: OpenTask | undefined): number {
 }
 
 function recordBytes({ input, input_bytes = 0, public_inputs, public_values = "" }: TaskRecord): number {
-  // A large input has a record of its own, which is not read.
+  // Count the input only if it is inline. Large inputs are stored in separate records, which we don't read.
   return RECORD_BYTES + (input ? input_bytes : 0) + public_inputs.join("").length + public_values.length;
 }
 

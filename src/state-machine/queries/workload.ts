@@ -37,9 +37,9 @@ interface Tasks {
 }
 
 /**
- * A stand-in worker for circuits that have no workers. It doesn't match tasks that require a label or sealing
- * key, so we request only one slot for all of those. The machine that starts then shows whether the fleet
- * meets their requirements.
+ * A placeholder worker, used for circuits that have no workers yet. It doesn't match tasks that require a
+ * label or sealing key, so we request only one slot for all such tasks. Once that first machine registers, we
+ * know whether the fleet meets their requirements.
  */
 const PLAIN_POOL: WorkerTraits = { labels: {}, capabilities: ["files", PARENTS_CAPABILITY] };
 
@@ -78,7 +78,8 @@ function brokenWorker(state: State, circuit: string): Workload["broken"] {
   }
   if (worst === undefined) return undefined;
   const { failing } = failingOf(state, worst);
-  // Check that it is failing this circuit, because a worker can fail one circuit and still prove others.
+  // Check that the worker's failures are in this circuit, because it can fail one circuit and still prove
+  // others.
   const failsIt =
     worst.streaks?.some(([name]) => name === circuit) ||
     state.task(failing?.task_id ?? "")?.circuit === circuit;
@@ -118,8 +119,8 @@ function tasksByCircuit(state: State, now: Instant): ReadonlyMap<string, Tasks> 
     const tasks = tasksOf(task.circuit);
     const { worker_id, phase, granted_at, proving_at = granted_at } = attempt;
     const { max_concurrent_tasks = 1, prefetch = 0 } = workers.get(worker_id) ?? {};
-    // A worker can hold more leases than it has slots. If we counted them all as running, every new machine
-    // would trigger a request for another.
+    // Count at most one running lease per slot, since a worker can hold more leases than it has slots.
+    // Otherwise, each new machine's extra leases would make the autoscaler request yet another machine.
     const key = `${task.circuit} ${worker_id}`;
     const runs = phase !== "waiting" && begun.get(key) < max_concurrent_tasks - prefetch;
     if (runs) begun.add(key, 1);
@@ -132,13 +133,15 @@ function tasksByCircuit(state: State, now: Instant): ReadonlyMap<string, Tasks> 
 
 function estimateWantedSlots(tasks: Tasks, usualMs: number, targetMs: number): number {
   const { running_ms, queued, doubted, doubted_running, unmatched, proved } = tasks;
-  // A task fills at most one slot. An unusually long proof counts for its elapsed time, so that queued tasks
-  // get other slots instead of waiting for it.
+  // Cap each task's work at `targetMs`, because a task can't use more than one slot. If a proof is taking
+  // unusually long, use its elapsed time as the estimate, so that we request other slots for the queued
+  // tasks.
   const workOf = (ageMs: number): number => Math.min(Math.max(usualMs, ageMs), targetMs);
   const workMs = running_ms.reduce((sum, ageMs) => sum + workOf(ageMs), queued * workOf(0));
   const slotsFor = (ms: number): number => Math.ceil(ms / targetMs);
   const usual = slotsFor(workMs + (doubted + doubted_running) * workOf(0));
-  // Doubted tasks share one slot at first, and that number doubles each time one of them is proved.
+  // Request only one slot for all doubted tasks at first, and double the number of slots each time one of
+  // them is proved.
   const trusted = Math.min(usual, slotsFor(workMs) + 2 ** proved);
   const least = slotsFor(workMs) + Math.min(doubted + doubted_running + unmatched, 1);
   return Math.max(trusted, least, running_ms.length + doubted_running);

@@ -36,7 +36,7 @@ export class Deadlines {
     return (this.#at.get(key) ?? Infinity) <= now;
   }
 
-  /** Keys of the deadlines up to `now`, sorted. */
+  /** Returns the keys whose deadlines are at or before `now`, sorted by key. */
   overdue(now: Instant): readonly string[] {
     const found = new Set<string>();
     this.#heap.walk((deadline) => {

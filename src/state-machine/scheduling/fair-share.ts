@@ -91,9 +91,11 @@ export class FairShare {
   }
 
   /**
-   * Updates the average of successful proofs. Call it before `recordRun`, because `usualMs` falls back on
-   * `run_ms`, which must not include this attempt yet.
-   * @param ms undefined for an attempt that failed or loaded a key, which leaves the average as it is
+   * Updates the average run time of successful proofs. Call it before `recordRun`, because `usualMs` falls
+   * back on `run_ms`, which must not include this attempt yet.
+   *
+   * @param ms The run time. Pass undefined if the attempt failed or loaded a key, to leave the average
+   *   unchanged.
    */
   recordUsual(circuit: string, ms: number | undefined): void {
     const before = this.usualMs(circuit);
@@ -164,8 +166,8 @@ export class Round {
   }
 
   /**
-   * Takes back the worker time that `grant` has charged to a circuit, for a task that has returned to the
-   * queue without running.
+   * Refunds the worker time that `grant` charged to a circuit, when a task returns to the queue without
+   * running.
    */
   refund(circuit: string): void {
     this.#taken.set(circuit, Math.max(0, this.#served(circuit) - this.#shares.runMs(circuit)));

@@ -13,13 +13,13 @@ import { Tally } from "./tally.ts";
 export interface Lane<Entry> {
   readonly needs: string;
   /**
-   * The owner of the tasks, if its token is marked as a separate tenant. All other tasks share the empty
-   * name, and count as one tenant.
+   * The tasks' owner, if its token is marked as a separate tenant. All other owners are grouped into one
+   * tenant, whose name is the empty string.
    */
   readonly tenant: string;
   /**
-   * The tasks whose delay is over. Removal is lazy: the entry of a removed task stays until it reaches the
-   * top.
+   * The tasks that are no longer delayed. Removal is lazy: a removed task's entry stays in the heap until it
+   * reaches the top.
    */
   readonly ready: Heap<Entry>;
   /** The number of tasks, including delayed ones. */
@@ -30,7 +30,7 @@ export interface Lane<Entry> {
    */
   readonly due: Record<"promising" | "doubted", number>;
   /**
-   * The tasks from which some workers are excluded after a failure, if there are any. They are not in
+   * Previously failed tasks that some workers may not take, if any. They are stored here instead of in
    * `ready`.
    */
   retries?: Retries<Entry> | undefined;

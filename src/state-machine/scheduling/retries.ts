@@ -12,8 +12,8 @@ export interface RetryGroup<Entry> {
   readonly key: string;
   readonly avoided: Avoided;
   /**
-   * The tasks whose delay is over. Removal is lazy: the entry of a removed task stays until it reaches the
-   * top.
+   * The tasks that are no longer delayed. Removal is lazy: a removed task's entry stays in the heap until it
+   * reaches the top.
    */
   readonly ready: Heap<Entry>;
   /** The number of tasks, including delayed ones. */
@@ -29,14 +29,14 @@ export interface Requester {
 }
 
 const GROUP_BYTES = 500;
-/** Estimates the memory of a key's text together with its parsed form. */
+/** The estimated memory per character of a key, covering both its text and its parsed form. */
 const BYTES_PER_KEY_CHARACTER = 6;
 
 export class Retries<Entry> {
   tasks = 0;
   /**
-   * Estimates the memory of the groups. Commands compare it with a limit, so it must be equal on all
-   * replicas, and it ignores caches.
+   * The groups' estimated memory use. Commands compare it with a limit, so it must be the same on all
+   * replicas, which is why it excludes caches.
    */
   bytes = 0;
   readonly #groups = new Map<string, RetryGroup<Entry>>();
@@ -58,8 +58,8 @@ export class Retries<Entry> {
   }
 
   /**
-   * Counts a new task, and returns the group of tasks with the same excluded workers (`key`), which is
-   * created if necessary.
+   * Counts a new task and returns its group, creating the group if necessary. Tasks that exclude the same
+   * workers have the same `key` and share a group.
    */
   enter(key: string): RetryGroup<Entry> {
     let group = this.#groups.get(key);
@@ -106,8 +106,8 @@ export class Retries<Entry> {
     if (barred === true || barred === doubted) return undefined;
     const others = rivals();
     let first: Entry | undefined;
-    // An empty result that depends on which workers are idle must not be cached, because the cache is not
-    // cleared when a worker becomes busy.
+    // Don't cache an empty result if it depends on which workers are idle, because the cache isn't cleared
+    // when a worker becomes busy.
     let isCacheable = true;
     for (const { avoided, ready } of this.#groups.values()) {
       const entry = avoided.doubted && !doubted ? undefined : top(ready);

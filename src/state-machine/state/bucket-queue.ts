@@ -71,7 +71,7 @@ export class BucketQueue<Entry> {
     this.#store.delete(key);
   }
 
-  /** Deletes the last record of an empty queue. The queue must not be used again. */
+  /** Deletes the queue's last bucket. The queue must be empty, and must not be used again. */
   close(): void {
     if (this.#next % BUCKET_ENTRIES !== 0) this.#store.delete(bucketOf(this.#next));
   }

@@ -49,8 +49,8 @@ export class CircuitRegistry {
   }
 
   /**
-   * Stores a circuit. If no input list is given, the existing one is preserved, because the circuit's files
-   * can't have changed.
+   * Stores a circuit. If no input list is given, we keep the existing one. It is still accurate, because
+   * re-registering a circuit can't change its files.
    */
   put(circuit: CircuitRecord, definition: CircuitDefinition | undefined, list?: InputList): void {
     this.changes++;

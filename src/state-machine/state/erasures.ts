@@ -10,8 +10,8 @@ import { RULE } from "../rules.ts";
 import type { Moment } from "./task-lifecycle.ts";
 
 /**
- * Erasures are grouped into periods of this length. Later ones wait for the next purge, so that it doesn't
- * delete recent log entries that a slow follower still needs.
+ * Erasures are grouped into periods of this length. A purge leaves newer periods for next time, so that it
+ * doesn't delete recent log entries that a slow follower still needs.
  */
 const PERIOD_MS = 180_000;
 const PERIODS_MAX = 32;

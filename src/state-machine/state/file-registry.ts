@@ -50,8 +50,8 @@ function adjustCount(before: Counts, name: string, delta: number): Counts {
 }
 
 /**
- * Returns the file's key in the due-time index, padded to sort chronologically. A referenced file has no key,
- * because it never expires.
+ * Returns the file's key in the due-time index, padded to sort chronologically. Returns undefined for a file
+ * that is still referenced, because it can't expire.
  */
 function dueKey(file: FileRecord | undefined): string | undefined {
   if (file === undefined || file.references.length > 0) return undefined;
@@ -72,15 +72,15 @@ export function referencesOf(task: TaskRecord | undefined): readonly string[] {
 
 export class FileRegistry {
   /**
-   * An estimate of the memory of the records changed since the last checkpoint. One small entry that deletes
-   * tasks can change thousands of files.
+   * The estimated memory used by file records changed since the last checkpoint. We track it because one
+   * small log entry that deletes tasks can change thousands of files.
    */
   changed_bytes = 0;
   readonly #tables: FileTables;
   /** Files that the current entry may have left unused. */
   readonly #released = new Set<string>();
   #usage: FileUsage | undefined;
-  /** Caches when the first file is due, because the leader asks after every event. */
+  /** The cached earliest due time, because the leader reads `nextDue` after every event. */
   #first: { readonly due: Instant | undefined } | undefined;
 
   constructor(tables: FileTables, usage: FileUsage | undefined) {

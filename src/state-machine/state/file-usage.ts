@@ -4,9 +4,9 @@ import type { FileAmount, FileRecord, FileUsage } from "../file-records.ts";
 import { type Refused, refused } from "../outcomes.ts";
 
 /**
- * Other tokens' unfinished uploads don't count against a token's quota, up to this multiple of the limit,
- * which covers everything that a single token can reserve. Any excess does count, so that many tokens
- * together can't fill the replicas with records.
+ * When checking a token's quota, we ignore other tokens' unfinished uploads, up to this multiple of the
+ * limit. That covers everything that a single token can reserve. Anything beyond it does count, so that many
+ * tokens together can't fill the replicas with records.
  */
 const DISREGARDED_MAX = 1.25;
 

@@ -13,8 +13,8 @@ import { bucketsOf } from "./ring-log.ts";
 
 const PAGE_IDS = 64;
 /**
- * The estimated memory of a changed page of children. We also charge this much for the time it takes to read
- * a parent or child.
+ * The estimated memory used by a changed page of children. Reading a parent or child task is charged the same
+ * amount against a command's budget, to account for the time it takes.
  */
 export const RELATIVE_BYTES = 2_000;
 

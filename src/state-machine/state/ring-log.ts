@@ -53,7 +53,7 @@ export class Ring<Entry> {
     const ordinal = this.#next;
     const number = Math.floor(this.#next / BUCKET_ENTRIES);
     const key = String(number);
-    // There is no record yet for the first entry of a bucket.
+    // The first entry of a bucket starts a new record, so there is nothing to read.
     const open = this.#next % BUCKET_ENTRIES === 0 ? undefined : this.#store.get(key);
     for (const [role, known] of this.#read) if (known.number === number) this.#read.delete(role);
     this.#store.put(key, {
@@ -120,7 +120,7 @@ export class Ring<Entry> {
       this.#store.delete(String(this.#oldest));
       this.#oldest++;
       if (this.#oldest * BUCKET_ENTRIES <= this.#next) this.#unused -= BUCKET_ENTRIES - bucket.entries.length;
-      // The number of a deleted bucket is not used again, even if the bucket was not full.
+      // If the deleted bucket wasn't full, skip its remaining ordinals, so that its number is never reused.
       this.#next = Math.max(this.#next, this.#oldest * BUCKET_ENTRIES);
     }
   }

@@ -54,7 +54,10 @@ import { WorkerCapacity } from "./worker-capacity.ts";
 import { Workers } from "./workers.ts";
 
 const NO_EVENTS: readonly SystemEvent[] = [];
-/** Larger inputs have a record of their own, because task records are in memory until the task ends. */
+/**
+ * Inputs larger than this are stored in a separate record, because a task's record stays in memory until the
+ * task finishes.
+ */
 export const INLINE_INPUT_BYTES_MAX = 2_048;
 
 export class State {
@@ -73,8 +76,9 @@ export class State {
    */
   changed_statement_bytes = 0;
   /**
-   * The part of `changed_statement_bytes` that double-counts a task's attempts since the last checkpoint, and
-   * so uses no extra memory. It differs between replicas, so commands must not depend on it.
+   * The part of `changed_statement_bytes` that comes from counting the same task's attempts more than once
+   * since the last checkpoint, and therefore doesn't represent real memory. It differs between replicas, so
+   * commands must not depend on it.
    */
   recounted_bytes = 0;
   /**
@@ -454,7 +458,10 @@ export class State {
     );
   }
 
-  /** Adds a system event to the entry that is being applied. Callers who may see `record` see the event. */
+  /**
+   * Adds a system event to the entry that is being applied. The event is visible to the same callers as
+   * `record`.
+   */
   emit(event: SystemEvent, record: Owned = {}): void {
     const { owner } = record;
     this.#events.push(owner === undefined ? event : { ...event, owner });

@@ -6,8 +6,8 @@ import type { TaskRecord } from "../records.ts";
 import { RULE } from "../rules.ts";
 
 /**
- * Signals are counted only above this number. Larger circuits require version 8, so older logs never hit the
- * limits below.
+ * A task's signals count toward its size only if there are more than this many. Circuits that large require
+ * version 8, so older logs never hit the limits below.
  */
 const ORDINARY_SIGNALS_MAX = 256;
 const STRING_BYTES = 24;

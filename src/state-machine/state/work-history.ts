@@ -189,7 +189,7 @@ class Series {
     return { v: 1, step: this.#name, page: this.#page, steps };
   }
 
-  /** The pages with the steps from `first` to `last`, oldest first. */
+  /** Yields the pages that cover steps `first` through `last`, oldest first. */
   *pages(first: number, last: number): Iterable<HistoryRecord> {
     for (let page = this.#pageOf(first); page <= this.#pageOf(last); page++) {
       const record = page === this.#page ? this.#record(limited(this.#circuits)) : this.#stored(page);
@@ -261,7 +261,7 @@ export class WorkHistory {
       for (const step of steps) if (step.number >= first && step.number <= last) yield step;
   }
 
-  /** All pages that are kept at `now`. */
+  /** Yields all pages that are within the retention period at `now`. */
   *pages(now: Instant): Iterable<HistoryRecord> {
     for (const [name, { step_ms, kept }] of Object.entries(SCALES)) {
       const last = Math.floor(now / step_ms);

@@ -37,7 +37,7 @@ export function isWorking({ state, draining, paused_until, max_concurrent_tasks 
 }
 
 export class WorkerCapacity {
-  /** These are called whenever the record or the leases of a worker change. */
+  /** Callbacks that run whenever a worker's record or leases change. */
   readonly watchers = new Set<(workerId: string) => void>();
   /**
    * Incremented on any worker change that could affect who may retry a failed task. Lease changes don't
@@ -51,7 +51,7 @@ export class WorkerCapacity {
   readonly slots_by_circuit = new Tally();
   /** The number of healthy workers that could start a proof now, per circuit. */
   readonly idle = new Tally();
-  /** Workers that failed too many tasks in a row, with the end of their pause. */
+  /** Maps each worker that has failed too many tasks in a row to the time when its pause ends. */
   readonly #failing = new Map<string, Instant>();
   readonly #byState: Record<WorkerState, number> = { active: 0, suspect: 0, dead: 0 };
   #leaseCapacity = 0;
@@ -224,7 +224,8 @@ export class WorkerCapacity {
 
 /**
  * Whether a change to a worker has no effect on who may retry failed tasks. We don't need to compare
- * `capabilities`, because a registration replaces them together with `circuits` and `labels`.
+ * `capabilities`, because a registration that changes them also replaces `circuits` and `labels`, which we
+ * compare by reference.
  */
 function isSameRival(before: WorkerRecord | undefined, after: WorkerRecord | undefined): boolean {
   if (before === undefined || after === undefined) return before === after;

@@ -62,7 +62,10 @@ export class Workers {
     this.#set(worker);
   }
 
-  /** Adds a worker from an export, without an event. The leader then expects its heartbeats. */
+  /**
+   * Imports a worker without emitting an event. It counts as a registration, so that the leader starts
+   * expecting its heartbeats.
+   */
   restore(worker: WorkerRecord): void {
     this.registrations++;
     this.#set(worker);

@@ -25,7 +25,7 @@ export function filterOf(query: Readonly<Record<string, string>>): Filter {
   return Object.fromEntries(names.flatMap((name) => (query[name] ? [[name, query[name]]] : [])));
 }
 
-/** The conditions besides the status, in a fixed order. */
+/** Returns the filter's conditions other than `status`, in a fixed order. */
 export function conditionsOf(filter: Filter): readonly (readonly [FilterName, string])[] {
   return names.flatMap((name) => {
     const value = filter[name];
@@ -35,7 +35,7 @@ export function conditionsOf(filter: Filter): readonly (readonly [FilterName, st
 
 interface Tab {
   readonly title: string;
-  /** An empty list means all statuses. */
+  /** The statuses that the tab shows. An empty list means all statuses. */
   readonly statuses: readonly TaskStatus[];
 }
 
@@ -57,8 +57,8 @@ export function isChosen({ statuses }: Tab, { status }: Filter): boolean {
 }
 
 /**
- * Returns the count to show on a tab. Tabs that include finished tasks have none, because the cluster's
- * totals also count deleted tasks.
+ * Returns the count to show on a tab. Tabs that include finished tasks show no count, because the cluster's
+ * totals include deleted tasks and so wouldn't match the list.
  */
 export function countOf(
   { statuses }: Tab,

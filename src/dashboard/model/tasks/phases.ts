@@ -1,6 +1,6 @@
 /**
- * Groups of statuses, taken from the table of the state machine so that a new status belongs to its group
- * everywhere.
+ * Groups task statuses into phases. The groups are derived from the state machine's status table, so they
+ * pick up new statuses automatically.
  */
 import type { TaskView } from "../../../api/tasks.ts";
 import {

@@ -1,6 +1,6 @@
 /**
- * Lays a pipeline out in rows from top to bottom. A wide level, or a long run of levels, is folded into one
- * box.
+ * Lays out a pipeline in rows from top to bottom. A level with too many tasks, or a long sequence of levels,
+ * is collapsed into one box.
  */
 import type { PipelineStep } from "../../../api/graphs.ts";
 import { hasEnded } from "../../../state-machine/task-status.ts";

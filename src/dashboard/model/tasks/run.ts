@@ -29,8 +29,10 @@ export interface Run {
 const ENDS_MAX = 20;
 
 /**
- * Counts a run's tasks page by page, newest first. Confirming that no older task has the tag takes many
- * requests, so a recount stops at the oldest task of the previous result, `before`.
+ * Counts a run's tasks page by page, newest first.
+ *
+ * @param before The previous count, if any. We stop at its oldest task, because it would take many requests
+ *   to confirm again that no older task has the tag.
  */
 export async function countRun(
   read: (cursor: string | undefined) => Promise<List<Counted>>,

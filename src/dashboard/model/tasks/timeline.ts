@@ -151,10 +151,7 @@ function endOf({ outcome, cause, proved_ms }: AttemptView, tookMs: number): stri
   return `${words} after ${took}${causes[cause ?? ""] ?? ""}${free ? "; this does not count as an attempt" : ""}`;
 }
 
-/**
- * Builds the rows for one attempt. If its proof was verified, that final part of the attempt gets a separate
- * row.
- */
+/** Builds the rows for one attempt. If its proof was verified, the verification gets a separate row. */
 function rowsOf(attempt: AttemptView, since: (time: string) => number, end: number): readonly TimelineRow[] {
   const { outcome, worker_id, error, verified_ms = 0, peak_memory_bytes, load_allowance_ms } = attempt;
   const load = load_allowance_ms === undefined ? "" : "; this includes loading the key";
@@ -202,7 +199,7 @@ export function ticksOf(lengthMs: number): readonly { readonly at_ms: number; re
   );
   return Array.from({ length: Math.floor(lengthMs / step_ms) + 1 }, (_, i) => ({
     at_ms: i * step_ms,
-    // A long axis has labels like `1.5 s` and not `1500 ms`.
+    // On an axis of a second or longer, write `1.5 s` instead of `1500 ms`.
     label: ms === 1 && lengthMs >= SECOND ? `${(i * step_ms) / SECOND} s` : `${(i * step_ms) / ms} ${name}`,
   }));
 }

@@ -18,8 +18,8 @@ export function DrillButton() {
   const running = useSignal(false);
   const seen = overview.value;
   const leader = seen && leaderOf(seen);
-  // Skip this check in a single replica's view, which doesn't show how many failures the cluster can
-  // tolerate.
+  // Check whether stopping the leader would lose quorum. We skip the check in a single replica's view, which
+  // doesn't show how many failures the cluster can tolerate.
   const fragile = seen !== undefined && seen.replicas.length >= (seen.voters ?? 1) && spareReplicas(seen) < 1;
   if (session.value === undefined || !mayAct("operator") || seen?.voters === 1) return null;
   const kind = session.value.faults ? "stop" : "transfer";

@@ -44,7 +44,7 @@ function Problem({ replica }: { readonly replica: ReplicaOverview }) {
   return text === undefined ? null : <small class="problem">{text}</small>;
 }
 
-/** Shows where the other replicas reach this host, and when its certificate expires. */
+/** Shows this host's peer address, and when its certificate expires. */
 function Host({ replica }: { readonly replica: ReplicaOverview }) {
   const certificateExpires = hasResponded(replica) ? replica.certificate_expires : undefined;
   return (

@@ -215,7 +215,7 @@ function BlockerItem({ kind, circuit, tasks, repair }: Blocker) {
 export function Attention({ seen }: { readonly seen: Overview }) {
   const { tasks, workers, replicas, source } = seen;
   const absent = replicas.filter((replica) => !hasResponded(replica));
-  // Each absent replica gets its own item, so skip the warnings that would repeat it.
+  // Each unresponsive replica gets its own list item, so skip warnings that report the same problem.
   const repeated = new Set(absent.flatMap(({ node_id, detail }) => [detail, seen.unresponsive?.[node_id]]));
   const warnings = source === undefined ? [] : seen.warnings.filter((warning) => !repeated.has(warning));
   return (

@@ -9,8 +9,8 @@ import { Age, Panel, TaskLink } from "../basics.tsx";
 
 const TASKS_SHOWN = 5;
 /**
- * We fetch more tasks than we show, because the API returns the newest first, and in a busy fleet those have
- * only been prefetched.
+ * How many tasks to fetch. We fetch more than we show, because the API returns the newest tasks first, and in
+ * a busy fleet those are prefetched tasks that haven't started yet.
  */
 const TASKS_READ = 100;
 
@@ -51,7 +51,10 @@ function Tasks({ shown }: { readonly shown: number }) {
   );
 }
 
-/** This panel is shown even when it is empty, so that the page does not jump when a proof begins or ends. */
+/**
+ * The "Being proved" panel. It is shown even when empty, so that the layout doesn't shift when a proof starts
+ * or finishes.
+ */
 export function BeingProved({ leased, busy }: { readonly leased: number; readonly busy: number }) {
   const shown = Math.min(busy, TASKS_SHOWN);
   return (

@@ -23,7 +23,10 @@ function taskOf(leaseId: string): string {
   return leaseId.split(".")[0] ?? leaseId;
 }
 
-/** Shows when we last heard from an unresponsive worker. For healthy workers, it would always be just now. */
+/**
+ * Shows when the cluster last heard from an unresponsive worker. Renders nothing for a healthy worker, whose
+ * last heartbeat is always recent.
+ */
 export function LastHeard({ prover: { state, heard_ms_ago } }: { readonly prover: WorkerView }) {
   return state === "suspect" && heard_ms_ago !== undefined ? (
     <small>last heard {age(0, heard_ms_ago)}</small>
@@ -101,7 +104,7 @@ export function EndedTasks({ of: { worker_id, completed, failed } }: { readonly 
   );
 }
 
-/** The cells of a worker's row after its name. */
+/** Renders all cells in a worker's row except the name. */
 function WorkerCells({ worker }: { readonly worker: WorkerView }) {
   return (
     <>

@@ -95,7 +95,7 @@ function Calldata({ task, circuit }: Props) {
 
 function Downloads({ task, circuit }: Props) {
   const { protocol } = circuit.verifying_key as { readonly protocol: string };
-  // A proof that snarkjs cannot verify is stored in gnark's JSON.
+  // Detect gnark's JSON format, which is used for proofs that snarkjs can't verify.
   const ofGnark = ["Ar", "LRO"].some((field) => field in Object(task.proof));
   const files = {
     "proof.json": task.proof,

@@ -49,7 +49,10 @@ function Queue({ task: { circuit, waiting } }: Props) {
   );
 }
 
-/** These reasons have a note of their own below, or the page shows them in another way. */
+/**
+ * Wait reasons that `Reason` normally skips, because they have a dedicated note below or appear elsewhere on
+ * the page.
+ */
 const SHOWN_ELSEWHERE: readonly string[] = ["resume", "matching-worker", "start-time", "turn", "proof"];
 
 function Reason({ task: { waiting } }: Props) {

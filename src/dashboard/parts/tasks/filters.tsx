@@ -67,7 +67,7 @@ function shownTime(text: string): string {
   return Number.isNaN(time) ? text : dayAndClock(time);
 }
 
-/** Converts a time for an input element, which uses the time zone of the browser. */
+/** Formats a timestamp for a `datetime-local` input, which expects the browser's time zone. */
 function localTime(time: string | undefined): string {
   if (time === undefined || Number.isNaN(Date.parse(time))) return "";
   const date = new Date(time);

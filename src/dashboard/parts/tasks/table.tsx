@@ -11,7 +11,8 @@ import { Status } from "../status.tsx";
 import { Tags } from "../tags.tsx";
 
 /**
- * A row shows only the last few tags, which include the most recent run's. The task's page lists all of them.
+ * How many tags a row shows. We show the last ones, because they include the tag of the most recent run. The
+ * task's page lists all tags.
  */
 const TAGS_SHOWN = 3;
 

@@ -8,10 +8,12 @@ import type { Avoidance, FailedWorker, Instant, WorkerRecord } from "../../recor
 import { RULE } from "../../rules.ts";
 
 /**
- * Ranks workers for a retry, lowest first, so that they take turns at a failing task in rounds. `untried`
- * workers have not failed the task, `earlier` ones last failed it in an earlier round, and `latest` ones have
- * failed it in the current round. A new round normally begins when a worker fails the task twice in one
- * round.
+ * Ranks workers for a retry, lowest first, so that a failing task rotates among them in rounds:
+ * - `untried`: the worker hasn't failed the task.
+ * - `earlier`: it last failed the task in an earlier round.
+ * - `latest`: it has failed the task in the current round.
+ *
+ * A new round normally begins when a worker fails the task twice in one round.
  */
 export const TURN = { untried: 0, earlier: 1, latest: 2 } as const;
 type Turn = (typeof TURN)[keyof typeof TURN];
@@ -41,9 +43,9 @@ type StoredKey = readonly [
 ];
 
 /**
- * Workers are ranked for a retry, lowest first. This is the highest rank, except for workers that {@link
- * comesLast} puts after it. Each value of `TURN` has two ranks, so that workers whose last task failed can be
- * put after the others.
+ * The worst regular rank for a retry, where lower ranks go first. Only workers that match {@link comesLast}
+ * rank behind it. Each `TURN` value spans two ranks, so that a worker whose last task failed can be ranked
+ * behind others with the same turn.
  */
 const LAST_RANK = 2 * TURN.latest + 1;
 
@@ -98,7 +100,8 @@ export function avoidanceAt(avoids: Avoidance, now: Instant): Avoidance {
 }
 
 /**
- * The workers that are excluded from a group of failed tasks, parsed from a key of {@link avoidingByRules9}.
+ * The worker exclusions shared by a group of failed tasks, parsed from the key that {@link avoidingByRules9}
+ * returns.
  */
 export class AvoidedByRules9 {
   readonly doubted = false;
@@ -148,9 +151,10 @@ export class AvoidedByRules9 {
   }
 
   /**
-   * Ranks a worker for a retry of this task; the lowest goes first. A worker in its cooldown ranks last. For
-   * a task's last attempt (`trusted`), a worker ranks later if its last task failed, and later still if
-   * {@link comesLast} holds, so that a broken machine does not use it up.
+   * Ranks a worker for a retry of this task; the lowest goes first. A worker in its cooldown ranks last.
+   *
+   * A task's last attempt (`trusted`) shouldn't be wasted on a broken machine. For that attempt, a worker
+   * ranks later if its previous task failed, and later still if it matches {@link comesLast}.
    */
   #rankOf(worker: WorkerRecord): number {
     const failed = this.#failed.get(worker.worker_id);
