@@ -22,7 +22,7 @@ const TRIALS: Readonly<Record<string, Trial>> = {
   },
   fleet: { about: "simulates fleets: --seed 1 [--to 2000]", run: ["test/simulated-fleet/simulate.ts"] },
   "large-incidents": {
-    about: "repeats two incidents of the fleet simulation with 50 machines",
+    about: "reruns two simulated incidents with 50 machines",
     run: ["scripts/vitest.js", "run"],
     variables: { TRIAL_FILE: "test/simulated-fleet/large-incidents.ts" },
   },
@@ -33,7 +33,7 @@ const TRIALS: Readonly<Record<string, Trial>> = {
   },
   "worst-cases": {
     about: `sends the largest allowed requests to replicas with the platform's limits.
-      "history" runs only the filters and bulk actions, on 500,000 ended tasks (TASKS), which need several GB of disk.
+      "history" runs only the filters and bulk actions, on 500,000 finished tasks (TASKS), which need several GB of disk.
       "waits" runs only 1,000 parallel waits on a busy "troika start"`,
     run: ["test/cluster/worst-cases.ts"],
   },
@@ -58,39 +58,40 @@ const TRIALS: Readonly<Record<string, Trial>> = {
       It needs root, vde-switch and vde-wirefilter`,
     run: ["test/hosts/slow-links.ts"],
   },
-  "host-upgrade": { about: "upgrades three hosts in turn", run: ["bench/upgrade.ts"] },
+  "host-upgrade": { about: "performs a rolling upgrade of three hosts", run: ["bench/upgrade.ts"] },
   install: {
     about: `installs, reboots, restores, upgrades and rolls back servers and pools under systemd, in containers: [--only STORY] [--cache FOLDER].
-      "--machines 3" only starts fresh machines, for work by hand. It needs git history, and root on Debian 12 with systemd, iproute2 and procps.
-      The stories hosts, equal, names and production grow, repair and restore three hosts under load, and need the path of SeaweedFS in WEED`,
+      "--machines 3" only starts fresh machines, for manual testing. It needs git history, and root on Debian 12 with systemd, iproute2 and procps.
+      The hosts, equal, names and production stories grow, repair and restore three hosts under load, and need WEED to point to the SeaweedFS binary`,
     run: ["test/install/machines/trial.ts"],
   },
   power: {
-    about: `cuts the power of an installed server during uploads, in a virtual machine: [--cache FOLDER].
+    about: `cuts the power to an installed server during uploads, in a virtual machine: [--cache FOLDER].
       It needs root on Debian 12 for x86-64, with qemu-system-x86 and e2fsprogs`,
     run: ["test/install/machines/power.ts"],
   },
   rollback: {
-    about: `upgrades three hosts and two pools of the last release under load, goes back, and upgrades again.
+    about: `upgrades three hosts and two pools from the last release under load, rolls back, and upgrades again.
       It needs git history and SeaweedFS`,
     run: ["test/upgrade/rollback.ts"],
   },
   "released-hosts": {
-    about: "checks, replaces and promotes hosts of 0.7.0 beside a new one. It needs git history",
+    about: "checks, replaces and promotes 0.7.0 hosts alongside a current host. It needs git history",
     run: ["scripts/vitest.js", "run"],
     variables: { TRIAL_FILE: "test/upgrade/differing-hosts.ts" },
   },
   "released-pools": {
-    about: `runs the pool of each release with this cluster, and this pool and the job helpers with the last release.
+    about: `runs each release's pool against the current cluster, and the current pool and job helpers against the last release.
       It needs git history, Python, Rust and Go`,
     run: ["test/real-fleet/releases.ts"],
   },
   backup: {
-    about: "restores and backs up 20,000 files on a real host, and prints the times",
+    about: "restores and backs up 20,000 files on a real host, and prints the timings",
     run: ["bench/backup.ts"],
   },
   "released-tokens": {
-    about: "checks how the last release's router reads today's tokens. It needs git history",
+    about:
+      "checks how the last release's router handles tokens created by the current code. It needs git history",
     run: ["test/upgrade/released-router.ts"],
   },
   memory: {
@@ -99,8 +100,8 @@ const TRIALS: Readonly<Record<string, Trial>> = {
     run: ["bench/memory/trial.ts"],
   },
   "prover-stress": {
-    about: `makes 10,000 small Groth16 and PLONK proofs on several threads, among cancellations and wrong witnesses.
-      Run it before you allow AVX2 on another version of Node`,
+    about: `generates 10,000 small Groth16 and PLONK proofs on several threads, mixed with cancellations and invalid witnesses.
+      Run it before you enable AVX2 on another version of Node`,
     run: ["test/worker-sim/groth16/stress.ts"],
   },
   "snarkjs-hook": {
@@ -110,19 +111,19 @@ const TRIALS: Readonly<Record<string, Trial>> = {
     variables: { HOOK_MATRIX: "all" },
   },
   "sealed-file": {
-    about: "sends a sealed file of 1 GB to a command and back, and measures the memory",
+    about: "sends a sealed 1 GB file to a command and back, and measures memory use",
     run: ["test/cluster/sealed-file.ts"],
   },
   sp1: {
-    about: `checks with the real SP1 that mistakes cost no proof, and proves two tasks of examples/sp1 and their aggregate.
-      It needs Linux, protoc, "cargo prove" and the memory that docs/sp1.md states`,
+    about: `checks with the real SP1 that mistakes don't waste a proof, and proves two tasks of examples/sp1 and their aggregate.
+      It needs Linux, protoc, "cargo prove" and the amount of memory given in docs/sp1.md`,
     run: ["test/proofs/sp1-compressed/prove.ts"],
   },
   conformance: {
-    about: "sends folders of public proof vectors through the API: DIR…",
+    about: "sends directories of public test vectors through the API: DIR…",
     run: ["test/conformance/run.ts"],
   },
-  verifiers: { about: "compares the verdicts of the verifiers", run: ["test/proofs/compare.ts"] },
+  verifiers: { about: "compares the verifiers' results", run: ["test/proofs/compare.ts"] },
 };
 
 function list(): string {

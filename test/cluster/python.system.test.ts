@@ -72,7 +72,7 @@ describe.skipIf(!hasPython)("the Python examples", { timeout: 120_000 }, () => {
     });
     expect(await python("-c", program, '{"n": 1}').ended).toMatchObject({
       code: 1,
-      log: expect.stringMatching(/failed: .* invalid-input: the task must have a whole number/),
+      log: expect.stringMatching(/failed: .* invalid-input: the task must have an integer n/),
     });
   });
 

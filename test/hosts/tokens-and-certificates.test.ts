@@ -115,10 +115,10 @@ async function damageFile() {
 
 test("a running host reloads the tokens in variables.json", async () => {
   await step(
-    "a revoked token and its event stream end by the printed steps, without a restart",
+    "following the printed steps revokes a token and closes its event stream, without a restart",
     revokeByFile,
   );
-  await step("a file that is half written or has no tokens changes nothing", damageFile);
+  await step("a file that is partially written or has no tokens is ignored", damageFile);
 });
 
 test("a host warns at startup about expired certificates and missing tokens", async () => {

@@ -101,7 +101,7 @@ describe.skipIf(!hasS3())("three hosts", async () => {
     timeout: 13 * STEP_MS,
   }, async () => {
     await step(
-      "one command moves a server's files to a bucket, and a failed move leaves the server as it was",
+      "one command moves a server's files to a bucket, and a failed move leaves the server unchanged",
       async () => {
         [s3] = await Promise.all([
           startS3(),
@@ -128,7 +128,7 @@ describe.skipIf(!hasS3())("three hosts", async () => {
       },
     );
 
-    await step("the second host waits as a learner, and an interrupted join is repeated", async () => {
+    await step("the second host waits as a learner, and an interrupted join can be retried", async () => {
       await troika("token", "app", "submitter", "--file", first.paths.variables);
       await eventually("the host has read its file", async () =>
         first.visible.join().includes("have changed (3"),
@@ -161,7 +161,7 @@ describe.skipIf(!hasS3())("three hosts", async () => {
       expect(statSync(second.paths.hosts).mode & 0o077).toBe(0);
     });
 
-    await step("no host joins with a shorter retention, or with a token that was revoked since", async () => {
+    await step("a host can't join with a shorter retention period or a revoked token", async () => {
       const [directory, begun] = [
         await invite(first, THREE, 4, fourth),
         await invite(first, THREE, 3, third),
@@ -223,7 +223,7 @@ describe.skipIf(!hasS3())("three hosts", async () => {
       writeFileSync(third.paths.variables, read(second.paths.variables));
     });
 
-    await step("the third host brings both in, but never itself alone", async () => {
+    await step("the third host is promoted only together with the second", async () => {
       const directory = await invite(second, THREE, 3, third);
       await second.stop(UNIT);
       await expect(install(third, { directory })).rejects.toThrow(`${TWO} is not responding`);
@@ -268,25 +268,25 @@ describe.skipIf(!hasS3())("three hosts", async () => {
       spy.mockRestore();
     });
 
-    await step("a member that answers is not replaced", async () => {
+    await step("a replica that still responds isn't replaced", async () => {
       await expectRefusal(fourth, { directory: await invite(third, TWO, 4, fourth) }, "still responds");
     });
 
-    await step("a host does not take the address of its replacement", async () => {
+    await step("a host doesn't adopt its replacement's address", async () => {
       const directory = await invite(third, TWO, 4, second);
       const elsewhere = read(directory, "invitation.json").replace("127.0.0.4", "192.0.2.4");
       writeFileSync(join(directory, "invitation.json"), elsewhere);
       await expectRefusal(second, { directory }, "not an address of this machine");
     });
 
-    await step("the first server, like any other, can be installed again without a majority", async () => {
+    await step("the first server, like any other, can be reinstalled without a quorum", async () => {
       await Promise.all([second.stop(UNIT), third.stop(UNIT)]);
       expect(await install(first)).toContain("one of several hosts");
       for (const host of [second, third]) await host.run("systemctl", "restart", UNIT);
       await eventually("the check passes", () => sudo(first, "cluster", "--check"));
     });
 
-    await step("while a host is down, the installer restarts no other", async () => {
+    await step("the installer won't restart a host while another is down", async () => {
       await first.stop(UNIT);
       await expectRefusal(second, {}, `${ONE} is not healthy`);
       expect(await install(second, { force: true, dryRun: true })).toContain("Renew the host's certificate");
@@ -294,7 +294,7 @@ describe.skipIf(!hasS3())("three hosts", async () => {
     });
 
     await step(
-      "the first server is replaced at a new address, and its backup token and older invitations end",
+      "the first server is replaced at a new address, which invalidates its backup token and older invitations",
       async () => {
         const [older, directory] = [await invite(second, ONE, 5, spare), await invite(third, ONE, 4, fourth)];
         late.after = (command) => {
@@ -326,7 +326,7 @@ describe.skipIf(!hasS3())("three hosts", async () => {
       },
     );
 
-    await step("an installed host gets a new cluster.key by an invitation, and keeps its data", async () => {
+    await step("an installed host gets a new cluster.key from an invitation and keeps its data", async () => {
       const before = (await clientAt(second).cluster.get()).members
         .map(({ incarnation }) => incarnation)
         .sort();
@@ -346,7 +346,7 @@ describe.skipIf(!hasS3())("three hosts", async () => {
     });
 
     await step(
-      "a host's own token works without a quorum, and the backup of an invited host restores the cluster",
+      "a host's own token works without a quorum, and an invited host's backup restores the cluster",
       async () => {
         await second.run("systemctl", "restart", "troika-backup.service");
         await Promise.all([second.stop(UNIT), third.stop(UNIT)]);
@@ -373,14 +373,14 @@ describe.skipIf(!hasS3())("three hosts", async () => {
       },
     );
 
-    await step("the export of the last host is restored too", async () => {
+    await step("an export from the last surviving host can also be restored", async () => {
       await install(spare, { restore: join(fourth.disk, "saved"), reuseBucket: true });
       accepted.pop();
       await expectWhole(spare);
       await spare.stop(UNIT);
     });
 
-    await step("invited hosts found no cluster, even if all have lost their storage", async () => {
+    await step("invited hosts never bootstrap a cluster, even if all have lost their storage", async () => {
       for (const host of [second, third, fourth]) {
         rmSync(join(host.paths.host, "storage"), { recursive: true });
         await host.run("systemctl", "restart", UNIT);

@@ -57,7 +57,7 @@ test("a single server can be installed, upgraded, restored and expanded to two h
   timeout: 12 * STEP_MS,
 }, async () => {
   await step(
-    "a repeated command completes an interrupted installation, with TLS, a token, files and a backup",
+    "rerunning the command completes an interrupted installation, with TLS, a token, files and a backup",
     async () => {
       const options = { publicName: ["localhost"], publicPort, backupTo: server.disk };
       for (const command of ["id -u", "sync", "systemctl daemon-reload"]) {
@@ -93,7 +93,7 @@ test("a single server can be installed, upgraded, restored and expanded to two h
     },
   );
 
-  await step("the host reports its backup, and `cluster` warns when that is overdue", async () => {
+  await step("the host reports its backup, and `cluster` warns when it is overdue", async () => {
     const metrics = await client.metrics("coordinator-1");
     const seconds = Number(/^troika_backup_completed_seconds\S* (\d+)$/m.exec(metrics)?.[1]);
     expect(Math.abs(Date.now() / 1_000 - seconds)).toBeLessThan(3_600);
@@ -107,7 +107,7 @@ test("a single server can be installed, upgraded, restored and expanded to two h
   });
 
   await step(
-    "a pool is installed from the folder of `token --out`, and wrong credentials or flags do not replace it",
+    "a pool is installed from a `token --out` directory, and invalid credentials or flags don't replace it",
     async () => {
       const [directory, wrong] = [join(prover.root, "gpu-1"), join(prover.root, "app")];
       await token("app", "submitter", "--out", wrong);
@@ -150,7 +150,7 @@ test("a single server can be installed, upgraded, restored and expanded to two h
     await second.stop("troika-pool.service");
   });
 
-  await step("systemd finds no fault in the units", () => {
+  await step("systemd finds no errors in the units", () => {
     const units = [server, prover].flatMap(({ paths }) =>
       readdirSync(paths.units).map((name) => join(paths.units, name)),
     );
@@ -160,7 +160,7 @@ test("a single server can be installed, upgraded, restored and expanded to two h
     ).not.toContain("troika");
   });
 
-  await step("an upgrade renews the certificate, and keeps data, tokens and the authority", async () => {
+  await step("an upgrade renews the certificate, and preserves the data, tokens and CA", async () => {
     const { host, variables, authority, admin } = server.paths;
     const older = join(server.root, "older.json");
     cpSync(variables, older);
@@ -177,7 +177,7 @@ test("a single server can be installed, upgraded, restored and expanded to two h
     await expect(install(server, { restore: server.disk })).rejects.toThrow("never replaces existing data");
   });
 
-  await step("a repeated installation replaces the job's token if the cluster has revoked it", async () => {
+  await step("reinstalling replaces the backup job's token if the cluster has revoked it", async () => {
     await client.tokens.revoke("nightly-backup");
     const admin = contentsOf(server.paths.admin);
     await install(server, { backupTo: server.disk });
@@ -186,42 +186,39 @@ test("a single server can be installed, upgraded, restored and expanded to two h
     expect(contentsOf(server.paths.admin)).toEqual(admin);
   });
 
-  await step(
-    "a rehearsal gets neither the backup folder nor the bucket of a server that answers",
-    async () => {
-      const { disk, root } = successor;
-      cpSync(server.disk, disk, { recursive: true });
-      const { sha256, ...saved } = JSON.parse(read(disk, "server.json"));
-      writeFileSync(join(disk, "server.json"), JSON.stringify({ ...saved, public_port: 1, sha256 }));
-      await expect(install(successor, { restore: disk })).rejects.toThrow("server.json is damaged");
-      const bucket = {
-        S3_URL: "http://localhost:1/proofs",
-        S3_ACCESS_KEY_ID: "id",
-        S3_SECRET_ACCESS_KEY: "key",
-      };
-      writeFileSync(
-        join(disk, "server.json"),
-        JSON.stringify({ ...saved, variables: { ...saved.variables, ...bucket } }),
-      );
-      const variables = join(root, "bucket.json");
-      writeFileSync(variables, JSON.stringify({ ...bucket, S3_URL: "http://proofs.localhost:1/" }));
-      const before = contentsOf(root);
-      const fresh = { publicName: ["localhost"], publicPort: await freePort(1_000) };
-      const rehearsal = { ...fresh, restore: disk };
-      await expect(install(successor, { ...rehearsal, backupTo: disk })).rejects.toThrow("still responds");
-      await expect(install(successor, { ...rehearsal, reuseBucket: true })).rejects.toThrow("still responds");
-      await expect(install(successor, { ...rehearsal, variables })).rejects.toThrow(
-        "the bucket of the old server",
-      );
-      await expect(install(successor, { ...fresh, backupTo: disk })).rejects.toThrow(
-        "a backup of another cluster",
-      );
-      expect(contentsOf(root)).toEqual(before);
-    },
-  );
+  await step("a rehearsal can't use a running server's backup directory or bucket", async () => {
+    const { disk, root } = successor;
+    cpSync(server.disk, disk, { recursive: true });
+    const { sha256, ...saved } = JSON.parse(read(disk, "server.json"));
+    writeFileSync(join(disk, "server.json"), JSON.stringify({ ...saved, public_port: 1, sha256 }));
+    await expect(install(successor, { restore: disk })).rejects.toThrow("server.json is damaged");
+    const bucket = {
+      S3_URL: "http://localhost:1/proofs",
+      S3_ACCESS_KEY_ID: "id",
+      S3_SECRET_ACCESS_KEY: "key",
+    };
+    writeFileSync(
+      join(disk, "server.json"),
+      JSON.stringify({ ...saved, variables: { ...saved.variables, ...bucket } }),
+    );
+    const variables = join(root, "bucket.json");
+    writeFileSync(variables, JSON.stringify({ ...bucket, S3_URL: "http://proofs.localhost:1/" }));
+    const before = contentsOf(root);
+    const fresh = { publicName: ["localhost"], publicPort: await freePort(1_000) };
+    const rehearsal = { ...fresh, restore: disk };
+    await expect(install(successor, { ...rehearsal, backupTo: disk })).rejects.toThrow("still responds");
+    await expect(install(successor, { ...rehearsal, reuseBucket: true })).rejects.toThrow("still responds");
+    await expect(install(successor, { ...rehearsal, variables })).rejects.toThrow(
+      "the bucket of the old server",
+    );
+    await expect(install(successor, { ...fresh, backupTo: disk })).rejects.toThrow(
+      "a backup of another cluster",
+    );
+    expect(contentsOf(root)).toEqual(before);
+  });
 
   await step(
-    "a restore admits clients only after the import, and then the old pool and client go on",
+    "a restore accepts clients only after the import, and then the existing pool and client resume",
     async () => {
       await server.stop("troika.service");
       const { disk, paths } = successor;
@@ -255,38 +252,35 @@ test("a single server can be installed, upgraded, restored and expanded to two h
     },
   );
 
-  await step("the restored server takes over the backup folder when it is told to", async () => {
+  await step("the restored server takes over the backup directory on request", async () => {
     await install(successor, { backupTo: successor.disk });
     expect((await exportIn(successor.disk))?.cluster_id).toBe(readSettings(successor.paths.host).cluster_id);
     expect(readdirSync(successor.disk).filter((name) => name.startsWith("earlier-"))).toEqual([]);
   });
 
-  await step(
-    "another machine gets a backup job from a folder with a token, which must have the role",
-    async () => {
-      const out = (role: string) => join(successor.root, role);
-      for (const role of ["viewer", "backup"])
-        await troika("token", `out-${role}`, role, "--file", successor.paths.variables, "--out", out(role));
-      const installing = (machine: FakeMachine, role: string) =>
-        captureOutput(() => installBackup(machine, machine.disk, out(role), 3));
-      await expect(installing(prover, "viewer")).rejects.toThrow("needs the role backup");
-      await expect(installing(successor, "backup")).rejects.toThrow("already has a backup job");
-      expect(contentsOf(prover.paths.units)).not.toHaveProperty(["troika-backup.service"]);
-      await installing(prover, "backup");
-      expect((await troika("backup", "--verify", prover.disk)).output).toMatch(/is intact: .* 1 of 1 files/);
-      expect(statSync(join(prover.paths.job, "token")).mode & 0o077).toBe(0);
-      expect(prover.visible.join()).not.toContain(read(out("backup"), "token"));
+  await step("installing a backup job on another machine requires a token with the right role", async () => {
+    const out = (role: string) => join(successor.root, role);
+    for (const role of ["viewer", "backup"])
+      await troika("token", `out-${role}`, role, "--file", successor.paths.variables, "--out", out(role));
+    const installing = (machine: FakeMachine, role: string) =>
+      captureOutput(() => installBackup(machine, machine.disk, out(role), 3));
+    await expect(installing(prover, "viewer")).rejects.toThrow("needs the role backup");
+    await expect(installing(successor, "backup")).rejects.toThrow("already has a backup job");
+    expect(contentsOf(prover.paths.units)).not.toHaveProperty(["troika-backup.service"]);
+    await installing(prover, "backup");
+    expect((await troika("backup", "--verify", prover.disk)).output).toMatch(/is intact: .* 1 of 1 files/);
+    expect(statSync(join(prover.paths.job, "token")).mode & 0o077).toBe(0);
+    expect(prover.visible.join()).not.toContain(read(out("backup"), "token"));
 
-      // The disk goes away while the job runs.
-      prover.after = (command) => {
-        if (command.startsWith("systemctl restart")) rmSync(prover.disk, { recursive: true });
-      };
-      await expect(installing(prover, "backup")).rejects.toThrow("its backup has failed");
-      prover.after = () => {};
-    },
-  );
+    // The disk goes away while the job runs.
+    prover.after = (command) => {
+      if (command.startsWith("systemctl restart")) rmSync(prover.disk, { recursive: true });
+    };
+    await expect(installing(prover, "backup")).rejects.toThrow("its backup has failed");
+    prover.after = () => {};
+  });
 
-  await step("the server grows by a host, which gets today's tokens", async () => {
+  await step("a newly added host receives the current tokens", async () => {
     const { hosts, variables } = successor.paths;
     await client.files.delete(fileId);
     await troika("token", "newest", "viewer", "--file", variables);
