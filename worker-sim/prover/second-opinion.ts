@@ -39,7 +39,10 @@ export interface Opinions {
   readonly is_rejected_elsewhere: boolean;
   /** Whether another worker can take the task, and has not rejected it yet. */
   readonly has_second_opinion: boolean;
-  /** Whether a worker that hasn't tried the task yet may be able to prove it without the circuit's wasm. */
+  /**
+   * Whether another worker that can take the task, and hasn't rejected it yet, may be able to prove it
+   * without the circuit's wasm.
+   */
   readonly mayBypassWasm: boolean;
 }
 

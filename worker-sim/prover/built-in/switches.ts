@@ -99,8 +99,8 @@ export class Switches {
   readonly #tallies = new Map<string, Tally>();
   readonly #jobs = new Map<string, Job>();
   /**
-   * The keys whose derived points turned out to be wrong. We don't derive them again, because the result
-   * would be the same.
+   * The keys for which this process has derived wrong points. We don't derive them again, because the result
+   * would be the same. Wrong points that were read from disk don't count.
    */
   readonly #barred = new Set<string>();
   /** Resolves when the thread of the latest derivation has exited. */

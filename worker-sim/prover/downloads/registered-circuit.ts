@@ -118,9 +118,10 @@ export async function fetchInput(
 }
 
 /**
- * Returns a path for a cached file that ends in `extension`, creating a symlink if needed. The path is the
- * same for every attempt, because programs that keep a key loaded identify it by its path. We don't use a
- * hard link, because that would keep the file on disk after the cache has evicted or replaced it.
+ * Returns a path to a cached file that ends in `extension`, creating a symlink if needed. Without an
+ * extension, it returns `path` unchanged. The path is the same for every attempt, because programs that keep
+ * a key loaded identify it by its path. We don't use a hard link, because that would keep the file on disk
+ * after the cache has evicted or replaced it.
  */
 async function withExtension(path: string, extension: string | undefined): Promise<string> {
   if (extension === undefined) return path;
