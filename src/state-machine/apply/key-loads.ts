@@ -64,7 +64,8 @@ export function defersToWarmWorker(
 
 /**
  * Whether this worker should load the key instead of deferring to workers that already have it. That is the
- * case if one of the circuit's tasks is waiting for a retry, because those workers may be unable to prove it.
+ * case if the circuit has a due retry that this worker can take, because those workers may be unable to prove
+ * it.
  */
 export function loadsForRetry(state: State, { worker, now }: PullContext, circuit: string): boolean {
   if (state.rules < RULE.loadsForRetries) return false;

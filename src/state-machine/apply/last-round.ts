@@ -13,8 +13,8 @@ import { type AttemptEnd, BACKOFF_MAX_MS, spends } from "../state/task-lifecycle
 
 const HOUR_MS = 3_600_000;
 /**
- * Caps the gap between two failures at `MACHINE_FAULT_WAIT_MS` divided by this number, so that a period with
- * no workers online adds little to a task's failing time.
+ * Caps the gap between two failures at `MACHINE_FAULT_WAIT_MS` divided by this number (or the longest
+ * backoff, if that is longer), so that a period with no workers online adds little to a task's failing time.
  */
 const GAPS_PER_WAIT = 10;
 const FAILED_WORKERS_MAX = 128;
