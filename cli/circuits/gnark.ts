@@ -59,7 +59,7 @@ export async function defineGnark(options: GnarkAddOptions): Promise<Defined> {
 /** Parses a binary or JSON key. Unlike the router, the CLI can afford to decompress any number of points. */
 function parseKey(bytes: Uint8Array): Fields {
   const key = jsonIn(bytes) ?? (isPlonkKey(bytes) ? plonkKey : groth16Key)(new Decoder(bytes, "the key"));
-  rejectSnarkjsKey(key);
+  rejectSnarkjsKey(key, "a gnark verifying key");
   if (!isObject(key) || !("Kzg" in key || "G1" in key))
     throw new Malformed("its JSON has neither the field G1 of Groth16 nor the field Kzg of PLONK");
   return protocols["Kzg" in key ? "gnark-plonk" : "groth16"].dialect?.key(key) ?? key;

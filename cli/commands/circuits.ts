@@ -254,7 +254,10 @@ function definerOf(name: string, argument: string | undefined, flags: AddFlags):
   if (argument !== undefined && flags.nativeWitness)
     throw new UsageProblem(`Use either --native-witness or "${argument}", not both.`);
   if (argument?.startsWith("@"))
-    return async () => ({ definition: rejectSnarkjsKey(readJson(argument.slice(1))), warnings: [] });
+    return async () => ({
+      definition: rejectSnarkjsKey(readJson(argument.slice(1)), "a circuit definition"),
+      warnings: [],
+    });
   if (argument !== undefined)
     throw new UsageProblem(`Unexpected argument "${argument}". ${adviceFor(argument)}`);
   const zkey = required(flags.zkey, "flag --zkey with the URL or file of the proving key");

@@ -110,10 +110,9 @@ export async function follow(client: Client, options: WatchOptions): Promise<voi
     if (seen === "") await warnIfOutIsFile(task, options.out);
     show(task.status, describe(task), task.attempt);
     if (endedStatuses.has(task.status)) return conclude(client, task, options);
-    // Skip our advice if the cluster has already reported that there is no worker.
-    if (task.status === "pending" && task.waiting?.for !== "worker" && Date.now() >= lookForWorkerAt) {
+    if (task.status === "pending" && Date.now() >= lookForWorkerAt) {
       lookForWorkerAt = Number.POSITIVE_INFINITY;
-      const advice = await missingWorker(client, task.circuit);
+      const advice = await missingWorker(client, task.circuit, task.waiting?.for === "worker");
       if (advice !== undefined) say("pending", advice);
     }
     throwIfTimedOut(`is still ${task.status} after ${timeout_ms / 1_000} s`);

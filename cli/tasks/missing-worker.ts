@@ -11,8 +11,14 @@ export const WORKER_MISSING_MS = 12_000;
  * Returns advice if no worker proves the circuit, or undefined if one does or we can't tell. For a circuit
  * without files, the advice mentions that it needs a prover command, because pools don't log that the command
  * is missing.
+ *
+ * @param isReported Whether the user has already seen the cluster's general advice, so we needn't repeat it.
  */
-export async function missingWorker(client: Client, name: string): Promise<string | undefined> {
+export async function missingWorker(
+  client: Client,
+  name: string,
+  isReported = false,
+): Promise<string | undefined> {
   const [workers, anyWorkers, circuit] = await Promise.all([
     client.workers.list({ circuit: name, state: "active" }),
     client.workers.list({ state: "active" }),
@@ -20,6 +26,7 @@ export async function missingWorker(client: Client, name: string): Promise<strin
   ]).catch(() => []);
   if (circuit === undefined || workers?.items.length !== 0) return undefined;
   const needsCommand = circuit.source === "registered" && Object.keys(circuit.artifacts ?? {}).length === 0;
+  if (isReported && !needsCommand) return undefined;
   const start = commandLine(needsCommand ? "pool --provers-file FILE" : "pool");
   if (anyWorkers?.items.length === 0) return `No pool is active. Start one with \`${start}\`.`;
   const entry = needsCommand ? " and that its provers file has a command for it" : "";
