@@ -106,7 +106,7 @@ test("every command loads, and so do the packages for snarkjs, sealing, Noir and
   expect(await work.run("troika help pool", NO_NODE)).toContain("--provers-file");
   const script = `
     await Promise.all([import("snarkjs"), import("age-encryption")]);
-    await import("./dist/package/worker-sim/prover/noir/witness.js");
+    await import("./dist/package/worker-sim/prover/thread/noir-witness.js");
     const { SP1_WASM_FILE } = await import("./dist/package/src/proofs/systems/sp1-compressed/verifier-wasm.js");
     fs.accessSync(new URL(import.meta.resolve(SP1_WASM_FILE)));
     const { bbPath } = await import("./dist/package/worker-sim/prover/noir/packages.js");
