@@ -155,7 +155,7 @@ describe("the package, installed from its tarball", () => {
         .toBe(200);
     const fileOf = async (name?: string) =>
       (await fetch(`http://127.0.0.1:${port}/dashboard/${name}`)).text();
-    const script = await fileOf(/later-\w+\.js/.exec(await fileOf("main.js"))?.[0]);
+    const script = await fileOf(/lazy-views-\w+\.js/.exec(await fileOf("main.js"))?.[0]);
     expect(script.includes("npx troika pool")).toBe(true);
   });
 
