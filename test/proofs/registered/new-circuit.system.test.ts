@@ -96,6 +96,7 @@ test(
     expect(verify(another.statement, { proof, public_inputs: publicSignals })).toEqual({
       valid: false,
       reason: "public input 2 (context) does not match the task",
+      mismatch: true,
     });
   },
   TIMEOUT_MS,
