@@ -133,7 +133,7 @@ describe.runIf(process.platform === "linux").concurrent("long-running programs i
     ["a logged error", '{"level":"warn","error":"slow"}', "{}", {}],
     ["an early success", "{}", "{}", {}],
     ["an error before its done text", '{"error":"no leaf"}', "DONE", { done: "DONE" }],
-  ])("a late response that follows %s doesn't complete the next job", async (_, early, response, more) => {
+  ])("the next job isn't completed by a late response after %s", async (_, early, response, more) => {
     const late = `${SAY_ID}; IFS=$'\\t' read -r dir id; printf half > "$dir/output"`;
     const prover = program(
       `if [ "$id" = next ]; then printf whole > "$out"; else ${late}; fi; echo ${response}`,
