@@ -120,7 +120,9 @@ test.each(Object.entries(FAULTS))(
   "after %s, the original calculator proves the task and replaces the recompiled one",
   async (_, s) => {
     const { events, prove, usesTwin } = await startWithTwin();
-    expect(await prove(s)).toBe(2 * s);
+    // An unnoticed hang must fail this test well before the file's long timeout.
+    const proof = prove(s);
+    expect(await vi.waitUntil(() => proof, 60_000)).toBe(2 * s);
     expect(events).toEqual(["disagreed"]);
     expect(await usesTwin()).toBe(false);
     expect(await usesTwin()).toBe(false);
