@@ -87,6 +87,8 @@ export interface Call {
    * retries.
    */
   readonly timeout?: { readonly at: number; readonly grace_ms: number };
+  /** Runs before each retry. A retryable error skips that retry, and any other error fails the call. */
+  readonly recheck?: (() => Promise<undefined>) | undefined;
   /** Called after each failed attempt. */
   readonly onFailure?: (error: ClientError) => void;
   /** Called with the error message before each retry. */
@@ -313,9 +315,18 @@ export function createChannel(options: ClientOptions, fallback?: Fallback): Chan
     // The retry period starts at the first failure, because a long poll or an upload may run for a long time
     // before failing.
     let deadline: number | undefined;
+    let failure: ClientError | undefined;
     for (let failures = 0; ; failures++) {
-      const result = await (fallback?.send((urls) => tryEachAddress(call, request, urls), call.signal) ??
-        tryEachAddress(call, request, urls));
+      // Keep the request's own error if the check can't run, because it says whether the request took effect.
+      const skipped: ClientError | undefined =
+        failure &&
+        (await call
+          .recheck?.()
+          .catch((error: ClientError) => (error?.retryable ? failure : Promise.reject(error))));
+      const result =
+        skipped ??
+        (await (fallback?.send((urls) => tryEachAddress(call, request, urls), call.signal) ??
+          tryEachAddress(call, request, urls)));
       if (!(result instanceof ClientError)) return result;
       deadline ??= Date.now() + retry_for_ms;
       const delayMs = backoff(failures, { retry_after_ms: requestedDelayMs(result) });
@@ -327,6 +338,7 @@ export function createChannel(options: ClientOptions, fallback?: Fallback): Chan
       warnOfWrongScheme(result);
       call.onTrouble?.(result.message);
       await pause(isInTime ? delayMs : Math.min(delayMs, waitsMs), call.signal);
+      failure = result;
     }
   };
 }

@@ -5,7 +5,7 @@
  * and never causes more to be revealed.
  */
 import type { PublicSignals } from "../proofs/systems/clear-signals.ts";
-import { ClientError } from "./errors.ts";
+import { hasCode } from "./errors.ts";
 
 interface CircuitSignals {
   readonly signals: PublicSignals;
@@ -24,7 +24,7 @@ interface CircuitDescription {
   readonly retired?: unknown;
 }
 
-type CleartextCheck<Options> = (circuit: string, task: unknown, options?: Options) => Promise<void>;
+type CleartextCheck<Options> = (circuit: string, task: unknown, options?: Options) => Promise<undefined>;
 
 /**
  * How long to cache a circuit's signals. `troika start --watch` can change them, but rebuilding and reloading
@@ -38,7 +38,7 @@ export function createCleartextCheck<Options>(
   const known = new Map<string, CircuitSignals & { readonly expiresAt: number }>();
   return async (circuit, task, options) => {
     const check = cleartextChecks.get(Object(task).sealed);
-    if (check === undefined) return;
+    if (!check) return;
     try {
       if (performance.now() >= (known.get(circuit)?.expiresAt ?? 0)) {
         const { signals = [], abi, retired } = await read(circuit, options);
@@ -51,9 +51,9 @@ export function createCleartextCheck<Options>(
       }
     } catch (error) {
       // Let the submission report an unknown circuit, so that only the affected item fails in a batch.
-      if (!(error instanceof ClientError) || error.code !== "circuit-unknown") throw error;
+      if (!hasCode(error, "circuit-unknown")) throw error;
     }
     const found = known.get(circuit);
-    if (found !== undefined) check(found);
+    if (found) check(found);
   };
 }

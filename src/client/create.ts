@@ -102,28 +102,33 @@ export function createClientWith(options: ClientOptions, fallback: Fallback | un
     return json(await post(...request));
   }
 
-  /** Sends a POST request that creates a resource, with an idempotency key that makes it safe to retry. */
+  /**
+   * Sends a POST request that creates a resource, with an idempotency key that makes it safe to retry.
+   *
+   * @param check Runs before the request and each retry, and throws to keep it from being sent.
+   */
   async function create<Body>(
     path: string,
     body: unknown,
     expects: Expected,
     options: WriteOptions = {},
+    check?: (options: CallOptions) => Promise<undefined>,
   ): Promise<Body> {
+    if (check) await check(options);
     const key = options.idempotency_key ?? crypto.randomUUID();
     const created = await postJson<Body>(path, body, expects, options, {
       headers: { "idempotency-key": key },
+      recheck: async () => check?.({ ...options, retry_for_ms: 0 }),
     });
     for (const warning of [Object(created).warnings ?? []].flat()) onWarning(String(warning));
     return created;
   }
 
   async function listTasks({ signal, retry_for_ms, ...filter }: TaskFilter = {}): Promise<List<TaskView>> {
-    const page = await get<List<TaskView>>(
-      `/api/v1/tasks${query(filter)}`,
-      "items",
-      {},
-      { signal, retry_for_ms },
-    );
+    const page = await get<List<TaskView>>(`/api/v1/tasks${query(filter)}`, "items", {
+      signal,
+      retry_for_ms,
+    });
     // Older routers ignore the name filter. Don't return unrelated tasks, because the caller might delete
     // them.
     if (filter.name === undefined || page.items.every(({ name }) => name === String(filter.name)))
@@ -155,6 +160,10 @@ export function createClientWith(options: ClientOptions, fallback: Fallback | un
     get(at`/api/v1/circuits/${circuit}`, "name", options),
   );
 
+  async function checkItems(items: unknown, options?: CallOptions): Promise<undefined> {
+    for (const item of Array.isArray(items) ? items : []) await checkCleartext(item?.circuit, item, options);
+  }
+
   function replicaPath(replica: string | undefined, path: string): string {
     return replica === undefined ? path : at`/replicas/${replica}` + path;
   }
@@ -165,10 +174,9 @@ export function createClientWith(options: ClientOptions, fallback: Fallback | un
       submit: (circuit, body, options) =>
         settleHoldsAfter(
           idsOf(Object(body).files),
-          submitStrictIfNeeded(at`/api/v1/tasks/${circuit}`, [body], async (path) => {
-            await checkCleartext(circuit, body, options);
-            return create(path, body, "task_id", options);
-          }),
+          submitStrictIfNeeded(at`/api/v1/tasks/${circuit}`, [body], (path) =>
+            create(path, body, "task_id", options, (each) => checkCleartext(circuit, body, each)),
+          ),
         ),
       get: getTask as TaskCalls["get"],
       list: listTasks,
@@ -198,10 +206,12 @@ export function createClientWith(options: ClientOptions, fallback: Fallback | un
         settleBatchHoldsAfter(
           items,
           submitStrictIfNeeded("/api/v1/tasks/batch", items, async (path) => {
-            for (const item of Array.isArray(items) ? items : [])
-              await checkCleartext(item?.circuit, item, options);
+            // Check the whole batch first, so that no part is sent if a later one would leak an input.
+            await checkItems(items, options);
             return submitInParts(items, options?.idempotency_key, (items, key) =>
-              create(path, { items }, "items", { ...options, idempotency_key: key }),
+              create(path, { items }, "items", { ...options, idempotency_key: key }, (each) =>
+                checkItems(items, each),
+              ),
             );
           }),
         ),
@@ -281,15 +291,9 @@ export function createClientWith(options: ClientOptions, fallback: Fallback | un
         read(at`/api/v1/circuits/${circuit}`, "name", options, {
           inputs: options?.inputs ? "true" : undefined,
         }),
-      put: async (circuit, body, { signal, retry_for_ms } = {}) => {
-        const path = at`/api/v1/circuits/${circuit}`;
-        const sent = channel({
+      put: async (circuit, body, options) => {
+        const sent = post(at`/api/v1/circuits/${circuit}`, body, "name", options, {
           method: "PUT",
-          path,
-          body,
-          expects: "name",
-          signal,
-          retry_for_ms,
           wait_ms: KEY_CHECK_MS_MAX,
         });
         return json(await settleHoldsAfter(idsOf(Object(body).artifacts), sent));
@@ -308,11 +312,11 @@ export function createClientWith(options: ClientOptions, fallback: Fallback | un
       add: async (member, options) => postJson("/api/v1/cluster/members", member, "request_id", options),
       promote: async (nodeId, options) =>
         postJson(at`/api/v1/cluster/members/${nodeId}/promote`, undefined, "request_id", options),
-      async remove(nodeId, { signal, retry_for_ms } = {}) {
-        const path = at`/api/v1/cluster/members/${nodeId}`;
-        const waitMs = REMOVAL_MS;
-        return json(await channel({ method: "DELETE", path, wait_ms: waitMs, signal, retry_for_ms }));
-      },
+      remove: async (nodeId, options) =>
+        postJson(at`/api/v1/cluster/members/${nodeId}`, undefined, "request_id", options, {
+          method: "DELETE",
+          wait_ms: REMOVAL_MS,
+        }),
       transferLeadership: async (to, options) =>
         postJson("/api/v1/cluster/leader/transfer", to === undefined ? {} : { to }, "leader", options),
       finalize: async (options) => postJson("/api/v1/cluster/finalize", undefined, "rules", options),

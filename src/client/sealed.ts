@@ -76,7 +76,7 @@ function refuseSecrets(signals: PublicSignals, clear: object): void {
   try {
     checkClearSignals(signals, parseExactJson(encodeBody(clear)) as object);
   } catch (error) {
-    throw error instanceof InvalidField ? notSent(`the task was not sent: ${error.message}`) : error;
+    throw error instanceof InvalidField ? notSent(`the task can't be submitted: ${error.message}`) : error;
   }
 }
 

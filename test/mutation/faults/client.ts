@@ -80,10 +80,8 @@ export const client: readonly Mutation[] = [
     id: "new-key-for-repeat",
     fault: "a task is submitted twice if the response is lost",
     file: "src/client/create.ts",
-    before:
-      'const key = options.idempotency_key ?? crypto.randomUUID();\n    const created = await postJson<Body>(path, body, expects, options, {\n      headers: { "idempotency-key": key },\n    });',
-    after:
-      'const headers = { "idempotency-key": options.idempotency_key ?? { toString: () => crypto.randomUUID() } };\n    const created = await postJson<Body>(path, body, expects, options, { headers });',
+    before: "const key = options.idempotency_key ?? crypto.randomUUID();",
+    after: "const key = options.idempotency_key ?? { toString: () => crypto.randomUUID() };",
     killer: test(
       "test/client/client.test.ts",
       "retries a submission with the same idempotency key until it succeeds",
