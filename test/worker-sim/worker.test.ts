@@ -13,6 +13,7 @@ import { deferred } from "../../src/client/deferred.ts";
 import { createClient } from "../../src/client/index.ts";
 import type { Prover } from "../../worker-sim/contract/prover.ts";
 import { ProverError } from "../../worker-sim/failures/prover-error.ts";
+import { RestartRequest } from "../../worker-sim/failures/restart-request.ts";
 import type { PoolLog } from "../../worker-sim/log.ts";
 import { openSpool, type Spool } from "../../worker-sim/pool/delivery/spool.ts";
 import { createPoolWorker, type PoolWorker } from "../../worker-sim/pool/worker/worker.ts";
@@ -132,6 +133,18 @@ describe("a running pool", () => {
     );
     expect(Math.max(...held)).toBe(pool.slots);
     for (const taskId of taskIds) expect(await attemptsOf(cluster, taskId)).toHaveLength(1);
+  });
+
+  test("restarts a task at the prover's request, without spending its only attempt", async () => {
+    const taskId = await submitShort({ max_attempts: 1, max_runtime_ms: 600_000 });
+    const prove: Prover["prove"] = (job, options) =>
+      job.attempt === 1 ? Promise.reject(new RestartRequest()) : prover.prove(job, options);
+    startPool({ prover: { ...prover, prove } });
+    await completed(taskId);
+    expect(await attemptsOf(cluster, taskId)).toMatchObject([
+      { outcome: "released" },
+      { outcome: "completed" },
+    ]);
   });
 
   test("picks up a task that is submitted while it is idle", async () => {

@@ -21,7 +21,8 @@ export interface ThreadProof {
   readonly public_inputs: readonly string[];
 }
 
-export interface ThreadJob extends Pick<ProofJob, "circuit" | "task_id" | "input" | "max_runtime_ms"> {
+export interface ThreadJob
+  extends Pick<ProofJob, "circuit" | "task_id" | "attempt" | "input" | "max_runtime_ms"> {
   /**
    * The paths of a registered circuit's files. Omitted for built-in circuits, whose files ship with Troika.
    */

@@ -98,16 +98,16 @@ export function createProver({
   }
 
   async function threadJob(job: ProofJob, taskFiles: TaskFiles | undefined): Promise<ThreadJob> {
-    const { circuit: name, task_id, input, max_runtime_ms } = job;
+    const { circuit: name, task_id, attempt = 1, input, max_runtime_ms } = job;
     const circuit = registered.get(name);
     if (circuit === undefined || cache === undefined)
-      return { circuit: name, task_id, input, max_runtime_ms };
+      return { circuit: name, task_id, attempt, input, max_runtime_ms };
     const { wasm, zkey } = await filesOf(circuit, cache);
     if (((wasm ?? taskFiles?.witness) === undefined && !circuit.witness_only) || zkey === undefined) {
       throw new ProverError("files-missing", `circuit ${name} is registered without wasm or zkey`);
     }
     zkeys.set(name, zkey);
-    return { ...threadJobOf(circuit, job, { wasm, zkey }), task_files: taskFiles, max_runtime_ms };
+    return { ...threadJobOf(circuit, job, { wasm, zkey }), task_files: taskFiles, attempt, max_runtime_ms };
   }
 
   const prover: ThreadProver = {

@@ -70,9 +70,12 @@ export const recompiler: readonly Mutation[] = [
     id: "recompiled-hangs-again",
     fault: "a recompiled calculator makes every attempt exceed its time limit",
     file: SUPERVISOR,
-    before: " || this.#failedTasks.has(task_id)",
+    before: " || mayBeRestart",
     after: "",
-    killer: test(FALLBACK, "invalid tasks and cancellations don't count against the recompiled calculator"),
+    killer: test(
+      FALLBACK,
+      "a task with a time limit uses the recompiled calculator only in its first attempt",
+    ),
   },
   {
     id: "recompiled-trusted-at-once",

@@ -7,6 +7,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from "vitest";
 import { readSignals } from "../../../src/proofs/signal-input.ts";
+import { RestartRequest } from "../../../worker-sim/failures/restart-request.ts";
 import { loadCalculator, NoWitness } from "../../../worker-sim/prover/calculator/calculator.ts";
 import {
   calculateAsPlanned,
@@ -174,12 +175,9 @@ test("invalid tasks and cancellations don't count against the recompiled calcula
   await expect(prove(3, { input: { p: 3, s: 3 } })).rejects.toMatchObject({ code: "invalid-input" });
   const cancel = new AbortController();
   setTimeout(() => cancel.abort(), 100);
-  await expect(prove(FAULTS["a hang"], { task_id: "slow" }, cancel.signal)).rejects.toMatchObject({
+  await expect(prove(FAULTS["a hang"], {}, cancel.signal)).rejects.toMatchObject({
     name: "AbortError",
   });
-  // The threads can't tell a timeout from a cancellation. In case the recompiled calculator hung, the same
-  // task's next attempt must use the original.
-  expect(await usesTwin({ task_id: "slow" })).toBe(false);
   expect(await usesTwin()).toBe(true);
   expect(events).toEqual([]);
 });
@@ -190,19 +188,25 @@ test("a task skips the recompiled calculator if its time limit is too short for 
   expect(await usesTwin({ max_runtime_ms: 3_600_000 })).toBe(true);
 });
 
+test("a task with a time limit uses the recompiled calculator only in its first attempt", async () => {
+  const { usesTwin } = await startWithTwin();
+  expect(await usesTwin({ attempt: 2, max_runtime_ms: 3_600_000 })).toBe(false);
+  expect(await usesTwin({ attempt: 2 })).toBe(true);
+});
+
 describe("the time available for a rerun", () => {
   const LIMIT_MS = 60_000;
 
   /** Runs a dispatcher whose threads only advance a fake clock. */
   async function startOnFakeClock() {
-    vi.useFakeTimers({ toFake: ["performance"] });
+    vi.useFakeTimers({ toFake: ["performance", "setTimeout", "clearTimeout"] });
     onTestFinished(() => void vi.useRealTimers());
     const files = circuitFiles("mul");
     await mclReady;
     const key = await loadKey(files.zkey, await readProvingKey(files.zkey));
-    const state = { loadMs: 0, timesOut: false, usedTwin: false };
+    const state = { loadMs: 0, timesOut: false, isSlow: false, isUnproved: false, usedTwin: false };
     const dispatcher = createDispatcher(
-      async ({ load_key, plan }) => {
+      async ({ load_key, plan }, _, signal) => {
         if (load_key) {
           vi.advanceTimersByTime(state.loadMs);
           return { type: "loaded", key };
@@ -211,18 +215,21 @@ describe("the time available for a rerun", () => {
           vi.advanceTimersByTime(LIMIT_MS);
           throw new DOMException("timed out", "AbortError");
         }
+        if (state.isSlow) vi.advanceTimersByTime(0.6 * LIMIT_MS);
+        signal?.throwIfAborted();
+        if (state.isUnproved) return { type: "unproved" };
         state.usedTwin = plan?.recompiled === twin;
         return { type: "proved", proof: {}, public_inputs: [], duration_ms: 0 };
       },
       { recompileAfterMs: 0, recompile: async () => twin },
     );
     onTestFinished(dispatcher.close);
-    async function usesTwin(zkey = files.zkey): Promise<boolean> {
+    async function usesTwin(zkey = files.zkey, attempt = 1): Promise<boolean> {
       const job = { circuit: "mul", task_id: crypto.randomUUID(), input: {}, max_runtime_ms: LIMIT_MS };
-      await dispatcher.run({ ...job, files: { ...files, zkey } });
+      await dispatcher.run({ ...job, attempt, files: { ...files, zkey } });
       return state.usedTwin;
     }
-    await eventually("the twin is in use", () => usesTwin());
+    await vi.waitUntil(() => usesTwin(), 60_000);
     return { state, usesTwin };
   }
 
@@ -233,10 +240,23 @@ describe("the time available for a rerun", () => {
     expect(await usesTwin("another.zkey")).toBe(true);
   });
 
+  test("is restored in full if an unusually slow input uses half of it", async () => {
+    const { state, usesTwin } = await startOnFakeClock();
+    state.isSlow = true;
+    await expect(usesTwin()).rejects.toThrow(RestartRequest);
+    expect(await usesTwin(undefined, 2)).toBe(false);
+  });
+
+  test("is restored in full before a fallback to snarkjs", async () => {
+    const { state, usesTwin } = await startOnFakeClock();
+    state.isUnproved = true;
+    await expect(usesTwin()).rejects.toThrow(RestartRequest);
+  });
+
   test("isn't affected by another task that timed out", async () => {
     const { state, usesTwin } = await startOnFakeClock();
     state.timesOut = true;
-    await expect(usesTwin()).rejects.toThrow("timed out");
+    await expect(usesTwin(undefined, 2)).rejects.toThrow("timed out");
     state.timesOut = false;
     expect(await usesTwin()).toBe(true);
   });

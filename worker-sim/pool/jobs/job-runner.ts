@@ -15,6 +15,7 @@ import type { HeartbeatResponse, LeaseOffer, PullRequest } from "../../../src/ap
 import type { Proved } from "../../contract/prover.ts";
 import { INTERRUPTED } from "../../failures/blame.ts";
 import { ProverError } from "../../failures/prover-error.ts";
+import { RestartRequest } from "../../failures/restart-request.ts";
 import { NO_DEMAND } from "../../machine/admission-control.ts";
 import { withParentFiles } from "../../prover/downloads/parent-results.ts";
 import { unsealingProver } from "../../sealed/unsealing.ts";
@@ -113,6 +114,11 @@ export function createJobRunner(options: JobRunnerOptions): JobRunner {
     if (!(result instanceof ProverError)) return;
     if (INTERRUPTED.includes(result.code) && !isEnding()) await sleep(SIGNAL_MS);
     if (job.abort.signal.aborted) return jobs.remove(job);
+    if (result instanceof RestartRequest) {
+      const { task_id, lease_id } = job.lease;
+      log("returned a task to the queue", { task_id, lease_id, reason: result.message });
+      return giveUp(job);
+    }
     // The signal that stops the pool has probably killed the prover too, so this failure must not count
     // against the task.
     if (result.retryable && isEnding()) return giveUp(job);

@@ -12,6 +12,7 @@
 // The timings depend on private inputs, so they are never logged.
 
 import { stat } from "node:fs/promises";
+import { RestartRequest } from "../../failures/restart-request.ts";
 import { ADDRESS_LIMIT } from "../../machine/address-space.ts";
 import { collectEverywhere } from "../../machine/garbage-collection.ts";
 import { newPlan, reported, STATE, type WitnessPlan } from "../calculator/witness-plan.ts";
@@ -33,7 +34,6 @@ export const COMPARE_EVERY = 100;
  */
 const GRACE_MS = 2_000;
 const WATCHDOG_TICKS = 10;
-const FAILED_TASKS_MAX = 10_000;
 /**
  * The memory estimate for the recompiler's thread, which needs a heap and several copies of the wasm file.
  */
@@ -62,6 +62,11 @@ export interface MemoryBudget {
 }
 
 type Prove<Reply> = (job: ThreadJob, signal: AbortSignal | undefined) => Promise<Reply>;
+
+interface Timer {
+  readonly signal: AbortSignal;
+  stop(): void;
+}
 
 interface Entry {
   readonly wasm: string;
@@ -99,13 +104,24 @@ function isToBlame(failed: WitnessPlan, rerun: WitnessPlan, limitMs: number): bo
  * Returns a signal that aborts if calculating the witness takes longer than `limitMs`. It counts timer ticks
  * instead of reading a clock, so that a suspended machine doesn't look like a hang.
  */
-function startWatchdog(plan: WitnessPlan, limitMs: number): { signal: AbortSignal; stop(): void } {
+function startWatchdog(plan: WitnessPlan, limitMs: number): Timer {
   const hang = new AbortController();
   let ticks = 0;
   const timer = setInterval(() => {
     if (reported(plan, "state") === STATE.calculating && ++ticks > WATCHDOG_TICKS) hang.abort();
   }, limitMs / WATCHDOG_TICKS);
   return { signal: hang.signal, stop: () => clearInterval(timer) };
+}
+
+/**
+ * Returns a signal that aborts halfway through the job's time limit. Running both calculators on an unusually
+ * slow input could exceed a limit that the original alone would meet, so the task has to start over.
+ */
+function startHalftime({ max_runtime_ms = Infinity }: ThreadJob): Timer {
+  const halftime = new AbortController();
+  const restart = () => halftime.abort(new RestartRequest());
+  const timer = max_runtime_ms === Infinity ? undefined : setTimeout(restart, max_runtime_ms / 2);
+  return { signal: halftime.signal, stop: () => clearTimeout(timer) };
 }
 
 export class RecompiledCalculators {
@@ -118,11 +134,6 @@ export class RecompiledCalculators {
    * with the original.
    */
   readonly #excluded = new Set<string>();
-  /**
-   * The tasks that failed with a recompiled calculator. Their later attempts go straight to the original,
-   * because there may not be time to run both.
-   */
-  readonly #failedTasks = new Set<string>();
   readonly #running = new Set<WitnessPlan>();
   #build: { readonly abort: AbortController; bytes: number } | undefined;
   #buildExit: Promise<void> | undefined;
@@ -146,6 +157,8 @@ export class RecompiledCalculators {
   /**
    * Runs a job through `prove`, which must verify its proof. A job that fails with the recompiled calculator
    * is rerun with the original, so the caller never sees a failure caused by recompiling.
+   *
+   * @throws {RestartRequest} If there may not be enough time left for the original.
    */
   async run<Reply extends ThreadResponse>(
     job: ThreadJob,
@@ -167,24 +180,34 @@ export class RecompiledCalculators {
 
     const limitMs = entry.slowestMs + GRACE_MS;
     const watchdog = startWatchdog(plan, limitMs);
-    this.#running.add(plan);
-    const first = await proveWith(plan, AbortSignal.any([signal ?? [], watchdog.signal].flat())).catch(
-      () => undefined,
-    );
-    this.#running.delete(plan);
-    watchdog.stop();
-    // Don't trust an unchecked witness if another job has meanwhile caught this calculator disagreeing with
-    // the original.
-    const isTrusted = plan.compare || !this.#excluded.has(entry.wasm);
-    if (first?.type === "proved" && isTrusted) return first;
+    const halftime = startHalftime(job);
+    const orAborted = (...more: readonly AbortSignal[]) => AbortSignal.any([signal ?? [], more].flat());
+    // Only a comparison or a rerun takes longer than the original alone, so nothing else stops at halftime.
+    const firstSignal = orAborted(watchdog.signal, ...(plan.compare ? [halftime.signal] : []));
+    try {
+      this.#running.add(plan);
+      const first = await proveWith(plan, firstSignal).catch(() => undefined);
+      this.#running.delete(plan);
+      watchdog.stop();
+      // Don't trust an unchecked witness if another job has meanwhile caught this calculator disagreeing with
+      // the original.
+      const isTrusted = plan.compare || !this.#excluded.has(entry.wasm);
+      if (first?.type === "proved" && isTrusted) return first;
 
-    const [oldest = ""] = this.#failedTasks.add(job.task_id);
-    if (this.#failedTasks.size > FAILED_TASKS_MAX) this.#failedTasks.delete(oldest);
-    signal?.throwIfAborted();
-    const rerun = newPlan();
-    return proveWith(rerun).finally(() => {
-      if (isToBlame(plan, rerun, limitMs)) this.#exclude(entry, job.circuit);
-    });
+      const [rerun, rerunSignal] = [newPlan(), orAborted(halftime.signal)];
+      rerunSignal.throwIfAborted();
+      const second = await proveWith(rerun, rerunSignal).finally(() => {
+        if (isToBlame(plan, rerun, limitMs)) this.#exclude(entry, job.circuit);
+      });
+      // The caller falls back to slower provers, which may need the time that the first run took.
+      if (second.type === "unproved" && Number.isFinite(job.max_runtime_ms)) throw new RestartRequest();
+      return second;
+    } catch (error) {
+      halftime.signal.throwIfAborted();
+      throw error;
+    } finally {
+      halftime.stop();
+    }
   }
 
   /**
@@ -229,11 +252,12 @@ export class RecompiledCalculators {
     return entry;
   }
 
-  #planFor(entry: Entry, { task_id, max_runtime_ms = Infinity }: ThreadJob): WitnessPlan {
-    // Use the original calculator unless the time limit leaves enough time for a hang and two proofs. A rerun
-    // would count toward the same limit.
+  #planFor(entry: Entry, { attempt = 1, max_runtime_ms = Infinity }: ThreadJob): WitnessPlan {
+    // Use the original calculator unless a hang and a rerun would normally finish by halftime.
     if (max_runtime_ms < 2 * (entry.slowestMs + GRACE_MS + entry.slowestJobMs)) return newPlan();
-    if (entry.recompiled === undefined || this.#failedTasks.has(task_id)) return newPlan();
+    // The previous attempt may have been stopped at halftime, possibly by another pool.
+    const mayBeRestart = attempt > 1 && max_runtime_ms !== Infinity;
+    if (entry.recompiled === undefined || mayBeRestart) return newPlan();
     const plan = newPlan(entry.recompiled, !entry.isChecked || entry.usesUntilComparison === 0);
     entry.usesUntilComparison = (plan.compare ? COMPARE_EVERY : entry.usesUntilComparison) - 1;
     return plan;
