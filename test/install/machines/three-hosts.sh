@@ -214,6 +214,7 @@ end_shared_tokens() {
 
 finalize() {
   operator cluster finalize
+  grep -qF "The upgrade is finalized" /trial/said
   create_token late
 }
 
