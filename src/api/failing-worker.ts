@@ -4,10 +4,10 @@ import { headline } from "./headline.ts";
 import type { WorkerView } from "./workers.ts";
 
 /**
- * Whether the error blames the circuit's files. A pool only reports this code after ruling out a problem with
+ * Whether the error blames the circuit's files. A pool only reports these codes after ruling out a problem with
  * its own machine.
  */
-const isMismatch = (error = ""): boolean => error.startsWith("wasm-mismatch:");
+const isMismatch = (error = ""): boolean => /^(wasm-mismatch|mismatch-deferred):/.test(error);
 
 /**
  * Whether to display the worker's state as failing. A single machine fault isn't enough, and only produces a

@@ -91,8 +91,12 @@ function failureMessages(
   { fault, for: cause }: Wait,
 ): readonly string[] {
   const [code] = error.split(":");
-  // Don't blame the machine for this error. The pool labels it a machine fault only to keep the attempt from
-  // counting toward `max_attempts`.
+  // Don't blame the machine for these errors. They are labeled as machine faults only to keep the attempt
+  // from counting toward `max_attempts`.
+  if (code === "mismatch-deferred")
+    return [
+      `The wasm and zkey of ${circuit} don't match, so the task needs a worker with its own witness calculator. If you have none, cancel the task, rebuild both files and register them under a new name.`,
+    ];
   if (fault && code === "input-unconfirmed")
     return [
       `${fault.worker_id} found a problem with the input or the circuit's files, which another attempt has to confirm.`,

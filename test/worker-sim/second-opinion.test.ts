@@ -2,9 +2,11 @@
  * Tests when a pool may permanently fail a task for having a wrong witness. The cluster is real, and the
  * workers are stubs that report failures.
  */
-import { afterAll, beforeAll, expect, test } from "vitest";
+import { afterAll, beforeAll, beforeEach, describe, expect, test, vi } from "vitest";
+import { isFlagged } from "../../src/api/failing-worker.ts";
 import { createClient } from "../../src/client/index.ts";
-import { confirmsWrongWitness, UNCONFIRMED, WASM_ONLY } from "../../worker-sim/prover/second-opinion.ts";
+import { UNCONFIRMED, WASM_ONLY } from "../../src/state-machine/rejections.ts";
+import { confirmsWrongWitness } from "../../worker-sim/prover/second-opinion.ts";
 import { type Cluster, ready, startCluster } from "../cluster/harness.ts";
 import { LONG_LEASES, submitTask, TestProver } from "../cluster/provers.ts";
 import { vk_hash } from "./registered.ts";
@@ -76,28 +78,54 @@ test("a pool that can't read a task's attempts still confirms a wrong witness wi
   expect(await isFinalAt("hidden-1", 5)).toBe(true);
 });
 
-test("a mismatched wasm doesn't fail a task until workers that may not use the wasm have tried it", async () => {
-  const client = createClient({ url: cluster.url });
-  const { task_id } = await client.tasks.submit("preimage", { input: { preimage: ["9", "9"] } });
-  const job = { circuit: "preimage", task_id, fingerprint: "same", wasm: "mismatched" } as const;
-  const isFinalFor = (id: string) => confirmsWrongWitness(client, id, job, new AbortController().signal);
-  async function join(id: string, capabilities = [WASM_ONLY]) {
-    const worker = new TestProver(cluster, id);
-    await worker.register({ circuits: [{ name: "preimage", vk_hash }], capabilities });
-    return worker;
-  }
+test("a worker isn't shown as failing because of deferred mismatches", () => {
+  const failing = { failures: 100, error: "mismatch-deferred: the files don't match" };
+  expect(isFlagged({ state: "active", failing })).toBe(false);
+});
 
-  const first = await join("wasm-1");
-  expect.soft(await isFinalFor("wasm-1")).toBe(true);
-  const others = [await join("wasm-2"), await join("wasm-3")];
-  expect(await isFinalFor("wasm-1")).toBe(false);
-  await first.fail((await first.takeOne()).lease_id, { error_code: UNCONFIRMED, cause: "machine" });
-  expect(await isFinalFor("wasm-2")).toBe(true);
+describe("a reported wasm-mismatch", () => {
+  const circuits = [{ name: "preimage", vk_hash }];
+  const MISMATCH = { error_code: "wasm-mismatch", retryable: false };
 
-  const command = await join("command", []);
-  expect(await isFinalFor("wasm-2")).toBe(false);
-  await command.fail((await command.takeOne()).lease_id, { error_code: "no-proof" });
-  expect(await isFinalFor("wasm-2")).toBe(true);
-  await client.tasks.cancel(task_id);
-  for (const worker of [first, command, ...others]) await worker.remove();
+  beforeEach(async () => {
+    const { workers } = createClient({ url: cluster.url });
+    for (const { worker_id } of (await workers.list()).items) await workers.remove(worker_id);
+  });
+
+  test("needs a cluster whose leaders all check for other workers", async () => {
+    const client = createClient({ url: cluster.url });
+    const job = {
+      circuit: "merkle",
+      task_id: await submitTask(cluster),
+      fingerprint: "",
+      wasm: "mismatched",
+    } as const;
+    const isFinal = () => confirmsWrongWitness(client, "alone", job, new AbortController().signal);
+    expect(await isFinal()).toBe(true);
+    const health = await client.health();
+    vi.spyOn(client, "health").mockResolvedValue({ ...health, raft: { ...health.raft, rules: 13 } });
+    expect(await isFinal()).toBe("deferred");
+  });
+
+  test.each([
+    [
+      "fails the task if the other worker needs the wasm too",
+      { capabilities: [WASM_ONLY] },
+      { status: "failed" },
+    ],
+    [
+      "is deferred if the other worker may have its own calculator",
+      {},
+      { status: "pending", waiting: { reason: expect.stringContaining("don't match") } },
+    ],
+  ])("%s", async (_, registration, expected) => {
+    const { tasks } = createClient({ url: cluster.url });
+    const reporter = new TestProver(cluster, "reporter");
+    await reporter.register({ circuits });
+    const { task_id } = await tasks.submit("preimage", { input: { preimage: ["9", "9"] }, max_attempts: 1 });
+    const { lease_id } = await reporter.takeOne();
+    await new TestProver(cluster, "other").register({ circuits, ...registration });
+    await reporter.fail(lease_id, MISMATCH);
+    expect(await tasks.get(task_id)).toMatchObject(expected);
+  });
 });

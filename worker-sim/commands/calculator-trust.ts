@@ -8,10 +8,11 @@
  */
 import { join } from "node:path";
 import type { Client } from "../../src/client/index.ts";
+import { UNCONFIRMED } from "../../src/state-machine/rejections.ts";
 import { ProverError } from "../failures/prover-error.ts";
 import type { PoolLog } from "../log.ts";
 import { readProvingKey } from "../prover/files/binary-files.ts";
-import { opinionsOn, UNCONFIRMED } from "../prover/second-opinion.ts";
+import { opinionsOn } from "../prover/second-opinion.ts";
 import { fingerprintOf, witnessSizeOf } from "./calculator-files.ts";
 import { calculateWitness, WITNESS_FILE, type WitnessRun } from "./witness-command.ts";
 

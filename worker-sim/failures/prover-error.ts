@@ -18,6 +18,7 @@ export type ProverErrorCode =
   | "input-unconfirmed"
   | "wrong-registration"
   | "wasm-mismatch"
+  | "mismatch-deferred"
   | "prover-crashed"
   | "files-missing"
   | "input-gone"

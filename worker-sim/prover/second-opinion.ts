@@ -5,14 +5,9 @@
 import { ignoring } from "../../src/client/errors.ts";
 import { type Client, ClientError } from "../../src/client/index.ts";
 import { pagesOf } from "../../src/client/pages.ts";
+import { isRejection } from "../../src/state-machine/rejections.ts";
+import { RULE } from "../../src/state-machine/rules.ts";
 import type { ProofJob } from "../contract/proof-job.ts";
-
-export const UNCONFIRMED = "input-unconfirmed";
-/**
- * The capability that a worker advertises if it has neither a prover command nor a witness command, and
- * therefore depends on the circuit's wasm.
- */
-export const WASM_ONLY = "wasm-only";
 
 type Task = Pick<ProofJob, "circuit" | "task_id" | "attempt">;
 
@@ -27,6 +22,9 @@ export interface Rejection extends Task {
   readonly wasm?: "suspect" | "mismatched";
 }
 
+/** Whether a rejection is confirmed. A "deferred" one is confirmed too, but must not fail the task. */
+export type Confirmation = boolean | "deferred";
+
 export interface Opinions {
   /**
    * The workers that rejected the task in earlier attempts. Undefined if tenant isolation hides the attempts.
@@ -39,11 +37,6 @@ export interface Opinions {
   readonly is_rejected_elsewhere: boolean;
   /** Whether another worker can take the task, and has not rejected it yet. */
   readonly has_second_opinion: boolean;
-  /**
-   * Whether another worker that can take the task, and hasn't rejected it yet, may be able to prove it
-   * without the circuit's wasm.
-   */
-  readonly mayBypassWasm: boolean;
 }
 
 /**
@@ -63,9 +56,7 @@ async function readOpinions(
     client.tasks.get(task_id, { signal }).catch(ignoring("task-not-found")),
     client.tasks.attempts(task_id, { signal }).catch(ignoring("task-not-found")),
   ]);
-  const rejectedBy = attempts?.items
-    .filter(({ error }) => error?.startsWith(UNCONFIRMED))
-    .map((rejected) => rejected.worker_id);
+  const rejectedBy = attempts?.items.filter(isRejection).map((rejected) => rejected.worker_id);
   if (task === undefined) {
     // Tenant isolation hides other tokens' attempts and workers from us, so estimate from the circuit's
     // prover count whether they have all tried. Allow two attempts per other worker, in case an attempt is
@@ -73,12 +64,7 @@ async function readOpinions(
     const provers = (await client.overview({ signal })).circuits?.[circuit]?.provers;
     if (provers !== undefined) {
       const othersRemain = attempt <= 2 * (provers - 1);
-      return {
-        rejected_by: rejectedBy,
-        is_rejected_elsewhere: false,
-        has_second_opinion: othersRemain,
-        mayBypassWasm: othersRemain,
-      };
+      return { rejected_by: rejectedBy, is_rejected_elsewhere: false, has_second_opinion: othersRemain };
     }
   }
   const asked = new Set([workerId, ...(rejectedBy ?? [])]);
@@ -108,7 +94,6 @@ async function readOpinions(
     rejected_by: rejectedBy,
     is_rejected_elsewhere: isRejectedElsewhere,
     has_second_opinion: untried.length > 0,
-    mayBypassWasm: untried.some(({ capabilities }) => !capabilities?.includes(WASM_ONLY)),
   };
 }
 
@@ -119,9 +104,20 @@ async function readOpinions(
 export function opinionsOn(...args: Parameters<typeof readOpinions>): Promise<Opinions> {
   return readOpinions(...args).catch((cause: unknown) => {
     if (cause instanceof ClientError)
-      return { rejected_by: [], is_rejected_elsewhere: false, has_second_opinion: true, mayBypassWasm: true };
+      return { rejected_by: [], is_rejected_elsewhere: false, has_second_opinion: true };
     throw cause;
   });
+}
+
+/**
+ * Whether it is safe to report a `wasm-mismatch`. A worker with its own calculator may still prove the task,
+ * and an older leader would fail it without checking for one.
+ */
+async function leaderChecksMismatches(client: Client, signal: AbortSignal): Promise<boolean> {
+  const health = await client.health(undefined, { signal }).catch((cause: unknown) => {
+    if (!(cause instanceof ClientError)) throw cause;
+  });
+  return (health?.raft?.rules ?? 1) >= RULE.defersMismatches;
 }
 
 /**
@@ -147,7 +143,7 @@ export async function confirmsWrongWitness(
   workerId: string,
   task: Rejection,
   signal: AbortSignal,
-): Promise<boolean> {
+): Promise<Confirmation> {
   const { task_id, attempt = 1, fingerprint, wasm } = task;
   // Don't wait for workers that have already failed this task without a diagnosis. Some pools, such as those
   // that use rapidsnark, can never confirm a wrong witness. They just produce an invalid proof or none at
@@ -157,8 +153,9 @@ export async function confirmsWrongWitness(
   const isRepeated = wasm === "mismatched" || rejectedHere.get(key) === fingerprint;
   const [oldest = ""] = rejectedHere.set(key, fingerprint).keys();
   if (rejectedHere.size > REMEMBERED_MAX) rejectedHere.delete(oldest);
-  // A bad wasm says nothing about the input, so a worker with its own calculator may still succeed.
-  if (wasm !== undefined && opinions.mayBypassWasm) return false;
   const hasWaited = opinions.rejected_by === undefined && attempt > HIDDEN_ATTEMPTS_MAX;
-  return opinions.is_rejected_elsewhere || (isRepeated && (!opinions.has_second_opinion || hasWaited));
+  const isConfirmed =
+    opinions.is_rejected_elsewhere || (isRepeated && (!opinions.has_second_opinion || hasWaited));
+  if (!isConfirmed || wasm === undefined) return isConfirmed;
+  return (await leaderChecksMismatches(client, signal)) || "deferred";
 }

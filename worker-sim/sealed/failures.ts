@@ -18,6 +18,8 @@ const REASONS = {
     "The circuit's public inputs were registered in a different order from the one that its calculator uses.",
   "wasm-mismatch":
     "The circuit's wasm and zkey don't match. Rebuild both. Unless troika start --watch reloads them, register them under a new name with --try input.json.",
+  "mismatch-deferred":
+    "The circuit's wasm and zkey don't match. Such tasks keep waiting until the cluster's upgrade is finalized.",
   "result-to-missing": "The result of an external circuit is sealed too, so the envelope needs result_to.",
 } as const satisfies Partial<Record<ProverErrorCode, string>>;
 

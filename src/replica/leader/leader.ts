@@ -37,6 +37,7 @@ import type { FailingCommands } from "./failing-commands.ts";
 import { withExtendedWait } from "./fault-wait.ts";
 import { Pulls } from "./pulls.ts";
 import { SLICE_TASKS, TIMED_JOBS, type TimedJob } from "./timed-jobs.ts";
+import { withMismatchDeferred } from "./wasm-mismatch.ts";
 import type { WorkNotifier } from "./work-notifications.ts";
 import { WorkerLiveness } from "./worker-liveness.ts";
 
@@ -192,8 +193,10 @@ export class Leader {
    */
   propose(command: Command, timeouts: ProposeTimeouts): Promise<ProposeResponse> {
     const { proposals } = this.#options;
-    if (command.type === "fail-lease")
-      return proposals.propose(withExtendedWait(command, this.#stateMachine), timeouts);
+    if (command.type === "fail-lease") {
+      const failure = withMismatchDeferred(command, this.#stateMachine);
+      return proposals.propose(withExtendedWait(failure, this.#stateMachine), timeouts);
+    }
     if (command.type !== "complete-lease" || command.next === undefined)
       return proposals.propose(command, timeouts);
     if (this.#pulls.isFull)

@@ -6,6 +6,7 @@ import type { Deadlines } from "../scheduling/deadlines.ts";
 import type { State } from "../state/state.ts";
 import type { LeaseView } from "../views.ts";
 import { startAdvice, withStartAdvice } from "./start-advice.ts";
+import { hasWasmAlternative } from "./wasm-alternatives.ts";
 
 export interface Running {
   /**
@@ -54,6 +55,10 @@ export class LeaseQueries {
 
   startAdvice(unstarted: readonly LeaseView[]): (lease: LeaseView) => StartAdvice {
     return startAdvice(this.#state, unstarted);
+  }
+
+  hasWasmAlternative(lease: LeaseView): boolean {
+    return hasWasmAlternative(this.#state, lease);
   }
 
   limitOf(task: TaskRecord): number | undefined {

@@ -237,8 +237,8 @@ export const failures: readonly Mutation[] = [
     id: "leader-keeps-short-wait",
     fault: "the leader proposes a transient failure without extending the wait",
     file: "src/replica/leader/leader.ts",
-    before: "withExtendedWait(command, this.#stateMachine)",
-    after: "command",
+    before: "withExtendedWait(failure, this.#stateMachine)",
+    after: "failure",
     killer: test(
       "test/replica/fault-wait.test.ts",
       "a task survives a transient failure late in its last round, but fails if such failures continue",

@@ -9,12 +9,12 @@ import type { ProofJob } from "../../contract/proof-job.ts";
 import { ProverError } from "../../failures/prover-error.ts";
 import { builtInFiles, zkeyOf } from "../files/built-in-files.ts";
 import { invalidateDamagedCopy } from "../files/damaged-copy.ts";
-import type { Rejection } from "../second-opinion.ts";
+import type { Confirmation, Rejection } from "../second-opinion.ts";
 import type { ThreadJob, ThreadResult } from "../thread-job.ts";
 import type { Dispatcher } from "./dispatch.ts";
 
 /** Whether earlier attempts confirm that a task's witness doesn't satisfy the proving key. */
-export type ConfirmsWrongWitness = (rejection: Rejection, signal: AbortSignal) => Promise<boolean>;
+export type ConfirmsWrongWitness = (rejection: Rejection, signal: AbortSignal) => Promise<Confirmation>;
 
 export interface Attempt {
   readonly job: ProofJob;
@@ -142,9 +142,16 @@ export function diagnosingProver(
         `${files} don't seem to match. The circuit has been proved before, so the task is waiting for a worker that can prove it`,
         { fault: "machine" },
       );
-    if (!(await confirms({ ...job, fingerprint, wasm: isKnown() ? "mismatched" : "suspect" }, signal)))
-      throw unconfirmed(`${files} don't seem to match`);
+    const wasm = isKnown() ? "mismatched" : "suspect";
+    const confirmation = await confirms({ ...job, fingerprint, wasm }, signal);
+    if (!confirmation) throw unconfirmed(`${files} don't seem to match`);
     if (!pairs.has(pair)) pairs.set(pair, "mismatched");
+    if (confirmation === "deferred")
+      throw new ProverError(
+        "mismatch-deferred",
+        `${files} don't match. Such tasks keep waiting until the cluster's upgrade is finalized`,
+        { fault: "machine" },
+      );
     const cause = isKnown()
       ? "They probably come from different builds."
       : "Other inputs work, so either they come from slightly different builds, or this input violates a constraint that the wasm doesn't check.";

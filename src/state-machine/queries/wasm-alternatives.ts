@@ -1,0 +1,65 @@
+/**
+ * Looks for a worker that might prove a task even though the circuit's wasm doesn't match its zkey. A prover
+ * command or a witness command can have its own calculator.
+ */
+import { byPool } from "../pools.ts";
+import type { Instant, TaskRecord, WorkerRecord } from "../records.ts";
+import { isRejection, WASM_ONLY } from "../rejections.ts";
+import { meets, needsOf } from "../scheduling/needs.ts";
+import type { State } from "../state/state.ts";
+import { COUNTED, SCALES } from "../state/work-history.ts";
+import type { LeaseView } from "../views.ts";
+
+/**
+ * A pool offers a circuit only after downloading its files. If it still doesn't this long after the task was
+ * submitted or the pool joined, we assume that it never will.
+ */
+export const DOWNLOAD_WAIT_MS = 3_600_000;
+
+/** Returns the workers in one pool that serve the task's circuit, or may be about to. */
+function candidatesIn(
+  pool: readonly WorkerRecord[],
+  task: TaskRecord,
+  now: Instant,
+): readonly WorkerRecord[] {
+  const serving = pool.filter(
+    ({ circuits, problems }) =>
+      circuits.includes(task.circuit) || problems?.some(({ circuit }) => circuit === task.circuit),
+  );
+  // A pool assigns each circuit to just one of its workers.
+  if (serving.length > 0) return serving;
+  return pool.filter(({ state, problems, first_registered_at = 0 }) => {
+    const hasWithdrawnAll = problems?.some(({ circuit }) => circuit === undefined);
+    const mayBeDownloading = now < Math.max(task.created_at, first_registered_at) + DOWNLOAD_WAIT_MS;
+    return state !== "dead" && (hasWithdrawnAll || mayBeDownloading);
+  });
+}
+
+/**
+ * Whether all of the circuit's proofs came from long-running programs, whose workers may have left since. Such
+ * a program's first proof is counted in the history, but records no proving time.
+ */
+function hasOnlyUntimedProofs(state: State, circuit: string): boolean {
+  if (state.runMs(circuit) !== undefined) return false;
+  const hour = Math.floor(state.now / SCALES.hour.step_ms);
+  for (const { circuits } of state.history.steps("hour", Math.max(0, hour - SCALES.hour.kept), hour))
+    if (circuits.some(([name, counts]) => name === circuit && counts[COUNTED.completed])) return true;
+  return false;
+}
+
+/**
+ * Whether a worker other than the lease's holder might not need the wasm. It counts even if it is offline,
+ * draining or has failed the task, unless it has rejected the witness too.
+ */
+export function hasWasmAlternative(state: State, { task, attempt }: LeaseView): boolean {
+  const rejections = task.attempts.filter(isRejection);
+  const rejectedBy = new Set([attempt, ...rejections].map(({ worker_id }) => worker_id));
+  const needs = needsOf(task);
+  const mayProve = (worker: WorkerRecord) =>
+    !worker.capabilities?.includes(WASM_ONLY) && !rejectedBy.has(worker.worker_id) && meets(worker, needs);
+  const pools = [...byPool([...state.workers.all()]).values()];
+  return (
+    pools.some((pool) => candidatesIn(pool, task, state.now).some(mayProve)) ||
+    hasOnlyUntimedProofs(state, task.circuit)
+  );
+}
