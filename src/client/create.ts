@@ -125,10 +125,12 @@ export function createClientWith(options: ClientOptions, fallback: Fallback | un
   }
 
   async function listTasks({ signal, retry_for_ms, ...filter }: TaskFilter = {}): Promise<List<TaskView>> {
-    const page = await get<List<TaskView>>(`/api/v1/tasks${query(filter)}`, "items", {
-      signal,
-      retry_for_ms,
-    });
+    const page = await get<List<TaskView>>(
+      `/api/v1/tasks${query(filter)}`,
+      "items",
+      {},
+      { signal, retry_for_ms },
+    );
     // Older routers ignore the name filter. Don't return unrelated tasks, because the caller might delete
     // them.
     if (filter.name === undefined || page.items.every(({ name }) => name === String(filter.name)))
