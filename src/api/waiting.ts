@@ -95,7 +95,7 @@ function failureMessages(
   // from counting toward `max_attempts`.
   if (code === "mismatch-deferred")
     return [
-      `The wasm and zkey of ${circuit} don't match, so the task needs a worker with its own witness calculator. If you have none, cancel the task, rebuild both files and register them under a new name.`,
+      `The wasm and zkey of ${circuit} don't match, so only a worker with a prover or witness command can prove the task. Run \`troika workers\` to see if one is offline. Otherwise, cancel the task, rebuild both files and register them under a new name.`,
     ];
   if (fault && code === "input-unconfirmed")
     return [
