@@ -377,8 +377,10 @@ describe("a sealed task", () => {
       seal("gnark", { input: { Root: 1n, Tx } }, { recipient: key.recipient, public: ["Root", ...names] });
     for (const Tx of [{ Amount: 5, Key: HIDDEN }, [5, HIDDEN]]) {
       const body = await sealed(Tx, "Tx");
-      await expect(tasks.submit("gnark", body)).rejects.toThrow("was not sent: input.Tx");
-      await expect(tasks.batch([{ circuit: "gnark", ...body }])).rejects.toThrow("was not sent: input.Tx");
+      await expect(tasks.submit("gnark", body)).rejects.toThrow("can't be submitted: input.Tx");
+      await expect(tasks.batch([{ circuit: "gnark", ...body }])).rejects.toThrow(
+        "can't be submitted: input.Tx",
+      );
     }
     const { task_id } = await tasks.submit("gnark", await sealed({ Amount: 5, Key: HIDDEN }, "Tx.Amount"));
     await tasks.submit("gnark", await sealed({ Amount: 6 }, "Tx"));
