@@ -14,6 +14,7 @@ import { pathToFileURL } from "node:url";
 import type { Command } from "../../src/state-machine/commands.ts";
 import { PARTS_MAX } from "../../src/state-machine/file-records.ts";
 import { sha256Of } from "../files/support.ts";
+import { trapdoor } from "../proofs/trapdoor.ts";
 import { startMemoryBucket } from "../support/memory-bucket.ts";
 import { tokenEntryOf } from "../support/tokens.ts";
 import { untilReady } from "../support/troika.ts";
@@ -151,13 +152,21 @@ async function leased(
   return { worker, leases: body.leases ?? [] };
 }
 
-/** Registers a circuit with the maximum number of files and the longest allowed URLs. */
+const { key: VERIFYING_KEY } = trapdoor(1);
+const INPUTS = Array.from({ length: 256 }, (_, at) => ({
+  name: `input${at}`.padEnd(64, "n"),
+  count: Number.MAX_SAFE_INTEGER,
+}));
+
+/** Registers a circuit with the most files, the longest URLs and the largest input list that are allowed. */
 async function registeredCircuit(client: Client): Promise<string> {
   const circuit = name("circuit", unique++);
   const file = { url: "https://example.com/".padEnd(4_096, "u"), sha256: "a".repeat(64), bytes: 1 };
   await client.send("PUT", `/api/v1/circuits/${circuit}`, {
-    system: "sp1",
-    program_vkey: `0x00${"b".repeat(62)}`,
+    system: "groth16",
+    verifying_key: VERIFYING_KEY,
+    signals: [{ name: "output" }],
+    inputs: INPUTS,
     artifacts: Object.fromEntries(Array.from({ length: 16 }, (_, at) => [`file-${at}`, file])),
     description: wide(1_000),
     setup: wide(1_000),
