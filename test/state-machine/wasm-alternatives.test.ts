@@ -2,6 +2,7 @@
 import { expect, test } from "vitest";
 import { DOWNLOAD_WAIT_MS } from "../../src/state-machine/queries/wasm-alternatives.ts";
 import { MISMATCH_DEFERRED, UNCONFIRMED, WASM_ONLY } from "../../src/state-machine/rejections.ts";
+import { CIRCUITS_MAX } from "../../src/state-machine/state/work-history.ts";
 import { Machine } from "./machine.ts";
 
 const OTHER = { worker_id: "other", boot_id: "boot-1" };
@@ -71,16 +72,21 @@ test.each([
   },
 );
 
-test("a long-running program's only proof defers a mismatch after its worker has left", () => {
-  const { machine, isDeferred } = fleet({ capabilities: ["phases"] });
-  const [leaseId = ""] = machine.grant("other", 1);
-  const reports = [{ lease_id: leaseId, phase: "proving" as const, load_allowance_ms: 1_000 }];
-  machine.apply({ type: "start-leases", lease_ids: [leaseId], reports });
-  machine.complete(leaseId, "other");
-  machine.apply({ type: "remove-worker", worker_id: "other" });
-  expect(machine.coordinator.workerRecord("other")).toBeUndefined();
-  expect(machine.coordinator.leases.running()("merkle").usual_ms).toBeUndefined();
-  machine.pass(48 * 3_600_000);
-  machine.submit({ task_id: "b" });
-  expect(isDeferred()).toBe(true);
-});
+test.each([0, CIRCUITS_MAX])(
+  "a removed worker's untimed proof defers a mismatch (%i busier circuits)",
+  (busier) => {
+    const { machine, isDeferred } = fleet({ capabilities: ["phases"] });
+    const [leaseId = ""] = machine.grant("other", 1);
+    const reports = [{ lease_id: leaseId, phase: "proving" as const, load_allowance_ms: 1_000 }];
+    machine.apply({ type: "start-leases", lease_ids: [leaseId], reports });
+    machine.complete(leaseId, "other");
+    machine.apply({ type: "remove-worker", worker_id: "other" });
+    expect(machine.coordinator.workerRecord("other")).toBeUndefined();
+    expect(machine.coordinator.leases.running()("merkle").usual_ms).toBeUndefined();
+    for (let nth = 0; nth < 3 * busier; nth++)
+      machine.submit({ task_id: `busy-${nth}`, circuit: `busy-${nth % busier}` });
+    machine.pass(48 * 3_600_000);
+    machine.submit({ task_id: "b" });
+    expect(isDeferred()).toBe(true);
+  },
+);

@@ -103,8 +103,10 @@ describe("a reported wasm-mismatch", () => {
     const isFinal = () => confirmsWrongWitness(client, "alone", job, new AbortController().signal);
     expect(await isFinal()).toBe(true);
     const health = await client.health();
-    vi.spyOn(client, "health").mockResolvedValue({ ...health, raft: { ...health.raft, rules: 13 } });
-    expect(await isFinal()).toBe("deferred");
+    for (const changes of [{ rules: 13 }, { role: "blank" }] as const) {
+      vi.spyOn(client, "health").mockResolvedValue({ ...health, raft: { ...health.raft, ...changes } });
+      expect(await isFinal()).toBe("deferred");
+    }
   });
 
   test.each([

@@ -117,7 +117,8 @@ async function leaderChecksMismatches(client: Client, signal: AbortSignal): Prom
   const health = await client.health(undefined, { signal }).catch((cause: unknown) => {
     if (!(cause instanceof ClientError)) throw cause;
   });
-  return (health?.raft?.rules ?? 1) >= RULE.defersMismatches;
+  // A blank replica reports the version of its own code, not the cluster's.
+  return health?.raft?.role !== "blank" && (health?.raft?.rules ?? 1) >= RULE.defersMismatches;
 }
 
 /**

@@ -7,7 +7,7 @@ import type { Instant, TaskRecord, WorkerRecord } from "../records.ts";
 import { isRejection, WASM_ONLY } from "../rejections.ts";
 import { meets, needsOf } from "../scheduling/needs.ts";
 import type { State } from "../state/state.ts";
-import { COUNTED, SCALES } from "../state/work-history.ts";
+import { COUNTED, OTHERS, SCALES } from "../state/work-history.ts";
 import type { LeaseView } from "../views.ts";
 
 /**
@@ -36,14 +36,16 @@ function candidatesIn(
 }
 
 /**
- * Whether all of the circuit's proofs came from long-running programs, whose workers may have left since. Such
- * a program's first proof is counted in the history, but records no proving time.
+ * Whether the circuit may have been proved only by long-running programs, whose workers have left since. Such
+ * a program's first proof records no proving time. It is counted in the history, though possibly under
+ * `OTHERS`.
  */
-function hasOnlyUntimedProofs(state: State, circuit: string): boolean {
+function mayHaveUntimedProofs(state: State, circuit: string): boolean {
   if (state.runMs(circuit) !== undefined) return false;
   const hour = Math.floor(state.now / SCALES.hour.step_ms);
   for (const { circuits } of state.history.steps("hour", Math.max(0, hour - SCALES.hour.kept), hour))
-    if (circuits.some(([name, counts]) => name === circuit && counts[COUNTED.completed])) return true;
+    if (circuits.some(([name, counts]) => (name === circuit || name === OTHERS) && counts[COUNTED.completed]))
+      return true;
   return false;
 }
 
@@ -60,6 +62,6 @@ export function hasWasmAlternative(state: State, { task, attempt }: LeaseView): 
   const pools = [...byPool([...state.workers.all()]).values()];
   return (
     pools.some((pool) => candidatesIn(pool, task, state.now).some(mayProve)) ||
-    hasOnlyUntimedProofs(state, task.circuit)
+    mayHaveUntimedProofs(state, task.circuit)
   );
 }
