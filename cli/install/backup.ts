@@ -20,6 +20,7 @@ import {
 } from "./backup-job.ts";
 import { type Machine, perform, preparePrograms } from "./machine.ts";
 import { mountOf } from "./mounts.ts";
+import { configuredCAs } from "./service-cas.ts";
 import { acceptedSession } from "./session.ts";
 
 /**
@@ -44,7 +45,8 @@ export async function installBackup(
   await requireOwnEntries(folder);
   const credentials = await asOwnerOf(tokenDirectory, () => readCredentials(tokenDirectory));
   requireNoOtherJob(machine.root, credentials.url.split(","));
-  const { token, role = "backup" } = await acceptedSession(credentials);
+  const serviceCAs = await configuredCAs(machine, { unit: BACKUP_UNIT, directory: paths.job }, credentials);
+  const { token, role = "backup" } = await acceptedSession(credentials, serviceCAs);
   if (role !== "backup" && role !== "operator")
     throw new Problem(
       `The token ${token} has the role ${role}, but the job needs the role backup. Create such a token with \`troika token NAME backup --out DIR\`.`,

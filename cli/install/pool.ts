@@ -18,10 +18,10 @@ import {
   type Credentials,
   credentialFiles,
   credentialVariables,
-  readCertificates,
   readCredentials,
 } from "../tokens/credentials.ts";
 import { ensureUser, type Machine, perform, preparePrograms } from "./machine.ts";
+import { configuredCAs } from "./service-cas.ts";
 import { acceptedSession } from "./session.ts";
 import { restart, troikaCommand, writeUnit } from "./systemd.ts";
 
@@ -60,17 +60,9 @@ function withVariables(text: string, variables: NodeJS.Dict<string>): string {
   return `${[...kept, ...added.sort()].join("\n")}\n`;
 }
 
-/**
- * Falls back to the CA that the operator configured in pool.env, if the token directory doesn't include one.
- */
-async function withCustomCA(credentials: Credentials, path: string | undefined): Promise<Credentials> {
-  if (credentials.authority !== undefined || !path || !existsSync(path)) return credentials;
-  return { ...credentials, authority: await asOwnerOf(path, () => readCertificates(path)) };
-}
-
 /** Checks that the token is allowed to run a pool, and returns its name. */
-async function requireProver(credentials: Credentials): Promise<string> {
-  const session = await acceptedSession(credentials);
+async function requireProver(credentials: Credentials, serviceCAs: readonly string[]): Promise<string> {
+  const session = await acceptedSession(credentials, serviceCAs);
   if (session.role === undefined) return "pool";
   if (session.role === "prover" || session.role === "operator") return session.token;
   throw new Problem(
@@ -172,10 +164,10 @@ export async function installPool(machine: Machine, directory: string, given: Va
   // that we don't know.
   const isKept = isUpgrade && Boolean(earlier.WORKER_ID) && credentials.url === earlier.TROIKA_URL;
   const authority = join(paths.pool, "ca.pem");
-  const customCA = earlier.NODE_EXTRA_CA_CERTS === authority ? undefined : earlier.NODE_EXTRA_CA_CERTS;
+  const service = { unit: UNIT, directory: paths.pool, settings: earlier };
   const name = isKept
     ? (earlier.WORKER_ID ?? "")
-    : await requireProver(await withCustomCA(credentials, customCA));
+    : await requireProver(credentials, await configuredCAs(machine, service, credentials));
   // Add a random suffix, because several machines may share a token but each needs its own worker ID.
   const WORKER_ID =
     wanted.WORKER_ID || `${name.replace(/^[\W_]+/, "pool-").slice(0, 32)}-${randomBytes(3).toString("hex")}`;

@@ -11,11 +11,14 @@ import type { Credentials } from "../tokens/credentials.ts";
 /** How long a host can take to start accepting a new token. */
 export const NEW_TOKEN_MS = 2_000;
 
-export function acceptedSession(credentials: Credentials): ReturnType<Client["session"]> {
+export function acceptedSession(
+  credentials: Credentials,
+  serviceCAs: readonly string[] = [],
+): ReturnType<Client["session"]> {
   const { url, token, authority } = credentials;
   // A service doesn't inherit this shell's NODE_EXTRA_CA_CERTS, so the check must pass without it.
   const shellCAs = getCACertificates("default");
-  const clusterCAs = authority === undefined ? [] : [authority];
+  const clusterCAs = authority === undefined ? serviceCAs : [...serviceCAs, authority];
   setDefaultCACertificates([...getCACertificates("bundled"), ...clusterCAs]);
   const client = createClient({ url, token, retry_for_ms: NEW_TOKEN_MS });
   return client

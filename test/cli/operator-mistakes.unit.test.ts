@@ -121,6 +121,9 @@ test("an installer's connection check trusts the same CAs as the service", async
   const url = `https://127.0.0.1:${(server.address() as AddressInfo).port}`;
   await expect(acceptedSession({ url, token: "t", authority: undefined })).rejects.toThrow("unknown CA");
   expect(await acceptedSession({ url, token: "t", authority: certificate })).toMatchObject({ token: "gpu" });
+  expect(await acceptedSession({ url, token: "t", authority: undefined }, [certificate])).toMatchObject({
+    token: "gpu",
+  });
 }, 30_000);
 
 test.each([

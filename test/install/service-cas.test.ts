@@ -1,0 +1,47 @@
+/** Tests how the installers read a service's CA settings. The `production` story covers real systemd. */
+import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { getCACertificates } from "node:tls";
+import { afterAll, expect, test } from "vitest";
+import { configuredCAs } from "../../cli/install/service-cas.ts";
+import { makeCertificate } from "../../cli/local-cluster/certificate.ts";
+import { readCertificates } from "../../cli/tokens/credentials.ts";
+
+const root = mkdtempSync(join(tmpdir(), "troika cas-"));
+const path = join(root, "ca.pem");
+writeFileSync(path, (await makeCertificate(Date.now())).certificate);
+afterAll(() => rmSync(root, { recursive: true }));
+
+const [system, extra] = [getCACertificates("system"), [readCertificates(path)]];
+const settings = { NODE_EXTRA_CA_CERTS: path };
+
+function read({ inherited = "LANG=C", own = "", authority = "", ...service }) {
+  const run = async (...words: string[]) => (words.includes("show-environment") ? inherited : own);
+  return configuredCAs(
+    { run },
+    { unit: "pool", directory: "/etc/troika/pool", ...service },
+    { authority: authority || undefined },
+  );
+}
+
+test.each([
+  ["systemd's environment", { inherited: "LANG=C\nNODE_USE_SYSTEM_CA=1" }, system],
+  ["its NODE_OPTIONS", { own: 'A=1 "NODE_OPTIONS=--no-warnings --use-openssl-ca"' }, system],
+  ["its unit", { own: `A=1 "NODE_EXTRA_CA_CERTS=${path}"` }, extra],
+  ["its settings file", { settings }, extra],
+])("a service trusts the CAs configured in %s", async (_, given, expected) => {
+  expect(await read(given)).toEqual(expected);
+});
+
+test.each([
+  ["none are configured", {}],
+  [
+    "its unit overrides systemd's setting",
+    { inherited: "NODE_USE_SYSTEM_CA=1", own: "NODE_USE_SYSTEM_CA=0" },
+  ],
+  ["the new credentials have their own", { settings, authority: "another CA" }],
+  ["they belong to the old credentials", { settings, directory: root }],
+])("a service has no additional CAs if %s", async (_, given) => {
+  expect(await read(given)).toEqual([]);
+});
