@@ -114,7 +114,8 @@ async function vitest(
         "run",
         ...["--config", "test/mutation/vitest.config.ts", "--configLoader", "native"],
         ...["--reporter", "json", "--outputFile", outcome],
-        ...(pattern === undefined ? [] : ["--testNamePattern", pattern.source]),
+        // The group keeps a title that starts with a dash from being parsed as an option.
+        ...(pattern === undefined ? [] : ["--testNamePattern", `(?:${pattern.source})`]),
         ...files,
       ],
       mutation,
