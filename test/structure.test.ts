@@ -48,6 +48,7 @@ const STATE_MACHINE_LAYERS = [
   [
     "rules.ts",
     "owners.ts",
+    "rejections.ts",
     "task-status.ts",
     "graph-records.ts",
     "token-records.ts",
