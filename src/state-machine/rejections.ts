@@ -5,7 +5,7 @@ export const UNCONFIRMED = "input-unconfirmed";
 /** The error code for a confirmed `wasm-mismatch` whose task another worker might still prove. */
 export const MISMATCH_DEFERRED = "mismatch-deferred";
 /**
- * The capability that a worker advertises if it has neither a prover command nor a witness command, and
+ * The capability that a worker advertises if its pool has neither a prover command nor a witness command, and
  * therefore depends on the circuit's wasm.
  */
 export const WASM_ONLY = "wasm-only";

@@ -72,6 +72,15 @@ test.each([
   },
 );
 
+test("a worker's rejection no longer counts once it has restarted, possibly with a calculator", () => {
+  const { machine, isDeferred } = fleet();
+  const [leaseId = ""] = machine.grant("other", 1);
+  const failure = { lease_id: leaseId, worker_id: "other", error_code: UNCONFIRMED, message: "" };
+  machine.apply({ type: "fail-lease", ...failure, retryable: true });
+  machine.register("other", { boot_id: "boot-2", labels: { region: "eu" } });
+  expect(isDeferred()).toBe(true);
+});
+
 test.each([0, CIRCUITS_MAX])(
   "a removed worker's untimed proof defers a mismatch (%i busier circuits)",
   (busier) => {

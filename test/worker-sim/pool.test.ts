@@ -9,6 +9,7 @@ import { join } from "node:path";
 import { groth16 } from "snarkjs";
 import { afterEach, beforeAll, beforeEach, expect, test } from "vitest";
 import { createClient } from "../../src/client/index.ts";
+import { WASM_ONLY } from "../../src/state-machine/rejections.ts";
 import { readPoolConfiguration } from "../../worker-sim/pool/configuration.ts";
 import { PoolMetrics } from "../../worker-sim/pool/metrics.ts";
 import { createPool, type Pool } from "../../worker-sim/pool/pool.ts";
@@ -74,6 +75,16 @@ test("CIRCUITS accepts patterns, for built-in and registered circuits", async ()
   await until("three circuits are announced", () => announced("pool-1").at(-1)?.length === 3);
   expect(announced("pool-1").at(-1)?.toSorted()).toEqual(["age-v1", "age-v2", "preimage"]);
   expect(log.join()).not.toMatch(/other-v1|age-\*/);
+});
+
+test.each([
+  ["no commands", {}, true],
+  ["a prover command, whose worker hasn't registered yet", { circuits: { age: { run: ["true"] } } }, false],
+])("whether a pool advertises wasm-only with %s", async (_, provers, expected) => {
+  await start(provers);
+  await until("the pool is registered", () => announced("pool-1").length === 1);
+  const capabilities = coordinator.registrations[0]?.capabilities as string[];
+  expect(capabilities.includes(WASM_ONLY)).toBe(expected);
 });
 
 test("a running pool picks up a newly registered circuit, and stops advertising it once it is retired", async () => {

@@ -206,9 +206,9 @@ export async function createPool(options: PoolOptions): Promise<Pool> {
       threads,
       labels: { threads: String(threads), ...labels },
       memoryOf,
-      ...(witnesses.size > 0
-        ? { findProblems: prover.findProblems }
-        : { capabilities: [...common.capabilities, WASM_ONLY] }),
+      ...(witnesses.size > 0 ? { findProblems: prover.findProblems } : {}),
+      // A prover command's worker registers only after its first download, so this worker speaks for it.
+      ...(hasCommands ? {} : { capabilities: [...common.capabilities, WASM_ONLY] }),
       ...(prefetch === undefined ? {} : { prefetch }),
     }),
   };

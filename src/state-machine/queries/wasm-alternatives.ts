@@ -51,14 +51,16 @@ function mayHaveUntimedProofs(state: State, circuit: string): boolean {
 
 /**
  * Whether a worker other than the lease's holder might not need the wasm. It counts even if it is offline,
- * draining or has failed the task, unless it has rejected the witness too.
+ * draining or has failed the task, unless it has rejected the witness too. A rejection from before its last
+ * restart is ignored, because it may have gained a calculator since.
  */
 export function hasWasmAlternative(state: State, { task, attempt }: LeaseView): boolean {
-  const rejections = task.attempts.filter(isRejection);
-  const rejectedBy = new Set([attempt, ...rejections].map(({ worker_id }) => worker_id));
+  const rejections = [attempt, ...task.attempts.filter(isRejection)];
+  const hasRejected = (worker: WorkerRecord) =>
+    rejections.some(({ worker_id, boot_id }) => worker_id === worker.worker_id && boot_id === worker.boot_id);
   const needs = needsOf(task);
   const mayProve = (worker: WorkerRecord) =>
-    !worker.capabilities?.includes(WASM_ONLY) && !rejectedBy.has(worker.worker_id) && meets(worker, needs);
+    !worker.capabilities?.includes(WASM_ONLY) && !hasRejected(worker) && meets(worker, needs);
   const pools = [...byPool([...state.workers.all()]).values()];
   return (
     pools.some((pool) => candidatesIn(pool, task, state.now).some(mayProve)) ||
