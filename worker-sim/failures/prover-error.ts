@@ -95,6 +95,13 @@ export function isUnsatisfiedKey(error: unknown): boolean {
   return error instanceof ProverError && error.unsatisfiedKey;
 }
 
+/** Whether the prover itself failed, as opposed to rejecting the task's input or the circuit's files. */
+export function isProverFailure(
+  error: unknown,
+): error is ProverError & { code: "prover-crashed" | "out-of-memory" } {
+  return error instanceof ProverError && (error.code === "prover-crashed" || error.code === "out-of-memory");
+}
+
 /** Creates an `invalid-input` error. `reason` must not quote any input values. */
 export function invalidInput(reason: string): ProverError {
   return new ProverError("invalid-input", reason);

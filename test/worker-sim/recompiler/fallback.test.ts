@@ -7,6 +7,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from "vitest";
 import { readSignals } from "../../../src/proofs/signal-input.ts";
+import { ProverError } from "../../../worker-sim/failures/prover-error.ts";
 import { RestartRequest } from "../../../worker-sim/failures/restart-request.ts";
 import { loadCalculator, NoWitness } from "../../../worker-sim/prover/calculator/calculator.ts";
 import {
@@ -204,7 +205,8 @@ describe("the time available for a rerun", () => {
     const files = circuitFiles("mul");
     await mclReady;
     const key = await loadKey(files.zkey, await readProvingKey(files.zkey));
-    const state = { loadMs: 0, timesOut: false, isSlow: false, isUnproved: false, usedTwin: false };
+    const faults = { timesOut: false, isSlow: false, isUnproved: false, crashes: false };
+    const state = { ...faults, loadMs: 0, usedTwin: false };
     const dispatcher = createDispatcher(
       async ({ load_key, plan }, _, signal) => {
         if (load_key) {
@@ -217,6 +219,7 @@ describe("the time available for a rerun", () => {
         }
         if (state.isSlow) vi.advanceTimersByTime(0.6 * LIMIT_MS);
         signal?.throwIfAborted();
+        if (state.crashes) throw new ProverError("prover-crashed", "the thread crashed");
         if (state.isUnproved) return { type: "unproved" };
         state.usedTwin = plan?.recompiled === twin;
         return { type: "proved", proof: {}, public_inputs: [], duration_ms: 0 };
@@ -251,6 +254,13 @@ describe("the time available for a rerun", () => {
     const { state, usesTwin } = await startOnFakeClock();
     state.isUnproved = true;
     await expect(usesTwin()).rejects.toThrow(RestartRequest);
+  });
+
+  test("is restored in full if the prover crashes again, because it may retry without derived points", async () => {
+    const { state, usesTwin } = await startOnFakeClock();
+    state.crashes = true;
+    await expect(usesTwin()).rejects.toThrow(RestartRequest);
+    await expect(usesTwin(undefined, 2)).rejects.toThrow("the thread crashed");
   });
 
   test("isn't affected by another task that timed out", async () => {

@@ -12,7 +12,7 @@
 // If the failed proof used derived points, the built-in prover first retries without them. They are discarded
 // only if that retry succeeds.
 
-import { ProverError, type ProverErrorCode, unsatisfiedKeyError } from "../../failures/prover-error.ts";
+import { isProverFailure, ProverError, unsatisfiedKeyError } from "../../failures/prover-error.ts";
 import { collectEverywhere } from "../../machine/garbage-collection.ts";
 import { hasDerivedPoints, KeyCache, withoutDerivedPoints } from "../built-in/key-cache.ts";
 import type { LoadedKey } from "../built-in/protocols.ts";
@@ -23,10 +23,6 @@ import { RecompiledCalculators, type RecompileOptions } from "./recompiled-calcu
 
 /** How many tasks with a confirmed failure we remember. The oldest entries are evicted first. */
 const CONFIRMED_MAX = 100_000;
-/**
- * The errors that derived points can cause. All others are caused by the task's input or the circuit's files.
- */
-const PROVER_FAILURES: readonly ProverErrorCode[] = ["prover-crashed", "out-of-memory"];
 
 /** Runs a job on a free thread, using the built-in prover if `key` is given. */
 export type RunOnThread = (
@@ -96,7 +92,7 @@ export function createDispatcher(runOnThread: RunOnThread, options: DispatchOpti
     const proving = calculators.run(job, signal, (planned, abort) => runOrThrow(planned, key, abort));
     if (!hasDerivedPoints(key)) return proving;
     const first = await proving.catch(async (error: unknown) => {
-      if (!(error instanceof ProverError && PROVER_FAILURES.includes(error.code))) throw error;
+      if (!isProverFailure(error)) throw error;
       // After running out of memory, evict the derived points right away. If the retry fails too, the task's
       // next attempt will then have more memory.
       if (error.code === "out-of-memory") await keys.dropDerived(zkeyOf(job), key, job.circuit, false);

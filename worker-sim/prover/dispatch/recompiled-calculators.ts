@@ -12,6 +12,7 @@
 // The timings depend on private inputs, so they are never logged.
 
 import { stat } from "node:fs/promises";
+import { isProverFailure } from "../../failures/prover-error.ts";
 import { RestartRequest } from "../../failures/restart-request.ts";
 import { ADDRESS_LIMIT } from "../../machine/address-space.ts";
 import { collectEverywhere } from "../../machine/garbage-collection.ts";
@@ -124,6 +125,14 @@ function startHalftime({ max_runtime_ms = Infinity }: ThreadJob): Timer {
   return { signal: halftime.signal, stop: () => clearTimeout(timer) };
 }
 
+/**
+ * Restarts a task with a time limit whose rerun has failed. The dispatcher would otherwise prove it again,
+ * with snarkjs or without derived points, and might need the time that the first run took.
+ */
+function restartIfLimited({ max_runtime_ms = Infinity }: ThreadJob): void {
+  if (max_runtime_ms !== Infinity) throw new RestartRequest();
+}
+
 export class RecompiledCalculators {
   readonly #memory: MemoryBudget;
   readonly #options: RecompileOptions;
@@ -199,11 +208,11 @@ export class RecompiledCalculators {
       const second = await proveWith(rerun, rerunSignal).finally(() => {
         if (isToBlame(plan, rerun, limitMs)) this.#exclude(entry, job.circuit);
       });
-      // The caller falls back to slower provers, which may need the time that the first run took.
-      if (second.type === "unproved" && Number.isFinite(job.max_runtime_ms)) throw new RestartRequest();
+      if (second.type === "unproved") restartIfLimited(job);
       return second;
     } catch (error) {
       halftime.signal.throwIfAborted();
+      if (isProverFailure(error)) restartIfLimited(job);
       throw error;
     } finally {
       halftime.stop();
