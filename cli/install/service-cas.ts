@@ -19,6 +19,10 @@ interface Service {
   readonly settings?: NodeJS.Dict<string>;
 }
 
+interface NodeBuild {
+  readonly target_defaults: { readonly defines?: readonly string[] };
+}
+
 type Systemd = Pick<Machine, "root" | "run">;
 
 /** Returns a unit's variables, including those of its drop-ins, in the format of an `EnvironmentFile`. */
@@ -42,13 +46,18 @@ export async function configuredCAs(
   machine: Systemd,
   service: Service,
   { authority }: Pick<Credentials, "authority">,
+  nodeBuild: NodeBuild = process.config,
 ): Promise<readonly string[]> {
   const {
     NODE_USE_SYSTEM_CA,
     NODE_OPTIONS = "",
     NODE_EXTRA_CA_CERTS: path = "",
   } = await environmentOf(machine, service);
-  const usesSystem = NODE_USE_SYSTEM_CA === "1" || /--use-(system|openssl)-ca/.test(NODE_OPTIONS);
+  const usesSystem =
+    NODE_USE_SYSTEM_CA === "1" ||
+    /--use-(system|openssl)-ca/.test(NODE_OPTIONS) ||
+    // Some distributions build Node with --use-openssl-ca as its default.
+    nodeBuild.target_defaults.defines?.includes("NODE_OPENSSL_CERT_STORE");
   const system = usesSystem ? getCACertificates("system") : [];
   // Installing credentials removes the old ca.pem, and points the variable to the new one if there is one.
   const isReplaced = authority !== undefined || path === join(service.directory, "ca.pem");

@@ -50,6 +50,13 @@ test.each([
   expect(await read(given)).toEqual(expected);
 });
 
+test("a service trusts the system's CAs if Node was built to use them, as some distributions do", async () => {
+  const config = { target_defaults: { defines: ["NODE_OPENSSL_CERT_STORE"] } };
+  const run = async () => "";
+  const service = { unit: "pool", directory: "/etc/troika/pool" };
+  expect(await configuredCAs({ root, run }, service, {}, config)).toEqual(system);
+});
+
 test.each([
   ["they are in a unit that will be replaced", { unit: "handwritten", own: `"NODE_EXTRA_CA_CERTS=${path}"` }],
   ["their file has no certificates", { settings: { NODE_EXTRA_CA_CERTS: variables } }],
