@@ -53,7 +53,7 @@ const REASONS: { readonly [For in Wait["for"]]: (task: Task, wait: Wait) => stri
   worker: ({ circuit }, { unable, no_workers }) => {
     if (no_workers) return "No pool is connected. Start one with `troika pool`.";
     return unable === undefined
-      ? `No worker can prove ${circuit}. Check that a pool has a prover for this circuit, and that its token and settings allow it.`
+      ? `No worker can prove ${circuit}. If it was just registered, pools may still be downloading its files. Otherwise, check that a pool has a prover for it, and that its token and settings allow it.`
       : `No worker can prove ${circuit}. ${unable} has reported a problem: run \`troika workers\` to see it.`;
   },
   "matching-worker": ({ circuit, requires, sealed_to }) => {
