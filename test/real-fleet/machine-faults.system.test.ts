@@ -4,7 +4,7 @@
  */
 import { rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { afterAll, beforeAll, describe, expect, test } from "vitest";
+import { afterAll, beforeAll, describe, expect, test, vi } from "vitest";
 import { troika } from "../cli/in-process.ts";
 import { type Cluster, eventually, ready, startCluster } from "../cluster/harness.ts";
 import { LONG_LEASES } from "../cluster/provers.ts";
@@ -76,14 +76,14 @@ describe.concurrent("machine faults", () => {
     machine.start();
     await haveFailed(fleet, tasks);
     const [first = ""] = tasks;
-    const lastFailure = async () => (await fleet.outcomes(first)).lastIndexOf("failed");
-    const before = await lastFailure();
+    const cause = /a problem with that machine, so it doesn't count.*No space left/;
     const watching = troika("watch", first, "--url", at.url);
-    await until("the task has failed twice more", async () => (await lastFailure()) >= before + 2);
-    rmSync(join(machine.home, "full"));
-    expect((await watching).output).toMatch(
-      /a problem with that machine, so it doesn't count.*No space left/,
+    // `troika` replaces console.log with a mock while the command runs.
+    await until("watch reports the cause while the disk is still full", () =>
+      cause.test(vi.mocked(console.log).mock.calls.join("\n")),
     );
+    rmSync(join(machine.home, "full"));
+    expect((await watching).output).toMatch(cause);
     for (const taskId of tasks) expect(await fleet.ended(taskId)).toMatchObject(UNHARMED);
   });
 
