@@ -54,7 +54,7 @@ test("a service trusts the system's CAs if Node was built to use them, as some d
   const config = { target_defaults: { defines: ["NODE_OPENSSL_CERT_STORE"] } };
   const run = async () => "";
   const service = { unit: "pool", directory: "/etc/troika/pool" };
-  expect(await configuredCAs({ root, run }, service, {}, config)).toEqual(system);
+  expect(await configuredCAs({ root, run }, service, { authority: undefined }, config)).toEqual(system);
 });
 
 test.each([
