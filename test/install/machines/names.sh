@@ -44,7 +44,11 @@ hand_out() {
   test "$(cat "$home/$1/url")" = "$named_url"
 }
 
-pool_logs() { timeout 90 bash -c 'until journalctl -u troika-pool | grep -E "checked addresses" | tail -n 1 | grep -E "$0"; do sleep 1; done' "$1"; }
+# Waits until the pool's latest address check matches $1. On a timeout, prints all of its checks.
+pool_logs() {
+  local checks='journalctl -u troika-pool | grep "checked addresses"'
+  timeout 90 bash -c "until $checks | tail -n 1 | grep -E '$1'; do sleep 1; done" || { eval "$checks"; false; }
+}
 
 pool_is_warned() {
   pool_logs "unreachable=https://10.0.0.*10.0.0.*10.0.0.* hosts=1"

@@ -10,7 +10,9 @@ export const names: Story = async (fresh) => {
   const first = await fresh();
   await on(first, "named_server");
   await on(workplace, "leave_private_network");
-  await on(workplace, "pool_and_client", "current");
+  // A pool's ID determines which name it connects to, and its open connections don't follow a DNS change.
+  // This ID selects the first name, which doesn't move yet, so the pool can see the other two move.
+  await on(workplace, "pool_and_client", "current", "--worker-id", "prover");
   await on(workplace, "check_unchanged");
 
   const [second, third] = [await fresh(), await fresh()];

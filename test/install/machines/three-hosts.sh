@@ -57,7 +57,7 @@ first_server() {
   tell_client https://queue.example.com:8443
 }
 
-# Sets up the pool and the client. $1 is the pool's release.
+# Sets up the pool and the client. $1 is the pool's release, and any other arguments go to its installer.
 pool_and_client() {
   use-packages "$1"
   use_dns
@@ -68,7 +68,7 @@ pool_and_client() {
   cat >/opt/provers.json <<'JSON'
 {"circuits": {"blocks": {"strict": true, "run": ["/bin/sh", "-c", "sha256sum <\"$0\" >\"$1\"", "{file:block}", "{output}"]}}}
 JSON
-  (cd $home && troika-pool --install gpu-1 --circuits mul,blocks --provers-file /opt/provers.json)
+  (cd $home && troika-pool --install gpu-1 --circuits mul,blocks --provers-file /opt/provers.json "${@:2}")
   sha256sum /etc/troika/pool.env /etc/troika/pool/* >kept
   cat >/etc/systemd/system/client.service <<UNIT
 [Service]
