@@ -2,7 +2,7 @@
  * Tests that erased inputs are purged from every table of every replica within ten minutes, with default
  * settings and no further requests.
  */
-import { afterEach, expect, test } from "vitest";
+import { afterEach, expect, test, vi } from "vitest";
 import { Store } from "../../src/replica/storage/store.ts";
 import { taskOf } from "../state-machine/machine.ts";
 import { type Body, EVENT, Group, NAMES } from "./harness.ts";
@@ -111,6 +111,62 @@ test("inputs are also purged from a replica that was offline, and from a duplica
   expect(tablesWith("MARKED")).toEqual(["log"]);
   await group.time.pass(TEN_MINUTES);
   expect(tablesWith("MARKED")).toEqual([]);
+});
+
+test("a restart doesn't repeat a finished purge", async () => {
+  group = await Group.founded();
+  await leaseSecrets();
+  await complete();
+  await group.time.pass(TEN_MINUTES);
+  expect(tablesWith("MARKED")).toEqual([]);
+  const queries = vi.spyOn(group.platform.instance(group.leader).disk, "exec");
+  group.platform.kill();
+  await group.apply(EVENT);
+  const segments = queries.mock.calls
+    .filter(([query]) => query.startsWith("SELECT body FROM live_0"))
+    .map(([, [number]]) => number);
+  expect(segments).not.toEqual([]);
+  expect(segments).toEqual([...new Set(segments)]);
+});
+
+test("a replica that crashes halfway through a purge finishes it after the restart", async () => {
+  group = await Group.founded();
+  // A checkpoint after each task gives the purge more segments than it handles in one event.
+  const taskIds = Array.from({ length: 40 }, (_, nth) => `task-${nth}`);
+  for (const taskId of taskIds) {
+    await group.apply(submission(taskId, "MARKED"));
+    await checkpoint();
+  }
+  for (const taskId of taskIds) await group.apply({ type: "cancel-task", task_id: taskId });
+  for (const taskId of taskIds) await group.apply({ type: "delete-task", task_id: taskId });
+  const { disk } = group.platform.instance(group.leader);
+  const unpurged = (): number =>
+    disk.exec("SELECT 1 FROM live_0 WHERE instr(body, 'MARKED')", []).rows.length;
+  expect(unpurged()).toBe(taskIds.length);
+  await group.time.until("the purge starts", TEN_MINUTES, () => unpurged() < taskIds.length);
+  expect(unpurged()).toBeGreaterThan(0);
+  group.platform.kill();
+  await group.apply(EVENT);
+  await group.time.pass(1_000);
+  expect(tablesWith("MARKED")).toEqual([]);
+});
+
+test("a deleted task's input is purged even if a later task with the same ID has just finished", async () => {
+  group = await Group.founded();
+  await group.apply(submission("reused", "MARKED"));
+  await checkpoint();
+  await group.apply({ type: "cancel-task", task_id: "reused" });
+  await group.apply({ type: "delete-task", task_id: "reused" });
+  await checkpoint();
+  await group.apply(submission("reused", "NEEDED"));
+  await checkpoint();
+  await group.apply({ type: "cancel-task", task_id: "reused" });
+  await group.time.pass(TEN_MINUTES);
+  expect(tablesWith("MARKED")).toEqual([]);
+  group.platform.kill();
+  await group.apply({ type: "retry-task", task_id: "reused" });
+  await group.apply({ type: "register-worker", worker: WORKER });
+  expect((await grant(9)).outcome).toMatchObject({ leases: [{ input: { secret: "NEEDED" } }] });
 });
 
 test("rows left by an interrupted snapshot download survive a restart, but not a purge", async () => {

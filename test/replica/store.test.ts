@@ -159,6 +159,21 @@ class Run {
   }
 }
 
+test("a finished purge doesn't cover the tables of a later snapshot", () => {
+  const disk = new Disk();
+  const store = new Store(storageOn(disk));
+  store.openRecords();
+  store.markPurged(7);
+  expect(new Store(storageOn(disk)).purgedThrough).toBe(7);
+  store.stageTables();
+  store.replaceTables({
+    last: { index: 9, term: 1, time: 1 },
+    configuration: { type: "stable", voters: [], learners: [] },
+    handle: "1.9",
+  });
+  expect([store.purgedThrough, new Store(storageOn(disk)).purgedThrough]).toEqual([0, 0]);
+});
+
 test("a vote is persisted even if its term has already been stored", () => {
   const disk = new Disk();
   const store = new Store(storageOn(disk));

@@ -1,7 +1,7 @@
 /**
  * Removes leftover copies of erased inputs from this replica's storage, when the state machine requests it
- * (see `state-machine/state/erasures.ts`). Progress isn't persisted. After a restart or snapshot, we simply
- * check again, and usually find nothing to do.
+ * (see `state-machine/state/erasures.ts`). We record each finished purge, because repeating it would delay
+ * every restart. The purge starts over if it is interrupted, or if a snapshot replaces the tables.
  */
 import type { Applier } from "../consensus/apply.ts";
 import type { Store } from "../storage/store.ts";
@@ -46,13 +46,14 @@ export class Purge {
     this.#stagedKeptThrough ??= index;
     // Don't purge while our state has diverged, because we will need to replay the log on top of the
     // replacement tables.
-    if (index === 0 || store.differsAt !== undefined) return false;
+    if (store.differsAt !== undefined) return false;
     if (index > this.#stagedKeptThrough && !this.#downloading()) {
       // Delete any partially downloaded snapshot, which may contain erased inputs. We caught up without it,
       // so no later download is going to overwrite it.
       store.dropStaged();
       this.#stagedKeptThrough = index;
     }
+    if (index <= store.purgedThrough) return false;
     if (this.#progress.get(store.records)?.index !== index) {
       const through = store.log.endOfRow(index);
       const covered = through <= (store.checkpoint?.last.index ?? 0);
@@ -63,6 +64,7 @@ export class Purge {
     const segments = this.#progress.get(store.records)?.segments ?? [];
     if (segments.length > 0)
       store.purgeSegments(segments.splice(0, isLast() ? segments.length : SEGMENTS_PER_EVENT));
+    if (segments.length === 0) store.markPurged(index);
     return store.rowsWritten > rowsWritten;
   }
 }

@@ -62,8 +62,8 @@ export class RecordCache {
   readonly #tables = new Map<Table, Map<string, CachedRecord>>();
   /** The segments, oldest first. */
   readonly #segments: Segment[] = [];
-  /** The records deleted since the last checkpoint that still have a copy in a segment. */
-  readonly #deleted = new Map<Table, Set<string>>();
+  /** For each record deleted since the last checkpoint, the segment that still has its newest copy. */
+  readonly #deleted = new Map<Table, Map<string, number>>();
   /** Segments that may hold outdated copies of tasks, with their inputs. */
   readonly #unpurged = new Set<number>();
   #count = 0;
@@ -144,8 +144,8 @@ export class RecordCache {
     if (cached.segment === 0) return;
     this.#markOutdated(table, cached);
     const gone = this.#deleted.get(table);
-    if (gone === undefined) this.#deleted.set(table, new Set([key]));
-    else gone.add(key);
+    if (gone === undefined) this.#deleted.set(table, new Map([[key, cached.segment]]));
+    else gone.set(key, cached.segment);
   }
 
   *entries<T extends Table>(table: T): Iterable<readonly [key: string, record: RecordTypes[T]]> {
@@ -169,9 +169,10 @@ export class RecordCache {
       if (cached === undefined) continue;
       this.#add(segments, table, key, cached, contentOf(table, key, this.#read(cached)));
     }
-    for (const [table, keys] of this.#deleted) {
+    for (const [table, gone] of this.#deleted) {
       // Skip records that were recreated after their deletion.
-      for (const key of keys) if (!this.#tables.get(table)?.has(key)) segments.add(table, key, DELETED);
+      for (const key of gone.keys())
+        if (!this.#tables.get(table)?.has(key)) segments.add(table, key, DELETED);
     }
     this.#deleted.clear();
     let rows = this.#compact(segments);
@@ -194,9 +195,9 @@ export class RecordCache {
     if (!this.#unpurged.delete(number)) return 0;
     const body = this.#tableSet.liveBody(number);
     const purged = withoutTasks(number, body, (taskId) => {
-      // If the task finished after the last checkpoint, a restart would still need this copy to replay the
-      // log.
-      const needed = this.#deleted.get("tasks")?.has(taskId) === true;
+      // If the task finished after the last checkpoint, a restart would still need its newest copy to
+      // replay the log.
+      const needed = this.#deleted.get("tasks")?.get(taskId) === number;
       if (needed) this.#unpurged.add(number);
       return !needed && this.#tables.get("tasks")?.get(taskId)?.segment !== number;
     });

@@ -49,6 +49,12 @@ interface CheckpointState {
   readonly configuration: RaftConfiguration;
 }
 
+/** The last finished purge, and the generation of the tables that it covered (see snapshot/purge.ts). */
+interface FinishedPurge {
+  readonly generation: number;
+  readonly index: LogIndex;
+}
+
 /** A fatal error that terminated an instance (see failure-record.ts). */
 export interface Failure {
   /** The last entry that was applied. */
@@ -107,6 +113,7 @@ interface StateValues {
   differs: { readonly v: number; readonly index: LogIndex };
   failure: Failure & { readonly v: number };
   log_start: LogPosition & { readonly v: number };
+  purged: FinishedPurge & { readonly v: number };
   /** The persisted counters, which cover the log entries up to `index` (see stored-metrics.ts). */
   metrics: {
     readonly v: number;
@@ -133,6 +140,7 @@ export class Store {
   #checkpoint: CheckpointState | undefined;
   #differsAt: LogIndex | undefined;
   #failure: Failure | undefined;
+  #purged: FinishedPurge | undefined;
   /** The staging tables into which a snapshot is being downloaded. */
   #staged: TableSet | undefined;
   /** The space used by the overflow of exports in progress. */
@@ -160,6 +168,7 @@ export class Store {
     this.bytesAtCheckpoint = this.databaseBytes;
     this.#differsAt = this.state("differs")?.index;
     this.#failure = this.state("failure");
+    this.#purged = this.state("purged");
     this.log = new LogStore(
       this.#sql,
       this.state("log_start") ?? { index: 0, term: 0 },
@@ -377,6 +386,17 @@ export class Store {
     this.#storage.transactionSync(() => {
       for (const number of numbers) this.rowsWritten += this.records.segments.purge(number);
     });
+  }
+
+  /** The index of the last finished purge, or 0 if there has been none for the current tables. */
+  get purgedThrough(): LogIndex {
+    return this.#purged?.generation === this.#generation ? this.#purged.index : 0;
+  }
+
+  markPurged(index: LogIndex): void {
+    const purged = { generation: this.#generation, index };
+    this.setState("purged", purged);
+    this.#purged = purged;
   }
 
   /**

@@ -340,6 +340,17 @@ export const replica: readonly Mutation[] = [
     ),
   },
   {
+    id: "purge-recorded-early",
+    fault: "erased inputs stay on a replica that crashes during a purge",
+    file: "src/replica/snapshot/purge.ts",
+    before: "if (segments.length === 0) store.markPurged(index);",
+    after: "store.markPurged(index);",
+    killer: test(
+      "test/replica/erasure.test.ts",
+      "a replica that crashes halfway through a purge finishes it after the restart",
+    ),
+  },
+  {
     id: "timeouts-ignore-slow-storage",
     fault: "timeouts do not grow with the duration of writes",
     file: "src/replica/engine.ts",
