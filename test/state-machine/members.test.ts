@@ -58,6 +58,20 @@ describe("cluster membership", () => {
     expect(after.members.index).toBe(5);
   });
 
+  test.each([
+    ["has replaced the old one", [voter("a"), voter("b", "2")], 6],
+    ["is still catching up", [voter("a"), voter("b"), learner("b", "2")], 4],
+  ])("finds a name's latest replica when it %s, in any load order", (_, members, index) => {
+    const records = createMemoryRecords();
+    const before = createStateMachine({ records });
+    before.configure([voter("a"), voter("b")], 0);
+    before.configure([voter("a"), voter("b"), learner("b", "2")], 4);
+    before.configure(members, 6);
+    const live: typeof records.live = (table) => Array.from(records.live(table)).reverse();
+    for (const machine of [before, createStateMachine({ records: { ...records, live } })])
+      expect(machine.members.latest("b")).toMatchObject({ replica_id: "b.2", log_index: index });
+  });
+
   test("reports changes and elections in the event feed, but doesn't report a replaced replica as removed", () => {
     const by = (v: number): readonly string[] => {
       const machine = createStateMachine({ records: createMemoryRecords() });

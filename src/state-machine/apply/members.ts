@@ -45,9 +45,22 @@ export class MemberRegistry {
     return this.#members.get(replicaId);
   }
 
-  /** Current and former members. */
+  /** Current and former members, in any order. */
   all(): readonly MemberRecord[] {
     return [...this.#members.values()];
+  }
+
+  /**
+   * Returns the replica with this name whose role changed last. A replacement takes precedence over the
+   * replica that was removed in the same configuration.
+   */
+  latest(nodeId: string): MemberRecord | undefined {
+    return this.all()
+      .filter(({ node_id }) => node_id === nodeId)
+      .sort(
+        (a, b) => a.log_index - b.log_index || Number(b.role === "removed") - Number(a.role === "removed"),
+      )
+      .at(-1);
   }
 
   /** Log index of the newest configuration; -1 before the first. */
