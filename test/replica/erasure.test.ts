@@ -131,10 +131,12 @@ test("a restart doesn't repeat a finished purge", async () => {
 
 test("a replica that crashes halfway through a purge finishes it after the restart", async () => {
   group = await Group.founded();
-  // A checkpoint after each task gives the purge more segments than it handles in one event.
+  // Give the purge more segments than it handles in one event. An unfinished task keeps each from being
+  // deleted.
   const taskIds = Array.from({ length: 40 }, (_, nth) => `task-${nth}`);
   for (const taskId of taskIds) {
     await group.apply(submission(taskId, "MARKED"));
+    await group.apply(submission(`open-${taskId}`, "NEEDED"));
     await checkpoint();
   }
   for (const taskId of taskIds) await group.apply({ type: "cancel-task", task_id: taskId });
@@ -154,6 +156,7 @@ test("a replica that crashes halfway through a purge finishes it after the resta
 test("a deleted task's input is purged even if a later task with the same ID has just finished", async () => {
   group = await Group.founded();
   await group.apply(submission("reused", "MARKED"));
+  await group.apply(submission("open", "NEEDED"));
   await checkpoint();
   await group.apply({ type: "cancel-task", task_id: "reused" });
   await group.apply({ type: "delete-task", task_id: "reused" });
@@ -161,12 +164,14 @@ test("a deleted task's input is purged even if a later task with the same ID has
   await group.apply(submission("reused", "NEEDED"));
   await checkpoint();
   await group.apply({ type: "cancel-task", task_id: "reused" });
+  expect(tablesWith("MARKED")).toContain("live_0");
   await group.time.pass(TEN_MINUTES);
   expect(tablesWith("MARKED")).toEqual([]);
   group.platform.kill();
   await group.apply({ type: "retry-task", task_id: "reused" });
   await group.apply({ type: "register-worker", worker: WORKER });
-  expect((await grant(9)).outcome).toMatchObject({ leases: [{ input: { secret: "NEEDED" } }] });
+  const needed = { input: { secret: "NEEDED" } };
+  expect((await grant(9)).outcome).toMatchObject({ leases: [needed, needed] });
 });
 
 test("rows left by an interrupted snapshot download survive a restart, but not a purge", async () => {

@@ -323,6 +323,45 @@ describe("row usage", () => {
     expect(stored.segments).toBeLessThan(20);
   });
 
+  test("a segment is deleted as soon as all of its records are outdated, unless it has a tombstone", () => {
+    const stored = new Stored();
+    const keyOf = (number: number) => ({ table: "tasks" as const, key: `task-${number}` });
+    const put = (number: number, grants: number): void =>
+      stored.store.records.put("tasks", `task-${number}`, { ...task(number, "pending"), grants });
+    put(1, 0);
+    put(2, 0);
+    stored.checkpoint(1, 0, [keyOf(1), keyOf(2)]);
+    stored.store.records.delete("tasks", "task-2");
+    put(3, 0);
+    stored.checkpoint(2, 0, [keyOf(2), keyOf(3)]);
+    for (let round = 3; round <= 10; round++) {
+      put(3, round);
+      stored.checkpoint(round, 0, [keyOf(3)]);
+      // What remains is task 1's segment, the one with task 2's tombstone, and the newest.
+      expect(stored.segments).toBe(3);
+      if (round % 2 === 0) stored.restart();
+    }
+    const grants = Array.from(stored.store.records.live("tasks"), ([key, { grants }]) => [key, grants]);
+    expect(Object.fromEntries(grants)).toEqual({ "task-1": 0, "task-3": 10 });
+  });
+
+  test("mostly outdated segments are compacted, even if each still has a current record", () => {
+    const stored = new Stored();
+    for (let round = 1; round <= 100; round++) {
+      const changed = [...numbers.slice(0, 200), 1_000 + round];
+      for (const number of changed)
+        stored.store.records.put("tasks", `task-${number}`, { ...task(number, "pending"), grants: round });
+      stored.checkpoint(
+        round,
+        0,
+        changed.map((number) => ({ table: "tasks" as const, key: `task-${number}` })),
+      );
+    }
+    stored.restart();
+    expect(Array.from(stored.store.records.live("tasks")).length).toBe(300);
+    expect(stored.segments).toBeLessThan(20);
+  });
+
   test("repeatedly updating a large record does not grow the database or affect other records", () => {
     const stored = new Stored();
     const waiting = [task(1, "pending"), { ...task(2, "pending"), tags: ["ä𝄞"] }, task(3, "assigned")];

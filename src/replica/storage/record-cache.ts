@@ -3,9 +3,9 @@
  * commands.
  *
  * They are kept in memory, and persisted in segments (see record-pages.ts) like a log-structured store. Each
- * checkpoint writes the changed records to new segments, and the newest copy of a record wins. Once more than
- * half of the stored data is outdated, a checkpoint also copies the oldest segment's current records forward
- * and deletes it.
+ * checkpoint writes the changed records to new segments, and the newest copy of a record wins. It also
+ * deletes the segments that are entirely outdated. If more than half of the remaining data is outdated, it
+ * copies the oldest segment's current records forward and deletes that segment too.
  *
  * After a checkpoint, we keep only an index entry in memory for each waiting task, because backlogs can be
  * long and the errors from failed attempts can be large. For command outcomes, we keep only their location.
@@ -61,8 +61,13 @@ export class RecordCache {
   readonly #tableSet: TableSet;
   readonly #tables = new Map<Table, Map<string, CachedRecord>>();
   /** The segments, oldest first. */
-  readonly #segments: Segment[] = [];
-  /** For each record deleted since the last checkpoint, the segment that still has its newest copy. */
+  readonly #segments = new Set<Segment>();
+  /**
+   * For each segment, how many of its records have been replaced or deleted. Tombstones are never counted,
+   * because they must outlive the copies in older segments. Only compaction deletes them.
+   */
+  readonly #outdated = new Map<number, number>();
+  /** For each record deleted since the last checkpoint, the segment that holds its newest copy. */
   readonly #deleted = new Map<Table, Map<string, number>>();
   /** Segments that may hold outdated copies of tasks, with their inputs. */
   readonly #unpurged = new Set<number>();
@@ -175,7 +180,7 @@ export class RecordCache {
         if (!this.#tables.get(table)?.has(key)) segments.add(table, key, DELETED);
     }
     this.#deleted.clear();
-    let rows = this.#compact(segments);
+    let rows = this.#dropOutdated() + this.#compact(segments);
     for (const { number, entries, characters, body } of segments.finish()) {
       rows += this.#tableSet.putLive(number, body);
       this.#appended({ number, entries, characters });
@@ -206,14 +211,35 @@ export class RecordCache {
   }
 
   #markOutdated(table: Table, { segment }: CachedRecord): void {
-    if (table === "tasks" && segment !== 0) this.#unpurged.add(segment);
+    if (segment === 0) return;
+    this.#outdated.set(segment, (this.#outdated.get(segment) ?? 0) + 1);
+    if (table === "tasks") this.#unpurged.add(segment);
+  }
+
+  /** Deletes the segments that contain only outdated copies, so that a restart doesn't have to read them. */
+  #dropOutdated(): number {
+    let rows = 0;
+    for (const segment of this.#segments)
+      if (this.#outdated.get(segment.number) === segment.entries) rows += this.#drop(segment);
+    return rows;
+  }
+
+  #drop(segment: Segment): number {
+    const { number, entries, characters } = segment;
+    this.#segments.delete(segment);
+    this.#outdated.delete(number);
+    this.#bodies.delete(number);
+    this.#unpurged.delete(number);
+    this.#entries -= entries;
+    this.#characters -= characters;
+    return this.#tableSet.deleteLive(number);
   }
 
   #compact(segments: SegmentWriter): number {
     let rows = 0;
     let scanned = 0;
     while (this.#needsCompaction && scanned < CLEANED_MAX) {
-      const oldest = this.#segments.shift();
+      const [oldest] = this.#segments;
       if (oldest === undefined) break;
       const body = this.#body(oldest.number);
       for (const [table, key] of keysOf(oldest.number, body)) {
@@ -226,11 +252,7 @@ export class RecordCache {
             : contentOf(table, key, record);
         this.#add(segments, table, key, cached, content);
       }
-      this.#bodies.delete(oldest.number);
-      this.#unpurged.delete(oldest.number);
-      rows += this.#tableSet.deleteLive(oldest.number);
-      this.#entries -= oldest.entries;
-      this.#characters -= oldest.characters;
+      rows += this.#drop(oldest);
       scanned += oldest.entries;
     }
     return rows;
@@ -257,7 +279,7 @@ export class RecordCache {
   }
 
   #appended(segment: Segment): void {
-    this.#segments.push(segment);
+    this.#segments.add(segment);
     this.#entries += segment.entries;
     this.#characters += segment.characters;
     this.#next = segment.number + 1;

@@ -201,7 +201,19 @@ export const replica: readonly Mutation[] = [
     after: "while (this.#needsCompaction && scanned < 0) {",
     killer: test(
       "test/replica/record-store.test.ts",
-      "repeatedly updating the backlog writes few rows, and does not grow the database",
+      "mostly outdated segments are compacted, even if each still has a current record",
+    ),
+  },
+  {
+    id: "tombstone-dropped-early",
+    fault: "a deleted record returns after a restart, because the segment with its tombstone was deleted",
+    file: "src/replica/storage/record-cache.ts",
+    before: "      if (records.delete(key)) this.#count--;\n",
+    after:
+      "      if (records.delete(key)) this.#count--;\n      this.#outdated.set(segment, (this.#outdated.get(segment) ?? 0) + 1);\n",
+    killer: test(
+      "test/replica/record-store.test.ts",
+      "a segment is deleted as soon as all of its records are outdated, unless it has a tombstone",
     ),
   },
   {
@@ -348,6 +360,17 @@ export const replica: readonly Mutation[] = [
     killer: test(
       "test/replica/erasure.test.ts",
       "a replica that crashes halfway through a purge finishes it after the restart",
+    ),
+  },
+  {
+    id: "purge-keeps-older-copies",
+    fault: "a deleted task's input stays on disk if a later task has the same ID",
+    file: "src/replica/storage/record-cache.ts",
+    before: "?.get(taskId) === number;",
+    after: "?.has(taskId) === true;",
+    killer: test(
+      "test/replica/erasure.test.ts",
+      "a deleted task's input is purged even if a later task with the same ID has just finished",
     ),
   },
   {
