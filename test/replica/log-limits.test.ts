@@ -90,6 +90,17 @@ describe("large events", () => {
       expect(logOf(name).reduce((sum, { bytes }) => sum + bytes, 0)).toBeLessThan(45_000_000);
   });
 
+  test("don't leave the memory full of changes that a checkpoint would free", async () => {
+    // The limit is 5 MB per replica, which three events reach before a regular checkpoint is due.
+    group = await Group.founded({ variables: { MEMORY_MB: "64" } });
+    const responses: string[] = [];
+    for (let count = 0; count < 10; count++) {
+      responses.push((await group.time.outcome(group.propose(LARGE))).type);
+      await group.time.pass(100);
+    }
+    expect(responses).toEqual(Array(10).fill("applied"));
+  });
+
   test("are split across several checkpoints even if they are committed together", async () => {
     group = await Group.founded();
     const { leader, platform } = group;

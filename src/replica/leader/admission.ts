@@ -8,7 +8,6 @@ import { allowedRules } from "../../state-machine/rules.ts";
 import type { Applier } from "../consensus/apply.ts";
 import { type RecordLimits, recordLimits } from "../limits.ts";
 import type { Checkpoints } from "../snapshot/checkpoints.ts";
-import { BYTES_PER_CHARACTER } from "../storage/record-cache.ts";
 import type { Store } from "../storage/store.ts";
 
 /** Rejects a command that this release doesn't support. Followers can run this check too. */
@@ -50,11 +49,8 @@ export function withVersion(
 }
 
 /** Returns how much memory and storage the state uses. */
-export function usageOf(store: Store, checkpoints: Checkpoints, { queueBytes }: StateMachine): RecordLimits {
-  return {
-    memory_bytes: store.records.memoryBytes + queueBytes + checkpoints.pendingBytes * BYTES_PER_CHARACTER,
-    database_bytes: store.bytesAtCheckpoint,
-  };
+export function usageOf(store: Store, checkpoints: Checkpoints): RecordLimits {
+  return { memory_bytes: checkpoints.memoryBytes, database_bytes: store.bytesAtCheckpoint };
 }
 
 /** Rejects client commands while the state or the log is full. */
@@ -78,11 +74,7 @@ export class Admission {
    * be created.
    */
   get stateFull(): string | undefined {
-    const { memory_bytes, database_bytes } = usageOf(
-      this.#store,
-      this.#checkpoints,
-      this.#applier.stateMachine,
-    );
+    const { memory_bytes, database_bytes } = usageOf(this.#store, this.#checkpoints);
     const limits = this.#limits;
     if (memory_bytes >= limits.memory_bytes)
       return `open tasks and workers use ${memory_bytes} bytes of memory, and the limit is ${limits.memory_bytes} (MEMORY_MB)`;

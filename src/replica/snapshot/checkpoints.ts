@@ -8,8 +8,9 @@ import type { Configuration } from "../../config/configuration.ts";
 import type { Raft } from "../../raft/index.ts";
 import type { Command } from "../../state-machine/commands.ts";
 import type { Applier } from "../consensus/apply.ts";
-import { LOG_TAIL_BYTES_MAX, PENDING_BYTES_MAX, POSTPONED_BYTES_MAX } from "../limits.ts";
+import { LOG_TAIL_BYTES_MAX, PENDING_BYTES_MAX, POSTPONED_BYTES_MAX, recordLimits } from "../limits.ts";
 import type { Observation } from "../local-events.ts";
+import { BYTES_PER_CHARACTER } from "../storage/record-cache.ts";
 import type { Store } from "../storage/store.ts";
 import { Purge } from "./purge.ts";
 import { SnapshotSender } from "./snapshot-sender.ts";
@@ -19,6 +20,11 @@ import { SnapshotSender } from "./snapshot-sender.ts";
  * would take too long.
  */
 const POSTPONED_CHANGES_MAX = 20_000;
+/**
+ * When memory is full, we write a checkpoint early if this much is pending. Otherwise, the leader would reject
+ * the very commands that could make the next checkpoint due.
+ */
+const WORTH_FREEING_BYTES = PENDING_BYTES_MAX / 8;
 /** The maximum number of log rows to delete in one event. */
 const COMPACTED_ROWS_MAX = 32;
 /** A failed checkpoint is split into this many parts and retried. If a part fails, we split again. */
@@ -42,11 +48,13 @@ export class Checkpoints {
   readonly sender: SnapshotSender;
   readonly #options: CheckpointsOptions;
   readonly #purge: Purge;
+  readonly #memoryBytesMax: number;
   /** The number of entries deleted since the last `log.compacted` event. */
   #removed = 0;
 
   constructor(options: CheckpointsOptions) {
     this.#options = options;
+    this.#memoryBytesMax = recordLimits(options.configuration).memory_bytes;
     this.sender = new SnapshotSender(options.store, options.sent);
     const checkpoint = (): boolean => !this.sender.pinned(options.now()) && this.take();
     this.#purge = new Purge(options.store, options.applier, checkpoint, options.downloading);
@@ -69,6 +77,7 @@ export class Checkpoints {
     const due =
       Math.max(changes, entries) >= configuration.checkpoint_entries ||
       bytes >= PENDING_BYTES_MAX ||
+      (bytes >= WORTH_FREEING_BYTES && this.memoryBytes >= this.#memoryBytesMax) ||
       applier.hasSkipped;
     const canPostpone =
       this.entriesSinceCheckpoint < configuration.max_log_entries &&
@@ -93,6 +102,13 @@ export class Checkpoints {
   get pendingBytes(): number {
     const { store, applier } = this.#options;
     return store.log.bytesBetween(this.index, applier.index) + applier.stateMachine.changedBytes;
+  }
+
+  /** The estimated memory used by the state, including the changes since the last checkpoint. */
+  get memoryBytes(): number {
+    const { store, applier } = this.#options;
+    const { queueBytes } = applier.stateMachine;
+    return store.records.memoryBytes + queueBytes + this.pendingBytes * BYTES_PER_CHARACTER;
   }
 
   /**

@@ -52,7 +52,7 @@ function stateMetrics(view: ReplicaView): string {
   const status = engine?.raft.status;
   const counts = engine?.stateMachine.counts;
   const workers = counts?.workers;
-  const usage = engine && usageOf(store, engine.checkpoints, engine.stateMachine);
+  const usage = engine && usageOf(store, engine.checkpoints);
   const limits = recordLimits(view.configuration);
   const configuration = status?.configuration;
   const voters = configuration ? votersOf(configuration) : [];
