@@ -90,7 +90,7 @@ describe("large events", () => {
       expect(logOf(name).reduce((sum, { bytes }) => sum + bytes, 0)).toBeLessThan(45_000_000);
   });
 
-  test("don't leave the memory full of changes that a checkpoint would free", async () => {
+  test("trigger a checkpoint when they fill the memory, so that writes keep succeeding", async () => {
     // The limit is 5 MB per replica, which three events reach before a regular checkpoint is due.
     group = await Group.founded({ variables: { MEMORY_MB: "64" } });
     const responses: string[] = [];

@@ -1,6 +1,7 @@
 /** Tests how the state machine tracks cluster membership from the configuration entries in the log. */
 import { describe, expect, test } from "vitest";
 import { createStateMachine, type MemberRole } from "../../src/state-machine/index.ts";
+import { RULES_VERSION } from "../../src/state-machine/rules.ts";
 import { createMemoryRecords } from "../support/memory-records.ts";
 
 function voter(nodeId: string, incarnation = "1"): MemberRole {
@@ -61,10 +62,13 @@ describe("cluster membership", () => {
   test.each([
     ["has replaced the old one", [voter("a"), voter("b", "2")], 6],
     ["is still catching up", [voter("a"), voter("b"), learner("b", "2")], 4],
+    ["was removed along with the old one", [voter("a")], 6],
   ])("finds a name's latest replica when it %s, in any load order", (_, members, index) => {
     const records = createMemoryRecords();
     const before = createStateMachine({ records });
     before.configure([voter("a"), voter("b")], 0);
+    const address = { type: "put-address", replica_id: "b.2", address: "https://b.example" } as const;
+    before.apply({ v: RULES_VERSION, id: "x", ...address }, { index: 3, term: 1, time: 1 });
     before.configure([voter("a"), voter("b"), learner("b", "2")], 4);
     before.configure(members, 6);
     const live: typeof records.live = (table) => Array.from(records.live(table)).reverse();

@@ -21,10 +21,10 @@ import { SnapshotSender } from "./snapshot-sender.ts";
  */
 const POSTPONED_CHANGES_MAX = 20_000;
 /**
- * When memory is full, we write a checkpoint early if this much is pending. Otherwise, the leader would reject
- * the very commands that could make the next checkpoint due.
+ * When memory is full, we write a checkpoint once this much is pending. The leader rejects new records at
+ * that point, so a regular checkpoint might never become due.
  */
-const WORTH_FREEING_BYTES = PENDING_BYTES_MAX / 8;
+const EARLY_CHECKPOINT_BYTES_MIN = PENDING_BYTES_MAX / 8;
 /** The maximum number of log rows to delete in one event. */
 const COMPACTED_ROWS_MAX = 32;
 /** A failed checkpoint is split into this many parts and retried. If a part fails, we split again. */
@@ -77,7 +77,7 @@ export class Checkpoints {
     const due =
       Math.max(changes, entries) >= configuration.checkpoint_entries ||
       bytes >= PENDING_BYTES_MAX ||
-      (bytes >= WORTH_FREEING_BYTES && this.memoryBytes >= this.#memoryBytesMax) ||
+      (bytes >= EARLY_CHECKPOINT_BYTES_MIN && this.memoryBytes >= this.#memoryBytesMax) ||
       applier.hasSkipped;
     const canPostpone =
       this.entriesSinceCheckpoint < configuration.max_log_entries &&

@@ -45,20 +45,24 @@ export class MemberRegistry {
     return this.#members.get(replicaId);
   }
 
-  /** Current and former members, in any order. */
+  /** Current and former members, in no particular order. */
   all(): readonly MemberRecord[] {
     return [...this.#members.values()];
   }
 
   /**
-   * Returns the replica with this name whose role changed last. A replacement takes precedence over the
-   * replica that was removed in the same configuration.
+   * Returns the replica with this name that most recently joined, changed its role or was removed. If one
+   * configuration changed several, we prefer a current member, and then the one with the newer address.
    */
   latest(nodeId: string): MemberRecord | undefined {
+    const isCurrent = ({ role }: MemberRecord): number => Number(role !== "removed");
+    const addressIndex = ({ replica_id }: MemberRecord): number =>
+      this.#addresses.get(replica_id)?.log_index ?? -1;
     return this.all()
       .filter(({ node_id }) => node_id === nodeId)
       .sort(
-        (a, b) => a.log_index - b.log_index || Number(b.role === "removed") - Number(a.role === "removed"),
+        (a, b) =>
+          a.log_index - b.log_index || isCurrent(a) - isCurrent(b) || addressIndex(a) - addressIndex(b),
       )
       .at(-1);
   }
