@@ -279,13 +279,15 @@ test("a task that is cancelled, retried and cancelled between two checkpoints is
   const stored = new Stored();
   const changed = [{ table: "tasks" as const, key: "task-1" }];
   stored.store.records.put("tasks", "task-1", task(1, "pending"));
-  stored.checkpoint(1, 0, changed);
+  // A second task keeps the first segment from being deleted.
+  stored.store.records.put("tasks", "task-2", task(2, "pending"));
+  stored.checkpoint(1, 0, [...changed, { table: "tasks", key: "task-2" }]);
   for (const status of ["cancelled", "pending", "cancelled"] as const)
     stored.store.records.put("tasks", "task-1", task(1, status));
   stored.checkpoint(4, 0, changed);
   stored.restart();
   expect(stored.store.records.get("tasks", "task-1")?.status).toBe("cancelled");
-  expect([...stored.store.records.openTasks()]).toEqual([]);
+  expect([...stored.store.records.openTasks()]).toMatchObject([{ task_id: "task-2" }]);
 });
 
 describe("row usage", () => {
