@@ -186,8 +186,9 @@ for (const end of ENDS) {
             "INSERT records",
             "INSERT arrivals",
             "INSERT state checkpoint",
-            "commit INSERT live",
-            "committed INSERT live",
+            // A transaction is named after its first statement, which may delete an outdated segment.
+            expect.stringMatching(/^commit (INSERT|DELETE) live$/),
+            expect.stringMatching(/^committed (INSERT|DELETE) live$/),
             "INSERT state log_start",
             "committed INSERT state log_start",
           ]),
