@@ -13,9 +13,7 @@ export const health = z
     host: z
       .string()
       .optional()
-      .describe(
-        "The replica name of the host that received this request. Absent on Cloudflare, and in releases up to 0.8.0.",
-      ),
+      .describe("The replica name of the host that received this request. Absent on Cloudflare."),
     raft: z.looseObject({
       state: z.enum(["Leader", "Follower", "Candidate"]),
       is_leader: z.boolean(),

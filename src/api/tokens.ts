@@ -64,7 +64,7 @@ const survivesOn = z
   .readonly()
   .optional()
   .describe(
-    "Hosts that could not be asked, and whose `TROIKA_TOKENS` may have another secret with this name. Unless the list is empty, repeat the request when they respond, and use a new secret if it is a rotation. Absent up to release 0.8.0, which checks only the host that responds.",
+    "Hosts that could not be asked, and whose `TROIKA_TOKENS` may have another secret with this name. Unless the list is empty, repeat the request when they respond, and use a new secret if it is a rotation.",
   );
 
 const notAsked = z
@@ -117,9 +117,7 @@ export const tokensListed = z.object({
     .array(uncheckedHost)
     .readonly()
     .optional()
-    .describe(
-      "Hosts that could not be asked, so their `TROIKA_TOKENS` is missing from the list. Absent up to release 0.8.0, which checks only the host that responds.",
-    ),
+    .describe("Hosts that could not be asked, so their `TROIKA_TOKENS` is missing from the list."),
   request_id: z.string(),
 });
 export type TokensListed = z.output<typeof tokensListed>;
