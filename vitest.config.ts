@@ -18,10 +18,7 @@ process.env.NODE_COMPILE_CACHE ??= fileURLToPath(new URL("node_modules/.cache/no
 const SHARING =
   /^test\/(raft|state-machine|proofs|api|dashboard|replica|cluster|cli|client|files|backup|upgrade|docs)\/|^test\/router\/.*\.cluster\./;
 const REPLACES_A_MODULE = /\bvi\.(mock|doMock)\(|\b(sharedThread|installPoseidon)\b/;
-/**
- * Test files that Node loads directly, because Vite slows down every access to an import. As a result, they
- * can't use `vi.mock`.
- */
+/** Test files that get their own process, in which Node loads them without Vite. */
 const NATIVE = /^test\/simulated-fleet\//;
 
 /**
@@ -55,8 +52,9 @@ export default defineConfig({
     hookTimeout: 120_000,
     // With the default timeout, a process that stalls for one second would fail the test.
     expect: { poll: { timeout: 15_000 } },
-    // Allow two cores per test file, because a test's cluster misses heartbeats without a core of its own.
-    maxWorkers: Math.min(MAX_TEST_WORKERS, Math.max(2, Math.floor(availableParallelism() / 2))),
+    // Allow two cores per test file, so that its cluster has one too. Tests often wait for timers, so a small
+    // machine needs three files at a time to keep its cores busy.
+    maxWorkers: Math.min(MAX_TEST_WORKERS, Math.max(3, Math.floor(availableParallelism() / 2))),
     // Keep this low, because each concurrent test starts its own cluster.
     maxConcurrency: 3,
     sequence: { sequencer: SlowestFirst },
@@ -74,7 +72,11 @@ export default defineConfig({
         include,
         isolate: !/-(shared|reloaded)$/.test(name),
         setupFiles: name === "unit-reloaded" ? ["test/support/reload.ts"] : [],
-        ...(name.endsWith("-native") && { experimental: { viteModuleRunner: false, nodeLoader: false } }),
+        // Node loads these projects directly, because Vite slows down every access to an import. As a result,
+        // their tests can't replace a module or its exports.
+        ...((name === "unit-shared" || name.endsWith("-native")) && {
+          experimental: { viteModuleRunner: false, nodeLoader: false },
+        }),
       },
     })),
   },
