@@ -5,6 +5,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, type TestContext, test } from "vitest";
 import { newIdentity, seal } from "../../src/client/sealed.ts";
+import { bytesIn } from "../../worker-sim/artifacts/eviction.ts";
 import { type Cluster, eventually, ready, startCluster } from "../cluster/harness.ts";
 import { openPoolHarness, script } from "./pool-harness.ts";
 
@@ -122,6 +123,9 @@ describe.concurrent("transfers don't starve provers of disk space or slots", () 
         "it is prefetched",
         async () => (await shop.client.tasks.get(taskId)).waiting?.for === "slot",
       );
+    // A task also waits for a slot while its input is still downloading. If a slot became free then, the task
+    // would claim it, and could start without yielding to the urgent one.
+    await eventually("both inputs are on disk", async () => (await bytesIn(ARTIFACTS_DIR)) >= 18e6);
     const urgent = await shop.submit(shop.name, {
       priority: 100,
       files: { trace: shop.file("y".repeat(15e6)) },
