@@ -14,7 +14,7 @@ import type { Leadership, ReplicaStub, Unavailable } from "./protocol/rpc.ts";
 import { stubsOf } from "./protocol/stubs.ts";
 import type { Env } from "./replica/replica.ts";
 import { noteFullDisk } from "./replica/storage/full-disk.ts";
-import { equalDigests } from "./router/compute/digest.ts";
+import { equalDigests } from "./router/util/digest.ts";
 
 /** Caches whether the replica has ever had peers. Once true, it stays true, so we can stop asking. */
 let hasHadPeers = false;

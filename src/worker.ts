@@ -16,8 +16,8 @@ import { retiredObjects } from "./protocol/retired.ts";
 import { replicasOf, stubsOf } from "./protocol/stubs.ts";
 import { type Env, Replica } from "./replica/replica.ts";
 import { ClusterCache } from "./router/cluster-client/cluster-cache.ts";
+import { HostMembership } from "./router/cluster-client/host-membership.ts";
 import { routerTransport } from "./router/cluster-client/transport.ts";
-import { HostMembership } from "./router/host-membership.ts";
 import { route } from "./router/router.ts";
 
 export { Replica };

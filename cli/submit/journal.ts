@@ -13,7 +13,7 @@ import { parseExactJson } from "../../src/api/json-file.ts";
 import { encodeBody } from "../../src/client/encode.ts";
 import { ClientError } from "../../src/client/index.ts";
 import type { Sealing } from "../../src/client/sealed.ts";
-import { canonicalJson, sha256Hex } from "../../src/router/compute/digest.ts";
+import { canonicalJson, sha256Hex } from "../../src/router/util/digest.ts";
 import { ignoreMissing } from "../../worker-sim/artifacts/eviction.ts";
 
 /** Error codes that are specific to one input. Any other rejection would affect the remaining inputs too. */

@@ -3,7 +3,7 @@
 import { tmpdir } from "node:os";
 import { Problem } from "../../process/problem.ts";
 import type { CircuitResponse } from "../../src/api/circuits.ts";
-import { canonicalJson, sha256Hex } from "../../src/router/compute/digest.ts";
+import { canonicalJson, sha256Hex } from "../../src/router/util/digest.ts";
 import { parseInputFile } from "../circuits/input.ts";
 import { openSource } from "../circuits/source.ts";
 import { warnOnce } from "../connection/target.ts";

@@ -1,6 +1,6 @@
 /**
  * Lists every field of a task submission, and how the router, client, CLI and dashboard should treat it. This
- * file has no imports, to keep the client and dashboard bundles small. `router/compute/submitted-task.ts`
+ * file has no imports, to keep the client and dashboard bundles small. `router/submissions/submitted-task.ts`
  * checks at compile time that the table matches the schemas.
  */
 

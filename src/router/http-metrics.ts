@@ -7,7 +7,7 @@ import { sleep } from "../protocol/sleep.ts";
 import { Histogram } from "../telemetry/histogram.ts";
 import { family, histograms, type Labels } from "../telemetry/prometheus.ts";
 import { type Series, Totals } from "../telemetry/totals.ts";
-import { isRecent } from "./recent.ts";
+import { isRecent } from "./util/recent.ts";
 
 /**
  * How long to buffer counts before flushing them. This is well within the 30 s that the platform lets a

@@ -14,9 +14,9 @@ import type { RetiredObjects } from "../protocol/retired.ts";
 import type { ReplicaName } from "../protocol/rpc.ts";
 import type { Caller } from "../state-machine/owners.ts";
 import type { Cluster, Guard as TokenGuard } from "./cluster-client/cluster-client.ts";
-import { taskIdHint } from "./common-mistakes.ts";
-import { type JsonBody, readJson } from "./middleware/request-body.ts";
-import type { Warnings } from "./warnings.ts";
+import { taskIdHint } from "./request/common-mistakes.ts";
+import { type JsonBody, readJson } from "./request/request-body.ts";
+import type { Warnings } from "./request/warnings.ts";
 
 /**
  * Who may call a route. `open` needs no token, `any` accepts every role, and `writer` accepts submitters and

@@ -11,19 +11,19 @@ import type { RetiredObjects } from "../protocol/retired.ts";
 import type { ReplicaName } from "../protocol/rpc.ts";
 import { describeError, log, setLogFormat } from "../telemetry/log.ts";
 import { Cluster } from "./cluster-client/cluster-client.ts";
+import type { HostMembership } from "./cluster-client/host-membership.ts";
 import type { Transport } from "./cluster-client/transport.ts";
-import type { HostMembership } from "./host-membership.ts";
 import { countRequest, reportSoon } from "./http-metrics.ts";
 import { authenticate, seemsAuthenticated, WITHOUT_TOKEN } from "./middleware/authentication.ts";
 import { limitProblem, roleProblem } from "./middleware/authorization.ts";
 import { corsHeaders, originProblem } from "./middleware/cors.ts";
 import { clientNetwork, rateProblem } from "./middleware/rate-limit.ts";
-import { discardBody } from "./middleware/request-body.ts";
+import { discardBody } from "./request/request-body.ts";
+import { Warnings } from "./request/warnings.ts";
 import type { HandlerResult, Pages, RequestContext, Route } from "./route.ts";
 import { unknownReplica } from "./routes/cluster.ts";
 import { routes } from "./routes/index.ts";
 import { creatingRoute, similarPath, withSimilarCircuit } from "./suggestions.ts";
-import { Warnings } from "./warnings.ts";
 
 interface Match {
   readonly route: Route;

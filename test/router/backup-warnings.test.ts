@@ -1,6 +1,6 @@
 import { expect, test } from "vitest";
 import type { ReplicaReport } from "../../src/protocol/rpc.ts";
-import { backupWarnings, lastBackupAt } from "../../src/router/backup-warnings.ts";
+import { backupWarnings, lastBackupAt } from "../../src/router/health/backup-warnings.ts";
 
 const hoursAgo = (hours: number): number => Date.now() - hours * 3_600_000;
 const backup = (hours: number) => ({ folder_id: "f", time: hoursAgo(hours), lacking_files: 0 });

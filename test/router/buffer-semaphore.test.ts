@@ -1,5 +1,5 @@
 import { afterEach, beforeEach, expect, test, vi } from "vitest";
-import { BufferSemaphore } from "../../src/router/compute/buffer-semaphore.ts";
+import { BufferSemaphore } from "../../src/router/util/buffer-semaphore.ts";
 
 const HOUR_MS = 3_600_000;
 const stalled = () => new Promise<never>(() => {});

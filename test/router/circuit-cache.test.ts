@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import { circuitNamed, circuitsNamed } from "../../src/router/compute/circuits.ts";
+import { circuitNamed, circuitsNamed } from "../../src/router/circuits/lookup.ts";
 import { recorded } from "../circuits/index.ts";
 
 test.each([

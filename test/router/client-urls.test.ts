@@ -5,8 +5,8 @@ import { createIdentity } from "../../cli/system/x509.ts";
 import type { ClusterView } from "../../src/api/members.ts";
 import { parseConfiguration } from "../../src/config/configuration.ts";
 import type { Role } from "../../src/config/tokens.ts";
-import { withClientUrls } from "../../src/router/client-urls.ts";
 import type { Reported } from "../../src/router/cluster-client/cluster-client.ts";
+import { withClientUrls } from "../../src/router/health/client-urls.ts";
 
 const HOST = {
   REPLICAS: "1",

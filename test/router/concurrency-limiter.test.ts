@@ -4,7 +4,7 @@
  */
 import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
 import { afterYield, type Steps } from "../../src/proofs/index.ts";
-import { ConcurrencyLimiter } from "../../src/router/compute/concurrency-limiter.ts";
+import { ConcurrencyLimiter } from "../../src/router/util/concurrency-limiter.ts";
 import { timed } from "./fake-group.ts";
 
 beforeEach(() => {

@@ -2,7 +2,7 @@
 import { expect, onTestFinished, test, vi } from "vitest";
 import { parseConfiguration } from "../../src/config/configuration.ts";
 import { compareStores, findProbe } from "../../src/files/same-store.ts";
-import { readOverview } from "../../src/router/overview.ts";
+import { readOverview } from "../../src/router/health/overview.ts";
 import { startMemoryBucket } from "../support/memory-bucket.ts";
 
 async function newBucket() {

@@ -3,8 +3,8 @@
  * parsing the JSON.
  */
 import { describe, expect, it } from "vitest";
-import { canonicalJson } from "../../src/router/compute/digest.ts";
-import { exactJson } from "../../src/router/compute/exact-json.ts";
+import { canonicalJson } from "../../src/router/util/digest.ts";
+import { exactJson } from "../../src/router/util/exact-json.ts";
 import fc from "../support/properties.ts";
 
 function bodyOf(source: string): { readonly value: unknown; readonly text: string } {

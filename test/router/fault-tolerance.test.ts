@@ -4,7 +4,7 @@
  */
 import { expect, test } from "vitest";
 import type { ReplicaOverview } from "../../src/api/overview.ts";
-import { faultToleranceOf, type GroupView } from "../../src/router/fault-tolerance.ts";
+import { faultToleranceOf, type GroupView } from "../../src/router/health/fault-tolerance.ts";
 import { absent, replica } from "../dashboard/overviews.ts";
 
 const ALL = [replica(1, { role: "leader" }), replica(2), replica(3)];

@@ -3,7 +3,7 @@
  * delay provers' completions.
  */
 import { afterEach, beforeEach, expect, it, vi } from "vitest";
-import { proofChecks } from "../../src/router/compute/concurrency-limiter.ts";
+import { proofChecks } from "../../src/router/util/concurrency-limiter.ts";
 import { applied, fakeGroup, timed } from "./fake-group.ts";
 import { sendRequest } from "./send-request.ts";
 

@@ -6,7 +6,7 @@
 import { NODE_ID } from "../../api/members.ts";
 import { type Configuration, replicaNames } from "../../config/configuration.ts";
 import type { Leadership, ReplicaName } from "../../protocol/rpc.ts";
-import { isRecent } from "../recent.ts";
+import { isRecent } from "../util/recent.ts";
 import { knowLeader, type LeaderHint } from "./find-leader.ts";
 import { ObservationCache } from "./observation-cache.ts";
 import { ProposalCoalescer } from "./proposal-coalescer.ts";

@@ -9,7 +9,7 @@
  * within the period.
  */
 import { sleep } from "../../protocol/sleep.ts";
-import { isRecent } from "../recent.ts";
+import { isRecent } from "../util/recent.ts";
 
 const PERIOD_MS = 1_000;
 const POLL_MS = 20;

@@ -8,7 +8,7 @@
 import { decode, type JsonText } from "../../protocol/json-text.ts";
 import type { Appended, Applied, Declined, Propose, ReplicaName } from "../../protocol/rpc.ts";
 import { isOverloaded } from "../../protocol/stubs.ts";
-import { isRecent } from "../recent.ts";
+import { isRecent } from "../util/recent.ts";
 import type { CallOptions, Transport } from "./transport.ts";
 
 const WAIT_MS_MAX = 5;

@@ -5,7 +5,7 @@
  */
 import type { Problem } from "../../api/problem.ts";
 import { sleep } from "../../protocol/sleep.ts";
-import { isRecent } from "../recent.ts";
+import { isRecent } from "../util/recent.ts";
 import { type Found, type Group, type ProbeOptions, probeLeader } from "./find-leader.ts";
 import { observeOnce } from "./replica-request.ts";
 import type { TokenCache } from "./token-cache.ts";

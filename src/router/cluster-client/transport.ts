@@ -7,7 +7,7 @@ import type { JsonText } from "../../protocol/json-text.ts";
 import { RemoteReplica } from "../../protocol/remote-replica.ts";
 import type { Declined, ReplicaCalls, ReplicaName, ReplicaStreams, ReplicaStub } from "../../protocol/rpc.ts";
 import type { GetStub } from "../../protocol/stubs.ts";
-import type { HostMembership } from "../host-membership.ts";
+import type { HostMembership } from "./host-membership.ts";
 
 export interface CallOptions {
   readonly request_id: string;

@@ -18,8 +18,8 @@ import { type Credential, isValidAt, type TokenSecret } from "../../state-machin
 import { ClusterCache } from "../cluster-client/cluster-cache.ts";
 import type { Guard } from "../cluster-client/cluster-client.ts";
 import type { TokenRefresher } from "../cluster-client/token-refresh.ts";
-import { equalDigests, sha256Hex } from "../compute/digest.ts";
-import { isRecent } from "../recent.ts";
+import { equalDigests, sha256Hex } from "../util/digest.ts";
+import { isRecent } from "../util/recent.ts";
 import { callerOf, type Identity } from "./authorization.ts";
 import { refusalWithoutTokens } from "./without-tokens.ts";
 

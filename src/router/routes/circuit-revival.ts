@@ -3,8 +3,8 @@ import type { CircuitDefinition } from "../../proofs/registered/index.ts";
 import { CIRCUITS_MAX, TOO_MANY_CIRCUITS } from "../../state-machine/apply/circuits.ts";
 import { fileNotFound } from "../../state-machine/file-access.ts";
 import { storedIds } from "../../state-machine/file-records.ts";
-import { contentsOf } from "../compute/named-files.ts";
 import type { RequestContext } from "../route.ts";
+import { contentsOf } from "../submissions/named-files.ts";
 import { refusal } from "./requests.ts";
 
 /**

@@ -16,13 +16,13 @@ import { validateBody } from "../../api/validation.ts";
 import type { Observations } from "../../protocol/rpc.ts";
 import type { Cluster } from "../cluster-client/cluster-client.ts";
 import type { Found } from "../cluster-client/find-leader.ts";
-import { storeMetrics } from "../differing-stores.ts";
+import { storeMetrics } from "../health/differing-stores.ts";
+import { readOverview } from "../health/overview.ts";
+import { withoutWorkerIds } from "../health/tenant-metrics.ts";
 import { isolateMetrics, reportedMetrics } from "../http-metrics.ts";
-import { readJson } from "../middleware/request-body.ts";
-import { readOverview } from "../overview.ts";
 import { json, jsonWithoutId } from "../reply.ts";
+import { readJson } from "../request/request-body.ts";
 import { createRoute, READ_PROBLEMS, type RequestContext, type Route } from "../route.ts";
-import { withoutWorkerIds } from "../tenant-metrics.ts";
 
 const CACHED_WITHOUT_TOKEN =
   "If tokens are configured, responses to unauthenticated requests may be up to one second old.";

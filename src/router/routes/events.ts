@@ -10,11 +10,9 @@ import {
 import { problem, type Result } from "../../api/problem.ts";
 import { withoutUndefined } from "../../api/render.ts";
 import { header, validate } from "../../api/validation.ts";
-import { exactJson, NESTING_MAX } from "../compute/exact-json.ts";
 import { whileAuthenticated } from "../middleware/authentication.ts";
-import { ITEM_BYTES_MAX, invalidBody } from "../middleware/request-body.ts";
 import { forwardStream, json } from "../reply.ts";
-import { retentionOf } from "../retention.ts";
+import { ITEM_BYTES_MAX, invalidBody } from "../request/request-body.ts";
 import {
   createRoute,
   READ_HEADERS,
@@ -23,7 +21,9 @@ import {
   type Route,
   WRITE_PROBLEMS,
 } from "../route.ts";
+import { exactJson, NESTING_MAX } from "../util/exact-json.ts";
 import { clientKey, propose, replayHeader, requestedWaitMs } from "./requests.ts";
+import { retentionOf } from "./retention.ts";
 
 /**
  * Adds `message` and `log_index` to a route's errors, so that they have the same fields as its successful

@@ -13,8 +13,8 @@ import { validate } from "../../api/validation.ts";
 import { yieldToEventLoop } from "../../protocol/event-loop.ts";
 import type { ExportLine } from "../../protocol/rpc.ts";
 import { lineVersion } from "../../state-machine/versions.ts";
-import { linesOf, UnreadableBody } from "../middleware/request-body.ts";
 import { forwardStream, json, NO_CONTENT } from "../reply.ts";
+import { linesOf, UnreadableBody } from "../request/request-body.ts";
 import {
   createRoute,
   READ_HEADERS,

@@ -6,10 +6,10 @@ import { type Problem, problem } from "../../api/problem.ts";
 import { withoutUndefined } from "../../api/render.ts";
 import { fileNotFound } from "../../state-machine/file-access.ts";
 import type { FileView } from "../../state-machine/file-records.ts";
-import { timeOfId } from "../compute/timed-id.ts";
 import { storeOf } from "../file-store.ts";
 import { json, NO_CONTENT } from "../reply.ts";
 import { createRoute, READ_HEADERS, READ_PROBLEMS, type Route, WRITE_PROBLEMS } from "../route.ts";
+import { timeOfId } from "../util/timed-id.ts";
 import { clientKey, propose, readHeaders, refusal } from "./requests.ts";
 import { explainUnknownFile } from "./unknown-file.ts";
 

@@ -32,13 +32,13 @@ import {
 } from "../../state-machine/file-records.ts";
 import { log } from "../../telemetry/log.ts";
 import { FORWARD_MS } from "../cluster-client/cluster-client.ts";
-import { newTimedId } from "../compute/timed-id.ts";
 import { storeOf } from "../file-store.ts";
 import { json } from "../reply.ts";
-import { retentionOf } from "../retention.ts";
 import { createRoute, READ_PROBLEMS, type RequestContext, type Route, WRITE_PROBLEMS } from "../route.ts";
+import { newTimedId } from "../util/timed-id.ts";
 import { fileRemovalRoutes } from "./file-removal.ts";
 import { clientKey, propose, refusal } from "./requests.ts";
+import { retentionOf } from "./retention.ts";
 import { explainUnknownFile } from "./unknown-file.ts";
 
 const BYTES_TYPE = "application/octet-stream";

@@ -22,14 +22,12 @@ import { hasResultFile, isVerified } from "../../proofs/systems/catalog.ts";
 import { otherProgramIn } from "../../proofs/systems/sp1-compressed/other-program.ts";
 import { type LeaseStatus, newNonce } from "../../protocol/rpc.ts";
 import type { CommandBody, CompleteLease } from "../../state-machine/commands.ts";
+import { circuitNamed } from "../circuits/lookup.ts";
+import { verify } from "../circuits/verify-proof.ts";
 import type { Cluster } from "../cluster-client/cluster-client.ts";
 import { type KnownLease, knownLeases } from "../cluster-client/known-leases.ts";
-import { circuitNamed } from "../compute/circuits.ts";
-import { tooBusy, verifications } from "../compute/concurrency-limiter.ts";
-import { canonicalJson, sha256Hex } from "../compute/digest.ts";
-import { verify } from "../compute/verify-proof.ts";
-import { BODY_BYTES_MAX } from "../middleware/request-body.ts";
 import { json } from "../reply.ts";
+import { BODY_BYTES_MAX } from "../request/request-body.ts";
 import {
   createRoute,
   type HandlerResult,
@@ -37,6 +35,8 @@ import {
   type Route,
   WRITE_PROBLEMS,
 } from "../route.ts";
+import { tooBusy, verifications } from "../util/concurrency-limiter.ts";
+import { canonicalJson, sha256Hex } from "../util/digest.ts";
 import { verifyProofFile } from "./proof-files.ts";
 import { renderAndCacheLeases } from "./render-leases.ts";
 import { propose } from "./requests.ts";

@@ -15,10 +15,10 @@ import { problem } from "../../api/problem.ts";
 import { withoutUndefined } from "../../api/render.ts";
 import type { Change } from "../../protocol/rpc.ts";
 import { RULES_VERSION } from "../../state-machine/rules.ts";
-import { withClientUrls } from "../client-urls.ts";
-import { differingStores } from "../differing-stores.ts";
 import { storeRefusals, withRefusals } from "../file-store.ts";
-import { hostWarnings, REPORT_TIMEOUT_MS, toleranceOf } from "../overview.ts";
+import { withClientUrls } from "../health/client-urls.ts";
+import { differingStores } from "../health/differing-stores.ts";
+import { hostWarnings, REPORT_TIMEOUT_MS, toleranceOf } from "../health/overview.ts";
 import { json } from "../reply.ts";
 import {
   createRoute,

@@ -14,13 +14,13 @@ import { problem, type Result } from "../../api/problem.ts";
 import { renderOperation, renderOperationStatus, withoutUndefined } from "../../api/render.ts";
 import { utf8Length } from "../../proofs/utf8.ts";
 import type { CommandBody } from "../../state-machine/commands.ts";
-import { canonicalJson, sha256Hex } from "../compute/digest.ts";
-import { exactJson, NESTING_MAX } from "../compute/exact-json.ts";
-import { ITEM_BYTES_MAX, invalidBody, type JsonBody } from "../middleware/request-body.ts";
 import { forwardStream, json, jsonText } from "../reply.ts";
-import { retentionOf } from "../retention.ts";
+import { ITEM_BYTES_MAX, invalidBody, type JsonBody } from "../request/request-body.ts";
 import { createRoute, READ_HEADERS, READ_PROBLEMS, type Route, WRITE_PROBLEMS } from "../route.ts";
+import { canonicalJson, sha256Hex } from "../util/digest.ts";
+import { exactJson, NESTING_MAX } from "../util/exact-json.ts";
 import { command, outcomeOf, readHeaders, replayHeader, requestedWaitMs } from "./requests.ts";
+import { retentionOf } from "./retention.ts";
 
 /** Computes the operation's `not_after` deadline. The operation fails if it is committed later than that. */
 function expiryOf({ timestamp, ttl_ms }: z.output<typeof operationSubmission>) {

@@ -3,9 +3,9 @@
  */
 import * as z from "zod";
 import { problem } from "../../api/problem.ts";
-import { sha256Hex } from "../compute/digest.ts";
 import { openApi } from "../openapi.ts";
 import { createRoute, type HandlerResult, type RequestContext, type Route } from "../route.ts";
+import { sha256Hex } from "../util/digest.ts";
 
 /** The API browser's HTML. Its URLs are relative, so that it also works under `/replicas/{id}`. */
 const DOCS = `<!doctype html>

@@ -9,12 +9,12 @@ import { chunksOf } from "../../files/read-chunks.ts";
 import { runToCompletion } from "../../proofs/steps.ts";
 import { PROOF_BYTES_MAX } from "../../proofs/systems/sp1-compressed/proof-file.ts";
 import { sleep } from "../../protocol/sleep.ts";
+import type { ProofVerdict, TaskCircuit, TaskStatement } from "../circuits/lookup.ts";
 import { FORWARD_MS } from "../cluster-client/cluster-client.ts";
-import { BufferSemaphore } from "../compute/buffer-semaphore.ts";
-import type { ProofVerdict, TaskCircuit, TaskStatement } from "../compute/circuits.ts";
-import { tooBusy } from "../compute/concurrency-limiter.ts";
 import { countVerification } from "../http-metrics.ts";
 import type { RequestContext } from "../route.ts";
+import { BufferSemaphore } from "../util/buffer-semaphore.ts";
+import { tooBusy } from "../util/concurrency-limiter.ts";
 import { awaitStore, type Found, findFile } from "./files.ts";
 import { propose } from "./requests.ts";
 

@@ -10,9 +10,9 @@ import { commandOf } from "../../state-machine/index.ts";
 import type { Outcome, Refused } from "../../state-machine/outcomes.ts";
 import { APPLIED_INDEX_HEADER } from "../cluster-client/call.ts";
 import { FORWARD_MS } from "../cluster-client/cluster-client.ts";
-import { sha256Hex } from "../compute/digest.ts";
 import { unauthorized } from "../middleware/authentication.ts";
 import type { RequestContext } from "../route.ts";
+import { sha256Hex } from "../util/digest.ts";
 
 type OutcomeOf<Type extends Outcome["type"]> = Extract<Outcome, { readonly type: Type }>;
 

@@ -22,11 +22,11 @@ import { type BackupObject, markedObjects, restoreObjects, unmarkObjects } from 
 import type { Bytes } from "../../files/store.ts";
 import { partLength } from "../../state-machine/file-records.ts";
 import type { RestoreQuery, RestoreView } from "../../state-machine/views.ts";
-import { sha256Hex } from "../compute/digest.ts";
 import { storeOf } from "../file-store.ts";
-import { BODY_BYTES_MAX } from "../middleware/request-body.ts";
 import { json } from "../reply.ts";
+import { BODY_BYTES_MAX } from "../request/request-body.ts";
 import { createRoute, READ_PROBLEMS, type RequestContext, type Route } from "../route.ts";
+import { sha256Hex } from "../util/digest.ts";
 import { awaitStore } from "./files.ts";
 
 const BYTES_TYPE = "application/octet-stream";

@@ -26,10 +26,13 @@ import { type Circuit, circuits, type Steps } from "../../proofs/index.ts";
 import { yieldToEventLoop } from "../../protocol/event-loop.ts";
 import type { ClientKey, SubmitTask } from "../../state-machine/commands.ts";
 import type { BatchOutcome, Submitted } from "../../state-machine/outcomes.ts";
+import { circuitNamed, circuitsNamed, statementBytes, type TaskCircuit } from "../circuits/lookup.ts";
 import { FORWARD_MS } from "../cluster-client/cluster-client.ts";
-import { circuitNamed, circuitsNamed, statementBytes, type TaskCircuit } from "../compute/circuits.ts";
-import { statements, tooBusy } from "../compute/concurrency-limiter.ts";
-import { contentsOf, taskWithFiles } from "../compute/named-files.ts";
+import { circuitProblem } from "../middleware/authorization.ts";
+import { json } from "../reply.ts";
+import { BODY_BYTES_MAX, ITEM_BYTES_MAX, type JsonBody, readJson } from "../request/request-body.ts";
+import { createRoute, type RequestContext, type Route, WRITE_PROBLEMS } from "../route.ts";
+import { contentsOf, taskWithFiles } from "../submissions/named-files.ts";
 import {
   computeStatement,
   type NewTask,
@@ -38,14 +41,11 @@ import {
   splitName,
   type TaskRequest,
   type TaskWithStatement,
-} from "../compute/new-task.ts";
-import { singleTask, taskOfBatch } from "../compute/submitted-task.ts";
-import { circuitProblem } from "../middleware/authorization.ts";
-import { BODY_BYTES_MAX, ITEM_BYTES_MAX, type JsonBody, readJson } from "../middleware/request-body.ts";
-import { json } from "../reply.ts";
-import { retentionOf } from "../retention.ts";
-import { createRoute, type RequestContext, type Route, WRITE_PROBLEMS } from "../route.ts";
+} from "../submissions/new-task.ts";
+import { singleTask, taskOfBatch } from "../submissions/submitted-task.ts";
+import { statements, tooBusy } from "../util/concurrency-limiter.ts";
 import { clientKey, propose, refusal, replayHeader } from "./requests.ts";
+import { retentionOf } from "./retention.ts";
 
 /** The time limit for computing the statements of the tasks in one log entry. */
 const STATEMENTS_MS_MAX = 15_000;

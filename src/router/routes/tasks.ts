@@ -20,7 +20,7 @@ import type { Fields } from "../../proofs/systems/circom/protocol.ts";
 import { protocolNamed } from "../../proofs/systems/protocols.ts";
 import type { ReplicaResponse, TaskView } from "../../protocol/rpc.ts";
 import { idMatcher } from "../../state-machine/queries/task-pages.ts";
-import { circuitNamed } from "../compute/circuits.ts";
+import { circuitNamed } from "../circuits/lookup.ts";
 import { json, jsonWithoutId, NO_CONTENT } from "../reply.ts";
 import {
   createRoute,

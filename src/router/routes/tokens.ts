@@ -12,7 +12,6 @@ import {
 import { isInstallerToken } from "../../config/tokens.ts";
 import type { RevokeToken } from "../../state-machine/commands.ts";
 import { isValidAt } from "../../state-machine/token-records.ts";
-import { type ConfiguredSecret, collectConfiguredTokens, OLDER_RELEASE } from "../configured-tokens.ts";
 import { UNCONFIRMED } from "../middleware/authentication.ts";
 import { json } from "../reply.ts";
 import {
@@ -22,6 +21,7 @@ import {
   type Route,
   WRITE_PROBLEMS,
 } from "../route.ts";
+import { type ConfiguredSecret, collectConfiguredTokens, OLDER_RELEASE } from "./configured-tokens.ts";
 import { propose } from "./requests.ts";
 
 const timeOf = (instant: number | undefined): string | undefined =>

@@ -22,12 +22,12 @@ import {
 import { circuitsOf } from "../../proofs/index.ts";
 import { PARENTS_CAPABILITY } from "../../state-machine/graph-records.ts";
 import { mayUseCircuit } from "../../state-machine/owners.ts";
-import { circuitsNamed, type TaskCircuit } from "../compute/circuits.ts";
+import { circuitsNamed, type TaskCircuit } from "../circuits/lookup.ts";
 import { circuitProblem } from "../middleware/authorization.ts";
-import { ITEM_BYTES_MAX } from "../middleware/request-body.ts";
 import { json, NO_CONTENT } from "../reply.ts";
+import { ITEM_BYTES_MAX } from "../request/request-body.ts";
+import { WARNINGS_MAX } from "../request/warnings.ts";
 import { createRoute, READ_HEADERS, READ_PROBLEMS, type Route, WRITE_PROBLEMS } from "../route.ts";
-import { WARNINGS_MAX } from "../warnings.ts";
 import { renderAndCacheLeases } from "./render-leases.ts";
 import { outcomeOf, propose, readHeaders, refusal } from "./requests.ts";
 

@@ -5,7 +5,7 @@
 import { type Mutation, test } from "../mutation.ts";
 
 const HOSTS = "test/tokens/host-tokens.system.test.ts";
-const MEMBERSHIP = "src/router/host-membership.ts";
+const MEMBERSHIP = "src/router/cluster-client/host-membership.ts";
 const OTHER_HOST = test(
   HOSTS,
   "a token configured on one host can be listed and revoked through another host",
@@ -45,7 +45,7 @@ export const access: readonly Mutation[] = [
   {
     id: "list-of-one-host",
     fault: "the list lacks the tokens of other hosts",
-    file: "src/router/configured-tokens.ts",
+    file: "src/router/routes/configured-tokens.ts",
     before: ", ...responses])",
     after: "])",
     killer: OTHER_HOST,

@@ -146,7 +146,7 @@ export const router: readonly Mutation[] = [
   {
     id: "leases-pile-up",
     fault: "the router remembers every lease that it ever handed out",
-    file: "src/router/compute/bounded-cache.ts",
+    file: "src/router/util/bounded-cache.ts",
     before: "if (this.#bytes <= this.#bytesMax) return;\n    for",
     after: "if (this.#bytes <= 1_000 * this.#bytesMax) return;\n    for",
     killer: test("test/router/known-leases.test.ts", "evicts the oldest leases first"),
@@ -154,7 +154,7 @@ export const router: readonly Mutation[] = [
   {
     id: "abandoned-slot",
     fault: "computations for disconnected clients keep their concurrency slots",
-    file: "src/router/compute/concurrency-limiter.ts",
+    file: "src/router/util/concurrency-limiter.ts",
     before: "Math.abs(now - moved_at) < ABANDONED_MS",
     after: "now - moved_at < 3_600_000",
     killer: test("test/router/concurrency-limiter.test.ts", "frees the slot of an interrupted request"),
@@ -162,7 +162,7 @@ export const router: readonly Mutation[] = [
   {
     id: "concurrency-unlimited",
     fault: "any number of long computations run at once",
-    file: "src/router/compute/concurrency-limiter.ts",
+    file: "src/router/util/concurrency-limiter.ts",
     before: "(this.#slots.length < this.#max &&",
     after: "(this.#slots.length < 10 * this.#max &&",
     killer: test(

@@ -2,7 +2,7 @@
  * Builds backup warnings from the last backup that was reported to the cluster, and from each host's backup
  * job.
  */
-import type { Reported } from "./cluster-client/cluster-client.ts";
+import type { Reported } from "../cluster-client/cluster-client.ts";
 
 /** How old a backup can be before we warn. This matches the TroikaBackupMissing alert. */
 const OVERDUE_MS = 26 * 3_600_000;

@@ -3,8 +3,8 @@
 import { MS_PER_SIGNAL } from "../../api/constants.ts";
 import type { Cluster } from "../cluster-client/cluster-client.ts";
 import { countVerification } from "../http-metrics.ts";
-import type { ProofVerdict, TaskCircuit, TaskStatement } from "./circuits.ts";
-import type { Computed, ConcurrencyLimiter } from "./concurrency-limiter.ts";
+import type { Computed, ConcurrencyLimiter } from "../util/concurrency-limiter.ts";
+import type { ProofVerdict, TaskCircuit, TaskStatement } from "./lookup.ts";
 
 export async function verify(
   circuit: TaskCircuit,

@@ -22,7 +22,7 @@ import { type Accepted, InvalidField } from "../../proofs/systems/system.ts";
 import type { SubmittedTask } from "../../state-machine/records.ts";
 import type { CircuitView } from "../../state-machine/views.ts";
 import type { Cluster } from "../cluster-client/cluster-client.ts";
-import { BoundedCache } from "./bounded-cache.ts";
+import { BoundedCache } from "../util/bounded-cache.ts";
 
 /** The statement that a task's proof must match, in its stored form. */
 export type TaskStatement = Pick<

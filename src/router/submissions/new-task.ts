@@ -12,10 +12,10 @@ import { type CanonicalInput, newBlinding, type Steps } from "../../proofs/index
 import { utf8Length } from "../../proofs/utf8.ts";
 import type { SubmitTask } from "../../state-machine/commands.ts";
 import { PARENT_BYTES } from "../../state-machine/state/statement-bytes.ts";
-import { statementBytes, type TaskCircuit, type TaskStatement } from "./circuits.ts";
-import { type Computed, statements } from "./concurrency-limiter.ts";
-import { canonicalJson, sha256Hex } from "./digest.ts";
-import { newTimedId } from "./timed-id.ts";
+import { statementBytes, type TaskCircuit, type TaskStatement } from "../circuits/lookup.ts";
+import { type Computed, statements } from "../util/concurrency-limiter.ts";
+import { canonicalJson, sha256Hex } from "../util/digest.ts";
+import { newTimedId } from "../util/timed-id.ts";
 
 export type Options = z.output<typeof submissionOptions>;
 export type NewTask = SubmitTask["task"] & Pick<SubmitTask, "name">;

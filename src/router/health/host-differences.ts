@@ -2,8 +2,8 @@
  * Warns when hosts are configured differently from each other, or from their own settings files. Hosts that
  * don't report a value are ignored.
  */
-import type { ReplicaReport } from "../protocol/rpc.ts";
-import type { Reported } from "./cluster-client/cluster-client.ts";
+import type { ReplicaReport } from "../../protocol/rpc.ts";
+import type { Reported } from "../cluster-client/cluster-client.ts";
 
 /** Groups the hosts by the value that they report. Returns undefined if they all agree. */
 function disagreement(

@@ -2,15 +2,15 @@
  * Collects `TROIKA_TOKENS` from all hosts. Each host has its own settings file, so listing or revoking tokens
  * based on a single host would miss secrets.
  */
-import type { ClusterView } from "../api/members.ts";
-import { problem, type Result } from "../api/problem.ts";
-import type { UncheckedHost } from "../api/tokens.ts";
-import { secretOf } from "../config/tokens.ts";
-import { mentionsHostMismatch } from "../protocol/host-mismatch.ts";
-import type { ReplicaName } from "../protocol/rpc.ts";
-import type { TokenSecret } from "../state-machine/token-records.ts";
-import { configuredTokens } from "./middleware/authentication.ts";
-import type { RequestContext } from "./route.ts";
+import type { ClusterView } from "../../api/members.ts";
+import { problem, type Result } from "../../api/problem.ts";
+import type { UncheckedHost } from "../../api/tokens.ts";
+import { secretOf } from "../../config/tokens.ts";
+import { mentionsHostMismatch } from "../../protocol/host-mismatch.ts";
+import type { ReplicaName } from "../../protocol/rpc.ts";
+import type { TokenSecret } from "../../state-machine/token-records.ts";
+import { configuredTokens } from "../middleware/authentication.ts";
+import type { RequestContext } from "../route.ts";
 
 export interface ConfiguredSecret {
   readonly secret: TokenSecret;

@@ -4,8 +4,8 @@
  * An operator may have edited variables.json without restarting the host yet. If the edited file would keep
  * data longer than the running process does, we apply the longer retention right away.
  */
-import type { Configuration } from "../config/configuration.ts";
-import { NOTHING_PENDING } from "../config/pending-settings.ts";
+import type { Configuration } from "../../config/configuration.ts";
+import { NOTHING_PENDING } from "../../config/pending-settings.ts";
 
 interface Retention extends Pick<Configuration, "input_retention" | "operation_ttl_ms" | "file_hold_ms"> {
   readonly event_retention: number | undefined;

@@ -2,15 +2,15 @@
  * Tests this host's file store, and compares it with those of the other members. Each test writes to the
  * bucket, so its result is cached.
  */
-import { filesUnavailable } from "../api/refusals.ts";
-import type { Configuration } from "../config/configuration.ts";
-import type { Role } from "../config/tokens.ts";
-import { compareStores, FINDING_MS, withRemedy } from "../files/same-store.ts";
-import { sleep } from "../protocol/sleep.ts";
-import { family } from "../telemetry/prometheus.ts";
-import type { Reported } from "./cluster-client/cluster-client.ts";
-import { isRecent } from "./recent.ts";
-import type { RequestContext } from "./route.ts";
+import { filesUnavailable } from "../../api/refusals.ts";
+import type { Configuration } from "../../config/configuration.ts";
+import type { Role } from "../../config/tokens.ts";
+import { compareStores, FINDING_MS, withRemedy } from "../../files/same-store.ts";
+import { sleep } from "../../protocol/sleep.ts";
+import { family } from "../../telemetry/prometheus.ts";
+import type { Reported } from "../cluster-client/cluster-client.ts";
+import type { RequestContext } from "../route.ts";
+import { isRecent } from "../util/recent.ts";
 
 /**
  * How long an explicit check may reuse a result. This is short, because it needs the store's current state.

@@ -2,7 +2,7 @@
  * Computes how many more replica failures the cluster can tolerate. A leader takes a few seconds to notice a
  * failure, and an idle leader never does, so we also check which replicas respond to the router.
  */
-import type { Overview, ReplicaOverview } from "../api/overview.ts";
+import type { Overview, ReplicaOverview } from "../../api/overview.ts";
 
 /** We report a follower that hasn't heard from the leader for this long. */
 const SILENT_MS = 5_000;

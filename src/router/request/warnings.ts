@@ -3,11 +3,11 @@
  * a warning. We reject them only if ignoring them would produce a wrong result.
  */
 import * as z from "zod";
-import { unwrapSchema } from "../api/normalize-body.ts";
-import type { FieldError, Problem } from "../api/problem.ts";
-import { optionsWith } from "../api/task-options.ts";
-import { fieldName, invalid, pointer } from "../api/validation.ts";
-import { closestMatch, lettersOf } from "../config/closest-match.ts";
+import { unwrapSchema } from "../../api/normalize-body.ts";
+import type { FieldError, Problem } from "../../api/problem.ts";
+import { optionsWith } from "../../api/task-options.ts";
+import { fieldName, invalid, pointer } from "../../api/validation.ts";
+import { closestMatch, lettersOf } from "../../config/closest-match.ts";
 
 export const WARNINGS_MAX = 20;
 const NAME_LENGTH_MAX = 64;

@@ -10,7 +10,7 @@ import { isDownloadable } from "../../proofs/systems/fields.ts";
 import { type FileContent, storedIds } from "../../state-machine/file-records.ts";
 import { storeOf } from "../file-store.ts";
 import type { RequestContext } from "../route.ts";
-import { canonicalJson, sha256Hex } from "./digest.ts";
+import { canonicalJson, sha256Hex } from "../util/digest.ts";
 import type { NewTask } from "./new-task.ts";
 
 type Named<File> = Readonly<Record<string, File>>;

@@ -14,8 +14,8 @@ import { invalid, validate, validateBody } from "../../api/validation.ts";
 import { closestMatch } from "../../config/closest-match.ts";
 import { factsOf } from "../../proofs/systems/catalog.ts";
 import { isObject } from "../../proofs/systems/circom/protocol.ts";
-import type { Warnings } from "../warnings.ts";
-import type { TaskCircuit } from "./circuits.ts";
+import type { TaskCircuit } from "../circuits/lookup.ts";
+import type { Warnings } from "../request/warnings.ts";
 import { withMisspelling } from "./misspelled-input.ts";
 import type { Options, TaskRequest } from "./new-task.ts";
 

@@ -2,7 +2,7 @@
 
 import { decodeText, encodingOf, parseJsonText } from "../../api/json-file.ts";
 import { type Problem, problem, type Result } from "../../api/problem.ts";
-import { bodyMistake } from "../common-mistakes.ts";
+import { bodyMistake } from "./common-mistakes.ts";
 
 const MIB = 1_048_576;
 /** The limit for a batch of tasks, or a proof. */

@@ -2,10 +2,10 @@
  * Adds each member's client-facing URLs to the cluster view. Hosts report their own URLs, so they aren't
  * stored in the log.
  */
-import type { ClusterView } from "../api/members.ts";
-import type { Role } from "../config/tokens.ts";
-import type { Reported } from "./cluster-client/cluster-client.ts";
-import type { RequestContext } from "./route.ts";
+import type { ClusterView } from "../../api/members.ts";
+import type { Role } from "../../config/tokens.ts";
+import type { Reported } from "../cluster-client/cluster-client.ts";
+import type { RequestContext } from "../route.ts";
 
 type Members = ClusterView["members"];
 

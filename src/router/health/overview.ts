@@ -2,17 +2,17 @@
  * Builds the cluster overview from the replicas' reports. An unresponsive replica is shown as such, and never
  * fails the request.
  */
-import type { Overview, ReplicaOverview } from "../api/overview.ts";
-import { mentionsHostMismatch } from "../protocol/host-mismatch.ts";
-import type { ReplicaReport } from "../protocol/rpc.ts";
-import { type Caller, mayUseCircuit } from "../state-machine/owners.ts";
+import type { Overview, ReplicaOverview } from "../../api/overview.ts";
+import { mentionsHostMismatch } from "../../protocol/host-mismatch.ts";
+import type { ReplicaReport } from "../../protocol/rpc.ts";
+import { type Caller, mayUseCircuit } from "../../state-machine/owners.ts";
+import type { Reported } from "../cluster-client/cluster-client.ts";
+import { storeRefusals, withRefusals } from "../file-store.ts";
+import type { RequestContext } from "../route.ts";
 import { backupWarnings, lastBackupAt } from "./backup-warnings.ts";
-import type { Reported } from "./cluster-client/cluster-client.ts";
 import { differingStores } from "./differing-stores.ts";
 import { type FaultTolerance, faultToleranceOf } from "./fault-tolerance.ts";
-import { storeRefusals, withRefusals } from "./file-store.ts";
 import { settingWarnings, tokenWarnings } from "./host-differences.ts";
-import type { RequestContext } from "./route.ts";
 
 /**
  * How long to wait for each replica. This allows for a cold start of a Durable Object that is far from the

@@ -11,12 +11,12 @@
  * peer confirms only for itself, so an outdated peer doesn't grant access to the others. Every release
  * supports the membership query, and it doesn't wake an idle cluster.
  */
-import type { ClusterView } from "../api/members.ts";
-import { type Problem, problem } from "../api/problem.ts";
-import { hostFounding } from "../protocol/host-founding.ts";
-import { RemoteReplica } from "../protocol/remote-replica.ts";
-import type { Declined, ReplicaName, ReplicaResponse, ReplicaStub, Unavailable } from "../protocol/rpc.ts";
-import { isRecent } from "./recent.ts";
+import type { ClusterView } from "../../api/members.ts";
+import { type Problem, problem } from "../../api/problem.ts";
+import { hostFounding } from "../../protocol/host-founding.ts";
+import { RemoteReplica } from "../../protocol/remote-replica.ts";
+import type { Declined, ReplicaName, ReplicaResponse, ReplicaStub, Unavailable } from "../../protocol/rpc.ts";
+import { isRecent } from "../util/recent.ts";
 
 /**
  * How long a confirmation lasts. It has to expire, because a failed replica never learns of its removal, and
