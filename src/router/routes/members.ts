@@ -18,6 +18,7 @@ import { RULES_VERSION } from "../../state-machine/rules.ts";
 import { storeRefusals, withRefusals } from "../file-store.ts";
 import { withClientUrls } from "../health/client-urls.ts";
 import { differingStores } from "../health/differing-stores.ts";
+import { observe } from "../health/observe.ts";
 import { hostWarnings, REPORT_TIMEOUT_MS, toleranceOf } from "../health/overview.ts";
 import { json } from "../reply.ts";
 import {
@@ -28,7 +29,6 @@ import {
   type Route,
   WRITE_PROBLEMS,
 } from "../route.ts";
-import { observe } from "./cluster.ts";
 
 const CHANGE_PROBLEMS = ["change-in-progress", "transfer-failed", ...WRITE_PROBLEMS] as const;
 

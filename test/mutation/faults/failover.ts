@@ -252,7 +252,7 @@ export const failover: readonly Mutation[] = [
   {
     id: "lone-idle-leader-healthy",
     fault: "/health answers 200 while both followers of an idle cluster are down",
-    file: "src/router/routes/cluster.ts",
+    file: "src/router/health/observe.ts",
     before: "found?.minority !== true",
     after: "true",
     killer: table("on Cloudflare, an idle cluster's /health returns 503 if both followers are unresponsive"),
