@@ -43,6 +43,17 @@ const REPLICA_LAYERS = [
   ["replica.ts"],
 ];
 
+/** The layers within `src/router`, lowest first. */
+const ROUTER_LAYERS = [
+  ["util"],
+  ["cluster-client", "request", "http-metrics.ts"],
+  ["route.ts", "circuits"],
+  ["middleware", "reply.ts", "file-store.ts", "suggestions.ts"],
+  ["health", "submissions", "openapi.ts"],
+  ["routes"],
+  ["router.ts"],
+];
+
 /** The layers within `src/state-machine`, lowest first. */
 const STATE_MACHINE_LAYERS = [
   [
@@ -182,6 +193,7 @@ test("every file is in a layer, and imports only its own part and lower layers",
 
 test.each([
   ["src/replica", REPLICA_LAYERS],
+  ["src/router", ROUTER_LAYERS],
   ["src/state-machine", STATE_MACHINE_LAYERS],
   ["cli", CLI_LAYERS],
   ["worker-sim", WORKER_SIM_LAYERS],
