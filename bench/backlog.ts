@@ -11,6 +11,7 @@ import { setTimeout as pause } from "node:timers/promises";
 import { parseArgs } from "node:util";
 import { ClusterController, REPLICAS } from "../test/support/cluster-controller.ts";
 import { freePort } from "../test/support/ports.ts";
+import { PRODUCT_TIMING } from "../test/support/timing.ts";
 import { startWorkerd } from "../test/support/workerd.ts";
 import { cpuMs, vitalsOf } from "./vitals.ts";
 
@@ -94,7 +95,7 @@ async function leaseAll({ client }: ClusterController, tasks: number): Promise<v
 
 async function measure(tasks: number): Promise<ReadonlyMap<string, number>> {
   const port = await freePort();
-  const workerd = await startWorkerd({}, [`--inspector-addr=127.0.0.1:${port}`], LIMITED, [
+  const workerd = await startWorkerd(PRODUCT_TIMING, [`--inspector-addr=127.0.0.1:${port}`], LIMITED, [
     "--max-heap-size=128",
   ]);
   const group = new ClusterController(workerd.url);

@@ -3,6 +3,7 @@ import { eventually } from "../test/cluster/harness.ts";
 import { ClusterController } from "../test/support/cluster-controller.ts";
 import { type Host, startHosts } from "../test/support/hosts.ts";
 import { linksMissing } from "../test/support/links.ts";
+import { PRODUCT_TIMING } from "../test/support/timing.ts";
 import { startWorkerd } from "../test/support/workerd.ts";
 
 export interface Failure {
@@ -35,7 +36,7 @@ function unknown(kind: string): never {
  * takes down all of them.
  */
 export async function oneProcess(): Promise<FailingCluster> {
-  const workerd = await startWorkerd({ LOCAL_PORT_BASE: "8090", BENCH: "on" });
+  const workerd = await startWorkerd({ ...PRODUCT_TIMING, LOCAL_PORT_BASE: "8090", BENCH: "on" });
   const group = new ClusterController(workerd.url);
   return {
     group,
@@ -66,7 +67,10 @@ export async function oneProcess(): Promise<FailingCluster> {
 export async function threeProcesses(): Promise<FailingCluster> {
   const missing = linksMissing();
   if (missing !== undefined) console.log(`links are not cut: ${missing}`);
-  const cluster = await startHosts({ variables: { BENCH: "on" }, links: missing === undefined });
+  const cluster = await startHosts({
+    variables: { ...PRODUCT_TIMING, BENCH: "on" },
+    links: missing === undefined,
+  });
   const { group, hosts, links } = cluster;
   return {
     group,

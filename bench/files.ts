@@ -21,6 +21,7 @@ import { parseArgs } from "node:util";
 import { createClient, type FileProgress, type FileSource } from "../src/client/index.ts";
 import { killOnExit, removeOnExit } from "../test/support/children.ts";
 import { startS3 } from "../test/support/s3.ts";
+import { PRODUCT_TIMING } from "../test/support/timing.ts";
 import { startWorkerd } from "../test/support/workerd.ts";
 
 const MB = 1_000_000;
@@ -32,7 +33,9 @@ const { values: flags } = parseArgs({
 });
 
 const s3 = await startS3();
-const cluster = await startWorkerd(s3.variables, [], undefined, ["--max-heap-size=128"]);
+const cluster = await startWorkerd({ ...PRODUCT_TIMING, ...s3.variables }, [], undefined, [
+  "--max-heap-size=128",
+]);
 const client = createClient({ url: cluster.url });
 await client.circuits.put("head", { system: "external" });
 

@@ -27,6 +27,7 @@ import { pause } from "../test/support/load/clients.ts";
 import { type Findings, type Progress, startLoad } from "../test/support/load/load.ts";
 import { type Curve, svgOf } from "../test/support/plot.ts";
 import { freePort } from "../test/support/ports.ts";
+import { PRODUCT_TIMING } from "../test/support/timing.ts";
 import { startWorkerd } from "../test/support/workerd.ts";
 import { startRealProofs } from "./real-proofs.ts";
 import { type Vitals, vitalsOf } from "./vitals.ts";
@@ -74,7 +75,7 @@ interface Failure {
   readonly recovery_ms: number;
 }
 
-const variables = { BENCH: "on", LEASE_MS: "10000" };
+const variables = { ...PRODUCT_TIMING, BENCH: "on", LEASE_MS: "10000" };
 const logEntriesMax = parseConfiguration(variables).max_log_entries;
 const inspector = await freePort();
 const workerd = await startWorkerd(variables, [`--inspector-addr=127.0.0.1:${inspector}`]);

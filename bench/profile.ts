@@ -10,6 +10,7 @@ import { writeFile } from "node:fs/promises";
 import { parseArgs } from "node:util";
 import { drive, type Http, httpTo, type Send } from "../test/support/generator.ts";
 import { freePort } from "../test/support/ports.ts";
+import { PRODUCT_TIMING } from "../test/support/timing.ts";
 import { startWorkerd } from "../test/support/workerd.ts";
 import { Inspector } from "./inspector.ts";
 import { fetchVkHash } from "./sections/task-lifecycle.ts";
@@ -106,9 +107,10 @@ const workload = WORKLOADS[name];
 if (workload === undefined)
   throw new Error(`there is no workload ${name}; there are ${Object.keys(WORKLOADS)}`);
 const inspectorPort = await freePort();
-const workerd = await startWorkerd({ BENCH: "on", REPLICAS: flags.replicas, MAX_BACKLOG: "10000000" }, [
-  `--inspector-addr=127.0.0.1:${inspectorPort}`,
-]);
+const workerd = await startWorkerd(
+  { ...PRODUCT_TIMING, BENCH: "on", REPLICAS: flags.replicas, MAX_BACKLOG: "10000000" },
+  [`--inspector-addr=127.0.0.1:${inspectorPort}`],
+);
 try {
   while ((await fetch(`${workerd.url}/readyz`)).status !== 200) {
     await new Promise((resolve) => setTimeout(resolve, 20));

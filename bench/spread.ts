@@ -7,6 +7,7 @@
  */
 import { type Http, httpTo } from "../test/support/generator.ts";
 import { startHosts } from "../test/support/hosts.ts";
+import { PRODUCT_TIMING } from "../test/support/timing.ts";
 import { spread } from "../worker-sim/pool/connection/spread.ts";
 import { median } from "./figure.ts";
 import { verifiedLoad, WORKERS } from "./verified.ts";
@@ -15,7 +16,7 @@ import { cpuMs } from "./vitals.ts";
 const TASKS = 400;
 const ROUNDS = 5;
 
-const cluster = await startHosts();
+const cluster = await startHosts({ variables: PRODUCT_TIMING });
 const https = new Map(Array.from(cluster.hosts.values(), ({ url }) => [url, httpTo(url, 2 * WORKERS)]));
 try {
   const leader = cluster.hosts.get(await cluster.group.leader());

@@ -14,6 +14,7 @@ import { parseArgs } from "node:util";
 import { removeOnExit } from "../test/support/children.ts";
 import { buildHostWorker, startHosts } from "../test/support/hosts.ts";
 import { rollingUpgrade } from "../test/support/rolling-upgrade.ts";
+import { PRODUCT_TIMING } from "../test/support/timing.ts";
 import { unpackHostWorker } from "../test/upgrade/recorded.ts";
 
 /** The first commit that supports self-hosting. */
@@ -25,7 +26,7 @@ const older = await unpackHostWorker(FIRST, join(scratch, "older"));
 const newer = await buildHostWorker(join(scratch, "newer"));
 let broken = 0;
 for (let round = 1; round <= Number(flags.rounds); round++) {
-  const cluster = await startHosts({ variables: { BENCH: "on" }, worker: older });
+  const cluster = await startHosts({ variables: { ...PRODUCT_TIMING, BENCH: "on" }, worker: older });
   try {
     const found = await rollingUpgrade(cluster, newer, { writers: 4, readers: 3 });
     const { gap_ms, events, operations, tasks, reads } = found;

@@ -11,6 +11,7 @@ import { isAbsolute } from "node:path";
 import { pathToFileURL } from "node:url";
 import { createClient } from "../../src/client/index.ts";
 import { checkOut } from "../../test/support/checkout.ts";
+import { PRODUCT_TIMING } from "../../test/support/timing.ts";
 import { startWorkerd } from "../../test/support/workerd.ts";
 import { startThreads, type Threads } from "../../worker-sim/prover/dispatch/threads.ts";
 import type { ThreadJob } from "../../worker-sim/prover/thread-job.ts";
@@ -91,7 +92,7 @@ export function printComparison(
 
 /** Compares the provers on Merkle proofs, using real pools and a real cluster. */
 export async function compareOnMerkle(): Promise<void> {
-  const cluster = await startWorkerd();
+  const cluster = await startWorkerd(PRODUCT_TIMING);
   const client = createClient({ url: cluster.url, retry_for_ms: 600_000 });
   // Give each task a unique input, because a duplicate would reuse the first task's result.
   let submitted = 0;

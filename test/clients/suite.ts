@@ -10,6 +10,7 @@ import { generateX25519Identity } from "age-encryption";
 import { afterAll, beforeAll, type TestContext, test } from "vitest";
 import { type CertificateFiles, ensureCertificate } from "../../cli/local-cluster/certificate.ts";
 import { startCluster, type TestCluster } from "../../testing/index.ts";
+import { PATIENT_TIMING } from "../support/timing.ts";
 import { tokenEntryOf } from "../support/tokens.ts";
 import { type Request, startDriver } from "./driver.ts";
 import { BUILD_MS, buildDrivers, type Commands, HELPERS, type Language } from "./programs.ts";
@@ -115,9 +116,7 @@ export function useCluster({ replicas = 1, pool = false, build = buildDrivers } 
       token: "admin",
       variables: {
         REPLICAS: String(replicas),
-        // Use this profile's long timeouts, so that a busy machine doesn't trigger an election. Tests count
-        // requests and expect every batch item to succeed.
-        PROFILE: "geo",
+        ...PATIENT_TIMING,
         TROIKA_TOKENS: JSON.stringify(tokens),
         FILE_PART_KIB: String(PART_BYTES / 1_024),
         MACHINE_FAULT_WAIT_MS: "3600000",

@@ -7,7 +7,7 @@ import { type Cluster, leaderOf, ready, startCluster } from "./harness.ts";
 
 let cluster: Cluster;
 beforeAll(async () => {
-  cluster = await startCluster({ variables: { REQUEST_LOG: "failed", PROFILE: "geo" } });
+  cluster = await startCluster({ variables: { REQUEST_LOG: "failed" } });
   await ready(cluster);
 });
 afterAll(() => cluster.stop());

@@ -15,6 +15,7 @@ import type { CrashPlan } from "../support/crash-points.ts";
 import { pause } from "../support/load/clients.ts";
 import { startLoad } from "../support/load/load.ts";
 import { differences } from "../support/records.ts";
+import { PRODUCT_TIMING } from "../support/timing.ts";
 import { startWorkerd } from "../support/workerd.ts";
 import { recordsIn } from "./storage.ts";
 
@@ -41,7 +42,13 @@ const random = new Random(seed);
 const until = Date.now() + Number(flags.minutes) * 60_000;
 console.log(`seed ${seed}, at most ${flags.rounds} rounds or ${flags.minutes} minutes`);
 
-const variables = { CHECKPOINT_ENTRIES: "40", LOG_TAIL_ENTRIES: "10", MAX_LOG_ENTRIES: "2000", BENCH: "on" };
+const variables = {
+  ...PRODUCT_TIMING,
+  CHECKPOINT_ENTRIES: "40",
+  LOG_TAIL_ENTRIES: "10",
+  MAX_LOG_ENTRIES: "2000",
+  BENCH: "on",
+};
 const workerd = await startWorkerd(variables, [], CRASHING);
 const group = new ClusterController(workerd.url);
 const problems: string[] = [];

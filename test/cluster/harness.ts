@@ -9,6 +9,7 @@ import type { Bucket } from "../../src/files/r2.ts";
 import type { ReplicaStub } from "../../src/protocol/rpc.ts";
 import { type RuntimeOptions, startRuntime } from "../../testing/runtime.ts";
 import { bundleWorker } from "../support/bundle.ts";
+import { PATIENT_TIMING } from "../support/timing.ts";
 
 /**
  * The Worker that simulates Cloudflare's production behavior. To use it, set `PRODUCTION` in `variables` or
@@ -16,13 +17,6 @@ import { bundleWorker } from "../support/bundle.ts";
  * test/support/production-rules.ts).
  */
 const PRODUCTION_WORKER = new URL("../support/production-worker.ts", import.meta.url);
-
-/**
- * The default timing profile. Its timeouts are long enough that a busy machine doesn't trigger elections, so
- * tests can rely on a stable leader. Its infrequent heartbeats also save CPU. Tests of timing set their own
- * profile.
- */
-const RELAXED_TIMING = { PROFILE: "geo" };
 
 export interface ClusterOptions extends RuntimeOptions {
   /** Send requests through Miniflare's proxy, which normalizes paths and compresses responses. */
@@ -86,7 +80,7 @@ export async function startCluster(options: ClusterOptions = {}, entry?: URL): P
     {
       ...options,
       variables: {
-        ...(PRODUCTION ? { PRODUCTION, PROFILE: "cloudflare" } : RELAXED_TIMING),
+        ...(PRODUCTION ? { PRODUCTION, PROFILE: "cloudflare" } : PATIENT_TIMING),
         ...options.variables,
       },
     },

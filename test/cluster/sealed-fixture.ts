@@ -17,6 +17,7 @@ import { startCluster } from "../../testing/index.ts";
 import { readPoolConfiguration } from "../../worker-sim/pool/configuration.ts";
 import { PoolMetrics } from "../../worker-sim/pool/metrics.ts";
 import { createPool } from "../../worker-sim/pool/pool.ts";
+import { PATIENT_TIMING } from "../support/timing.ts";
 
 /** A marker that every private input contains, so that tests can search for leaks. */
 export const SECRET = "73105928461977";
@@ -57,7 +58,7 @@ function filesWithSecret(directory: string): readonly string[] {
 export async function startSealedFixture() {
   const directory = mkdtempSync(join(tmpdir(), "troika sealed-"));
   const at = (...names: readonly string[]): string => join(directory, ...names);
-  const cluster = await startCluster({ directory: at("cluster") });
+  const cluster = await startCluster({ directory: at("cluster"), variables: PATIENT_TIMING });
   const sent: Buffer[][] = [];
   const sockets = new Set<Socket>();
   const proxy = createServer((near) => {

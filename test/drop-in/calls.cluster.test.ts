@@ -22,6 +22,7 @@ import { interceptRequests } from "../backup/support.ts";
 import { CIRCUITS, type CircuitName, circuitFiles, recorded, SCHEMES } from "../circuits/index.ts";
 import { troika } from "../cli/in-process.ts";
 import { eventually } from "../cluster/harness.ts";
+import { PATIENT_TIMING } from "../support/timing.ts";
 import { corruptProofs } from "../worker-sim/faulty-machine.ts";
 import { type InProcessPool, startPool } from "../worker-sim/in-process-pool.ts";
 
@@ -52,7 +53,7 @@ beforeAll(async () => {
   const TROIKA_IDENTITY_FILE = join(dir, "pool.key");
   recipient = (await troika("key", TROIKA_IDENTITY_FILE)).output.trim();
   // Keep retrying after machine failures, as in production. By default, a test cluster gives up immediately.
-  cluster = await startCluster({ variables: { MACHINE_FAULT_WAIT_MS: "86400000" } });
+  cluster = await startCluster({ variables: { ...PATIENT_TIMING, MACHINE_FAULT_WAIT_MS: "86400000" } });
   for (const scheme of ON_BN254) await add(scheme.protocol, circuitFiles("mul", scheme));
   for (const name of ["shapes", "busarr"] as const) await add(name, circuitFiles(name));
   for (const name of ["twin-a", "twin-b"]) await add(name, circuitFiles("nopub"));

@@ -18,6 +18,7 @@ import { eventually } from "../cluster/harness.ts";
 import { bundleWorker } from "../support/bundle.ts";
 import { killOnExit } from "../support/children.ts";
 import { freePort } from "../support/ports.ts";
+import { PATIENT_TIMING } from "../support/timing.ts";
 
 const { default: WORKERD } = createRequire(import.meta.url)("workerd") as { readonly default: string };
 
@@ -57,7 +58,7 @@ export async function runHost(directory: string): Promise<RunningHost> {
     writeFileSync(join(worker, name), content);
   const url = `http://127.0.0.1:${await freePort()}`;
   const settings = { ...readSettings(directory), public: url };
-  const variables = { PROFILE: "geo", ...given, ...store?.variables };
+  const variables = { ...PATIENT_TIMING, ...given, ...store?.variables };
   const file = writeConfiguration({ directory, settings, worker, wasm: Object.keys(wasm), variables });
   const child = killOnExit(spawn(WORKERD, ["serve", file], { stdio: "ignore" }));
   const gone = once(child, "exit");

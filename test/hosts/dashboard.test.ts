@@ -15,7 +15,7 @@ describe.skipIf(browserMissing() !== undefined)("the Cluster view of three hosts
   let seen: Visit;
   let page: Page;
   beforeAll(async () => {
-    [cluster, browser] = await Promise.all([startHosts({ variables: { PROFILE: "geo" } }), launchBrowser()]);
+    [cluster, browser] = await Promise.all([startHosts(), launchBrowser()]);
     seen = await visit(browser, cluster.group.url);
     page = seen.page;
     await page.goto("/dashboard#/cluster");

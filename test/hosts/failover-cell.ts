@@ -24,7 +24,7 @@ const { cell, worker, library, namespace }: CellRun = JSON.parse(process.argv[2]
 const hangsFile = (directory: string): string => join(directory, "storage-hangs");
 const cluster = await startHosts({
   worker,
-  variables: variablesOf(cell),
+  variables: { ...variablesOf(cell), PROFILE: cell.profile },
   links: true,
   environment: (directory) => ({ LD_PRELOAD: library, STORAGE_HANGS: hangsFile(directory) }),
 });

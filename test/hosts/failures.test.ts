@@ -14,9 +14,8 @@ const TIMEOUT_MS = 30_000;
 
 let cluster: Hosts;
 beforeAll(async () => {
-  // Use the slow `geo` profile, because separate processes on a busy machine miss more heartbeats.
   cluster = await startHosts({
-    variables: { BENCH: "on", LEASE_MS: "3000", PROFILE: "geo" },
+    variables: { BENCH: "on", LEASE_MS: "3000" },
     links: linksMissing() === undefined,
   });
 });

@@ -23,10 +23,10 @@ import { buildHostWorker } from "../support/hosts.ts";
 import { startLoad } from "../support/load/load.ts";
 import { copyToMachine, machineOf } from "../support/machines.ts";
 import { freePort } from "../support/ports.ts";
+import { PATIENT_TIMING } from "../support/timing.ts";
 
 const { default: WORKERD } = createRequire(import.meta.url)("workerd") as { readonly default: string };
-/** Uses the slow `geo` profile, because separate processes on a busy machine miss more heartbeats. */
-const VARIABLES = { BENCH: "on", PROFILE: "geo" };
+const VARIABLES = { BENCH: "on", ...PATIENT_TIMING };
 
 let root: string;
 let worker: string;

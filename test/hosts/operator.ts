@@ -24,10 +24,11 @@ import { killOnExit, OWN_SESSION } from "../support/children.ts";
 import { type BuiltWorker, buildHostWorker } from "../support/hosts.ts";
 import { copyToMachine, machineOf } from "../support/machines.ts";
 import { freePort } from "../support/ports.ts";
+import { PATIENT_TIMING } from "../support/timing.ts";
 
 const { default: WORKERD } = createRequire(import.meta.url)("workerd") as { readonly default: string };
 const NETWORK = `127.${(process.pid >> 8) % 256}.${process.pid % 256}`;
-export const VARIABLES = { PROFILE: "geo", SLEEP_AFTER_MS: "1000" };
+export const VARIABLES = { ...PATIENT_TIMING, SLEEP_AFTER_MS: "1000" };
 export const [ONE, TWO, THREE] = ["coordinator-1", "coordinator-2", "coordinator-3"] as const;
 
 /** Builds the Worker in a temporary directory, which the caller must remove. */

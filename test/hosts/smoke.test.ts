@@ -7,7 +7,7 @@ import { startMemoryBucket } from "../support/memory-bucket.ts";
 test("`troika smoke` identifies a host that uses a different bucket or can't reach its bucket", async () => {
   const [shared, own] = await Promise.all([startMemoryBucket(), startMemoryBucket()]);
   const cluster = await startHosts({
-    variables: { ...shared.variables, PROFILE: "geo", FILE_PART_KIB: "1" },
+    variables: { ...shared.variables, FILE_PART_KIB: "1" },
     differences: { "coordinator-2": own.variables },
   });
   onTestFinished(() => cluster.close().finally(shared.close).finally(own.close));

@@ -15,7 +15,7 @@ vi.setConfig({ testTimeout: 120_000 });
 const THREE = "coordinator-3";
 const REMEDY = "sudo troika hosts invite .*--out FOLDER.*sudo troika hosts install FOLDER";
 const PATIENT = { timeout: 20_000 };
-const { hosts, logs, group, close } = await startHosts({ variables: { PROFILE: "geo" } });
+const { hosts, logs, group, close } = await startHosts();
 afterAll(close);
 const [entry, three] = [hosts.get(ENTRY), hosts.get(THREE)] as [Host, Host];
 const shown = async () => (await troika("cluster", "--url", entry.url)).output;

@@ -11,6 +11,7 @@ import { INSTALLATION as ROOT } from "../../process/installation.ts";
 import { startCluster } from "../../testing/index.ts";
 import { areFree, freeClusterPort } from "../support/cluster-port.ts";
 import { freePort } from "../support/ports.ts";
+import { PATIENT_TIMING } from "../support/timing.ts";
 import { copyPackedPool } from "./caches.ts";
 import {
   composeMissing,
@@ -46,7 +47,7 @@ afterEach(() => user.endPrograms());
 afterAll(() => user.remove());
 
 async function clusterVariables() {
-  const cluster = await startCluster({ variables: { PROFILE: "geo" } });
+  const cluster = await startCluster({ variables: PATIENT_TIMING });
   onTestFinished(cluster.close);
   return { TROIKA_URL: cluster.url, CONCURRENCY: "1" };
 }

@@ -8,6 +8,7 @@ import { createClient } from "../../src/client/index.ts";
 import { eventually } from "../cluster/harness.ts";
 import { REPLICAS } from "../support/cluster-controller.ts";
 import { type Load, startLoad } from "../support/load/load.ts";
+import { PATIENT_TIMING } from "../support/timing.ts";
 import { Scripts } from "./scripts.ts";
 
 /** A long timeout, because each deployment starts many processes. */
@@ -17,9 +18,8 @@ const APART = { "coordinator-1": "REPLICA", "coordinator-2": "REPLICA_2", "coord
 let scripts: Scripts;
 const said: string[] = [];
 beforeEach(async () => {
-  // BENCH lets the load skip real proving. We use the slow `geo` profile, because separate processes on a
-  // busy machine miss more heartbeats.
-  scripts = await Scripts.open({ BENCH: "on", PROFILE: "geo" });
+  // BENCH lets the load skip real proving.
+  scripts = await Scripts.open({ BENCH: "on", ...PATIENT_TIMING });
   vi.stubEnv("TROIKA_URL", scripts.url);
   said.length = 0;
   vi.spyOn(console, "log").mockImplementation((line: string) => void said.push(line));

@@ -12,6 +12,7 @@ import { type Runtime, startRuntime } from "../../testing/runtime.ts";
 import { troika } from "../cli/in-process.ts";
 import { bundleWorker } from "./bundle.ts";
 import { Account, type ApiCall, startApi } from "./cloudflare-api.ts";
+import { PATIENT_TIMING } from "./timing.ts";
 
 const WORKER = join(import.meta.dirname, "../../src/worker.ts");
 const TINY = "export default { fetch() {} }; export class Replica {}";
@@ -57,7 +58,7 @@ export async function openProject(uploaded: "real" | "tiny"): Promise<Cloudflare
     // in a rolling deployment.
     const { PEERS: _, ...variables } = account.variables(script);
     return startRuntime(uploaded === "real" ? bundle : await bundleWorker(), {
-      variables: { FAULTS: "off", ...variables, PROFILE: "geo" },
+      variables: { FAULTS: "off", ...variables, ...PATIENT_TIMING },
     });
   }
   const send = fetch;

@@ -24,6 +24,7 @@ import { ClusterController, REPLICAS } from "./cluster-controller.ts";
 import { createLinks, type Links } from "./links.ts";
 import { machineOf } from "./machines.ts";
 import { freePort } from "./ports.ts";
+import { PATIENT_TIMING } from "./timing.ts";
 
 const { default: WORKERD } = createRequire(import.meta.url)("workerd") as { readonly default: string };
 
@@ -111,7 +112,7 @@ export async function startHosts(options: HostsOptions = {}): Promise<Hosts> {
   for (const name of REPLICAS) {
     const [directory, port] = [machineOf(root, name), await freePort()];
     const settings = { ...readSettings(directory), public: `http://127.0.0.1:${port}` };
-    const given = { FAULTS: "on", ...options.variables, ...options.differences?.[name] };
+    const given = { FAULTS: "on", ...PATIENT_TIMING, ...options.variables, ...options.differences?.[name] };
     const env = { ...process.env, ...options.environment?.(directory) };
     hosts.set(name, new HostProcess({ directory, settings, variables: given, env, worker, links, logs }));
   }

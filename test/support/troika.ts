@@ -1,5 +1,6 @@
 /** Starts a cluster on plain workerd for a benchmark, and measures loads against it. */
 import { drive, type Http, httpTo, type Load, type Measured, type Send } from "./generator.ts";
+import { PRODUCT_TIMING } from "./timing.ts";
 import { startWorkerd, type Workerd } from "./workerd.ts";
 
 /** High enough that no benchmark reaches the backlog limit. */
@@ -10,7 +11,11 @@ export async function startTroika(
   serving: readonly string[] = [],
   entry?: URL,
 ): Promise<Workerd> {
-  const workerd = await startWorkerd({ BENCH: "on", MAX_BACKLOG, ...variables }, serving, entry);
+  const workerd = await startWorkerd(
+    { ...PRODUCT_TIMING, BENCH: "on", MAX_BACKLOG, ...variables },
+    serving,
+    entry,
+  );
   await untilReady(workerd.url);
   return workerd;
 }

@@ -12,6 +12,7 @@ import { workerdConfiguration } from "../../cli/server/workerd-configuration.ts"
 import { bundleWorker } from "./bundle.ts";
 import { killOnExit, OWN_SESSION, removeOnExit } from "./children.ts";
 import { freePort } from "./ports.ts";
+import { PATIENT_TIMING } from "./timing.ts";
 
 /** The native binary. We bypass its wrapper script, so that killing the child kills workerd itself. */
 const { default: WORKERD } = createRequire(import.meta.url)("workerd") as { readonly default: string };
@@ -52,9 +53,10 @@ export async function startWorkerd(
     const { code, wasm } = await bundleWorker(entry);
     await writeFile(join(directory, "worker.js"), code);
     for (const [name, contents] of Object.entries(wasm)) await writeFile(join(directory, name), contents);
-    // Use the same settings as wrangler.toml, except that fault injection is on.
+    // Use the same settings as wrangler.toml, except for the timing and fault injection.
     const settings = {
       ...{ CLUSTER_ID: "bench", REPLICAS: "3", REQUEST_LOG: "failed", FAULTS: "on" },
+      ...PATIENT_TIMING,
       ...variables,
     };
     const text = workerdConfiguration({

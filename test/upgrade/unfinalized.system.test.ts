@@ -15,7 +15,7 @@ import { startFileServer } from "../worker-sim/artifacts/file-server.ts";
 import { startOlder, switchCode } from "./older-replicas.ts";
 
 const REMINDER = "troika cluster finalize";
-const startRelease = () => startOlder(BEFORE_FINALIZING, { PROFILE: "geo", LEASE_MS: "3600000" });
+const startRelease = () => startOlder(BEFORE_FINALIZING, { LEASE_MS: "3600000" });
 
 /** Starts the older release and upgrades each replica. The caller closes the cluster. */
 async function startUpgraded(): Promise<Workerd> {

@@ -20,6 +20,7 @@ import { startCluster, type TestCluster } from "../../../testing/index.ts";
 import { CRS_FILE, openBb } from "../../../worker-sim/prover/noir/bb.ts";
 import { bbPath } from "../../../worker-sim/prover/noir/packages.ts";
 import fc from "../../support/properties.ts";
+import { PATIENT_TIMING } from "../../support/timing.ts";
 import { types, values } from "./random-abi.ts";
 
 const { NOIR_CRS = "" } = process.env;
@@ -69,7 +70,10 @@ describe.skipIf(NOIR_CRS === "")("Noir with the real bb", () => {
     await cp(join(NOIR_CRS, CRS_FILE), at("crs", CRS_FILE));
     await writeFile(at("Prover.toml"), blockOf("toml"));
     ledger = await compile("ledger", blockOf("rust"));
-    cluster = await startCluster({ pool: { ARTIFACTS_DIR: at("pool"), CIRCUITS: "ledger,recursive" } });
+    cluster = await startCluster({
+      variables: PATIENT_TIMING,
+      pool: { ARTIFACTS_DIR: at("pool"), CIRCUITS: "ledger,recursive" },
+    });
     await troika(
       "circuits",
       "add",
