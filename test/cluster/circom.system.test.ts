@@ -204,7 +204,7 @@ describe("errors identify the signal without revealing private values", () => {
   const secret = "987654321987";
   test.each([
     [caseInput("mul-secret-hex.json"), {}, /input\.s is not an integer/],
-    [{ p: 1, s: 13 }, {}, /constraint failed in template T, line 2/],
+    [{ p: 1, s: 13 }, {}, /constraint failed: Assert Failed. Error in template T_0 line: 2/],
     [{ p: 1, s: [secret, 1] }, {}, /s needs 1 value, but has 2/],
     [{ p: 1, t: secret }, {}, /has no input "t"/],
     [{ p: 1 }, {}, /missing "s"/],

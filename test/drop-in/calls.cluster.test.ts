@@ -134,7 +134,9 @@ test("a wrong input or key throws", async () => {
   await expect(plonk.fullProve({ p: 2, s: 3 }, wasm, zkey)).rejects.toThrow("zkey file is not plonk");
   await expect(groth16.prove(wasm, wasm)).rejects.toThrow("invalid format");
   vi.stubEnv("TROIKA_SEAL", "off");
-  await expect(groth16.fullProve({ p: 2, s: 13 }, wasm, zkey)).rejects.toThrow("Assert Failed");
+  await expect(groth16.fullProve({ p: 2, s: 13 }, wasm, zkey)).rejects.toThrow(
+    "Assert Failed. Error in template T_0 line: 2",
+  );
 });
 
 /**

@@ -94,7 +94,7 @@ test("a failed constraint can be debugged with pool --try, which never saves a s
   expect(saved()).toEqual([]);
 
   const task = await finished("mul", { input });
-  expect(task.error).toContain("template T, line 2");
+  expect(task.error).toBe("invalid-input: a constraint failed: Assert Failed. Error in template T_0 line: 2");
   const hint = new RegExp(`pool --try ${task.task_id}.*operator`);
   await expect(troika("watch", task.task_id)).rejects.toThrow(hint);
   expect((await troika("tasks", task.task_id)).output).toMatch(hint);

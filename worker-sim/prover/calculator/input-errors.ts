@@ -49,15 +49,10 @@ export function explainSignals(
 }
 
 /**
- * Rewords circom's trace of a failed constraint or `assert`, which starts at the innermost template. The
- * words "Assert Failed" remain, because programs that were written for snarkjs look for them.
+ * Introduces a calculator's error, such as circom's trace of a failed constraint. The original text must stay
+ * intact, because programs that were written for snarkjs match it.
  */
 export function explainTrace(message: string): string {
-  const frames = Array.from(
-    message.matchAll(/Error in template (\S+?)(?:_\d+)? line: (\d+)/g),
-    ([, template, line]) => `${template}, line ${line}`,
-  );
-  if (!message.startsWith("Assert Failed")) return `the witness calculator failed on this input: ${message}`;
-  const where = frames.length === 0 ? "" : ` in template ${frames.join(", called from ")}`;
-  return `a constraint failed${where} (Assert Failed).`;
+  const isConstraint = message.startsWith("Assert Failed");
+  return `${isConstraint ? "a constraint failed" : "the witness calculator failed on this input"}: ${message}`;
 }
