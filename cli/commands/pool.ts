@@ -6,7 +6,7 @@ import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { type Command, Option } from "commander";
 import { SettingProblem, UsageProblem } from "../../process/problem.ts";
-import { type ClusterChoice, withChoice } from "../connection/flags.ts";
+import { type ClusterChoice, useInstalledHost, withChoice } from "../connection/flags.ts";
 import { localClusters, requireRunning, trustCluster } from "../connection/running.ts";
 import { type NamedPaths, namedPath } from "../connection/transfers.ts";
 import { stateRootOf } from "../system/directories.ts";
@@ -136,6 +136,8 @@ async function pool(
   });
   const env = { ...process.env };
   for (const { variable, value } of given) env[variable] = value;
+  // A trial reads tasks like any other command. A real pool must never run with root's token.
+  if (flags.try !== undefined) await useInstalledHost({ ...flags, url: env.MASTER_URL }, env);
   const url = flags.install !== undefined || env.TROIKA_URL || env.MASTER_URL ? undefined : localUrl(flags);
   if (url !== undefined) env.TROIKA_URL = url;
   try {

@@ -21,8 +21,8 @@ import { VERSION } from "../../src/config/version.ts";
 import { printable } from "../../src/telemetry/printable.ts";
 import { describeSplit } from "../cluster/cluster-survey.ts";
 import { explainError } from "../connection/errors.ts";
-import { integerFlag, required, withTimeout } from "../connection/flags.ts";
-import { currentToken } from "../connection/target.ts";
+import { integerFlag, required, useInstalledHost, withTimeout } from "../connection/flags.ts";
+import { currentToken, urlOf } from "../connection/target.ts";
 import { namedPath } from "../connection/transfers.ts";
 import { type ProofOptions, prove, readProof } from "../smoke/smoke-proof.ts";
 import { commit, type Timings, timingSteps } from "../smoke/smoke-timings.ts";
@@ -322,8 +322,10 @@ export async function smoke(options: SmokeOptions): Promise<void> {
 
 export function smokeCommand(command: Command): void {
   withTimeout(command, "each step")
-    .argument("<url>", "comma-separated addresses of the deployment", (text) =>
-      addresses("The address", text),
+    .argument(
+      "[url]",
+      "comma-separated addresses (default: TROIKA_URL, or else the host installed on this machine)",
+      (text) => addresses("The address", text),
     )
     .option("--circuit <name>", "prove this circuit instead of the built-in merkle")
     .option(
@@ -344,10 +346,15 @@ export function smokeCommand(command: Command): void {
     )
     .option("--json", "print JSON")
     .action(
-      (
-        urls: readonly string[],
+      async (
+        given: readonly string[] | undefined,
         flags: Omit<SmokeOptions, "urls" | "timeout_ms"> & { readonly timeout: number },
-      ) => smoke({ ...flags, urls, timeout_ms: flags.timeout * 1_000 }),
+      ) => {
+        const target = { url: given?.join(","), state: undefined, replicas: undefined };
+        await useInstalledHost(target);
+        const urls = required(urlOf(target), "cluster's address").split(",");
+        await smoke({ ...flags, urls, timeout_ms: flags.timeout * 1_000 });
+      },
     );
   withSealFlags(command);
 }

@@ -11,10 +11,11 @@ import { localClusters } from "./running.ts";
 export function defaultToServer(
   directory: string,
   { url, state, replicas }: Readonly<Record<string, unknown>>,
+  env = process.env,
 ): void {
-  const { TROIKA_URL, TROIKA_TOKEN, TROIKA_TOKEN_FILE } = process.env;
+  const { TROIKA_URL, TROIKA_TOKEN, TROIKA_TOKEN_FILE } = env;
   if (url || state || replicas || TROIKA_URL || TROIKA_TOKEN || TROIKA_TOKEN_FILE) return;
   if (localClusters(stateRootOf({ state: undefined })).length > 0) return;
-  Object.assign(process.env, credentialVariables(directory));
+  Object.assign(env, credentialVariables(directory));
   trustCa(readCredentials(directory));
 }

@@ -62,6 +62,18 @@ export function withChoice(command: Command): Command {
 }
 
 /**
+ * On an installed host, defaults to root's credentials, and trusts the host's certificate. Other users can't
+ * see those credentials, so they aren't affected.
+ * @param env The variables that the command reads. The credentials are added to them.
+ */
+export async function useInstalledHost(flags: OptionValues, env = process.env): Promise<void> {
+  if (existsSync(join(PATHS.admin, "url")))
+    (await import("./default-target.ts")).defaultToServer(PATHS.admin, flags, env);
+  const paths = installationOf(env.TROIKA_TOKEN_FILE) ?? installationOf(env.TROIKA_TOKEN_FILE, "job");
+  if (paths !== undefined) (await import("./own-host.ts")).trustOwnHost(paths);
+}
+
+/**
  * Adds {@link TargetFlags}, for a command that works with any cluster.
  * @param needsCluster whether a call with these flags uses a cluster at all
  */
@@ -75,14 +87,7 @@ export function withTarget(command: Command, needsCluster = (_: OptionValues) =>
     )
     .option("--json", "print JSON")
     .hook("preAction", async (_, called) => {
-      if (!needsCluster(called.opts())) return;
-      // On an installed host, default to root's credentials. Other users can't see this file, so they aren't
-      // affected.
-      if (existsSync(join(PATHS.admin, "url")))
-        (await import("./default-target.ts")).defaultToServer(PATHS.admin, called.opts());
-      const { TROIKA_TOKEN_FILE } = process.env;
-      const paths = installationOf(TROIKA_TOKEN_FILE) ?? installationOf(TROIKA_TOKEN_FILE, "job");
-      if (paths !== undefined) (await import("./own-host.ts")).trustOwnHost(paths);
+      if (needsCluster(called.opts())) await useInstalledHost(called.opts());
     });
   return withChoice(command).optionsGroup("Options:");
 }

@@ -17,8 +17,10 @@ import { probe } from "../../cli/install/probe.ts";
 import { createIdentity, type Identity } from "../../cli/system/x509.ts";
 import { credentialVariables } from "../../cli/tokens/credentials.ts";
 import { LAUNCHER } from "../../process/installation.ts";
+import { circuitFiles } from "../circuits/index.ts";
 import { STEP_MS } from "../support/named-step.ts";
 import { freePort } from "../support/ports.ts";
+import { asRoot } from "./as-root.ts";
 import { captureOutput, contentsOf, type FakeMachine, fakeMachine } from "./fake-machine.ts";
 
 /** A public name that no host listens on. It simulates a DNS name that points to a dead machine. */
@@ -123,6 +125,28 @@ test(
     await sudo(server, "tasks");
   },
 );
+
+test("pool --try and smoke use root's credentials, but a real pool doesn't", SLOW, async () => {
+  const server = newMachine();
+  await install(server, { publicName: [ELSEWHERE], publicPort });
+  place(server, await issue(ELSEWHERE));
+  await install(server);
+  const { wasm, zkey } = circuitFiles("mul");
+  await asRoot(server, "circuits", "add", "mul", "--wasm", wasm, "--zkey", zkey);
+  const { task_id } = JSON.parse(
+    await asRoot(server, "submit", "mul", '{"p":2,"s":3}', "--no-wait", "--json"),
+  );
+
+  await expect.soft(asRoot(server, "pool", "--try", task_id)).resolves.toContain("The proof is valid");
+  await expect.soft(asRoot(server, "smoke", "--no-proof")).resolves.toContain("passed");
+  // A script may also name root's credentials explicitly.
+  const { TROIKA_URL = "", TROIKA_TOKEN_FILE = "" } = credentialVariables(server.paths.admin);
+  const flags = ["--url", TROIKA_URL, "--token-file", TROIKA_TOKEN_FILE];
+  await expect.soft(asRoot(server, "pool", "--try", task_id, ...flags)).resolves.toContain("is valid");
+  await expect.soft(sudo(server, "smoke", TROIKA_URL, "--no-proof")).resolves.toContain("passed");
+
+  await expect(asRoot(server, "pool", "--concurrency", "1")).rejects.toThrow("Another address");
+});
 
 test("root's token isn't sent to another program at the host's address", SLOW, async () => {
   const server = newMachine();
