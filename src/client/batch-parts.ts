@@ -32,13 +32,13 @@ function splitBatch<Item>(items: readonly Item[]): readonly (readonly Item[])[] 
 export async function submitInParts<Item>(
   items: readonly Item[],
   key: string = crypto.randomUUID(),
-  send: (part: readonly Item[], key: string) => Promise<BatchSubmitted>,
+  send: (part: readonly Item[], key: string, isFirst: boolean) => Promise<BatchSubmitted>,
 ): Promise<BatchSubmitted> {
   const [first = items, ...others] = Array.isArray(items) ? splitBatch<Item>(items) : [];
-  let merged = await send(first, key);
+  let merged = await send(first, key, true);
   for (const part of others) {
     const offset = merged.items.length;
-    const response = await send(part, `${key}/${offset}`);
+    const response = await send(part, `${key}/${offset}`, false);
     const moved = response.items.map((item) => ({ ...item, index: offset + item.index }));
     const warnings = [...new Set([...(merged.warnings ?? []), ...(response.warnings ?? [])])];
     merged = { ...response, items: [...merged.items, ...moved], ...(warnings.length > 0 && { warnings }) };

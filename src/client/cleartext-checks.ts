@@ -5,7 +5,7 @@
  * and never causes more to be revealed.
  */
 import type { PublicSignals } from "../proofs/systems/clear-signals.ts";
-import { hasCode } from "./errors.ts";
+import { ignoring } from "./errors.ts";
 
 interface CircuitSignals {
   readonly signals: PublicSignals;
@@ -24,7 +24,11 @@ interface CircuitDescription {
   readonly retired?: unknown;
 }
 
-type CleartextCheck<Options> = (circuit: string, task: unknown, options?: Options) => Promise<undefined>;
+/** Checks the tasks of one request, and reads each of their circuits at most once. */
+type CleartextCheck<Options> = (
+  tasks: readonly { readonly circuit: string; readonly sealed?: unknown }[],
+  options?: Options,
+) => Promise<undefined>;
 
 /**
  * How long to cache a circuit's signals. `troika start --watch` can change them, but rebuilding and reloading
@@ -35,25 +39,26 @@ const CACHE_MS = 500;
 export function createCleartextCheck<Options>(
   read: (circuit: string, options?: Options) => Promise<CircuitDescription>,
 ): CleartextCheck<Options> {
-  const known = new Map<string, CircuitSignals & { readonly expiresAt: number }>();
-  return async (circuit, task, options) => {
-    const check = cleartextChecks.get(Object(task).sealed);
-    if (!check) return;
-    try {
-      if (performance.now() >= (known.get(circuit)?.expiresAt ?? 0)) {
-        const { signals = [], abi, retired } = await read(circuit, options);
-        if (!retired)
+  const known = new Map<string, CircuitSignals & { readonly until: number }>();
+  return async (tasks, options) => {
+    const seen = new Set<string>();
+    for (const task of Array.isArray(tasks) ? tasks : []) {
+      const check = cleartextChecks.get(task?.sealed);
+      if (!check) continue;
+      const { circuit } = task;
+      if (!seen.has(circuit) && performance.now() >= (known.get(circuit)?.until ?? 0)) {
+        // Let the submission report an unknown circuit, so that only the affected item fails in a batch.
+        const current = await read(circuit, options).catch(ignoring("circuit-unknown"));
+        if (current && !current.retired)
           known.set(circuit, {
-            signals,
-            is_noir: abi !== undefined,
-            expiresAt: performance.now() + CACHE_MS,
+            signals: current.signals ?? [],
+            is_noir: current.abi !== undefined,
+            until: performance.now() + CACHE_MS,
           });
       }
-    } catch (error) {
-      // Let the submission report an unknown circuit, so that only the affected item fails in a batch.
-      if (!hasCode(error, "circuit-unknown")) throw error;
+      seen.add(circuit);
+      const found = known.get(circuit);
+      if (found) check(found);
     }
-    const found = known.get(circuit);
-    if (found) check(found);
   };
 }

@@ -162,10 +162,6 @@ export function createClientWith(options: ClientOptions, fallback: Fallback | un
     get(at`/api/v1/circuits/${circuit}`, "name", options),
   );
 
-  async function checkItems(items: unknown, options?: CallOptions): Promise<undefined> {
-    for (const item of Array.isArray(items) ? items : []) await checkCleartext(item?.circuit, item, options);
-  }
-
   function replicaPath(replica: string | undefined, path: string): string {
     return replica === undefined ? path : at`/replicas/${replica}` + path;
   }
@@ -177,7 +173,9 @@ export function createClientWith(options: ClientOptions, fallback: Fallback | un
         settleHoldsAfter(
           idsOf(Object(body).files),
           submitStrictIfNeeded(at`/api/v1/tasks/${circuit}`, [body], (path) =>
-            create(path, body, "task_id", options, (each) => checkCleartext(circuit, body, each)),
+            create(path, body, "task_id", options, (each) =>
+              checkCleartext([{ circuit, sealed: Object(body).sealed }], each),
+            ),
           ),
         ),
       get: getTask as TaskCalls["get"],
@@ -207,15 +205,14 @@ export function createClientWith(options: ClientOptions, fallback: Fallback | un
       batch: (items, options) =>
         settleBatchHoldsAfter(
           items,
-          submitStrictIfNeeded("/api/v1/tasks/batch", items, async (path) => {
-            // Check the whole batch first, so that no part is sent if a later one would leak an input.
-            await checkItems(items, options);
-            return submitInParts(items, options?.idempotency_key, (items, key) =>
-              create(path, { items }, "items", { ...options, idempotency_key: key }, (each) =>
-                checkItems(items, each),
+          submitStrictIfNeeded("/api/v1/tasks/batch", items, (path) =>
+            submitInParts(items, options?.idempotency_key, (part, key, isFirst) =>
+              create(path, { items: part }, "items", { ...options, idempotency_key: key }, (each) =>
+                // Check the whole batch first, so that no part is sent if a later one would leak an input.
+                checkCleartext(isFirst ? items : part, each),
               ),
-            );
-          }),
+            ),
+          ),
         ),
       bulk: async (request, options) =>
         postJson("/api/v1/tasks/bulk", request, "matched", options, { wait_ms: BULK_MS }),

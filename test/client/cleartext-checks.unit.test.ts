@@ -1,0 +1,44 @@
+import { expect, onTestFinished, test, vi } from "vitest";
+import { createClient } from "../../src/client/index.ts";
+import { newIdentity, seal } from "../../src/client/sealed.ts";
+import { respondWith, respondWithError, scriptedServer } from "./scripted-server.ts";
+
+const body = await seal("c", { input: { p: 2, s: 3 } }, { ...(await newIdentity()), public: ["p"] });
+const batchOf = (length: number, circuits: readonly string[]) =>
+  Array.from({ length }, (_, index) => ({ ...body, circuit: circuits[index % circuits.length] ?? "" }));
+
+/** Starts a cluster whose responses take 200 ms of virtual time. In the circuit `private`, `p` isn't public. */
+async function distantCluster() {
+  vi.useFakeTimers({ toFake: ["performance"] });
+  onTestFinished(() => void vi.useRealTimers());
+  const { url, seen } = await scriptedServer((response) => {
+    vi.advanceTimersByTime(200);
+    const name = response.req.url?.split("/").at(-1);
+    const signals = name === "private" ? [] : [{ name: "p", from: "input", count: 1 }];
+    if (response.req.method === "POST") respondWith(200, { items: [] })(response);
+    else if (name === "unknown") respondWithError(404, "circuit-unknown", false)(response);
+    else respondWith(200, { name, signals })(response);
+  });
+  return { tasks: createClient({ url }).tasks, methods: () => seen.map(({ method }) => method) };
+}
+
+test.for([[["a", "b", "c", "d"]], [["a", "b", "c", "unknown"]]])(
+  "a sealed batch reads each of the circuits %j once",
+  async ([circuits = []]) => {
+    const { tasks, methods } = await distantCluster();
+    await tasks.batch(batchOf(40, circuits));
+    expect(methods()).toEqual(["GET", "GET", "GET", "GET", "POST"]);
+  },
+);
+
+test("no part of a batch is sent if its last task would leak an input", async () => {
+  const { tasks, methods } = await distantCluster();
+  await expect(tasks.batch([...batchOf(500, ["a"]), ...batchOf(1, ["private"])])).rejects.toThrow("input.p");
+  expect(methods()).not.toContain("POST");
+});
+
+test("a later part of a batch reads its circuits again once they may have changed", async () => {
+  const { tasks, methods } = await distantCluster();
+  await tasks.batch(batchOf(501, ["a", "b", "c", "d"]));
+  expect(methods()).toEqual(["GET", "GET", "GET", "GET", "POST", "GET", "POST"]);
+});
