@@ -109,6 +109,8 @@ export interface TaskFilter extends ReadOptions {
   readonly cursor?: string;
 }
 
+// The methods that type a proof are declared twice on purpose. TypeScript then accepts a wrapper or a fake
+// that isn't generic. The two declarations must be identical, or it couldn't infer the wrapper's parameters.
 export interface TaskCalls {
   submitMerkle(task: MerkleSubmission, options?: WriteOptions): Promise<Submission>;
   /** Submits a task. To have the compiler check its input, call `submit<Input>(…)`. */
@@ -117,13 +119,15 @@ export interface TaskCalls {
     body: TaskRequest<Explicit<Input>> | LooseRequest<Body>,
     options?: WriteOptions,
   ): Promise<Submission>;
-  /** Returns a task. Set `wait` to wait up to that many seconds for it to finish. */
-  get(taskId: string, options?: ReadOptions & { readonly wait?: number }): Promise<TaskResponse>;
   /**
-   * Returns a task, with its proof typed as `Proof` (for example, `Groth16Proof`). Set `wait` to wait up to
-   * that many seconds for it to finish.
+   * Returns a task. Set `wait` to wait up to that many seconds for it to finish. `Proof` is the type of its
+   * proof, such as `Groth16Proof`.
    */
-  get<Proof>(
+  get<Proof = unknown>(
+    taskId: string,
+    options?: ReadOptions & { readonly wait?: number },
+  ): Promise<WithProof<TaskResponse, Proof>>;
+  get<Proof = unknown>(
     taskId: string,
     options?: ReadOptions & { readonly wait?: number },
   ): Promise<WithProof<TaskResponse, Proof>>;
@@ -160,16 +164,13 @@ export interface TaskCalls {
   bulk(request: BulkRequest, options?: CallOptions): Promise<BulkDone>;
   /**
    * Returns a task's proof in snarkjs format. Use `file` to get a related file instead, such as the public
-   * inputs or the verifying key.
+   * inputs or the verifying key. `Content` is the type of the result, such as `Groth16Proof`.
    */
-  proof(
+  proof<Content = unknown>(
     taskId: string,
     options?: ReadOptions & { readonly file?: (typeof proofFiles)[number] },
-  ): Promise<unknown>;
-  /**
-   * Returns a task's proof, or the file selected by `file`, typed as `Content` (for example, `Groth16Proof`).
-   */
-  proof<Content>(
+  ): Promise<Content>;
+  proof<Content = unknown>(
     taskId: string,
     options?: ReadOptions & { readonly file?: (typeof proofFiles)[number] },
   ): Promise<Content>;
@@ -185,31 +186,26 @@ export interface TaskCalls {
   ): Promise<Arguments>;
   /**
    * Waits for a task to finish, and returns it. After `timeout_ms` (60 seconds by default), returns the
-   * unfinished task, so check its `status`.
+   * unfinished task, so check its `status`. `Proof` is the type of its proof, such as `Groth16Proof`.
    */
-  wait(taskId: string, options?: ReadOptions & { readonly timeout_ms?: number }): Promise<TaskResponse>;
-  /**
-   * Waits for a task to finish, and returns it with its proof typed as `Proof` (for example, `Groth16Proof`).
-   * After `timeout_ms` (60 seconds by default), returns the unfinished task, so check its `status`.
-   */
-  wait<Proof>(
+  wait<Proof = unknown>(
+    taskId: string,
+    options?: ReadOptions & { readonly timeout_ms?: number },
+  ): Promise<WithProof<TaskResponse, Proof>>;
+  wait<Proof = unknown>(
     taskId: string,
     options?: ReadOptions & { readonly timeout_ms?: number },
   ): Promise<WithProof<TaskResponse, Proof>>;
   /**
    * Waits for multiple tasks, yields each task once as it finishes, and returns after the last one. Uses at
    * most four connections, regardless of the number of tasks. The IDs can come from a generator that is still
-   * submitting tasks.
+   * submitting tasks. `Proof` is the type of their proofs, such as `Groth16Proof`.
    */
-  waitMany(
+  waitMany<Proof = unknown>(
     taskIds: Iterable<string> | AsyncIterable<string>,
     options?: ReadOptions,
-  ): AsyncGenerator<EndedTask, void>;
-  /**
-   * Waits for multiple tasks, and yields each one as it finishes, with its proof typed as `Proof` (for
-   * example, `Groth16Proof`).
-   */
-  waitMany<Proof>(
+  ): AsyncGenerator<WithProof<EndedTask, Proof>, void>;
+  waitMany<Proof = unknown>(
     taskIds: Iterable<string> | AsyncIterable<string>,
     options?: ReadOptions,
   ): AsyncGenerator<WithProof<EndedTask, Proof>, void>;

@@ -5,7 +5,7 @@ import type { BatchItem, TaskStatus } from "../api/tasks.ts";
 /** A value, or an object that serializes to one, such as a `Date`. */
 type Json<Value> = Value | { toJSON(): unknown };
 /** Makes all fields optional and nullable, since the cluster treats `null` as an omitted option. */
-type Optional<Fields> = { readonly [Name in keyof Fields]?: Fields[Name] | null | undefined };
+type Optional<Fields> = { [Name in keyof Fields]?: Fields[Name] | null | undefined };
 
 interface Fields<Input> {
   /** The circuit's inputs by name. */
@@ -66,8 +66,8 @@ export type LooseRequest<Body> = Body & {
 
 /** An item of a batch. */
 export interface BatchTask<Input = unknown> extends Optional<Omit<BatchItem, "circuit" | "input">> {
-  readonly circuit: string;
-  readonly input?: Input;
+  circuit: string;
+  input?: Input;
 }
 
 /** A substitute for `NoInfer`, which requires TypeScript 5.4. */
