@@ -229,6 +229,15 @@ type Task struct {
 	Tags []string `json:"tags,omitempty"`
 	// CreatedAt is when the task was submitted, in RFC 3339 format.
 	CreatedAt string `json:"created_at,omitempty"`
+	// Waiting is nil once the task has finished.
+	Waiting *Waiting `json:"waiting,omitempty"`
+}
+
+// Waiting explains why a task hasn't finished yet.
+type Waiting struct {
+	// For is a code for programs, and Reason is a sentence for people.
+	For    string `json:"for"`
+	Reason string `json:"reason"`
 }
 
 func (task *Task) hasEnded() bool {
@@ -542,32 +551,18 @@ func formatTime(instant time.Time) string {
 }
 
 // Wait returns the completed task. It waits through outages until ctx is done, which doesn't cancel the task. If the
-// task finishes without a result, the error is a [*TaskError]. If the deadline passes first, the error explains what
-// the task is waiting for, and wraps [context.DeadlineExceeded].
+// task finishes without a result, the error is a [*TaskError]. If ctx is done first, the error is ctx.Err() itself, and
+// [Client.Get] reports what the task is waiting for.
 func (c *Client) Wait(ctx context.Context, id string) (*Task, error) {
-	wait, state := longPollTime, ""
-	if deadline, ok := ctx.Deadline(); ok {
-		// At least one response must arrive before the deadline, so that the error can give a reason.
-		wait = max(0, min(wait, time.Until(deadline)/2)).Truncate(time.Millisecond)
-	}
-	for ; ; wait = longPollTime {
-		var polled struct {
-			Task
-			Waiting struct{ Reason string }
-		}
-		err := c.send(ctx, pollCall(id, wait), forever, &polled)
+	for {
+		task, err := c.pollOne(ctx, id, longPollTime)
 		switch {
-		case errors.Is(err, context.DeadlineExceeded) && state != "":
-			return nil, fmt.Errorf("troika: task %s is still %s: %w", id, state, err)
 		case err != nil:
 			return nil, err
-		case polled.Status == "completed":
-			return &polled.Task, nil
-		case polled.hasEnded():
-			return nil, &TaskError{&polled.Task}
-		}
-		if state = polled.Status; polled.Waiting.Reason != "" {
-			state += " (" + strings.TrimSuffix(polled.Waiting.Reason, ".") + ")"
+		case task.Status == "completed":
+			return task, nil
+		case task.hasEnded():
+			return nil, &TaskError{task}
 		}
 	}
 }
@@ -961,11 +956,8 @@ func (c *Client) pollMany(ctx context.Context, request *poll) ([]*Task, error) {
 // pollOne returns the task once it finishes, or its current state after wait.
 func (c *Client) pollOne(ctx context.Context, id string, wait time.Duration) (*Task, error) {
 	var task Task
-	return &task, c.send(ctx, pollCall(id, wait), forever, &task)
-}
-
-func pollCall(id string, wait time.Duration) *call {
-	return &call{method: "GET", path: fmt.Sprint(taskPath(id), "?wait=", wait.Seconds()), wait: wait, accepts: isTask}
+	get := &call{method: "GET", path: fmt.Sprint(taskPath(id), "?wait=", wait.Seconds()), wait: wait, accepts: isTask}
+	return &task, c.send(ctx, get, forever, &task)
 }
 
 func notFound(id string) *Task { return &Task{ID: id, Status: "not-found"} }

@@ -28,9 +28,9 @@ describe.skipIf(!hasToolchains)("the clients' messages", () => {
     },
   );
 
-  // Two clients have no timeout error to check: JavaScript's wait returns the unfinished task, and Rust
-  // leaves timeouts to the caller.
-  const withTimeoutErrors = OTHERS.filter((language) => language !== "rust");
+  // Only Python has its own timeout error. JavaScript's wait returns the unfinished task, and Go and Rust
+  // leave timeouts to the caller.
+  const withTimeoutErrors = OTHERS.filter((language) => language === "python" || language === "asyncio");
   each(withTimeoutErrors, "a wait that times out says what the task is waiting for", async ({ ask }) => {
     const id = await idleTask();
     const { waiting } = await cluster.client.tasks.get(id);
