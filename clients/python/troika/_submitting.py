@@ -49,7 +49,7 @@ class Submitter:
         self, circuit: str, inputs: Iterable[Mapping[str, Any] | Request], options: Mapping[str, Any]
     ) -> list[Accepted | Error]:
         _check_circuit(circuit)
-        if inputs and isinstance(inputs, Mapping | str):
+        if isinstance(inputs, Mapping | str) and inputs:
             raise TypeError(f"batch takes a list of inputs, not a {type(inputs).__name__}; for one input, use submit")
         requests = [item if isinstance(item, Request) else Request(item) for item in inputs]
         items = await self._prepare(
