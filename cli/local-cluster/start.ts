@@ -159,10 +159,11 @@ async function run(
     ...(options.https ? { certificate: `${layout.tlsDirectory}/certificate.pem` } : {}),
   });
   await requireFreePorts(layout, components.lock.takenOver ? TAKEOVER_TIMEOUT_MS : 0);
-  const { path: config, bucketUrl } = await localConfiguration(
-    options.root,
-    join(layout.directory, "project"),
-  );
+  const {
+    path: config,
+    bucketUrl,
+    ignoresTokens,
+  } = await localConfiguration(options.root, join(layout.directory, "project"));
   if (options.fresh) emptyState(layout);
   if (reloader) {
     components.temporary = layout;
@@ -237,6 +238,11 @@ async function run(
     terminal.step(
       "files",
       `stored in the bucket ${bucketUrl} instead of the local store, because S3_URL and its keys are set`,
+    );
+  if (ignoresTokens)
+    terminal.step(
+      "tokens",
+      "not required, because a local cluster ignores those in wrangler.toml; to require them, set TROIKA_TOKENS in .dev.vars",
     );
   terminal.step("dashboard", `${routerUrl(layout)}/dashboard`);
   terminal.step(

@@ -23,6 +23,8 @@ export interface LocalConfiguration {
   readonly path: string;
   /** The address of the S3 bucket, if the cluster uses one instead of its local store. */
   readonly bucketUrl: string | undefined;
+  /** Whether `wrangler.toml` defines tokens, but the cluster runs without any. */
+  readonly ignoresTokens: boolean;
 }
 
 /**
@@ -95,6 +97,10 @@ function withoutProduction(section: RawConfig, devVars: NodeJS.Dict<string>): Ra
   };
 }
 
+function hasTokens(variables: object = {}): boolean {
+  return Object.entries(variables).some(([name, value]) => name.startsWith("TROIKA_TOKENS") && value);
+}
+
 /** Writes the copy next to the original, so that relative paths and `.dev.vars` still apply. */
 function writeLocalCopy(original: string, config: RawConfig): LocalConfiguration {
   const read = (name: string): NodeJS.Dict<string> | undefined =>
@@ -113,5 +119,6 @@ function writeLocalCopy(original: string, config: RawConfig): LocalConfiguration
   const path = join(dirname(original), ".local.wrangler.toml");
   replaceFile(path, stringify(local));
   const url = devVars.S3_URL ?? (local.env?.[selected] ?? local).vars?.S3_URL;
-  return { path, bucketUrl: url ? String(url) : undefined };
+  const ignoresTokens = hasTokens((config.env?.[selected] ?? config).vars) && !hasTokens(devVars);
+  return { path, bucketUrl: url ? String(url) : undefined, ignoresTokens };
 }

@@ -19,8 +19,8 @@ async function localCopy(settings: string, files: Record<string, string | Buffer
   onTestFinished(() => rmSync(root, { recursive: true }));
   for (const [name, content] of Object.entries({ "wrangler.toml": `${BASE}\n${settings}\n`, ...files }))
     writeFileSync(join(root, name), content);
-  const { path, bucketUrl } = await localConfiguration(root, root);
-  return { text: readFileSync(path, "utf8"), bucketUrl };
+  const { path, ...reported } = await localConfiguration(root, root);
+  return { text: readFileSync(path, "utf8"), ...reported };
 }
 
 test.for([
@@ -36,6 +36,7 @@ test.for([
   expect(await localCopy(settings)).toEqual({
     text: expect.not.stringContaining("production"),
     bucketUrl: undefined,
+    ignoresTokens: settings.includes("TROIKA_TOKENS"),
   });
 });
 
@@ -53,11 +54,21 @@ test.for(["utf8", "utf16le"] as const)(
     const copy = await localCopy(`vars.S3_URL = "${BUCKET}"`, {
       ".dev.vars": Buffer.from(`\uFEFF${KEYS}`, encoding),
     });
-    expect(copy).toEqual({ text: expect.stringContaining(BUCKET), bucketUrl: BUCKET });
+    expect(copy).toEqual({ text: expect.stringContaining(BUCKET), bucketUrl: BUCKET, ignoresTokens: false });
   },
 );
 
 test("reports the bucket of the selected environment", async () => {
   const files = { ".env": "CLOUDFLARE_ENV=live", ".dev.vars.live": KEYS };
   expect((await localCopy(`env.live.vars.S3_URL = "${BUCKET}"`, files)).bucketUrl).toBe(BUCKET);
+});
+
+test.for([
+  [true, 'env.live.vars.TROIKA_TOKENS = "[]"', { ".env": "CLOUDFLARE_ENV=live" }],
+  [true, 'vars.TROIKA_TOKENS = [{ name = "ann" }]', { ".dev.vars": KEYS }],
+  [false, 'env.live.vars.TROIKA_TOKENS = "[]"', {}],
+  [false, 'vars.TROIKA_TOKENS = ""', {}],
+  [false, 'vars.TROIKA_TOKENS = "[]"', { ".dev.vars": "TROIKA_TOKENS=[]" }],
+] as const)("reports ignored tokens (%s) for %s with the files %j", async ([expected, settings, files]) => {
+  expect((await localCopy(settings, files)).ignoresTokens).toBe(expected);
 });

@@ -9,7 +9,7 @@ import { INSTALLATION } from "../../process/installation.ts";
 import { freeClusterPort } from "../support/cluster-port.ts";
 import { startMemoryBucket } from "../support/memory-bucket.ts";
 
-test("the demo ignores the production domain and regions, and reports which bucket it uses", {
+test("the demo ignores the production domain, regions and tokens, and reports which bucket it uses", {
   timeout: 300_000,
 }, async () => {
   const root = mkdtempSync(join(tmpdir(), "troika-production-"));
@@ -19,7 +19,10 @@ test("the demo ignores the production domain and regions, and reports which buck
   const { S3_URL, ...keys } = bucket.variables;
   const configuration = projectConfiguration()
     .replace(`"${ENTRY}"`, JSON.stringify(join(INSTALLATION, ENTRY)))
-    .replace('LOCATION_HINTS = ""', `LOCATION_HINTS = "weur,eeur,enam"\nS3_URL = "${S3_URL}"`);
+    .replace(
+      'LOCATION_HINTS = ""',
+      `LOCATION_HINTS = "weur,eeur,enam"\nS3_URL = "${S3_URL}"\nTROIKA_TOKENS = "[]"`,
+    );
   const routes = 'routes = [{ pattern = "queue.example.com", custom_domain = true }]\n';
   writeFileSync(join(root, "wrangler.toml"), routes + configuration);
   writeFileSync(
@@ -35,5 +38,6 @@ test("the demo ignores the production domain and regions, and reports which buck
     createTerminal(0, (line) => lines.push(line)),
   );
   expect(lines.join("\n")).toContain(`the bucket ${S3_URL}`);
+  expect(lines.join("\n")).toMatch(/tokens .*wrangler\.toml.*\.dev\.vars/);
   expect(lines.join("\n")).toMatch(/proved +in \d+ ms.*committed/s);
 });
