@@ -5,6 +5,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { promisify } from "node:util";
+import type { Application } from "./applications.ts";
 import { pythonPath } from "./python-path.ts";
 
 export const inCheckout = (path: string): string => fileURLToPath(new URL(`../../${path}`, import.meta.url));
@@ -75,30 +76,42 @@ export async function buildDrivers(directory: string): Promise<Commands> {
   };
 }
 
-/**
- * Builds the unmodified drivers from release 0.5.0 against the current clients. The Rust driver is built as a
- * separate crate.
- */
-export async function buildReleasedDrivers(directory: string): Promise<Commands> {
-  const source = (name: string) => inCheckout(`test/clients/released/${name}`);
+/** Builds a separate crate that depends on the Rust client. `name` must be unique, because crates share a target directory. */
+async function buildRust(directory: string, main: string, name: string): Promise<readonly string[]> {
   if (ALL.includes("rust")) {
     const manifest = [
-      '[package]\nname = "released-driver"\nversion = "0.5.0"\nedition = "2021"',
-      `[[bin]]\nname = "released-driver"\npath = ${JSON.stringify(source("driver.rs"))}`,
+      `[package]\nname = "${name}"\nversion = "0.1.0"\nedition = "2021"`,
+      `[[bin]]\nname = "${name}"\npath = ${JSON.stringify(main)}`,
       `[dependencies]\ntroika-client = { path = ${JSON.stringify(inCheckout("clients/rust"))} }`,
       'serde = { version = "1", features = ["derive"] }\nserde_json = "1"',
-      'tokio = { version = "1", features = ["rt-multi-thread", "macros"] }',
+      'tokio = { version = "1", features = ["rt-multi-thread", "macros", "time"] }',
     ];
     writeFileSync(join(directory, "Cargo.toml"), manifest.join("\n"));
     // Copy the client's lock file, so that the compiled dependencies are reused.
     cpSync(inCheckout("clients/rust/Cargo.lock"), join(directory, "Cargo.lock"));
     await shell(directory, "cargo build --quiet");
   }
+  return [join(CARGO_TARGET_DIR, "debug", name)];
+}
+
+/** Builds the unmodified drivers from release 0.5.0 against the current clients. */
+export async function buildReleasedDrivers(directory: string): Promise<Commands> {
+  const source = (name: string) => inCheckout(`test/clients/released/${name}`);
   return {
     javascript: [],
     asyncio: [],
     python: python(source("driver.py")),
     go: await buildGo(directory, source("driver.go")),
-    rust: [join(CARGO_TARGET_DIR, "debug/released-driver")],
+    rust: await buildRust(directory, source("driver.rs"), "released-driver"),
   };
+}
+
+/** Builds an application in Python, Go or Rust against the current client, and returns its command. */
+export async function buildApplication(
+  directory: string,
+  { name, path }: Application,
+): Promise<readonly string[]> {
+  if (name.endsWith(".go")) return buildGo(directory, path);
+  if (name.endsWith(".rs")) return buildRust(directory, path, `application-${name.replaceAll(/\W/g, "-")}`);
+  return python(path);
 }

@@ -1,17 +1,22 @@
 /**
- * Checks backward compatibility. The test drivers from release 0.5.0 stand in for users' existing programs,
- * and must build and run unchanged with the current clients.
+ * Checks backward compatibility. The applications, and the test drivers from release 0.5.0, stand in for
+ * users' existing programs. They must build and run unchanged with the current clients.
+ * test/package/client.test.ts runs the applications for TypeScript and the snarkjs hook.
  */
+import { execFile } from "node:child_process";
 import { randomUUID } from "node:crypto";
 import { readFileSync } from "node:fs";
+import { dirname } from "node:path";
+import { promisify } from "node:util";
 import { describe, expect, test } from "vitest";
 import type { StoredFile } from "../../src/client/index.ts";
+import { applications } from "./applications.ts";
 import type { DriverResponse } from "./driver.ts";
-import { buildReleasedDrivers, HELPERS, hasToolchains } from "./programs.ts";
+import { BUILD_MS, buildApplication, buildReleasedDrivers, HELPERS, hasToolchains } from "./programs.ts";
 import { faultSequence } from "./relays.ts";
 import { cluster, connect, each, newPath, SUBMISSION, unique, useCluster, writeTempFile } from "./suite.ts";
 
-describe.skipIf(!hasToolchains)("a program written for 0.5.0", () => {
+describe.skipIf(!hasToolchains)("a program written for an earlier release", () => {
   useCluster({ pool: true, build: buildReleasedDrivers });
 
   each(HELPERS, "submits, waits, cancels, retries and calls", async ({ relays, submit, run, ask }) => {
@@ -61,4 +66,18 @@ describe.skipIf(!hasToolchains)("a program written for 0.5.0", () => {
     expect(String(await result(id))).toContain(`${id} 7 the-key 0`);
     await expect(result(await submit(job("no-proof"), language))).rejects.toThrow("invalid-input");
   });
+
+  const EXTENSIONS: Readonly<Record<string, string>> = { python: "py", go: "go", rust: "rs" };
+  test.concurrent.for(HELPERS.flatMap((language) => applications(EXTENSIONS[language] ?? language)))(
+    "the application $name works",
+    { timeout: BUILD_MS },
+    async (application, { expect, signal }) => {
+      const cwd = dirname(newPath());
+      const [program = "", ...args] = await buildApplication(cwd, application);
+      const env = { ...process.env, TROIKA_URL: cluster.url, TROIKA_TOKEN: "ann", TROIKA_TOKEN_FILE: "" };
+      expect((await promisify(execFile)(program, args, { cwd, env, signal })).stdout).toBe(
+        application.output,
+      );
+    },
+  );
 });

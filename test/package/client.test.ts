@@ -9,6 +9,7 @@ import manifest from "../../package.json" with { type: "json" };
 import { INSTALLATION as ROOT } from "../../process/installation.ts";
 import { startCluster, type TestCluster } from "../../testing/index.ts";
 import { circuitFiles, SCHEMES } from "../circuits/index.ts";
+import { applications } from "../clients/applications.ts";
 import { examplesOf } from "../docs/examples.ts";
 import { type Call, hookPrograms, STYLES } from "./hook-programs.ts";
 import { User, type Variables } from "./user.ts";
@@ -100,6 +101,19 @@ test("troika-client's types accept the reference examples, and reject invalid ar
   project.write("tsconfig.json", JSON.stringify({ compilerOptions, include: ["*.ts"] }));
   const tsc = [join(ROOT, "node_modules/typescript/bin/tsc"), "-p", project.path];
   expect(spawnSync(process.execPath, tsc, { encoding: "utf8" })).toMatchObject({ status: 0, stdout: "" });
+});
+
+test.for(applications("ts"))("the application $name compiles and works", async ({ name, path, output }) => {
+  const directory = user.folder(`my application/${name}`);
+  directory.write("main.ts", readFileSync(path));
+  const compilerOptions = {
+    ...{ strict: true, module: "nodenext", target: "es2022" },
+    ...{ types: ["node"], typeRoots: [join(ROOT, "node_modules/@types")] },
+  };
+  directory.write("tsconfig.json", JSON.stringify({ compilerOptions }));
+  const tsc = [join(ROOT, "node_modules/typescript/bin/tsc"), "-p", directory.path];
+  expect(spawnSync(process.execPath, tsc, { encoding: "utf8" })).toMatchObject({ status: 0, stdout: "" });
+  expect(await directory.run("node main.js", { TROIKA_URL: cluster.url })).toBe(output);
 });
 
 describe("troika-client/snarkjs", () => {
@@ -250,6 +264,12 @@ describe("troika-client/snarkjs", () => {
         expect(verdicts, version).toEqual(own.map(({ protocol }) => [protocol, true]));
       }
     }, 600_000);
+
+    test.for(applications("mjs"))("the application $name works", async ({ path, output }) => {
+      program.write("application.mjs", readFileSync(path));
+      const { stdout, warnings, proved } = await run(`node ${HOOK} application.mjs`);
+      expect([stdout, warnings, proved > 0]).toEqual([output, [], true]);
+    });
 
     test("a program that calls terminate() without optional chaining crashes", async () => {
       program.write(
