@@ -90,7 +90,11 @@ test.each([...histories])(
 
 test("the recorded histories catch an off-by-one change to any released version number in RULE", () => {
   const table = RULE as Record<string, number>;
-  const released = Object.entries(RULE).filter(([, since]) => since >= OLDEST && since <= RELEASED_RULES);
+  // No history can depend on these, because the state machine never reads them. test/release records them.
+  const unread = ["defersMismatches", "checksums"];
+  const released = Object.entries(RULE).filter(
+    ([name, since]) => since >= OLDEST && since <= RELEASED_RULES && !unread.includes(name),
+  );
   // Try the releases that use the correct or the altered version first, because their histories are the most
   // likely to catch the change.
   const searchOrder = (versions: number[]) =>
