@@ -61,7 +61,16 @@ export interface RecordLimits {
 }
 
 /** Returns the limits above which the leader rejects commands that create records. */
-export function recordLimits({
+export function recordLimits(configuration: Configuration): RecordLimits {
+  const { memory_bytes, database_bytes } = recordBudgets(configuration);
+  return {
+    memory_bytes: Math.floor(memory_bytes * MEMORY_SHARE),
+    database_bytes: Math.floor(database_bytes * STORAGE_SHARE),
+  };
+}
+
+/** Returns everything that a replica's records may use, including the reserve above {@link recordLimits}. */
+export function recordBudgets({
   memory_mb,
   storage_mb,
   location_hints,
@@ -70,8 +79,5 @@ export function recordLimits({
   // Replicas in different regions can't share an isolate, so each gets the full memory budget.
   const apart = location_hints.length === replicas && overlappingHints(location_hints) === undefined;
   const memoryMbEach = (memory_mb - OTHER_MEMORY_MB) / (apart ? 1 : replicas);
-  return {
-    memory_bytes: Math.floor(memoryMbEach * MEMORY_SHARE * MB),
-    database_bytes: Math.floor(storage_mb * STORAGE_SHARE * MB),
-  };
+  return { memory_bytes: Math.round(memoryMbEach * MB), database_bytes: storage_mb * MB };
 }

@@ -6,7 +6,7 @@ import type { Command, CommandBody } from "../../state-machine/commands.ts";
 import { isKnownCommand, type StateMachine } from "../../state-machine/index.ts";
 import { allowedRules } from "../../state-machine/rules.ts";
 import type { Applier } from "../consensus/apply.ts";
-import { type RecordLimits, recordLimits } from "../limits.ts";
+import { type RecordLimits, recordBudgets, recordLimits } from "../limits.ts";
 import type { Checkpoints } from "../snapshot/checkpoints.ts";
 import type { Store } from "../storage/store.ts";
 
@@ -74,8 +74,25 @@ export class Admission {
    * be created.
    */
   get stateFull(): string | undefined {
-    const { memory_bytes, database_bytes } = usageOf(this.#store, this.#checkpoints);
-    const limits = this.#limits;
+    return this.#exceeded(usageOf(this.#store, this.#checkpoints), this.#limits);
+  }
+
+  /**
+   * Like {@link stateFull}, but for an import. A cluster can exceed its limits, for example by completing its
+   * tasks, and an equal cluster must be able to import its backup. So an import may use the reserve too. Its
+   * log entries and pending changes don't count, because they are temporary and have limits of their own.
+   */
+  get #importFull(): string | undefined {
+    const store = this.#store;
+    const { firstIndex, lastIndex } = store.log;
+    const usage = {
+      memory_bytes: store.records.memoryBytes + this.#applier.stateMachine.queueBytes,
+      database_bytes: store.bytesAtCheckpoint - store.log.bytesBetween(firstIndex - 1, lastIndex),
+    };
+    return this.#exceeded(usage, recordBudgets(this.#configuration));
+  }
+
+  #exceeded({ memory_bytes, database_bytes }: RecordLimits, limits: RecordLimits): string | undefined {
     if (memory_bytes >= limits.memory_bytes)
       return `open tasks and workers use ${memory_bytes} bytes of memory, and the limit is ${limits.memory_bytes} (MEMORY_MB)`;
     if (database_bytes >= limits.database_bytes)
@@ -105,7 +122,8 @@ export class Admission {
 
   refusal(command: Command, stateMachine: StateMachine): Unavailable | undefined {
     const { max_backlog: tasks, max_backlog_bytes: bytes } = this.#configuration;
-    const full = stateMachine.backlogRefusal(command, { tasks, bytes, full: this.stateFull });
+    const stateFull = command.type === "import-line" ? this.#importFull : this.stateFull;
+    const full = stateMachine.backlogRefusal(command, { tasks, bytes, full: stateFull });
     if (full !== undefined) {
       const detail = `${full}; nothing was changed, so try again later`;
       return { type: "unavailable", code: "overloaded", detail, retry_after_ms: 5000 };
