@@ -46,7 +46,14 @@ export function startExport(
   const snapshot = state.snapshot(TABLES);
   snapshot.overflow = overflow;
   snapshot.tasks.last = state.last_sequence;
-  const lines = linesOf(state, operations, snapshot, place);
+  let lines: Iterator<ExportLine>;
+  try {
+    lines = linesOf(state, operations, snapshot, place);
+  } catch (error) {
+    // The caller receives nothing to close, and an open snapshot would keep erased inputs.
+    state.release(snapshot);
+    throw error;
+  }
   return {
     next(characters) {
       let text = "";
