@@ -37,9 +37,12 @@ const REPLICA_LAYERS = [
   ["membership"],
   ["leader", "ready-loop.ts"],
   ["engine.ts"],
-  ["status", "streamed-responses.ts"],
+  ["status", "streamed-responses.ts", "damaged-reads.ts"],
+  ["recovery"],
   ["second-cluster.ts"],
   ["rpc-handlers.ts", "peer-handlers.ts"],
+  ["unusable-replica.ts"],
+  ["replica-storage.ts"],
   ["replica.ts"],
 ];
 

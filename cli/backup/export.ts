@@ -7,6 +7,7 @@ import { pipeline } from "node:stream/promises";
 import { Problem, UsageProblem } from "../../process/problem.ts";
 import { sentence } from "../../process/sentence.ts";
 import { describeWriteError, isSystemError } from "../../process/system-error.ts";
+import { ClientError } from "../../src/client/index.ts";
 import { orProblem } from "../connection/errors.ts";
 import type { TargetFlags } from "../connection/flags.ts";
 import { clientFor } from "../connection/target.ts";
@@ -74,16 +75,32 @@ function originIn(headers: Headers): Origin {
   };
 }
 
-/** Passes the lines of a new export to `take`. */
-export async function fetchExport<Taken>(
-  flags: ExportFlags,
-  take: (lines: AsyncIterable<string>) => Promise<Taken>,
-): Promise<{
+interface Fetched<Taken> {
   readonly taken: Taken;
   readonly origin: Origin;
   readonly lines: number;
   readonly bytes: number;
-}> {
+}
+
+type Take<Taken> = (lines: AsyncIterable<string>) => Promise<Taken>;
+
+/**
+ * Passes the lines of a new export to `take`. If the export breaks off, we start over once. A replica that has
+ * met a damaged record declines the second request, so that either succeeds at another replica or explains
+ * the failure.
+ */
+export async function fetchExport<Taken>(flags: ExportFlags, take: Take<Taken>): Promise<Fetched<Taken>> {
+  try {
+    return await fetchOnce(flags, take);
+  } catch (error) {
+    const brokeOff =
+      error instanceof ClientError && error.code === "unexpected-answer" && error.status === 200;
+    if (!brokeOff) throw error;
+    return fetchOnce(flags, take);
+  }
+}
+
+async function fetchOnce<Taken>(flags: ExportFlags, take: Take<Taken>): Promise<Fetched<Taken>> {
   let origin = originIn(new Headers());
   const onResponse = ({ pathname }: URL, { ok, headers }: Response): void => {
     if (ok && pathname.endsWith("/api/v1/cluster/export")) origin = originIn(headers);
@@ -109,9 +126,11 @@ export async function exportTo(file: string, flags: ExportFlags): Promise<void> 
     throw new Problem(
       `${file} is a directory. Specify a file, such as ${join(file, "export.jsonl")}, or use \`troika backup\` to save both data and files in a directory.`,
     );
+  // We can't take back what we have written to a pipe.
+  const fetch = file === "-" || isPipe(file) ? fetchOnce : fetchExport;
   const { lines, bytes } = await orProblem(
     "The export failed",
-    fetchExport(flags, (lines) => saveLines(file, lines)).catch((error: unknown) => {
+    fetch(flags, (lines) => saveLines(file, lines)).catch((error: unknown) => {
       // Report the user's path, since the original error refers to our temporary file.
       throw isSystemError(error) && error.syscall === "open"
         ? new Problem(sentence(describeWriteError(error, file)))

@@ -18,13 +18,15 @@ import { join } from "node:path";
 import * as z from "zod";
 import { ignoreInGit } from "../../process/files/git-ignore.ts";
 import { Problem } from "../../process/problem.ts";
-import { VERSIONS } from "../../src/protocol/versions.ts";
+import { TABLES_WITHOUT_CHECKSUMS, VERSIONS } from "../../src/protocol/versions.ts";
 import { storeDirectory } from "../disk-store/objects.ts";
 import type { Layout } from "./layout.ts";
 import { localFilesDirectory } from "./local-files.ts";
 import { storedVersion } from "./stored-version.ts";
 
-const { oldest: OLDEST_VERSION, newest: CLUSTER_VERSION } = VERSIONS.tables;
+const { oldest: OLDEST_VERSION, newest: NEWEST_VERSION } = VERSIONS.tables;
+/** The version that replicas upgrade their tables to when they start. They go further only after `finalize`. */
+const CLUSTER_VERSION = TABLES_WITHOUT_CHECKSUMS;
 
 const clusterSchema = z.object({
   /** The version of the replicas' table schema. Before version 3, this was always written as 1. */
@@ -101,13 +103,13 @@ export function openState(layout: Layout): { readonly created: boolean; readonly
     throw new Problem(`${file} is damaged or unreadable. ${resetAdvice(layout)}.`);
   }
   const version = parsed.v === 1 ? (storedVersion(layout.persistDirectory) ?? CLUSTER_VERSION) : parsed.v;
-  if (version < OLDEST_VERSION || version > CLUSTER_VERSION) {
+  if (version < OLDEST_VERSION || version > NEWEST_VERSION) {
     const use =
-      version > CLUSTER_VERSION
+      version > NEWEST_VERSION
         ? "Use the newer release that wrote it"
         : "Export the data with the older release, and import it here (docs/operations.md, Backup and restore)";
     throw new Problem(
-      `The state in ${layout.directory} has version ${version}, but this release supports versions ${OLDEST_VERSION} to ${CLUSTER_VERSION}. ${use}. ${resetAdvice(layout)}.`,
+      `The state in ${layout.directory} has version ${version}, but this release supports versions ${OLDEST_VERSION} to ${NEWEST_VERSION}. ${use}. ${resetAdvice(layout)}.`,
     );
   }
   if (parsed.replicas !== layout.replicas || parsed.cluster_id !== layout.clusterId) {

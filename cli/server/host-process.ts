@@ -1,6 +1,9 @@
-/** Runs a host's workerd process, and restarts it if it exits or the clock jumps backward. */
+/**
+ * Runs a host's workerd process, and restarts it if it exits, the clock jumps backward or its database turns
+ * out to be corrupt.
+ */
 
-import { existsSync, mkdirSync, writeFileSync } from "node:fs";
+import { existsSync, mkdirSync, rmSync, writeFileSync } from "node:fs";
 import { createRequire } from "node:module";
 import { isIP } from "node:net";
 import { basename, dirname, join, relative } from "node:path";
@@ -14,6 +17,7 @@ import { restartOnClockJump } from "../system/clock-watch.ts";
 import { SERVED_CERTIFICATE } from "../system/paths.ts";
 import { type Supervisor, supervise } from "../system/supervisor.ts";
 import { peersOf } from "../worker/scripts.ts";
+import { watchForCorruption } from "./corruption-watch.ts";
 import { expiryOf } from "./expiry.ts";
 import { requireKeyPair } from "./key-pair.ts";
 import { type TlsFiles, type WorkerdSocket, workerdConfiguration } from "./workerd-configuration.ts";
@@ -30,6 +34,11 @@ export interface HostOptions {
   readonly tokens?: string;
   /** Whether the kernel supports IPv6. Defaults to true. */
   readonly hasIpv6?: boolean;
+  /**
+   * SQLite's error, if the database is corrupt. The replica then runs on empty temporary storage, only to
+   * report that.
+   */
+  readonly damage?: string;
 }
 
 interface HostProcessOptions extends HostOptions {
@@ -154,7 +163,10 @@ export function writeConfiguration(options: HostOptions): string {
   const { directory, settings, worker, wasm, variables } = options;
   const { replica, cluster_id, peers, keys, from } = settings;
   const peerAddresses = Object.entries(peers).map(([name, url]) => [name, from ?? url] as const);
-  const [storage, joined] = [join(directory, "storage"), join(directory, "joined")];
+  const { damage } = options;
+  const [temporary, joined] = [join(worker, "temporary-storage"), join(directory, "joined")];
+  const storage = damage === undefined ? join(directory, "storage") : temporary;
+  rmSync(temporary, { recursive: true, force: true });
   for (const directory of [storage, joined]) mkdirSync(directory, { recursive: true });
   const path = join(worker, `${replica}.capnp`);
   const served = copyServedCertificate(options);
@@ -175,6 +187,7 @@ export function writeConfiguration(options: HostOptions): string {
       PEERS: peersOf(new Map(peerAddresses)),
       PEER_KEYS: peersOf(new Map(Object.entries(keys))),
       ...expiryVariables(options),
+      ...(damage !== undefined && { HOST_DAMAGE: damage }),
     },
     hostNetwork: { tls: peerTls(options) },
   });
@@ -186,6 +199,13 @@ export function startHost(options: HostProcessOptions): Supervisor {
   const { default: workerd } = createRequire(import.meta.url)("workerd") as { readonly default: string };
   for (const { tls } of socketsOf(options))
     if (tls) requireKeyPair(join(options.worker, tls.key), join(options.worker, tls.certificate));
+  let isDamaged = false;
+  function restartWithoutDatabase(damage: string): void {
+    if (isDamaged) return;
+    isDamaged = true;
+    writeConfiguration({ ...options, damage });
+    supervisor.restart(`can't use its database (${damage})`);
+  }
   const supervisor = supervise({
     title: `workerd of ${options.settings.replica}`,
     program: {
@@ -195,7 +215,10 @@ export function startHost(options: HostProcessOptions): Supervisor {
       env: process.env,
       grace_ms: options.grace_ms,
     },
-    attach: options.attach,
+    attach(started) {
+      options.attach(started);
+      started.stderr.on("data", watchForCorruption(restartWithoutDatabase));
+    },
     say: options.say,
   });
   return restartOnClockJump(supervisor, { isLocal: "LOCAL_PORT_BASE" in options.variables });

@@ -63,6 +63,7 @@ export const problemCodes = [
   "no-leader",
   "not-founded",
   "storage-lost",
+  "storage-damaged",
   "replica-failed",
   "state-differs",
   "removed",

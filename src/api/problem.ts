@@ -76,6 +76,7 @@ const kinds = {
   "no-leader": { status: 503, title: "No leader", retryable: true },
   "not-founded": { status: 503, title: "Cluster not initialized yet", retryable: true },
   "storage-lost": { status: 503, title: "Replica lost its storage", retryable: true },
+  "storage-damaged": { status: 503, title: "Replica's storage is damaged", retryable: true },
   "replica-failed": { status: 503, title: "Replica keeps failing", retryable: true },
   "state-differs": { status: 503, title: "Replica state differs", retryable: true },
   removed: { status: 503, title: "Replica removed", retryable: true },

@@ -119,6 +119,10 @@ export interface Configuration {
   readonly faults: boolean;
   /** Enables the circuit `noop`. */
   readonly bench: boolean;
+  /** Makes the replicas serve only stale exports, which include rows with wrong checksums. */
+  readonly ignore_checksums: boolean;
+  /** SQLite's error, if `troika serve` has seen that workerd can't use this host's database. */
+  readonly host_damage?: string;
   /** With `separate`, non-operator tokens only see their own records. */
   readonly tenants: "shared" | "separate";
   /** The entries of `TROIKA_TOKENS`. If there are none, only requests to a loopback address are allowed. */
@@ -301,6 +305,8 @@ function withDefaults(given: Variables): Configuration {
     log_format: isLocal ? "text" : given.LOG_FORMAT,
     faults: given.FAULTS,
     bench: given.BENCH,
+    ignore_checksums: given.IGNORE_CHECKSUMS,
+    ...(given.HOST_DAMAGE === undefined ? {} : { host_damage: given.HOST_DAMAGE }),
     tenants: given.TENANTS,
     ...(given.TROIKA_TOKENS === undefined ? {} : { tokens: given.TROIKA_TOKENS }),
     addresses: given.PEERS ?? new Map(),

@@ -11,6 +11,7 @@ import type { Command } from "../state-machine/commands.ts";
 import type { Owned } from "../state-machine/owners.ts";
 import { RULES_VERSION } from "../state-machine/rules.ts";
 import { encode, type JsonText } from "./json-text.ts";
+import type { DamagedPart } from "./rpc.ts";
 import { checkVersion, VERSIONS } from "./versions.ts";
 
 /** The digest of all outcomes up to the entry at `index`, as sent to other replicas. */
@@ -180,8 +181,15 @@ interface PeerMessages {
 
 /** The reasons why a peer may reject a request without processing its messages. */
 export type PeerRefusal =
-  /** The peer has no Raft configuration, because it hasn't joined yet or has lost its storage. */
-  | { readonly v: number; readonly type: "blank"; readonly incarnation: string }
+  /**
+   * The peer has no Raft configuration, because it hasn't joined yet, or its storage is lost or `damaged`.
+   */
+  | {
+      readonly v: number;
+      readonly type: "blank";
+      readonly incarnation: string;
+      readonly damaged?: DamagedPart;
+    }
   /** The sender has been permanently removed from the cluster. */
   | { readonly v: number; readonly type: "removed" }
   /**

@@ -21,8 +21,11 @@ export const VERSIONS = {
   messages: { oldest: 2, newest: 2 },
   /** The format of log rows. */
   log: { oldest: 2, newest: 2 },
-  /** The database schema. Version 3 added a table for bodies that don't fit in one row. */
-  tables: { oldest: 2, newest: 3 },
+  /**
+   * The database schema. Version 3 added a table for bodies that don't fit in one row. Version 4 added
+   * checksums, and is written only once state machine version 15 has taken effect.
+   */
+  tables: { oldest: 2, newest: 4 },
   /**
    * The format of rows that pack several records, which are also sent in snapshots. Since format 3, an index
    * entry can also describe a task that has been assigned before.
@@ -35,6 +38,9 @@ export const VERSIONS = {
   /** The format of individual records, which are also sent in snapshots. */
   records: { oldest: 1, newest: 1 },
 } as const satisfies Readonly<Record<string, VersionRange>>;
+
+/** The schema version that is used before state machine version 15. */
+export const TABLES_WITHOUT_CHECKSUMS = 3;
 
 /** The page format that is used before state machine version 8. */
 export const PLAIN_PAGES = 3;

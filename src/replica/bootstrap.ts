@@ -30,6 +30,8 @@ export interface Introduction {
   /** The newest state machine version that the replica supports. Older releases omit it. */
   readonly rules?: number;
   readonly founding?: Founding;
+  /** Set if the replica can't read its storage, and so doesn't know whether it has a founding record. */
+  readonly damaged?: true;
 }
 
 export type BootstrapStep =
@@ -66,7 +68,8 @@ export function bootstrapStep(
     return { type: "lost", founding_id: founding.founding_id, known_as: member.incarnation };
   }
   const missing = awaited.filter(
-    (name) => name !== self.name && !responses.some((response) => response.name === name),
+    (name) =>
+      name !== self.name && !responses.some((response) => response.name === name && !response.damaged),
   );
   const founder = names[0];
   if (self.name !== founder) {

@@ -1,7 +1,7 @@
 /**
  * The event loop of a replica that has joined a cluster. Each input (a message, request or timer) runs as one
- * "event": we advance the Raft core's clock, pass it the input, and then perform the work that it returns. A
- * failed write terminates the instance.
+ * "event": we advance the Raft core's clock, pass it the input, and then perform the work that it returns. Any
+ * storage error during an event terminates the instance.
  */
 
 import type { LogEntry, PeerMessage } from "../protocol/codec.ts";
@@ -10,8 +10,7 @@ import type { Declined, Propose, Query, QueryResults } from "../protocol/rpc.ts"
 import type { Raft, StableConfiguration, Status } from "../raft/index.ts";
 import type { Command } from "../state-machine/commands.ts";
 import { changesTokens, commandOf, type StateMachine } from "../state-machine/index.ts";
-import { allowedRules } from "../state-machine/rules.ts";
-import { describeError } from "../telemetry/log.ts";
+import { allowedRules, RULE } from "../state-machine/rules.ts";
 import { AdaptiveTimeout } from "./consensus/adaptive-timeout.ts";
 import { WakeAlarm } from "./consensus/alarm.ts";
 import { Applier } from "./consensus/apply.ts";
@@ -49,6 +48,9 @@ import type { ExportOverflow } from "./storage/export-overflow.ts";
 import type { Store } from "./storage/store.ts";
 import { StoredMetrics } from "./storage/stored-metrics.ts";
 
+/** The delay between the steps that add checksums to existing rows, which leaves time for other work. */
+const CHECKSUM_STEP_MS = 20;
+
 export interface EngineOptions
   extends Omit<
     PeersOptions,
@@ -68,7 +70,7 @@ export interface EngineOptions
   /** Resolves when everything written so far is durable. */
   readonly sync: () => Promise<void>;
   /** Terminates this instance after an error that makes it unsafe to continue. */
-  readonly failed: (error: string) => void;
+  readonly failed: (error: unknown) => void;
   readonly notifier: WorkNotifier;
   /** Returns how many of this instance's calls Cloudflare has rejected for being nested too deeply. */
   readonly depthErrors: () => number;
@@ -76,10 +78,13 @@ export interface EngineOptions
   readonly setAlarm: (at: number | undefined) => void;
   /** Makes this replica reject new client requests until the given time. */
   readonly drain: (until: number) => void;
+  /** Observes each entry after it has been applied. */
+  readonly applied?: (entry: LogEntry) => void;
 }
 
 export class Engine {
   readonly id: string;
+  readonly store: Store;
   readonly raft: Raft<Command>;
   readonly applier: Applier;
   readonly peers: Peers;
@@ -114,11 +119,14 @@ export class Engine {
    */
   #leader: Leader | undefined;
   #closed = false;
+  #hasFailed = false;
+  #isChecksumStepPaused = false;
 
   constructor(options: EngineOptions) {
     const { id, configuration, founding, store, now, sync, log, setAlarm } = options;
     const { heartbeat_ms, leader_stickiness_ms, lease_ms, log_tail_ms } = configuration;
     this.id = id;
+    this.store = store;
     this.#options = options;
     const founded: StableConfiguration = { type: "stable", voters: founding.members.map(idOf), learners: [] };
     const applier = new Applier(store, founded);
@@ -224,12 +232,17 @@ export class Engine {
   /** Runs `input` as one event. */
   event(input: () => void): void {
     if (this.#closed) return;
+    const { errors } = this.store;
     try {
-      this.#tick();
-      input();
-      this.#react();
+      errors.inEvent(() => {
+        errors.throwIfFatal();
+        this.#tick();
+        input();
+        errors.throwIfFatal();
+        this.#react();
+      });
     } catch (error) {
-      this.#fail(error);
+      this.fail(error);
     }
   }
 
@@ -268,6 +281,7 @@ export class Engine {
     this.agreement.update(status);
     this.linkCheck.update(status);
     wrote = checkpoints.update() || wrote;
+    wrote = this.#addChecksums() || wrote;
     const durable = wrote ? this.adaptiveTimeout.wrote() : undefined;
     // Only the leader needs to flush. The platform already holds a follower's responses until its writes are
     // durable.
@@ -281,6 +295,25 @@ export class Engine {
       notifier.closeAll(`${nameOf(status.leader)} is the leader`);
     members.update(this.#clock.read());
     this.#armTimer();
+  }
+
+  /** Adds checksums to the next rows, once a rollback is no longer possible. Returns whether it wrote. */
+  #addChecksums(): boolean {
+    const { store } = this;
+    if (store.isChecksummed || this.#isChecksumStepPaused || this.stateMachine.rules < RULE.checksums)
+      return false;
+    store.addChecksums();
+    if (store.isChecksummed) {
+      this.#options.log("storage: all rows have checksums");
+      return true;
+    }
+    // Use a timer of our own, so that the work continues in an idle cluster.
+    this.#isChecksumStepPaused = true;
+    setTimeout(() => {
+      this.#isChecksumStepPaused = false;
+      this.event(() => {});
+    }, CHECKSUM_STEP_MS);
+    return true;
   }
 
   /**
@@ -327,6 +360,7 @@ export class Engine {
   }
 
   #onApplied(entry: LogEntry): void {
+    this.#options.applied?.(entry);
     this.membership.applied(entry);
     // Persist the fact that this token change is committed. Otherwise, a host that restarts without quorum
     // would accept a revoked token that is still in `TROIKA_TOKENS`.
@@ -455,15 +489,16 @@ export class Engine {
     this.snapshotReceiver.close();
   }
 
-  #fail(error: unknown): void {
-    const text = describeError(error);
-    this.#options.log(`replica: stopping this instance: ${text}`);
+  /** Stops the engine after an error that makes it unsafe to continue. */
+  fail(error: unknown): void {
+    if (this.#hasFailed) return;
+    this.#hasFailed = true;
     try {
       this.close({ type: "outcome-unknown", detail: "the replica failed and is restarting" });
     } finally {
       // Terminate the instance even if closing throws. Otherwise it would stay alive but never do anything
       // again.
-      this.#options.failed(text);
+      this.#options.failed(error);
     }
   }
 
@@ -513,11 +548,18 @@ export class Engine {
       // Wait for the previous chunk to be durable before making the call. The platform would hold the call
       // anyway, but its call depth could change while it was held.
       ask: (sender, request) => sync().then(() => this.peers.transfer(sender, request)),
-      install: (offer) => {
-        this.event(() => this.raft.step(offer));
-        this.event(() => this.agreement.install(offer.snapshot) && this.eventStreams.applied());
+      install: (snapshot, offer) => {
+        if (offer !== undefined) this.event(() => this.raft.step(offer));
+        this.event(() => {
+          if (!this.agreement.install(snapshot)) return;
+          // Transfers that we were serving refer to the old tables, and so does the core's snapshot.
+          this.checkpoints.sender.abortAll();
+          this.checkpoints.take();
+          this.eventStreams.applied();
+          this.taskWaits.applied();
+        });
       },
-      failed: (error) => this.#fail(error),
+      failed: (error) => this.fail(error),
     });
   }
 
@@ -548,7 +590,7 @@ export class Engine {
       raft: this.raft,
       event: (input) => this.event(input),
       notLeader: () => this.leadership.notLeader(),
-      fail: (error) => this.#fail(error),
+      fail: (error) => this.fail(error),
       sync: () => this.#readyLoop.sync(),
       awaitsTime: () => !this.logClock.settled && this.#waitsForResponses,
       versioned: (command) =>
@@ -677,13 +719,14 @@ export class Engine {
       members: this.members,
       peers: this.peers,
       snapshotReceiver: this.snapshotReceiver,
-      fail: (error) => this.#fail(error),
+      fail: (error) => this.fail(error),
       transferLeadership: async (successor) => {
         const { type } = await this.membership.change({ change: "transfer", to: nameOf(successor) });
         return type === "transferred";
       },
       counted: () => void this.metrics.save(),
       stopped: () => this.eventStreams.endStreams(),
+      closed: () => this.#closed,
     });
   }
 

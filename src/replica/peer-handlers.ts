@@ -114,7 +114,8 @@ const MEMBER: {
   "/peer/transfer"({ from, request }, { engine, store, now }) {
     store.assertCurrentInstance();
     let response: TransferResponse = { type: "unknown" };
-    if (engine.agreement.refusal !== undefined) return { v, answer: response };
+    const isWrong = engine.agreement.refusal !== undefined || store.damage.current !== undefined;
+    if (isWrong) return { v, answer: response };
     engine.event(() => {
       response = engine.checkpoints.sender.answer(from, request, now);
     });
@@ -186,7 +187,7 @@ function handleAnyReplicaCall<Path extends AnyReplicaPath>(
   return ANY_REPLICA[path](request, context);
 }
 
-function speaksFor(sender: ReplicaName, { from, messages }: PeerBody): boolean {
+export function speaksFor(sender: ReplicaName, { from, messages }: PeerBody): boolean {
   return nameOf(from) === sender && messages.every((message) => message.from === from);
 }
 

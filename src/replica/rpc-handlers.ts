@@ -17,6 +17,7 @@ import type { Refused } from "../state-machine/outcomes.ts";
 import { ownedBy, type WithCaller } from "../state-machine/owners.ts";
 import { workerRefusal } from "../state-machine/worker-access.ts";
 import type { ProposeResponse } from "./consensus/proposal-queue.ts";
+import { declineIfDamaged } from "./damaged-reads.ts";
 import type { Engine } from "./engine.ts";
 import { waitForTaskToFinish } from "./events/task-waits.ts";
 import { type Listener, listenerRefusal } from "./leader/work-notifications.ts";
@@ -257,7 +258,10 @@ async function handle<Path extends HandledPath>(
     const { refusal } = engine.agreement;
     if (refusal !== undefined) return refusal;
   }
-  return HANDLERS[path](request, context);
+  // Only reads have a `consistency`. A write may already have taken effect, so it can't be declined.
+  if (!("consistency" in request)) return HANDLERS[path](request, context);
+  const key = `${path} ${"after" in request ? request.after : ""}`;
+  return declineIfDamaged(engine, key, () => HANDLERS[path](request, context)) as Promise<Reply<Path>>;
 }
 
 /** How long a read waits for this replica to apply the log up to the index that it was granted. */

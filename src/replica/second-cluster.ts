@@ -9,13 +9,10 @@
  */
 import type { Configuration } from "../config/configuration.ts";
 import type { PeerBody } from "../protocol/codec.ts";
-import { idOf } from "../protocol/replica-id.ts";
-import type { ReplicaStreams, Unavailable } from "../protocol/rpc.ts";
+import type { Unavailable } from "../protocol/rpc.ts";
 import type { Founding } from "./bootstrap.ts";
-import { Applier } from "./consensus/apply.ts";
-import { recordLimits } from "./limits.ts";
+import { StoredExport } from "./recovery/stored-export.ts";
 import type { Store } from "./storage/store.ts";
-import { type ExportSource, streamExport } from "./streamed-responses.ts";
 
 export function isFromLeader({ messages }: PeerBody): boolean {
   return messages.some(({ type }) => type === "heartbeat" || type === "append-request");
@@ -27,10 +24,7 @@ export function isFromLeader({ messages }: PeerBody): boolean {
  */
 export class SecondCluster {
   readonly declined: Unavailable;
-  readonly #store: Store;
-  readonly #configuration: Configuration;
-  readonly #founding: Founding;
-  #source: ExportSource | undefined;
+  readonly #export: StoredExport;
 
   /**
    * Loads the stopped cluster from storage. Returns undefined unless this replica was stopped for
@@ -43,9 +37,7 @@ export class SecondCluster {
   }
 
   private constructor(store: Store, configuration: Configuration, founding: Founding, leader: string) {
-    this.#store = store;
-    this.#configuration = configuration;
-    this.#founding = founding;
+    this.#export = new StoredExport(store, configuration, founding);
     const detail =
       `this host started without its storage and bootstrapped a second cluster, which has stopped because ${leader} leads the original one. ` +
       "Save its tasks with `troika export --stale`, and replace the host: see docs/disaster.md#a-second-cluster";
@@ -54,23 +46,6 @@ export class SecondCluster {
 
   /** Serves stale exports, and declines all other calls from the router. */
   answer(path: string, text: string): Response | Unavailable {
-    if (path !== "/export") return this.declined;
-    const { consistency, export_id }: ReplicaStreams["/export"]["request"] = JSON.parse(text);
-    if (consistency !== "stale") return this.declined;
-    this.#source ??= this.#openCheckpoint();
-    const exported = streamExport(this.#source, this.#founding.cluster_id, export_id);
-    exported.headers.set("x-founding-id", this.#founding.founding_id);
-    return exported;
-  }
-
-  #openCheckpoint(): ExportSource {
-    const store = this.#store;
-    const { stateMachine, index } = new Applier(store, {
-      voters: this.#founding.members.map(idOf),
-      learners: [],
-    });
-    const { database_bytes } = recordLimits(this.#configuration);
-    const overflowOf = (exportId: string) => store.overflowOf(exportId, database_bytes);
-    return { stateMachine, appliedIndex: index, closed: false, overflowOf };
+    return this.#export.answer(path, text) ?? this.declined;
   }
 }

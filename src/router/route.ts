@@ -72,6 +72,7 @@ export const READ_PROBLEMS = [
   "no-leader",
   "not-founded",
   "storage-lost",
+  "storage-damaged",
   "state-differs",
   "replica-failed",
   "overloaded",

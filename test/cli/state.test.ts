@@ -10,7 +10,6 @@ import { afterEach, beforeEach, describe, expect, test, vi } from "vitest";
 import { type Layout, layoutOf } from "../../cli/local-cluster/layout.ts";
 import { emptyState, openState, requireDirectory } from "../../cli/local-cluster/state.ts";
 import { acquireLock, runningCluster } from "../../process/lock.ts";
-import { VERSIONS } from "../../src/protocol/versions.ts";
 import { unpackStorage } from "../upgrade/recorded.ts";
 
 let root: string;
@@ -33,7 +32,8 @@ function describeCluster(description: unknown): void {
 }
 
 const VALID = {
-  v: VERSIONS.tables.newest,
+  // Release 0.10.0 must still accept the directory.
+  v: 3,
   cluster_id: "troika",
   replicas: 3,
   founded_at: "2026-11-01T00:00:00.000Z",
@@ -57,8 +57,8 @@ describe("a state directory", () => {
     ["a description without its fields", { v: 1 }, "cluster.json is damaged"],
     [
       "another version",
-      { ...VALID, v: 4 },
-      "has version 4, but this release supports versions 2 to 3. Use the newer release",
+      { ...VALID, v: 5 },
+      "has version 5, but this release supports versions 2 to 4. Use the newer release",
     ],
     [
       "another number of replicas",

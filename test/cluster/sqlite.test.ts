@@ -12,13 +12,36 @@ import { collidingTaskIds } from "../support/row-key-collisions.ts";
 const [SHARING = []] = collidingTaskIds(1);
 const OTHER = "019a20c7-e9b1-7abc-8def-000000000000";
 
+/** These include lone surrogates, which workerd stores as invalid UTF-8 and can't read back. */
+const UNUSUAL_KEYS = ["é😀\u2028", "\uFEFF", "a\0b", "\uFFFD", "\uD800x", "x\uDC00\uD800"];
+
 const WORKER = `
   import { DurableObject } from "cloudflare:workers";
-  import { FIRST_POSITION, TableSet } from "./src/replica/storage/table-set.ts";
+  import { Database } from "./src/replica/storage/database.ts";
+  import { dropTables, FIRST_POSITION, TableSet } from "./src/replica/storage/table-set.ts";
+  import { Store } from "./src/replica/storage/store.ts";
   export class Tables extends DurableObject {
+    unicode() {
+      const keys = ${JSON.stringify(UNUSUAL_KEYS)};
+      const body = JSON.stringify(keys.join("").repeat(4_000));
+      const put = (store, prefix) => {
+        const { tableSet } = store.openRecords();
+        for (const key of keys) tableSet.put(["records", "operations", prefix + key, body]);
+        tableSet.put(["records", "tasks", prefix + keys.join(""), body]);
+      };
+      put(new Store(this.ctx.storage), "before");
+      let steps = 0;
+      for (let store; !(store = new Store(this.ctx.storage)).isChecksummed; steps++) store.addChecksums();
+      const store = new Store(this.ctx.storage);
+      put(store, "after");
+      const rows = store.records.tableSet;
+      const read = ["operations", "tasks"].flatMap((table) => rows.of(table).first({}, 1e9));
+      return { isResumed: steps > 1, intact: read.filter((record) => record.body === body).length };
+    }
     run() {
       const { sql } = this.ctx.storage;
-      const tables = new TableSet(sql, 0);
+      const database = new Database(this.ctx.storage);
+      const tables = new TableSet(database, 0);
       const body = "x".repeat(1_000);
       for (let at = 0; at < 20; at++) {
         tables.put(["records", "events", String(at), body]);
@@ -38,16 +61,20 @@ const WORKER = `
       const read = [0, 1, 2, 3].map((nth) => tables.record("tasks", id(nth)) ?? null);
       const together = tables.of("tasks").recordsOf([id(0), id(2)]).map(({ body }) => body).sort();
       const last = tables.of("tasks").lastRowKey;
-      tables.drop();
+      dropTables(database, 0);
       return { rows, many, read, together, last, chunks, tables: [...sql.exec("SELECT name FROM sqlite_master WHERE name LIKE '%_0'")].length };
     }
   }
   export default {
-    fetch: async (_request, env) => Response.json(await env.TABLES.get(env.TABLES.idFromName("one")).run()),
+    async fetch(request, env) {
+      const method = new URL(request.url).pathname.slice(1);
+      return Response.json(await env.TABLES.get(env.TABLES.idFromName(method))[method]());
+    },
   };
 `;
 
-test("chunked reads leave no table locked, and records with colliding row keys are stored correctly", async () => {
+/** Calls a method of the Durable Object on a new database. */
+async function call(method: string): Promise<unknown> {
   const { outputFiles } = await build({
     stdin: { contents: WORKER, resolveDir: process.cwd(), loader: "ts" },
     bundle: true,
@@ -61,21 +88,29 @@ test("chunked reads leave no table locked, and records with colliding row keys a
     exports: { Tables: { type: "durable-object", storage: "sqlite" } },
   });
   try {
-    const response = await fetch(await miniflare.ready);
+    const response = await fetch(new URL(method, await miniflare.ready));
     const text = await response.text();
     expect(response.status, text).toBe(200);
-    expect(JSON.parse(text)).toEqual({
-      chunks: [5, 5, 5],
-      tables: 0,
-      // A record with a unique row key takes one row write. If keys collide, the list of colliding records is
-      // written too, and the first collision also moves the existing record.
-      rows: [1, 1, 3, 2, 2, 2, 0, 2],
-      many: 11 + 1 + 3 + 2 + 30,
-      read: ["e30", "e31", "e32", null],
-      together: ["e30", "e31", "e32"],
-      last: rowKey("tasks", SHARING[0] ?? ""),
-    });
+    return JSON.parse(text);
   } finally {
     await miniflare.dispose();
   }
+}
+
+test("unusual Unicode in keys and bodies never causes a wrong checksum", async () => {
+  expect(await call("unicode")).toEqual({ isResumed: true, intact: 2 * (UNUSUAL_KEYS.length + 1) });
+});
+
+test("chunked reads leave no table locked, and records with colliding row keys are stored correctly", async () => {
+  expect(await call("run")).toEqual({
+    chunks: [5, 5, 5],
+    tables: 0,
+    // A record with a unique row key takes one row write. If keys collide, the list of colliding records is
+    // written too, and the first collision also moves the existing record.
+    rows: [1, 1, 3, 2, 2, 2, 0, 2],
+    many: 11 + 1 + 3 + 2 + 30,
+    read: ["e30", "e31", "e32", null],
+    together: ["e30", "e31", "e32"],
+    last: rowKey("tasks", SHARING[0] ?? ""),
+  });
 });

@@ -32,6 +32,15 @@ describe("bootstrap", () => {
     expect(decision).toEqual({ type: "found", members: founding.members });
   });
 
+  test("the first replica doesn't mistake a replica with damaged storage for an empty one", () => {
+    const responses = [
+      blank("coordinator-2", "b"),
+      { ...blank("coordinator-3", "c"), damaged: true } as const,
+    ];
+    const decision = bootstrapStep(self("coordinator-1", "a"), NAMES, responses);
+    expect(decision).toMatchObject({ type: "wait", for: ["coordinator-3"] });
+  });
+
   test("the first replica waits for replicas that have not responded, and lists them", () => {
     const decision = bootstrapStep(self("coordinator-1", "a"), NAMES, [blank("coordinator-3", "c")]);
     expect(decision).toEqual({

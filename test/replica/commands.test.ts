@@ -54,6 +54,9 @@ describe("the leader's appends", () => {
   test("are sent before its own disk write, even when many commands are queued", async () => {
     group = await Group.founded({ flush_ms: 10, variables: { MAX_BATCH_ENTRIES: "10" } });
     const { platform, time } = group;
+    // A cluster's first command also adds the checksum columns.
+    await group.apply(EVENT);
+    await time.pass(100);
     let sent = 0;
     let afterWrite = 0;
     platform.watch = (call) => {

@@ -123,7 +123,7 @@ test("a restart doesn't repeat a finished purge", async () => {
   group.platform.kill();
   await group.apply(EVENT);
   const segments = queries.mock.calls
-    .filter(([query]) => query.startsWith("SELECT body FROM live_0"))
+    .filter(([query]) => query.endsWith("FROM live_0 WHERE number = ?"))
     .map(([, [number]]) => number);
   expect(segments).not.toEqual([]);
   expect(segments).toEqual([...new Set(segments)]);

@@ -9,13 +9,14 @@
  * anything costs. The tests in test/cluster run on real workerd.
  */
 import { vi } from "vitest";
-import type { PeerMessage } from "../../src/protocol/codec.ts";
+import type { LogEntry, PeerMessage } from "../../src/protocol/codec.ts";
 import type { Declined, Fault, Pull, ReplicaResponse } from "../../src/protocol/rpc.ts";
 import type { ProposeResponse } from "../../src/replica/consensus/proposal-queue.ts";
+import type { Engine, EngineOptions } from "../../src/replica/engine.ts";
 import type { Command } from "../../src/state-machine/commands.ts";
 import { RULES_VERSION } from "../../src/state-machine/rules.ts";
 import { Random } from "../raft/simulation/random.ts";
-import type { Disk } from "./platform.ts";
+import type { Disk, Instance } from "./platform.ts";
 import { Platform } from "./platform.ts";
 import type { VirtualTime } from "./time.ts";
 
@@ -56,6 +57,28 @@ export interface GroupOptions {
    * stubs.
    */
   readonly onHosts?: boolean;
+  /** The array to which the replicas' log lines are added. */
+  readonly logs?: string[];
+  /** Called when a replica starts an engine. */
+  readonly started?: (engine: Engine, instance: Instance) => void;
+  /** Called when an engine has applied an entry. */
+  readonly applied?: (entry: LogEntry, engine: Engine, instance: Instance) => void;
+}
+
+class ObservedReplica extends Replica {
+  /** Set right after construction, which is before any engine starts. */
+  observer: { readonly options: GroupOptions; readonly instance: Instance } | undefined;
+
+  protected override createEngine(given: EngineOptions): Engine {
+    if (this.observer === undefined) throw new Error("an engine was started in the constructor");
+    const { options, instance } = this.observer;
+    const engine: Engine = super.createEngine({
+      ...given,
+      applied: (entry) => options.applied?.(entry, engine, instance),
+    });
+    options.started?.(engine, instance);
+    return engine;
+  }
 }
 
 /** A command without its version and ID, which the harness adds. */
@@ -101,7 +124,7 @@ export class Group {
   readonly time: VirtualTime;
   readonly random: Random;
   readonly seen: Seen = { term: 0, leader: undefined, commit: 0, conflicts: 0 };
-  readonly logs: string[] = [];
+  readonly logs: string[];
   readonly #statesDiffer: boolean;
   #commands = 0;
 
@@ -110,13 +133,14 @@ export class Group {
     thread.isShared = sharedThread;
     const random = new Random(seed);
     this.random = random;
+    this.logs = options.logs ?? [];
     this.#statesDiffer = statesDiffer;
     this.platform = new Platform({
       cluster: CLUSTER,
       flush_ms,
       production: options.production ?? false,
-      create: (ctx, REPLICA, REPLICA_2) =>
-        new Replica(ctx, {
+      create: (ctx, REPLICA, REPLICA_2, instance) => {
+        const replica = new ObservedReplica(ctx, {
           CLUSTER_ID: CLUSTER,
           REPLICAS: "3",
           FAULTS: "on",
@@ -127,7 +151,10 @@ export class Group {
           ...variables,
           REPLICA,
           REPLICA_2,
-        } as never),
+        } as never);
+        replica.observer = { options, instance };
+        return replica;
+      },
     });
     this.time = this.platform.time;
     this.platform.countsDepth = options.onHosts !== true;

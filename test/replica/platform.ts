@@ -209,7 +209,7 @@ export class Instance {
         id: { name: `${this.#platform.cluster}/${this.name.replace(/@.*/, "")}` },
         storage: withStepHook(
           {
-            ...storageOn(this.disk, (write) => this.#onStorageAccess(write)),
+            ...this.#observed(storageOn(this.disk, (write) => this.#onStorageAccess(write))),
             sync: () => this.flushed,
             setAlarm: async (at) => this.#setAlarm(at),
             deleteAlarm: async () => this.#setAlarm(undefined),
@@ -228,8 +228,22 @@ export class Instance {
       },
       this.#platform.namespaceOf(this),
       this.#platform.namespaceOf(this, ELSEWHERE),
+      this,
     );
     return this.#object;
+  }
+
+  /** Adds the platform's hooks for statements. */
+  #observed(storage: DurableObjectStorage): DurableObjectStorage {
+    const { sql } = storage;
+    const { exec } = sql;
+    sql.exec = ((query, ...bindings) => {
+      if (!this.destroyed) this.#platform.beforeStatement(this, query, bindings);
+      const cursor = exec(query, ...bindings);
+      this.#platform.afterStatement(this, query, bindings);
+      return cursor;
+    }) as SqlStorage["exec"];
+    return storage;
   }
 
   /** Whether the instance has unflushed writes. */
@@ -384,6 +398,8 @@ function withText<Message extends Request | Response>(message: Message, text = "
   return Object.assign(message, { text: async () => text });
 }
 
+type StatementHook = (instance: Instance, query: string, bindings: readonly SqlValue[]) => void;
+
 export interface PlatformOptions {
   readonly cluster: string;
   /**
@@ -394,6 +410,7 @@ export interface PlatformOptions {
     ctx: DurableObjectState,
     namespace: DurableObjectNamespace,
     elsewhere: DurableObjectNamespace,
+    instance: Instance,
   ) => Durable;
   readonly flush_ms: number;
   readonly production?: boolean;
@@ -429,6 +446,9 @@ export class Platform {
    */
   strike: (instance: Instance, step: string) => "aborted" | "aborted, unflushed" | "killed" | undefined =
     () => undefined;
+  /** Hooks around every SQL statement. To make a statement fail, throw in the first. */
+  beforeStatement: StatementHook = () => {};
+  afterStatement: StatementHook = () => {};
   /** Sockets that `getWebSockets` returns for every object, as if an earlier instance had accepted them. */
   sockets: readonly WebSocket[] = [];
   /** The sockets that each object has accepted. They outlive its instances. */

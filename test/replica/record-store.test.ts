@@ -3,6 +3,7 @@
  * writes few rows.
  */
 import { describe, expect, test } from "vitest";
+import { Database } from "../../src/replica/storage/database.ts";
 import { RecordStore } from "../../src/replica/storage/record-store.ts";
 import { Store } from "../../src/replica/storage/store.ts";
 import type { CommandBody } from "../../src/state-machine/index.ts";
@@ -18,7 +19,8 @@ import { Disk, storageOn } from "./platform.ts";
 
 const CONFIGURATION = { type: "stable", voters: ["a"], learners: [] } as const;
 
-describe("the SQLite record store", () => recordsSuite(() => new RecordStore(storageOn(new Disk()).sql, 0)));
+describe("the SQLite record store", () =>
+  recordsSuite(() => new RecordStore(new Database(storageOn(new Disk())), 0)));
 
 test("keys are listed in order, whether or not their changes have been checkpointed", () => {
   const step = fc.tuple(
@@ -28,7 +30,7 @@ test("keys are listed in order, whether or not their changes have been checkpoin
   );
   fc.assert(
     fc.property(fc.array(step, { minLength: 40 }), (steps) => {
-      const records = new RecordStore(storageOn(new Disk()).sql, 0);
+      const records = new RecordStore(new Database(storageOn(new Disk())), 0);
       const model = new Machine().records;
       for (const [action, key, limit] of steps) {
         if (action === "write") records.write([]);

@@ -4,6 +4,7 @@
  */
 import { describe, expect, test } from "vitest";
 import { RowsDigest } from "../../src/replica/snapshot/row-digest.ts";
+import { Database } from "../../src/replica/storage/database.ts";
 import { RecordStore } from "../../src/replica/storage/record-store.ts";
 import type { TaskRecord } from "../../src/state-machine/records.ts";
 import { taskOf } from "../state-machine/machine.ts";
@@ -124,7 +125,7 @@ describe("a snapshot transfer", () => {
     open(from, "task-4");
     await transfer(other, into);
     expect((await transfer(from, into)).outcome.type).toBe("complete");
-    const tables = new RecordStore(storageOn(into.disk).sql, 1);
+    const tables = new RecordStore(new Database(storageOn(into.disk)), 1);
     expect(Array.from(tables.openTasks(), ({ task_id }) => task_id)).toEqual(["task-4"]);
   });
 
@@ -224,7 +225,7 @@ test("the copied tables can be opened, and contain the sender's records", async 
   const [from, into] = [new ReplicaStorage(), new ReplicaStorage()];
   from.checkpoint(events(1, 100, "text"));
   await transfer(from, into);
-  const tables = new RecordStore(storageOn(into.disk).sql, 1);
+  const tables = new RecordStore(new Database(storageOn(into.disk)), 1);
   expect(tables.get("events", "42")).toEqual(from.store.records.get("events", "42"));
   expect(tables.get("events", "101")).toBeUndefined();
 });

@@ -3,9 +3,16 @@
  * collide, and must be read in a consistent order for snapshots.
  */
 import { describe, expect, test } from "vitest";
+import { Database } from "../../src/replica/storage/database.ts";
 import { type StoredTable, storedTables } from "../../src/replica/storage/record-kinds.ts";
 import { isTaskAfter, rowKey } from "../../src/replica/storage/row-keys.ts";
-import { FIRST_POSITION, isAfter, positionOf, TableSet } from "../../src/replica/storage/table-set.ts";
+import {
+  dropTables,
+  FIRST_POSITION,
+  isAfter,
+  positionOf,
+  TableSet,
+} from "../../src/replica/storage/table-set.ts";
 import fc from "../support/properties.ts";
 import { storedRecords } from "../support/records.ts";
 import { collidingTaskIds } from "../support/row-key-collisions.ts";
@@ -41,7 +48,7 @@ const changes = fc.array(
 const nameOf = (table: string, key: string) => `${table} ${key}`;
 
 function generationOn(disk: Disk): TableSet {
-  return new TableSet(storageOn(disk).sql, 0);
+  return new TableSet(new Database(storageOn(disk)), 0);
 }
 
 describe("records in a table set", () => {
@@ -163,12 +170,12 @@ describe("records in a table set", () => {
     for (const row of sizes) expect((row as { readonly body: string }).body.length).toBeLessThan(1_000_000);
   });
 
-  test("are stored in one table per kind, and drop() deletes all tables", () => {
+  test("are stored in one table per kind, and dropTables() deletes all tables", () => {
     const disk = new Disk();
     const generation = generationOn(disk);
     for (const table of storedTables()) generation.put(["records", table, KEYS[table]?.[0] ?? "1", "{}"]);
     expect(storedRecords((query) => disk.exec(query, []).rows, 0)).toHaveLength(storedTables().length);
-    generation.drop();
+    dropTables(new Database(storageOn(disk)), 0);
     expect(disk.exec("SELECT name FROM sqlite_schema", []).rows).toEqual([]);
   });
 });

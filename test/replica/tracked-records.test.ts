@@ -3,6 +3,7 @@
  * the state machine throw, so it would diverge if it treated a local storage error the same way.
  */
 import { expect, test } from "vitest";
+import { Database } from "../../src/replica/storage/database.ts";
 import { TrackedRecords } from "../../src/replica/storage/tracked-records.ts";
 import { Disk, storageOn } from "./platform.ts";
 
@@ -13,21 +14,23 @@ test.each<[string, (records: TrackedRecords) => unknown]>([
   ["keys", (records) => records.keys("files", "", 1)],
   ["findTasks", (records) => [...records.findTasks(TASKS)]],
 ])("an SQL error in %s is attributed to the store", (_, read) => {
-  const { sql } = storageOn(new Disk());
-  const records = new TrackedRecords(sql, 0);
+  const storage = storageOn(new Disk());
+  const database = new Database(storage);
+  const records = new TrackedRecords(database, 0);
   const error = new Error("disk I/O error");
-  sql.exec = () => {
+  storage.sql.exec = () => {
     throw error;
   };
   expect(() => read(records)).toThrow(error);
-  expect(records.threw(error)).toBe(true);
+  expect(database.errors.includes(error)).toBe(true);
 });
 
 test("an error in the body of a loop over records isn't attributed to the store", () => {
-  const records = new TrackedRecords(storageOn(new Disk()).sql, 0);
+  const database = new Database(storageOn(new Disk()));
+  const records = new TrackedRecords(database, 0);
   const error = new Error("a bug in the state machine");
   expect(() => {
     for (const _ of records.findTasks(TASKS)) throw error;
   }).toThrow(error);
-  expect(records.threw(error)).toBe(false);
+  expect(database.errors.includes(error)).toBe(false);
 });

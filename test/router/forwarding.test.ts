@@ -28,6 +28,26 @@ afterEach(() => {
   vi.restoreAllMocks();
 });
 
+describe("a read that needs a damaged record", () => {
+  const damaged = { type: "unavailable", code: "storage-damaged", detail: "damaged", retry_after_ms: 1_000 };
+
+  it("goes to a follower, even though the leader is still ready and the first follower is down", async () => {
+    const fake = fakeGroup("coordinator-1");
+    fake.observed("coordinator-1", { leads: true, ready: true, term: 1 });
+    fake.behave("coordinator-1", () => damaged);
+    fake.behave("coordinator-2", broken);
+    fake.behave("coordinator-3", () => applied(1));
+    expect((await fake.forward({ writes: false })).result).toMatchObject({ replica: "coordinator-3" });
+  });
+
+  it("fails with the replica's explanation, and few calls, if every copy is damaged", async () => {
+    const fake = fakeGroup("coordinator-1");
+    for (const name of NAMES) fake.behave(name, () => damaged);
+    expect((await fake.forward({ writes: false })).result).toEqual(damaged);
+    expect(fake.calls.length).toBeLessThan(FORWARD_MS / 20);
+  });
+});
+
 describe("finding the leader", () => {
   it("sends the request to the last known leader first", async () => {
     const fake = fakeGroup("coordinator-2");

@@ -17,10 +17,11 @@ interface SteppedStorage {
   sync(): Promise<void>;
   setAlarm(at: number): Promise<void>;
   deleteAlarm(): Promise<void>;
+  deleteAll(): Promise<void>;
 }
 
 const STATEMENT =
-  /^(?:(SELECT|INSERT|DELETE|DROP|CREATE)\b.*?\b(?:FROM|INTO|TABLE(?: IF NOT EXISTS)?)|(UPDATE)) (\w+?)(?:_\d+)?\b/;
+  /^(?:(SELECT|INSERT|DELETE|DROP|CREATE|ALTER)\b.*?\b(?:FROM|INTO|TABLE(?: IF NOT EXISTS)?)|(UPDATE)) (\w+?)(?:_\d+)?\b/;
 /** The replica runs this query for every event, so it doesn't count as a step. */
 const TOUCH = "SELECT 1 FROM state LIMIT 1";
 
@@ -79,6 +80,7 @@ export function withStepHook<Storage extends SteppedStorage>(
     sync: () => storage.sync(),
     setAlarm: (at) => storage.setAlarm(at),
     deleteAlarm: () => storage.deleteAlarm(),
+    deleteAll: () => storage.deleteAll(),
   };
   return stepped as Storage;
 }

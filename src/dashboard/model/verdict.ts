@@ -95,8 +95,15 @@ function storageLost({ replicas }: Overview): Verdict | undefined {
     lost && {
       mood: "bad",
       headline: `${lost.node_id} has lost its storage`,
-      detail: "It cannot vote until it is replaced. See the disaster recovery guide.",
+      detail: `It cannot vote until it is replaced. It reports: ${lost.detail}`,
     }
+  );
+}
+
+function storageDamaged({ replicas }: Overview): Verdict | undefined {
+  const found = replicas.find(({ problem }) => problem === "storage-damaged");
+  return (
+    found && { mood: "bad", headline: `${found.node_id} has damaged storage`, detail: found.detail ?? "" }
   );
 }
 
@@ -322,6 +329,7 @@ export function verdictOf(
     brokenReplica(overview) ??
     bootstrapping(overview) ??
     storageLost(overview) ??
+    storageDamaged(overview) ??
     withoutFiles(overview) ??
     refusing(overview) ??
     idle(overview) ??

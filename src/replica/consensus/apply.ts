@@ -187,7 +187,7 @@ export class Applier {
    */
   #stateMachineError(error: unknown): Error {
     if (!(error instanceof Error) || error instanceof UnknownCommand) throw error;
-    if (this.#store.records.threw(error) || isOutOfMemoryOrStack(error)) throw error;
+    if (this.#store.errors.includes(error) || isOutOfMemoryOrStack(error)) throw error;
     return error;
   }
 

@@ -14,7 +14,7 @@ import { RULES_VERSION } from "../../state-machine/rules.ts";
 import { bootstrapStep, type Founding, type Introduction } from "../bootstrap.ts";
 import type { FoundingMessage } from "../peers/calls.ts";
 import type { PeerTransport } from "../peers/transport.ts";
-import type { Store } from "../storage/store.ts";
+import type { Store, StoredIdentity } from "../storage/store.ts";
 import type { JoinedMarker } from "./joined-marker.ts";
 
 const CALL_TIMEOUT_MS = 2000;
@@ -23,6 +23,8 @@ export interface IdentityOptions {
   readonly name: string;
   readonly configuration: Configuration;
   readonly store: Store;
+  /** The incarnation to use if the storage is empty. Defaults to a random one. */
+  readonly incarnation?: string | undefined;
   /** The jurisdiction of this object. */
   readonly jurisdiction: string | undefined;
   /**
@@ -46,6 +48,11 @@ interface Waiting {
   readonly reason: string;
 }
 
+export function newIncarnation(): string {
+  const bytes = crypto.getRandomValues(new Uint8Array(8));
+  return Array.from(bytes, (byte) => byte.toString(16).padStart(2, "0")).join("");
+}
+
 export class Identity {
   readonly #options: IdentityOptions;
   readonly incarnation: string;
@@ -67,13 +74,15 @@ export class Identity {
     this.#options = options;
     const { name, store, log, jurisdiction } = options;
     this.#setFounding(store.state("founding"));
-    let identity = store.state("identity");
+    let identity: StoredIdentity | undefined = store.state("identity");
     if (!identity) {
-      const bytes = crypto.getRandomValues(new Uint8Array(8));
-      const incarnation = Array.from(bytes, (byte) => byte.toString(16).padStart(2, "0")).join("");
-      identity = { v: VERSIONS.tables.newest, name, incarnation, ...(jurisdiction && { jurisdiction }) };
+      identity = {
+        name,
+        incarnation: options.incarnation ?? newIncarnation(),
+        ...(jurisdiction && { jurisdiction }),
+      };
       store.setState("identity", identity);
-      log(`bootstrap: new replica incarnation=${incarnation}`);
+      log(`bootstrap: new replica incarnation=${identity.incarnation}`);
     }
     this.incarnation = identity.incarnation;
     if (options.configuration.hosts?.own !== undefined) hostFounding.incarnation = this.incarnation;

@@ -1,10 +1,13 @@
 /**
- * Repairs a replica whose state has diverged.
+ * Repairs a running replica whose state has diverged, or whose records are damaged.
  *
  * All replicas apply the same log, so their states should be identical. A replica that differs from the
  * majority stops serving requests and doesn't campaign. If it is the leader, it transfers leadership. It then
  * replaces its tables with a copy of another member's. Its log is still correct, so it keeps storing entries
  * and voting.
+ *
+ * Damaged records are replaced in the same way. That replica keeps serving requests and may lead, because
+ * every row that it uses is verified.
  */
 
 import type { OutcomePoint } from "../../protocol/codec.ts";
@@ -15,11 +18,10 @@ import type { Command } from "../../state-machine/commands.ts";
 import type { Applier } from "../consensus/apply.ts";
 import type { Peers } from "../peers/peers.ts";
 import type { SnapshotReceiver } from "../snapshot/snapshot-receiver.ts";
+import { TableCopier } from "../snapshot/table-copier.ts";
 import type { Store } from "../storage/store.ts";
 import type { Members } from "./members.ts";
 
-/** The delay between attempts to replace the tables. */
-const RETRY_MS = 10_000;
 /** How long to wait for a majority to agree on a state before reporting the divergence anyway. */
 const UNDECIDED_MS = 1_000;
 
@@ -39,6 +41,8 @@ export interface StateAgreementOptions {
   readonly stopped: () => void;
   /** Called after {@link StateAgreement.differences} is incremented. */
   readonly counted: () => void;
+  /** Whether the engine has stopped. */
+  readonly closed: () => boolean;
   /** Terminates this instance. */
   readonly fail: (error: Error) => void;
 }
@@ -51,11 +55,28 @@ export class StateAgreement {
   #reported = "";
   #undecidedSince: number | undefined;
   #transferring = false;
-  #attempts = 0;
-  #nextAttempt = Number.NEGATIVE_INFINITY;
+  readonly #copier: TableCopier;
 
   constructor(options: StateAgreementOptions) {
+    const { id, raft, members, peers, snapshotReceiver, closed } = options;
     this.#options = options;
+    this.#copier = new TableCopier({
+      receiver: snapshotReceiver,
+      // A leader that has diverged transfers its leadership first.
+      isNeeded: () => this.#hasWrongTables && !closed() && !(this.refusal && raft.status.role === "leader"),
+      isRecurring: () => options.store.damage.current?.recurring === true,
+      sources: () => {
+        const { leader } = raft.status;
+        const others = members.ids.filter((member) => member !== id);
+        return others.toSorted((a, b) => Number(b === leader) - Number(a === leader));
+      },
+      checkpoint: (member) => peers.checkpoint(member),
+    });
+  }
+
+  get #hasWrongTables(): boolean {
+    const { store } = this.#options;
+    return store.differsAt !== undefined || store.damage.current !== undefined;
   }
 
   /** The error to return to requests while this replica's state has diverged. */
@@ -90,16 +111,13 @@ export class StateAgreement {
   }
 
   /**
-   * Checks for diverged members if we are the leader, and otherwise repairs our own state if needed. Call it
-   * after every event.
+   * Checks for diverged members if we are the leader, and repairs our own state if needed. Call it after every
+   * event.
    */
   update({ role }: Status): void {
-    const { members, store, now } = this.#options;
     if (role === "leader") this.#checkMembers();
-    else {
-      members.states.clear();
-      if (store.differsAt !== undefined && now() >= this.#nextAttempt) void this.#replaceState();
-    }
+    else this.#options.members.states.clear();
+    this.#copier.update();
   }
 
   #checkMembers(): void {
@@ -152,34 +170,13 @@ export class StateAgreement {
   }
 
   /**
-   * Asks another member to write a checkpoint, and downloads it. We try the leader first, and the others on
-   * later attempts.
-   */
-  async #replaceState(): Promise<void> {
-    const { id, raft, members, peers, snapshotReceiver, applier, store, now } = this.#options;
-    if (snapshotReceiver.active) return;
-    this.#nextAttempt = now() + RETRY_MS;
-    const { leader } = raft.status;
-    const others = members.ids.filter((member) => member !== id && member !== leader);
-    const sources = leader === undefined ? others : [leader, ...others];
-    const from = sources[this.#attempts++ % sources.length];
-    if (from === undefined) return;
-    await peers.checkpoint(from);
-    const { index } = applier;
-    const snapshot = raft.describeSnapshot(index, store.handle(index));
-    // Use term 0, because the sender may not be the leader, and a real offer from the leader must take
-    // priority.
-    snapshotReceiver.offered({ type: "snapshot-offer", from, to: id, term: 0, round: 0, snapshot });
-  }
-
-  /**
-   * Replaces our diverged tables with a downloaded snapshot, provided that we have already applied the
+   * Replaces our wrong tables with a downloaded snapshot, provided that we have already applied the
    * snapshot's last entry. Returns true if the tables were replaced.
    */
   install(snapshot: SnapshotDescriptor): boolean {
     const { store, applier, log } = this.#options;
     const { index, term } = snapshot.last;
-    if (store.differsAt === undefined) return false;
+    if (!this.#hasWrongTables) return false;
     if (index > applier.index || store.log.termAt(index) !== term) {
       log(
         `state: the tables at log entry ${index} cannot be used: the log here begins at ${store.log.firstIndex}`,

@@ -51,9 +51,12 @@ export class Checkpoints {
   readonly #memoryBytesMax: number;
   /** The number of entries deleted since the last `log.compacted` event. */
   #removed = 0;
+  /** The index of the latest checkpoint that the Raft core knows of. */
+  #newest: number;
 
   constructor(options: CheckpointsOptions) {
     this.#options = options;
+    this.#newest = this.index;
     this.#memoryBytesMax = recordLimits(options.configuration).memory_bytes;
     this.sender = new SnapshotSender(options.store, options.sent);
     const checkpoint = (): boolean => !this.sender.pinned(options.now()) && this.take();
@@ -85,7 +88,16 @@ export class Checkpoints {
       bytes < POSTPONED_BYTES_MAX;
     if (due && canPostpone && this.sender.pinned(now())) return false;
     const wrote = (due && this.take()) || this.#compactLog();
-    return this.#purge.step(() => this.#options.raft.wakeAt === undefined) || wrote;
+    return (!this.#isRepairing && this.#purge.step(() => this.#options.raft.wakeAt === undefined)) || wrote;
+  }
+
+  /**
+   * Whether our tables are about to be replaced. If so, we must keep the log, in order to replay it on top of
+   * them. Damage counts only during a download, because a healthy copy may never become available.
+   */
+  get #isRepairing(): boolean {
+    const { store, downloading } = this.#options;
+    return store.differsAt !== undefined || (store.damage.current !== undefined && downloading());
   }
 
   /**
@@ -142,7 +154,9 @@ export class Checkpoints {
       log(`checkpoint: failed, will retry every ${size} entries: ${String(failure)}`);
       try {
         applier.replay(last, (index) => {
-          if (index === last || index - this.index >= size) this.#write();
+          // After a repair, the Raft core may know a later checkpoint than the tables, and can't describe an
+          // earlier one.
+          if (index === last || (index - this.index >= size && index >= this.#newest)) this.#write();
         });
         return;
       } catch (again) {
@@ -171,13 +185,12 @@ export class Checkpoints {
       throw error;
     }
     raft.snapshotTaken(snapshot);
+    this.#newest = index;
   }
 
   #compactLog(): boolean {
     const { store, observe } = this.#options;
-    // Don't compact while our state has diverged, because we will need to replay the log on top of the
-    // replacement tables.
-    if (store.differsAt !== undefined || !this.#worthCompacting) return false;
+    if (this.#isRepairing || !this.#worthCompacting) return false;
     this.#removed += store.compactLog(this.#lastCompactable, COMPACTED_ROWS_MAX);
     if (!this.#worthCompacting) {
       observe({ type: "log.compacted", entries_removed: this.#removed });

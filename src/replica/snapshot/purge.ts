@@ -44,9 +44,6 @@ export class Purge {
     const { rowsWritten } = store;
     const index = this.#applier.stateMachine.erasures.purged_index;
     this.#stagedKeptThrough ??= index;
-    // Don't purge while our state has diverged, because we will need to replay the log on top of the
-    // replacement tables.
-    if (store.differsAt !== undefined) return false;
     if (index > this.#stagedKeptThrough && !this.#downloading()) {
       // Delete any partially downloaded snapshot, which may contain erased inputs. We caught up without it,
       // so no later download is going to overwrite it.

@@ -9,7 +9,8 @@
 import { yieldToEventLoop } from "../../protocol/event-loop.ts";
 import { sleep } from "../../protocol/sleep.ts";
 import { Unreadable } from "../../protocol/versions.ts";
-import type { SnapshotOffer } from "../../raft/index.ts";
+import type { SnapshotDescriptor, SnapshotOffer } from "../../raft/index.ts";
+import { isRecordDamage } from "../storage/damage.ts";
 import type { Store } from "../storage/store.ts";
 import { SnapshotDownload } from "./snapshot-download.ts";
 import type { TransferRequest, TransferResponse } from "./snapshot-sender.ts";
@@ -26,8 +27,12 @@ export interface SnapshotReceiverOptions {
   readonly store: Store;
   /** Sends a request to the snapshot's sender. Resolves to undefined if it is unreachable. */
   readonly ask: (sender: string, request: TransferRequest) => Promise<TransferResponse | undefined>;
-  /** Called when the staged tables are complete. The Raft core decides whether to install them. */
-  readonly install: (offer: SnapshotOffer) => void;
+  /**
+   * Called when the staged tables are complete. They are dropped afterward, unless it has installed them.
+   *
+   * @param offer The leader's offer, or undefined if we asked for the copy.
+   */
+  readonly install: (snapshot: SnapshotDescriptor, offer: SnapshotOffer | undefined) => void;
   /** Called after a storage error. */
   readonly failed: (error: unknown) => void;
   readonly log: (text: string) => void;
@@ -35,9 +40,18 @@ export interface SnapshotReceiverOptions {
 
 class Aborted extends Error {}
 
+/** A download that we asked for. Its term is 0, so that any offer from a leader takes priority. */
+interface OwnRequest {
+  readonly type: "own-request";
+  readonly from: string;
+  readonly term: 0;
+}
+
 export class SnapshotReceiver {
   readonly #options: SnapshotReceiverOptions;
-  #offer: SnapshotOffer | undefined;
+  #offer: SnapshotOffer | OwnRequest | undefined;
+  /** Resolves when the current downloads have finished. */
+  #running = Promise.resolve();
   #closed = false;
   /**
    * Stops waiting for the current sender. We switch promptly, because a new leader may be unable to commit
@@ -74,16 +88,29 @@ export class SnapshotReceiver {
       return;
     }
     this.#offer = offer;
-    if (known === undefined) this.#run().catch(this.#options.failed);
+    if (known === undefined) this.#running = this.#run().catch(this.#options.failed);
     else this.#stopWaiting();
   }
 
+  /**
+   * Downloads a member's tables, unless another download is in progress. Resolves when either one has
+   * finished, successfully or not.
+   */
+  copyFrom(from: string): Promise<void> {
+    if (this.#offer !== undefined) return this.#running;
+    this.#offer = { type: "own-request", from, term: 0 };
+    this.#running = this.#run().catch(this.#options.failed);
+    return this.#running;
+  }
+
   async #run(): Promise<void> {
-    const { log } = this.#options;
+    const { log, store } = this.#options;
     while (this.#offer !== undefined && !this.#closed) {
       const offer = this.#offer;
       const installed = await this.#download(offer).catch((error: unknown) => {
-        if (!(error instanceof Aborted || error instanceof Unreadable)) throw error;
+        // The rows of an earlier download may have been damaged since.
+        if (isRecordDamage(error)) store.dropStaged();
+        else if (!(error instanceof Aborted || error instanceof Unreadable)) throw error;
         log(`snapshot: from ${offer.from} not installed: ${error.message}`);
         return false;
       });
@@ -91,11 +118,11 @@ export class SnapshotReceiver {
     }
   }
 
-  async #download(offer: SnapshotOffer): Promise<boolean> {
+  async #download(offer: SnapshotOffer | OwnRequest): Promise<boolean> {
     const { store, log } = this.#options;
     const { from } = offer;
     this.#overtaken = false;
-    log(`snapshot: pulling from ${from} index=${offer.snapshot.last.index}`);
+    log(`snapshot: pulling from ${from}${"snapshot" in offer ? ` index=${offer.snapshot.last.index}` : ""}`);
     for (let attempt = 1; attempt <= STARTS_MAX; attempt++) {
       const pull = this.#startDownload(from);
       const outcome = await pull.run();
@@ -103,7 +130,8 @@ export class SnapshotReceiver {
       if (outcome.type !== "complete") continue;
       const { snapshot } = outcome;
       this.#throwIfSuperseded(from);
-      this.#options.install({ ...(this.#offer ?? offer), snapshot });
+      const latest = this.#offer ?? offer;
+      this.#options.install(snapshot, latest.type === "snapshot-offer" ? { ...latest, snapshot } : undefined);
       store.dropStaged();
       log(`snapshot: installed index=${snapshot.last.index} ${pull.summary}`);
       pull.end("delivered");

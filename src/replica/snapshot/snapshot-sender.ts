@@ -184,9 +184,16 @@ export class SnapshotSender {
     if (answered !== undefined && nth <= answered.nth) {
       return nth === answered.nth ? answered.answer : { type: "unknown" };
     }
-    const response = this.#handleStep(peer, transfer, step, now);
-    transfer.answered = { nth, answer: response };
-    return response;
+    try {
+      const response = this.#store.errors.tolerated(() => this.#handleStep(peer, transfer, step, now));
+      transfer.answered = { nth, answer: response };
+      return response;
+    } catch (error) {
+      if (!(error instanceof Error && this.#store.errors.includes(error))) throw error;
+      // A failed read has changed nothing but this transfer.
+      this.#transfers.delete(peer);
+      return { type: "unknown" };
+    }
   }
 
   #handleStep(peer: string, transfer: Transfer, step: TransferStep, now: number): TransferResponse {

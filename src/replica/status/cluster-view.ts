@@ -149,7 +149,7 @@ function memberView(view: ReplicaView, engine: Engine, id: string): MemberView {
     region: engine.stateMachine.members.location(nodeId) ?? named ?? null,
     address: engine.stateMachine.members.address(id) ?? configuration.addresses.get(nodeId) ?? null,
     // The last index known to match the leader's log, or null if this replica can't tell.
-    match_index: own ? view.store.log.lastIndex : (progress?.matched ?? null),
+    match_index: own ? engine.store.log.lastIndex : (progress?.matched ?? null),
     last_contact_ms_ago: own || heardAt === 0 ? null : now - heardAt,
     // Null if this replica can't tell, since followers only hear from the leader.
     reachable: known ? own || since - heardAt <= configuration.partition_detection_ms : null,

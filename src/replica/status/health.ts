@@ -7,17 +7,15 @@ import type { Health, Status } from "../../api/cluster.ts";
 import { type Configuration, replicaNames } from "../../config/configuration.ts";
 import { nameOf } from "../../protocol/replica-id.ts";
 import type { Unavailable } from "../../protocol/rpc.ts";
-import { VERSIONS } from "../../protocol/versions.ts";
+import { TABLES_WITHOUT_CHECKSUMS, VERSIONS } from "../../protocol/versions.ts";
 import { RULES_VERSION } from "../../state-machine/rules.ts";
 import type { Engine } from "../engine.ts";
 import { describeLostEntries } from "../membership/lost-entries.ts";
-import type { FaultState, Store } from "../storage/store.ts";
+import type { FaultState } from "../storage/store.ts";
+import { type DamageView, damageReason } from "./damage.ts";
 
-export interface ReplicaView {
-  readonly name: string;
+export interface ReplicaView extends DamageView {
   readonly configuration: Configuration;
-  readonly store: Store;
-  readonly engine: Engine | undefined;
   readonly founding_id: string | undefined;
   /** The reason why this replica isn't participating in the cluster, if any. */
   readonly declined: Unavailable | undefined;
@@ -38,7 +36,8 @@ const STATES = {
 
 type Condition = "healthy" | "electing" | "cut-off" | "failed" | "did not wake" | "catching up" | "stuck";
 
-const DEGRADED: readonly Condition[] = ["electing", "catching up"];
+/** The conditions in which a replica with a problem is only degraded, and not unhealthy. */
+const DEGRADED: readonly Condition[] = ["healthy", "electing", "catching up"];
 
 const REASONS: Readonly<Record<Exclude<Condition, "healthy">, string>> = {
   electing: "there is no leader with a quorum; waiting for an election",
@@ -103,7 +102,7 @@ export function reasonOf(view: ReplicaView): string | undefined {
   if (refusal !== undefined) return refusal.detail;
   if (view.engine?.members.lostEntries.found === true) return describeLostEntries(view.name);
   const condition = conditionOf(view);
-  if (condition === "healthy") return undefined;
+  if (condition === "healthy") return damageReason(view);
   return view.fault.isolated ? "isolated from its peers by fault injection" : REASONS[condition];
 }
 
@@ -115,7 +114,7 @@ export function healthOf(view: ReplicaView): Health {
   const condition = engine?.agreement.refusal === undefined ? conditionOf(view) : "cut-off";
   const reason = reasonOf(view);
   return {
-    status: condition === "healthy" ? "healthy" : DEGRADED.includes(condition) ? "degraded" : "unhealthy",
+    status: reason === undefined ? "healthy" : DEGRADED.includes(condition) ? "degraded" : "unhealthy",
     coordinator_id: name,
     raft: {
       state: engine ? STATES[engine.role] : "Follower",
@@ -127,7 +126,7 @@ export function healthOf(view: ReplicaView): Health {
       role: engine?.role ?? "blank",
       commit_index: status?.commit ?? 0,
       applied_index: engine?.appliedIndex ?? 0,
-      last_log_index: view.store.log.lastIndex,
+      last_log_index: view.store?.log.lastIndex ?? 0,
       configuration: status?.configuration?.type ?? "none",
       ...(status?.role === "leader" && status.successor !== undefined
         ? { transferring_to: nameOf(status.successor) }
@@ -156,6 +155,7 @@ export function statusOf(view: ReplicaView): Status {
   const { deployment } = configuration;
   const status = engine?.raft.status;
   const leader = engine?.leadership.leader;
+  const { firstIndex = 1, lastIndex = 0 } = store?.log ?? {};
   const heard = leader === undefined || !engine ? 0 : engine.peers.heardAt(leader);
   return {
     node_id: name,
@@ -167,14 +167,14 @@ export function statusOf(view: ReplicaView): Status {
     configuration: status?.configuration?.type ?? "none",
     commit_index: status?.commit ?? 0,
     applied_index: engine?.appliedIndex ?? 0,
-    first_log_index: store.log.firstIndex,
-    last_log_index: store.log.lastIndex,
-    checkpoint_index: store.checkpoint?.last.index ?? 0,
-    log_size: store.log.lastIndex - store.log.firstIndex + 1,
+    first_log_index: firstIndex,
+    last_log_index: lastIndex,
+    checkpoint_index: store?.checkpoint?.last.index ?? 0,
+    log_size: lastIndex - firstIndex + 1,
     voted_for: status?.vote === undefined ? null : nameOf(status.vote),
-    database_bytes: store.databaseBytes,
+    database_bytes: store?.databaseBytes ?? 0,
     versions: {
-      tables: VERSIONS.tables.newest,
+      tables: store?.schemaVersion ?? TABLES_WITHOUT_CHECKSUMS,
       log: VERSIONS.log.newest,
       messages: VERSIONS.messages.newest,
       rules: engine?.stateMachine.rules ?? 1,

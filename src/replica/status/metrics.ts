@@ -13,6 +13,7 @@ import { Totals } from "../../telemetry/totals.ts";
 import { usageOf } from "../leader/admission.ts";
 import { recordLimits } from "../limits.ts";
 import { backlogMetrics } from "./backlog.ts";
+import { damageMetrics } from "./damage.ts";
 import { fileMetrics } from "./files.ts";
 import { partitionState, type ReplicaView } from "./health.ts";
 import { settingsMetrics } from "./settings.ts";
@@ -26,7 +27,7 @@ const STATES: readonly Status["role"][] = ["follower", "pre-candidate", "candida
 
 export async function metricsOf(view: ReplicaView): Promise<string> {
   // Read the engine's metrics before awaiting any files, because the engine may change in the meantime.
-  const text = stateMetrics(view);
+  const text = stateMetrics(view) + damageMetrics(view);
   const [reported] = view.engine?.stateMachine.backups ?? [];
   // Prefer the completion time from the host's backup job to the one reported to the cluster, because the job
   // also has to save the server's settings.
@@ -52,7 +53,7 @@ function stateMetrics(view: ReplicaView): string {
   const status = engine?.raft.status;
   const counts = engine?.stateMachine.counts;
   const workers = counts?.workers;
-  const usage = engine && usageOf(store, engine.checkpoints);
+  const usage = engine && usageOf(engine.store, engine.checkpoints);
   const limits = recordLimits(view.configuration);
   const configuration = status?.configuration;
   const voters = configuration ? votersOf(configuration) : [];
@@ -60,7 +61,7 @@ function stateMetrics(view: ReplicaView): string {
   // Deduplicate, because a replica and its replacement have the same name.
   const peers = [...new Set(engine?.members.ids.map(nameOf))].filter((peer) => peer !== name);
   const silent = engine?.linkCheck.silent.map(nameOf) ?? [];
-  const totals = engine?.metrics.save() ?? new Totals(store.state("metrics")?.series);
+  const totals = engine?.metrics.save() ?? new Totals(store?.state("metrics")?.series);
   const before = counts?.tasks_assigned_before ?? 0;
   const assigned = [
     ...Object.entries(counts?.tasks_assigned ?? {}),
@@ -167,7 +168,12 @@ function stateMetrics(view: ReplicaView): string {
       "When the certificate of this replica's host expires, as a Unix timestamp.",
       view.configuration.hosts?.certificate_expires,
     ),
-    own("gauge", "consensus_log_size", "Entries in the log.", store.log.lastIndex - store.log.firstIndex + 1),
+    own(
+      "gauge",
+      "consensus_log_size",
+      "Entries in the log.",
+      store && store.log.lastIndex - store.log.firstIndex + 1,
+    ),
     family(
       "consensus_leader_id",
       "gauge",
@@ -322,7 +328,7 @@ function stateMetrics(view: ReplicaView): string {
       "Rows written, excluding those that store metrics.",
       totals.count("rows"),
     ),
-    own("gauge", "storage_database_bytes", "Size of the database.", store.databaseBytes),
+    own("gauge", "storage_database_bytes", "Size of the database.", store?.databaseBytes),
     own(
       "gauge",
       "storage_database_bytes_max",

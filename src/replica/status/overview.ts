@@ -10,6 +10,7 @@ import { RULE } from "../../state-machine/rules.ts";
 import type { CircuitCounts } from "../../state-machine/views.ts";
 import type { Engine } from "../engine.ts";
 import { clusterOf, leadershipOf, unresponsiveWarning } from "./cluster-view.ts";
+import { repairWarning } from "./damage.ts";
 import { partitionState, type ReplicaView, reasonOf } from "./health.ts";
 import { settingsReport } from "./settings.ts";
 
@@ -53,6 +54,7 @@ export async function reportOf(view: ReplicaView, engine: Engine): Promise<Repli
     },
     client_urls: view.configuration.hosts?.client_urls,
     process_id: view.configuration.hosts?.own && processId(),
+    repaired: repairWarning(view),
     distance: engine.roundTrips.excessive,
     backup: backups[0] ?? (expectsBackup ? null : undefined),
     // Keep the awaits last, because the engine may change while we read these files.
@@ -62,8 +64,8 @@ export async function reportOf(view: ReplicaView, engine: Engine): Promise<Repli
 }
 
 function replicaOf(view: ReplicaView, engine: Engine): ReplicaReport["replica"] {
-  const { name, store, now, fault, configuration } = view;
-  const { raft, role, leadership, peers, agreement } = engine;
+  const { name, now, fault, configuration, damaged } = view;
+  const { store, raft, role, leadership, peers, agreement } = engine;
   const follows = role === "leader" ? undefined : leadership.leader;
   const heardAt = follows === undefined ? 0 : peers.heardAt(follows);
   const { isolated, delay_ms, drop_rate } = fault;
@@ -89,7 +91,7 @@ function replicaOf(view: ReplicaView, engine: Engine): ReplicaReport["replica"] 
     asleep: engine.quiescence.idle,
     database_bytes: store.databaseBytes,
     fault: hasFault && configuration.faults ? { isolated, delay_ms, drop_rate } : undefined,
-    problem: engine.closed ? "replica-failed" : agreement.refusal?.code,
+    problem: engine.closed ? "replica-failed" : (agreement.refusal?.code ?? (damaged && "storage-damaged")),
     detail: reasonOf(view),
   };
 }

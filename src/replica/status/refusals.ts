@@ -7,11 +7,11 @@ import type { Engine } from "../engine.ts";
 import { Admission } from "../leader/admission.ts";
 import type { ReplicaView } from "./health.ts";
 
-export function refusalsOf({ configuration, store }: ReplicaView, engine: Engine): string[] {
+export function refusalsOf({ configuration }: ReplicaView, engine: Engine): string[] {
   const { max_backlog, max_backlog_bytes, max_files, file_storage_mb } = configuration;
   const { counts, files, unfinishedImport } = engine.stateMachine;
   const { tasks, bytes } = counts.backlog;
-  const admission = new Admission(configuration, store, engine.checkpoints, engine.applier);
+  const admission = new Admission(configuration, engine.store, engine.checkpoints, engine.applier);
   const upload = limitRefusal(
     files.usage,
     { bytes: 1 },

@@ -11,11 +11,11 @@ import type { Engine } from "../engine.ts";
 import type { ReplicaView } from "./health.ts";
 
 export function tokenPositionOf(
-  { founding_id, store }: ReplicaView,
+  { founding_id }: ReplicaView,
   engine: Engine,
 ): Required<Leadership>["tokens"] {
   // Make sure that we haven't been replaced by a newer instance, which may have stored a revocation.
-  store.assertCurrentInstance();
+  engine.store.assertCurrentInstance();
   const { index } = engine.stateMachine.tokens;
   const isUnsure =
     engine.closed || engine.members.lostEntries.found || engine.agreement.refusal !== undefined;

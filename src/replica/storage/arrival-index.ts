@@ -4,7 +4,7 @@
  */
 import { checkVersion, PLAIN_PAGES } from "../../protocol/versions.ts";
 import { firstMatch } from "../../state-machine/state/binary-search.ts";
-import type { TableSet } from "./table-set.ts";
+import type { Table } from "./table.ts";
 
 const BUCKET_TASKS = 512;
 /** The maximum number of buckets that one checkpoint scans for deleted tasks. */
@@ -18,7 +18,7 @@ export interface Arrival {
   readonly task_id: string;
 }
 
-interface Bucket {
+export interface Bucket {
   readonly number: number;
   /** The sequence numbers of the bucket's first and last tasks. */
   readonly first: number;
@@ -26,8 +26,7 @@ interface Bucket {
 }
 
 export class ArrivalIndex {
-  readonly #sql: SqlStorage;
-  readonly #name: string;
+  readonly #table: Table<Bucket>;
   /** The full buckets, oldest first. The newest bucket is not among them. */
   readonly #full: Bucket[] = [];
   #newest: Arrival[] = [];
@@ -39,13 +38,10 @@ export class ArrivalIndex {
   #removed: number | undefined;
   #hasRemoved = false;
 
-  constructor(sql: SqlStorage, { arrivals }: TableSet) {
-    this.#sql = sql;
-    this.#name = arrivals;
-    const rows = sql.exec<Record<keyof Bucket, number>>(
-      `SELECT number, first, last FROM ${this.#name} ORDER BY number`,
-    );
-    for (const { number, first, last } of rows) this.#full.push({ number, first, last });
+  constructor(table: Table<Bucket>) {
+    this.#table = table;
+    for (const { number, first, last } of table.heads("ORDER BY number"))
+      this.#full.push({ number, first, last });
     const newest = this.#full.pop();
     if (newest === undefined) return;
     this.#number = newest.number;
@@ -135,32 +131,25 @@ export class ArrivalIndex {
       return this.#put(number, left);
     }
     this.#full.splice(at, 1);
-    return this.#sql.exec(`DELETE FROM ${this.#name} WHERE number = ?`, number).rowsWritten;
+    return this.#table.delete("number = ?", number);
   }
 
   #put(number: number, tasks: readonly Arrival[]): number {
-    return this.#sql.exec(
-      `INSERT OR REPLACE INTO ${this.#name} (number, first, last, body) VALUES (?, ?, ?, ?)`,
-      number,
-      sequence(tasks, 0),
-      sequence(tasks, -1),
-      JSON.stringify({
-        v: PLAIN_PAGES,
-        tasks: tasks.map((task) => [task.sequence, task.task_id]),
-      }),
-    ).rowsWritten;
+    const body = JSON.stringify({
+      v: PLAIN_PAGES,
+      tasks: tasks.map((task) => [task.sequence, task.task_id]),
+    });
+    return this.#table.put({ number, first: sequence(tasks, 0), last: sequence(tasks, -1), body });
   }
 
   #read({ number }: Bucket): Arrival[] {
-    const row = this.#sql
-      .exec<{ body: string }>(`SELECT body FROM ${this.#name} WHERE number = ?`, number)
-      .toArray()[0];
-    if (row === undefined) throw new Error(`bucket ${number} of ${this.#name} is gone`);
+    const [row] = this.#table.rows("WHERE number = ?", number);
+    if (row === undefined) throw new Error(`bucket ${number} of ${this.#table.name} is gone`);
     const bucket = JSON.parse(row.body) as {
       readonly v: number;
       readonly tasks: readonly [number, string][];
     };
-    checkVersion("pages", `bucket ${number} of ${this.#name}`, bucket);
+    checkVersion("pages", `bucket ${number} of ${this.#table.name}`, bucket);
     return bucket.tasks.map(([sequence, taskId]) => ({ sequence, task_id: taskId }));
   }
 }

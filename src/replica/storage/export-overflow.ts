@@ -4,14 +4,17 @@
  * and at startup.
  */
 import type { Overflow } from "../../state-machine/state/read-snapshot.ts";
+import type { Database } from "./database.ts";
 import { partsOf } from "./long-bodies.ts";
+import { Table } from "./table.ts";
 
-export function dropOverflows(sql: SqlStorage): void {
-  sql.exec("DROP TABLE IF EXISTS export_overflow");
+export function dropOverflows(database: Database): void {
+  database.write("DROP TABLE IF EXISTS export_overflow");
 }
 
 export class ExportOverflow implements Overflow {
-  readonly #sql: SqlStorage;
+  readonly #database: Database;
+  readonly #table: Table<{ readonly export_id: string; readonly number: number; readonly part: number }>;
   readonly #exportId: string;
   readonly #databaseBytesMax: number;
   readonly #grew: (bytes: number) => void;
@@ -22,30 +25,17 @@ export class ExportOverflow implements Overflow {
    * @param databaseBytesMax The database size above which nothing more is stored.
    * @param grew Called with each change in the overflow's size, which is negative when it is cleared.
    */
-  constructor(sql: SqlStorage, exportId: string, databaseBytesMax: number, grew: (bytes: number) => void) {
+  constructor(database: Database, exportId: string, databaseBytesMax: number, grew: (bytes: number) => void) {
     this.#grew = grew;
-    this.#sql = sql;
+    this.#database = database;
+    this.#table = new Table(database, "export_overflow");
     this.#exportId = exportId;
     this.#databaseBytesMax = databaseBytesMax;
   }
 
   keep(text: string): number | undefined {
-    const sql = this.#sql;
     try {
-      const before = sql.databaseSize;
-      if (before + text.length > this.#databaseBytesMax) return undefined;
-      if (this.#count === 0)
-        sql.exec(
-          "CREATE TABLE IF NOT EXISTS export_overflow (export_id TEXT, number INTEGER, part INTEGER, body TEXT NOT NULL, PRIMARY KEY (export_id, number, part))",
-        );
-      const number = this.#count++;
-      const insert = "INSERT INTO export_overflow VALUES (?, ?, ?, ?)";
-      let parts = 0;
-      for (const part of partsOf(text)) sql.exec(insert, this.#exportId, number, parts++, part);
-      const bytes = sql.databaseSize - before;
-      this.#bytes += bytes;
-      this.#grew(bytes);
-      return number;
+      return this.#database.errors.tolerated(() => this.#keep(text));
     } catch {
       // Never throw. This runs while a log entry is being applied, and the entry must have the same outcome
       // here as on replicas that aren't exporting.
@@ -53,9 +43,27 @@ export class ExportOverflow implements Overflow {
     }
   }
 
+  #keep(text: string): number | undefined {
+    const before = this.#database.bytes;
+    if (before + text.length > this.#databaseBytesMax) return undefined;
+    if (this.#count === 0) this.#table.create();
+    const number = this.#count++;
+    let part = 0;
+    for (const body of partsOf(text))
+      this.#table.put({ export_id: this.#exportId, number, part: part++, body });
+    const bytes = this.#database.bytes - before;
+    this.#bytes += bytes;
+    this.#grew(bytes);
+    return number;
+  }
+
   read(number: number): string {
-    const query = "SELECT body FROM export_overflow WHERE export_id = ? AND number = ? ORDER BY part";
-    const parts = this.#sql.exec<{ body: string }>(query, this.#exportId, number).toArray();
+    const parts = this.#table.rows(
+      "WHERE export_id = ? AND number = ? ORDER BY part",
+      this.#exportId,
+      number,
+    );
+    if (parts.length === 0) throw new Error(`record ${number} of export ${this.#exportId} is missing`);
     return parts.map(({ body }) => body).join("");
   }
 
@@ -65,10 +73,9 @@ export class ExportOverflow implements Overflow {
     this.#grew(-this.#bytes);
     this.#bytes = 0;
     try {
-      this.#sql.exec("DELETE FROM export_overflow WHERE export_id = ?", this.#exportId);
+      this.#table.delete("export_id = ?", this.#exportId);
     } catch {
-      // This fails if the replica was removed or a newer instance has taken over. In both cases, the table is
-      // dropped anyway.
+      // A failed write ends the instance, and the next one drops the table.
     }
   }
 }

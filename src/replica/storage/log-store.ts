@@ -12,6 +12,8 @@ import type { LogIndex, LogPosition, LogReader, Term } from "../../raft/index.ts
 import type { Command } from "../../state-machine/commands.ts";
 import { firstMatch } from "../../state-machine/state/binary-search.ts";
 import { BATCH_BYTES_MAX, LOG_CACHE_BYTES_MAX } from "../limits.ts";
+import type { Database } from "./database.ts";
+import { Table } from "./table.ts";
 
 /** Freed rows that are larger than this are deleted instead of reused. */
 const FREE_ROW_BYTES_MAX = 8 * 1024;
@@ -35,7 +37,7 @@ interface CountedRow extends Row {
 }
 
 export class LogStore implements LogReader<Command> {
-  readonly #sql: SqlStorage;
+  readonly #table: Table<Row & { readonly commit_hint: LogIndex }>;
   /** Where each term begins in the log, oldest first. */
   #terms: { readonly first: LogIndex; readonly term: Term }[] = [];
   #rows: CountedRow[] = [];
@@ -55,21 +57,14 @@ export class LogStore implements LogReader<Command> {
    * @param covered The checkpoint's index. Only other replicas need the entries up to it, so they aren't
    *   cached.
    */
-  constructor(sql: SqlStorage, start: LogPosition, covered: LogIndex) {
-    this.#sql = sql;
+  constructor(database: Database, start: LogPosition, covered: LogIndex) {
+    this.#table = new Table(database, "log");
+    this.#table.create();
     this.#start = start;
-    sql.exec(
-      "CREATE TABLE IF NOT EXISTS log (place INTEGER PRIMARY KEY, first INTEGER NOT NULL, last INTEGER NOT NULL, term INTEGER NOT NULL, bytes INTEGER NOT NULL, commit_hint INTEGER NOT NULL, body TEXT NOT NULL)",
-    );
-    const cursor = sql.exec<{
-      place: number;
-      first: number;
-      last: number;
-      term: number;
-      bytes: number;
-      commit_hint: number;
-    }>("SELECT place, first, last, term, bytes, commit_hint FROM log ORDER BY first");
-    for (const { commit_hint, ...row } of cursor) {
+    // This verifies the position of every row, including the free ones. Otherwise, damage could make the
+    // newest row look free, and we would forget entries that we have acknowledged.
+    for (const { place, first, last, term, bytes, commit_hint } of this.#table.heads("ORDER BY first")) {
+      const row = { place, first, last, term, bytes };
       this.#lastPlace = Math.max(this.#lastPlace, row.place);
       if (row.last <= start.index) {
         this.#free.push(row.place);
@@ -205,12 +200,11 @@ export class LogStore implements LogReader<Command> {
 
   /** Deletes the freed rows that still contain entries up to `through`. Returns how many were deleted. */
   deleteFree(through: LogIndex): number {
-    const [from, index] = ["FROM log WHERE first <= ?", Math.min(through, this.#start.index)];
-    const rows = this.#sql.exec<{ place: number }>(`SELECT place ${from}`, index);
-    const places = new Set(Array.from(rows, ({ place }) => place));
+    const [where, index] = ["first <= ?", Math.min(through, this.#start.index)];
+    const places = new Set(this.#table.heads(`WHERE ${where}`, index).map(({ place }) => place));
     if (places.size === 0) return 0;
     this.#free = this.#free.filter((place) => !places.has(place));
-    return this.#sql.exec(`DELETE ${from}`, index).rowsWritten;
+    return this.#table.delete(where, index);
   }
 
   /**
@@ -221,7 +215,7 @@ export class LogStore implements LogReader<Command> {
     let deleted = 0;
     for (const { place, bytes } of rows) {
       if (bytes > FREE_ROW_BYTES_MAX || this.#free.length >= FREE_ROWS_MAX)
-        deleted += this.#sql.exec("DELETE FROM log WHERE place = ?", place).rowsWritten;
+        deleted += this.#table.delete("place = ?", place);
       else this.#free.push(place);
     }
     return deleted;
@@ -236,7 +230,7 @@ export class LogStore implements LogReader<Command> {
     this.#cache = [];
     this.#cachedFrom = 0;
     this.#cacheBytes = 0;
-    return this.#sql.exec("DELETE FROM log").rowsWritten;
+    return this.#table.delete();
   }
 
   #add(row: Row): void {
@@ -295,16 +289,7 @@ export class LogStore implements LogReader<Command> {
       const { index: first, term } = batch[0] ?? { index: 0, term: 0 };
       const place = this.#free.pop() ?? ++this.#lastPlace;
       const row = { place, first, last: first + batch.length - 1, term, bytes };
-      written += this.#sql.exec(
-        "INSERT OR REPLACE INTO log (place, first, last, term, bytes, commit_hint, body) VALUES (?, ?, ?, ?, ?, ?, ?)",
-        place,
-        row.first,
-        row.last,
-        term,
-        bytes,
-        this.#commitHint,
-        encodeBatch(batch),
-      ).rowsWritten;
+      written += this.#table.put({ ...row, commit_hint: this.#commitHint, body: encodeBatch(batch) });
       this.#cacheRow(row, batch);
       from = to;
     }
@@ -318,7 +303,9 @@ export class LogStore implements LogReader<Command> {
     const splitRow = this.#rows[at];
     if (!splitRow) throw new Error(`no row holds entry ${index}; the log ends at ${this.lastIndex}`);
     const kept = this.#entriesOf(at, splitRow).filter((entry) => entry.index < index);
-    const { rowsWritten } = this.#sql.exec("DELETE FROM log WHERE first >= ?", splitRow.first);
+    // Delete by primary key, because damage to another column could select a row that we must keep.
+    const places = JSON.stringify(this.#rows.slice(at).map(({ place }) => place));
+    const rowsWritten = this.#table.delete("place IN (SELECT value FROM json_each(?))", places);
     this.#rows.length = at;
     this.#terms = this.#terms.filter((run) => run.first < splitRow.first);
     this.#cachedFrom = Math.min(this.#cachedFrom, at);
@@ -335,7 +322,7 @@ export class LogStore implements LogReader<Command> {
   }
 
   #readRow({ place, first }: Row): readonly LogEntry[] {
-    const row = this.#sql.exec<{ body: string }>("SELECT body FROM log WHERE place = ?", place).toArray()[0];
+    const [row] = this.#table.rows("WHERE place = ?", place);
     if (!row) throw new Error(`log row ${first} is gone; rows ${this.#rows.length}, last ${this.lastIndex}`);
     return decodeBatch(row.body, `log row ${first}`);
   }

@@ -8,7 +8,7 @@
 
 import { utf8Length } from "../../proofs/utf8.ts";
 import { ROW_BYTES_MAX } from "../limits.ts";
-import type { CreateTable } from "./create-table.ts";
+import type { Table } from "./table.ts";
 
 /** The maximum length of a part. Each UTF-16 code unit takes at most 3 bytes in UTF-8. */
 const PART_CHARACTERS = Math.floor(ROW_BYTES_MAX / 3);
@@ -24,36 +24,29 @@ export interface SplitBody {
   readonly rows: number;
 }
 
+export interface PartHead {
+  readonly owner: string;
+  readonly part: number;
+}
+
 export class LongBodies {
-  readonly #sql: SqlStorage;
-  readonly #name: string;
+  readonly #table: Table<PartHead>;
   /**
    * The records that are stored in parts. There are usually none, and tracking them saves a query on every
    * write.
    */
   readonly #owners = new Set<string>();
 
-  constructor(sql: SqlStorage, create: CreateTable, name: string) {
-    this.#sql = sql;
-    this.#name = name;
-    create(
-      name,
-      "(owner TEXT NOT NULL, part INTEGER NOT NULL, body TEXT NOT NULL, PRIMARY KEY (owner, part)) WITHOUT ROWID",
-    );
-    for (const { owner } of sql.exec<{ owner: string }>(`SELECT DISTINCT owner FROM ${name}`))
-      this.#owners.add(owner);
-  }
-
-  drop(): void {
-    this.#sql.exec(`DROP TABLE ${this.#name}`);
+  constructor(table: Table<PartHead>) {
+    this.#table = table;
+    for (const { owner } of table.heads("")) this.#owners.add(owner);
   }
 
   split(owner: string, body: string): SplitBody {
     const deleted = this.delete(owner);
     if (fitsRow(body)) return { text: body, rows: deleted };
     let parts = 0;
-    const query = `INSERT INTO ${this.#name} (owner, part, body) VALUES (?, ?, ?)`;
-    for (const part of partsOf(body)) this.#sql.exec(query, owner, parts++, part);
+    for (const part of partsOf(body)) this.#table.put({ owner, part: parts++, body: part });
     this.#owners.add(owner);
     return { text: LONG, rows: deleted + parts };
   }
@@ -65,16 +58,15 @@ export class LongBodies {
    */
   join(owner: string, text: string): string {
     if (text !== LONG) return text;
-    const query = `SELECT body FROM ${this.#name} WHERE owner = ? ORDER BY part`;
-    const parts = this.#sql.exec<{ body: string }>(query, owner).toArray();
-    if (parts.length === 0) throw new Error(`the body of ${owner} is missing in ${this.#name}`);
+    const parts = this.#table.rows("WHERE owner = ? ORDER BY part", owner);
+    if (parts.length === 0) throw new Error(`the body of ${owner} is missing in ${this.#table.name}`);
     return parts.map(({ body }) => body).join("");
   }
 
   /** Deletes a record's parts, if any. Returns the number of rows written. */
   delete(owner: string): number {
     if (!this.#owners.delete(owner)) return 0;
-    return this.#sql.exec(`DELETE FROM ${this.#name} WHERE owner = ?`, owner).rowsWritten;
+    return this.#table.delete("owner = ?", owner);
   }
 
   /** Deletes the parts of all matching records. Returns the number of rows written. */

@@ -20,6 +20,7 @@ import type {
 import type { TaskRecord } from "../../state-machine/records.ts";
 import { hasEnded } from "../../state-machine/task-status.ts";
 import { ArrivalIndex } from "./arrival-index.ts";
+import type { Database } from "./database.ts";
 import { RecordCache } from "./record-cache.ts";
 import { isStored, type StoredTable } from "./record-kinds.ts";
 import { isTaskAfter, rowKey } from "./row-keys.ts";
@@ -59,10 +60,10 @@ export class RecordStore implements Records {
    */
   readonly #prefetched = new Map<Table, Map<string, string | undefined>>();
 
-  constructor(sql: SqlStorage, generation: number) {
-    this.tableSet = new TableSet(sql, generation);
+  constructor(database: Database, generation: number) {
+    this.tableSet = new TableSet(database, generation);
     this.#live = new RecordCache(this.tableSet);
-    this.#arrivals = new ArrivalIndex(sql, this.tableSet);
+    this.#arrivals = new ArrivalIndex(this.tableSet.arrivals);
     this.#lastTask = this.tableSet.of("tasks").lastRowKey;
   }
 

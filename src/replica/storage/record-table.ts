@@ -2,13 +2,12 @@
  * The SQLite table for one kind of record. It supports lookups by key, and scans in row key order (see
  * row-keys.ts).
  */
-import { readChunk } from "./chunks.ts";
-import type { CreateTable } from "./create-table.ts";
 import { LONG, type LongBodies } from "./long-bodies.ts";
 import type { StoredTable } from "./record-kinds.ts";
 import { hasTextRowKeys, isRowKeyAfter, mayShareRowKeys, rowKey } from "./row-keys.ts";
+import type { OnConflict, Row, Table } from "./table.ts";
 
-export interface StoredRecord extends Record<string, string> {
+export interface StoredRecord {
   readonly key: string;
   readonly body: string;
 }
@@ -19,66 +18,37 @@ export interface RowKeyRange {
   readonly through?: string | undefined;
 }
 
-/**
- * The number of records per INSERT. Each needs three parameters, and the platform allows 100 per statement.
- */
-const INSERT_BATCH_SIZE = 33;
+export interface RecordHead {
+  /** The row key. */
+  readonly place: string;
+  /** The record's key, or null if it is the same as the row key. */
+  readonly key: string | null;
+}
+
+/** The table for the bodies of records whose row keys collide. All record tables in a set share it. */
+export type SharingTable = Table<{ readonly place: string }>;
+
 /**
  * The `key` that marks a row key collision. Such a row's body lists the keys of the colliding records. Their
  * bodies are stored in a separate table, so that the row stays small.
  */
 const SHARED = "";
-/** Selects a record's key. The `key` column is null if it would be the same as the row key. */
-const KEY = "coalesce(key, CAST(place AS TEXT)) AS key";
-const COLUMNS = `${KEY}, body`;
-
-/**
- * Creates the table that holds the bodies of records with colliding row keys. It is shared by all {@link
- * RecordTable}s in a set.
- */
-export function createSharing(create: CreateTable, name: string): void {
-  create(name, "(place TEXT PRIMARY KEY, body TEXT NOT NULL) WITHOUT ROWID");
-}
+/** If the row belongs to a different key, an insert writes nothing, which is how we detect a collision. */
+const UPDATE_SAME_KEY: OnConflict = { updateIf: "key IS excluded.key" };
+const UPDATE_CHANGED: OnConflict = { updateIf: "body IS NOT excluded.body" };
+const WITH_ROW_KEYS = "WHERE place IN (SELECT value FROM json_each(?))";
 
 export class RecordTable {
-  readonly #sql: SqlStorage;
   readonly #table: StoredTable;
-  readonly #name: string;
-  readonly #sharing: string;
+  readonly #rows: Table<RecordHead>;
+  readonly #sharing: SharingTable;
   readonly #long: LongBodies;
-  readonly #insert: string;
-  readonly #insertMany: string;
-  readonly #insertNew: string;
-  readonly #replaceChanged: string;
 
-  /** @param sharing The name of the table created by {@link createSharing}. */
-  constructor(
-    sql: SqlStorage,
-    create: CreateTable,
-    table: StoredTable,
-    name: string,
-    sharing: string,
-    long: LongBodies,
-  ) {
-    this.#sql = sql;
-    this.#long = long;
+  constructor(table: StoredTable, rows: Table<RecordHead>, sharing: SharingTable, long: LongBodies) {
     this.#table = table;
-    this.#name = name;
+    this.#rows = rows;
     this.#sharing = sharing;
-    // If the row belongs to a different key, this writes nothing, which is how we detect a collision.
-    const insert = (rows: string, replaced = "key IS excluded.key") =>
-      `INSERT INTO ${name} (place, key, body) VALUES ${rows} ON CONFLICT (place) DO UPDATE SET body = excluded.body WHERE ${replaced}`;
-    const many = Array(INSERT_BATCH_SIZE).fill("(?, ?, ?)").join(", ");
-    this.#insert = insert("(?, ?, ?)");
-    this.#insertMany = insert(many);
-    this.#insertNew = `INSERT OR IGNORE INTO ${name} (place, key, body) VALUES ${many}`;
-    this.#replaceChanged = insert(many, "body IS NOT excluded.body");
-    const [type, without] = hasTextRowKeys(table) ? ["TEXT", " WITHOUT ROWID"] : ["INTEGER", ""];
-    create(name, `(place ${type} PRIMARY KEY, key TEXT, body TEXT NOT NULL)${without}`);
-  }
-
-  drop(): void {
-    this.#sql.exec(`DROP TABLE ${this.#name}`);
+    this.#long = long;
   }
 
   record(key: string): string | undefined {
@@ -91,7 +61,8 @@ export class RecordTable {
    * Reads the records with these keys. The result may also include records whose row keys collide with them.
    */
   recordsOf(keys: readonly string[]): readonly StoredRecord[] {
-    return this.#withFullBodies(this.#recordsIn(this.#rowsOf(keys, COLUMNS)));
+    const rows = this.#rows.rows(WITH_ROW_KEYS, this.#rowKeysOf(keys));
+    return this.#withFullBodies(this.#recordsIn(rows.map(recordOf)));
   }
 
   /**
@@ -100,16 +71,18 @@ export class RecordTable {
    */
   shortBodies(keys: readonly string[], bytesMax: number): ReadonlyMap<string, string | null> {
     if (keys.length === 0) return new Map();
-    const body = `CASE WHEN key = '${SHARED}' OR octet_length(body) <= ${bytesMax} THEN body ELSE '${LONG}' END`;
-    const records = this.#recordsIn(this.#rowsOf(keys, `${KEY}, ${body} AS body`));
+    const isShort = `key = '${SHARED}' OR octet_length(body) <= ${bytesMax}`;
+    const rows = this.#rows.rowsWithBodyIf(isShort, WITH_ROW_KEYS, this.#rowKeysOf(keys));
+    const records = this.#recordsIn(
+      rows.map((row) => ({ key: row.key ?? row.place, body: row.body ?? LONG })),
+    );
     return new Map(records.map(({ key, body }) => [key, body === LONG ? null : body]));
   }
 
-  #rowsOf(keys: readonly string[], columns: string): readonly StoredRecord[] {
+  /** Returns the row keys of these records as a JSON array. */
+  #rowKeysOf(keys: readonly string[]): string {
     const places = keys.map((key) => rowKey(this.#table, key));
-    const list = hasTextRowKeys(this.#table) ? JSON.stringify(places) : `[${places.join(",")}]`;
-    const query = `SELECT ${columns} FROM ${this.#name} WHERE place IN (SELECT value FROM json_each(?))`;
-    return this.#sql.exec<StoredRecord>(query, list).toArray();
+    return hasTextRowKeys(this.#table) ? JSON.stringify(places) : `[${places.join(",")}]`;
   }
 
   /**
@@ -118,22 +91,19 @@ export class RecordTable {
    */
   first(range: RowKeyRange, charactersMax: number): readonly StoredRecord[] {
     const { where, bindings } = conditions(range);
-    const from = `FROM ${this.#name} WHERE ${where} ORDER BY place`;
     return this.#withFullBodies(
-      this.#recordsIn(readChunk(this.#sql, { columns: COLUMNS, from, bindings }, charactersMax)),
+      this.#recordsIn(this.#rows.chunk(where, bindings, charactersMax).map(recordOf)),
     );
   }
 
   /** Lists up to `limit` keys after `after`. Works only for tables with text row keys. */
   keysAfter(after: string, limit: number): readonly string[] {
-    const query = `SELECT place FROM ${this.#name} WHERE place > ? ORDER BY place LIMIT ?`;
-    return Array.from(this.#sql.exec<{ place: string }>(query, after, limit), ({ place }) => place);
+    return this.#rows.heads("WHERE place > ? ORDER BY place LIMIT ?", after, limit).map(({ place }) => place);
   }
 
   /** The highest row key; "" if the table is empty. */
   get lastRowKey(): string {
-    const query = `SELECT CAST(max(place) AS TEXT) AS place FROM ${this.#name}`;
-    return this.#sql.exec<{ place: string | null }>(query).toArray()[0]?.place ?? "";
+    return this.#rows.heads(`${this.#rows.inKeyOrder} DESC LIMIT 1`)[0]?.place ?? "";
   }
 
   /** Inserts or replaces a record. Returns the number of rows written. */
@@ -143,31 +113,35 @@ export class RecordTable {
   }
 
   #put(key: string, text: string): number {
-    const place = rowKey(this.#table, key);
-    const { rowsWritten } = this.#sql.exec(this.#insert, place, this.#keyColumn(key), text);
-    return rowsWritten > 0 ? rowsWritten : this.#putColliding(place, { key, body: text });
+    const row = this.#rowOf(key, text);
+    const rowsWritten = this.#rows.insert([row], UPDATE_SAME_KEY);
+    return rowsWritten > 0 ? rowsWritten : this.#putColliding(row.place, { key, body: text });
+  }
+
+  #rowOf(key: string, body: string): Row<RecordHead> {
+    return { place: rowKey(this.#table, key), key: this.#keyColumn(key), body };
   }
 
   /** Inserts or replaces records in batches. Returns the number of rows written. */
   putAll(records: readonly (readonly [key: string, body: string])[]): number {
     let rows = 0;
-    const batchedCount = records.length - (records.length % INSERT_BATCH_SIZE);
-    for (let at = 0; at < batchedCount; at += INSERT_BATCH_SIZE) {
-      const batch = records.slice(at, at + INSERT_BATCH_SIZE);
-      const texts = batch.map(([key, body]) => {
+    const { batchSize } = this.#rows;
+    const batchedCount = records.length - (records.length % batchSize);
+    for (let at = 0; at < batchedCount; at += batchSize) {
+      const batch = records.slice(at, at + batchSize).map(([key, body]) => {
         const split = this.#long.split(this.#ownerOf(key), body);
         rows += split.rows;
-        return [key, split.text] as const;
+        return this.#rowOf(key, split.text);
       });
-      const values = texts.flatMap(([key, text]) => [rowKey(this.#table, key), this.#keyColumn(key), text]);
       if (hasTextRowKeys(this.#table)) {
-        rows += this.#putScattered(values, batch.length);
+        rows += this.#putScattered(batch);
         continue;
       }
-      const { rowsWritten } = this.#sql.exec(this.#insertMany, ...values);
+      const rowsWritten = this.#rows.insert(batch, UPDATE_SAME_KEY);
       rows += rowsWritten;
       // Some records weren't written because their row keys collide, so retry the batch one record at a time.
-      if (rowsWritten < batch.length) for (const [key, text] of texts) rows += this.#put(key, text);
+      if (rowsWritten < batch.length)
+        for (const { key, body } of batch.map(recordOf)) rows += this.#put(key, body);
     }
     for (const [key, body] of records.slice(batchedCount)) rows += this.put(key, body);
     return rows;
@@ -180,10 +154,11 @@ export class RecordTable {
    * might have to roll back part of a statement. `OR IGNORE` avoids that and takes a third less time. Most
    * rows are new, so we try it first.
    */
-  #putScattered(values: readonly (string | null)[], count: number): number {
-    const { rowsWritten } = this.#sql.exec(this.#insertNew, ...values);
-    if (rowsWritten === count) return rowsWritten;
-    return rowsWritten + this.#sql.exec(this.#replaceChanged, ...values).rowsWritten;
+  #putScattered(batch: readonly Row<RecordHead>[]): number {
+    const rowsWritten = this.#rows.insert(batch, "ignore");
+    return rowsWritten === batch.length
+      ? rowsWritten
+      : rowsWritten + this.#rows.insert(batch, UPDATE_CHANGED);
   }
 
   /** Deletes a record. Returns the number of rows written. */
@@ -195,9 +170,8 @@ export class RecordTable {
     const row = this.#row(place);
     const keys = row?.key === SHARED ? keysIn(row) : [];
     if (!keys.includes(key)) return rowsWritten;
-    const query = `DELETE FROM ${this.#sharing} WHERE place = ?`;
     const others = keys.filter((one) => one !== key);
-    return rowsWritten + this.#sql.exec(query, this.#ownerOf(key)).rowsWritten + this.#list(place, others);
+    return rowsWritten + this.#sharing.delete("place = ?", this.#ownerOf(key)) + this.#list(place, others);
   }
 
   /** Deletes all records in a range. Returns the number of rows written. */
@@ -205,20 +179,19 @@ export class RecordTable {
     const { where, bindings } = conditions(range);
     let rows = this.#long.deleteWhere((owner) => this.#isOwnerIn(range, owner));
     if (mayShareRowKeys(this.#table)) {
-      const sharers = `SELECT ? || char(10) || value FROM ${this.#name}, json_each(${this.#name}.body) WHERE ${this.#name}.key = ? AND ${where}`;
-      const query = `DELETE FROM ${this.#sharing} WHERE place IN (${sharers})`;
-      rows += this.#sql.exec(query, this.#table, SHARED, ...bindings).rowsWritten;
+      const keys = this.#rows.rows(`WHERE key = ? AND ${where}`, SHARED, ...bindings).flatMap(keysIn);
+      for (const key of keys) rows += this.#sharing.delete("place = ?", this.#ownerOf(key));
     }
-    return rows + this.#sql.exec(`DELETE FROM ${this.#name} WHERE ${where}`, ...bindings).rowsWritten;
+    return rows + this.#rows.delete(where, ...bindings);
   }
 
   #row(place: string): StoredRecord | undefined {
-    const query = `SELECT ${COLUMNS} FROM ${this.#name} WHERE place = ?`;
-    return this.#sql.exec<StoredRecord>(query, place).toArray()[0];
+    const [row] = this.#rows.rows("WHERE place = ?", place);
+    return row && recordOf(row);
   }
 
   #deleteRow(place: string, key: string | null): number {
-    return this.#sql.exec(`DELETE FROM ${this.#name} WHERE place = ? AND key IS ?`, place, key).rowsWritten;
+    return this.#rows.delete("place = ? AND key IS ?", place, key);
   }
 
   #keyColumn(key: string): string | null {
@@ -231,10 +204,9 @@ export class RecordTable {
   }
 
   #sharers(row: StoredRecord): readonly StoredRecord[] {
-    const query = `SELECT body FROM ${this.#sharing} WHERE place = ?`;
     return keysIn(row).map((key) => {
-      const sharer = this.#sql.exec<{ body: string }>(query, this.#ownerOf(key)).toArray()[0];
-      if (sharer === undefined) throw new Error(`${key} is listed in ${this.#name}, but is missing`);
+      const [sharer] = this.#sharing.rows("WHERE place = ?", this.#ownerOf(key));
+      if (sharer === undefined) throw new Error(`${key} is listed in ${this.#rows.name}, but is missing`);
       return { key, body: sharer.body };
     });
   }
@@ -242,7 +214,7 @@ export class RecordTable {
   /** Stores a record whose row key collides with another record's. */
   #putColliding(place: string, record: StoredRecord): number {
     const row = this.#row(place);
-    if (row === undefined) throw new Error(`nothing is at ${place} of ${this.#name}`);
+    if (row === undefined) throw new Error(`nothing is at ${place} of ${this.#rows.name}`);
     const alone = row.key !== SHARED;
     const keys = alone ? [row.key] : keysIn(row);
     if (keys.includes(record.key)) return this.#putSharer(record);
@@ -251,15 +223,13 @@ export class RecordTable {
   }
 
   #putSharer({ key, body }: StoredRecord): number {
-    const query = `INSERT OR REPLACE INTO ${this.#sharing} (place, body) VALUES (?, ?)`;
-    return this.#sql.exec(query, this.#ownerOf(key), body).rowsWritten;
+    return this.#sharing.put({ place: this.#ownerOf(key), body });
   }
 
   /** Updates the list of colliding keys in a shared row, or deletes the row if the list is empty. */
   #list(place: string, keys: readonly string[]): number {
     if (keys.length === 0) return this.#deleteRow(place, SHARED);
-    const query = `UPDATE ${this.#name} SET key = ?, body = ? WHERE place = ?`;
-    return this.#sql.exec(query, SHARED, JSON.stringify(keys), place).rowsWritten;
+    return this.#rows.put({ place, key: SHARED, body: JSON.stringify(keys) });
   }
 
   /** Prefixes a key with its record kind, for the auxiliary tables that all kinds share. */
@@ -282,7 +252,11 @@ export class RecordTable {
   }
 }
 
-function keysIn({ body }: StoredRecord): readonly string[] {
+function recordOf({ place, key, body }: Row<RecordHead>): StoredRecord {
+  return { key: key ?? place, body };
+}
+
+function keysIn({ body }: { readonly body: string }): readonly string[] {
   return JSON.parse(body) as readonly string[];
 }
 

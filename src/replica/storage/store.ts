@@ -5,9 +5,11 @@
  * - The state machine's records as of the last checkpoint (see record-store.ts).
  * - The `state` table, which holds metadata such as the replica's identity, the founding record, the term and
  *   vote, the checkpoint position and any injected fault.
+ *
+ * Opening it verifies all of `state`, and the position of every log row.
  */
 
-import { checkVersion, VERSIONS } from "../../protocol/versions.ts";
+import { checkVersion, TABLES_WITHOUT_CHECKSUMS, VERSIONS } from "../../protocol/versions.ts";
 import type {
   HardState,
   LogIndex,
@@ -21,10 +23,16 @@ import type { Command } from "../../state-machine/commands.ts";
 import type { RecordKey } from "../../state-machine/record-store.ts";
 import type { Series } from "../../telemetry/totals.ts";
 import type { Founding } from "../bootstrap.ts";
+import { addChecksumColumns, addChecksums, type ChecksumPosition } from "./add-checksums.ts";
+import type { Damage } from "./damage.ts";
+import { DamageRecord, type StoredDamage } from "./damage-record.ts";
+import { Database, type DatabaseOptions } from "./database.ts";
 import { dropOverflows, ExportOverflow } from "./export-overflow.ts";
 import { LogStore } from "./log-store.ts";
 import type { BeforeWrite } from "./record-store.ts";
-import { checkTables, hasTables, TableSet } from "./table-set.ts";
+import { StorageErrors } from "./storage-errors.ts";
+import { Table } from "./table.ts";
+import { checkTables, dropTables, hasTables, TableSet } from "./table-set.ts";
 import { TrackedRecords } from "./tracked-records.ts";
 
 /**
@@ -82,14 +90,15 @@ export type StoredIdlePosition =
   /** When the replica last tried to rejoin the cluster, or 0 once it has succeeded. */
   | { readonly tried_at: number };
 
+export interface StoredIdentity {
+  readonly name: string;
+  readonly incarnation: string;
+  readonly jurisdiction?: string;
+}
+
 interface StateValues {
   /** The replica's identity. Its `v` also serves as the database's schema version. */
-  identity: {
-    readonly v: number;
-    readonly name: string;
-    readonly incarnation: string;
-    readonly jurisdiction?: string;
-  };
+  identity: StoredIdentity & { readonly v: number };
   /**
    * The jurisdiction that this cluster ID has claimed. Stored only by the object outside any jurisdiction
    * (see membership/retirement.ts).
@@ -112,6 +121,9 @@ interface StateValues {
   /** Set if this replica's state has diverged from the majority's. `index` is where that was detected. */
   differs: { readonly v: number; readonly index: LogIndex };
   failure: Failure & { readonly v: number };
+  damage: StoredDamage & { readonly v: number };
+  /** Present while some rows still have no checksums. */
+  adding_checksums: ChecksumPosition & { readonly v: number };
   log_start: LogPosition & { readonly v: number };
   purged: FinishedPurge & { readonly v: number };
   /** The persisted counters, which cover the log entries up to `index` (see stored-metrics.ts). */
@@ -131,10 +143,20 @@ interface StateValues {
   checked: { readonly v: number; readonly at: number };
 }
 
+export interface StoreOptions extends Pick<DatabaseOptions, "ignoreDamage"> {
+  /** Called soon after an error that must end the instance (see storage-errors.ts). */
+  readonly failed?: (error: unknown) => void;
+  /** Called soon after a damaged record is first found. */
+  readonly damaged?: (damage: Damage) => void;
+}
+
 export class Store {
   readonly log: LogStore;
-  readonly #storage: DurableObjectStorage;
-  readonly #sql: SqlStorage;
+  readonly errors: StorageErrors;
+  readonly damage: DamageRecord;
+  readonly #database: Database;
+  readonly #state: Table<{ readonly key: string }>;
+  #isOpen = false;
   #durable: { readonly term: Term; readonly vote: string | undefined; readonly leader: string | undefined };
   #tables: TrackedRecords | undefined;
   #checkpoint: CheckpointState | undefined;
@@ -154,13 +176,28 @@ export class Store {
   /** The number of calls to {@link write}. */
   writes = 0;
 
-  constructor(storage: DurableObjectStorage) {
-    this.#storage = storage;
-    this.#sql = storage.sql;
-    this.#sql.exec(
-      "CREATE TABLE IF NOT EXISTS state (key TEXT PRIMARY KEY, body TEXT NOT NULL) WITHOUT ROWID",
-    );
-    dropOverflows(this.#sql);
+  /** @throws {Damage} If the log, the `state` table or the database itself is damaged. */
+  constructor(storage: DurableObjectStorage, { failed, damaged, ignoreDamage }: StoreOptions = {}) {
+    // Defer the callbacks until the stack has unwound, and any transaction has been rolled back.
+    this.errors = new StorageErrors({
+      failed: (error) => queueMicrotask(() => this.#isOpen && failed?.(error)),
+      damaged: (damage) => {
+        if (!this.#isOpen || !this.damage.found(damage)) return;
+        queueMicrotask(() => {
+          this.damage.save();
+          damaged?.(damage);
+        });
+      },
+    });
+    const database = new Database(storage, { errors: this.errors, ignoreDamage });
+    this.#database = database;
+    this.#state = new Table(database, "state");
+    const keys = this.#state
+      .create()
+      .rows("")
+      .map(({ key }) => key);
+    if (keys.includes("adding_checksums")) database.checksums = "some";
+    dropOverflows(database);
     this.#checkpoint = this.state("checkpoint");
     this.#upgrade();
     const { term = 0, vote, leader } = this.state("vote") ?? {};
@@ -170,33 +207,80 @@ export class Store {
     this.#failure = this.state("failure");
     this.#purged = this.state("purged");
     this.log = new LogStore(
-      this.#sql,
+      database,
       this.state("log_start") ?? { index: 0, term: 0 },
       this.#checkpoint?.index ?? 0,
     );
+    // If checksums are ignored, a damaged row would look as if it had been repaired.
+    const damage = ignoreDamage === undefined ? this.state("damage") : undefined;
+    this.damage = new DamageRecord(database, damage, (value) => this.setState("damage", value));
+    this.#isOpen = true;
   }
 
   /**
-   * Checks the schema version and upgrades it to the current one, after which older code refuses to open the
-   * database.
+   * Checks the schema version and upgrades it to {@link schemaVersion}, after which older code refuses to open
+   * the database.
    */
   #upgrade(): void {
     const identity = this.state("identity");
     if (identity !== undefined) checkVersion("tables", "the state of this replica", identity);
-    checkTables(this.#sql, this.#generation);
+    checkTables(this.#database, this.#generation);
     if (identity === undefined) return;
     const { v, ...value } = identity;
     // No migration is needed, because opening the table set creates any missing tables, including those added
     // in version 3.
-    if (v < VERSIONS.tables.newest) this.setState("identity", value);
+    if (v < this.schemaVersion) this.setState("identity", value);
+  }
+
+  get schemaVersion(): number {
+    return this.#database.checksums === "none" ? TABLES_WITHOUT_CHECKSUMS : VERSIONS.tables.newest;
+  }
+
+  /** Whether every row has checksums. */
+  get isChecksummed(): boolean {
+    return this.#database.checksums === "all";
+  }
+
+  /**
+   * Performs the next step of adding checksums. The first step makes the database unreadable for releases up
+   * to 0.10.0.
+   */
+  addChecksums(): void {
+    const database = this.#database;
+    const { checksums } = database;
+    try {
+      database.transaction(() => this.#addChecksums());
+    } catch (error) {
+      // The columns may have been rolled back, and we still have to record the failure.
+      database.checksums = checksums;
+      throw error;
+    }
+  }
+
+  #addChecksums(): void {
+    const database = this.#database;
+    if (database.checksums === "none") {
+      this.rowsWritten += addChecksumColumns(database);
+      this.#upgrade();
+    }
+    const { next, rowsWritten } = addChecksums(database, this.state("adding_checksums") ?? { table: "" });
+    this.rowsWritten += rowsWritten;
+    if (next !== undefined) this.setState("adding_checksums", next);
+    else this.rowsWritten += this.#state.delete("key = ?", "adding_checksums");
+    database.checksums = next === undefined ? "all" : "some";
+  }
+
+  /** Rejects all further writes, so that unfinished work can't interfere with a newer `Store`. */
+  close(): void {
+    this.#database.isReadOnly = true;
   }
 
   get databaseBytes(): number {
-    return this.#sql.databaseSize;
+    return this.#database.bytes;
   }
 
   overflowOf(exportId: string, databaseBytesMax: number): ExportOverflow {
-    return new ExportOverflow(this.#sql, exportId, databaseBytesMax, (bytes) => {
+    return new ExportOverflow(this.#database, exportId, databaseBytesMax, (bytes) => {
       this.#overflowBytes += bytes;
     });
   }
@@ -206,11 +290,11 @@ export class Store {
    * accessed. Call it before responding.
    */
   assertCurrentInstance(): void {
-    this.#sql.exec("SELECT 1 FROM state LIMIT 1").toArray();
+    this.#database.read("SELECT 1 FROM state LIMIT 1");
   }
 
   state<Key extends keyof StateValues>(key: Key): StateValues[Key] | undefined {
-    const row = this.#sql.exec<{ body: string }>("SELECT body FROM state WHERE key = ?", key).toArray()[0];
+    const [row] = this.#state.rows("WHERE key = ?", key);
     if (!row) return undefined;
     return JSON.parse(row.body) as StateValues[Key];
   }
@@ -222,7 +306,7 @@ export class Store {
   setMetrics<Key extends "metrics" | "requests">(key: Key, value: Omit<StateValues[Key], "v">): boolean {
     const { rowsWritten } = this;
     try {
-      this.setState(key, value);
+      this.errors.tolerated(() => this.setState(key, value));
     } catch {
       return false;
     }
@@ -231,11 +315,7 @@ export class Store {
   }
 
   setState<Key extends keyof StateValues>(key: Key, value: Omit<StateValues[Key], "v">): void {
-    this.rowsWritten += this.#sql.exec(
-      "INSERT OR REPLACE INTO state (key, body) VALUES (?, ?)",
-      key,
-      JSON.stringify({ v: VERSIONS.tables.newest, ...value }),
-    ).rowsWritten;
+    this.rowsWritten += this.#state.put({ key, body: JSON.stringify({ v: this.schemaVersion, ...value }) });
   }
 
   /**
@@ -243,12 +323,11 @@ export class Store {
    * be used afterward.
    */
   leave(former: Omit<StateValues["former"], "v">): void {
-    const staged = this.stageTables();
-    this.#storage.transactionSync(() => {
-      staged.drop();
-      new TableSet(this.#sql, this.#generation).drop();
-      this.#sql.exec("DELETE FROM log");
-      this.#sql.exec("DELETE FROM state WHERE key <> 'fault'");
+    const database = this.#database;
+    database.transaction(() => {
+      for (const generation of [this.#generation + 1, this.#generation]) dropTables(database, generation);
+      database.write("DELETE FROM log");
+      this.#state.delete("key <> 'fault'");
       this.setState("former", former);
     });
   }
@@ -291,7 +370,7 @@ export class Store {
       if (hardState) this.hint(hardState);
       this.rowsWritten += this.log.write(entries);
     } else {
-      this.#storage.transactionSync(() => {
+      this.#database.transaction(() => {
         if (snapshot) this.#install(snapshot);
         if (voted) this.#vote(hardState);
         if (hardState) this.hint(hardState);
@@ -325,7 +404,7 @@ export class Store {
   openRecords(): TrackedRecords {
     // Release the old records first, because there isn't enough memory for two copies.
     this.#tables = undefined;
-    this.#tables = new TrackedRecords(this.#sql, this.#generation);
+    this.#tables = new TrackedRecords(this.#database, this.#generation);
     return this.#tables;
   }
 
@@ -342,6 +421,7 @@ export class Store {
 
   /**
    * Writes a checkpoint. The changed records and the checkpoint's log position are stored in one transaction.
+   * If that fails, the caller must reopen the records.
    */
   writeCheckpoint(
     snapshot: SnapshotDescriptor,
@@ -350,12 +430,14 @@ export class Store {
   ): void {
     const { last, configuration } = snapshot;
     const checkpoint = { generation: this.#generation, ...last, configuration };
-    this.#storage.transactionSync(() => {
+    const write = (): void => {
       this.rowsWritten += this.records.write(changed, beforeWrite);
       this.setState("checkpoint", checkpoint);
-    });
-    this.#checkpoint = { v: VERSIONS.tables.newest, ...checkpoint };
+    };
+    this.errors.tolerated(() => this.#database.transaction(write));
+    this.#checkpoint = { v: this.schemaVersion, ...checkpoint };
     this.bytesAtCheckpoint = this.databaseBytes - this.#overflowBytes;
+    this.damage.recheck();
   }
 
   /**
@@ -364,7 +446,7 @@ export class Store {
    */
   compactLog(through: LogIndex, rowsMax: number): number {
     const { firstIndex } = this.log;
-    this.#storage.transactionSync(() => {
+    this.#database.transaction(() => {
       const compacted = this.log.compact(through, rowsMax);
       if (compacted === undefined) return;
       this.rowsWritten += compacted.rowsWritten;
@@ -383,7 +465,7 @@ export class Store {
   }
 
   purgeSegments(numbers: readonly number[]): void {
-    this.#storage.transactionSync(() => {
+    this.#database.transaction(() => {
       for (const number of numbers) this.rowsWritten += this.records.segments.purge(number);
     });
   }
@@ -404,7 +486,7 @@ export class Store {
    * download, even one from before a restart.
    */
   stageTables(): TableSet {
-    this.#staged ??= this.#storage.transactionSync(() => new TableSet(this.#sql, this.#generation + 1));
+    this.#staged ??= this.#database.transaction(() => new TableSet(this.#database, this.#generation + 1));
     return this.#staged;
   }
 
@@ -414,16 +496,16 @@ export class Store {
    */
   fillStaged(tables: TableSet, fill: () => number): void {
     if (tables !== this.#staged) return;
-    this.#storage.transactionSync(() => {
+    this.#database.transaction(() => {
       this.rowsWritten += fill();
     });
   }
 
   /** Drops any staging tables that weren't installed, including those left by a previous instance. */
   dropStaged(): void {
-    const staged = hasTables(this.#sql, this.#generation + 1) ? this.stageTables() : undefined;
+    const [database, generation] = [this.#database, this.#generation + 1];
     this.#staged = undefined;
-    if (staged) this.#storage.transactionSync(() => staged.drop());
+    if (hasTables(database, generation)) database.transaction(() => dropTables(database, generation));
   }
 
   /** Installs a snapshot by switching to the staging tables and discarding the log. */
@@ -436,21 +518,22 @@ export class Store {
 
   /** Switches to the staging tables but keeps the log, which must contain every entry after the snapshot. */
   replaceTables(snapshot: SnapshotDescriptor): void {
-    this.#storage.transactionSync(() => this.#useStaged(snapshot));
+    this.#database.transaction(() => this.#useStaged(snapshot));
   }
 
   #useStaged({ last, configuration }: SnapshotDescriptor): void {
     const staged = this.#staged;
     if (staged === undefined) throw new Error(`a snapshot at ${last.index} was not pulled`);
-    const before = this.records.tableSet;
+    const before = this.#generation;
     const checkpoint = { generation: staged.number, ...last, configuration };
     this.setState("checkpoint", checkpoint);
-    this.#checkpoint = { v: VERSIONS.tables.newest, ...checkpoint };
+    this.#checkpoint = { v: this.schemaVersion, ...checkpoint };
     this.#staged = undefined;
-    before.drop();
+    dropTables(this.#database, before);
     this.#tables = undefined;
+    this.damage.markRepaired();
     if (this.#differsAt === undefined) return;
-    this.rowsWritten += this.#sql.exec("DELETE FROM state WHERE key = ?", "differs").rowsWritten;
+    this.rowsWritten += this.#state.delete("key = ?", "differs");
     this.#differsAt = undefined;
   }
 

@@ -2,12 +2,14 @@
  * A complete set of record tables. The table names end in a generation number, so that a snapshot can be
  * downloaded into a second set while the first is in use, and then replace it.
  */
-import { readChunk } from "./chunks.ts";
-import { tableCreator, tableNames } from "./create-table.ts";
+import type { Bucket } from "./arrival-index.ts";
+import type { Database } from "./database.ts";
 import { LongBodies } from "./long-bodies.ts";
 import { isKnown, type StoredTable, storedTables, UnknownKind } from "./record-kinds.ts";
-import { createSharing, RecordTable } from "./record-table.ts";
+import { RecordTable, type SharingTable } from "./record-table.ts";
 import { isRowKeyAfter, rowKey } from "./row-keys.ts";
+import { layoutOf } from "./schema.ts";
+import { Table } from "./table.ts";
 
 export type RecordRow = readonly ["records", table: StoredTable, key: string, body: string | null];
 
@@ -31,59 +33,50 @@ export function isAfter([table, place]: RecordPosition, other: RecordPosition): 
   return isRowKeyAfter(table, place, other[1]);
 }
 
-/** The auxiliary tables, which don't correspond to a record kind. */
-const OTHER_TABLES: ReadonlySet<string> = new Set(["live", "arrivals", "sharing", "long"]);
+function tablesOf(database: Database, generation: number): readonly string[] {
+  return database.tableNames.filter((name) => name.endsWith(`_${generation}`));
+}
 
 /**
  * Throws {@link UnknownKind} if a newer release has stored records of a kind that this one doesn't support.
  */
-export function checkTables(sql: SqlStorage, generation: number): void {
-  for (const name of tableNames(sql)) {
-    const [, kind = "", number] = /^(\w+)_(\d+)$/.exec(name) ?? [];
-    if (Number(number) !== generation || OTHER_TABLES.has(kind) || isKnown(kind)) continue;
-    if (sql.exec(`SELECT 1 FROM ${name} LIMIT 1`).toArray().length > 0) throw new UnknownKind(kind);
+export function checkTables(database: Database, generation: number): void {
+  for (const name of tablesOf(database, generation)) {
+    const kind = name.replace(/_\d+$/, "");
+    if (layoutOf(name) !== undefined || isKnown(kind) || !/^\w+$/.test(name)) continue;
+    if (database.read(`SELECT 1 FROM ${name} LIMIT 1`).length > 0) throw new UnknownKind(kind);
   }
 }
 
-export function hasTables(sql: SqlStorage, generation: number): boolean {
-  return tableNames(sql).includes(`live_${generation}`);
+export function hasTables(database: Database, generation: number): boolean {
+  return database.tableNames.includes(`live_${generation}`);
+}
+
+/** Drops a set of tables without reading them, because they may be damaged. */
+export function dropTables(database: Database, generation: number): void {
+  for (const name of tablesOf(database, generation))
+    if (layoutOf(name) !== undefined) database.write(`DROP TABLE ${name}`);
 }
 
 export class TableSet {
   readonly number: number;
-  readonly live: string;
-  readonly arrivals: string;
-  readonly #sharing: string;
+  readonly live: Table<{ readonly number: number }>;
+  readonly arrivals: Table<Bucket>;
   readonly #long: LongBodies;
-  readonly #sql: SqlStorage;
   readonly #tables: ReadonlyMap<StoredTable, RecordTable>;
 
-  constructor(sql: SqlStorage, number: number) {
-    this.#sql = sql;
+  constructor(database: Database, number: number) {
     this.number = number;
-    this.live = `live_${number}`;
-    this.arrivals = `arrivals_${number}`;
-    this.#sharing = `sharing_${number}`;
-    const create = tableCreator(sql);
-    this.#long = new LongBodies(sql, create, `long_${number}`);
+    const existing = database.tableNames;
+    const open = <Head extends object>(kind: string): Table<Head> =>
+      new Table<Head>(database, `${kind}_${number}`).create(existing);
+    this.#long = new LongBodies(open("long"));
+    const sharing: SharingTable = open("sharing");
     this.#tables = new Map(
-      storedTables().map((table) => [
-        table,
-        new RecordTable(sql, create, table, `${table}_${number}`, this.#sharing, this.#long),
-      ]),
+      storedTables().map((table) => [table, new RecordTable(table, open(table), sharing, this.#long)]),
     );
-    createSharing(create, this.#sharing);
-    create(this.live, "(number INTEGER PRIMARY KEY, body TEXT NOT NULL)");
-    create(
-      this.arrivals,
-      "(number INTEGER PRIMARY KEY, first INTEGER NOT NULL, last INTEGER NOT NULL, body TEXT NOT NULL)",
-    );
-  }
-
-  drop(): void {
-    for (const table of this.#tables.values()) table.drop();
-    this.#long.drop();
-    for (const name of [this.#sharing, this.live, this.arrivals]) this.#sql.exec(`DROP TABLE ${name}`);
+    this.live = open("live");
+    this.arrivals = open("arrivals");
   }
 
   /** Writes a row to the appropriate table. Returns the number of rows written. */
@@ -97,13 +90,7 @@ export class TableSet {
         return this.putLive(row[1], row[2]);
       case "arrivals": {
         const [, number, first, last, body] = row;
-        return this.#sql.exec(
-          `INSERT OR REPLACE INTO ${this.arrivals} (number, first, last, body) VALUES (?, ?, ?, ?)`,
-          number,
-          first,
-          last,
-          body,
-        ).rowsWritten;
+        return this.arrivals.put({ number, first, last, body });
       }
     }
   }
@@ -111,33 +98,30 @@ export class TableSet {
   /** Empties the `live` or `arrivals` table. Returns the number of rows written. */
   clearNumbered(table: "live" | "arrivals"): number {
     const long = table === "live" ? this.#long.deleteWhere((owner) => owner.startsWith(liveOwner(""))) : 0;
-    return long + this.#sql.exec(`DELETE FROM ${this[table]}`).rowsWritten;
+    return long + this[table].delete();
   }
 
   /** Writes a segment. Returns the number of rows written. */
   putLive(number: number, body: string): number {
     const { text, rows } = this.#long.split(liveOwner(number), body);
-    const query = `INSERT OR REPLACE INTO ${this.live} (number, body) VALUES (?, ?)`;
-    return rows + this.#sql.exec(query, number, text).rowsWritten;
+    return rows + this.live.put({ number, body: text });
   }
 
   /** Deletes a segment. Returns the number of rows written. */
   deleteLive(number: number): number {
     const long = this.#long.delete(liveOwner(number));
-    return long + this.#sql.exec(`DELETE FROM ${this.live} WHERE number = ?`, number).rowsWritten;
+    return long + this.live.delete("number = ?", number);
   }
 
   liveBody(number: number): string {
-    const query = `SELECT body FROM ${this.live} WHERE number = ?`;
-    const row = this.#sql.exec<{ body: string }>(query, number).toArray()[0];
-    if (row === undefined) throw new Error(`row ${number} of ${this.live} is missing`);
+    const [row] = this.live.rows("WHERE number = ?", number);
+    if (row === undefined) throw new Error(`row ${number} of ${this.live.name} is missing`);
     return this.#long.join(liveOwner(number), row.body);
   }
 
   /** The numbers of all segments, oldest first. */
   get liveNumbers(): readonly number[] {
-    const rows = this.#sql.exec<{ number: number }>(`SELECT number FROM ${this.live} ORDER BY number`);
-    return Array.from(rows, ({ number }) => number);
+    return this.live.heads("ORDER BY number").map(({ number }) => number);
   }
 
   /**
@@ -171,22 +155,12 @@ export class TableSet {
   }
 
   liveAfter(number: number, charactersMax: number): readonly TableRow[] {
-    const from = `FROM ${this.live} WHERE number > ? ORDER BY number`;
-    const rows = readChunk<{ number: number; body: string }>(
-      this.#sql,
-      { columns: "number, body", from, bindings: [number] },
-      charactersMax,
-    );
+    const rows = this.live.chunk("number > ?", [number], charactersMax);
     return rows.map((row) => ["live", row.number, this.#long.join(liveOwner(row.number), row.body)]);
   }
 
   arrivalsAfter(number: number, charactersMax: number): readonly TableRow[] {
-    const from = `FROM ${this.arrivals} WHERE number > ? ORDER BY number`;
-    const rows = readChunk<{ number: number; first: number; last: number; body: string }>(
-      this.#sql,
-      { columns: "number, first, last, body", from, bindings: [number] },
-      charactersMax,
-    );
+    const rows = this.arrivals.chunk("number > ?", [number], charactersMax);
     return rows.map((row) => ["arrivals", row.number, row.first, row.last, row.body]);
   }
 

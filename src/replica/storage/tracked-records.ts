@@ -1,22 +1,33 @@
 /**
- * A record store that remembers the errors it throws. They propagate through the state machine, and we need
- * to distinguish them from the state machine's own errors.
+ * A record store that reports its errors to {@link StorageErrors}. The database reports failed statements
+ * itself, but a record can also be missing or unparsable. These errors propagate through the state machine,
+ * and we need to distinguish them from the state machine's own.
+ *
+ * After a fatal error, every access throws, so that state that may be wrong is never applied or checkpointed.
  */
 import type {
   ArrivalPosition,
   FoundTask,
   OrderedTable,
+  RecordKey,
   RecordTypes,
   Table,
   TaskSearch,
 } from "../../state-machine/record-store.ts";
-import { RecordStore } from "./record-store.ts";
+import type { Database } from "./database.ts";
+import { type BeforeWrite, RecordStore } from "./record-store.ts";
+import type { StorageErrors } from "./storage-errors.ts";
 
 export class TrackedRecords extends RecordStore {
-  readonly #errors = new WeakSet<Error>();
+  readonly #errors: StorageErrors;
 
-  threw(error: Error): boolean {
-    return this.#errors.has(error);
+  constructor(database: Database, generation: number) {
+    super(database, generation);
+    this.#errors = database.errors;
+  }
+
+  override write(changed: readonly RecordKey[], beforeWrite?: BeforeWrite): number {
+    return this.#tracked(() => super.write(changed, beforeWrite));
   }
 
   override get<T extends Table>(table: T, key: string): RecordTypes[T] | undefined {
@@ -65,20 +76,20 @@ export class TrackedRecords extends RecordStore {
 
   /** Tracks a generator, which reads from storage only while it is being iterated. */
   *#trackedIteration<Item>(items: Iterable<Item>): Iterable<Item> {
+    this.#errors.throwIfFatal();
     try {
       yield* items;
     } catch (error) {
-      if (error instanceof Error) this.#errors.add(error);
-      throw error;
+      this.#errors.raise(error);
     }
   }
 
   #tracked<Result>(access: () => Result): Result {
+    this.#errors.throwIfFatal();
     try {
       return access();
     } catch (error) {
-      if (error instanceof Error) this.#errors.add(error);
-      throw error;
+      return this.#errors.raise(error);
     }
   }
 }

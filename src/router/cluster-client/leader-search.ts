@@ -4,6 +4,7 @@
  *
  * - If a follower redirects us to the leader, we call the leader.
  * - If a call fails, we try the next replica after a backoff.
+ * - If a read needs a damaged record, we call another replica immediately, even if it isn't the leader.
  * - If a response is overdue, we probe all replicas, and also send the request to any new leader. A resent
  *   command keeps its ID, so it is applied only once.
  * - If no leader responds to a probe, the next probe tells the followers to check on their leader. In an idle
@@ -40,6 +41,7 @@ const BACKOFF_FACTOR_MAX = 3;
  */
 const PERSISTENT_ERRORS: ReadonlySet<string> = new Set([
   "storage-lost",
+  "storage-damaged",
   "state-differs",
   "replica-failed",
   "removed",
@@ -254,6 +256,8 @@ function afterFailure(
   const hint = search.hint.leader === replica ? { ...search.hint, leader: undefined } : search.hint;
   const next = withEvidence({ ...search, hint }, evidenceOf(failure, rules));
   if (failure.type === "not-leader") return follow(next, replica, failure, situation);
+  if (failure.type === "unavailable" && failure.code === "storage-damaged" && !rules.writes)
+    return avoid(next, replica, failure, situation);
   if (failure.type !== "broken" || failure.overloaded === undefined) return backOff(next, situation);
   return call({ ...next, overloaded: [...next.overloaded, replica] }, candidate(next, situation), situation);
 }
@@ -292,6 +296,17 @@ function evidenceOf(failure: Failure, { writes }: SearchRules): Evidence {
         ...(writes && failure.overloaded !== "shed" && { maybeHappened: true }),
       };
   }
+}
+
+/** Sends a read to another replica. Each backoff moves on to a different one, in case the first is down. */
+function avoid(search: Decision, damaged: ReplicaName, failure: Unavailable, situation: Situation): Decision {
+  const { names } = situation;
+  const at = names.indexOf(damaged);
+  const others = [...names.slice(at + 1), ...names.slice(0, Math.max(0, at))];
+  const other = others[search.failures % others.length];
+  if (other === undefined) return { ...search, end: failure };
+  if (search.hops >= names.length) return backOff(search, situation);
+  return call({ ...search, hops: search.hops + 1 }, other, situation);
 }
 
 /** Follows a replica's redirect to the leader. */

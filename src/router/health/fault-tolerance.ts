@@ -40,6 +40,7 @@ function toleratedNow({ asleep, quorum, failures_tolerated_now, replicas }: Grou
 const ABSENT: Readonly<Record<string, readonly [one: string, several: string]>> = {
   "replica-stopped": ["is stopped", "are stopped"],
   "replica-unreachable": ["is not responding", "are not responding"],
+  "storage-damaged": ["has damaged storage", "have damaged storage"],
   "storage-lost": ["has lost its storage: replace it", "have lost their storage: replace them"],
 };
 

@@ -92,7 +92,7 @@ export const hosts: readonly Mutation[] = [
     id: "second-cluster-restarts",
     fault: "a second cluster serves again after a restart",
     file: "src/replica/replica.ts",
-    before: "this.#marker && SecondCluster.in(this.#store, this.#configuration)",
+    before: "this.#marker && SecondCluster.in(store, this.#configuration)",
     after: "undefined",
     killer: STOPS,
   },

@@ -189,9 +189,12 @@ export const replica: readonly Mutation[] = [
     id: "state-without-version",
     fault: "older code starts on state that it cannot read",
     file: "src/replica/storage/store.ts",
-    before: 'if (v < VERSIONS.tables.newest) this.setState("identity", value);',
-    after: 'if (v > VERSIONS.tables.newest) this.setState("identity", value);',
-    killer: test("test/replica/store.test.ts", "is upgraded in place to the newest version"),
+    before: 'if (v < this.schemaVersion) this.setState("identity", value);',
+    after: 'if (v > this.schemaVersion) this.setState("identity", value);',
+    killer: test(
+      "test/replica/store.test.ts",
+      "is upgraded in place to the newest version without checksums",
+    ),
   },
   {
     id: "outdated-rows-stay",

@@ -1,0 +1,95 @@
+/**
+ * Adds checksums to a database that was written without them. Adding the columns is a single cheap step, and
+ * new rows have checksums from then on. Existing rows are updated in small steps, in the order of their
+ * tables' names and their keys, so that the work can resume from a stored position after a restart.
+ *
+ * Releases up to 0.10.0 would update a row without its checksums, so none of this may start until the upgrade
+ * is finalized.
+ */
+import { type Binding, CHECKSUM_COLUMNS, type Database } from "./database.ts";
+import { layoutOf } from "./schema.ts";
+import { Table } from "./table.ts";
+
+/** A step ends once it has read this much. Its last chunk can add as much again, or one large row. */
+const STEP_CHARACTERS = 128 * 1024;
+/** What each row counts for in addition to its body, so that many small rows also end a step. */
+const ROW_CHARACTERS = 256;
+
+/** Where the next step starts. */
+export interface ChecksumPosition {
+  readonly table: string;
+  /**
+   * The primary key of the last updated row. Each column is in hex, because reading a key as text can change
+   * it (see checksum.ts).
+   */
+  readonly after?: readonly string[];
+}
+
+function tablesOf(database: Database): readonly Table<object>[] {
+  const names = database.tableNames.filter((name) => layoutOf(name) !== undefined);
+  return names.map((name) => new Table(database, name));
+}
+
+/**
+ * Adds the checksum columns to all tables, and fills them in for `state`, which holds the position of the
+ * remaining work. Must be called inside a transaction. Returns the number of rows written.
+ */
+export function addChecksumColumns(database: Database): number {
+  for (const { name } of tablesOf(database))
+    for (const column of CHECKSUM_COLUMNS) database.write(`ALTER TABLE ${name} ADD COLUMN ${column} INTEGER`);
+  database.checksums = "some";
+  const state = new Table(database, "state");
+  return state.rows("").reduce((written, row) => written + state.put(row), 0);
+}
+
+/** Adds checksums to the next rows. `next` is undefined if no rows remain. */
+export function addChecksums(
+  database: Database,
+  from: ChecksumPosition,
+): { readonly next: ChecksumPosition | undefined; readonly rowsWritten: number } {
+  let [rowsWritten, characters] = [0, 0];
+  for (const table of tablesOf(database)) {
+    if (table.name < from.table || table.name === "state") continue;
+    for (let after = table.name === from.table ? from.after : undefined; ; ) {
+      const chunk = updateChunk(database, table, after);
+      if (chunk.last === undefined) break;
+      after = chunk.last;
+      rowsWritten += chunk.rowsWritten;
+      characters += chunk.characters;
+      if (characters >= STEP_CHARACTERS) return { next: { table: table.name, after }, rowsWritten };
+    }
+  }
+  return { next: undefined, rowsWritten };
+}
+
+function updateChunk(
+  database: Database,
+  table: Table<object>,
+  after: readonly string[] | undefined,
+): {
+  readonly last: readonly string[] | undefined;
+  readonly rowsWritten: number;
+  readonly characters: number;
+} {
+  const { name, key, layout, inKeyOrder } = table;
+  const casts = key.map((column) => `CAST(? AS ${layout.head[column]?.split(" ")[0]})`);
+  const compare = (operator: string): string => `(${key.join(", ")}) ${operator} (${casts.join(", ")})`;
+  const [where, bindings] = [after === undefined ? "TRUE" : compare(">"), bytesOf(after ?? [])];
+  const clauses = `WHERE ${where} ${inKeyOrder} LIMIT ${table.countFitting(where, bindings, STEP_CHARACTERS)}`;
+  const hexKey = key.map((column) => `hex(${column})`).join(" || ' ' || ");
+  const query = `SELECT ${hexKey} AS hex, head_checksum IS NULL AS unchecked FROM ${name} ${clauses}`;
+  const keys = database.read<{ hex: string; unchecked: number }>(query, bindings);
+  const update = `UPDATE ${name} SET head_checksum = ?, body_checksum = ? WHERE ${compare("=")}`;
+  let [rowsWritten, characters] = [0, 0];
+  for (const [at, row] of table.rows(clauses, ...bindings).entries()) {
+    const { hex = "", unchecked } = keys[at] ?? {};
+    characters += ROW_CHARACTERS + row.body.length;
+    if (unchecked)
+      rowsWritten += database.write(update, [...table.checksumsOf(row), ...bytesOf(hex.split(" "))]);
+  }
+  return { last: keys.at(-1)?.hex.split(" "), rowsWritten, characters };
+}
+
+function bytesOf(key: readonly string[]): readonly Binding[] {
+  return key.map((hex) => Uint8Array.from(hex.match(/../g) ?? [], (byte) => Number.parseInt(byte, 16)));
+}
