@@ -1,0 +1,181 @@
+/**
+ * Stops one of three real hosts, damages its database, and restarts it after the others have committed a
+ * write. We then read everything through that host, and make it send a snapshot to a peer. No altered row may
+ * come out, and writes must continue throughout.
+ */
+import { strict as assert } from "node:assert";
+import { setTimeout as sleep } from "node:timers/promises";
+import { ClientError, createClient } from "../../../src/client/index.ts";
+import { noop } from "../../../src/proofs/noop/circuit.ts";
+import { Random } from "../../raft/simulation/random.ts";
+import { CHECKPOINT_ENTRIES, createHosts, type SupervisedHost } from "./hosts.ts";
+
+export type Verdict = "harmless" | "repaired" | "needed a replacement" | "accepted gap";
+
+const TASKS = 120;
+const WAIT_MS = 60_000;
+/** The lines of an export that no case changes. */
+const COMPARED = /^{"type":"(task|operation)"/;
+
+/** Polls until `look` returns something other than undefined. */
+async function until<Value>(what: string, look: () => Promise<Value | undefined>): Promise<Value> {
+  for (const deadline = Date.now() + WAIT_MS; Date.now() < deadline; await sleep(50)) {
+    const value = await look().catch(() => undefined);
+    if (value !== undefined) return value;
+  }
+  throw new Error(`timed out waiting until ${what}`);
+}
+
+async function exportOf({ url, name }: SupervisedHost): Promise<readonly string[]> {
+  const { cluster } = createClient({ url: `${url}/replicas/${name}`, retry_for_ms: 0 });
+  const lines: string[] = [];
+  for await (const line of cluster.export()) if (COMPARED.test(line)) lines.push(line);
+  return lines;
+}
+
+async function write({ client }: SupervisedHost): Promise<void> {
+  await client.events.append({ Critical: { Noted: {} } });
+}
+
+async function healthOf({ client, name }: SupervisedHost): Promise<"healthy" | "lost" | undefined> {
+  const { status, reason = "" } = await client.health(name, { retry_for_ms: 0 });
+  if (/Replace it|storage lost|lost log entries|times in a row/.test(String(reason))) return "lost";
+  return status === "healthy" ? "healthy" : undefined;
+}
+
+export class DamageTrial {
+  readonly hosts: readonly SupervisedHost[];
+  #lines: readonly string[] = [];
+  readonly #tasks = new Map<string, unknown>();
+
+  private constructor(hosts: readonly SupervisedHost[]) {
+    this.hosts = hosts;
+  }
+
+  /** Fills a cluster, and saves its databases for the cases. */
+  static async prepare(): Promise<DamageTrial> {
+    const trial = new DamageTrial(await createHosts());
+    try {
+      await trial.#fill();
+    } finally {
+      await trial.#stop();
+    }
+    for (const host of trial.hosts) host.save();
+    return trial;
+  }
+
+  async #fill(): Promise<void> {
+    const [host] = this.hosts as [SupervisedHost];
+    const { tasks, workers, operations } = host.client;
+    const random = new Random(1);
+    const text = (length: number) => Array.from({ length }, () => random.between(0, 9)).join("");
+    for (const one of this.hosts) one.start();
+    for (const one of this.hosts) await until("the hosts are healthy", () => healthOf(one));
+    const worker = { worker_id: "w", boot_id: "b" };
+    const circuits = [{ name: noop.name, vk_hash: noop.vk_hash }];
+    await workers.register({ ...worker, max_concurrent_tasks: 1, circuits, labels: {} });
+    const taskIds: string[] = [];
+    for (let count = 0; count < TASKS; count++) {
+      taskIds.push((await tasks.submit(noop.name, { data: text(100) })).task_id);
+      if (count % 4 === 0)
+        await operations.put(`o${count}`, {
+          type: "note",
+          payload: { text: text(random.pick([200, 5_000])) },
+        });
+      // Leave the last tasks pending.
+      const leases = count < 0.8 * TASKS ? await workers.pull("w", { boot_id: "b", max: 1, wait: 10 }) : [];
+      for (const { lease_id, public_inputs } of leases)
+        await workers.complete(lease_id, { worker_id: "w", proof: {}, public_inputs });
+    }
+    await workers.remove("w");
+    for (const taskId of taskIds) this.#tasks.set(taskId, await this.#read(host, taskId));
+    this.#lines = await exportOf(host);
+  }
+
+  async #read({ client }: SupervisedHost, taskId: string): Promise<unknown> {
+    const {
+      request_id: _,
+      waiting: __,
+      ...task
+    } = (await client.tasks.get(taskId)) as Record<string, unknown>;
+    return task;
+  }
+
+  async #stop(): Promise<void> {
+    await Promise.all(this.hosts.map((host) => host.stop()));
+  }
+
+  /** Runs one case, and throws if it breaks a guarantee. `damage` is called while the victim is stopped. */
+  async run(victim: SupervisedHost, damage: () => void): Promise<Verdict> {
+    const [peer, other] = this.hosts.filter((host) => host !== victim) as [SupervisedHost, SupervisedHost];
+    for (const host of this.hosts) host.reset();
+    try {
+      damage();
+      for (const host of [peer, other]) host.start();
+      await write(peer);
+      victim.start();
+      const isComplete = await this.#readEverything(victim, peer, other);
+      await write(peer);
+      const isLost = (await until("the victim settles", () => healthOf(victim))) === "lost";
+      if (isLost) await this.#replace(victim, peer);
+      for (const host of isComplete ? this.hosts : [other]) {
+        const lines = await until(`${host.name} exports`, () => exportOf(host));
+        assert.deepEqual(lines, this.#lines, `the export of ${host.name} has changed`);
+      }
+      assert.doesNotMatch(peer.output + other.output, /storage: .*damaged/, "a healthy host reports damage");
+      if (!isComplete || /lost log entries/.test(victim.output)) return "accepted gap";
+      if (isLost) return "needed a replacement";
+      return /state: replaced|storage: repaired/.test(victim.output) ? "repaired" : "harmless";
+    } finally {
+      await this.#stop();
+    }
+  }
+
+  /** Serves clients, a backup and a peer from the victim. Returns false if it has silently lost a row. */
+  async #readEverything(
+    victim: SupervisedHost,
+    peer: SupervisedHost,
+    other: SupervisedHost,
+  ): Promise<boolean> {
+    const isLost = async () => (await until("the victim settles", () => healthOf(victim))) === "lost";
+    const lead = async () => {
+      await until("the victim leads", async () => {
+        if ((await healthOf(victim)) === "lost") return true;
+        await other.client.cluster.transferLeadership(victim.name, { retry_for_ms: 0 });
+        return true;
+      });
+    };
+    if (await isLost()) return true;
+    await lead();
+    let isComplete = true;
+    const isMissing = (error: unknown) => {
+      if (!(error instanceof ClientError) || error.code !== "task-not-found") throw error;
+      isComplete = false;
+    };
+    for (const [taskId, expected] of this.#tasks)
+      await this.#read(other, taskId).then((task) => assert.deepEqual(task, expected), isMissing);
+
+    const lines = await exportOf(victim).catch(() => this.#lines);
+    for (const line of lines) assert.ok(this.#lines.includes(line), `a backup has an altered row: ${line}`);
+    isComplete &&= lines.length === this.#lines.length;
+
+    if (await isLost()) return isComplete;
+    await peer.stop();
+    try {
+      for (let count = 0; count < 3 * CHECKPOINT_ENTRIES && (await healthOf(victim)) === "healthy"; count++)
+        await other.client.events.append({ Critical: { Noted: {} } }, { retry_for_ms: 0 }).catch(() => {});
+    } finally {
+      peer.start();
+    }
+    await until("the peer catches up", () => healthOf(peer));
+    return isComplete;
+  }
+
+  async #replace(victim: SupervisedHost, { client }: SupervisedHost): Promise<void> {
+    await victim.stop();
+    victim.eraseStorage();
+    victim.start();
+    await until("the new host is added", () => client.cluster.add({ node_id: victim.name }));
+    await client.cluster.promote(victim.name);
+  }
+}
