@@ -20,6 +20,10 @@ const TRIALS: Readonly<Record<string, Trial>> = {
     about: "simulates Raft with many seeds: --from 1 --to 10000",
     run: ["test/raft/simulation/soak.ts"],
   },
+  replicas: {
+    about: "simulates whole replicas with failing and damaged storage: --from 1 [--to 1000] [--transcript]",
+    run: ["test/replica/simulation/simulate.ts"],
+  },
   fleet: { about: "simulates fleets: --seed 1 [--to 2000]", run: ["test/simulated-fleet/simulate.ts"] },
   "large-incidents": {
     about: "reruns two simulated incidents with 50 machines",
@@ -52,6 +56,10 @@ const TRIALS: Readonly<Record<string, Trial>> = {
   "host-failures": {
     about: "kills, freezes, disconnects and replaces the leader's host, 50 times each",
     run: ["bench/faults.ts", "--hosts", "--rounds", "50"],
+  },
+  "damaged-disk": {
+    about: "damages the database of one of three hosts, and counts the outcomes: [--from 1] [--to 100]",
+    run: ["test/hosts/damaged-disk/trial.ts"],
   },
   "slow-links": {
     about: `sends large tasks and snapshots between three hosts over delayed and throttled links: [CASE…] [--released NAME,…] [--queue-ms 100].

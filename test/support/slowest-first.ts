@@ -28,6 +28,7 @@ export const SLOWEST: readonly string[] = [
   "test/hosts/histories.test.ts",
   "test/real-fleet/machine-faults.system.test.ts",
   "test/simulated-fleet/incidents.long.test.ts",
+  "test/replica/simulation.system.test.ts",
   "test/install/server.system.test.ts",
   "test/install/certificates.system.test.ts",
   "test/hosts/failover.test.ts",

@@ -4,6 +4,7 @@ import type { Mutation } from "../mutation.ts";
 import { access } from "./access.ts";
 import { backups } from "./backups.ts";
 import { client } from "./client.ts";
+import { damagedStorage } from "./damaged-storage.ts";
 import { diskStore } from "./disk-store.ts";
 import { dropIn } from "./drop-in.ts";
 import { durability } from "./durability.ts";
@@ -43,6 +44,7 @@ import { witness } from "./witness.ts";
 export const mutations: readonly Mutation[] = [
   ...replication,
   ...durability,
+  ...damagedStorage,
   ...elections,
   ...reads,
   ...membership,

@@ -1,0 +1,234 @@
+/**
+ * A cluster of real replicas, together with its model. It plays the router's part, and checks every applied
+ * entry, checkpoint and purge as it happens.
+ */
+import type { LogEntry } from "../../../src/protocol/codec.ts";
+import { idOf } from "../../../src/protocol/replica-id.ts";
+import type { Engine } from "../../../src/replica/engine.ts";
+import { type Command, type CommandBody, commandOf } from "../../../src/state-machine/index.ts";
+import type { Outcome } from "../../../src/state-machine/outcomes.ts";
+import { AUTOMATIC_RULES, RULE } from "../../../src/state-machine/rules.ts";
+import { Random } from "../../raft/simulation/random.ts";
+import { Group, NAMES } from "../harness.ts";
+import { type Disk, ELSEWHERE, type Instance, type Platform } from "../platform.ts";
+import type { VirtualTime } from "../time.ts";
+import { erased, same, sameRecords, tablesOf } from "./checks.ts";
+import { Model } from "./model.ts";
+import type { Plan } from "./plan.ts";
+import { INJECTED, type Report } from "./report.ts";
+
+/** The fields of a replica's response that the simulation looks at. */
+export interface Reply {
+  readonly type: string;
+  readonly code?: string;
+  readonly detail?: string;
+  readonly index?: number;
+  readonly outcome?: Outcome;
+}
+
+const FINAL_REPLIES = /^(applied|answer|refused|changed|transferred|finalized|change-refused)$/;
+
+function sleep(ms: number): Promise<undefined> {
+  return new Promise((resolve) => setTimeout(() => resolve(undefined), ms));
+}
+
+/** A file store that keeps only the names of its objects. */
+function fileStore(): object {
+  const keys = new Set<string>();
+  return {
+    put: async (key: string) => keys.add(key),
+    get: async (key: string) => (keys.has(key) ? { body: { cancel() {} } } : null),
+    list: async () => ({ objects: [] }),
+    delete: async () => {},
+  };
+}
+
+export class Cluster {
+  readonly group: Group;
+  readonly platform: Platform;
+  readonly time: VirtualTime;
+  readonly model = new Model();
+  /** The type of the command that a replica is about to apply, if it is already known. */
+  nextCommand: string | undefined;
+  /** Set while a check reads a replica's storage, so that no error is injected. */
+  isChecking = false;
+  /** Tells whether a disk has rows that the simulation has damaged. */
+  hasDamage: (disk: Disk) => boolean = () => false;
+  /** The only replica that may report damage. */
+  victim: string | undefined;
+  readonly #plan: Plan;
+  readonly #report: Report;
+  readonly #dice: Random;
+  readonly #engines = new Map<string, { readonly engine: Engine; readonly instance: Instance }>();
+  #commands = 0;
+
+  constructor(seed: number, plan: Plan, report: Report) {
+    const dice = new Random(seed);
+    this.#plan = plan;
+    this.#report = report;
+    this.#dice = dice;
+    this.group = new Group({
+      seed,
+      variables: { ...plan.variables, FILES: fileStore() as never },
+      onHosts: plan.has.onHosts,
+      flush_ms: dice.pick([1, 2, 8]),
+      statesDiffer: true,
+      logs: report.transcript,
+      started: (engine, instance) => this.#engines.set(instance.name, { engine, instance }),
+      applied: (entry, engine, instance) => instance.destroyed || this.#applied(entry, engine),
+    });
+    this.platform = this.group.platform;
+    this.time = this.group.time;
+    const slowestMs = dice.pick([1, 5, 25]);
+    this.platform.latency = () => dice.between(1, slowestMs);
+    this.platform.afterStatement = ({ disk }, query, bindings) => this.#wrote(disk, query, bindings);
+  }
+
+  /** Bootstraps the cluster. With `asUpgraded`, it looks as if the previous release had done that. */
+  async bootstrap(asUpgraded: boolean): Promise<void> {
+    const names = this.#plan.has.singleServer ? NAMES.slice(0, 1) : NAMES;
+    for (const name of names) await this.wait(this.group.call(name, "/observe", { what: "leadership" }));
+    await this.time.until("a first leader", 30_000, () => this.model.index > 0);
+    await this.time.pass(1_000);
+    if (!asUpgraded) return;
+    for (const instance of names.map((name) => this.platform.instance(name))) {
+      const query = "UPDATE state SET body = json_set(body, '$.rules', ?) WHERE key = 'founding'";
+      instance.disk.exec(query, [AUTOMATIC_RULES]);
+      instance.disk.flush();
+      instance.destroy();
+    }
+  }
+
+  get members() {
+    return this.model.machine.members.all().filter(({ role }) => role !== "removed");
+  }
+
+  /** The names of the members' Durable Objects. */
+  get objects(): readonly string[] {
+    const { members } = this.model.machine;
+    return this.members.map(({ node_id, replica_id }) =>
+      members.address(replica_id) === "REPLICA_2" ? node_id + ELSEWHERE : node_id,
+    );
+  }
+
+  /** Returns an object's engine, if it is running. */
+  engineOf(name: string): Engine | undefined {
+    const known = this.#engines.get(name);
+    return known && !known.engine.closed && !known.instance.destroyed ? known.engine : undefined;
+  }
+
+  get engines(): readonly Engine[] {
+    return [...this.#engines.keys()].flatMap((name) => this.engineOf(name) ?? []);
+  }
+
+  /** The engines that have applied every committed entry. */
+  get current(): readonly Engine[] {
+    return this.engines.filter(({ appliedIndex }) => appliedIndex === this.model.index);
+  }
+
+  check(violations: () => Iterable<string>): void {
+    const { isChecking } = this;
+    this.isChecking = true;
+    try {
+      for (const violation of violations()) this.#report.violate(violation);
+    } catch (error) {
+      this.#report.unexpected("a check threw", error);
+    } finally {
+      this.isChecking = isChecking;
+    }
+  }
+
+  #applied(entry: LogEntry, engine: Engine): void {
+    const { model } = this;
+    this.check(() => {
+      if (model.index === 0) model.bootstrap(engine.store.state("founding")?.members.map(idOf) ?? []);
+      if (entry.index > model.index + 1) return [`entry ${entry.index} was applied after ${model.index}`];
+      if (entry.index > model.index) this.#commit(entry);
+      const { text = "null", digest } = model.history[entry.index] ?? {};
+      return [
+        ...same(`committed entry ${entry.index}`, JSON.parse(text), entry),
+        ...same(`the digest of ${engine.id} at ${entry.index}`, digest, engine.stateMachine.digest),
+      ];
+    });
+    this.nextCommand = /"command":.*?"type":"([\w-]+)"/.exec(model.history[entry.index + 1]?.text ?? "")?.[1];
+  }
+
+  #commit(entry: LogEntry): void {
+    const outcome = this.model.apply(entry);
+    if (entry.type === "command" && outcome?.type !== "refused") this.#report.count(entry.command.type);
+    const text = JSON.stringify(entry.type === "command" ? entry.command : entry).replace(/[xé]{20,}/g, "…");
+    this.#report.note(`${entry.index} ${text.slice(0, 300)} => ${outcome?.type}`);
+  }
+
+  #wrote(disk: Disk, query: string, [key, body]: readonly SqlValue[]): void {
+    const { model } = this;
+    if (query.includes("_checksum") && model.machine.rules < RULE.checksums)
+      if (!query.startsWith("SELECT 1")) this.#report.violate("checksums were added before finalizing");
+    if (!query.includes("INTO state") || (key !== "checkpoint" && key !== "purged")) return;
+    const { index, generation } = JSON.parse(String(body));
+    this.#report.count(`${key} rows`);
+    if (key === "purged") {
+      const tables = tablesOf(disk).filter((name) => name === "log" || name.endsWith(`_${generation}`));
+      this.check(() => (this.hasDamage(disk) ? [] : erased(model, disk, tables, index)));
+    } else if (index === model.index && this.#dice.chance(0.2))
+      this.check(() => (this.hasDamage(disk) ? [] : sameRecords(model, disk)));
+  }
+
+  /** Finds the leader and retries, as the router does. */
+  async ask(path: string, body: object, withinMs = 5_000): Promise<Reply | undefined> {
+    const { group, time } = this;
+    let reply: Reply | undefined;
+    for (let attempt = 0, until = time.now + withinMs; time.now < until; attempt++) {
+      const { objects } = this;
+      const { leader = "" } = group.seen;
+      const name =
+        attempt % 2 === 0 && objects.includes(leader) ? leader : objects[(attempt >> 1) % objects.length];
+      const call = group
+        .call<Reply>(name ?? "", path, body)
+        .catch((error) => void this.#report.unexpected(`${path} threw`, error));
+      reply = await Promise.race([call, sleep(path === "/membership" ? 6_000 : 1_500)]);
+      if (FINAL_REPLIES.test(reply?.type ?? "") || reply?.code === "overloaded") break;
+      await sleep(150);
+    }
+    return reply;
+  }
+
+  commandOf(body: CommandBody, id = `command-${++this.#commands}`): Command {
+    return commandOf(body, id);
+  }
+
+  async propose(command: Command, withinMs?: number): Promise<Reply | undefined> {
+    const reply = await this.ask("/propose", { command }, withinMs);
+    // The leader adds expiry times to leases, so their outcomes differ from the model's.
+    if (reply?.outcome !== undefined && !("leases" in reply.outcome))
+      this.check(() => same("a response", this.model.history[reply.index ?? 0]?.outcome, reply.outcome));
+    return reply;
+  }
+
+  /** Commits a command, which must be possible. */
+  async write(body: CommandBody): Promise<void> {
+    const reply = await this.wait(this.propose(this.commandOf(body), 90_000));
+    if (reply?.type !== "applied") throw new Error(`a write fails without faults: ${JSON.stringify(reply)}`);
+  }
+
+  wait<Value>(promise: Promise<Value>): Promise<Value> {
+    return this.time.outcome(promise, 200_000);
+  }
+
+  /** Stops the cluster, and checks the replicas' logs for failures that the simulation didn't cause. */
+  end(fromLine: number): void {
+    const report = this.#report;
+    const { has } = this.#plan;
+    for (const line of report.transcript.slice(fromLine)) {
+      if (line.includes("snapshot: installed")) report.count("snapshots");
+      if (line.includes("state: replaced")) report.count("repairs while running");
+      if (line.includes("storage: repaired")) report.count("repairs while offline");
+      const hasFailed = /stopping this instance|checkpoint: failed/.test(line) && !INJECTED.test(line);
+      const hasDiverged = /state: .*differs/.test(line) && !has.divergence;
+      const isFalseAlarm = /storage: .*damaged/.test(line) && !line.includes(`replica=${this.victim} `);
+      const isRejected = /snapshot: from \S+ rejected/.test(line) && !has.sqlErrors;
+      if (hasFailed || hasDiverged || isFalseAlarm || isRejected) report.violate(`a replica logged: ${line}`);
+    }
+    this.group.release();
+  }
+}
