@@ -30,6 +30,7 @@ import { RunningGroup } from "../deploy/running-group.ts";
 import { addressOf, checkRunning, checkScripts, SKIP_FLAG } from "../deploy/running-versions.ts";
 import { withConfiguration } from "../deploy/temporary-configuration.ts";
 import { workersDevToKeep } from "../deploy/workers-dev.ts";
+import { deployedRoutes } from "../deploy/wrangler-output.ts";
 import { warnOfOtherConfiguration } from "../project/other-configuration.ts";
 import { wranglerPath, wranglerProgram } from "../project/wrangler.ts";
 import { ROOT } from "../system/directories.ts";
@@ -86,17 +87,6 @@ export function validateConfiguration(
   return configuration;
 }
 
-/** Reads the deployment's addresses from wrangler's output file. */
-function targets(file: string): readonly string[] {
-  if (!existsSync(file)) return [];
-  const lines = readFileSync(file, "utf8").split("\n");
-  const entries = lines
-    .filter((line) => line !== "")
-    .map((line) => JSON.parse(line) as Record<string, unknown>);
-  const found = entries.find(({ type }) => type === "deploy")?.targets;
-  return Array.isArray(found) ? found.map(String) : [];
-}
-
 function runWrangler(root: string): Wrangler {
   return async (args) => {
     const scratch = mkdtempSync(join(tmpdir(), "troika-deploy-"));
@@ -111,7 +101,8 @@ function runWrangler(root: string): Wrangler {
       const [code, signal] = (await once(child, "exit")) as [number | null, string | null];
       if (code !== 0)
         throw new Problem(`wrangler failed with ${signal ?? `exit code ${code}`}. See its output above.`);
-      return targets(output);
+      if (args.includes("--dry-run")) return [];
+      return deployedRoutes(existsSync(output) ? readFileSync(output, "utf8") : "");
     } finally {
       rmSync(scratch, { recursive: true, force: true });
     }
