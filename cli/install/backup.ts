@@ -18,7 +18,7 @@ import {
   runBackupJob,
   writeBackupUnits,
 } from "./backup-job.ts";
-import { type Machine, perform, preparePrograms } from "./machine.ts";
+import { type Machine, perform, provideNode } from "./machine.ts";
 import { mountOf } from "./mounts.ts";
 import { configuredCAs } from "./service-cas.ts";
 import { acceptedSession } from "./session.ts";
@@ -61,7 +61,7 @@ export async function installBackup(
   const newest = async () => (await readManifest(folder).catch(() => undefined))?.export_id;
 
   await perform(machine, [
-    ...preparePrograms(machine),
+    ...provideNode(machine),
     [`Write ${paths.job}`, writeSettings],
     [`Install the nightly backup to ${folder}`, () => writeBackupUnits(machine, destination, false)],
     [

@@ -14,7 +14,7 @@ import { readTokens } from "../tokens/secrets-file.ts";
 import { keyPairError } from "./certificates.ts";
 import { forbidFounding, type HostFiles, readHost, type Texts, textsIn, writeHost } from "./host-files.ts";
 import { HOST_USER, isAlone, startService } from "./host-service.ts";
-import { ensureUser, type Machine, preparePrograms, type Step } from "./machine.ts";
+import { ensureUser, type Machine, provideNode, type Step } from "./machine.ts";
 import { realPath } from "./mounts.ts";
 import type { InstallOptions } from "./options.ts";
 import { confirmToken, dropOtherHostsTokens, ensureToken, tokenName, writeAddress } from "./own-tokens.ts";
@@ -90,7 +90,7 @@ export function prepareSteps(
   }
   return [
     [`Set up the user ${HOST_USER} and ${paths.host}`, () => createDirectories(machine, paths)],
-    ...preparePrograms(machine),
+    ...provideNode(machine),
     [preparationOf(installation), prepare],
   ];
 }

@@ -138,36 +138,13 @@ export function thisMachine(): Machine {
  * Returns a step that copies Node if it has no stable path or is in root's npm cache. A service may not be
  * able to download its own from a registry.
  */
-function provideNode({ node }: Machine): readonly Step[] {
+export function provideNode({ node }: Machine): readonly Step[] {
   if (node !== PATHS.node) return [];
   async function copy(): Promise<void> {
     mkdirSync(dirname(node), { recursive: true });
     await writeAtomically(new Map([[node, readFileSync(process.execPath)]]), 0o755);
   }
   return [[`Copy Node ${process.versions.node} to ${node}`, copy]];
-}
-
-/**
- * Returns a step that gives our binaries the right SELinux labels. Files unpacked under /usr/local/lib are
- * labeled as libraries, so systemd would run Node without access to executable memory, and it would abort.
- * `restorecon` relabels the files in `bin` as executables.
- */
-function labelPrograms({ root, node, run }: Machine): readonly Step[] {
-  if (!existsSync(join(root, "sys/fs/selinux/enforce"))) return [];
-  const directories = [INSTALLATION, ...(node === PATHS.node ? [dirname(node)] : [])];
-  const label = () =>
-    run("restorecon", "-R", ...directories).catch((error: NodeJS.ErrnoException) => {
-      if (error.code !== "ENOENT") throw error;
-      throw new Problem(
-        "SELinux is enabled, but restorecon is missing. Install policycoreutils, and rerun the command.",
-      );
-    });
-  return [["Label the programs for SELinux", label]];
-}
-
-/** The steps that every installer takes before a service can run Troika. */
-export function preparePrograms(machine: Machine): readonly Step[] {
-  return [...provideNode(machine), ...labelPrograms(machine)];
 }
 
 export async function ensureUser({ run }: Machine, name: string): Promise<void> {

@@ -20,7 +20,7 @@ import {
   credentialVariables,
   readCredentials,
 } from "../tokens/credentials.ts";
-import { ensureUser, type Machine, perform, preparePrograms } from "./machine.ts";
+import { ensureUser, type Machine, perform, provideNode } from "./machine.ts";
 import { configuredCAs } from "./service-cas.ts";
 import { acceptedSession } from "./session.ts";
 import { restart, troikaCommand, writeUnit } from "./systemd.ts";
@@ -196,7 +196,7 @@ export async function installPool(machine: Machine, directory: string, given: Va
 
   await perform(machine, [
     [`Set up the user ${USER}`, () => ensureUser(machine, USER)],
-    ...preparePrograms(machine),
+    ...provideNode(machine),
     [`Write ${paths.poolSettings} and ${paths.pool}`, writeSettings],
     [`Write ${UNIT}`, () => writeUnit(machine, UNIT, unit)],
     [

@@ -24,9 +24,14 @@ export function unitWord(text: string): string {
 /**
  * The command line of this installation, for `ExecStart`. Every release has its launcher at this path, so the
  * unit survives a rollback.
+ *
+ * It starts with `env` because of SELinux, which labels everything under /usr/local/lib as a library. If
+ * systemd ran such a file directly, Node would be denied executable memory, and would abort.
  */
-export function troikaCommand({ node }: Machine, ...args: readonly string[]): string {
-  return [node, ...LAUNCHER, ...args].map(unitWord).join(" ");
+export function troikaCommand({ node }: Pick<Machine, "node">, ...args: readonly string[]): string {
+  // `env` would take a path that contains "=" for a variable.
+  const env = node.includes("=") ? [] : ["/usr/bin/env"];
+  return [...env, node, ...LAUNCHER, ...args].map(unitWord).join(" ");
 }
 
 export function shippedUnit(path: string): string {

@@ -56,7 +56,7 @@ describe.runIf(hasS3() && hasRclone)("the backup job", () => {
     run(process.execPath, [join(ROOT, "cli/troika.js"), ...args], variables);
 
   function job(variables: Variables = {}) {
-    const [, line = ""] = /^ExecStart=\S+ (.*)/m.exec(shipped("troika-backup.service")) ?? [];
+    const [, line = ""] = /^ExecStart=\S+ \S+ (.*)/m.exec(shipped("troika-backup.service")) ?? [];
     const args = line.split(" ").map((word) => {
       const [, name = ""] = /^\$\{(\w+)\}$/.exec(word) ?? [];
       return variables[name] ?? settings[name] ?? word.replace("/var/lib/troika-backup", dir);

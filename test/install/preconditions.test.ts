@@ -15,7 +15,6 @@ import { requireInstallable, stableNodePath } from "../../cli/install/machine.ts
 import type { InstallOptions } from "../../cli/install/options.ts";
 import { listeningAt } from "../../cli/server/host-process.ts";
 import { readCredentials } from "../../cli/tokens/credentials.ts";
-import { INSTALLATION } from "../../process/installation.ts";
 import { troika } from "../cli/in-process.ts";
 import { freePort } from "../support/ports.ts";
 import { captureOutput, contentsOf, type FakeMachine, fakeMachine } from "./fake-machine.ts";
@@ -177,18 +176,6 @@ test("the backup job isn't installed for a directory that a service could modify
   await expect(installBackup(machine, machine.disk, at("token"), 7)).rejects.toThrow(
     "a service could change",
   );
-});
-
-test("under SELinux, the programs are labeled before a service starts", async () => {
-  expect(await withoutChange({ dryRun: true })).not.toContain("SELinux");
-  mkdirSync(at("sys/fs/selinux"), { recursive: true });
-  writeFileSync(at("sys/fs/selinux/enforce"), "1");
-  machine.after = (command) => {
-    if (command.startsWith("systemctl")) throw new Error("interrupted");
-  };
-  const options = { publicName: ["localhost"], publicPort: await freePort(1_000) };
-  await expect(captureOutput(() => installHost(machine, options))).rejects.toThrow("interrupted");
-  expect(machine.visible).toContain(`restorecon -R ${INSTALLATION}`);
 });
 
 test("the installer rejects a symlinked host directory whose target the service can't access", async () => {

@@ -227,8 +227,7 @@ unusual_machine() {
   troika hosts install hosts/coordinator-1
   troika token gpu-1 prover --file $tokens --out gpu-1
   on_fetched_node troika-pool --install gpu-1 --circuits preimage
-  # SELinux labels the file as an executable only if its directory is named `bin`.
-  grep ^ExecStart=/usr/local/lib/troika/bin/node /etc/systemd/system/troika-pool.service
+  grep "^ExecStart=/usr/bin/env /usr/local/lib/troika/bin/node" /etc/systemd/system/troika-pool.service
   PATH=/snap/node/current/bin:$PATH snap_revision 2
   # A running host must be able to restart workerd even after its own Node binary has been deleted.
   local main=$(systemctl show --value -p MainPID troika)
