@@ -3,7 +3,6 @@ import { writePrivate } from "../../process/files/write-private.ts";
 import { Problem } from "../../process/problem.ts";
 import { keysIn, storeDirectory } from "../disk-store/objects.ts";
 import { readVariables } from "../host-settings/settings.ts";
-import { bucketIn } from "../hosts/move-files.ts";
 import { jsonText } from "../hosts/record.ts";
 import { asOwnerOf } from "../system/ownership.ts";
 import { type Paths, pathsIn } from "../system/paths.ts";
@@ -12,7 +11,7 @@ import type { HostFiles, Texts } from "./host-files.ts";
 import { HOST_UNIT } from "./host-service.ts";
 import { type Machine, runTroika } from "./machine.ts";
 
-const isBucketSetting = ([name]: readonly [string, string]): boolean => name.startsWith("S3_");
+export const isBucketSetting = ([name]: readonly [string, string]): boolean => name.startsWith("S3_");
 
 export function hasFilesOnDisk(directory: string): Promise<boolean> {
   return asOwnerOf(directory, async () => !(await keysIn(storeDirectory(directory), "files/").next()).done);
@@ -21,25 +20,16 @@ export function hasFilesOnDisk(directory: string): Promise<boolean> {
 /**
  * Returns the S3 settings to add, or undefined if no migration is needed. The result is empty if an
  * interrupted run has already added them.
- * @param given The settings from `file`, which was passed to `--variables`.
+ * @param given The settings that were passed to `--variables`.
  */
 export async function planBucket(
   paths: Paths,
   { variables }: HostFiles,
-  file: string,
   given: Texts,
 ): Promise<Texts | undefined> {
   if (variables.S3_URL) return (await hasFilesOnDisk(paths.host)) ? {} : undefined;
   if (!given.S3_URL) return undefined;
-  const added = Object.fromEntries(Object.entries(given).filter(isBucketSetting));
-  await bucketIn(file, added)
-    .list("files/")
-    .catch(({ message, cause }: Error) => {
-      throw new Problem(
-        `The bucket in ${file} cannot be used: ${cause instanceof Error ? cause.message : message}. Check S3_URL and the access keys. Nothing was changed.`,
-      );
-    });
-  return added;
+  return Object.fromEntries(Object.entries(given).filter(isBucketSetting));
 }
 
 function changeVariables(paths: Paths, change: (variables: Texts) => Texts): Promise<void> {

@@ -30,7 +30,7 @@
  * - An installed host has a single copy of its tokens, in its variables.json.
  * - A restored host is out of its clients' reach until the import is complete.
  * - A rehearsal never writes to production's bucket or backups, and doesn't take its names.
- * - Settings and certificates are validated before a restart, and the host's own tokens are tested after it.
+ * - Settings, certificates and new bucket credentials are validated before a restart, and the host's own tokens are tested after it.
  * - An invited host never bootstraps a cluster.
  * - Without --force, no host is restarted if that would cost a working cluster its quorum because another voter is unhealthy.
  *   A cluster of one or two voters always pauses for a restart.

@@ -9,6 +9,7 @@ import { type PendingJoin, pendingJoin } from "../hosts/record.ts";
 import { pathsIn } from "../system/paths.ts";
 import type { BackupDestination } from "./backup-job.ts";
 import { planBucket } from "./bucket.ts";
+import { checkBucket } from "./bucket-check.ts";
 import { keyPairError, requireAcceptedCertificate, requireKeyPairs } from "./certificates.ts";
 import type { Texts } from "./host-files.ts";
 import { requireUsableLink } from "./host-service.ts";
@@ -82,7 +83,7 @@ async function planVariables(
   if (found.type === "empty") return { bucket: undefined, warnings: [] };
   const { paths, host } = found;
   for (const variables of [host.variables, given]) requireOtherBucket(found.record?.rehearsal, variables);
-  const bucket = await planBucket(paths, host, file ?? "", given);
+  const bucket = await planBucket(paths, host, given);
   const isIgnored = (name: string) => bucket?.[name] === undefined && given[name] !== host.variables[name];
   const ignored = Object.keys(given).filter(isIgnored);
   const warnings = [
@@ -141,12 +142,14 @@ export async function planInstallation(root: string, options: InstallOptions): P
   const backup = await planBackup(root, found, source, options.backupTo, restore);
   const imported = restore?.record.folder ?? refill;
   if (imported !== undefined) await requireIntactBackup(imported, options);
+  const bucketWarning = await checkBucket(found, source, variables.bucket, options);
   // The other hosts' health is checked last, as close to the restart as possible.
   if (found.type !== "empty" && !options.force) await requireQuorumWithout(found.host);
 
   const warnings = [
     ...(restore === undefined ? [] : restoreWarnings(restore.server, source)),
     ...variables.warnings,
+    bucketWarning !== undefined && bucketWarning,
     source.type === "given" &&
       options.directory === undefined &&
       "the certificate was not renewed, because this machine does not hold the cluster's CA: see docs/reference/hosts.md#make-hosts-equal",

@@ -53,6 +53,12 @@ function socket({ name, address, entrypoint, tls }: WorkerdSocket): string {
   return `( name = ${text(name)}, address = ${text(address)}, ${protocol}, service = ${service} )`;
 }
 
+/** Returns the variables in a configuration that {@link workerdConfiguration} generated, in any release. */
+export function variablesIn(configuration: string): Readonly<Record<string, string>> {
+  const bindings = configuration.matchAll(/\( name = "(\w+)", text = ("(?:[^"\\]|\\.)*") \)/g);
+  return Object.fromEntries(Array.from(bindings, ([, name, value = ""]) => [name, JSON.parse(value)]));
+}
+
 export function workerdConfiguration(options: WorkerdOptions): string {
   const { sockets, storage, variables, wasm, v8Flags = [], hostNetwork } = options;
   const services = [

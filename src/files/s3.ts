@@ -13,6 +13,16 @@ const DELETE_CONCURRENCY = 2;
 const KEEPS_VERSIONS =
   "the bucket has versioning enabled, so deleted files are only hidden. Make sure that a lifecycle rule expires noncurrent versions";
 
+/** The store responded to a request with an error. */
+export class S3Error extends Error {
+  readonly status: number;
+
+  constructor(method: string, status: number, code: string) {
+    super(`the S3 ${method} request failed with ${status} ${code.slice(0, 64)}`);
+    this.status = status;
+  }
+}
+
 interface S3Request {
   readonly method: "GET" | "PUT" | "DELETE";
   readonly headers?: Record<string, string>;
@@ -56,7 +66,7 @@ export function s3Store({ url, region, accessKeyId, secretAccessKey, network }: 
     // Report only the error code, because the rest of the response may contain the access key.
     const [code = ""] = elements(await response.text(), "Code");
     if (code === "NoSuchKey" && method !== "PUT") return undefined;
-    throw new Error(`the S3 ${method} request failed with ${response.status} ${code.slice(0, 64)}`);
+    throw new S3Error(method, response.status, code);
   }
 
   return {

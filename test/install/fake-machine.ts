@@ -3,7 +3,7 @@
  * units' commands as the current user. Service users, sandboxing, timers and reboots need real systemd, and
  * are covered by `npm run trial -- install`.
  */
-import { type ChildProcess, spawn } from "node:child_process";
+import { type ChildProcess, execFile, spawn } from "node:child_process";
 import { once } from "node:events";
 import {
   mkdirSync,
@@ -17,12 +17,14 @@ import {
 } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { parseEnv } from "node:util";
+import { parseEnv, promisify } from "node:util";
 import { vi } from "vitest";
 import { HOST_UNIT } from "../../cli/install/host-service.ts";
 import type { Machine } from "../../cli/install/machine.ts";
 import { completeBackup } from "../../cli/install/server-backup.ts";
 import { type Paths, pathsIn } from "../../cli/system/paths.ts";
+import { credentialVariables } from "../../cli/tokens/credentials.ts";
+import { LAUNCHER } from "../../process/installation.ts";
 
 export interface FakeMachine extends Machine {
   readonly paths: Paths;
@@ -117,6 +119,12 @@ export function fakeMachine({ runner }: { readonly runner?: HostRunner } = {}): 
     },
   };
   return machine;
+}
+
+/** Runs a command with root's credentials, and returns its output. */
+export async function sudo({ paths }: FakeMachine, ...args: readonly string[]): Promise<string> {
+  const env = credentialVariables(paths.admin);
+  return (await promisify(execFile)(process.execPath, [...LAUNCHER, ...args], { env })).stdout;
 }
 
 /** Runs `action` and returns its console output. */
