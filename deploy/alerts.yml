@@ -210,6 +210,12 @@ groups:
         annotations:
           summary: "The host certificate of {{ $labels.node }} expires in less than 14 days"
           runbook: "docs/security.md, Certificates"
+      - alert: TroikaOldClusterServes
+        expr: max(troika_old_hosts_serving) > 0
+        labels: { severity: critical }
+        annotations:
+          summary: The cluster that a restore replaced is serving again. Export its stranded tasks, and then stop it
+          runbook: "docs/disaster.md, If old hosts return"
       - alert: TroikaSettingDiffers
         # Allows time to roll out a change one host at a time.
         expr: count by (name) (count by (name, value) (troika_setting)) > 1

@@ -4,13 +4,17 @@ import { Problem } from "../../process/problem.ts";
 import type { ClusterView } from "../../src/api/members.ts";
 import type { Overview } from "../../src/api/overview.ts";
 import type { Client } from "../../src/client/index.ts";
+import { oldHostsWarning } from "../../src/config/old-hosts.ts";
 import { endsWithHost } from "../../src/config/tokens.ts";
 import { printable } from "../../src/telemetry/printable.ts";
 import { type SuccessfulSurvey, summaryAt, survey, type View, verdictOf } from "../cluster/cluster-survey.ts";
 import { roleOf } from "../cluster/replica-role.ts";
 import { type TargetFlags, withTarget } from "../connection/flags.ts";
 import { clientFor, urlsOf } from "../connection/target.ts";
+import { readHost } from "../install/host-files.ts";
 import { servingOldHosts } from "../install/old-cluster.ts";
+import { checkPublicNames, type PublicName } from "../install/public-check.ts";
+import { installationOf } from "../system/paths.ts";
 import { print, printJson, table } from "../terminal/output.ts";
 import { addMemberCommands } from "./members.ts";
 
@@ -50,9 +54,6 @@ export function toleranceLine({
   return `${voters} ${voters === 1 ? "voter" : "voters"}, quorum ${quorum}, tolerates ${tolerated === 0 ? "no" : tolerated} ${tolerated === 1 ? "failure" : "failures"}${tolerated < (failure_tolerance ?? 0) ? " now" : ""}`;
 }
 
-const stillServing = (old: readonly string[]): string =>
-  `unhealthy: the old cluster, which a restore has replaced, is still serving at ${old.join(" and ")}. Tasks that it accepts are never proved, so run \`sudo systemctl disable --now troika\` there, and disable troika-backup.timer too. But if this restore is only a rehearsal, leave the old cluster running, and restore with --rehearsal instead`;
-
 async function showCluster({
   json,
   check,
@@ -66,7 +67,7 @@ async function showCluster({
   const responded = all.filter((seen) => seen.error === undefined);
   const shown = responded.find(({ health }) => health.status === "healthy") ?? responded[0];
   if (shown === undefined) {
-    if (old.length > 0) throw new Problem(`The cluster is ${printable(stillServing(old))}.`);
+    if (old.length > 0) throw new Problem(`The cluster is unhealthy: ${printable(oldHostsWarning(old))}.`);
     const failed = all.find(({ error }) => error?.code !== "unreachable") ?? all[0];
     throw failed?.error;
   }
@@ -76,7 +77,9 @@ async function showCluster({
         .catch(() => undefined)
     : undefined;
   const { summary: own, warnings } = verdictOf(shown, all, endsWithHost(session?.token ?? ""));
-  const summary = old.length === 0 ? own : stillServing(old);
+  const summary = old.length === 0 ? own : `unhealthy: ${oldHostsWarning(old)}`;
+  const paths = installationOf(process.env.TROIKA_TOKEN_FILE);
+  const names = paths && (await checkPublicNames(await readHost(paths.host), shown.health.raft?.founding_id));
   if (json) {
     const { health, group, replicas } = shown;
     const addresses = all.map((seen) => ({
@@ -85,14 +88,15 @@ async function showCluster({
       founding_id: seen.health?.raft?.founding_id,
       error: seen.error?.code,
     }));
-    printJson({ health, group, replicas, summary, addresses });
+    printJson({ health, group, replicas, summary, addresses, public_names: names });
   } else {
     // Show the replicas' health even if the overview is unavailable.
     const overview = await clientAt(shown.url)
       .overview()
       .catch(() => undefined);
     print(summary);
-    printCluster(shown, warnings, overview?.fleet);
+    const others = shown.group.warnings.filter((warning) => !summary.endsWith(warning));
+    printCluster(shown, [...warnings, ...others], overview?.fleet, names ?? []);
   }
   if (check && summary !== "healthy") throw new Problem(`The cluster is ${printable(summary)}.`);
 }
@@ -101,13 +105,20 @@ function printCluster(
   { health, group, replicas }: SuccessfulSurvey,
   warnings: readonly string[],
   fleet: Overview["fleet"],
+  names: readonly PublicName[],
 ): void {
   if (fleet !== undefined) {
     const { pools, busy, slots } = fleet;
     console.log(`${pools} ${pools === 1 ? "pool" : "pools"} active, ${busy} of ${slots} slots busy`);
   }
   if (group.voters !== undefined && health.status !== "unhealthy") console.log(toleranceLine(group));
-  for (const warning of [...warnings, ...group.warnings]) print(`warning: ${warning}`);
+  for (const name of names)
+    print(
+      "host" in name
+        ? `${name.url} leads to ${name.host}`
+        : `warning: clients may be unable to use ${name.url}: ${name.problem}`,
+    );
+  for (const warning of warnings) print(`warning: ${warning}`);
   for (const view of replicas) {
     const reason = "health" in view ? view.health.reason : undefined;
     // Skip the cluster-wide reason, which is already in the summary line.

@@ -8,6 +8,7 @@ import * as z from "zod";
 import { readJson } from "../../process/files/read-json.ts";
 import { writePrivate } from "../../process/files/write-private.ts";
 import { Problem } from "../../process/problem.ts";
+import { oldCluster } from "../server/old-hosts.ts";
 import { pathsIn } from "../system/paths.ts";
 
 const FILE = "installation.json";
@@ -22,11 +23,6 @@ export const pendingJoin = z.object({
 });
 
 export type PendingJoin = z.output<typeof pendingJoin>;
-
-/** The cluster that a restore has replaced. Its hosts must stay off. */
-export const oldCluster = z.object({ urls: z.array(z.string()), founding_id: z.string().optional() });
-
-export type OldCluster = z.output<typeof oldCluster>;
 
 const record = z.looseObject({
   /**

@@ -10,12 +10,12 @@ import { Problem } from "../../process/problem.ts";
 import { advertisedUrls, coversUrl, localUrl } from "../host-settings/public-names.ts";
 import { HOST_CERTIFICATE, PUBLIC_CERTIFICATE } from "../host-settings/settings.ts";
 import { asOwnerOf } from "../system/ownership.ts";
+import { identityAt, probe } from "../system/probe.ts";
 import { shellWord } from "../terminal/output.ts";
 import { type HostFiles, type KeyPairNames, publicCertificate, type Texts } from "./host-files.ts";
 import { HOST_USER } from "./host-service.ts";
 import type { Installed } from "./inspect.ts";
 import type { InstallOptions } from "./options.ts";
-import { identityAt, probe } from "./probe.ts";
 
 function attempt<Result>(action: () => Result): Result | undefined {
   try {

@@ -10,11 +10,11 @@ import { callOwnReplica } from "../server/call-host.ts";
 import { listeningAt } from "../server/host-process.ts";
 import { asOwnerOf } from "../system/ownership.ts";
 import { pathsIn } from "../system/paths.ts";
+import { probe } from "../system/probe.ts";
 import { hostUnit } from "../system/units.ts";
 import { ownHost, ownView } from "./cluster-link.ts";
 import { type HostFiles, publicCertificate, readHost } from "./host-files.ts";
 import { firstInaccessiblePath, type Machine } from "./machine.ts";
-import { probe } from "./probe.ts";
 import { restart, troikaCommand, unitWord, writeUnit } from "./systemd.ts";
 
 export const HOST_USER = "troika";

@@ -16,6 +16,7 @@ import { forbidFounding, type HostFiles, readHost, type Texts, textsIn, writeHos
 import { HOST_USER, isAlone, startService } from "./host-service.ts";
 import { ensureUser, type Machine, provideNode, type Step } from "./machine.ts";
 import { realPath } from "./mounts.ts";
+import { shareOldCluster } from "./old-cluster.ts";
 import type { InstallOptions } from "./options.ts";
 import { confirmToken, dropOtherHostsTokens, ensureToken, tokenName, writeAddress } from "./own-tokens.ts";
 import type { Plan } from "./plan.ts";
@@ -132,6 +133,7 @@ async function placeHost(installation: Installation, host: HostFiles, isJoining:
   // Write the marker before host.json, so that an invited host can never start without it.
   if (isJoining) await forbidFounding(paths.host);
   await writeHost(paths.host, host);
+  await shareOldCluster(paths);
   // Root's copy of the tokens is deleted only once the host has its own.
   if (plan.source.type !== "given") await adopt(paths, replicaOf(plan.source));
   for (const { folder, ensure } of ownTokens(installation, await readHost(paths.host))) {

@@ -7,6 +7,7 @@ import { VERSION } from "../../src/config/version.ts";
 import { remindToFinalize } from "../cluster/finalize-reminder.ts";
 import { advertisedUrls, coversUrl, localUrl, urlAt, urlHost } from "../host-settings/public-names.ts";
 import type { Paths } from "../system/paths.ts";
+import { identityAt, probe } from "../system/probe.ts";
 import { print, warn } from "../terminal/output.ts";
 import { readTokens } from "../tokens/secrets-file.ts";
 import { validityError } from "./certificates.ts";
@@ -15,7 +16,7 @@ import { type HostFiles, publicCertificate, readHost, textsIn } from "./host-fil
 import type { Joined } from "./join.ts";
 import { oldClusterIn } from "./old-cluster.ts";
 import type { Plan } from "./plan.ts";
-import { identityAt, probe } from "./probe.ts";
+import { chainError } from "./public-check.ts";
 import { FIRST_REPLICA } from "./root-directory.ts";
 
 function printJoined({ settings, variables }: HostFiles, { view, is_voter, has_replaced }: Joined): void {
@@ -84,10 +85,11 @@ async function ownUrls(host: HostFiles, isAlone: boolean): Promise<readonly stri
 }
 
 /**
- * Warns if the public certificate is incomplete, isn't currently valid, or doesn't cover the client addresses
- * in `urls`.
+ * Warns if the public certificate is incomplete, isn't currently valid or trusted, or doesn't cover the client
+ * addresses in `urls`.
  */
-function warnOfCertificate({ tls }: HostFiles, urls: readonly string[]): void {
+async function warnOfCertificate(host: HostFiles, urls: readonly string[]): Promise<void> {
+  const { tls, settings } = host;
   const certificate = tls["public.pem"];
   if (certificate === undefined) {
     if ("public.key" in tls) warn("tls/public.key is ignored, because there is no public.pem next to it");
@@ -96,6 +98,9 @@ function warnOfCertificate({ tls }: HostFiles, urls: readonly string[]): void {
   const invalid = validityError(certificate);
   if (invalid !== undefined)
     warn(`public.pem ${invalid}, so clients and pools can't connect until you replace it`);
+  const untrusted =
+    invalid === undefined && (await chainError(localUrl(settings), host).catch(() => undefined));
+  if (untrusted) warn(`clients may reject public.pem, because it ${untrusted}`);
   const uncovered = urls.filter((url) => !coversUrl(certificate, url));
   if (uncovered.length > 0)
     warn(
@@ -131,7 +136,7 @@ export async function printNextSteps(
   if (joined !== undefined)
     print(`Delete ${invitation}, and any other copy: it still gives full control of the cluster.`);
   const advertised = advertisedUrls(view ? { ...settings, peers: peersIn(view) } : settings);
-  warnOfCertificate(
+  await warnOfCertificate(
     host,
     urls.filter((one) => advertised.includes(one)),
   );

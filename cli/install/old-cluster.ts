@@ -1,17 +1,13 @@
-/**
- * Finds running hosts of the cluster that a restore replaced. Two of them can form a quorum again, and accept
- * tasks that will never be proved.
- *
- * We identify them by the `founding_id` in `/health`, which needs no token. Certificates wouldn't work,
- * because both clusters use the same CA.
- */
-import { Problem } from "../../process/problem.ts";
+/** Looks up the cluster that a restore replaced, in root's record of the installation. */
+import { rmSync } from "node:fs";
+import { join } from "node:path";
+import { writePrivate } from "../../process/files/write-private.ts";
 import { localUrl } from "../host-settings/public-names.ts";
 import { readSettings } from "../host-settings/settings.ts";
-import { type OldCluster, readRecord } from "../hosts/record.ts";
+import { jsonText, readRecord } from "../hosts/record.ts";
+import { findOldHosts, OLD_CLUSTER_FILE, type OldCluster } from "../server/old-hosts.ts";
 import { asOwnerOf } from "../system/ownership.ts";
-import { installationOf } from "../system/paths.ts";
-import { identityAt } from "./probe.ts";
+import { installationOf, type Paths } from "../system/paths.ts";
 
 /** Returns the cluster that this one replaced in a restore, if any. Rehearsals don't replace anything. */
 export function oldClusterIn(hosts: string): OldCluster | undefined {
@@ -30,17 +26,15 @@ export async function servingOldHosts(tokenFile: string | undefined): Promise<re
   const paths = installationOf(tokenFile);
   const old = paths && oldClusterIn(paths.hosts);
   if (paths === undefined || old === undefined) return [];
-  // Identify this host through its local URL, because the command's addresses may be public names that still
-  // point to the old cluster.
-  const here = localUrl(await asOwnerOf(paths.host, () => readSettings(paths.host)));
-  const [own, ...others] = await Promise.all([here, ...old.urls].map(identityAt));
-  return old.urls.filter((_, at) => {
-    const other = others[at];
-    if (other === undefined || (own !== undefined && other.founding_id === own.founding_id)) return false;
-    if (old.founding_id !== undefined) return (other.founding_id ?? old.founding_id) === old.founding_id;
-    if (own !== undefined) return true;
-    throw new Problem(
-      `This host is not responding, so it is unknown whether ${old.urls[at]} belongs to the cluster that the restore replaced. Check \`systemctl status troika\`.`,
-    );
-  });
+  return findOldHosts(old, localUrl(await asOwnerOf(paths.host, () => readSettings(paths.host))));
+}
+
+/** Tells the service which old hosts to watch for, since it can't read root's record. */
+export function shareOldCluster({ host, hosts }: Paths): Promise<void> {
+  const old = oldClusterIn(hosts);
+  return asOwnerOf(host, () =>
+    old === undefined
+      ? rmSync(join(host, OLD_CLUSTER_FILE), { force: true })
+      : writePrivate(host, { [OLD_CLUSTER_FILE]: jsonText(old) }),
+  );
 }

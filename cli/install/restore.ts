@@ -6,11 +6,11 @@ import { endsWithHost } from "../../src/config/tokens.ts";
 import { bareHost } from "../../worker-sim/artifacts/proxy.ts";
 import { localUrl } from "../host-settings/public-names.ts";
 import { portState } from "../system/ports.ts";
+import { identityAt, probe } from "../system/probe.ts";
 import { credentialVariables } from "../tokens/credentials.ts";
 import { readTokens, withTokens } from "../tokens/secrets-file.ts";
 import type { HostFiles, Texts } from "./host-files.ts";
 import { runTroika } from "./machine.ts";
-import { identityAt, probe } from "./probe.ts";
 import type { ServerBackup } from "./server-backup.ts";
 
 const BAD_GATEWAY = 502;

@@ -22,6 +22,7 @@ import { expiryWarnings } from "./expiry.ts";
 import { logTo } from "./host-log.ts";
 import { certificatesOf, listeningAt, startHost } from "./host-process.ts";
 import { openHostStore } from "./host-store.ts";
+import { watchOldHosts } from "./old-hosts.ts";
 import { watchSettings } from "./settings-watch.ts";
 import { watchTokens } from "./token-watch.ts";
 import { transferLeadership } from "./transfer-leadership.ts";
@@ -127,6 +128,7 @@ export async function serve(directory: string): Promise<void> {
     if (!signal.aborted) {
       say(`${settings.replica} of cluster ${settings.cluster_id} serves clients at ${settings.public}`);
       void wakeCluster({ directory, settings });
+      void watchOldHosts({ directory, settings }, options.tokens, say, host.ending);
     }
     await Promise.race([host.failed, stopped]);
   } finally {

@@ -8,6 +8,7 @@ import { type LogFormat, log } from "../telemetry/log.ts";
 import { type LastBackup, lastBackupIn } from "./backup-status.ts";
 import { misspelledVariables } from "./closest-match.ts";
 import { S3_VARIABLES, type StoreSettings, storeSettings } from "./file-store.ts";
+import { type OldHosts, oldHostsIn } from "./old-hosts.ts";
 import { PendingSettings } from "./pending-settings.ts";
 import { HINTS_WITHIN, type Jurisdiction } from "./regions.ts";
 import { sharedKey } from "./shared-key.ts";
@@ -131,6 +132,8 @@ export interface Configuration {
   readonly currentTokens?: CurrentTokens<TokenEntry>;
   /** Reads the time of the last backup. Self-hosted only. */
   readonly lastBackup?: LastBackup;
+  /** Reads the addresses at which the cluster that a restore replaced is serving. Self-hosted only. */
+  readonly oldHosts?: OldHosts;
   /** Reads the changed settings that are waiting for a restart. Self-hosted only. */
   readonly pending?: PendingSettings;
   /**
@@ -471,6 +474,7 @@ export function parseConfiguration(env: Record<string, unknown>): Configuration 
     ...(env.TOKEN_FOLDER instanceof Object && {
       currentTokens: tokensIn<TokenEntry>(env.TOKEN_FOLDER),
       lastBackup: lastBackupIn(env.TOKEN_FOLDER),
+      oldHosts: oldHostsIn(env.TOKEN_FOLDER),
       pending: new PendingSettings(env.TOKEN_FOLDER),
     }),
   };

@@ -26,9 +26,9 @@ const FOREIGN: ReadonlySet<string> = new Set([
 
 /**
  * Metrics that every router declares, but that have samples only when self-hosted. `test/hosts/joins.test.ts`
- * checks their values.
+ * and `test/install/certificates.system.test.ts` check their values.
  */
-const OF_HOSTS: readonly string[] = ["troika_file_store_up"];
+const OF_HOSTS: readonly string[] = ["troika_file_store_up", "troika_old_hosts_serving"];
 
 /** Keywords and functions of PromQL. */
 const LANGUAGE: ReadonlySet<string> = new Set(

@@ -519,6 +519,17 @@ export const cases: readonly Case[] = [
     series: replicas("troika_restart_needed", 0, 0, 0),
   },
   {
+    alert: "TroikaOldClusterServes",
+    when: "two hosts find old hosts",
+    series: replicas("troika_old_hosts_serving", 2, 1, 0),
+    after_s: 0,
+  },
+  {
+    alert: "TroikaOldClusterServes",
+    when: "the old hosts are off",
+    series: replicas("troika_old_hosts_serving", 0, 0, 0),
+  },
+  {
     alert: "TroikaCertificateExpires",
     when: "two certificates expire in 13 days",
     series: replicas("troika_certificate_expiry_seconds", 13 * DAY_S, 13 * DAY_S, 800 * DAY_S),

@@ -8,7 +8,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect, onTestFinished, test, vi } from "vitest";
 import { readSettings } from "../../cli/host-settings/settings.ts";
-import { probe } from "../../cli/install/probe.ts";
+import { probe } from "../../cli/system/probe.ts";
 import { createIdentity } from "../../cli/system/x509.ts";
 import { troika } from "../cli/in-process.ts";
 import { event, eventually } from "../cluster/harness.ts";

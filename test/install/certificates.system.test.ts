@@ -13,15 +13,16 @@ import { afterAll, expect, onTestFinished, test } from "vitest";
 import { installHost } from "../../cli/install/host.ts";
 import { inviteHost } from "../../cli/install/invite.ts";
 import type { InstallOptions } from "../../cli/install/options.ts";
-import { probe } from "../../cli/install/probe.ts";
+import { probe } from "../../cli/system/probe.ts";
 import { createIdentity, type Identity } from "../../cli/system/x509.ts";
-import { credentialVariables } from "../../cli/tokens/credentials.ts";
+import { credentialVariables, readCredentials } from "../../cli/tokens/credentials.ts";
 import { LAUNCHER } from "../../process/installation.ts";
+import { createClient } from "../../src/client/index.ts";
 import { circuitFiles } from "../circuits/index.ts";
 import { STEP_MS } from "../support/named-step.ts";
 import { freePort } from "../support/ports.ts";
 import { asRoot } from "./as-root.ts";
-import { captureOutput, contentsOf, type FakeMachine, fakeMachine } from "./fake-machine.ts";
+import { captureOutput, contentsOf, type FakeMachine, fakeMachine, sudo } from "./fake-machine.ts";
 
 /** A public name that no host listens on. It simulates a DNS name that points to a dead machine. */
 const ELSEWHERE = "127.0.0.9";
@@ -40,6 +41,11 @@ const issue = (name: string, now = Date.now()) =>
   createIdentity({ name, hostnames: [name], days: 90, issuer, now });
 const backUp = (machine: FakeMachine) => machine.run("systemctl", "restart", "troika-backup.service");
 
+function clientOf({ paths }: FakeMachine) {
+  const { url, token } = readCredentials(paths.admin);
+  return createClient({ url, token });
+}
+
 function newMachine(): FakeMachine {
   const machine = fakeMachine();
   onTestFinished(() => machine.remove());
@@ -55,11 +61,6 @@ async function newServer(name: string): Promise<FakeMachine> {
 function place({ paths }: FakeMachine, { key, certificate }: Identity): void {
   writeFileSync(join(paths.host, "tls/public.key"), key);
   writeFileSync(join(paths.host, "tls/public.pem"), certificate);
-}
-
-async function sudo({ paths }: FakeMachine, ...args: readonly string[]): Promise<string> {
-  const env = credentialVariables(paths.admin);
-  return (await promisify(execFile)(process.execPath, [...LAUNCHER, ...args], { env })).stdout;
 }
 
 test(
@@ -93,7 +94,7 @@ test(
     const [current, next] = [await issue(ELSEWHERE), await issue(ELSEWHERE)];
     // Some editors add a byte order mark and CRLF.
     place(server, { ...current, key: `\uFEFF${current.key.replaceAll("\n", "\r\n")}` });
-    await install(server);
+    expect.soft(await install(server)).toMatch(/warning: clients may reject public.pem.*full chain/);
     const mistakes: readonly (readonly [Identity, string])[] = [
       [{ ...next, key: current.key }, "public.key doesn't match"],
       [
@@ -176,7 +177,9 @@ test(
     await install(restored, options);
     await install(restored, options);
     expect((await probe(localUrl)).shows(identity.certificate)).toBe(true);
-    await sudo(restored, "cluster", "--check");
+    expect(await sudo(restored, "cluster", "--check")).toContain(
+      `warning: clients may be unable to use https://${ELSEWHERE}:${publicPort}: it doesn't respond (ECONNREFUSED)`,
+    );
     await expect(install(restored, { restore: restored.disk, rehearsal: true })).rejects.toThrow(
       "isn't a rehearsal",
     );
@@ -205,9 +208,23 @@ test(
     const before = contentsOf(disk);
     const rehearsal = { restore: disk, rehearsal: true, publicPort: publicPort + 1 };
     const output = await install(spare, rehearsal);
-    await sudo(spare, "cluster", "--check");
+    const checked = await sudo(spare, "cluster", "--check");
+    expect.soft(checked).toContain(`https://localhost:${publicPort + 1} leads to coordinator-1`);
+    expect.soft(checked).not.toContain("old cluster");
     expect(output).toContain(`https://localhost:${publicPort + 1}/dashboard`);
     expect(output).not.toMatch(/TROIKA_URL|--backup-to/);
+
+    // Without --rehearsal, production counts as the old cluster.
+    const heir = newMachine();
+    await install(heir, { restore: disk, publicName: ["localhost"], publicPort: await freePort(1_000) });
+    await expect
+      .poll(async () => (await clientOf(heir).overview()).warnings, { timeout: STEP_MS })
+      .toContainEqual(
+        expect.stringMatching(`old cluster.* ${localUrl}\\..*troika export.*systemctl disable`),
+      );
+    expect(await clientOf(heir).metrics()).toContain('troika_old_hosts_serving{node="coordinator-1"} 1');
+    expect(await clientOf(spare).metrics()).toContain('troika_old_hosts_serving{node="coordinator-1"} 0');
+    await heir.stop("troika.service");
 
     // Stop production, because these safeguards must work even if the spare machine can't reach it.
     await production.stop("troika.service");

@@ -1,6 +1,6 @@
 /**
  * Reports a host's settings and token digests, so that routers and alerts can detect mismatches between
- * hosts.
+ * hosts. Also reports any hosts from before a restore that it has found.
  */
 import type { Configuration } from "../../config/configuration.ts";
 import { NOTHING_PENDING } from "../../config/pending-settings.ts";
@@ -17,7 +17,10 @@ import { family } from "../../telemetry/prometheus.ts";
 export async function settingsReport(
   configuration: Configuration,
 ): Promise<
-  Pick<ReplicaReport, "settings" | "pending" | "tokens_digest" | "shared_tokens_digest" | "installer_tokens">
+  Pick<
+    ReplicaReport,
+    "settings" | "pending" | "old_hosts" | "tokens_digest" | "shared_tokens_digest" | "installer_tokens"
+  >
 > {
   const tokens = await configuration.currentTokens?.().then(
     (entries) => entries ?? [],
@@ -29,6 +32,7 @@ export async function settingsReport(
   return {
     settings: configuration.hosts?.own === undefined ? undefined : sharedSettings(configuration),
     pending: pending && { changed: pending.changed, is_wrong: pending.is_wrong === true },
+    old_hosts: await configuration.oldHosts?.(),
     shared_tokens_digest: sharedTokensDigest,
     installer_tokens: tokens
       ?.filter(({ name }) => isInstallerToken(name))
@@ -39,6 +43,7 @@ export async function settingsReport(
 
 export async function settingsMetrics(node: string, configuration: Configuration): Promise<string> {
   const { is_wrong, changed } = (await configuration.pending?.read()) ?? NOTHING_PENDING;
+  const oldHosts = await configuration.oldHosts?.();
   const settings = Object.entries(sharedSettings(configuration));
   return (
     family(
@@ -52,6 +57,12 @@ export async function settingsMetrics(node: string, configuration: Configuration
       "gauge",
       "1 while this host's variables.json is invalid or differs from its running settings.",
       [[is_wrong || changed.length > 0 ? 1 : 0, { node }]],
+    ) +
+    family(
+      "troika_old_hosts_serving",
+      "gauge",
+      "The number of addresses at which this host finds the cluster that a restore replaced.",
+      oldHosts === undefined ? [] : [[oldHosts.length, { node }]],
     )
   );
 }

@@ -3,6 +3,7 @@
  * fails the request.
  */
 import type { Overview, ReplicaOverview } from "../../api/overview.ts";
+import { oldHostsWarning } from "../../config/old-hosts.ts";
 import { mentionsHostMismatch } from "../../protocol/host-mismatch.ts";
 import type { ReplicaReport } from "../../protocol/rpc.ts";
 import { type Caller, mayUseCircuit } from "../../state-machine/owners.ts";
@@ -163,11 +164,13 @@ function groupOf(reported: readonly Reported[], configured: number, separate: bo
 }
 
 /**
- * Collects warnings about each host's certificates, tokens, settings and backup job, which only that host's
- * replica can report.
+ * Collects the warnings that only each host's own replica can report, such as those about its certificates,
+ * tokens, settings and backup job.
  */
 export function hostWarnings(reported: readonly Reported[]): readonly string[] {
+  const oldHosts = new Set(reported.flatMap(({ seen }) => (seen.ok && seen.value.old_hosts) || []));
   return [
+    ...(oldHosts.size === 0 ? [] : [oldHostsWarning([...oldHosts])]),
     ...reported.flatMap(({ seen }) =>
       !seen.ok && mentionsHostMismatch(seen.problem.detail) ? seen.problem.detail : [],
     ),

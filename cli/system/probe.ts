@@ -4,6 +4,7 @@ import { once } from "node:events";
 import { get as getHttp, type IncomingMessage } from "node:http";
 import { get as getHttps } from "node:https";
 import { TLSSocket } from "node:tls";
+import * as z from "zod";
 
 const RESPONSE_MS = 10_000;
 const BODY_LENGTH_MAX = 65_536;
@@ -12,13 +13,15 @@ const BODY_LENGTH_MAX = 65_536;
  * Long enough for a host without a quorum, which takes about two seconds, but short enough that an offline
  * machine doesn't stall the command.
  */
-const HEALTH_MS = 5_000;
+export const HEALTH_MS = 5_000;
 
 export interface Probed {
   readonly status: number;
   readonly body: string;
   /** The certificate that the server presented, in PEM format. */
   readonly certificate: string | undefined;
+  /** The error code with which a client would reject that certificate, if any. */
+  readonly rejection: string | undefined;
   /** Checks whether the server presented this certificate, which proves that it has the private key. */
   readonly shows: (certificate: string | undefined) => boolean;
 }
@@ -26,12 +29,15 @@ export interface Probed {
 /**
  * Sends an unauthenticated GET request, and rejects if there is no response. Accepts any certificate, so that
  * the caller can inspect it.
+ * @param ca The CAs that determine `rejection`, instead of the default ones.
  */
-export async function probe(url: string, timeoutMs = RESPONSE_MS): Promise<Probed> {
-  const options = { agent: false, rejectUnauthorized: false, signal: AbortSignal.timeout(timeoutMs) };
+export async function probe(url: string, timeoutMs = RESPONSE_MS, ca?: string[]): Promise<Probed> {
+  const options = { agent: false, ca, rejectUnauthorized: false, signal: AbortSignal.timeout(timeoutMs) };
   const request = (url.startsWith("https:") ? getHttps : getHttp)(url, options).on("error", () => {});
   const [response] = (await once(request, "response")) as [IncomingMessage];
-  const shown = response.socket instanceof TLSSocket ? response.socket.getPeerX509Certificate() : undefined;
+  const tls = response.socket instanceof TLSSocket ? response.socket : undefined;
+  const shown = tls?.getPeerX509Certificate();
+  const rejection = tls?.authorized === false ? String(tls.authorizationError) : undefined;
   let body = "";
   for await (const chunk of response) {
     body += chunk;
@@ -41,6 +47,7 @@ export async function probe(url: string, timeoutMs = RESPONSE_MS): Promise<Probe
     status: response.statusCode ?? 0,
     body,
     certificate: shown?.toString(),
+    rejection,
     shows: (pem) => pem !== undefined && new X509Certificate(pem).fingerprint256 === shown?.fingerprint256,
   };
 }
@@ -50,6 +57,21 @@ export interface HostIdentity {
   readonly founding_id: string | undefined;
 }
 
+const health = z.object({
+  host: z.string().optional(),
+  raft: z.object({ role: z.string(), founding_id: z.string().optional() }),
+});
+
+/** Parses a response from `/health`. Returns undefined unless it comes from a member of a cluster. */
+export function identityIn(body: string): HostIdentity | undefined {
+  try {
+    const { host, raft } = health.parse(JSON.parse(body));
+    return raft.role === "blank" ? undefined : { host, founding_id: raft.founding_id };
+  } catch {
+    return undefined;
+  }
+}
+
 /**
  * Identifies the host and cluster at `url`, or returns undefined if no cluster member responds. DNS names and
  * certificates aren't enough, because hosts share them, even across a restore.
@@ -57,9 +79,6 @@ export interface HostIdentity {
  * The response isn't authenticated, so never use it to decide where to send a secret.
  */
 export async function identityAt(url: string): Promise<HostIdentity | undefined> {
-  const health = await probe(`${url}/health`, HEALTH_MS)
-    .then(({ body }) => JSON.parse(body))
-    .catch(() => undefined);
-  const isMember = typeof health?.raft?.role === "string" && health.raft.role !== "blank";
-  return isMember ? { host: health.host, founding_id: health.raft.founding_id } : undefined;
+  const response = await probe(`${url}/health`, HEALTH_MS).catch(() => undefined);
+  return response && identityIn(response.body);
 }

@@ -1,0 +1,67 @@
+/**
+ * Tries an installed host's public names as a client would. Root's commands connect locally, so they wouldn't
+ * notice a wrong DNS record or certificate. A name may lead to a stranger, so we send no token.
+ */
+import { getCACertificates } from "node:tls";
+import { urlAt, urlHost } from "../host-settings/public-names.ts";
+import { HEALTH_MS, identityIn, type Probed, probe } from "../system/probe.ts";
+import type { HostFiles } from "./host-files.ts";
+
+/** Either the host that a public name leads to, or the reason that clients can't use it. */
+export type PublicName =
+  | { readonly url: string; readonly host: string }
+  | { readonly url: string; readonly problem: string };
+
+const NAME_MISMATCH = "ERR_TLS_CERT_ALTNAME_INVALID";
+const UNKNOWN_ISSUER = /^UNABLE_TO_(VERIFY_LEAF_SIGNATURE|GET_ISSUER_CERT)/;
+
+/** Probes `url` with the CAs that clients trust: Node's, the system's and the cluster's. */
+function probeAsClient(url: string, { tls }: HostFiles): Promise<Probed> {
+  const own = tls["ca.pem"] === undefined ? [] : [tls["ca.pem"]];
+  return probe(url, HEALTH_MS, [...getCACertificates("default"), ...getCACertificates("system"), ...own]);
+}
+
+function explainRejection(code: string): string {
+  if (code === NAME_MISMATCH) return "doesn't cover that name";
+  if (code === "CERT_HAS_EXPIRED") return "has expired";
+  const advice = UNKNOWN_ISSUER.test(code) ? ". Check that tls/public.pem contains the full chain" : "";
+  return `isn't trusted (${code})${advice}`;
+}
+
+/** Explains why the certificate at `url` doesn't lead to a trusted CA. Ignores the names that it covers. */
+export async function chainError(url: string, host: HostFiles): Promise<string | undefined> {
+  const { rejection } = await probeAsClient(`${url}/livez`, host);
+  return rejection === undefined || rejection === NAME_MISMATCH ? undefined : explainRejection(rejection);
+}
+
+async function checkName(url: string, host: HostFiles, foundingId: string | undefined): Promise<PublicName> {
+  const failure = (problem: string): PublicName => ({ url, problem });
+  let response: Probed;
+  try {
+    response = await probeAsClient(`${url}/health`, host);
+  } catch (error) {
+    const { name, code, message } = error as NodeJS.ErrnoException;
+    return failure(
+      `it doesn't respond (${name === "AbortError" ? "timed out" : (code ?? message)}). Check where the name points, unless this host can't reach its own public names`,
+    );
+  }
+  const { rejection, status, body } = response;
+  if (rejection !== undefined) return failure(`its certificate ${explainRejection(rejection)}`);
+  const identity = identityIn(body);
+  if (identity === undefined)
+    return failure(`it doesn't lead to a host of this cluster (HTTP ${status}). Check where the name points`);
+  if (foundingId !== undefined && identity.founding_id !== foundingId)
+    return failure("it leads to a different cluster. Check where the name points");
+  const name = identity.host ?? "a host of this cluster";
+  return status === 200 ? { url, host: name } : failure(`it leads to ${name}, which isn't healthy`);
+}
+
+/** @param foundingId Identifies the cluster that the names should lead to. */
+export function checkPublicNames(
+  host: HostFiles,
+  foundingId: string | undefined,
+): Promise<readonly PublicName[]> {
+  const { settings } = host;
+  const urls = (settings.public_names ?? []).map((name) => urlAt(urlHost(name), settings));
+  return Promise.all(urls.map((url) => checkName(url, host, foundingId)));
+}

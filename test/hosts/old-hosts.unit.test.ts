@@ -1,0 +1,65 @@
+/** Tests the watch for hosts from before a restore. The `production` trial runs it with real hosts. */
+import { once } from "node:events";
+import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { createServer, type IncomingHttpHeaders } from "node:http";
+import type { AddressInfo } from "node:net";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { expect, onTestFinished, test } from "vitest";
+import { OLD_CLUSTER_FILE, watchOldHosts } from "../../cli/server/old-hosts.ts";
+import { OLD_HOSTS_FILE } from "../../src/config/old-hosts.ts";
+
+const memberOf = (id: string) => JSON.stringify({ raft: { role: "follower", founding_id: id } });
+
+async function serve(body: string) {
+  const stub = { url: "", body, requests: [] as IncomingHttpHeaders[] };
+  const server = createServer(({ headers }, response) => {
+    stub.requests.push(headers);
+    response.end(stub.body);
+  });
+  await once(server.listen(0, "127.0.0.1"), "listening");
+  onTestFinished(() => server.close().closeAllConnections());
+  stub.url = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
+  return stub;
+}
+
+test("an old host is reported while it serves, but other servers at its address aren't", async () => {
+  const [own, other] = [await serve(memberOf("new")), await serve("<html>")];
+  const directory = mkdtempSync(join(tmpdir(), "troika-old-hosts-"));
+  const old = { urls: [own.url, other.url], founding_id: "old" };
+  writeFileSync(join(directory, OLD_CLUSTER_FILE), JSON.stringify(old));
+  const settings = { v: 1 as const, replica: "a", cluster_id: "new", public: own.url, peers: {}, keys: {} };
+  const [lines, stop] = [[] as string[], new AbortController()];
+  const watching = watchOldHosts(
+    { directory, settings },
+    directory,
+    (line) => lines.push(line),
+    stop.signal,
+    5,
+  );
+  onTestFinished(async () => {
+    stop.abort();
+    await watching;
+    rmSync(directory, { recursive: true });
+  });
+  const path = join(directory, OLD_HOSTS_FILE);
+  const published = () => (existsSync(path) ? JSON.parse(readFileSync(path, "utf8")) : []);
+  await expect.poll(() => lines).toHaveLength(1);
+
+  for (const body of [memberOf("stranger"), memberOf("new"), "null"]) {
+    other.body = memberOf("old");
+    await expect.poll(published).toEqual([other.url]);
+    other.body = body;
+    await expect.poll(published).toEqual([]);
+  }
+  expect(lines.map((line) => line.includes("troika export"))).toEqual([
+    false,
+    true,
+    false,
+    true,
+    false,
+    true,
+    false,
+  ]);
+  expect(new Set(other.requests.flatMap(Object.keys))).toEqual(new Set(["host", "connection"]));
+});
