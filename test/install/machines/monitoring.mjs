@@ -1,7 +1,8 @@
 // Runs on a trial machine. Waits until Prometheus reports the replicas named on the command line as down,
-// with no other alerts.
+// with no other alerts. `--firing NAME` expects that alert too.
 import assert from "node:assert/strict";
 import { setTimeout as sleep } from "node:timers/promises";
+import { parseArgs } from "node:util";
 
 const TIMEOUT_MS = 180_000;
 /**
@@ -9,7 +10,11 @@ const TIMEOUT_MS = 180_000;
  * briefly puts them in that state.
  */
 const RATES = "TroikaCommitSlow|TroikaServerErrors|TroikaOperationsFail";
-const [down, startedAt] = [process.argv.slice(2), Date.now()];
+const { values, positionals: down } = parseArgs({
+  options: { firing: { type: "string", multiple: true, default: [] } },
+  allowPositionals: true,
+});
+const startedAt = Date.now();
 
 /**
  * Runs a Prometheus query.
@@ -34,9 +39,17 @@ async function check() {
   const alerts = await series(`ALERTS unless ALERTS{alertname=~"${RATES}",alertstate="pending"}`);
   assert.deepEqual(
     alerts
-      .map(({ alertname, alertstate, instance, peer }) => `${alertname} ${alertstate} ${peer ?? instance}`)
+      .map(
+        ({ alertname, alertstate, instance, peer }) => `${alertname} ${alertstate} ${peer ?? instance ?? ""}`,
+      )
       .sort(),
-    down.flatMap((name) => [`TroikaReplicaSilent firing ${name}`, `TroikaReplicaUnreachable firing ${name}`]),
+    [
+      ...values.firing.map((name) => `${name} firing `),
+      ...down.flatMap((name) => [
+        `TroikaReplicaSilent firing ${name}`,
+        `TroikaReplicaUnreachable firing ${name}`,
+      ]),
+    ],
   );
 }
 
@@ -48,4 +61,6 @@ for (; ; await sleep(1_000)) {
     if (Date.now() > startedAt + TIMEOUT_MS) throw error;
   }
 }
-console.log(`Prometheus reports ${down.join(", ") || "nothing"} as down.`);
+console.log(
+  `Prometheus reports ${down.join(", ") || "nothing"} as down, after ${Math.round((Date.now() - startedAt) / 1_000)} s.`,
+);

@@ -39,27 +39,82 @@ issue_certificate() {
 
 serves_public_certificate() { test "$(served_certificate)" = "$(openssl x509 -in $tls/public.pem -noout -fingerprint)"; }
 
-# Runs a deploy hook as certbot does. $1 is the hook's script, and $2 is the number of this host's DNS name.
-certbot() {
+# Issues a certificate, and runs the deploy hook in $1 as certbot would from cron.
+run_hook() {
   issue_certificate
   echo "$1" >hook
   chmod +x hook
-  RENEWED_LINEAGE=$PWD/lineage ./hook 2>&1 | tee said
-  cmp lineage/fullchain.pem $tls/public.pem
-  serves_public_certificate
-  grep -qF "https://queue$2.example.com:8443/dashboard" said
-  refuses 0 grep -c warning said >/dev/null
+  env -i PATH=/usr/bin:/bin RENEWED_LINEAGE="$PWD/lineage" ./hook
 }
 
+# $1 is the hook's script, and $2 is the number of this host's DNS name.
+certbot() {
+  cat $public_ca/root.pem >>/etc/ssl/certs/ca-certificates.crt
+  run_hook "$1"
+  cmp lineage/fullchain.pem $tls/public.pem
+  serves_public_certificate
+  operator cluster
+  grep -qF "https://queue$2.example.com:8443 leads to $(grep -om 1 'coordinator-[0-9]' /var/lib/troika/host.json)" said
+}
+
+main_pid() { systemctl show --value -p MainPID troika; }
+
+# Checks that the hook in $1 leaves the host running, and writes $2 to the system log as an error.
+hook_fails() {
+  local main=$(main_pid)
+  refuses "$2" run_hook "$1"
+  journalctl --sync
+  journalctl -t troika-certificate -p err | grep -F "$2"
+  test "$(main_pid)" = "$main"
+}
+
+renew_retired() {
+  run_hook "$1"
+  for unit in troika troika-backup.timer; do
+    refuses inactive systemctl is-active $unit
+    refuses disabled systemctl is-enabled $unit
+  done
+}
+
+# Sends a request to this host with root's token.
+ask_as_root() { curl -sSk --fail -H @<(echo "Authorization: Bearer $(cat /etc/troika/admin/token)") "https://localhost:8443$1"; }
+
+# The arguments are the old cluster's machines that are serving.
+reports_old_hosts() {
+  refuses "unhealthy: the old cluster" operator cluster --check
+  for machine in "$@"; do grep -qF "https://$(address_of "$machine"):8443" said; done
+  ask_as_root /api/v1/overview | grep -o '"warnings":\["the old cluster[^"]*troika export'
+}
+
+export_stranded() {
+  type_in "$1"
+  grep -qF "$(head -n 1 /disk/accepted | cut -d' ' -f1)" $home/stranded.jsonl
+}
+
+# $1 is the hook's script.
 botch_renewal() {
-  local main=$(systemctl show --value -p MainPID troika)
+  local main=$(main_pid)
   issue_certificate
   cp lineage/fullchain.pem $tls/public.pem
   refuses "public.key doesn't match" troika hosts install
   install -m 600 lineage/privkey.pem $tls/public.key
   refuses "chown -h troika: $tls/public.key" troika hosts install
-  test "$(systemctl show --value -p MainPID troika)" = "$main"
+  test "$(main_pid)" = "$main"
   check_own_commands
+
+  chown troika: $tls/public.key
+  cp lineage/leaf.pem $tls/public.pem
+  operator hosts install
+  grep -qF "https://queue3.example.com:8443/dashboard" said
+  grep -q "warning: .*full chain" said
+  operator cluster
+  grep -q "warning: .*queue3.example.com.*full chain" said
+
+  sed -i '1a "LEASE_MS": "45000",' $tokens
+  timeout 30 sh -c 'until grep -q LEASE_MS /var/lib/troika/run/tokens/pending.json; do sleep 0.2; done'
+  hook_fails "$1" "edits in variables.json"
+  sed -i /LEASE_MS/d $tokens
+  timeout 30 sh -c 'while grep -q LEASE_MS /var/lib/troika/run/tokens/pending.json; do sleep 0.2; done'
 }
 
 # $1 is the machine whose backup disk to mount. It defaults to this one.
@@ -161,6 +216,8 @@ rehearse() {
   local before=$(backup_state) task=$(grep -m 1 " blocks " /disk/accepted)
   type_in "$1"
   operator cluster --check
+  refuses 0 grep -c "old cluster" said >/dev/null
+  ask_as_root /metrics | grep -x 'troika_old_hosts_serving{.*} 0'
   operator proof "${task%% *}" --out result
   grep -rqF "${task##* }" $home/result
   refuses "is a rehearsal" troika backup /mnt/backup

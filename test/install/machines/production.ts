@@ -74,7 +74,7 @@ export const production: Story = async (fresh) => {
   await on(office, "start_nginx", block("reference/hosts", "upstream troika"));
   await check([first, second, third]);
 
-  await on(second, "botch_renewal");
+  await on(second, "botch_renewal", hook);
   await on(second, "certbot", hook, "3");
   await check([first, second, third]);
 
@@ -89,6 +89,7 @@ export const production: Story = async (fresh) => {
   await check([heir, second, third]);
 
   await third.crash();
+  await on(second, "hook_fails", hook, "coordinator-3 is not healthy");
   await check([heir, second], "coordinator-3");
 
   const spare = await fresh();
@@ -97,7 +98,10 @@ export const production: Story = async (fresh) => {
   await check([heir, second], "coordinator-3");
 
   await on(second, "last_backup");
-  await Promise.all([spare, heir, second].map((machine) => machine.crash()));
+  await spare.crash();
+  const [old, retire] = [[heir, second], command("disaster", "disable --now")];
+  // Leave the old data in place, as an operator might.
+  for (const host of old) await on(host, "type_in", retire);
   const restored = await fresh();
   const restore = command("disaster", "--reuse-bucket");
   await on(restored, "prepare_host", second.name);
@@ -109,6 +113,17 @@ export const production: Story = async (fresh) => {
   await on(restored, "monitoring_token", "--rotate");
   await on(office, "start_prometheus");
   await on(office, "systemctl", "reload", "nginx");
+  for (const host of old) await on(host, "renew_retired", hook);
   await check([restored]);
-  await Promise.all([office, restored].map((machine) => machine.crash()));
+
+  for (const host of old) await on(host, "systemctl", "start", "troika");
+  await on(office, "check_monitoring", "--firing", "TroikaOldClusterServes");
+  await on(restored, "reports_old_hosts", heir.name, second.name);
+  for (const host of old) {
+    await on(host, "export_stranded", command("disaster", "stranded.jsonl"));
+    await on(host, "type_in", block("disaster", "disable --now"));
+  }
+  await on(office, "check_monitoring");
+  await on(restored, "check_own_commands");
+  await Promise.all([office, restored, ...old].map((machine) => machine.crash()));
 };
