@@ -11,9 +11,10 @@ import { type SuccessfulSurvey, summaryAt, survey, type View, verdictOf } from "
 import { roleOf } from "../cluster/replica-role.ts";
 import { type TargetFlags, withTarget } from "../connection/flags.ts";
 import { clientFor, urlsOf } from "../connection/target.ts";
-import { readHost } from "../install/host-files.ts";
+import { readSettings } from "../host-settings/settings.ts";
 import { servingOldHosts } from "../install/old-cluster.ts";
 import { checkPublicNames, type PublicName } from "../install/public-check.ts";
+import { asOwnerOf } from "../system/ownership.ts";
 import { installationOf } from "../system/paths.ts";
 import { print, printJson, table } from "../terminal/output.ts";
 import { addMemberCommands } from "./members.ts";
@@ -79,7 +80,8 @@ async function showCluster({
   const { summary: own, warnings } = verdictOf(shown, all, endsWithHost(session?.token ?? ""));
   const summary = old.length === 0 ? own : `unhealthy: ${oldHostsWarning(old)}`;
   const paths = installationOf(process.env.TROIKA_TOKEN_FILE);
-  const names = paths && (await checkPublicNames(await readHost(paths.host), shown.health.raft?.founding_id));
+  const settings = paths && (await asOwnerOf(paths.host, () => readSettings(paths.host)));
+  const names = settings && (await checkPublicNames(settings, shown.health.raft?.founding_id));
   if (json) {
     const { health, group, replicas } = shown;
     const addresses = all.map((seen) => ({

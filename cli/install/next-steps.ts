@@ -88,8 +88,7 @@ async function ownUrls(host: HostFiles, isAlone: boolean): Promise<readonly stri
  * Warns if the public certificate is incomplete, isn't currently valid or trusted, or doesn't cover the client
  * addresses in `urls`.
  */
-async function warnOfCertificate(host: HostFiles, urls: readonly string[]): Promise<void> {
-  const { tls, settings } = host;
+async function warnOfCertificate({ tls, settings }: HostFiles, urls: readonly string[]): Promise<void> {
   const certificate = tls["public.pem"];
   if (certificate === undefined) {
     if ("public.key" in tls) warn("tls/public.key is ignored, because there is no public.pem next to it");
@@ -98,8 +97,7 @@ async function warnOfCertificate(host: HostFiles, urls: readonly string[]): Prom
   const invalid = validityError(certificate);
   if (invalid !== undefined)
     warn(`public.pem ${invalid}, so clients and pools can't connect until you replace it`);
-  const untrusted =
-    invalid === undefined && (await chainError(localUrl(settings), host).catch(() => undefined));
+  const untrusted = invalid === undefined && (await chainError(localUrl(settings)).catch(() => undefined));
   if (untrusted) warn(`clients may reject public.pem, because it ${untrusted}`);
   const uncovered = urls.filter((url) => !coversUrl(certificate, url));
   if (uncovered.length > 0)

@@ -4,8 +4,8 @@
  */
 import { getCACertificates } from "node:tls";
 import { urlAt, urlHost } from "../host-settings/public-names.ts";
+import type { HostSettings } from "../host-settings/settings.ts";
 import { HEALTH_MS, identityIn, type Probed, probe } from "../system/probe.ts";
-import type { HostFiles } from "./host-files.ts";
 
 /** Either the host that a public name leads to, or the reason that clients can't use it. */
 export type PublicName =
@@ -15,10 +15,12 @@ export type PublicName =
 const NAME_MISMATCH = "ERR_TLS_CERT_ALTNAME_INVALID";
 const UNKNOWN_ISSUER = /^UNABLE_TO_(VERIFY_LEAF_SIGNATURE|GET_ISSUER_CERT)/;
 
-/** Probes `url` with the CAs that clients trust: Node's, the system's and the cluster's. */
-function probeAsClient(url: string, { tls }: HostFiles): Promise<Probed> {
-  const own = tls["ca.pem"] === undefined ? [] : [tls["ca.pem"]];
-  return probe(url, HEALTH_MS, [...getCACertificates("default"), ...getCACertificates("system"), ...own]);
+/**
+ * Probes `url` with the CAs that clients trust: the system's, and this process's. Those include the cluster's
+ * own CA when we use root's credentials.
+ */
+function probeAsClient(url: string): Promise<Probed> {
+  return probe(url, HEALTH_MS, [...getCACertificates("default"), ...getCACertificates("system")]);
 }
 
 function explainRejection(code: string): string {
@@ -29,16 +31,16 @@ function explainRejection(code: string): string {
 }
 
 /** Explains why the certificate at `url` doesn't lead to a trusted CA. Ignores the names that it covers. */
-export async function chainError(url: string, host: HostFiles): Promise<string | undefined> {
-  const { rejection } = await probeAsClient(`${url}/livez`, host);
+export async function chainError(url: string): Promise<string | undefined> {
+  const { rejection } = await probeAsClient(`${url}/livez`);
   return rejection === undefined || rejection === NAME_MISMATCH ? undefined : explainRejection(rejection);
 }
 
-async function checkName(url: string, host: HostFiles, foundingId: string | undefined): Promise<PublicName> {
+async function checkName(url: string, foundingId: string | undefined): Promise<PublicName> {
   const failure = (problem: string): PublicName => ({ url, problem });
   let response: Probed;
   try {
-    response = await probeAsClient(`${url}/health`, host);
+    response = await probeAsClient(`${url}/health`);
   } catch (error) {
     const { name, code, message } = error as NodeJS.ErrnoException;
     return failure(
@@ -58,10 +60,9 @@ async function checkName(url: string, host: HostFiles, foundingId: string | unde
 
 /** @param foundingId Identifies the cluster that the names should lead to. */
 export function checkPublicNames(
-  host: HostFiles,
+  settings: HostSettings,
   foundingId: string | undefined,
 ): Promise<readonly PublicName[]> {
-  const { settings } = host;
   const urls = (settings.public_names ?? []).map((name) => urlAt(urlHost(name), settings));
-  return Promise.all(urls.map((url) => checkName(url, host, foundingId)));
+  return Promise.all(urls.map((url) => checkName(url, foundingId)));
 }

@@ -124,6 +124,8 @@ test(
       .poll(async () => (await probe(localUrl)).shows(next.certificate), { timeout: STEP_MS })
       .toBe(true);
     await sudo(server, "tasks");
+    writeFileSync(server.paths.variables, "{");
+    expect(await sudo(server, "cluster")).toContain("warning: clients may be unable to use");
   },
 );
 

@@ -6,7 +6,8 @@ import { createServer } from "node:https";
 import type { AddressInfo } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { afterAll, expect, onTestFinished, test } from "vitest";
+import { getCACertificates, setDefaultCACertificates } from "node:tls";
+import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
 import { checkPublicNames } from "../../cli/install/public-check.ts";
 import { createIdentity, type Identity } from "../../cli/system/x509.ts";
 
@@ -21,6 +22,9 @@ function createCa(name: string, ...issuer: readonly string[]): Identity {
 }
 
 const root = createCa("root");
+const authorities = getCACertificates("default");
+beforeAll(() => setDefaultCACertificates([root.certificate]));
+afterAll(() => setDefaultCACertificates(authorities));
 const issuer = createCa("intermediate", "-CA", "root.pem", "-CAkey", "root.key");
 const issue = (name: string, now = Date.now()) =>
   createIdentity({ name, hostnames: [name], days: 9, issuer, now });
@@ -55,8 +59,7 @@ test.for([
     const url = `https://127.0.0.1:${(server.address() as AddressInfo).port}`;
     const names = { public: url, public_names: ["127.0.0.1"], peers: {} };
     const settings = { v: 1 as const, replica: "coordinator-1", cluster_id: "own", keys: {}, ...names };
-    const host = { settings, variables: {}, tls: { "ca.pem": root.certificate }, hasStore: false };
-    expect(JSON.stringify(await checkPublicNames(host, "own"))).toContain(expected);
+    expect(JSON.stringify(await checkPublicNames(settings, "own"))).toContain(expected);
     expect(requests).toEqual([["connection", "host"]]);
   },
 );
