@@ -60,7 +60,8 @@ async function testBucket(
 ): Promise<string | undefined> {
   const bucket = bucketIn(file, settings);
   // workerd trusts the system's CAs, but Node doesn't by default.
-  setDefaultCACertificates([...getCACertificates("default"), ...getCACertificates("system")]);
+  if (/^https:/i.test(settings.S3_URL ?? ""))
+    setDefaultCACertificates([...getCACertificates("default"), ...getCACertificates("system")]);
   const timeout = sleep(TEST_MS, undefined, { ref: false }).then(() => {
     throw new Error(`no response within ${TEST_MS / 1_000} s`);
   });

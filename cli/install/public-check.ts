@@ -2,10 +2,10 @@
  * Tries an installed host's public names as a client would. Root's commands connect locally, so they wouldn't
  * notice a wrong DNS record or certificate. A name may lead to a stranger, so we send no token.
  */
-import { getCACertificates } from "node:tls";
+import { createSecureContext, getCACertificates, type SecureContext } from "node:tls";
 import { urlAt, urlHost } from "../host-settings/public-names.ts";
 import type { HostSettings } from "../host-settings/settings.ts";
-import { HEALTH_MS, identityIn, type Probed, probe } from "../system/probe.ts";
+import { identityIn, type Probed, probe, RESPONSE_MS } from "../system/probe.ts";
 
 /** Either the host that a public name leads to, or the reason that clients can't use it. */
 export type PublicName =
@@ -16,11 +16,13 @@ const NAME_MISMATCH = "ERR_TLS_CERT_ALTNAME_INVALID";
 const UNKNOWN_ISSUER = /^UNABLE_TO_(VERIFY_LEAF_SIGNATURE|GET_ISSUER_CERT)/;
 
 /**
- * Probes `url` with the CAs that clients trust: the system's, and this process's. Those include the cluster's
- * own CA when we use root's credentials.
+ * Loads the CAs that clients trust: the system's, and this process's, which include the cluster's own CA when
+ * we use root's credentials. This blocks for a while, so call it before starting any probe's timeout.
  */
-function probeAsClient(url: string): Promise<Probed> {
-  return probe(url, HEALTH_MS, [...getCACertificates("default"), ...getCACertificates("system")]);
+function clientTrust(): SecureContext {
+  return createSecureContext({
+    ca: [...new Set([...getCACertificates("default"), ...getCACertificates("system")])],
+  });
 }
 
 function explainRejection(code: string): string {
@@ -32,15 +34,19 @@ function explainRejection(code: string): string {
 
 /** Explains why the certificate at `url` doesn't lead to a trusted CA. Ignores the names that it covers. */
 export async function chainError(url: string): Promise<string | undefined> {
-  const { rejection } = await probeAsClient(`${url}/livez`);
+  const { rejection } = await probe(`${url}/livez`, RESPONSE_MS, clientTrust());
   return rejection === undefined || rejection === NAME_MISMATCH ? undefined : explainRejection(rejection);
 }
 
-async function checkName(url: string, foundingId: string | undefined): Promise<PublicName> {
+async function checkName(
+  url: string,
+  trust: SecureContext,
+  foundingId: string | undefined,
+): Promise<PublicName> {
   const failure = (problem: string): PublicName => ({ url, problem });
   let response: Probed;
   try {
-    response = await probeAsClient(`${url}/health`);
+    response = await probe(`${url}/health`, RESPONSE_MS, trust);
   } catch (error) {
     const { name, code, message } = error as NodeJS.ErrnoException;
     return failure(
@@ -64,5 +70,6 @@ export function checkPublicNames(
   foundingId: string | undefined,
 ): Promise<readonly PublicName[]> {
   const urls = (settings.public_names ?? []).map((name) => urlAt(urlHost(name), settings));
-  return Promise.all(urls.map((url) => checkName(url, foundingId)));
+  const trust = clientTrust();
+  return Promise.all(urls.map((url) => checkName(url, trust, foundingId)));
 }

@@ -3,17 +3,17 @@ import { X509Certificate } from "node:crypto";
 import { once } from "node:events";
 import { get as getHttp, type IncomingMessage } from "node:http";
 import { get as getHttps } from "node:https";
-import { TLSSocket } from "node:tls";
+import { type SecureContext, TLSSocket } from "node:tls";
 import * as z from "zod";
 
-const RESPONSE_MS = 10_000;
+export const RESPONSE_MS = 10_000;
 const BODY_LENGTH_MAX = 65_536;
 
 /**
  * Long enough for a host without a quorum, which takes about two seconds, but short enough that an offline
  * machine doesn't stall the command.
  */
-export const HEALTH_MS = 5_000;
+const HEALTH_MS = 5_000;
 
 export interface Probed {
   readonly status: number;
@@ -29,10 +29,19 @@ export interface Probed {
 /**
  * Sends an unauthenticated GET request, and rejects if there is no response. Accepts any certificate, so that
  * the caller can inspect it.
- * @param ca The CAs that determine `rejection`, instead of the default ones.
+ * @param secureContext The CAs that determine `rejection`, instead of the default ones.
  */
-export async function probe(url: string, timeoutMs = RESPONSE_MS, ca?: string[]): Promise<Probed> {
-  const options = { agent: false, ca, rejectUnauthorized: false, signal: AbortSignal.timeout(timeoutMs) };
+export async function probe(
+  url: string,
+  timeoutMs = RESPONSE_MS,
+  secureContext?: SecureContext,
+): Promise<Probed> {
+  const options = {
+    agent: false,
+    secureContext,
+    rejectUnauthorized: false,
+    signal: AbortSignal.timeout(timeoutMs),
+  };
   const request = (url.startsWith("https:") ? getHttps : getHttp)(url, options).on("error", () => {});
   const [response] = (await once(request, "response")) as [IncomingMessage];
   const tls = response.socket instanceof TLSSocket ? response.socket : undefined;

@@ -58,6 +58,9 @@ export class Account {
   }
 }
 
+/** wrangler reports a version only if its ID is a UUID. */
+const VERSION_ID = "00000000-0000-4000-8000-000000000001";
+
 /**
  * Starts the fake API and points wrangler at it. Returns an array that records every script-related call.
  *
@@ -96,7 +99,8 @@ export async function startApi(
       account.withoutWorkersDev[JSON.parse(body).enabled ? "delete" : "add"](script);
     const enabled = !account.withoutWorkersDev.has(script);
     return {
-      id: "one",
+      id: VERSION_ID,
+      deployment_id: VERSION_ID,
       default_environment: { script: { tag: "tag", migration_tag: "v1" } },
       resources: { bindings: bound, script: { etag: "one" } },
       bindings: [],

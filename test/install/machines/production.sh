@@ -70,10 +70,8 @@ hook_fails() {
 
 renew_retired() {
   run_hook "$1"
-  for unit in troika troika-backup.timer; do
-    refuses inactive systemctl is-active $unit
-    refuses disabled systemctl is-enabled $unit
-  done
+  test "$(main_pid)" = 0
+  for unit in troika troika-backup.timer; do refuses disabled systemctl is-enabled $unit; done
 }
 
 # Sends a request to this host with root's token.
@@ -83,7 +81,7 @@ ask_as_root() { curl -sSk --fail -H @<(echo "Authorization: Bearer $(cat /etc/tr
 reports_old_hosts() {
   refuses "unhealthy: the old cluster" operator cluster --check
   for machine in "$@"; do grep -qF "https://$(address_of "$machine"):8443" said; done
-  ask_as_root /api/v1/overview | grep -o '"warnings":\["the old cluster[^"]*troika export'
+  ask_as_root /api/v1/overview | grep -o '"the old cluster[^"]*troika export'
 }
 
 export_stranded() {

@@ -124,6 +124,6 @@ export const production: Story = async (fresh) => {
     await on(host, "type_in", block("disaster", "disable --now"));
   }
   await on(office, "check_monitoring");
-  await on(restored, "check_own_commands");
+  await on(restored, "operator", "cluster", "--check");
   await Promise.all([office, restored, ...old].map((machine) => machine.crash()));
 };
