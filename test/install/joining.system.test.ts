@@ -16,6 +16,7 @@ import { readCredentials, trustCa } from "../../cli/tokens/credentials.ts";
 import { createClient } from "../../src/client/index.ts";
 import { troika } from "../cli/in-process.ts";
 import { eventually } from "../cluster/harness.ts";
+import { startMemoryBucket } from "../support/memory-bucket.ts";
 import { STEP_MS, step } from "../support/named-step.ts";
 import { freePort } from "../support/ports.ts";
 import { hasS3, startS3 } from "../support/s3.ts";
@@ -115,9 +116,18 @@ describe.skipIf(!hasS3())("three hosts", async () => {
         writeFileSync(variables, JSON.stringify({ ...s3.variables, S3_SECRET_ACCESS_KEY: "wrong" }));
         await expectRefusal(first, { variables }, "cannot be used");
 
-        const before = read(first.paths.variables);
         writeFileSync(variables, JSON.stringify({ ...s3.variables, ...s3.reader }));
-        await expect(install(first, { variables })).rejects.toThrow("no files were lost");
+        await expectRefusal(first, { variables }, "cannot be used");
+
+        // This bucket passes the installer's test, and then fails during the move.
+        const failing = await startMemoryBucket();
+        failing.disturb = (_, key, response) =>
+          key.includes(fileId) && Boolean(response.writeHead(500).end());
+        const before = read(first.paths.variables);
+        writeFileSync(variables, JSON.stringify(failing.variables));
+        await expect(install(first, { variables }).finally(failing.close)).rejects.toThrow(
+          "no files were lost",
+        );
         expect(read(first.paths.variables)).toBe(before);
         expect(await clientAt(first).files.bytes(fileId)).toEqual(bytes);
 
