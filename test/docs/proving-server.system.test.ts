@@ -70,16 +70,19 @@ afterAll(async () => {
   rmSync(directory, { recursive: true });
 });
 
-test("the example handler returns a proof, 422 for bad input, or 503 on timeout", async () => {
+/** Loads the example handler for a circuit. Its log lines are added to `logged`. */
+function handlerFor(circuit: string, logged: string[] = []) {
   const source = example("js")
     .replace(/^import .*/, "")
-    .replace("export ", "return ");
-  const prove: (input: object, timeoutMs?: number) => Promise<Response> = new Function(
-    "ClientError",
-    "createClient",
-    "console",
-    source,
-  )(ClientError, createClient, { error() {} });
+    .replace("export ", "return ")
+    .replace('"email"', JSON.stringify(circuit));
+  const console = { error: (...parts: unknown[]) => logged.push(parts.join(" ")) };
+  const load = new Function("ClientError", "createClient", "console", source);
+  return load(ClientError, createClient, console) as (input: object, timeoutMs?: number) => Promise<Response>;
+}
+
+test("the example handler returns a proof, 422 for bad input, or 503 on timeout", async () => {
+  const prove = handlerFor("email");
   expect(await (await prove({ p: 2, s: 3 })).json()).toMatchObject({
     proof: { protocol: "groth16" },
     public_inputs: ["6", "2"],
@@ -94,6 +97,19 @@ test("the example handler returns a proof, 422 for bad input, or 503 on timeout"
   );
   await client.circuits.resume("email");
   expect((await prove({ p: 2, s: 4 })).status).toBe(200);
+});
+
+test("the example handler logs a final failure and returns 500", async () => {
+  const { zkey } = circuitFiles("mul");
+  await troika("circuits", "add", "mismatched", "--wasm", circuitFiles("mul2").wasm, "--zkey", zkey);
+  for (const [circuit, cause] of [
+    ["mismatched", "wasm-mismatch"],
+    ["missing", "no circuit"],
+  ] as const) {
+    const logged: string[] = [];
+    expect((await handlerFor(circuit, logged)({ p: 2, s: 3 }, 100_000)).status).toBe(500);
+    expect(logged.join()).toContain(cause);
+  }
 });
 
 test("the callback example notifies each task's URL, and keeps a task pending if its callback fails", async () => {
