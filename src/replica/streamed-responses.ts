@@ -68,6 +68,12 @@ export async function eventsOf(
   const { limit, system = false, wait_ms = 0, follow = false, movable = false, by } = request;
   const feed = (): FeedReader => engine.stateMachine.feed;
   const after = request.after === "latest" ? feed().latest(system) : request.after;
+  // After a stale read, this replica may merely be behind the one that the position came from.
+  if (request.consistency !== "stale" && feed().isAhead(after, engine.appliedIndex))
+    return {
+      type: "compacted",
+      detail: "the log hasn't reached this position, so the cluster has been reset or restored since",
+    };
   let cursor = feed().open(after, system, by);
   if (cursor === undefined) return { type: "compacted", detail: feed().oldest };
   if (follow) {

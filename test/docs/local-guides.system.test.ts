@@ -109,7 +109,8 @@ const addMul = (name: string) => (directory: string) =>
  */
 const STAGES: Readonly<Record<string, Stage>> = {
   "reference/tasks": {
-    files: { position: "0" },
+    // The log hasn't reached this position, as after a reload, so the consumer has to recover.
+    files: { position: "900000.0" },
     prepare: () => client.tasks.submit("preimage", { input: { preimage: ["5", "8"] } }),
     endless: { "events.stream": (program) => program.prints(/^preimage \{/m) },
   },

@@ -55,7 +55,7 @@ export interface FeedChunk {
 
 export type FeedReader = Pick<
   Feed,
-  "open" | "read" | "latest" | "length" | "oldest" | "offset" | "completeTo"
+  "open" | "isAhead" | "read" | "latest" | "length" | "oldest" | "offset" | "completeTo"
 >;
 
 export class Feed {
@@ -140,6 +140,15 @@ export class Feed {
     if (!includeSystem || first > event_count) return at(first, next);
     const index = first === events.seq ? events.log_index : this.#event(first).log_index;
     return this.#withSystemEvents({ seq: first }, { index, nth: first === 0 ? -1 : 0 });
+  }
+
+  /**
+   * Whether `after` is a position in the log beyond the applied index. A plain `seq` never counts, because a
+   * client may wait for one that hasn't been assigned yet.
+   */
+  isAhead(after: string | undefined, applied: number): boolean {
+    const [index = 0, nth] = after?.split(".").map(Number) ?? [];
+    return nth !== undefined && index > this.offset + applied;
   }
 
   /** The id of the newest item. */
