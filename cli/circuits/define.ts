@@ -2,10 +2,9 @@
  * Builds a circuit definition from a project's wasm and zkey files. Registering a name is permanent, so we
  * validate everything first.
  */
-import { existsSync } from "node:fs";
 import { mkdtemp, readFile, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
-import { basename, dirname, join, resolve } from "node:path";
+import { join } from "node:path";
 import { isDeepStrictEqual } from "node:util";
 import { readJson } from "../../process/files/read-json.ts";
 import { Problem, UsageProblem } from "../../process/problem.ts";
@@ -21,17 +20,19 @@ import {
   shapeMismatch,
 } from "../../worker-sim/prover/files/binary-files.ts";
 import { clientFor, type Target } from "../connection/target.ts";
+import { findSymbols, findWasm, symbolsName } from "./build-files.ts";
 import { readInputList, whyNotStored } from "./input-list.ts";
 import { publish } from "./publish.ts";
 import {
   assertOrder,
+  didYouMean,
   listedSignals,
   mergeBusArrays,
   type Signal,
   symbolSignals,
   unnamedSignals,
 } from "./signals.ts";
-import { isUrl, openSource, withFileErrors } from "./source.ts";
+import { openSource, withFileErrors } from "./source.ts";
 import type { TriedSignal } from "./trial.ts";
 
 /** The flags of `circuits add`. */
@@ -81,7 +82,11 @@ export async function define(options: AddOptions): Promise<Defined> {
         `${wasm?.given} doesn't match ${zkey.given}: ${reason}. Use a wasm and a zkey from the same build.`,
       );
     const { protocol: system, nPublic } = key.verifying_key;
-    const found = withContext(await publicSignals(options, nPublic, calculator), options);
+    const sym = options.sym ?? findSymbols(options);
+    const listed =
+      calculator && sym !== undefined ? await readInputList(sym, nPublic, calculator) : undefined;
+    const names = listed?.map((input) => input.name);
+    const found = withContext(await publicSignals(options, nPublic, calculator, names), options);
     const { signals, warnings } = await asRegistered(found, options);
     const body = {
       system,
@@ -96,9 +101,6 @@ export async function define(options: AddOptions): Promise<Defined> {
       );
     const tooLarge = sizeWarning(key);
     if (tooLarge !== undefined) warnings.push(tooLarge);
-    const sym = symbolsOf(options);
-    const listed =
-      calculator && sym !== undefined ? await readInputList(sym, nPublic, calculator) : undefined;
     // The pool supplies the context, so it isn't part of a task's input.
     const inputs = listed?.filter((input) => input.name !== options.context);
     let tried: Defined["tried"];
@@ -118,7 +120,7 @@ export async function define(options: AddOptions): Promise<Defined> {
       ...(wasm && { wasm: await publish(wasm, options) }),
       zkey: await publish(zkey, options),
     };
-    const notStored = inputs && (await whyNotStored(clientFor(options)));
+    const notStored = inputs && (await whyNotStored(inputs, clientFor(options)));
     if (notStored !== undefined) warnings.push(notStored);
     const optional = {
       ...(witnessOnly && { witness_only: witnessOnly }),
@@ -187,13 +189,14 @@ async function publicSignals(
   options: AddOptions,
   total: number,
   calculator: Calculator | undefined,
+  inputNames: readonly string[] | undefined,
 ): Promise<readonly Signal[]> {
   const { sym, unchecked, wasm } = options;
   if (options.public !== undefined) {
-    const listed = listedSignals(options.public, total, calculator);
+    const listed = listedSignals(options.public, total, calculator, inputNames);
     // If there is a witness calculator, `listedSignals` has already checked the order.
-    const found = calculator === undefined ? symbolsNear(options) : [];
-    for (const file of sym === undefined ? found : [sym]) await assertOrder(listed, file, sym !== undefined);
+    const file = sym ?? (calculator === undefined ? findSymbols({ ...options, wasm: undefined }) : undefined);
+    if (file !== undefined) await assertOrder(listed, file, sym !== undefined);
     return listed;
   }
   if (unchecked || total === 0) return unnamedSignals(total);
@@ -201,46 +204,18 @@ async function publicSignals(
     throw new UsageProblem(
       options.nativeWitness
         ? "--native-witness needs a list of the public inputs, such as --public a,b[3], because a .sym file doesn't distinguish them from outputs. If all public signals are outputs, use --unchecked."
-        : "--wasm is missing. circom writes this file to NAME_js/NAME.wasm. To register a circuit without one, list its public inputs with --public a,b[3], and add --native-witness unless every task will supply a witness.",
+        : `--wasm is missing. circom writes this file to ${findWasm(options) ?? "NAME_js/NAME.wasm"}. To register a circuit without one, list its public inputs with --public a,b[3], and add --native-witness unless every task will supply a witness.`,
     );
   }
   if (calculator === undefined)
     throw new Problem(
       `${wasm} was compiled by circom 1, so list its public inputs with --public a,b[3]. If it has none, use --unchecked.`,
     );
-  const file = symbolsOf(options);
+  const file = sym ?? findSymbols(options);
   if (file !== undefined) return symbolSignals(file, total, calculator);
   throw new Problem(
     `${symbolsName(wasm)} wasn't found, and Troika needs its signal names to check each proof against its task. Compile with \`circom --sym\`, pass the file's path with --sym, or list the public inputs with --public a,b[3]. If provers may choose all public signals, use --unchecked.`,
   );
-}
-
-function symbolsName(wasm: string): string {
-  return `${basename(isUrl(wasm) ? new URL(wasm).pathname : wasm, ".wasm")}.sym`;
-}
-
-/**
- * Finds the wasm's `.sym` file. circom writes `age.sym` next to the directory `age_js`, which contains
- * `age.wasm`.
- */
-function symbolsOf({ sym, wasm, key, zkey }: AddOptions): string | undefined {
-  if (sym !== undefined || wasm === undefined) return sym;
-  return [wasm, isUrl(wasm) ? undefined : dirname(resolve(wasm)), key, zkey]
-    .flatMap((path) => (path === undefined || isUrl(path) ? [] : join(dirname(path), symbolsName(wasm))))
-    .find(existsSync);
-}
-
-/**
- * Looks for a `.sym` file next to the zkey, such as `age.sym` for `age.zkey`, `age_final.zkey` or
- * `age.groth16.zkey`.
- */
-function symbolsNear({ name, zkey }: AddOptions): readonly string[] {
-  if (isUrl(zkey)) return [`${name}.sym`].filter(existsSync);
-  const stem = basename(zkey, ".zkey");
-  const stems = new Set([stem, stem.replace(/[._-][^._-]*$/, ""), name]);
-  return Array.from(stems, (one) => join(dirname(zkey), `${one}.sym`))
-    .filter(existsSync)
-    .slice(0, 1);
 }
 
 export function withContext(
@@ -254,5 +229,7 @@ export function withContext(
   const why = unchecked
     ? "with --unchecked, the public signals have no names"
     : `the public inputs are ${inputs.join(", ") || "none"}`;
-  throw new Problem(`--context is "${context}", which is not a public input of the circuit: ${why}.`);
+  throw new Problem(
+    `--context is "${context}", which is not a public input of the circuit: ${why}.${didYouMean(context, inputs)}`,
+  );
 }

@@ -9,7 +9,7 @@ import { groth16Key, isPlonkKey, plonkKey } from "../../src/proofs/systems/gnark
 import type { COMMITMENT_HASHES } from "../../src/proofs/systems/gnark/hashes.ts";
 import { protocols } from "../../src/proofs/systems/protocols.ts";
 import { type Defined, validateDefinition, withContext } from "./define.ts";
-import { listedSignals, type Signal, sizeOf, unnamedSignals } from "./signals.ts";
+import { didYouMean, listedSignals, type Signal, sizeOf, unnamedSignals } from "./signals.ts";
 import { rejectSnarkjsKey } from "./snarkjs-key.ts";
 import { withFileErrors } from "./source.ts";
 
@@ -98,7 +98,9 @@ function publicSignals(
     throw new Problem(`--public is "${list}", but the key has ${total} public variables. List all of them.`);
   const chosen = (outputs.match(/[^,\s]+/g) ?? []).map((text) => text.replace(/(?:\[\d+\])+$/, ""));
   const unknown = chosen.find((output) => !named.some(({ name }) => name === output));
-  if (unknown !== undefined) throw new Problem(`--outputs lists ${unknown}, which is not in --public.`);
+  const names = named.map(({ name }) => name);
+  if (unknown !== undefined)
+    throw new Problem(`--outputs lists ${unknown}, which is not in --public.${didYouMean(unknown, names)}`);
   return named.map(({ name, count }) =>
     chosen.includes(name) ? { name, count } : { name, count, from: "input" },
   );

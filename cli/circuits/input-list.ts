@@ -5,14 +5,13 @@
 import { commandLine } from "../../process/installation.ts";
 import type { Client } from "../../src/client/index.ts";
 import type { ListedInput } from "../../src/proofs/input-list.ts";
-import { inputList } from "../../src/proofs/systems/circom/definition.ts";
+import { INPUTS_MAX, inputList } from "../../src/proofs/systems/circom/definition.ts";
 import { RULE } from "../../src/state-machine/rules.ts";
 import type { Calculator } from "../../worker-sim/prover/calculator/calculator.ts";
 import { readSymbols, sizeOf } from "./signals.ts";
 
 /**
- * Returns the circuit's inputs, or undefined if the file doesn't match the witness calculator's inputs or a
- * cluster would reject the list.
+ * Returns the circuit's inputs, or undefined if the file doesn't match the witness calculator's inputs.
  */
 export async function readInputList(
   file: string,
@@ -28,17 +27,27 @@ export async function readInputList(
       const found = locate(name);
       return found !== undefined && count === (found.count ?? count) ? { name, count } : [];
     });
-    return sizeOf(inputs) === calculator.input_size ? inputList.safeParse(inputs).data : undefined;
+    return sizeOf(inputs) === calculator.input_size ? inputs : undefined;
   } catch {
     return undefined;
   }
 }
 
 /**
- * Returns a warning if the cluster can't store the input list yet. Until an upgrade is finalized, an older
+ * Returns a warning if the cluster can't store the input list. Until an upgrade is finalized, an older
  * router might reject a definition that includes the list.
  */
-export async function whyNotStored(client: Client): Promise<string | undefined> {
+export async function whyNotStored(
+  inputs: readonly ListedInput[],
+  client: Client,
+): Promise<string | undefined> {
+  if (!inputList.safeParse(inputs).success) {
+    const reason =
+      inputs.length > INPUTS_MAX
+        ? `there are ${inputs.length}, counting each field of a bus, and the limit is ${INPUTS_MAX}`
+        : "a name is too long";
+    return `The names of the inputs can't be stored, because ${reason}. Tasks will work, but errors won't name a missing signal.`;
+  }
   // If the cluster is unreachable, the registration itself will report that.
   const health = await client.health().catch(() => undefined);
   if (health?.raft === undefined || (health.raft.rules ?? 1) >= RULE.inputLists) return undefined;

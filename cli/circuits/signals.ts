@@ -3,6 +3,7 @@
 // could choose any value for a misnamed input.
 
 import { Problem, UsageProblem } from "../../process/problem.ts";
+import { closestMatch } from "../../src/config/closest-match.ts";
 import { rootOf } from "../../src/proofs/signal-input.ts";
 import type { Calculator } from "../../worker-sim/prover/calculator/calculator.ts";
 import { chunksOf, withFileErrors } from "./source.ts";
@@ -23,6 +24,12 @@ const LINE_LENGTH_MAX = 100_000;
 export const sizeOf = (signals: readonly Signal[]): number =>
   signals.reduce((sum, { count }) => sum + count, 0);
 
+/** Returns a sentence to append to an error about an unknown signal, or an empty string if no name is close. */
+export function didYouMean(name: string, known: readonly string[]): string {
+  const meant = closestMatch(name, known);
+  return meant === undefined ? "" : ` Did you mean "${meant}"?`;
+}
+
 export function unnamedSignals(count: number): readonly Signal[] {
   return Array.from({ length: count }, (_, at) => ({ name: `signal_${at}`, count: 1 }));
 }
@@ -38,14 +45,17 @@ export function mergeBusArrays(signals: readonly Signal[]): readonly Signal[] {
 /**
  * Builds the public signals from the `--public` list.
  * @param calculator Used to verify the names. Undefined for circom 1 and witness-only circuits.
+ * @param known The circuit's inputs, if they are known. Used only to suggest a correction.
  */
 export function listedSignals(
   list: string,
   total: number,
   calculator: Calculator | undefined,
+  known: readonly string[] = [],
 ): readonly Signal[] {
   const locate = calculator?.locator(total);
-  const wrong = (reason: string) => new Problem(`--public is "${list}", but ${reason}.`);
+  const wrong = (reason: string, hint = "") => new Problem(`--public is "${list}", but ${reason}.${hint}`);
+  let hints = "";
   const mistakes: string[] = [];
   const inputs = (list.match(/[^,\s]+/g) ?? []).map((text) => {
     const [, name, sizes] = DECLARATION.exec(text) ?? [];
@@ -54,6 +64,7 @@ export function listedSignals(
     const location = locate?.(name);
     const count =
       sizes?.match(/\d+/g)?.reduce((product, size) => product * Number(size), 1) ?? location?.count ?? 1;
+    if (location === undefined) hints += didYouMean(name, known);
     if (locate !== undefined && location?.index === undefined)
       mistakes.push(
         `${name} is ${location === undefined ? "not an input" : "a private input"} of the circuit`,
@@ -62,7 +73,7 @@ export function listedSignals(
       mistakes.push(`the length of ${name} is ${location?.count}`);
     return { name, count, index: location?.index };
   });
-  if (mistakes.length > 0) throw wrong(mistakes.join("; "));
+  if (mistakes.length > 0) throw wrong(mistakes.join("; "), hints);
   if (inputs.length === 0)
     throw wrong("it must name an input. If the circuit has no public inputs, use --unchecked");
   if (new Set(inputs.map(({ name }) => name)).size < inputs.length) throw wrong("it lists a name twice");
@@ -182,7 +193,9 @@ export async function assertOrder(listed: readonly Signal[], file: string, isGiv
   const unknown = inputs.find((input) => !actual.some((name) => isPart(name, input)));
   if (unknown !== undefined && !isGiven) return;
   if (unknown !== undefined)
-    throw new Problem(`--public lists ${unknown}, which is not a public signal in ${file}.`);
+    throw new Problem(
+      `--public lists ${unknown}, which is not a public signal in ${file}.${didYouMean(unknown, actual)}`,
+    );
   // The inputs follow the outputs, so every signal after the first listed one is an input.
   const first = actual.findIndex((name) => inputs.some((input) => isPart(name, input)));
   const right = Array.from(Map.groupBy(actual.slice(first), String), ([name, { length }]) =>

@@ -270,8 +270,8 @@ function definerOf(name: string, argument: string | undefined, flags: AddFlags):
  */
 function reuseAdvice(name: string, { wasm, zkey }: AddFlags): string {
   const erase = `If you no longer need this local cluster's data, restart it with \`${commandLine("start --fresh")}\` to reuse the name`;
-  if (wasm === undefined || zkey === undefined || URL.canParse(zkey)) return erase;
-  return `${erase}. To reload every new build automatically, use \`${commandLine("start --watch")} ${shellWord(`${name}=${zkey}`)}\``;
+  if (wasm === undefined || zkey === undefined || URL.canParse(zkey) || URL.canParse(wasm)) return erase;
+  return `${erase}. To reload every new build automatically, use \`${commandLine("start --watch")} ${shellWord(`${name}=${zkey}`)} --wasm ${shellWord(wasm)}\``;
 }
 
 export async function register(name: string, argument: string | undefined, options: AddFlags): Promise<void> {

@@ -4,6 +4,7 @@ import { UsageProblem } from "../../process/problem.ts";
 import { type ClusterChoice, integerFlag, PORT_MAX, replicaCount } from "../connection/flags.ts";
 import { DEFAULT_PORT } from "../local-cluster/layout.ts";
 import type { Reloader, StartOptions } from "../local-cluster/start.ts";
+import type { WasmFlag } from "../reload/watched-circuit.ts";
 import { ROOT, stateRootOf } from "../system/directories.ts";
 import { createTerminal, type Terminal } from "../terminal/terminal.ts";
 import { replicaName, setFault } from "./fault.ts";
@@ -13,6 +14,7 @@ interface StartFlags
     Pick<StartOptions, "port" | "https" | "fresh" | "pool" | "apart"> {
   readonly threads: number | undefined;
   readonly watch?: readonly string[];
+  readonly wasm?: readonly WasmFlag[];
 }
 
 const THREADS_MAX = 256;
@@ -39,8 +41,11 @@ function withStartFlags(command: Command): Command {
     .option("--state <dir>", "directory for state and logs (default: .troika)");
 }
 
-async function reloaderFor({ watch, pool }: StartFlags, terminal: Terminal): Promise<Reloader | undefined> {
-  if (watch === undefined) return undefined;
+async function reloaderFor(
+  { watch, wasm, pool }: StartFlags,
+  terminal: Terminal,
+): Promise<Reloader | undefined> {
+  if (watch === undefined && wasm === undefined) return undefined;
   if (!pool)
     throw new UsageProblem(
       "--watch restarts its own pool for each build, so it can't be used with --no-pool. To use your own provers, set PROVERS_FILE.",
@@ -51,7 +56,7 @@ async function reloaderFor({ watch, pool }: StartFlags, terminal: Terminal): Pro
   delete process.env.TROIKA_TOKEN_FILE;
   const { parseWatched } = await import("../reload/watched-circuit.ts");
   const { BuildWatcher } = await import("../reload/build-watcher.ts");
-  return new BuildWatcher(parseWatched(watch), terminal);
+  return new BuildWatcher(parseWatched(watch ?? [], wasm), terminal);
 }
 
 async function startCluster(flags: StartFlags, demo: boolean): Promise<void> {
@@ -69,6 +74,14 @@ export function startCommand(command: Command): void {
       "--watch <[name=]zkey>",
       "serve each new build of this circom circuit under the same name, with temporary state; repeatable",
       (value: string, earlier: readonly string[] = []) => [...earlier, value],
+    )
+    .option(
+      "--wasm <file>",
+      "after a --watch: that circuit's wasm (default: NAME_js/NAME.wasm next to the zkey)",
+      (path: string, earlier: readonly WasmFlag[] = []) => [
+        ...earlier,
+        { path, watchIndex: (command.opts<StartFlags>().watch ?? []).length - 1 },
+      ],
     )
     .option("--json", "with a replica: print JSON")
     .action((replica: string | undefined, flags: StartFlags & { readonly json: boolean }) => {

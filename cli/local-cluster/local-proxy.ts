@@ -37,9 +37,12 @@ export interface LocalProxy {
 
 export type Upstream = Pick<LocalProxyOptions, "runtimePorts" | "held">;
 
+/** Resolves once a request may be forwarded, or with the problem to respond with instead. */
+export type Gate = (request: IncomingMessage) => Promise<Problem | undefined>;
+
 export interface LocalProxyOptions {
   /** Each request waits for this before it is forwarded. */
-  readonly gate?: (() => Promise<void>) | undefined;
+  readonly gate?: Gate | undefined;
   /** The replica that this port serves. Omitted for the router's port. */
   readonly replica?: string;
   /** Directory with the files of registered circuits that this port serves. */
@@ -167,13 +170,14 @@ export async function openLocalProxy(options: LocalProxyOptions): Promise<LocalP
     incoming.on("error", () => upstream.destroy());
   };
 
-  const handle = (incoming: IncomingMessage, outgoing: ServerResponse): void => {
+  const handle = (incoming: IncomingMessage, outgoing: ServerResponse, rejection?: Problem): void => {
     if (options.files !== undefined && serveLocalFile(options.files, incoming, outgoing)) return;
-    const spaceError =
-      options.state === undefined ? undefined : reserveSpace(options.state, incoming, outgoing);
-    if (spaceError === undefined) forward(incoming, outgoing);
+    const failure =
+      rejection ??
+      (options.state === undefined ? undefined : reserveSpace(options.state, incoming, outgoing));
+    if (failure === undefined) forward(incoming, outgoing);
     // Drain the request first, because some clients don't read the response until they have sent the body.
-    else incoming.resume().once("end", () => sendProblem(incoming, outgoing, spaceError));
+    else incoming.resume().once("end", () => sendProblem(incoming, outgoing, failure));
   };
 
   /** Upgrades to a WebSocket. After the headers, bytes are forwarded unchanged in both directions. */
@@ -200,27 +204,27 @@ export async function openLocalProxy(options: LocalProxyOptions): Promise<LocalP
 
   /** Delays a listener until the gate opens, and drops the request if its client has given up by then. */
   function gated<Rest extends unknown[]>(
-    listener: (incoming: IncomingMessage, ...rest: Rest) => void,
-  ): typeof listener {
-    if (gate === undefined) return listener;
+    listener: (incoming: IncomingMessage, ...rest: [...Rest, Problem | undefined]) => void,
+  ): (incoming: IncomingMessage, ...rest: Rest) => void {
     return (incoming, ...rest) => {
+      if (gate === undefined) return listener(incoming, ...rest, undefined);
       const { socket } = incoming;
       // Track the socket ourselves, because the server stops doing so once it requests an upgrade.
       const drop = (): void => void socket.destroy();
       sockets.add(socket.on("error", drop));
-      void gate().then(() => {
+      void gate(incoming).then((rejection) => {
         if (socket.destroyed) return void sockets.delete(socket);
         sockets.delete(socket.off("error", drop));
-        listener(incoming, ...rest);
+        listener(incoming, ...rest, rejection);
       });
     };
   }
 
   const server =
     tls === undefined
-      ? createServer(gated(handle))
-      : createTlsServer({ key: tls.key, cert: tls.certificate }, gated(handle));
-  server.on("upgrade", gated(upgrade));
+      ? createServer(gated<[ServerResponse]>(handle))
+      : createTlsServer({ key: tls.key, cert: tls.certificate }, gated<[ServerResponse]>(handle));
+  server.on("upgrade", gated<[Duplex, Buffer]>(upgrade));
   await new Promise<void>((resolve, reject) => {
     server.once("error", reject);
     server.listen(options.port, HOST, resolve);

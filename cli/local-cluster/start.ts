@@ -25,7 +25,7 @@ import { requireFreePorts } from "./free-ports.ts";
 import { HOST, type Layout, type LayoutOptions, layoutOf, memberUrl, routerUrl } from "./layout.ts";
 import { localFilesDirectory } from "./local-files.ts";
 import { startPool } from "./local-pool.ts";
-import { type LocalProxy, openLocalProxy, type Upstream } from "./local-proxy.ts";
+import { type Gate, type LocalProxy, openLocalProxy, type Upstream } from "./local-proxy.ts";
 import { type Logs, openLogs } from "./logs.ts";
 import { startRuntime } from "./runtime.ts";
 import { showSample } from "./sample.ts";
@@ -35,7 +35,7 @@ import { tryNext } from "./try-next.ts";
 
 export interface RestartableCluster {
   readonly layout: Layout;
-  /** A router URL that bypasses the wait for {@link Reloader.upToDate}. */
+  /** A router URL that bypasses {@link Reloader.admit}. */
   readonly url: string;
   /** Restarts the cluster and its pool with empty state, and resolves once the cluster is ready. */
   restart(): Promise<void>;
@@ -43,8 +43,8 @@ export interface RestartableCluster {
 
 /** Decides when a cluster with temporary state restarts. */
 export interface Reloader {
-  /** Resolves once no reload is due or in progress. Clients' requests wait for it. */
-  readonly upToDate: () => Promise<void>;
+  /** Delays a client's request during a reload, and rejects it if its circuit can't be served. */
+  admit: Gate;
   run(cluster: RestartableCluster, stopped: AbortSignal): Promise<never>;
 }
 
@@ -223,7 +223,8 @@ async function run(
   }
 
   const upstream = await launchRuntime();
-  const proxied = { secret, state: layout.persistDirectory, gate: reloader?.upToDate, ...(tls && { tls }) };
+  const gate = reloader?.admit.bind(reloader);
+  const proxied = { secret, state: layout.persistDirectory, gate, ...(tls && { tls }) };
   for (const [at, { name, port }] of layout.members.entries())
     components.ports.push(await openLocalProxy({ replica: name, port, ...upstream(at), ...proxied }));
   const files = localFilesDirectory(layout.directory);

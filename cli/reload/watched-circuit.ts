@@ -5,6 +5,7 @@ import { basename, dirname, join } from "node:path";
 import { Problem, UsageProblem } from "../../process/problem.ts";
 import { identifier } from "../../src/api/fields.ts";
 import { isReservedName } from "../../src/proofs/index.ts";
+import { findSymbols, findWasm, symbolsName } from "../circuits/build-files.ts";
 import { type Defined, define } from "../circuits/define.ts";
 import { isUrl } from "../circuits/source.ts";
 import { type Layout, routerUrl } from "../local-cluster/layout.ts";
@@ -13,14 +14,33 @@ import { localFilesDirectory, localFileUrl } from "../local-cluster/local-files.
 export interface WatchedCircuit {
   readonly name: string;
   readonly zkey: string;
+  /** If omitted, we look for it next to the zkey. */
+  readonly wasm?: string;
 }
 
-type BuildFiles = Readonly<Record<"zkey" | "wasm" | "sym", string>>;
+export interface WasmFlag {
+  readonly path: string;
+  /** The index of the last `--watch` before this flag, or -1 if there is none. */
+  readonly watchIndex: number;
+}
 
 /** Parses the values of `--watch`, each of which is `FILE` or `NAME=FILE`. */
-export function parseWatched(values: readonly string[]): readonly WatchedCircuit[] {
+export function parseWatched(
+  values: readonly string[],
+  wasms: readonly WasmFlag[] = [],
+): readonly WatchedCircuit[] {
+  for (const { path, watchIndex } of wasms) {
+    if (watchIndex < 0)
+      throw new UsageProblem(
+        `Put --wasm after the --watch that it belongs to: --watch FILE.zkey --wasm ${path}`,
+      );
+    if (!path.endsWith(".wasm") || isUrl(path))
+      throw new UsageProblem(
+        `--wasm needs the path of a .wasm file, such as build/NAME_js/NAME.wasm, but got "${path}".`,
+      );
+  }
   const names = new Set<string>();
-  return values.map((value) => {
+  return values.map((value, index) => {
     const [, name = basename(value, ".zkey"), zkey = value] = /^([^=/]*)=(.*)$/.exec(value) ?? [];
     if (!zkey.endsWith(".zkey") || isUrl(zkey))
       throw new UsageProblem(
@@ -32,32 +52,22 @@ export function parseWatched(values: readonly string[]): readonly WatchedCircuit
     if (isReservedName(name)) throw new UsageProblem(`"${name}" is a built-in or reserved name. ${remedy}`);
     if (names.has(name)) throw new UsageProblem(`Two watched circuits are named "${name}". ${remedy}`);
     names.add(name);
-    return { name, zkey };
+    const [wasm, second] = wasms.filter(({ watchIndex }) => watchIndex === index);
+    if (second !== undefined) throw new UsageProblem(`--watch ${value} can have only one --wasm.`);
+    return { name, zkey, ...(wasm && { wasm: wasm.path }) };
   });
 }
 
-/**
- * Finds the wasm and `.sym` files for a zkey. circom writes `age_js/age.wasm` and `age.sym`, and the key may
- * have a suffix, as in `age_final.zkey`.
- */
-export function filesOf({ name, zkey }: WatchedCircuit): BuildFiles {
-  const directory = dirname(zkey);
-  const keyStem = basename(zkey, ".zkey");
-  const layout = (stem: string, wasmDirectory = `${stem}_js`): BuildFiles => ({
-    zkey,
-    wasm: join(directory, wasmDirectory, `${stem}.wasm`),
-    sym: join(directory, `${stem}.sym`),
-  });
-  const candidates = [keyStem, name, keyStem.replace(/[._-][^._-]*$/, "")].flatMap((stem) => [
-    layout(stem),
-    layout(stem, "."),
-  ]);
-  return candidates.find(({ wasm }) => existsSync(wasm)) ?? layout(name);
+export function filesOf(
+  circuit: WatchedCircuit,
+): Readonly<{ zkey: string; wasm: string | undefined; sym: string | undefined }> {
+  const wasm = circuit.wasm ?? findWasm(circuit);
+  return { zkey: circuit.zkey, wasm, sym: wasm && findSymbols({ ...circuit, wasm }) };
 }
 
 /** Returns a string that changes whenever one of the circuit's files is written, replaced or deleted. */
 export function stampOf(circuit: WatchedCircuit): string {
-  const stamps = Object.values(filesOf(circuit)).map((path) => {
+  const stamps = Object.values(filesOf(circuit)).map((path = "") => {
     try {
       const { ino, size, mtimeNs, ctimeNs } = statSync(path, { bigint: true });
       return [ino, size, mtimeNs, ctimeNs];
@@ -70,21 +80,29 @@ export function stampOf(circuit: WatchedCircuit): string {
 
 /**
  * Validates the current build as `circuits add` would, and copies its files into the directory that the local
- * cluster serves. The copies keep this build usable while the compiler overwrites the originals.
+ * cluster serves. The copies let open tasks finish while the compiler overwrites the originals.
  *
  * @param url The cluster's address. We only query the cluster, and don't register anything.
  */
 export async function readBuild(circuit: WatchedCircuit, layout: Layout, url: string): Promise<Defined> {
   const stamp = stampOf(circuit);
-  const files = filesOf(circuit);
-  if (!existsSync(files.zkey)) throw new Problem(`${files.zkey} doesn't exist yet.`);
-  for (const kind of ["wasm", "sym"] as const)
-    if (!existsSync(files[kind]))
-      throw new Problem(
-        `${files[kind]} is missing. Compile with \`circom --wasm --sym -o ${dirname(files.zkey)}\`.`,
-      );
+  const { zkey, wasm, sym } = filesOf(circuit);
+  if (!existsSync(zkey)) throw new Problem(`${zkey} doesn't exist yet.`);
+  if (wasm === undefined)
+    throw new Problem(
+      `No wasm was found next to ${zkey}. Compile the circuit, or add --wasm PATH after this circuit's --watch.`,
+    );
+  if (!existsSync(wasm)) throw new Problem(`${wasm} doesn't exist yet.`);
+  const files = { zkey, wasm };
   const target = { url, state: dirname(layout.directory), replicas: layout.replicas, dryRun: true };
-  const defined = await define({ ...target, ...files, name: circuit.name, unchecked: false });
+  // Unlike `circuits add`, accept a build without signal names, because this registration is temporary.
+  const unchecked = sym === undefined;
+  const defined = await define({ ...target, ...files, sym, name: circuit.name, unchecked });
+  const warnings = [...defined.warnings];
+  if (unchecked)
+    warnings.push(
+      `${symbolsName(wasm)} wasn't found, so proofs aren't checked against their tasks' public inputs, and sealing a task with public inputs won't work. To create it, compile with \`circom --sym\`.`,
+    );
   const directory = localFilesDirectory(layout.directory);
   await mkdir(directory, { recursive: true });
   const artifacts = { ...defined.definition.artifacts };
@@ -97,5 +115,5 @@ export async function readBuild(circuit: WatchedCircuit, layout: Layout, url: st
     await rename(partial, join(directory, artifact.sha256));
     artifacts[kind] = { ...artifact, url: localFileUrl(routerUrl(layout), artifact.sha256) };
   }
-  return { ...defined, definition: { ...defined.definition, artifacts } };
+  return { warnings, definition: { ...defined.definition, artifacts } };
 }

@@ -3,17 +3,20 @@
  * circuit is rebuilt.
  */
 import {
+  copyFileSync,
   existsSync,
   mkdirSync,
   mkdtempSync,
   readdirSync,
   readFileSync,
+  renameSync,
   rmSync,
   truncateSync,
   writeFileSync,
 } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { setTimeout as sleep } from "node:timers/promises";
 import { expect, onTestFinished, test, vi } from "vitest";
 import { groth16 } from "../../drop-in/snarkjs.ts";
 import { createClient } from "../../src/client/index.ts";
@@ -34,8 +37,17 @@ test("each new build is served under the same circuit name, and the saved state 
   writeFileSync(join(state, "3/cluster.json"), "saved");
   const app = writeBuild(build, "app", "mul");
   const other = writeBuild(build, "other", "single");
-  const watched = [`app=${app.zkey}`, other.zkey, join(build, "later.zkey")];
-  const cluster = await launch(state, ["--fresh", ...watched.flatMap((value) => ["--watch", value])], {
+  // This project keeps its key in another directory, and has no .sym file.
+  const apart = writeBuild(join(directory, "compiled"), "apart", "bus");
+  const key = join(directory, "groth16_pkey.zkey");
+  renameSync(apart.zkey, key);
+  rmSync(apart.sym);
+  const flags = [
+    ...["--watch", `app=${app.zkey}`],
+    ...["--watch", `apart=${key}`, "--wasm", apart.wasm],
+    ...["--watch", other.zkey, "--watch", join(build, "later.zkey")],
+  ];
+  const cluster = await launch(state, ["--fresh", ...flags], {
     SPOOL_DIR: usual,
     ARTIFACTS_DIR: usual,
     TROIKA_TOKEN_FILE: join(directory, "missing"),
@@ -61,18 +73,45 @@ test("each new build is served under the same circuit name, and the saved state 
   await expectServes("app", "mul");
   expect(await hookProof("mul")).toEqual(recorded("mul").public_inputs);
 
-  truncateSync(other.zkey, 1_000);
-  await cluster.printed(/other_final: .*previous build/);
+  expect(cluster.output()).toMatch(/warning +apart: apart\.sym wasn't found.*sealing/);
+  const unchecked = await tasks.submit("apart", { input: CIRCUITS.bus.input });
+  expect(await tasks.wait(unchecked.task_id, { timeout_ms: 240_000 })).toHaveProperty("status", "completed");
+
+  // Recompile the circuit without recreating its key. Nothing may reach the previous build.
+  for (const kind of ["wasm", "sym"] as const) copyFileSync(circuitFiles("mul3")[kind], app[kind]);
+  const task = { input: { p: 4, s: 5 } };
+  const calls = [
+    tasks.submit("app", task),
+    tasks.batch([{ circuit: "app", ...task }]),
+    circuits.get("app"),
+    fetch(`${cluster.url}/api/v1/tasks/app/strict`, { method: "POST", body: JSON.stringify(task) }).then(
+      async (response) => Promise.reject(new Error(await response.text())),
+    ),
+  ];
+  await Promise.all(calls.map((call) => expect(call).rejects.toThrow(/app\.wasm doesn't match .*zkey/)));
+  // Other circuits keep working, also in a batch that arrives in many chunks.
+  const padded = { preimage: ["1", "2"], padding: "x".repeat(500_000) };
+  const { items } = await tasks.batch([{ circuit: "preimage", input: padded }]);
+  expect(items).toMatchObject([{ status: "pending" }]);
+  await expectServes("other_final", "single");
+  await cluster.printed(/not loaded +app: .*doesn't match/);
+
+  // A submission waits for a build that finishes soon, and restoring the same build discards no tasks.
+  const waiting = tasks.submit("app", task);
+  truncateSync(app.zkey, 1_000);
+  await sleep(1_000);
   writeBuild(build, "app", "mul");
-  await cluster.printed(/unchanged +app/);
-  expect((await tasks.list()).items).not.toEqual([]);
+  expect(await waiting).toHaveProperty("status", "pending");
+  expect(cluster.output()).toMatch(/unchanged +app/);
+  expect(cluster.output().match(/not loaded +app/g)).toHaveLength(1);
+  expect(await tasks.get(unchecked.task_id)).toBeDefined();
 
   // Submit before the watcher has noticed the new build. The task must still use that build, because the old
   // build would reject its input.
   rmSync(build, { recursive: true });
   writeBuild(build, "app", "ordered");
   await expectServes("app", "ordered");
-  await expectServes("other_final", "single");
+  await expect(tasks.submit("other_final", task)).rejects.toThrow("other_final.zkey doesn't exist");
   await expect(hookProof("mul", circuitFiles("mul"))).rejects.toThrow("earlier build");
   expect(await hookProof("ordered")).toEqual(recorded("ordered").public_inputs);
   expect(readdirSync(join(state, "3-watch/files"))).toHaveLength(4);

@@ -38,7 +38,7 @@ const signal = z.strictObject({
   count: z.int().positive().max(SIGNALS_MAX).default(1).describe("The length of an array signal."),
 });
 
-const INPUTS_MAX = 256;
+export const INPUTS_MAX = 256;
 
 /** The schema for a circuit's input list (see input-list.ts). A valid list is at most 26 KB. */
 export const inputList = z

@@ -1,0 +1,45 @@
+/**
+ * Locates the files of a circom build. For `age.circom`, circom writes `age.sym` and `age_js/age.wasm`. The
+ * key can be anywhere, and often has a suffix, as in `age_final.zkey` or `age.groth16.zkey`.
+ */
+import { existsSync } from "node:fs";
+import { basename, dirname, join, resolve } from "node:path";
+import { isUrl } from "./source.ts";
+
+/** The paths or URLs that the user has specified. */
+interface Known {
+  readonly name: string;
+  readonly zkey: string;
+  readonly wasm?: string | undefined;
+  readonly key?: string | undefined;
+}
+
+/** Returns the names that the circuit's source file may have had, given its key. */
+function stemsOf({ name, zkey }: Known): readonly string[] {
+  const stem = basename(zkey, ".zkey");
+  return [stem, name, stem.replace(/[._-][^._-]*$/, "")];
+}
+
+/** Looks for a wasm next to the zkey. */
+export function findWasm(known: Known): string | undefined {
+  if (isUrl(known.zkey)) return undefined;
+  return stemsOf(known)
+    .flatMap((stem) => [`${stem}_js`, "."].map((part) => join(dirname(known.zkey), part, `${stem}.wasm`)))
+    .find(existsSync);
+}
+
+export function symbolsName(wasm: string): string {
+  return `${basename(isUrl(wasm) ? new URL(wasm).pathname : wasm, ".wasm")}.sym`;
+}
+
+/** Looks for the `.sym` file that is named after the wasm or, without a wasm, after the key. */
+export function findSymbols(known: Known): string | undefined {
+  const { name, wasm, key, zkey } = known;
+  if (wasm === undefined) {
+    const near = stemsOf(known).map((stem) => join(dirname(zkey), `${stem}.sym`));
+    return (isUrl(zkey) ? [`${name}.sym`] : near).find(existsSync);
+  }
+  return [wasm, isUrl(wasm) ? undefined : dirname(resolve(wasm)), key, zkey]
+    .flatMap((path) => (path === undefined || isUrl(path) ? [] : join(dirname(path), symbolsName(wasm))))
+    .find(existsSync);
+}
