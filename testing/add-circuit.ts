@@ -22,6 +22,7 @@ export interface CircuitFiles {
   readonly unchecked?: boolean;
   readonly context?: string;
   readonly setup?: string;
+  readonly "sealed-only"?: boolean;
   /** A gnark verifying key. Use this instead of `wasm` and `zkey`. */
   readonly gnark?: string;
   readonly outputs?: string;

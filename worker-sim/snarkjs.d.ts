@@ -5,6 +5,8 @@ declare module "snarkjs" {
 
   interface Curve {
     readonly name: string;
+    /** The order of the scalar field. */
+    readonly r: bigint;
     readonly tm: {
       readonly workers?: readonly { addEventListener(type: "error", listener: () => void): void }[];
     };

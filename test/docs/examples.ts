@@ -81,6 +81,7 @@ type Exception = readonly [page: string, beginning: string, testOrNeed: string];
 export const TESTED_ELSEWHERE: readonly Exception[] = [
   ["containers", "cp -r node_modules/troika/deploy", "test/package/package.test.ts"],
   ["containers", "printf", "test/package/package.test.ts"],
+  ["browser", "node examples/browser/start.ts\n", "test/browser/example.test.ts"],
   ["testing", "import { startCluster }", "test/package/package.test.ts"],
   ["reference/hosts", "upstream troika", "test/hosts/nginx.test.ts"],
   ["languages", "import json", "test/clients/manual.system.test.ts"],
@@ -133,7 +134,10 @@ export const NOT_RUN: readonly Exception[] = [
   ["sp1", "export PARENT_VKEY=", "an outside toolchain"],
   ["sp1", "submit() {", "an outside toolchain"],
   ["gnark", "troika circuits add transfer --gnark", "an outside toolchain"],
-  ["your-circuit", "troika start --watch", "a terminal of its own"],
+  ["your-circuit", "troika start --watch factors.zkey", "a terminal of its own"],
+  ["your-circuit", "troika start --watch age=", "a terminal of its own"],
+  ["browser", "node examples/browser/start.ts --wasm", "a terminal of its own"],
+  ["browser", "node examples/browser/start.ts --name", "a terminal of its own"],
   ["your-circuit", "troika circuits add email --zkey", "an outside toolchain"],
 ];
 
