@@ -2,9 +2,11 @@
 import type { Page } from "playwright-core";
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from "vitest";
 import { type Client, createClient } from "../../src/client/index.ts";
+import { publicWitness } from "../../src/proofs/systems/gnark/files.ts";
 import { systemCapabilities } from "../../src/proofs/systems/index.ts";
 import { recorded, SCHEMES } from "../circuits/index.ts";
 import { registerAndPull, seededBytes } from "../files/support.ts";
+import { gnarkVector } from "../proofs/gnark/vectors.ts";
 import { browserMissing } from "./browser.ts";
 import { faultlessVisit } from "./faultless-visit.ts";
 import { openStage, type Stage } from "./stage.ts";
@@ -65,6 +67,44 @@ describe.skipIf(browserMissing() !== undefined)("results on the dashboard", () =
     await page.locator(".checks .failed", { hasText: /^Not valid/ }).waitFor();
   });
 
+  test.for(["0.16-groth16-range-keccak256", "0.16-plonk-plain"])(
+    "gnark's %s proof has calldata",
+    async (name) => {
+      const { system, vk, commitment_hash, proof, public: witness } = gnarkVector(name);
+      const publicInputs = publicWitness(witness);
+      const signals = [{ name: "value", count: publicInputs.length }];
+      await client.circuits.put(name, { system, verifying_key: vk, commitment_hash, signals } as never);
+      const { task_id } = await client.tasks.submit(name, { input: {} });
+      await completeAndOpen(name, { proof, public_inputs: publicInputs });
+      await page.getByRole("button", { name: "Calldata" }).click();
+      await page.getByText(String(await client.tasks.proof(task_id, { file: "calldata" }))).waitFor();
+    },
+  );
+
+  test("the form accepts a pasted input.json, and keeps every digit", async () => {
+    await client.circuits.put("pasted", {
+      system: "groth16",
+      verifying_key: recorded("mul").verifying_key,
+      signals: [{ name: "o" }, { name: "p", from: "input" }],
+      inputs: [{ name: "p" }, { name: "balances", count: 2 }],
+    });
+    await page.goto("/dashboard#/submit/pasted");
+    await page.getByRole("button", { name: "Paste input.json" }).click();
+    await page.getByLabel("Contents of input.json").fill("[1]");
+    await page.getByText("This isn't a JSON object").waitFor();
+    await page
+      .getByLabel("Contents of input.json")
+      .fill('{\n "balances": [1, 12345678901234567891],\n "p": 7\n}');
+    expect(await page.getByLabel("Value of p", { exact: true }).inputValue()).toBe("7");
+    const sent = page.waitForRequest("**/api/v1/tasks/pasted");
+    await page.getByRole("button", { name: "Prove", exact: true }).click();
+    expect((await sent).postDataJSON()).toEqual({
+      input: { p: "7", balances: ["1", "12345678901234567891"] },
+    });
+    await page.waitForURL(/#\/tasks\//);
+    await client.tasks.cancel(page.url().slice(-36));
+  });
+
   test("a long list of public inputs is collapsed", async () => {
     const { verifying_key, proof, public_inputs } = recorded("bits");
     await client.circuits.put("bits", {
@@ -100,6 +140,12 @@ describe.skipIf(browserMissing() !== undefined)("results on the dashboard", () =
     await page.goto(`/dashboard#/tasks/${task_id}`);
     await page.getByText(`troika pool --try ${task_id} --provers-file`).waitFor();
     await page.getByText("the operator role").waitFor();
+
+    // The overview must still admit the failure once its task is gone.
+    await client.tasks.delete(task_id);
+    await page.goto("/dashboard#/");
+    await page.locator(".nothing", { hasText: /1 task has failed since/ }).waitFor({ state: "attached" });
+    expect(await page.locator("main").textContent()).not.toContain("No task has failed");
   });
 
   test("an external result is listed with the task's files, and is never labeled as verified", async () => {

@@ -1,6 +1,7 @@
 /** Holds a form's state (the "draft"), and converts it to a JSON request body. */
 import { parseExactJson } from "../../api/json-file.ts";
 import type { FieldError } from "../../api/problem.ts";
+import { rootOf } from "../../proofs/signal-input.ts";
 import {
   type Field,
   type InputField,
@@ -263,6 +264,25 @@ export function splitList(text: string): readonly string[] {
   return parsed !== undefined && list(parsed).every((item) => typeof item === "string")
     ? list(parsed).map(String)
     : text.split(/[\s,;]+/).filter((item) => item !== "");
+}
+
+/**
+ * Converts a pasted JSON object to a record's entries. Returns undefined if the text is anything else.
+ * Entries that the form offers but the object omits are left empty.
+ */
+export function pastedEntries(field: RecordField, text: string): readonly Entry[] | undefined {
+  const parsed = parseJson(withNumbers(text.trim(), (digits) => `"${digits}"`));
+  if (!isObject(parsed)) return undefined;
+  const isRequest = Object.keys(parsed).length === 1 && !field.names.includes("input");
+  const values = isRequest && isObject(parsed.input) ? parsed.input : parsed;
+  // A bus is offered field by field, as `p.x`, but may be pasted as a whole.
+  const omitted = field.names.filter(
+    (name) => !Object.hasOwn(values, name) && !Object.hasOwn(values, rootOf(name)),
+  );
+  return [
+    ...Object.entries(values).map(([name, value]) => entryOf(field, name, value)),
+    ...omitted.map((name) => entryOf(field, name)),
+  ];
 }
 
 export function isWithin(pointer: string, outer: string): boolean {

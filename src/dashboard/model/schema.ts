@@ -55,6 +55,8 @@ export type RecordField = Common & {
   /** The keys that the form starts with. */
   readonly names: readonly string[];
   readonly fieldOf: (name: string) => Field;
+  /** The usual name of a JSON file with all the entries, whose contents the user can paste. */
+  readonly file?: string;
 };
 
 export type Field = InputField | ListField | ObjectField | RecordField;

@@ -84,6 +84,7 @@ function registeredFields({ system, signals = [], inputs = [] }: RegisteredCircu
       ? { kind: "json", secret: true, description: "The program's input, as a JSON object." }
       : {
           kind: "record",
+          file: "input.json",
           // The blank row lets the user add inputs that weren't declared when the circuit was registered.
           names: [...new Set([...fromInput, ...inputs.map(({ name }) => name)]), ""],
           fieldOf: (name) => ({ kind: "signal", secret: !fromInput.has(name) }),

@@ -12,7 +12,8 @@ import { useQuery } from "../../live/query.ts";
 import { client } from "../../live/session.ts";
 import { detailOf, failureGroups, namesOf } from "../../model/attention.ts";
 import { type Blocker, blockersOf } from "../../model/blockers.ts";
-import { plural } from "../../model/format.ts";
+import { dayAndClock, plural } from "../../model/format.ts";
+import { sum } from "../../model/history.ts";
 import { hasResponded, problemOf } from "../../model/replica.ts";
 import { PROVING, WAITING } from "../../model/tasks/phases.ts";
 import { href } from "../../routes.ts";
@@ -20,6 +21,7 @@ import { Age, Panel } from "../basics.tsx";
 import { Icon, type IconName } from "../icon.tsx";
 
 const RECENT_MS = 86_400_000;
+const HISTORY_READ_MS_MIN = 10_000;
 const FAILED_MAX = 200;
 const GROUPS_MAX = 4;
 
@@ -127,6 +129,27 @@ function Failures() {
         </Item>
       );
     });
+}
+
+/**
+ * Completes the sentence that is shown in place of an empty list. The list includes only tasks that are still
+ * stored as failed, whereas the history also counts those that were deleted or retried.
+ */
+function PastFailures() {
+  const readAt = useRef(0);
+  const { answer } = useQuery(
+    "past failures",
+    (signal) => {
+      readAt.current = Date.now();
+      const from = new Date(Date.now() - RECENT_MS).toISOString();
+      return client.peek().history({ step: "hour", from, consistency: "stale", signal, retry_for_ms: 0 });
+    },
+    () => Date.now() - readAt.current < HISTORY_READ_MS_MIN,
+  );
+  const { circuits = [], times: [since] = [] } = answer.value.value ?? {};
+  const failed = sum(circuits.flatMap((circuit) => circuit.failed));
+  if (failed === 0 || since === undefined) return ".";
+  return ` right now. ${plural(failed, "task has", "tasks have")} failed since ${dayAndClock(1_000 * since)}, counting any that were deleted or retried.`;
 }
 
 /**
@@ -272,7 +295,9 @@ export function Attention({ seen }: { readonly seen: Overview }) {
         {source !== undefined && seen.backlog?.tasks !== 0 && <FailedAttempts />}
         {(workers?.suspect ?? 0) > 0 && <UnresponsiveWorkers />}
       </ul>
-      <p class="nothing muted">Nothing. No task has failed in the last 24 hours.</p>
+      <p class="nothing muted">
+        Nothing{source !== undefined && tasks !== undefined ? <PastFailures /> : "."}
+      </p>
     </Panel>
   );
 }

@@ -21,6 +21,7 @@ import { count } from "../../model/format.ts";
 import { Button, IconButton } from "../basics.tsx";
 import { Prose } from "../prose.tsx";
 import { Errors, Input, Lines } from "./input.tsx";
+import { PasteFile } from "./paste-file.tsx";
 
 /** State shared by all fields of a form. */
 export interface FormState {
@@ -235,6 +236,10 @@ function Group({
 
 function ObjectFields({ draft, label, pointer, required, form, change }: FieldProps<ObjectDraft>) {
   const { field, entries } = draft;
+  const isPasting = useSignal(false);
+  const togglePasting = (): void => {
+    isPasting.value = !isPasting.peek();
+  };
   const setEntries = (next: readonly Entry[]): void => change({ ...draft, entries: next });
   const parts = entries.map(({ name }) => pointerTo(pointer, name));
   const errors = errorsAt(form.errors, pointer, parts);
@@ -282,7 +287,22 @@ function ObjectFields({ draft, label, pointer, required, form, change }: FieldPr
             <Button icon="plus" tone="quiet" onClick={() => setEntries([...entries, entryOf(field, "")])}>
               Add
             </Button>
+            {field.file !== undefined && (
+              <Button tone="quiet" onClick={togglePasting}>
+                {isPasting.value ? "Cancel pasting" : `Paste ${field.file}`}
+              </Button>
+            )}
           </div>
+          {isPasting.value && (
+            <PasteFile
+              field={field}
+              masked={!form.revealed}
+              fill={(pasted) => {
+                setEntries(pasted);
+                togglePasting();
+              }}
+            />
+          )}
         </>
       )}
     </Group>

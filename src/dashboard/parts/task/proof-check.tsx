@@ -72,10 +72,7 @@ function save(name: string, content: unknown): void {
   setTimeout(() => URL.revokeObjectURL(address));
 }
 
-/**
- * Shows the calldata for a verifier contract. The cluster generates it only for BN254 keys in snarkjs
- * formats.
- */
+/** Shows the calldata for a verifier contract. The cluster generates it only for BN254 keys. */
 function Calldata({ task, circuit }: Props) {
   const text = useSignal<string | undefined>(undefined);
   const { curve } = circuit.verifying_key as { readonly curve?: string };
@@ -121,7 +118,7 @@ function Downloads({ task, circuit }: Props) {
           what="the command"
         />
       )}
-      {!ofGnark && <Calldata task={task} circuit={circuit} />}
+      <Calldata task={task} circuit={circuit} />
     </div>
   );
 }
