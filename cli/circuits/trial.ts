@@ -23,6 +23,7 @@ import { printCircuitLog } from "./print-log.ts";
 import { type Signal, sizeOf } from "./signals.ts";
 import { withFileErrors } from "./source.ts";
 import { registeredSubmission } from "./submission.ts";
+import { type TriedSignal, withValues } from "./tried-signals.ts";
 
 export interface Candidate {
   readonly name: string;
@@ -42,15 +43,6 @@ const MISMATCH =
 
 export function trialProblem(name: string, file: string, reason: string): Problem {
   return new Problem(`${sentence(reason)}\n${name} was not registered, because --try ${file} failed.`);
-}
-
-export interface TriedSignal extends Signal {
-  readonly values: readonly string[];
-}
-
-function withValues(signals: readonly Signal[], publicInputs: readonly string[]): readonly TriedSignal[] {
-  const rest = [...publicInputs];
-  return signals.map((signal) => ({ ...signal, values: rest.splice(0, signal.count) }));
 }
 
 /** The public inputs that a task with this witness would have. */
@@ -116,11 +108,11 @@ export async function tryCircuit(
       warnings: [...warnings, ...unlistedInputs(candidate, input, proved.public_inputs)],
     };
   } catch (error) {
-    printCircuitLog(logging.log_file);
     if (witness === undefined && isUnsatisfiedKey(error)) throw failed(MISMATCH);
     throw error instanceof ProverError ? failed(error.message) : error;
   } finally {
     await threads.close();
+    printCircuitLog(logging.log_file);
   }
 }
 

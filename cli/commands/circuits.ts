@@ -32,6 +32,7 @@ import {
   settingsOf,
 } from "../circuits/settings.ts";
 import { rejectSnarkjsKey } from "../circuits/snarkjs-key.ts";
+import { SIGNALS_SHOWN_MAX, signalLines } from "../circuits/tried-signals.ts";
 import { asProblem } from "../connection/errors.ts";
 import { required, type TargetFlags, withTarget } from "../connection/flags.ts";
 import { clientFor } from "../connection/target.ts";
@@ -55,8 +56,6 @@ interface AddFlags
   readonly dryRun?: boolean;
 }
 
-/** The maximum number of signals to print. A longer list shows only the end, where the inputs are. */
-const SIGNALS_SHOWN_MAX = 20;
 const SETUP_ADVICE = `${FORGERY_RISK}. Record their origin with --setup TEXT.`;
 
 function origin({ name, equals, from }: NonNullable<RegisteredCircuit["signals"]>[number]): string {
@@ -118,11 +117,7 @@ async function show(name: string, flags: TargetFlags): Promise<void> {
  * the user to check the values.
  */
 function triedLines(tried: Defined["tried"] = [], flags: AddFlags): readonly string[] {
-  const shown = tried.filter(({ from }, i) => from !== undefined || i < SIGNALS_SHOWN_MAX);
-  const lines = shown.map(({ name, values }) => {
-    const more = values.length > SIGNALS_SHOWN_MAX ? ", …" : "";
-    return `  ${name} = ${values.slice(0, SIGNALS_SHOWN_MAX).join(", ")}${more}`;
-  });
+  const lines = signalLines(tried);
   if (lines.length === 0 || flags.wasm !== undefined || flags.public === undefined) return lines;
   return [...lines, "Compare these values with your input. If they differ, --public has the wrong order."];
 }
@@ -144,6 +139,7 @@ function describe(
   tried: Defined["tried"],
 ): readonly string[] {
   const { name, system, vk_hash, artifacts = {}, signals = [], warnings = [] } = circuit;
+  // A long list shows only the end, where the inputs are.
   const origins = signals.slice(-SIGNALS_SHOWN_MAX).map(origin);
   if (origins.length < signals.length) origins.unshift("…");
   const free = signals.filter(({ from }) => from === undefined).length;

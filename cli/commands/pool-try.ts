@@ -1,6 +1,6 @@
 /**
- * `pool --try`: runs one entry of the provers file as a pool would, and shows what happens. The input comes
- * from the command line or from an existing task, which isn't modified.
+ * `pool --try`: proves one input as a pool would, and shows what happens. The input comes from the
+ * command line or from an existing task, which isn't modified.
  */
 import { randomUUID } from "node:crypto";
 import { existsSync, lstatSync, statSync } from "node:fs";
@@ -9,6 +9,7 @@ import { createRequire } from "node:module";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { Problem, UsageProblem } from "../../process/problem.ts";
+import { sentence } from "../../process/sentence.ts";
 import type { CircuitResponse } from "../../src/api/circuits.ts";
 import { type Client, createClient } from "../../src/client/index.ts";
 import { taskContext } from "../../src/proofs/context.ts";
@@ -51,6 +52,7 @@ import { withExtensions } from "../circuits/extensions.ts";
 import { readInput } from "../circuits/input.ts";
 import { printCircuitLog } from "../circuits/print-log.ts";
 import { registeredSubmission } from "../circuits/submission.ts";
+import { signalLines, withValues } from "../circuits/tried-signals.ts";
 import type { NamedPaths } from "../connection/transfers.ts";
 import { checkArgument } from "../submit/bare-input.ts";
 import { storedJob } from "../tasks/stored-task.ts";
@@ -120,7 +122,8 @@ async function newTask(client: Client, view: View, trial: Trial) {
   const taskId = randomUUID();
   const context = taskContext(name, vk_hash, taskId);
   const result = statementOf(definitionOf(view), { ...submission, context });
-  if (!result.ok) throw new Problem(`The cluster would reject this task: ${result.field} ${result.detail}.`);
+  if (!result.ok)
+    throw new Problem(sentence(`The cluster would reject this task: ${result.field} ${result.detail}`));
   const { statement } = result;
   const local = Object.entries(trial.files).map(
     ([name, url]) => [name, { url, sha256: LOCAL, bytes: statSync(url).size }] as const,
@@ -259,18 +262,12 @@ export async function tryEntry(env: NodeJS.ProcessEnv, trial: Trial): Promise<vo
   const isTask = TASK_ID.test(subject) && !provers?.names.includes(subject);
   if (isTask && (trial.input !== undefined || Object.keys(trial.files).length > 0))
     throw new UsageProblem("--try TASK_ID takes no input or --file, because it uses the task's own.");
-  if (!isTask && provers === undefined)
-    throw new UsageProblem(
-      "--try needs --provers-file to test a circuit's command. To rerun a task, pass its full ID instead.",
-    );
   const task = isTask ? await client.tasks.get(await resolveTaskId(client, subject)) : undefined;
   const name = task?.circuit ?? subject;
   const entryName = entryFor(provers?.names ?? [], name) ?? "";
   const group = provers?.groups.find(({ commands }) => Object.hasOwn(commands, entryName));
   const command = group?.commands[entryName];
   const entry = provers?.witnesses.get(entryName);
-  if (!isTask && entryName === "")
-    throw new Problem(`${env.PROVERS_FILE} has no entry ${name} in "circuits".`);
   const view = await client.circuits.get(name, { inputs: true });
   if (view.source !== "registered")
     throw new Problem(`${name} is a built-in circuit, and --try works only with registered ones.`);
@@ -282,6 +279,8 @@ export async function tryEntry(env: NodeJS.ProcessEnv, trial: Trial): Promise<vo
   const circuit = registeredCircuit.parse(view);
   if (entryName === "" && !isProvedByPool(circuit.system, circuit.artifacts, circuit.witness_only))
     throw new Problem(`${name} needs a prover command. Pass --provers-file with an entry for it.`);
+  if (entryName === "" && provers !== undefined)
+    warn(`${env.PROVERS_FILE} has no entry ${name} in "circuits", so the pool's own prover is used.`);
 
   const log = (text: string) => warn(text);
   const { cache } = await openStorage(
@@ -351,6 +350,9 @@ export async function tryEntry(env: NodeJS.ProcessEnv, trial: Trial): Promise<vo
       printCircuitLog(logFile);
     });
     report(beganMs ?? performance.now() - proved.duration_ms, proved.measured);
+    if (view.signals !== undefined && proved.public_inputs.length > 0)
+      for (const line of ["Public signals:", ...signalLines(withValues(view.signals, proved.public_inputs))])
+        console.log(withoutControls(line));
     const refusal = await refusalOf?.(proved);
     if (refusal !== undefined) throw new Problem(`The cluster would reject the proof: ${refusal}.`);
     const checked = command?.check === undefined ? "It hasn't been verified" : "It passed the check command";

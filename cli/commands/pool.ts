@@ -168,7 +168,7 @@ export function poolCommand(command: Command): void {
     )
     .option(
       "--try <circuit|task>",
-      "test the provers file by running one circuit's entry, or a failed task's input, and show what happens",
+      "prove one input, or rerun a task, on this machine, and show the circuit's log or the prover's output",
     )
     .option("--file <name=path>", "with --try: an input file for the task; can be repeated", namedPath)
     .argument("[input]", "with --try: JSON, @file, or - for standard input")

@@ -237,7 +237,7 @@ test("pool --try runs a prover once and verifies its proof, without creating a t
   await expect(tried('{"Product":15}')).rejects.toThrow("the command needs the file note");
   await expect(tried("{}", ...note)).rejects.toThrow("input.Product");
   await expect(troika("pool", "--provers-file", file, "--try", "other", "{}")).rejects.toThrow(
-    "has no entry other",
+    "no circuit other",
   );
   expect((await client.tasks.list({ circuit: "on-trial" })).items).toEqual([]);
 });
