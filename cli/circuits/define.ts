@@ -12,6 +12,7 @@ import { sentence } from "../../process/sentence.ts";
 import type { CircuitDefinition } from "../../src/api/circuits.ts";
 import { ignoring } from "../../src/client/errors.ts";
 import { checkDefinition, circuitDefinition } from "../../src/proofs/registered/index.ts";
+import { rootOf } from "../../src/proofs/signal-input.ts";
 import { type Calculator, loadCalculator } from "../../worker-sim/prover/calculator/calculator.ts";
 import { sizeWarning } from "../../worker-sim/prover/common/limits.ts";
 import {
@@ -20,12 +21,12 @@ import {
   shapeMismatch,
 } from "../../worker-sim/prover/files/binary-files.ts";
 import { clientFor, type Target } from "../connection/target.ts";
+import { didYouMean } from "../terminal/did-you-mean.ts";
 import { findSymbols, findWasm, symbolsName } from "./build-files.ts";
 import { readInputList, whyNotStored } from "./input-list.ts";
 import { publish } from "./publish.ts";
 import {
   assertOrder,
-  didYouMean,
   listedSignals,
   mergeBusArrays,
   type Signal,
@@ -33,7 +34,7 @@ import {
   unnamedSignals,
 } from "./signals.ts";
 import { openSource, withFileErrors } from "./source.ts";
-import type { TriedSignal } from "./trial.ts";
+import type { TriedSignal } from "./tried-signals.ts";
 
 /** The flags of `circuits add`. */
 export interface AddOptions extends Target {
@@ -85,7 +86,7 @@ export async function define(options: AddOptions): Promise<Defined> {
     const sym = options.sym ?? findSymbols(options);
     const listed =
       calculator && sym !== undefined ? await readInputList(sym, nPublic, calculator) : undefined;
-    const names = listed?.map((input) => input.name);
+    const names = listed?.flatMap((input) => [rootOf(input.name), input.name]);
     const found = withContext(await publicSignals(options, nPublic, calculator, names), options);
     const { signals, warnings } = await asRegistered(found, options);
     const body = {

@@ -8,8 +8,9 @@ import { Decoder } from "../../src/proofs/systems/gnark/decoder.ts";
 import { groth16Key, isPlonkKey, plonkKey } from "../../src/proofs/systems/gnark/files.ts";
 import type { COMMITMENT_HASHES } from "../../src/proofs/systems/gnark/hashes.ts";
 import { protocols } from "../../src/proofs/systems/protocols.ts";
+import { didYouMean } from "../terminal/did-you-mean.ts";
 import { type Defined, validateDefinition, withContext } from "./define.ts";
-import { didYouMean, listedSignals, type Signal, sizeOf, unnamedSignals } from "./signals.ts";
+import { listedSignals, type Signal, sizeOf, unnamedSignals } from "./signals.ts";
 import { rejectSnarkjsKey } from "./snarkjs-key.ts";
 import { withFileErrors } from "./source.ts";
 

@@ -3,9 +3,9 @@
 // could choose any value for a misnamed input.
 
 import { Problem, UsageProblem } from "../../process/problem.ts";
-import { closestMatch } from "../../src/config/closest-match.ts";
 import { rootOf } from "../../src/proofs/signal-input.ts";
 import type { Calculator } from "../../worker-sim/prover/calculator/calculator.ts";
+import { didYouMean } from "../terminal/did-you-mean.ts";
 import { chunksOf, withFileErrors } from "./source.ts";
 
 export interface Signal {
@@ -23,12 +23,6 @@ const LINE_LENGTH_MAX = 100_000;
 
 export const sizeOf = (signals: readonly Signal[]): number =>
   signals.reduce((sum, { count }) => sum + count, 0);
-
-/** Returns a sentence to append to an error about an unknown signal, or an empty string if no name is close. */
-export function didYouMean(name: string, known: readonly string[]): string {
-  const meant = closestMatch(name, known);
-  return meant === undefined ? "" : ` Did you mean "${meant}"?`;
-}
 
 export function unnamedSignals(count: number): readonly Signal[] {
   return Array.from({ length: count }, (_, at) => ({ name: `signal_${at}`, count: 1 }));

@@ -7,7 +7,7 @@ import * as z from "zod";
 import { UsageProblem } from "../../process/problem.ts";
 import type { CircuitResponse } from "../../src/api/circuits.ts";
 import { OPTION_NAMES } from "../../src/api/task-options.ts";
-import { closestMatch, lettersOf } from "../../src/config/closest-match.ts";
+import { closestMatch, lettersOf } from "../../src/proofs/closest-match.ts";
 import { ExactNumber } from "../../src/proofs/exact-numbers.ts";
 import { blankWarnings, rootOf } from "../../src/proofs/signal-input.ts";
 import { factsOf } from "../../src/proofs/systems/catalog.ts";

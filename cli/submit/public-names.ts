@@ -12,6 +12,7 @@ import { decodeText, parseJson } from "../../src/api/json-file.ts";
 import { rootOf } from "../../src/proofs/signal-input.ts";
 import { RETURN } from "../../src/proofs/systems/noir/abi.ts";
 import { withFileErrors } from "../circuits/source.ts";
+import { didYouMean } from "../terminal/did-you-mean.ts";
 
 const signals = z.array(z.object({ name: z.string(), from: z.string().optional() }));
 const parameters = z.array(z.object({ name: z.string(), visibility: z.string() }));
@@ -87,7 +88,9 @@ export async function publicNames(
   const source = file ?? "--public";
   const secret = [...roots].find((one) => !needed.has(one) && !(one === RETURN && circuit.system === "noir"));
   if (secret !== undefined)
-    throw new Problem(`${source} lists ${secret}, which isn't a public input of ${name}. Nothing was sent.`);
+    throw new Problem(
+      `${source} lists ${secret}, which isn't a public input of ${name}. Nothing was sent.${didYouMean(secret, [...needed])}`,
+    );
   if (names.length > 0 && [...needed].every((one) => roots.has(one))) return names;
   if (needed.size === 0) return [];
   throw new Problem(

@@ -19,7 +19,15 @@ import {
   warnOfWrongScheme,
 } from "./node-fetch.ts";
 import { fetchWithRedirects } from "./redirects.ts";
-import { type Expected, errorFrom, isExpected, NO_CONTENT, readContent, readErrorBody } from "./responses.ts";
+import {
+  type Expected,
+  errorFrom,
+  isExpected,
+  NO_CONTENT,
+  originAdvice,
+  readContent,
+  readErrorBody,
+} from "./responses.ts";
 import type { PartBody } from "./stalls.ts";
 
 export interface ClientOptions {
@@ -253,6 +261,7 @@ export function createChannel(options: ClientOptions, fallback?: Fallback): Chan
         response,
         content ?? (await readErrorBody(response)),
         token,
+        originAdvice(url),
       );
     } catch (cause) {
       call.signal?.throwIfAborted();

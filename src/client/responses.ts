@@ -126,15 +126,24 @@ function describeResponse(
   );
 }
 
+/** Suggests the origin of an address that has a path, because people often copy the dashboard's address. */
+export function originAdvice(url: string): string {
+  const [, scheme, host] = /^(https?:\/\/)(?:[^/?#]*@)?([^/?#]+)[/?#]/i.exec(url) ?? [];
+  return host === undefined ? "" : `; try the address without its path: ${scheme}${host}`;
+}
+
 /**
  * Converts an unsuccessful response into an error with Troika's code, or `unexpected-answer` if it didn't
  * come from Troika.
+ *
+ * @param advice Appended to the message of `unexpected-answer`.
  */
 export function errorFrom(
   url: string,
   response: Response,
   { text, value }: Content,
   token?: string,
+  advice = "",
 ): ClientError {
   const { status } = response;
   const body: Readonly<Record<string, unknown>> = Object(value);
@@ -150,7 +159,7 @@ export function errorFrom(
     return new ClientError({
       code: "unexpected-answer",
       status,
-      message: `${url} returned HTTP ${status}, but not from Troika (check the address and any proxy): ${describeResponse(response, text, token)}`,
+      message: `${url} returned HTTP ${status}, but not from Troika (check the address and any proxy): ${describeResponse(response, text, token)}${advice}`,
       // Some proxies return 404 while they have no backend available.
       retryable: (status === 404 || isTransientStatus(status)) && !WORKER_TO_WORKER.test(text),
       retry_after_ms: retryAfterMs,

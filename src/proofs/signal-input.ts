@@ -235,5 +235,16 @@ function literalError(value: unknown): string {
   if (typeof value === "string" && value.length > LITERAL_LENGTH_MAX) {
     return `is longer than ${LITERAL_LENGTH_MAX} characters`;
   }
-  return "is not an integer: write it in decimal, or in hexadecimal with 0x";
+  if (typeof value === "string" && !isBlank(value))
+    return "is not an integer: write it in decimal, or in hexadecimal with 0x";
+  return `is not an integer, but ${typeOf(value)}`;
+}
+
+/** Describes a value's type without revealing the value, which may be private. */
+function typeOf(value: unknown): string {
+  if (value === null) return "null, which is also how JavaScript sends NaN";
+  if (typeof value === "number") return Number.isFinite(value) ? "a fraction" : String(value);
+  if (typeof value === "string") return "a blank string";
+  if (Array.isArray(value)) return "a list that is nested too deeply";
+  return typeof value === "object" ? "an object" : `of type ${typeof value}`;
 }

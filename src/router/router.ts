@@ -65,7 +65,9 @@ function adviceForPath(pathname: string, path: string): string {
   const replica = /^\/coordinator-\d+(?=\/)/.exec(path)?.[0];
   if (replica !== undefined) return `; to address one replica, use /replicas${replica} instead of ${replica}`;
   const meant = similarPath(path, ordered);
-  return meant === undefined ? "" : `; did you mean ${pathname.slice(0, -path.length)}${meant}?`;
+  if (meant !== undefined) return `; did you mean ${pathname.slice(0, -path.length)}${meant}?`;
+  const prefix = /^\/.+(?=\/api\/v1\/)/.exec(path)?.[0];
+  return prefix === undefined ? "" : `; remove ${prefix} from the cluster's address`;
 }
 
 function adviceForMethod(method: string, path: string): string {

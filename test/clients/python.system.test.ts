@@ -100,6 +100,13 @@ client.submit("echo", after=[first], files={"rest": b"!"}).wait(60).save("result
     expect(saved()).toBe("{}{'x': [1, 18446744073709551615]}!");
   });
 
+  test.each([
+    ['{"salt": [1, b"secret"]}', /TypeError: input\.salt\[1\] has the type bytes, which is not JSON serializable\s*$/],
+    ['{"a": {"b": float("nan")}}', /ValueError: input\.a\.b is NaN or infinite/],
+  ])("the error for the input %s names the field and its type", async (input, message) => {
+    await expect(python(`client.submit("preimage", ${input})`)).rejects.toThrow(message);
+  });
+
   test("a file of the wrong type raises a TypeError that identifies it", async () => {
     await expect(python(`client.submit("echo", files={"data": open("program.py", "rb")})`)).rejects.toThrow(
       "TypeError: the file data must be a path, bytes or a reference, not BufferedReader",

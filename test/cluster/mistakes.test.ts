@@ -48,6 +48,10 @@ async function send(request: string, body?: string, authorization = "Bearer ops"
 
 const error = (code: string, fact: string) => ({ code, detail: expect.stringContaining(fact) });
 
+test("a route behind an unknown prefix suggests removing it from the address", async () => {
+  expect(await send("GET /my/troika/api/v1/workers")).toMatchObject(error("not-found", "remove /my/troika"));
+});
+
 test.each([
   ["inputs/my input.json", "put @ before the name"],
   ["@input.json", "instead of --data-raw"],

@@ -8,6 +8,7 @@ import { join } from "node:path";
 import { gzipSync } from "node:zlib";
 import { afterAll, beforeAll, expect, onTestFinished, test, vi } from "vitest";
 import { tryEntry } from "../../cli/commands/pool-try.ts";
+import { headline } from "../../src/api/headline.ts";
 import { seal } from "../../src/client/sealed.ts";
 import { FAILING_THRESHOLD } from "../../src/state-machine/records.ts";
 import { startCluster, type TestCluster } from "../../testing/index.ts";
@@ -106,16 +107,51 @@ test("a failed constraint can be debugged with pool --try, which never saves a s
   expect(JSON.stringify([task, pool.log])).not.toContain("s is 13");
 });
 
+test.each([
+  ["pool --try", ["pool", "--try", "mul", `@${at("input.json")}`]],
+  [
+    "circuits add --try",
+    ["circuits", "add", "mul", "--wasm", mul.wasm, "--zkey", mul.zkey, "--try", at("input.json")],
+  ],
+])("%s prints the log and the public signals of a proof that succeeds", async (_, command) => {
+  const { output, errors } = await troika(...command);
+  expect(errors).toMatch(/The circuit logged:\n +s is 3/);
+  expect(output).toMatch(/o = 6\n +p = 2/);
+});
+
+test.each([
+  [["--public", "lines"], "line"],
+  [["--context", "ones"], "one"],
+])("circuits add %j suggests the closest signal", async (flags, meant) => {
+  await expect(add("typo", shapes.wasm, shapes.zkey, ...flags)).rejects.toThrow(`Did you mean "${meant}"?`);
+});
+
+test.each([
+  [{ input: { ...CIRCUITS.shapes.input, one: undefined, onne: 1 } }, 'did you mean "one" instead of "onne"?'],
+  [{ input: CIRCUITS.shapes.input, expect: { onne: 1 } }, 'did you mean "one"?'],
+  [{ input: { ...CIRCUITS.shapes.input, one: Number.NaN } }, /input\.one .*null.*NaN/],
+])("a submission's mistake is named (%#)", async (body, message) => {
+  await expect(cluster.client.tasks.submit("shapes", body)).rejects.toThrow(message);
+});
+
+test("submit --seal suggests the closest public input", async () => {
+  const input = JSON.stringify(CIRCUITS.shapes.input);
+  const submitted = troika("submit", "shapes", input, "--seal", recipient, "--public", "onne");
+  await expect(submitted).rejects.toThrow('Did you mean "one"?');
+});
+
 test("tasks fail as wasm-mismatch if an old wasm is paired with a new zkey, even when sealed", async () => {
   const sealed = await seal("stale", { input: { p: 2, s: 3 } }, { recipient, public: ["p"] });
   const bodies = [
     sealed,
     ...Array.from({ length: FAILING_THRESHOLD }, (_, n) => ({ input: { p: 2, s: n + 4 } })),
   ];
-  for (const task of await Promise.all(bodies.map((body) => finished("stale", body))))
+  const tasks = await Promise.all(bodies.map((body) => finished("stale", body)));
+  for (const { error = "" } of tasks) expect(headline(error)).toBe(error);
+  for (const task of tasks)
     expect(task).toMatchObject({
       status: "failed",
-      error: expect.stringMatching(/^wasm-mismatch: .*don't match.*--watch/),
+      error: expect.stringMatching(/^wasm-mismatch: .*don't match.*same build/),
     });
   const { output } = await troika("workers");
   expect(output).toContain("because of a circuit's files");

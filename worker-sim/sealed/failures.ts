@@ -16,8 +16,7 @@ const REASONS = {
     "The pool rejected the input or the witness, but the fault may lie with its own calculator or prover. The task will wait for another attempt to confirm it.",
   "wrong-registration":
     "The circuit's public inputs were registered in a different order from the one that its calculator uses.",
-  "wasm-mismatch":
-    "The circuit's wasm and zkey don't match. Rebuild both. Unless troika start --watch reloads them, register them under a new name with --try input.json.",
+  "wasm-mismatch": "The circuit's wasm and zkey don't match. Create both from the same build.",
   "mismatch-deferred":
     "The circuit's wasm and zkey don't match. Such tasks keep waiting until the cluster's upgrade is finalized.",
   "result-to-missing": "The result of an external circuit is sealed too, so the envelope needs result_to.",

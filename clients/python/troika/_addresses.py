@@ -25,6 +25,13 @@ class Address:
         return parts.scheme == "http" and not _is_loopback(parts.hostname or "")
 
     @property
+    def origin_note(self) -> str:
+        """A suffix for error messages that suggests the origin, because people often copy the dashboard's address."""
+        parts = urlsplit(self.url)
+        origin = f"{parts.scheme}://{parts.netloc.rpartition('@')[2]}"
+        return f"; try the address without its path: {origin}" if parts.path or parts.query or parts.fragment else ""
+
+    @property
     def proxy_note(self) -> str:
         """A suffix for error messages that identifies the proxy, if there is one."""
         return f" (through the proxy {urlsplit(self.proxy).netloc.rpartition('@')[2]})" if self.proxy else ""

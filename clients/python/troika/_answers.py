@@ -38,7 +38,7 @@ def value_of(address: Address, answer: Answer, read: Reader, token: str | None) 
         shown = str(foreign) or _summary_of(answer, token)
         message = (
             f"{address.url} returned HTTP {answer.status}, but not from Troika (check the address and any proxy): "
-            f"{shown}{address.proxy_note}"
+            f"{shown}{address.proxy_note}{address.origin_note}"
         )
         # Some proxies return 404 while they have no backend available.
         retryable = answer.status in (404, 408, 429) or answer.status >= 499

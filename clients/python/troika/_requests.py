@@ -101,7 +101,36 @@ def fields_of(input: Mapping[str, Any] | None, options: Mapping[str, Any]) -> di
 
 
 def encode(value: Any) -> bytes:
-    return json.dumps(value, allow_nan=False, separators=(",", ":"), default=_plain).encode()
+    try:
+        return _dumps(value).encode()
+    except (TypeError, ValueError) as error:
+        path, part = _unencodable_part(value)
+        if not path or isinstance(part, dict | list | tuple):
+            raise
+        if isinstance(part, float):
+            raise ValueError(f"{path} is NaN or infinite, which is not JSON compliant") from None
+        if isinstance(error, TypeError):
+            raise TypeError(f"{path} has the type {type(part).__name__}, which is not JSON serializable") from error
+        raise
+
+
+def _dumps(value: Any) -> str:
+    return json.dumps(value, allow_nan=False, separators=(",", ":"), default=_plain)
+
+
+def _unencodable_part(value: Any, path: str = "", levels: int = 32) -> tuple[str, Any]:
+    """Finds the innermost value that can't be encoded, and its path. `levels` stops at a circular reference."""
+    parts: list[tuple[str, Any]] = []
+    if isinstance(value, dict):
+        parts = [(f"{path}.{key}" if path else str(key), part) for key, part in value.items()]
+    elif isinstance(value, list | tuple):
+        parts = [(f"{path}[{index}]", part) for index, part in enumerate(value)]
+    for inner, part in parts if levels > 0 else []:
+        try:
+            _dumps(part)
+        except (TypeError, ValueError):
+            return _unencodable_part(part, inner, levels - 1)
+    return path, value
 
 
 def _plain(value: Any) -> Any:

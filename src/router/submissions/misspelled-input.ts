@@ -4,7 +4,7 @@
  */
 import type { FieldError } from "../../api/problem.ts";
 import { TASK_OPTIONS } from "../../api/task-options.ts";
-import { closestMatch, lettersOf } from "../../config/closest-match.ts";
+import { closestMatch, lettersOf } from "../../proofs/closest-match.ts";
 import { isObject } from "../../proofs/systems/circom/protocol.ts";
 
 /**

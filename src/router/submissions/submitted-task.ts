@@ -11,7 +11,7 @@ import {
   taskName,
 } from "../../api/tasks.ts";
 import { invalid, validate, validateBody } from "../../api/validation.ts";
-import { closestMatch } from "../../config/closest-match.ts";
+import { closestMatch } from "../../proofs/closest-match.ts";
 import { factsOf } from "../../proofs/systems/catalog.ts";
 import { isObject } from "../../proofs/systems/circom/protocol.ts";
 import type { TaskCircuit } from "../circuits/lookup.ts";

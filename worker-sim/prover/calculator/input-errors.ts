@@ -1,7 +1,7 @@
 /**
  * Explains why a witness calculator rejected an input. The messages contain names and counts, never values.
  */
-import { closestMatch } from "../../../src/config/closest-match.ts";
+import { closestMatch } from "../../../src/proofs/closest-match.ts";
 import { declarationOf, type ListedInput } from "../../../src/proofs/input-list.ts";
 import { rootOf } from "../../../src/proofs/signal-input.ts";
 import type { WrongSignals } from "./calculator.ts";

@@ -152,12 +152,11 @@ export function diagnosingProver(
         `${files} don't match. Such tasks keep waiting until the cluster's upgrade is finalized`,
         { fault: "machine" },
       );
-    const cause = isKnown()
-      ? "They probably come from different builds."
-      : "Other inputs work, so either they come from slightly different builds, or this input violates a constraint that the wasm doesn't check.";
     throw new ProverError(
       "wasm-mismatch",
-      `${files} don't match. ${cause} Rebuild both. Unless troika start --watch reloads them, register them under a new name with --try input.json.`,
+      isKnown()
+        ? `${files} don't match. Create both from the same build.`
+        : `${files} don't match for this input. They aren't from the same build, or the wasm doesn't check a constraint.`,
     );
   }
 

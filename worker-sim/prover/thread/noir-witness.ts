@@ -10,7 +10,7 @@ import { parseToml } from "../../../process/toml.ts";
 import { decodeText, parseExactJson } from "../../../src/api/json-file.ts";
 import { type Abi, wordCount } from "../../../src/proofs/systems/noir/abi.ts";
 import { VERSIONS } from "../../../src/proofs/systems/noir/format.ts";
-import { fieldOf, pinnedWords, valueWords } from "../../../src/proofs/systems/noir/values.ts";
+import { fieldOf, pinnedWords, refuseMisspelled, valueWords } from "../../../src/proofs/systems/noir/values.ts";
 import { InvalidField } from "../../../src/proofs/systems/system.ts";
 import { ProverError } from "../../failures/prover-error.ts";
 import { readInputFile } from "../files/input-file.ts";
@@ -38,10 +38,13 @@ function parseJsonOrToml(source: Uint8Array | string): unknown {
  * Flattens the program's parameters, taking each from the inline input or the file. The file may be a
  * complete Prover.toml, so a public parameter may appear in both, provided that the values match.
  */
-function parameterWords({ parameters }: Abi, input: unknown, file: unknown): bigint[] {
-  return parameters.flatMap(({ name, type }) => {
+function parameterWords(abi: Abi, input: unknown, file: unknown): bigint[] {
+  return abi.parameters.flatMap(({ name, type }) => {
     const [inline, fromFile] = [fieldOf(input, name), fieldOf(file, name)];
-    if (fromFile === undefined) return valueWords(type, inline, `input.${name}`);
+    if (fromFile === undefined) {
+      refuseMisspelled(abi, input, name);
+      return valueWords(type, inline, `input.${name}`);
+    }
     const words = valueWords(type, fromFile, `${FILE}.${name}`);
     if (inline === undefined || isDeepStrictEqual(words, valueWords(type, inline, `input.${name}`)))
       return words;

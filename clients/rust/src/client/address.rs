@@ -140,8 +140,9 @@ impl Address {
             return Err(Failure { problem, retry_after: if counts { answer.retry_after() } else { Duration::ZERO } });
         }
         let text = format!(
-            "returned HTTP {status}, but not from Troika (check the address and any proxy): {}",
-            answer.summary(token)
+            "returned HTTP {status}, but not from Troika (check the address and any proxy): {}{}",
+            answer.summary(token),
+            self.origin_advice()
         );
         // Some proxies return 404 while they have no backend available.
         let mut failure = self.failure("unexpected-answer", &text, status, matches!(status, 404 | 408 | 429 | 499..));
@@ -239,6 +240,15 @@ impl Address {
         }
         let advice = certificate_advice(&reason);
         self.failure("unreachable", &format!("is not trusted ({reason}): {advice}"), 0, false)
+    }
+
+    /// Suggests the origin of an address that has a path, because people often copy the dashboard's address.
+    fn origin_advice(&self) -> String {
+        reqwest::Url::parse(&self.url)
+            .ok()
+            .filter(|url| url.path() != "/" || url.query().is_some() || url.fragment().is_some())
+            .map(|url| format!("; try the address without its path: {}", url.origin().ascii_serialization()))
+            .unwrap_or_default()
     }
 
     fn failure(&self, code: &str, text: &str, status: u16, retryable: bool) -> Failure {

@@ -1,6 +1,7 @@
 // Builds a task's statement: the public signals that a proof must have to complete the task. Signals that the
 // prover determines are null in the statement, and become known when the proof arrives.
 
+import { closestMatch, suggestion } from "../../closest-match.ts";
 import { ExactNumber } from "../../exact-numbers.ts";
 import { Malformed, StatementMismatch } from "../../malformed.ts";
 import {
@@ -101,7 +102,7 @@ export function circuitStatement(
   );
   const warnings = [...blankWarnings(input, signals)];
   const elements = (field: string, values: readonly Literal[] | undefined): readonly string[] => {
-    if (values === undefined) throw new InvalidField(field, whyMissing(field, input));
+    if (values === undefined) throw new InvalidField(field, whyMissing(field, input, definition));
     if (values.some((value) => exceedsField(value, order))) {
       warnings.push(
         `${field} is outside the field, so it was reduced modulo the field order, as circom does`,
@@ -129,15 +130,18 @@ function requireSafeIntegers(values: unknown, field = "input"): unknown {
  * Explains a missing public input. Some clients add the `input` wrapper themselves, so if the user adds it
  * too, every public input appears to be missing.
  */
-function whyMissing(field: string, input: unknown): string {
+function whyMissing(field: string, input: unknown, { signals, inputs = [] }: KeyedDefinition): string {
   const name = rootOf(field.slice("input.".length));
   const miscased = Object.keys(Object(input)).find(
     (key) => key !== name && key.toLowerCase() === name.toLowerCase(),
   );
   if (miscased !== undefined) return `is missing, but the input has "${miscased}"; names are case-sensitive`;
+  const known = new Set([...signals, ...inputs].map((signal) => rootOf(signal.name)));
+  const typo = Object.keys(Object(input)).find((key) => !known.has(key) && closestMatch(key, [name]));
+  const hint = typo === undefined ? "" : `; did you mean "${name}" instead of "${typo}"?`;
   return Object.hasOwn(Object(Object(input).input), name)
     ? `is missing, because the signals are wrapped in "input" twice; remove one wrapper, so that the request is {"input":{"${name}":…}}`
-    : "is missing: it is a public input of the circuit, so it must be sent inline";
+    : `is missing: it is a public input of the circuit, so it must be sent inline${hint}`;
 }
 
 /**
@@ -165,7 +169,7 @@ function pinnedValues(signals: readonly SignalDefinition[], expect: unknown): Si
     if (signals.length > names.length) names.push("…");
     throw new InvalidField(
       `expect.${unknown}`,
-      `is not a public signal of the circuit, which has ${names.join(", ") || "none"}`,
+      `is not a public signal of the circuit, which has ${names.join(", ") || "none"}${suggestion(unknown, [...known])}`,
     );
   }
   const pinned = declaredValues(given, signals, "expect");

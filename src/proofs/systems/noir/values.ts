@@ -4,6 +4,7 @@
 
 import { utf8ToBytes } from "@noble/hashes/utils.js";
 import { byteCount } from "../../byte-count.ts";
+import { closestMatch, suggestion } from "../../closest-match.ts";
 import { FIELD_ORDER } from "../../field.ts";
 import { InvalidField } from "../system.ts";
 import { type Abi, type AbiType, RETURN, wordCount } from "./abi.ts";
@@ -105,11 +106,24 @@ export function valueWords(type: AbiType, value: unknown, path: string): bigint[
   ];
 }
 
+/** Throws `InvalidField` if a parameter is missing, and the input has an unknown field with a similar name. */
+export function refuseMisspelled({ parameters }: Abi, input: unknown, name: string): void {
+  if (!isTable(input) || Object.hasOwn(input, name)) return;
+  const typo = Object.keys(input).find(
+    (key) => closestMatch(key, [name]) && !parameters.some((known) => known.name === key),
+  );
+  if (typo !== undefined)
+    throw new InvalidField(`input.${name}`, `is missing; did you mean "${name}" instead of "${typo}"?`);
+}
+
 function refuseUnknownFields(type: AbiType, value: unknown, path: string, detail: string): void {
   if (type.kind === "struct" && isTable(value)) {
     for (const [name, part] of Object.entries(value)) {
       const field = type.fields.find((known) => known.name === name);
-      if (field === undefined) throw new InvalidField(`${path}.${name}`, detail);
+      if (field === undefined) {
+        const names = type.fields.map((known) => known.name);
+        throw new InvalidField(`${path}.${name}`, detail + suggestion(name, names));
+      }
       refuseUnknownFields(field.type, part, `${path}.${name}`, detail);
     }
   } else if ((type.kind === "array" || type.kind === "tuple") && Array.isArray(value)) {
@@ -148,7 +162,10 @@ export function pinnedWords({ return_type }: Abi, holder: unknown, path: string)
 export function publicInputs(abi: Abi, input: unknown, expect: unknown = {}): (string | null)[] {
   const bound = abi.parameters
     .filter(({ visibility }) => visibility === "public")
-    .flatMap(({ name, type }) => valueWords(type, fieldOf(input, name), `input.${name}`));
+    .flatMap(({ name, type }) => {
+      refuseMisspelled(abi, input, name);
+      return valueWords(type, fieldOf(input, name), `input.${name}`);
+    });
   if (!isTable(expect)) throw new InvalidField("expect", `must be an object with the field ${RETURN}`);
   // Noir would ignore a misspelled field, but here that would let the prover choose a value that the client
   // meant to pin.
