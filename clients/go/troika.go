@@ -1869,12 +1869,21 @@ func judge(address string, request *call, got *answer) *Error {
 	text := fmt.Sprintf("returned HTTP %d, but not from Troika (check the address and any proxy): %s", status, got.summary())
 	// Some proxies return 404 while they have no backend available.
 	isRetryable := status >= 499 || slices.Contains([]int{404, 408, 429}, status)
-	failure := &Error{Code: "unexpected-answer", Message: describeFailure(address, text), Status: status, Retryable: isRetryable}
+	failure := &Error{Code: "unexpected-answer", Message: describeFailure(address, text) + originAdvice(address), Status: status, Retryable: isRetryable}
 	// Ignore Retry-After for other statuses. Cloudflare's 502 and 504 pages ask for minutes, even for a brief outage.
 	if status == 429 || status == 503 {
 		failure.retryAfter = got.retryAfter()
 	}
 	return failure
+}
+
+// originAdvice suggests the origin of an address that has a path, because people often copy the dashboard's address.
+func originAdvice(address string) string {
+	parsed, err := url.Parse(address)
+	if err != nil || parsed.Path+parsed.RawQuery+parsed.Fragment == "" {
+		return ""
+	}
+	return fmt.Sprintf("; try the address without its path: %s://%s", parsed.Scheme, parsed.Host)
 }
 
 func describeFailure(address, text string) string {

@@ -7,6 +7,12 @@ import { cluster, connect, each, idleTask, tls, useCluster } from "./suite.ts";
 describe.skipIf(!hasToolchains)("the clients' messages", () => {
   useCluster();
 
+  test.for(ALL)("%s: the dashboard's address gets the origin as a suggestion", async (language, context) => {
+    const { ask } = await connect(language, context, { TROIKA_URL: `${cluster.url}/dashboard#/tasks` }, 0);
+    const { error } = await ask({ do: "wait", id: await idleTask(), timeout_ms: 60_000, path: "" });
+    expect(error?.message).toContain(`try the address without its path: ${cluster.url}`);
+  });
+
   test.for(ALL)(
     "%s: a wrong URL scheme or a stopped server gives a helpful error",
     async (language, context) => {
