@@ -6,8 +6,8 @@
 
 import { type LogFormat, log } from "../telemetry/log.ts";
 import { type LastBackup, lastBackupIn } from "./backup-status.ts";
-import { misspelledVariables } from "./closest-match.ts";
 import { S3_VARIABLES, type StoreSettings, storeSettings } from "./file-store.ts";
+import { misspelledVariables } from "./misspelled-variables.ts";
 import { type OldHosts, oldHostsIn } from "./old-hosts.ts";
 import { PendingSettings } from "./pending-settings.ts";
 import { HINTS_WITHIN, type Jurisdiction } from "./regions.ts";

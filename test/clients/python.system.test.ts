@@ -101,7 +101,10 @@ client.submit("echo", after=[first], files={"rest": b"!"}).wait(60).save("result
   });
 
   test.each([
-    ['{"salt": [1, b"secret"]}', /TypeError: input\.salt\[1\] has the type bytes, which is not JSON serializable\s*$/],
+    [
+      '{"salt": [1, b"secret"]}',
+      /TypeError: input\.salt\[1\] has the type bytes, which is not JSON serializable\s*$/,
+    ],
     ['{"a": {"b": float("nan")}}', /ValueError: input\.a\.b is NaN or infinite/],
   ])("the error for the input %s names the field and its type", async (input, message) => {
     await expect(python(`client.submit("preimage", ${input})`)).rejects.toThrow(message);

@@ -2,7 +2,7 @@
 import { fstatSync } from "node:fs";
 import { Problem } from "../../process/problem.ts";
 import { listenForStop } from "../../process/stop-signal.ts";
-import { misspelledVariables } from "../../src/config/closest-match.ts";
+import { misspelledVariables } from "../../src/config/misspelled-variables.ts";
 import { createPoolLog } from "../log.ts";
 import { readPoolConfiguration } from "./configuration.ts";
 import { connect } from "./connection/connect.ts";

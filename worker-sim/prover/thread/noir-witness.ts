@@ -10,7 +10,12 @@ import { parseToml } from "../../../process/toml.ts";
 import { decodeText, parseExactJson } from "../../../src/api/json-file.ts";
 import { type Abi, wordCount } from "../../../src/proofs/systems/noir/abi.ts";
 import { VERSIONS } from "../../../src/proofs/systems/noir/format.ts";
-import { fieldOf, pinnedWords, refuseMisspelled, valueWords } from "../../../src/proofs/systems/noir/values.ts";
+import {
+  fieldOf,
+  pinnedWords,
+  refuseMisspelled,
+  valueWords,
+} from "../../../src/proofs/systems/noir/values.ts";
 import { InvalidField } from "../../../src/proofs/systems/system.ts";
 import { ProverError } from "../../failures/prover-error.ts";
 import { readInputFile } from "../files/input-file.ts";
