@@ -4,6 +4,7 @@
  */
 import { readFileSync } from "node:fs";
 import { expect, test } from "vitest";
+import { access } from "./faults/access.ts";
 import { mutations } from "./faults/index.ts";
 import { applyMutation } from "./mutation.ts";
 
@@ -29,6 +30,17 @@ test("every fault has a unique ID, matches its source file, and refers to an exi
     ...unfit.map(({ id, file }) => `${id} does not fit ${file}`),
     ...untested.map(({ id }) => `${id} names no test`),
   ]).toEqual([]);
+});
+
+test("the default CI run catches every fault in access control and PLONK", () => {
+  const slow = textOf("../../.ci/slow-tests").split("\n");
+  const uncaught = mutations.filter(
+    (fault) =>
+      fault.killer.type === "test" &&
+      slow.includes(fault.killer.file) &&
+      (access.includes(fault) || /^test\/(tokens|worker-sim\/plonk)\//.test(fault.killer.file)),
+  );
+  expect(uncaught.map(({ id }) => id)).toEqual([]);
 });
 
 test("every trap that concerns the core has a fault", () => {

@@ -4,18 +4,9 @@
  */
 import { type Mutation, test } from "../mutation.ts";
 
-const HOSTS = "test/tokens/host-tokens.system.test.ts";
 const MEMBERSHIP = "src/router/cluster-client/host-membership.ts";
-const OTHER_HOST = test(
-  HOSTS,
-  "a token configured on one host can be listed and revoked through another host",
-);
-const SHARED = test(HOSTS, "a shared token that was rotated in one host's file is revoked on all hosts");
-const LEARNER = test(HOSTS, "a host serves no requests before it joins, or after it is removed as a learner");
-const GROWTH = test(
-  HOSTS,
-  "the first server's admin token works on every host that joins, until it is rotated",
-);
+const MEMBERSHIP_TESTS = "test/router/host-membership.test.ts";
+const CONFIGURED = "test/tokens/configured-tokens.cluster.test.ts";
 
 export const access: readonly Mutation[] = [
   {
@@ -24,7 +15,7 @@ export const access: readonly Mutation[] = [
     file: MEMBERSHIP,
     before: " && one.incarnation === incarnation",
     after: "",
-    killer: test(HOSTS, "a host that was replaced while powered off can't act on behalf of the cluster"),
+    killer: test(MEMBERSHIP_TESTS, "a host may not call a peer that lists another machine under its name"),
   },
   {
     id: "non-member-serves",
@@ -32,7 +23,7 @@ export const access: readonly Mutation[] = [
     file: "src/router/router.ts",
     before: "if (absence !== undefined) return fail(absence, name);",
     after: "",
-    killer: LEARNER,
+    killer: test(MEMBERSHIP_TESTS, "a host outside the cluster rejects %s"),
   },
   {
     id: "learner-misses-removal",
@@ -40,7 +31,10 @@ export const access: readonly Mutation[] = [
     file: "src/replica/peers/peers.ts",
     before: 'response.type === "removed") this.#options.removed();',
     after: "false) this.#options.removed();",
-    killer: LEARNER,
+    killer: test(
+      "test/replica/removed-learner.test.ts",
+      "a learner that was removed while it was off finds out when it restarts",
+    ),
   },
   {
     id: "list-of-one-host",
@@ -48,7 +42,7 @@ export const access: readonly Mutation[] = [
     file: "src/router/routes/configured-tokens.ts",
     before: ", ...responses])",
     after: "])",
-    killer: OTHER_HOST,
+    killer: test(CONFIGURED, "the list includes the secrets that only other hosts have"),
   },
   {
     id: "revocation-of-one-host",
@@ -56,7 +50,7 @@ export const access: readonly Mutation[] = [
     file: "src/router/routes/tokens.ts",
     before: "(isMove ? own :",
     after: "(true ? own :",
-    killer: SHARED,
+    killer: test(CONFIGURED, "a revocation covers the secrets that only other hosts have"),
   },
   {
     id: "revocation-overstated",
@@ -64,7 +58,7 @@ export const access: readonly Mutation[] = [
     file: "src/router/routes/tokens.ts",
     before: "!isOnlyStored || reason === OLDER_RELEASE",
     after: "false",
-    killer: SHARED,
+    killer: test(CONFIGURED, "a revocation reports the stopped host on which a secret may survive"),
   },
   {
     id: "overlap-revives-secret",
@@ -72,7 +66,7 @@ export const access: readonly Mutation[] = [
     file: "src/router/routes/tokens.ts",
     before: "unchecked.length === 0 &&",
     after: "",
-    killer: SHARED,
+    killer: test(CONFIGURED, "an overlap is rejected while a host that may have dropped the secret is down"),
   },
   {
     id: "admin-not-invited",
@@ -80,7 +74,10 @@ export const access: readonly Mutation[] = [
     file: "cli/install/invite.ts",
     before: "isFirstAdmin(entry.name) && isOnAll(entry)",
     after: "false",
-    killer: GROWTH,
+    killer: test(
+      "test/install/invite.system.test.ts",
+      "an invitation includes the first server's admin token, but not its backup job's",
+    ),
   },
   {
     id: "old-cluster-unnoticed",
@@ -89,8 +86,8 @@ export const access: readonly Mutation[] = [
     before: "old === undefined) return [];",
     after: "old !== null) return [];",
     killer: test(
-      HOSTS,
-      "after a restore, cluster --check fails while a host of the old cluster is still serving",
+      "test/cli/evidence.unit.test.ts",
+      "a host of the old cluster is detected even if it reports no founding ID and the local host is down",
     ),
   },
 ];

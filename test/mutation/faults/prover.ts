@@ -14,12 +14,12 @@ const KEPT_KEYS = "test/worker-sim/groth16/key-cache.unit.test.ts";
 const DERIVATION = "test/worker-sim/groth16/derivation.unit.test.ts";
 const SWITCHES = "test/worker-sim/groth16/switches.test.ts";
 const PLONK_AGREEMENT = "test/worker-sim/plonk/agreement.test.ts";
-const PLONK_CHECKS = "test/worker-sim/plonk/checks.test.ts";
+const PLONK_GUARDS = "test/worker-sim/plonk/guards.test.ts";
 const FRESH_FACTORS = test(
   PLONK_AGREEMENT,
   "each of the eleven random blinding factors affects the commitments that it should",
 );
-const DAMAGED_KEY = test(PLONK_CHECKS, "a key with %s is reported as corrupt");
+const DAMAGED_KEY = test(PLONK_GUARDS, "a key with %s is reported as corrupt");
 const BLINDING = test(
   "test/worker-sim/groth16/blinding.unit.test.ts",
   "a blinded proof can't be used to confirm a guess of the unblinded one",
@@ -412,7 +412,7 @@ export const prover: readonly Mutation[] = [
     file: `${BUILT_IN}/checked.ts`,
     before: "return isValid(header, made) ?",
     after: "return true ?",
-    killer: test(PLONK_CHECKS, "the built-in prover returns nothing for a wrong witness"),
+    killer: test(PLONK_GUARDS, "the built-in prover returns nothing for a wrong witness"),
   },
   {
     id: "plonk-fallback-unverified",
@@ -420,10 +420,7 @@ export const prover: readonly Mutation[] = [
     file: "worker-sim/prover/thread/main.ts",
     before: 'protocol !== "fflonk"',
     after: 'protocol === "groth16"',
-    killer: test(
-      PLONK_CHECKS,
-      "an invalid proof from snarkjs is neither delivered nor blamed on the built-in prover",
-    ),
+    killer: test(PLONK_GUARDS, "an invalid proof from snarkjs doesn't leave its thread"),
   },
   {
     id: "plonk-without-signals-crashes",
@@ -432,8 +429,8 @@ export const prover: readonly Mutation[] = [
     before: "nPublic === 0",
     after: "false",
     killer: test(
-      PLONK_CHECKS,
-      "a wrong witness is blamed on the task even with no public signals, where snarkjs would crash",
+      PLONK_GUARDS,
+      "snarkjs's crash on a wrong witness without public signals is blamed on the task",
     ),
   },
   {
@@ -442,10 +439,7 @@ export const prover: readonly Mutation[] = [
     file: "worker-sim/prover/memory-estimate.ts",
     before: "PLONK_PROOF_BYTES_PER_GATE * domain",
     after: "BYTES_PER_DOMAIN_ELEMENT * domain",
-    killer: test(
-      PLONK_CHECKS,
-      "the memory reservation covers everything that key loading and proving allocate",
-    ),
+    killer: test(PLONK_GUARDS, "the memory reservation covers what a small proof allocates"),
   },
   {
     id: "snarkjs-files-stay-open",
@@ -453,6 +447,6 @@ export const prover: readonly Mutation[] = [
     file: "worker-sim/prover/thread/snarkjs.ts",
     before: "opened.push(file);",
     after: "",
-    killer: test(PLONK_CHECKS, "snarkjs leaves no file open after a wrong witness"),
+    killer: test(PLONK_GUARDS, "snarkjs leaves no file open after a wrong witness"),
   },
 ];

@@ -1,18 +1,8 @@
-// Tests PLONK in the proving threads: blinding, verification, the fallback to snarkjs, size limits and
-// corrupt keys.
+// Tests PLONK in the proving threads: blinding, verification, the fallback to snarkjs, and size limits.
+// guards.test.ts has the checks that need no other thread.
 
-import {
-  copyFileSync,
-  existsSync,
-  readdirSync,
-  readFileSync,
-  readlinkSync,
-  statSync,
-  writeFileSync,
-} from "node:fs";
+import { copyFileSync, statSync } from "node:fs";
 import { afterAll, expect, onTestFinished, test, vi } from "vitest";
-import { proveBuiltIn } from "../../../worker-sim/prover/built-in/checked.ts";
-import { Helpers } from "../../../worker-sim/prover/built-in/helpers.ts";
 import { KeyCache } from "../../../worker-sim/prover/built-in/key-cache.ts";
 import { proveUnchecked } from "../../../worker-sim/prover/built-in/protocols.ts";
 import { GATES_MAX } from "../../../worker-sim/prover/common/limits.ts";
@@ -22,48 +12,30 @@ import { PLONK_SECTION, readProvingKey, readWitness } from "../../../worker-sim/
 import { estimateOf } from "../../../worker-sim/prover/memory-estimate.ts";
 import { violatedGates } from "../../../worker-sim/prover/plonk/gates.ts";
 import { loadPlonkKey } from "../../../worker-sim/prover/plonk/key.ts";
-import response from "../../../worker-sim/prover/thread/main.ts";
 import type { ThreadJob } from "../../../worker-sim/prover/thread-job.ts";
 import { appendEmptySection } from "../../circuits/trapdoor-key.ts";
 import { changedSections, directory } from "../groth16/changed-keys.ts";
-import { startSnarkjs } from "../snarkjs.ts";
-import { type Circuit, circuitMaker, HEADER } from "./circuits.ts";
+import { circuitMaker, HEADER } from "./circuits.ts";
+import {
+  ALONE,
+  BUILT_IN,
+  changed,
+  inThisThread,
+  jobWith,
+  make,
+  measureMemory,
+  small,
+  swap,
+  withWrongWitness,
+} from "./small-circuit.ts";
 
-const BUILT_IN = { rapidsnark: false, built_in: true };
 const faults: string[] = [];
 const threads = startThreads(1, 2, { onFault: (circuit) => faults.push(circuit) });
 afterAll(() => threads.close());
 
-await startSnarkjs();
-const make = circuitMaker(directory, 9);
-/** A small circuit with 12 witness signals and 2 additions. */
-const small = await make({ gates: 6, publics: 1, sums: [4] }, 1);
 const large = await make({ gates: 512, publics: 1, sums: [500] }, 2);
 
-type SectionOf = (name: keyof typeof PLONK_SECTION | "header") => Buffer;
-const changed = (change: (section: SectionOf) => unknown) =>
-  changedSections(small.zkey, PLONK_SECTION, change);
-const jobWith = (zkey: string): ThreadJob => ({ ...small.job, task_id: zkey, files: { zkey } });
-/**
- * Runs a proving thread's code in the current thread, because `npm run mutate` can't inject faults into other
- * threads. This always proves with snarkjs.
- */
-const inThisThread = (job: ThreadJob) => response({ ...job, cores: 1 });
 const noSnarkjs = () => expect.unreachable("snarkjs was asked to prove");
-const flip = (bytes: Buffer, at: number) => bytes.writeUInt8(bytes.readUInt8(at) ^ 1, at);
-
-function swap(bytes: Buffer, at: number, length: number): void {
-  const [first, second] = [bytes.subarray(at, at + length), bytes.subarray(at + length, at + 2 * length)];
-  Buffer.concat([second, first]).copy(bytes, at);
-}
-
-function withWrongWitness({ job, witness }: Circuit): ThreadJob {
-  const content = readFileSync(witness);
-  flip(content, content.length - 32);
-  writeFileSync(`${witness}.wrong`, content);
-  return { ...job, task_files: { witness: `${witness}.wrong` } };
-}
-
 test("two proofs of the same witness have no coordinate or evaluation in common", async () => {
   const numbers: string[] = [];
   for (let i = 0; i < 2; i++) {
@@ -97,21 +69,12 @@ test("the gate check distinguishes valid from invalid witnesses when the key is 
   expect(await check(withWrongWitness(large))).toBeDefined();
 });
 
-test("the built-in prover returns nothing for a wrong witness", async () => {
-  const key = await loadPlonkKey(small.zkey, await readProvingKey(small.zkey));
-  const witness = await readWitness(withWrongWitness(small).task_files?.witness ?? "", 0);
-  const { link, end } = new Helpers(1).begin();
-  expect(await proveBuiltIn(key, witness, link).finally(end)).toBeUndefined();
-});
-
 test("a wrong witness is blamed on the task even with no public signals, where snarkjs would crash", async () => {
   const circuit = await make({ gates: 6, publics: 0 }, 3);
   await expect(threads.run(withWrongWitness(circuit))).rejects.toMatchObject({
     code: "no-proof",
     fault: "task",
   });
-  const fallback = await inThisThread({ ...withWrongWitness(circuit), is_fallback: true });
-  expect(fallback).toMatchObject({ type: "failed", code: "no-proof" });
   expect(await threads.run(circuit.job)).toMatchObject({ type: "proved", public_inputs: [] });
 });
 
@@ -126,14 +89,6 @@ test("a bug in the built-in prover isn't blamed on the task, even with no public
   expect(await inThisThread({ ...job, is_fallback: true })).toMatchObject({ code: "prover-crashed" });
 });
 
-test.skipIf(process.platform !== "linux")("snarkjs leaves no file open after a wrong witness", async () => {
-  const circuit = await make({ gates: 6, publics: 1 }, 5);
-  expect(await inThisThread(withWrongWitness(circuit))).toMatchObject({ type: "failed", code: "no-proof" });
-  const links = readdirSync("/proc/self/fd").map((descriptor) => `/proc/self/fd/${descriptor}`);
-  const paths = links.filter((link) => existsSync(link)).map((link) => readlinkSync(link));
-  expect(paths.filter((path) => path.includes(circuit.job.circuit))).toEqual([]);
-});
-
 test("a built-in prover failure is reported, and later proofs with that key use snarkjs", async () => {
   onTestFinished(() => void faults.splice(0));
   // The built-in prover loads a key with two swapped coefficients, which we repair before snarkjs reads it.
@@ -145,7 +100,6 @@ test("a built-in prover failure is reported, and later proofs with that key use 
 
 test("an invalid proof from snarkjs is neither delivered nor blamed on the built-in prover", async () => {
   const zkey = changed((section) => swap(section("powers"), 64, 64));
-  expect(await inThisThread(jobWith(zkey))).toMatchObject({ type: "failed", code: "no-proof" });
   await expect(threads.run(jobWith(zkey))).rejects.toMatchObject({ code: "no-proof" });
   expect(faults).toEqual([]);
 });
@@ -165,43 +119,6 @@ test("snarkjs proves if the built-in prover is off", async () => {
   const beforeSnarkjs = vi.fn(async () => {});
   expect(await off.run(small.job, undefined, beforeSnarkjs)).toMatchObject({ type: "proved" });
   expect(beforeSnarkjs).toHaveBeenCalledOnce();
-});
-
-test.each<[string, (section: SectionOf) => unknown, string]>([
-  ["more public signals than gates", (s) => s("header").writeUInt32LE(7, HEADER.publics), "impossible sizes"],
-  ["too few signals", (s) => s("header").writeUInt32LE(3, HEADER.signals), "impossible sizes"],
-  ["more gates than its domain", (s) => s("header").writeUInt32LE(9, HEADER.gates), "impossible sizes"],
-  ["a domain of 12", (s) => s("header").writeUInt32LE(12, HEADER.domain), "impossible sizes"],
-  ["a huge domain", (s) => s("header").writeUInt32LE(2 ** 31, HEADER.domain), "section Qm has 1280 bytes"],
-  ["another number of gates", (s) => s("header").writeUInt32LE(7, HEADER.gates), "section A has 24 bytes"],
-  [
-    "another number of additions",
-    (s) => s("header").writeUInt32LE(3, HEADER.additions),
-    "section additions has",
-  ],
-  [
-    "another number of public signals",
-    (s) => s("header").writeUInt32LE(2, HEADER.publics),
-    "section lagrange has",
-  ],
-  [
-    "an addition of its own result",
-    (s) => s("additions").writeUInt32LE(13, 72 + 4),
-    "addition 1 has an index",
-  ],
-  ["a wire outside the signals", (s) => s("C").writeUInt32LE(14, 20), "gate 5 of its section C has an index"],
-  ["a changed selector", (s) => flip(s("Qc"), 255), "coefficients in its section Qc"],
-  ["a changed permutation", (s) => flip(s("sigma"), 2 * 1_280), "coefficients in its section sigma"],
-  ["a point off the curve", (s) => flip(s("powers"), 13 * 64), "point 13 of its section powers is not on"],
-  ["an erased point", (s) => s("powers").fill(0, 64, 128), "a point of its section powers is zero"],
-  ["a commitment off the curve", (s) => flip(s("header"), HEADER.Qm), "Qm is not on the curve"],
-  ["overlapping cosets", (s) => s("header").fill(0, HEADER.k1, HEADER.k1 + 32), "distinct cosets"],
-])("a key with %s is reported as corrupt", async (_, change, message) => {
-  expect(await inThisThread({ ...jobWith(changed(change)), load_key: true })).toMatchObject({
-    type: "failed",
-    code: "key-mismatch",
-    message: expect.stringMatching(new RegExp(`is damaged: .*${message}`)),
-  });
 });
 
 /** Creates a sparse key file whose sections are sized for `domain` gates, and returns its path. */
@@ -226,36 +143,9 @@ test("an oversized key falls back to snarkjs, with snarkjs's memory estimate and
   expect(threads.triesBuiltIn(zkey)).toBe(false);
 });
 
-/**
- * Returns the result of `run`, and the total size of the Float64Arrays and Uint32Arrays that it allocated.
- */
-async function withAllocations<Result>(run: () => Result): Promise<[Awaited<Result>, number]> {
-  const buffers = new Set<ArrayBufferLike>();
-  for (const name of ["Float64Array", "Uint32Array"] as const) {
-    function construct(Real: typeof Float64Array, parameters: unknown[]) {
-      const array = Reflect.construct(Real, parameters);
-      buffers.add(array.buffer);
-      return array;
-    }
-    vi.stubGlobal(name, new Proxy<object>(globalThis[name], { construct }));
-  }
-  try {
-    return [await run(), [...buffers].reduce((sum, { byteLength }) => sum + byteLength, 0)];
-  } finally {
-    vi.unstubAllGlobals();
-  }
-}
-
-const ALONE = { cores: () => 1, offer() {} };
-
 test("the memory reservation covers everything that key loading and proving allocate", async () => {
-  const { zkey, witness } = await circuitMaker(directory, 12)({ gates: 4_096, publics: 1, sums: [4_000] }, 4);
-  const header = await readProvingKey(zkey);
-  const { demand } = await estimateOf({ zkey }, BUILT_IN);
-  const key = await loadPlonkKey(zkey, header);
-  const prove = async () => proveUnchecked(key, await loadWitness(witness, header.witness_size), ALONE);
-  const [, loadBytes] = await withAllocations(() => loadPlonkKey(zkey, header));
-  const [, proofBytes] = await withAllocations(prove);
+  const circuit = await circuitMaker(directory, 12)({ gates: 4_096, publics: 1, sums: [4_000] }, 4);
+  const { demand, loadBytes, proofBytes } = await measureMemory(circuit);
   expect(proofBytes).toBeLessThanOrEqual(demand.bytes);
   expect(proofBytes).toBeGreaterThan(0.8 * demand.bytes);
   expect(loadBytes).toBeLessThanOrEqual(demand.bytes + (demand.built_in?.key_bytes ?? 0));
