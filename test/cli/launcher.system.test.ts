@@ -64,18 +64,9 @@ async function run(
   return { code: await exit, output: output() };
 }
 
-async function until(
-  what: string,
-  condition: () => boolean,
-  command: Command,
-  timeoutMs = UP_MS,
-): Promise<void> {
-  const asked = Date.now();
-  while (!condition()) {
-    const over = command.process.exitCode !== null || Date.now() - asked > timeoutMs;
-    if (over) throw new Error(`not seen: ${what}; printed:\n${command.output()}`);
-    await sleep(50);
-  }
+function prints({ process, output }: Command, text: string): Promise<boolean> {
+  const program = { hasExited: () => process.exitCode !== null, output };
+  return eventually(`the command prints "${text}"`, () => output().includes(text), UP_MS, program);
 }
 
 function poolLog(): string {
@@ -185,7 +176,7 @@ test(
     const persisted = join(state, "1", "state");
     const pathsAfterUpload = async (...flags: readonly string[]): Promise<string> => {
       const cluster = start("--replicas", "1", "--no-pool", ...flags);
-      await until("ready", () => cluster.output().includes("Try next"), cluster);
+      await prints(cluster, "Try next");
       const client = createClient({ url: `http://127.0.0.1:${port}` });
       const { file_id, sha256 } = await client.files.upload(seededBytes(flags.join(), 1_000));
       expect(await hashOfStored(client, file_id)).toBe(sha256);
@@ -205,7 +196,7 @@ test(
 
 test("--apart runs each replica in its own process, and writes continue when the leader's is killed", async () => {
   const cluster = start("--apart", "--no-pool");
-  await until("ready", () => cluster.output().includes("Try next"), cluster);
+  await prints(cluster, "Try next");
   const client = createClient({ url: `http://127.0.0.1:${port}` });
   const write = (nth: number) => client.events.append({ Critical: { Written: { nth } } });
   await write(1);
@@ -219,7 +210,7 @@ test("--apart runs each replica in its own process, and writes continue when the
   expect(await hashOfStored(client, file.file_id)).toBe(file.sha256);
   const { events } = await client.events.list();
   expect(events).toMatchObject([1, 2].map((nth) => ({ Critical: { Written: { nth } } })));
-  await until("the process is started again", () => cluster.output().includes("is being restarted"), cluster);
+  await prints(cluster, "is being restarted");
   cluster.process.kill("SIGTERM");
   expect(await cluster.exit).toBe(0);
   expect(left()).toEqual([]);
@@ -230,7 +221,7 @@ test(
   LONG,
   async () => {
     const first = start();
-    await until("ready for commands", () => first.output().includes("Try next"), first);
+    await prints(first, "Try next");
     expect(first.output()).toContain("on 3 of 3 replicas");
     // Touching these files must not make wrangler rebuild the Worker, because a rebuild blocks all requests.
     const now = new Date();
@@ -281,7 +272,7 @@ test(
     await nothingLeft();
 
     const again = start();
-    await until("ready for commands", () => again.output().includes("Try next"), again);
+    await prints(again, "Try next");
     expect(again.output()).toContain("an earlier run proved this task");
     // A stopped replica stays stopped until it is started explicitly.
     expect(again.output()).toContain("on 2 of 3 replicas");

@@ -12,7 +12,7 @@ import { parseArgs } from "node:util";
 import { Random } from "../raft/simulation/random.ts";
 import { ClusterController, REPLICAS } from "../support/cluster-controller.ts";
 import type { CrashPlan } from "../support/crash-points.ts";
-import { pause } from "../support/load/clients.ts";
+import { eventually } from "../support/eventually.ts";
 import { startLoad } from "../support/load/load.ts";
 import { differences } from "../support/records.ts";
 import { PRODUCT_TIMING } from "../support/timing.ts";
@@ -61,12 +61,12 @@ async function post(path: string, body: object): Promise<void> {
   await response.body?.cancel();
 }
 
-async function condition(what: string, holds: () => Promise<boolean>, ms = TIMEOUT_MS): Promise<boolean> {
-  for (const deadline = Date.now() + ms; Date.now() < deadline; await pause(20)) {
-    if (await holds().catch(() => false)) return true;
-  }
-  if (what !== "") problems.push(`not within ${ms} ms: ${what}`);
-  return false;
+/** Waits for a condition. A timeout is recorded as a problem instead of ending the trial, unless `what` is empty. */
+function condition(what: string, holds: () => Promise<boolean>, ms = TIMEOUT_MS): Promise<boolean> {
+  return eventually(what, holds, ms).catch((error: Error) => {
+    if (what !== "") problems.push(error.message);
+    return false;
+  });
 }
 
 async function checkpointOf(name: string): Promise<number> {

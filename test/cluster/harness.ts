@@ -9,6 +9,7 @@ import type { Bucket } from "../../src/files/r2.ts";
 import type { ReplicaStub } from "../../src/protocol/rpc.ts";
 import { type RuntimeOptions, startRuntime } from "../../testing/runtime.ts";
 import { bundleWorker } from "../support/bundle.ts";
+import { eventually } from "../support/eventually.ts";
 import { PATIENT_TIMING } from "../support/timing.ts";
 
 /**
@@ -134,39 +135,18 @@ export async function startCluster(options: ClusterOptions = {}, entry?: URL): P
  * Starts a cluster for a single test, waits until it is ready, and stops it afterward. This lets tests that
  * mostly wait run concurrently.
  */
-export async function startClusterForTest(context: TestContext, options?: ClusterOptions): Promise<Cluster> {
-  const cluster = await startCluster(options);
+export async function startClusterForTest(
+  context: TestContext,
+  options?: ClusterOptions,
+  entry?: URL,
+): Promise<Cluster> {
+  const cluster = await startCluster(options, entry);
   context.onTestFinished(() => cluster.stop());
   await ready(cluster);
   return cluster;
 }
 
-/**
- * Polls until `condition` returns a truthy value. On timeout, the error includes `what` and the last result.
- * The default timeout allows for a busy machine.
- */
-export async function eventually<Result>(
-  what: string,
-  condition: () => Promise<Result | undefined | false>,
-  timeoutMs = 30_000,
-): Promise<Result> {
-  const deadline = Date.now() + timeoutMs;
-  let last: unknown;
-  // Back off, because polling competes for CPU with the work that we're waiting for.
-  let pauseMs = 20;
-  do {
-    try {
-      const result = await condition();
-      if (result) return result;
-      last = result;
-    } catch (error) {
-      last = error;
-    }
-    await new Promise((resolve) => setTimeout(resolve, pauseMs));
-    pauseMs = Math.min(1.15 * pauseMs, 100);
-  } while (Date.now() < deadline);
-  throw new Error(`not within ${timeoutMs} ms: ${what}; last seen: ${String(last)}`);
-}
+export { eventually };
 
 export function ready(cluster: Cluster): Promise<boolean> {
   return eventually("the cluster is ready", async () => (await cluster.fetch("/readyz")).status === 200);

@@ -18,6 +18,7 @@ import { COMMITS } from "../release/releases.ts";
 import { checkOut } from "../support/checkout.ts";
 import { removeOnExit } from "../support/children.ts";
 import { REPLICAS } from "../support/cluster-controller.ts";
+import { eventually } from "../support/eventually.ts";
 import { type BuiltWorker, buildHostWorker, type Hosts, startHosts } from "../support/hosts.ts";
 
 interface Line {
@@ -49,14 +50,6 @@ async function buildRelease(): Promise<BuiltWorker> {
     directory,
     wasm: await buildWorker(fileURLToPath(new URL(`../${HOST_WORKER}`, entry)), directory),
   };
-}
-
-async function until<Value>(what: string, find: () => Promise<Value | false | undefined>): Promise<Value> {
-  for (const end = Date.now() + PATIENCE_MS; Date.now() < end; await sleep(200)) {
-    const found = await find().catch(() => undefined);
-    if (found) return found;
-  }
-  throw new Error(`waited in vain for ${what}`);
 }
 
 async function timed(work: () => Promise<unknown>): Promise<number> {
@@ -91,7 +84,11 @@ class Cluster {
 
   /** Waits for a write to succeed, then returns the leader and its two followers. */
   async roles(): Promise<readonly [string, string, string]> {
-    await until("a write", () => this.at(REPLICAS[0]).tasks.submit("small", { input: { n: 0 } }));
+    await eventually(
+      "a write",
+      () => this.at(REPLICAS[0]).tasks.submit("small", { input: { n: 0 } }),
+      PATIENCE_MS,
+    );
     const leader = await this.hosts.group.leader();
     const [one = "", other = ""] = [...upgraded, ...released].filter((name) => name !== leader);
     return [leader, one, other];
@@ -156,7 +153,7 @@ async function snapshot(cluster: Cluster, line: Line): Promise<void> {
   await cluster.slowDown(line);
   await cluster.start(follower);
   const hasAll = async () => (await cluster.at(follower).status(follower)).applied_index >= commit_index;
-  console.log(`  3 MB arrived in ${await timed(() => until("the snapshot", hasAll))} ms`);
+  console.log(`  3 MB arrived in ${await timed(() => eventually("the snapshot", hasAll, PATIENCE_MS))} ms`);
   assert.match(cluster.hosts.logs.join("\n"), /snapshot: installed/);
 }
 
@@ -165,9 +162,9 @@ async function tooDistant(cluster: Cluster, line: Line): Promise<void> {
   await Promise.all(REPLICAS.map((name) => cluster.host(name).kill()));
   await Promise.all(REPLICAS.map((name) => cluster.start(name)));
   // A replica starts on its first request, so send one, as `troika serve` does.
-  for (const name of REPLICAS) await until("a start", () => cluster.at(name).status(name));
+  for (const name of REPLICAS) await eventually("a start", () => cluster.at(name).status(name), PATIENCE_MS);
   const advice = /a round trip from \S+ to \S+ takes \d+ ms.*set PROFILE=geo.*/;
-  await until("the advice in the log", async () => advice.test(cluster.hosts.logs.join("\n")));
+  await eventually("the advice in the log", () => advice.test(cluster.hosts.logs.join("\n")), PATIENCE_MS);
   const command = [MAIN, "cluster", "--url", cluster.host(REPLICAS[0]).url];
   const { stdout } = await promisify(execFile)(process.execPath, command);
   console.log(stdout.trimEnd().replaceAll(/^/gm, "  "));

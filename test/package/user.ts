@@ -16,8 +16,8 @@ import {
 } from "node:fs";
 import { tmpdir } from "node:os";
 import { delimiter, join } from "node:path";
-import { setTimeout as sleep } from "node:timers/promises";
 import { terminateGroup } from "../../process/guard.ts";
+import { eventually } from "../support/eventually.ts";
 import { copyLockedTarballs, sharedDirectory } from "./caches.ts";
 
 const NOBODY = 65_534;
@@ -118,10 +118,8 @@ export class User {
     });
     ended.catch(() => {});
     const prints = async (text: RegExp): Promise<void> => {
-      for (const deadline = Date.now() + 300_000; !text.test(output); await sleep(50)) {
-        if (!this.#running.has(pid) || Date.now() > deadline)
-          throw new Error(`${line} printed no ${text}:\n${output}`);
-      }
+      const program = { hasExited: () => !this.#running.has(pid), output: () => output };
+      await eventually(`${line} prints ${text}`, () => text.test(output), 300_000, program);
     };
     return { child, output: () => output, ended, prints };
   }

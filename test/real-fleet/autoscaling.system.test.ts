@@ -6,7 +6,8 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { type Cluster, ready, startCluster } from "../cluster/harness.ts";
 import { ZKVM_WORKER } from "../proofs/registered/fixtures.ts";
-import { type Machine, PROVE, PROVE_SLOWLY, startFleet, until } from "./fleet.ts";
+import { eventually } from "../support/eventually.ts";
+import { type Machine, PROVE, PROVE_SLOWLY, startFleet } from "./fleet.ts";
 
 const POOLS_MAX = 3;
 const PREEMPTED = 2;
@@ -37,7 +38,7 @@ test("an autoscaled fleet grows from zero, survives preemptions, proves all task
   let largest = 0;
 
   async function preempt(machine: Machine): Promise<void> {
-    await until("the cluster knows that the machine proves", async () => {
+    await eventually("the cluster knows that the machine proves", async () => {
       const attempts = await Promise.all(taskIds.map((taskId) => fleet.client.tasks.attempts(taskId)));
       const own = attempts
         .flatMap(({ items }) => items)
@@ -88,7 +89,7 @@ test("an autoscaled fleet grows from zero, survives preemptions, proves all task
     expect(log).toMatch(/draining.*held\W+0/);
   }
 
-  await until("the cluster is idle", async () => (await sample("consensus_asleep")) === 1);
+  await eventually("the cluster is idle", async () => (await sample("consensus_asleep")) === 1);
   expect(await wanted()).toBe(0);
   expect(await sample(`troika_circuit_slots{circuit="${fleet.circuit}"}`)).toBe(0);
   expect(await sample("consensus_asleep")).toBe(1);

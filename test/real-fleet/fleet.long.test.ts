@@ -6,7 +6,8 @@ import { expect, test } from "vitest";
 import { leaderOf, ready, startCluster } from "../cluster/harness.ts";
 import { ZKVM_WORKER } from "../proofs/registered/fixtures.ts";
 import { Random } from "../raft/simulation/random.ts";
-import { type Machine, PROVE, startFleet, until } from "./fleet.ts";
+import { eventually } from "../support/eventually.ts";
+import { type Machine, PROVE, startFleet } from "./fleet.ts";
 
 const SEED = Number(process.env.SEED ?? 1);
 const TASKS_PER_INCIDENT = 20;
@@ -43,7 +44,7 @@ test(`three pools prove 200 tasks despite disconnects, restarts, kills, bucket e
       link.cut(random.pick([0, 403, 429, 502]) || undefined);
       const lost = async () =>
         (await client.tasks.list({ circuit, limit: tasks.length })).items.some(({ losses }) => losses > 0);
-      await until("a lease is lost", lost);
+      await eventually("a lease is lost", lost);
       link.mend();
     },
     async function restart(victim) {
@@ -53,7 +54,7 @@ test(`three pools prove 200 tasks despite disconnects, restarts, kills, bucket e
     async function killWithProof(victim) {
       victim.link.cut();
       victim.finish();
-      await until("a proof is in the spool", () => victim.spooled.length > 0);
+      await eventually("a proof is in the spool", () => victim.spooled.length > 0);
       await victim.stop("SIGKILL");
       for (const taskId of victim.spooled) spooled.push([victim, taskId]);
       victim.link.mend();
@@ -101,12 +102,12 @@ test(`three pools prove 200 tasks despite disconnects, restarts, kills, bucket e
     expect((await fleet.outcomes(taskId)).filter((one) => one === "completed")).toHaveLength(1);
   expect(spooled.length).toBeGreaterThanOrEqual(2);
   for (const [machine, taskId] of spooled) {
-    await until("the spooled proof has its answer", () =>
+    await eventually("the spooled proof has its answer", () =>
       RegExp(`(completed|not accepted) task_id=${taskId} .*spooled=yes`).test(machine.log),
     );
   }
   for (const machine of machines) {
-    await until(
+    await eventually(
       "spool and inputs are gone",
       () => machine.spooled.length + machine.filesWith(`${SECRET}-`).length === 0,
     );

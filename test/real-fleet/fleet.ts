@@ -26,9 +26,6 @@ export const PROVE = 'echo "$PROOF"';
 /** A prover script that blocks until the test calls `finish`. */
 export const PROVE_SLOWLY = `echo $$ >> "$HOME/starts"; until [ -e "$HOME/finish" ]; do sleep 0.1; done; ${PROVE}`;
 
-export const until = <Value>(what: string, condition: () => Value | Promise<Value>) =>
-  eventually(what, async () => condition(), WAIT_MS);
-
 export interface MachineOptions {
   readonly env?: NodeJS.ProcessEnv;
   /** Extra fields for the command's entry in the provers file. */
@@ -84,7 +81,7 @@ export class Machine {
   }
 
   async logs(text: string, times = 1): Promise<void> {
-    await until(`the pool logs "${text}"`, () => this.log.split(text).length > times);
+    await eventually(`the pool logs "${text}"`, () => this.log.split(text).length > times);
   }
 
   /** The process IDs of the blocking provers, such as `PROVE_SLOWLY`, that have started a proof. */
@@ -94,7 +91,7 @@ export class Machine {
   }
 
   async proves(): Promise<void> {
-    await until("a proof has begun", () => this.starts.length > 0);
+    await eventually("a proof has begun", () => this.starts.length > 0);
   }
 
   finish(): void {

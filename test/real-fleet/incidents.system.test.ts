@@ -10,8 +10,9 @@ import { troika } from "../cli/in-process.ts";
 import { type Cluster, ready, startCluster } from "../cluster/harness.ts";
 import { ZKVM_WORKER } from "../proofs/registered/fixtures.ts";
 import { preimageBytes, registerPreimage, verifying_key } from "../worker-sim/registered.ts";
-import { CHECKOUT, type Machine, PROVE, PROVE_SLOWLY, startFleet, until } from "./fleet.ts";
+import { CHECKOUT, type Machine, PROVE, PROVE_SLOWLY, startFleet } from "./fleet.ts";
 import { startLink } from "./link.ts";
+import { eventually } from "../support/eventually.ts";
 
 const LEASE_MS = "2000";
 const UNHARMED = { status: "completed", attempts_spent: 0 };
@@ -39,7 +40,7 @@ describe.concurrent("incidents don't lose work", () => {
   test("a pool reconnects and resumes pulling tasks after its WebSocket dies silently", async (context) => {
     const fleet = await startFleet(at, context);
     const machine = (await fleet.machine(PROVE)).start();
-    await until("the socket is open", () => machine.link.sockets > 0);
+    await eventually("the socket is open", () => machine.link.sockets > 0);
     // The pool must be relying on the socket alone when the second task becomes due. The first task ends the
     // long poll that started before the socket opened, and the second task's delay lets any remaining pulls
     // finish.
@@ -53,7 +54,7 @@ describe.concurrent("incidents don't lose work", () => {
     const taskId = await fleet.submit();
     const machine = (await fleet.machine(PROVE_SLOWLY)).start();
     const becomes = (status: string) =>
-      until(status, async () => (await fleet.client.tasks.get(taskId)).status === status);
+      eventually(status, async () => (await fleet.client.tasks.get(taskId)).status === status);
     await machine.proves();
     machine.link.cut();
     await becomes("pending");
@@ -74,7 +75,7 @@ describe.concurrent("incidents don't lose work", () => {
     machine.start();
     expect(await fleet.ended(taskId)).toMatchObject(UNHARMED);
     expect(machine.starts).toHaveLength(1);
-    await until("the spool is empty", () => machine.spooled.length === 0);
+    await eventually("the spool is empty", () => machine.spooled.length === 0);
   });
 
   test("a proof made through the troika/pool library survives kill -9", async (context) => {
@@ -144,7 +145,7 @@ describe.concurrent("incidents don't lose work", () => {
     machine.start();
     for (const status of [403, 404, 429, 200]) {
       machine.link.cut(status);
-      await until(
+      await eventually(
         `it has seen ${status}`,
         () => !machine.runs || RegExp(`regist.* returned HTTP ${status}`).test(machine.log),
       );
@@ -294,7 +295,7 @@ describe.concurrent("operating a pool", () => {
     const machine = (await fleet.machine(PROVE_SLOWLY, { env: { WORKER_ID: "gpu.1" } })).start();
     await machine.proves();
     const next = await fleet.submit();
-    await until(
+    await eventually(
       "the next task is prefetched",
       async () => (await fleet.client.tasks.get(next)).waiting?.for === "slot",
     );
@@ -326,7 +327,7 @@ describe.concurrent("operating a pool", () => {
     for (const pool of pools) pool.start();
     // The prover script fails its task permanently if another proof is running, so this wait would time out
     // if MAX_PROOFS weren't enforced.
-    await until("one task is proved, and all others wait for room", async () => {
+    await eventually("one task is proved, and all others wait for room", async () => {
       const waits = await Promise.all(
         tasks.map(async (id) => (await fleet.client.tasks.get(id)).waiting?.for),
       );

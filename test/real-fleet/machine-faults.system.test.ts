@@ -9,7 +9,7 @@ import { troika } from "../cli/in-process.ts";
 import { type Cluster, eventually, ready, startCluster } from "../cluster/harness.ts";
 import { LONG_LEASES } from "../cluster/provers.ts";
 import { sp1Fixture, ZKVM_WORKER } from "../proofs/registered/fixtures.ts";
-import { type Fleet, PROVE, PROVE_SLOWLY, startFleet, until } from "./fleet.ts";
+import { type Fleet, PROVE, PROVE_SLOWLY, startFleet } from "./fleet.ts";
 
 const UNHARMED = { status: "completed", attempts_spent: 0 };
 const TOO_SMALL = "echo CUDA error: out of memory >&2; exit 101";
@@ -79,7 +79,7 @@ describe.concurrent("machine faults", () => {
     const cause = /a problem with that machine, so it doesn't count.*No space left/;
     const watching = troika("watch", first, "--url", at.url);
     // `troika` replaces console.log with a mock while the command runs.
-    await until("watch reports the cause while the disk is still full", () =>
+    await eventually("watch reports the cause while the disk is still full", () =>
       cause.test(vi.mocked(console.log).mock.calls.join("\n")),
     );
     rmSync(join(machine.home, "full"));
@@ -111,7 +111,7 @@ describe.concurrent("machine faults", () => {
     (await fleet.machine("exit 1")).start();
     expect(await fleet.ended(taskId)).toMatchObject({ status: "failed" });
     away.link.mend();
-    await until("the spool is empty", () => away.spooled.length === 0);
+    await eventually("the spool is empty", () => away.spooled.length === 0);
     expect(await fleet.client.tasks.get(taskId)).toMatchObject({ status: "completed" });
   });
 
@@ -120,7 +120,7 @@ describe.concurrent("machine faults", () => {
     const taskId = await fleet.submit({ max_attempts: 1 });
     await (await fleet.machine(PROVE_SLOWLY)).start().proves();
     const gauge = new RegExp(`^troika_circuit_oldest_running_seconds{circuit="${fleet.circuit}"} [1-9]`, "m");
-    await until("the attempt is a second old", async () =>
+    await eventually("the attempt is a second old", async () =>
       gauge.test(await (await fetch(`${at.url}/metrics`)).text()),
     );
     const { program_vkey } = sp1Fixture("6.1");
@@ -148,7 +148,7 @@ test("queued tasks survive while the only prover keeps exiting with status 1, an
   );
   const [first = ""] = tasks;
   const watching = troika("watch", first, "--url", at.url);
-  await until(
+  await eventually(
     "the task has failed four times",
     async () => (await fleet.outcomes(first)).filter((one) => one === "failed").length >= 4,
   );
@@ -171,7 +171,7 @@ test("submit --each reports that its tasks are waiting for a broken prover to be
   writeFileSync(inputs, [1, 2, 3, 4].map((block) => JSON.stringify({ block })).join("\n"));
   machine.start();
   const running = troika("submit", fleet.circuit, "--each", inputs, "--out", out, "--url", at.url);
-  await until("the worker has failed for some seconds", async () => {
+  await eventually("the worker has failed for some seconds", async () => {
     const { items } = await fleet.client.workers.list({ circuit: fleet.circuit });
     return items.some(({ failing }) => (failing?.failures ?? 0) >= 16);
   });

@@ -41,12 +41,10 @@ beforeAll(async () => {
 });
 afterAll(() => cluster.stop());
 
-const until = <Value>(what: string, condition: () => Value | Promise<Value>) =>
-  eventually(what, async () => condition());
 const logs = ({ log }: RunningPool, text: string) =>
-  until(`the pool logs "${text}"`, () => log.some((line) => line.includes(text)));
+  eventually(`the pool logs "${text}"`, () => log.some((line) => line.includes(text)));
 const begins = (pool: RunningPool, taskId: string) =>
-  until(`the proof of ${taskId} has begun`, () => pool.lines("starts").includes(taskId));
+  eventually(`the proof of ${taskId} has begun`, () => pool.lines("starts").includes(taskId));
 
 async function open(
   context: TestContext,
@@ -77,7 +75,7 @@ async function shown({ client }: PoolHarness, pool: RunningPool): Promise<string
 }
 
 const shows = ({ client }: PoolHarness, taskId: string, text: string) =>
-  until(`the task shows "${text}"`, async () =>
+  eventually(`the task shows "${text}"`, async () =>
     JSON.stringify(await client.tasks.get(taskId)).includes(text),
   );
 
@@ -102,7 +100,7 @@ describe.concurrent("a machine with a known problem doesn't take tasks", () => {
     const taskId = await shop.submit("large", { input: { preimage: ["1", "2"] } });
     const MEMORY_GB = ((await preimageBytes()) / 2.4e9).toFixed(9);
     const pool = await shop.pool({}, { env: { CIRCUITS: "large", MEMORY_GB } });
-    await until("the reason is shown", async () => /large: .*MEMORY_GB/.test(await shown(shop, pool)));
+    await eventually("the reason is shown", async () => /large: .*MEMORY_GB/.test(await shown(shop, pool)));
     expect((await shop.client.workers.get(pool.worker_id)).circuits).toEqual([]);
     expect((await shop.client.tasks.attempts(taskId)).items).toEqual([]);
   });
@@ -113,7 +111,7 @@ describe.concurrent("a machine with a known problem doesn't take tasks", () => {
     writeFileSync(program, '#!/bin/sh\necho result > "$1"\n');
     const taskId = await shop.submit(shop.name);
     const pool = await shop.pool({ [shop.name]: { run: [program, "{output}"] } });
-    await until("the reason is shown", async () => (await shown(shop, pool)).includes("chmod +x"));
+    await eventually("the reason is shown", async () => (await shown(shop, pool)).includes("chmod +x"));
     chmodSync(program, 0o755);
     expect(await shop.ended(taskId)).toMatchObject(UNHARMED);
     expect((await shop.client.tasks.attempts(taskId)).items).toHaveLength(1);
@@ -128,7 +126,7 @@ describe.concurrent("a machine with a known problem doesn't take tasks", () => {
     rmSync(ARTIFACTS_DIR, { recursive: true, force: true });
     writeFileSync(ARTIFACTS_DIR, "");
     const tasks = await Promise.all([1, 2, 3].map(() => shop.submit(shop.name, { max_attempts: 1 })));
-    await until("the reason is shown", async () => (await shown(shop, pool)).includes("isn't writable"));
+    await eventually("the reason is shown", async () => (await shown(shop, pool)).includes("isn't writable"));
     rmSync(ARTIFACTS_DIR);
     for (const taskId of tasks) expect(await shop.ended(taskId)).toMatchObject(UNHARMED);
     expect(pool.log.filter((line) => line.startsWith("failed"))).toHaveLength(1);
@@ -182,12 +180,12 @@ describe.concurrent("a result is retained until it is delivered or no longer nee
     link.cut();
     link.mend();
     const restored = createClient({ url: founded.url });
-    await until(
+    await eventually(
       "the pool is at the empty cluster",
       async () => (await restored.workers.list()).items.length > 0,
     );
     for (const taskId of [finished, later]) pool.touch(taskId);
-    await until(
+    await eventually(
       "both results are refused",
       () => pool.log.filter((line) => line.startsWith("proof ")).length === 2,
     );
@@ -197,7 +195,7 @@ describe.concurrent("a result is retained until it is delivered or no longer nee
     for (const taskId of [finished, running, later])
       expect(await restored.tasks.wait(taskId, { timeout_ms: 30_000 })).toMatchObject(UNHARMED);
     expect(pool.lines("starts")).toHaveLength(3);
-    await until("the spool is empty", () => readdirSync(join(pool.home, "cache/spool")).length === 0);
+    await eventually("the spool is empty", () => readdirSync(join(pool.home, "cache/spool")).length === 0);
   });
 
   test("canceling and deleting a task stops its proof", async (context) => {
@@ -207,7 +205,7 @@ describe.concurrent("a result is retained until it is delivered or no longer nee
     await begins(pool, taskId);
     // The pool learns the cluster's identity only from a heartbeat. Until then, it would treat an unknown
     // lease as a sign that the cluster is being restored.
-    await until(
+    await eventually(
       "a heartbeat has listed the lease",
       async () => (await shop.client.tasks.get(taskId)).status === "in_progress",
     );
@@ -233,7 +231,7 @@ describe.concurrent("a result is retained until it is delivered or no longer nee
       readdirSync(join(pool.home, "cache/spool")).filter((name) => name.endsWith(".output"));
     expect(spooled()).toHaveLength(4);
     await shop.client.tasks.cancel(cancelled);
-    await until("one result is deleted", () => spooled().length === 3);
+    await eventually("one result is deleted", () => spooled().length === 3);
     refuses = false;
     for (const taskId of others) expect(await shop.ended(taskId)).toMatchObject(UNHARMED);
   });
@@ -270,7 +268,7 @@ describe.concurrent("a result is retained until it is delivered or no longer nee
       signal: context.signal,
     };
     const delivered = deliverSpool(sender, spool);
-    await until("one result is deleted", () => readdirSync(join(directory, "spool")).length === 2);
+    await eventually("one result is deleted", () => readdirSync(join(directory, "spool")).length === 2);
     refuses = false;
     await delivered;
     expect(await shop.ended(wanted)).toMatchObject(UNHARMED);
@@ -310,7 +308,7 @@ describe.concurrent("a result is retained until it is delivered or no longer nee
     await shows(shop, taskId, "The result of an earlier attempt");
     const others = [await shop.submit(name), await shop.submit(name)];
     const proved = () => pool.log.filter((line) => line.startsWith("proved "));
-    await until("the other tasks are proved", () => proved().length === 2);
+    await eventually("the other tasks are proved", () => proved().length === 2);
     refuses = false;
     for (const other of others) expect(await shop.ended(other)).toMatchObject(UNHARMED);
     expect(await shop.ended(taskId)).toMatchObject({
@@ -318,7 +316,7 @@ describe.concurrent("a result is retained until it is delivered or no longer nee
       proof: { bytes: taskId.length },
     });
     expect(proved().join()).not.toContain(taskId);
-    await until("the spool is empty", () => readdirSync(SPOOL_DIR).length === 0);
+    await eventually("the spool is empty", () => readdirSync(SPOOL_DIR).length === 0);
   });
 
   test("an empty result is rejected unless empty_output is set", async (context) => {
@@ -348,9 +346,9 @@ describe.concurrent("transfers don't occupy a slot", () => {
       max_runtime_ms: maxRuntimeMs,
       max_attempts: 1,
     });
-    await until("the input is fetched", () => shop.bucket.requests.length === 1);
+    await eventually("the input is fetched", () => shop.bucket.requests.length === 1);
     const overAt = Date.now() + maxRuntimeMs + 1_500;
-    await until("the time limit has passed", () => Date.now() > overAt);
+    await eventually("the time limit has passed", () => Date.now() > overAt);
     expect(pool.lines("starts")).toEqual([first]);
     for (const taskId of [next, first]) pool.touch(taskId);
     expect(await shop.ended(next)).toMatchObject(UNHARMED);
@@ -372,7 +370,7 @@ describe.concurrent("transfers don't occupy a slot", () => {
       circuits: {
         async [shop.name]({ output = "" }) {
           proving++;
-          await until("both inputs are fetched", () => shop.bucket.requests.length === 2);
+          await eventually("both inputs are fetched", () => shop.bucket.requests.length === 2);
           writeFileSync(output, "x".repeat(proving--));
         },
       },
@@ -395,7 +393,7 @@ describe.concurrent("transfers don't occupy a slot", () => {
     await shop.client.circuits.pause(shop.name);
     await logs(busy, `told to stop {"task_id":"${next}"`);
     await shop.client.circuits.resume(shop.name);
-    await until(
+    await eventually(
       "it is prefetched again",
       () => busy.log.filter((line) => line.startsWith("assigned")).length === 3,
     );

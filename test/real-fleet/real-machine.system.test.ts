@@ -12,8 +12,8 @@ import { createClient } from "../../src/client/index.ts";
 import { openSpool } from "../../worker-sim/pool/delivery/spool.ts";
 import { type ProofRequest, runPool } from "../../worker-sim/pool/library.ts";
 import { type Cluster, ready, startCluster } from "../cluster/harness.ts";
-import { until } from "./fleet.ts";
 import { longRunningScript, openPoolHarness, script } from "./pool-harness.ts";
+import { eventually } from "../support/eventually.ts";
 
 const UNHARMED = { status: "completed", attempts_spent: 0 };
 const hasPython = spawnSync("python3", ["--version"]).status === 0;
@@ -38,10 +38,10 @@ describe.runIf(process.platform === "linux").concurrent("on a real machine", () 
     const slow = 'echo >> ~/begun; until [ -e ~/finish ]; do sleep 0.05; done; echo a > "$output"; echo {}';
     const first = await shop.pool({ [other]: longRunningScript(":", slow, { gpus }) });
     await shop.submit(other);
-    await until("the first pool proves", () => first.lines("begun").length > 0);
+    await eventually("the first pool proves", () => first.lines("begun").length > 0);
     await shop.pool({ [shop.name]: script('echo b > "$0"', { gpus }) });
     const taskId = await shop.submit(shop.name);
-    await until("the task names the GPU", async () =>
+    await eventually("the task names the GPU", async () =>
       JSON.stringify(await shop.client.tasks.get(taskId)).includes(`waiting for GPU ${gpus[0]}`),
     );
     first.touch("finish");
@@ -118,7 +118,7 @@ describe.runIf(process.platform === "linux").concurrent("on a real machine", () 
       shop.submit(shop.name, { files: { [name]: shop.file() }, ...more });
     await shop.pool({ [shop.name]: entry("trace") }, { env: { LABELS: "file=right" } });
     const wrong = await shop.pool({ [shop.name]: entry("traces") });
-    await until("both machines take tasks", async () => {
+    await eventually("both machines take tasks", async () => {
       const { items } = await shop.client.workers.list();
       return items.filter(({ circuits }) => JSON.stringify(circuits).includes(shop.name)).length === 2;
     });
@@ -211,7 +211,7 @@ describe.runIf(process.platform === "linux").concurrent("on a real machine", () 
       }
       const env = { SPOOL_DIR, IDLE_EXIT_MS: "1000" };
       const { log } = await shop.pool({ [shop.name]: script(":") }, { env, fetch: later });
-      const decision = await until("the pool is idle", () => log.find((line) => line.startsWith("no work")));
+      const decision = await eventually("the pool is idle", () => log.find((line) => line.startsWith("no work")));
       return String(decision).includes("will keep running");
     }
     expect(await stays(3_600_000)).toBe(true);

@@ -12,7 +12,8 @@ import { afterAll, beforeAll, describe, expect, type TestContext, test } from "v
 import { isAlive } from "../../process/proc.ts";
 import { type Cluster, ready, startCluster } from "../cluster/harness.ts";
 import { ZKVM_WORKER } from "../proofs/registered/fixtures.ts";
-import { CHECKOUT, PROVE_SLOWLY, startFleet, until } from "./fleet.ts";
+import { CHECKOUT, PROVE_SLOWLY, startFleet } from "./fleet.ts";
+import { eventually } from "../support/eventually.ts";
 
 const UNIT = fileURLToPath(new URL("../../deploy/troika-pool.service", import.meta.url));
 const settings = (name: string): readonly string[] =>
@@ -69,7 +70,7 @@ async function proving(
     });
   }
   const { circuit } = fleet;
-  const pid = await until("the pool has registered", async () => {
+  const pid = await eventually("the pool has registered", async () => {
     const { items } = await fleet.client.workers.list();
     return Number(items.find(({ worker_id }) => worker_id.endsWith(circuit))?.labels?.pid);
   }).then(Number);
@@ -77,7 +78,7 @@ async function proving(
   await machine.proves();
   async function finishes(): Promise<void> {
     machine.finish();
-    await until("the pool has ended", () => !isAlive(pid, undefined));
+    await eventually("the pool has ended", () => !isAlive(pid, undefined));
     expect(await fleet.outcomes(taskId)).toEqual(["completed"]);
   }
   return { fleet, machine, child, pid, exited, finishes };

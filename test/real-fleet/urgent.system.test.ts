@@ -5,9 +5,10 @@
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { afterAll, beforeAll, describe, expect, type TestContext, test } from "vitest";
+import { describe, expect, type TestContext, test } from "vitest";
 import { runPool } from "../../worker-sim/pool/library.ts";
-import { type Cluster, eventually, ready, startCluster } from "../cluster/harness.ts";
+import { eventually } from "../cluster/harness.ts";
+import { ownCluster } from "./own-cluster.ts";
 import { openPoolHarness, type RunningPool, script } from "./pool-harness.ts";
 
 /** A prover that blocks until the file `all` exists. */
@@ -15,14 +16,8 @@ const PROVE = script(
   'echo $TROIKA_TASK_ID >> ~/starts; until [ -e ~/all ]; do sleep 0.02; done; echo $TROIKA_TASK_ID > "$0"',
 );
 
-let cluster: Cluster;
-beforeAll(async () => {
-  cluster = await startCluster();
-  await ready(cluster);
-});
-afterAll(() => cluster.stop());
-
 async function open(context: TestContext) {
+  const cluster = await ownCluster(context);
   const shop = await openPoolHarness(cluster.url);
   context.onTestFinished(shop.close);
   const name = await shop.circuit();
@@ -36,7 +31,7 @@ async function open(context: TestContext) {
       const { waiting } = await shop.client.tasks.get(taskId);
       return waiting?.for === "slot";
     });
-  return { ...shop, name, submit, prefetched };
+  return { ...shop, cluster, name, submit, prefetched };
 }
 
 const started = (pool: RunningPool, count: number) =>
@@ -70,7 +65,7 @@ describe.concurrent("urgent tasks and prefetching", () => {
     const starts: string[] = [];
     const taskIds = await shop.submit(7, { files: { trace: shop.file() } });
     const pool = runPool({
-      url: cluster.url,
+      url: shop.cluster.url,
       prefetch: 6,
       artifacts_dir: artifactsDir,
       signal: over.signal,

@@ -1,6 +1,7 @@
 /** Controls the three replicas under test: finds the leader, checks their health and causes failures. */
 import type { FaultAction } from "../../src/api/cluster.ts";
 import { type Client, createClient } from "../../src/client/index.ts";
+import { eventually } from "./eventually.ts";
 import { pause, TIMEOUT_MS } from "./load/clients.ts";
 import type { AcknowledgedEvent } from "./load/ledger.ts";
 
@@ -24,25 +25,17 @@ export class ClusterController {
 
   /** Resolves when every replica is healthy and a write could commit. */
   async ready(): Promise<void> {
-    const deadline = performance.now() + RECOVERY_MS;
-    for (;;) {
-      const healths = await Promise.allSettled(REPLICAS.map((name) => this.client.health(name)));
-      const healthy = healths.every(
-        (health) => health.status === "fulfilled" && health.value.status === "healthy",
-      );
-      if (healthy && (await this.client.ready().catch(() => false))) return;
-      if (performance.now() > deadline)
-        throw new Error(`the cluster does not recover: ${JSON.stringify(healths)}`);
-      await pause(25);
-    }
+    const isReady = async () => {
+      const healths = await Promise.all(REPLICAS.map((name) => this.client.health(name)));
+      if (healths.some(({ status }) => status !== "healthy")) throw new Error(JSON.stringify(healths));
+      return this.client.ready();
+    };
+    await eventually("the cluster has recovered", isReady, RECOVERY_MS);
   }
 
-  async leader(): Promise<string> {
-    for (;;) {
-      const { current_leader } = await this.client.status(undefined, { retry_for_ms: TIMEOUT_MS });
-      if (typeof current_leader === "string") return current_leader;
-      await pause(25);
-    }
+  leader(): Promise<string> {
+    const leader = async () => (await this.client.status()).current_leader ?? undefined;
+    return eventually("the cluster has a leader", leader, RECOVERY_MS);
   }
 
   async fault(replica: string, fault: Fault): Promise<void> {

@@ -7,8 +7,8 @@ import { type ChildProcess, execFileSync, spawn } from "node:child_process";
 import { existsSync, mkdtempSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { setTimeout as sleep } from "node:timers/promises";
 import { killOnExit, removeOnExit, runOnExit } from "./children.ts";
+import { eventually } from "./eventually.ts";
 
 const NETWORK = "10.99.0";
 
@@ -96,9 +96,9 @@ async function delayLink(
     ip("-n", hub, "link", "set", tap, "master", master, "up");
   }
   start("vde_switch", "--hub", "--tap", near, "--sock", sockets);
-  for (const until = Date.now() + 10_000; !existsSync(join(sockets, "ctl")); await sleep(10))
-    if (Date.now() > until)
-      throw new Error("vde_switch does not start: install vde-switch and vde-wirefilter");
+  await eventually("vde_switch is running (install vde-switch and vde-wirefilter)", () =>
+    existsSync(join(sockets, "ctl")),
+  );
   start("wirefilter", "-v", `${sockets}:tap://${far}`, "-d", String(ms));
   ip("-n", hub, "link", "set", link, "master", bridge);
 }

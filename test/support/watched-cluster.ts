@@ -6,11 +6,11 @@ import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { setTimeout as sleep } from "node:timers/promises";
 import { LAUNCHER } from "../../process/installation.ts";
 import { type CircuitName, circuitFiles } from "../circuits/index.ts";
 import { killOnExit } from "./children.ts";
 import { freeClusterPort } from "./cluster-port.ts";
+import { eventually } from "./eventually.ts";
 
 const PRINT_MS = 240_000;
 
@@ -37,9 +37,8 @@ export async function launch(
     url: `http://localhost:${port}`,
     output: () => output,
     async printed(pattern) {
-      for (const deadline = performance.now() + PRINT_MS; !pattern.test(output); await sleep(20))
-        if (child.exitCode !== null || performance.now() > deadline)
-          throw new Error(`start didn't print ${pattern}:\n${output}`);
+      const program = { hasExited: () => child.exitCode !== null, output: () => output };
+      await eventually(`start prints ${pattern}`, () => pattern.test(output), PRINT_MS, program);
     },
     async stop() {
       child.kill("SIGINT");

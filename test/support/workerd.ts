@@ -90,7 +90,8 @@ export async function startWorkerd(
     };
     started.stdout.on("data", keep);
     started.stderr.on("data", keep);
-    const deadline = Date.now() + 10_000;
+    // This polls faster than `eventually`, because a benchmark measures how long the start takes.
+    const deadline = Date.now() + 60_000;
     for (;;) {
       if (started.exitCode !== null || started.signalCode !== null)
         throw new Error(`workerd ended at once: ${logs.slice(-5).join("\n")}`);

@@ -6,7 +6,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { expect, onTestFinished, test } from "vitest";
-import { until } from "./commands/processes.ts";
+import { eventually } from "../support/eventually.ts";
 import { startCoordinator } from "./coordinator.ts";
 
 const TROIKA = fileURLToPath(new URL("../../cli/troika.js", import.meta.url));
@@ -53,7 +53,7 @@ async function proving(shell: string) {
     await coordinator.close();
     rmSync(HOME, { recursive: true, maxRetries: 3 });
   });
-  await until("the proof has begun", () => existsSync(join(HOME, "begun")));
+  await eventually("the proof has begun", () => existsSync(join(HOME, "begun")));
   return {
     pool,
     exited,
@@ -78,7 +78,7 @@ test("under nohup, a pool keeps running after SIGHUP", async () => {
   const { pool, completed, finish } = await proving('exec nohup "$@" > nohup.out');
   pool.kill("SIGHUP");
   finish();
-  await until(
+  await eventually(
     "both are proved, or the pool is gone",
     () => completed.size === 2 || (pool.exitCode ?? pool.signalCode) !== null,
   );

@@ -13,8 +13,9 @@ import { WASM_ONLY } from "../../src/state-machine/rejections.ts";
 import { readPoolConfiguration } from "../../worker-sim/pool/configuration.ts";
 import { PoolMetrics } from "../../worker-sim/pool/metrics.ts";
 import { createPool, type Pool } from "../../worker-sim/pool/pool.ts";
+import { eventually } from "../support/eventually.ts";
 import { type FileServer, startFileServer } from "./artifacts/file-server.ts";
-import { remainingProcesses, until } from "./commands/processes.ts";
+import { remainingProcesses } from "./commands/processes.ts";
 import { type Coordinator, startCoordinator } from "./coordinator.ts";
 import { preimageJob, registerPreimage, verifying_key } from "./registered.ts";
 import { startSnarkjs } from "./snarkjs.ts";
@@ -72,7 +73,7 @@ test("CIRCUITS accepts patterns, for built-in and registered circuits", async ()
   for (const name of ["other-v1", "age-v1", "age-v2"])
     coordinator.circuits.push(registerPreimage(server, name));
   await start({}, { CIRCUITS: "age-*,pre*" });
-  await until("three circuits are announced", () => announced("pool-1").at(-1)?.length === 3);
+  await eventually("three circuits are announced", () => announced("pool-1").at(-1)?.length === 3);
   expect(announced("pool-1").at(-1)?.toSorted()).toEqual(["age-v1", "age-v2", "preimage"]);
   expect(log.join()).not.toMatch(/other-v1|age-\*/);
 });
@@ -82,37 +83,39 @@ test.each([
   ["a prover command, whose worker hasn't registered yet", { circuits: { age: { run: ["true"] } } }, false],
 ])("whether a pool advertises wasm-only with %s", async (_, provers, expected) => {
   await start(provers);
-  await until("the pool is registered", () => announced("pool-1").length === 1);
+  await eventually("the pool is registered", () => announced("pool-1").length === 1);
   const capabilities = coordinator.registrations[0]?.capabilities as string[];
   expect(capabilities.includes(WASM_ONLY)).toBe(expected);
 });
 
 test("a running pool picks up a newly registered circuit, and stops advertising it once it is retired", async () => {
   await start({});
-  await until("the pool is registered", () => announced("pool-1").length === 1);
+  await eventually("the pool is registered", () => announced("pool-1").length === 1);
   server.cuts.push(0, 0, 0);
   const other = { ...registerPreimage(server, "other-v1"), system: "halo2" };
   coordinator.circuits.push(other, registerPreimage(server, "age-v1"));
-  await until("a failed download is logged", () => log.some((line) => line.startsWith("circuit not ready")));
+  await eventually("a failed download is logged", () =>
+    log.some((line) => line.startsWith("circuit not ready")),
+  );
   expect(announced("pool-1").flat()).not.toContain("age-v1");
-  await until("the circuit is announced", () => announced("pool-1").at(-1)?.includes("age-v1") === true);
+  await eventually("the circuit is announced", () => announced("pool-1").at(-1)?.includes("age-v1") === true);
   expect(new Set(coordinator.registrations.map(({ boot_id }) => boot_id)).size).toBe(1);
 
   const { job, public_inputs } = preimageJob("age-v1");
   coordinator.queue.push(job);
-  await until("the proof is delivered", () => coordinator.completed.has(job.task_id));
+  await eventually("the proof is delivered", () => coordinator.completed.has(job.task_id));
   const done = coordinator.completed.get(job.task_id);
   expect(done?.public_inputs).toEqual(public_inputs);
   expect(await groth16.verify(verifying_key, done?.public_inputs, done?.proof)).toBe(true);
 
   coordinator.circuits.pop();
-  await until("it is announced no more", () => announced("pool-1").at(-1)?.includes("age-v1") === false);
+  await eventually("it is announced no more", () => announced("pool-1").at(-1)?.includes("age-v1") === false);
 });
 
 test("a pool with a token doesn't download from loopback addresses, because remote users can choose the URLs", async () => {
   await start({}, { TROIKA_TOKEN: "secret" });
   coordinator.circuits.push(registerPreimage(server, "age-v1"));
-  await until("the download is refused", () => log.some((line) => line.startsWith("circuit not ready")));
+  await eventually("the download is refused", () => log.some((line) => line.startsWith("circuit not ready")));
   expect(log.join("\n")).toContain("127.0.0.1 is a private network address");
   expect(server.requests).toEqual([]);
 });
@@ -127,17 +130,17 @@ test("files that finish downloading after their circuit is retired are released"
   };
   const circuit = registerPreimage(server, "age-v1");
   coordinator.circuits.push(circuit);
-  await until("the download has begun", () => delayed !== undefined);
+  await eventually("the download has begun", () => delayed !== undefined);
   coordinator.circuits.pop();
-  await until("the circuit is retired", () =>
+  await eventually("the circuit is retired", () =>
     log.some((line) => line.startsWith("circuit no longer listed")),
   );
   delayed?.end(server.files.get("/preimage.zkey"));
   const cache = join(directory, "cache");
   const { sha256 = "" } = circuit.artifacts.zkey ?? {};
-  await until("the file has arrived", () => readdirSync(join(cache, "files")).includes(sha256));
+  await eventually("the file has arrived", () => readdirSync(join(cache, "files")).includes(sha256));
   const [pool = ""] = readdirSync(join(cache, "held"));
-  await until("the pool holds no file", () => readdirSync(join(cache, "held", pool)).length === 0);
+  await eventually("the pool holds no file", () => readdirSync(join(cache, "held", pool)).length === 0);
 });
 
 test("a command runs as a separate worker, reports progress, can be canceled, and never sees the token", async () => {
@@ -157,7 +160,7 @@ test("a command runs as a separate worker, reports progress, can be canceled, an
   coordinator.circuits.push(registerPreimage(server, "age-v1"));
   const { job } = preimageJob("age-v1");
   coordinator.queue.push({ ...job, task_id: "slow" }, { ...job, task_id: "quick" });
-  await until("the quick one is proved", () => coordinator.completed.has("quick"));
+  await eventually("the quick one is proved", () => coordinator.completed.has("quick"));
   expect(coordinator.completed.get("quick")).toMatchObject({
     worker_id: "pool-1.age-v1",
     proof: { token: "" },
@@ -165,10 +168,10 @@ test("a command runs as a separate worker, reports progress, can be canceled, an
   });
   expect(coordinator.registrations[0]).toMatchObject({ max_concurrent_tasks: 2 });
   expect(announced("pool-1")).toEqual([]);
-  await until("progress is reported", () => coordinator.progress.has(0.37));
-  await until("the slow one runs", () => remainingProcesses(script).length > 0);
+  await eventually("progress is reported", () => coordinator.progress.has(0.37));
+  await eventually("the slow one runs", () => remainingProcesses(script).length > 0);
   coordinator.cancelled.add("slow");
-  await until("the slow one is stopped", () => pools?.held === 0);
+  await eventually("the slow one is stopped", () => pools?.held === 0);
   expect(remainingProcesses(script)).toEqual([]);
   pools?.drain();
   await ended;

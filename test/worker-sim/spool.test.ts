@@ -24,7 +24,7 @@ import { deliverSpool } from "../../worker-sim/pool/delivery/delivery.ts";
 import { openSpool } from "../../worker-sim/pool/delivery/spool.ts";
 import { tarOf } from "../../worker-sim/results/tar.ts";
 import { respondWithError, scriptedServer } from "../client/scripted-server.ts";
-import { until } from "./commands/processes.ts";
+import { eventually } from "../support/eventually.ts";
 
 const RESULT = {
   worker_id: "w",
@@ -193,7 +193,7 @@ test("a failed spool write is retried without disturbing the file that is being 
   await spool.remove(await spool.put({ ...RESULT, lease_id: "delivered" }));
   const result = await spool.put({ ...RESULT, output });
   rmSync(place);
-  await until(
+  await eventually(
     "it is spooled",
     () => existsSync(place) && readdirSync(place).some((name) => name.endsWith(".json")),
   );

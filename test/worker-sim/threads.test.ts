@@ -17,7 +17,7 @@ import { startThreads } from "../../worker-sim/prover/dispatch/threads.ts";
 import { proveNatively } from "../../worker-sim/prover/rapidsnark.ts";
 import { createProver } from "../../worker-sim/prover/thread-prover.ts";
 import { CIRCUITS, circuitFiles, recorded, SCHEMES } from "../circuits/index.ts";
-import { until } from "./commands/processes.ts";
+import { eventually } from "../support/eventually.ts";
 
 const directory = mkdtempSync(join(tmpdir(), "troika-threads-"));
 const CORES = 3;
@@ -281,7 +281,7 @@ describe("proving with rapidsnark", () => {
     const slow = program('touch "$0.ran"; sleep 600');
     const abort = new AbortController();
     const proving = proveNatively(slow, threads.run, job, abort.signal);
-    await until("it runs", () => existsSync(`${slow.program}.ran`));
+    await eventually("it runs", () => existsSync(`${slow.program}.ran`));
     abort.abort();
     await expect(proving).rejects.toMatchObject({ name: "AbortError" });
     expect(readdirSync(scratch)).toEqual([]);

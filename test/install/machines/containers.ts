@@ -4,9 +4,9 @@ import { randomUUID } from "node:crypto";
 import { once } from "node:events";
 import { existsSync, mkdirSync, mkdtempSync, readFileSync, symlinkSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
-import { setTimeout as sleep } from "node:timers/promises";
 import { promisify } from "node:util";
 import { killOnExit } from "../../support/children.ts";
+import { eventually } from "../../support/eventually.ts";
 import { addGuest, type Layers, run } from "./layers.ts";
 
 export interface Container {
@@ -22,7 +22,6 @@ export interface Container {
 }
 
 const BOOT_MS = 300_000;
-const POLL_MS = 200;
 /** The exit code of systemd-nspawn when the machine requests a reboot. */
 const REBOOT = 133;
 const MACHINES_MAX = 20;
@@ -150,14 +149,14 @@ export async function createMachines(
     }
 
     async function untilBooted(): Promise<void> {
-      for (const deadline = Date.now() + BOOT_MS; Date.now() < deadline; await sleep(POLL_MS)) {
-        if (child.exitCode !== null) throw new Error(`${name} has ended during its start.`);
+      const hasBooted = async () => {
         const { stdout } = await promisify(execFile)(enter, ["systemctl", "is-system-running"]).catch(
           (error) => error,
         );
-        if (/^(running|degraded)$/m.test(stdout)) return;
-      }
-      throw new Error(`${name} does not finish its start.`);
+        return /^(running|degraded)$/m.test(stdout);
+      };
+      const program = { hasExited: () => child.exitCode !== null, output: () => "" };
+      await eventually(`${name} has booted`, hasBooted, BOOT_MS, program);
     }
 
     /** Sends a signal to the machine's systemd, and waits for the container to exit. */

@@ -9,11 +9,11 @@
  * - Concurrent operations on the same object are linearizable.
  */
 import { createClient } from "../../../src/client/index.ts";
+import { eventually } from "../eventually.ts";
 import {
   followEvents,
   handleOperations,
   nameOf,
-  pause,
   proveTasks,
   putOperations,
   readBack,
@@ -213,7 +213,11 @@ class Checks {
       ledger.expect(log_index > (inOrder[nth - 1]?.log_index ?? 0), () => `event ${key} is out of order`);
     const texts = events.map((event) => JSON.stringify(event));
     for (const stream of ledger.streams) {
-      const complete = await eventually(() => stream.texts.length >= texts.length);
+      const complete = await eventually(
+        "the stream is complete",
+        () => stream.texts.length >= texts.length,
+        TIMEOUT_MS,
+      ).catch(() => false);
       ledger.expect(complete && stream.texts.join("\n") === texts.join("\n"), () => {
         const at = texts.findIndex((text, nth) => text !== stream.texts[nth]);
         return `the stream at ${stream.where} has ${stream.texts.length} of ${texts.length} events, and ${stream.texts[at]} at ${at} instead of ${texts[at]}`;
@@ -238,7 +242,11 @@ class Checks {
     for (const [id, logIndex] of ledger.operations)
       ledger.expect(indexes.get(id) === logIndex, () => `operation ${id} is not at ${logIndex}`);
     for (const { where, effects } of ledger.handlers) {
-      const complete = await eventually(() => effects.length >= operations.length);
+      const complete = await eventually(
+        "all effects have arrived",
+        () => effects.length >= operations.length,
+        TIMEOUT_MS,
+      ).catch(() => false);
       ledger.expect(complete && JSON.stringify(effects) === JSON.stringify(operations), () => {
         const at = operations.findIndex(
           ({ operation_id }, nth) => operation_id !== effects[nth]?.operation_id,
@@ -250,21 +258,12 @@ class Checks {
 
   /** Fetches `address` and returns the body, retrying until it succeeds or times out. */
   async #shown(address: string): Promise<string> {
-    for (const deadline = Date.now() + TIMEOUT_MS; ; await pause(100)) {
-      try {
-        const response = await fetch(address);
-        const text = await response.text();
-        if (response.ok) return text;
-        if (Date.now() > deadline) throw new Error(`${address}: ${response.status} ${text}`);
-      } catch (error) {
-        if (Date.now() > deadline) throw error;
-      }
-    }
+    const read = async () => {
+      const response = await fetch(address);
+      const text = await response.text();
+      if (!response.ok) throw new Error(`${response.status} ${text}`);
+      return { text };
+    };
+    return (await eventually(`${address} responds`, read, TIMEOUT_MS)).text;
   }
-}
-
-async function eventually(condition: () => boolean): Promise<boolean> {
-  for (const deadline = Date.now() + TIMEOUT_MS; Date.now() < deadline; await pause(20))
-    if (condition()) return true;
-  return condition();
 }

@@ -13,10 +13,11 @@ import { type CommandProver, createCommandProver } from "../../../worker-sim/com
 import type { Command } from "../../../worker-sim/commands/provers-file.ts";
 import type { ProverError } from "../../../worker-sim/failures/prover-error.ts";
 import { createProver } from "../../../worker-sim/prover/thread-prover.ts";
+import { eventually } from "../../support/eventually.ts";
 import { type FileServer, startFileServer } from "../artifacts/file-server.ts";
 import { preimageJob, registerPreimage, verifying_key } from "../registered.ts";
 import { startSnarkjs } from "../snarkjs.ts";
-import { remainingProcesses, until } from "./processes.ts";
+import { remainingProcesses } from "./processes.ts";
 
 const SNARKJS = fileURLToPath(new URL("../../../node_modules/snarkjs/build/cli.cjs", import.meta.url));
 /** The arguments of rapidsnark. */
@@ -184,7 +185,7 @@ describe.runIf(process.platform === "linux")("failed commands", () => {
     const abort = new AbortController();
     const proving = prover.prove(job, { signal: abort.signal });
     const ended = expect(proving).rejects.toMatchObject({ name: "AbortError" });
-    await until("the command runs", () => existsSync(sign));
+    await eventually("the command runs", () => existsSync(sign));
     abort.abort();
     await ended;
     expect(readFileSync(sign, "utf8")).toBe("cleaned\n");

@@ -4,7 +4,7 @@ import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { afterAll, expect, onTestFinished, test, vi } from "vitest";
 import { openFailedOutputs } from "../../../worker-sim/commands/failed-outputs.ts";
-import { until } from "./processes.ts";
+import { eventually } from "../../support/eventually.ts";
 
 const root = mkdtempSync(join(tmpdir(), "troika-outputs-"));
 afterAll(() => rmSync(root, { recursive: true }));
@@ -18,7 +18,7 @@ test("the newest 100 files are retained for an hour, and their directory is remo
   expect([existsSync(first), readdirSync(dirname(first)).length]).toEqual([false, 100]);
   vi.advanceTimersByTime(3_600_000);
   vi.useRealTimers();
-  await until("the files are gone", () => readdirSync(dirname(first)).length === 0);
+  await eventually("the files are gone", () => readdirSync(dirname(first)).length === 0);
   outputs.close();
   expect(readdirSync(root)).toEqual([]);
 });
@@ -28,7 +28,7 @@ test("a pool removes the stale directory of a pool that died with its container"
   mkdirSync(left);
   utimesSync(left, 0, 0);
   onTestFinished(openFailedOutputs(false, root).close);
-  await until("the folder is gone", () => !existsSync(left));
+  await eventually("the folder is gone", () => !existsSync(left));
   expect(readdirSync(root)).toEqual([]);
 });
 

@@ -4,7 +4,7 @@ import { existsSync, mkdtempSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, test } from "vitest";
 import { readProversFile } from "../../../worker-sim/commands/provers-file.ts";
-import { until } from "./processes.ts";
+import { eventually } from "../../support/eventually.ts";
 import { scriptedProvers, TASK } from "./scripted-provers.ts";
 
 const { root, serve } = scriptedProvers();
@@ -41,7 +41,7 @@ describe.runIf(process.platform === "linux").concurrent("sharing GPUs", () => {
     const [one, other, busy] = [gpu(), gpu(), join(root, randomUUID())];
     const script = `touch ${busy}; until [ -e ${busy}.seen ]; do sleep 0.05; done; sleep 1; rm ${busy}; ${SAYS_GPU}`;
     const both = serve({ run: ["sh", "-c", script, "{output}"], gpus: [`${one},${other}`] }).prove(TASK);
-    await until("the proof has begun", () => existsSync(busy));
+    await eventually("the proof has begun", () => existsSync(busy));
     writeFileSync(`${busy}.seen`, "");
     await serve({ run: ["sh", "-c", `[ ! -e ${busy} ] && ${SAYS_GPU}`, "{output}"], gpus: [other] }).prove(
       TASK,

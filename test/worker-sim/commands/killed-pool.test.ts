@@ -10,7 +10,8 @@ import { tmpdir } from "node:os";
 import { fileURLToPath } from "node:url";
 import { afterEach, beforeEach, describe, expect, test } from "vitest";
 import { killOrphansOfDeadPools } from "../../../worker-sim/machine/orphans.ts";
-import { remainingProcesses, until } from "./processes.ts";
+import { eventually } from "../../support/eventually.ts";
+import { remainingProcesses } from "./processes.ts";
 
 const RUN_COMMAND = fileURLToPath(new URL("../../../worker-sim/subprocess/run-command.ts", import.meta.url));
 const CACHE = new URL("../../../worker-sim/artifacts/cache.ts", import.meta.url).href;
@@ -39,7 +40,7 @@ async function startPool() {
   const env = { ...process.env, OPTIONS: JSON.stringify(options) };
   const pool = spawn(process.execPath, ["--no-warnings", "-e", script], { env, stdio: "inherit" });
   // Wait for three processes: the guard, the script and its child.
-  await until("the command runs", () => remainingProcesses(mark).length >= 3);
+  await eventually("the command runs", () => remainingProcesses(mark).length >= 3);
   return pool;
 }
 
@@ -52,7 +53,7 @@ describe.runIf(process.platform === "linux")("after kill -9", () => {
     await once(pool, "exit");
     // At most the child that left the process group remains. A pool in another test may already have killed
     // it too.
-    await until("the guard has ended the group", () => remainingProcesses(mark).length <= 1);
+    await eventually("the guard has ended the group", () => remainingProcesses(mark).length <= 1);
     await killOrphansOfDeadPools();
     expect(remainingProcesses(mark)).toEqual([]);
   });
@@ -72,7 +73,7 @@ describe.runIf(process.platform === "linux")("after kill -9", () => {
     const input = String(await once(pool.stdout, "data")).trim();
     expect(existsSync(input)).toBe(true);
     pool.kill("SIGKILL");
-    await until("the pool's directory is removed", () => readdirSync(`${cache}/held`).length === 0);
+    await eventually("the pool's directory is removed", () => readdirSync(`${cache}/held`).length === 0);
     expect(readdirSync(cache)).toContain("spool");
   });
 

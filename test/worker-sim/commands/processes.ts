@@ -1,10 +1,6 @@
 /** Finds running processes by a unique argument in their command line. */
 import { execFileSync } from "node:child_process";
 import { readdirSync, readFileSync } from "node:fs";
-import { setTimeout as sleep } from "node:timers/promises";
-
-/** The timeout is generous, because a thread's first proof can take half a minute on a busy machine. */
-const TIMEOUT_MS = 45_000;
 
 /**
  * Returns the PIDs of other processes whose command line contains `mark`. Zombies have no command line, so
@@ -24,12 +20,4 @@ export function remainingProcesses(mark: string): readonly number[] {
       return [];
     }
   });
-}
-
-export async function until(what: string, condition: () => boolean): Promise<void> {
-  const began = Date.now();
-  while (!condition()) {
-    if (Date.now() - began > TIMEOUT_MS) throw new Error(`not within ${TIMEOUT_MS} ms: ${what}`);
-    await sleep(20);
-  }
 }

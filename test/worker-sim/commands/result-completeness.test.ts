@@ -8,7 +8,8 @@ import { join } from "node:path";
 import { gunzipSync } from "node:zlib";
 import { describe, expect, test } from "vitest";
 import type { CommandProver } from "../../../worker-sim/commands/command-prover.ts";
-import { remainingProcesses, until } from "./processes.ts";
+import { eventually } from "../../support/eventually.ts";
+import { remainingProcesses } from "./processes.ts";
 import { scriptedProvers, TASK } from "./scripted-provers.ts";
 
 const { root, serve } = scriptedProvers();
@@ -283,6 +284,6 @@ describe.runIf(process.platform === "linux").concurrent("long-running programs",
   test("a program that exits between jobs leaves no processes behind", async () => {
     const mark = `troika-test-${randomUUID()}`;
     await resultOf(program(`(exec -a ${mark} sleep 600) & printf whole > "$out"; echo {}; exit`));
-    await until("its daemon has ended", () => remainingProcesses(mark).length === 0);
+    await eventually("its daemon has ended", () => remainingProcesses(mark).length === 0);
   });
 });

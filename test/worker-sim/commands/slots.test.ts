@@ -5,7 +5,7 @@ import { join } from "node:path";
 import { afterEach, beforeEach, expect, onTestFinished, test, vi } from "vitest";
 import { createSlots, type Slot, type Slots } from "../../../worker-sim/commands/slots.ts";
 import { lockGpu } from "../../../worker-sim/machine/locks.ts";
-import { until } from "./processes.ts";
+import { eventually } from "../../support/eventually.ts";
 
 const { signal } = new AbortController();
 let slots: Slots;
@@ -62,7 +62,7 @@ test.runIf(process.platform === "linux").each([
         lockGpu(slot.device ?? "", over.signal),
       );
       const began = now;
-      await until("the other pool has waited", () => now > began + waitedMs + 1_000);
+      await eventually("the other pool has waited", () => now > began + waitedMs + 1_000);
       over.abort();
       await Promise.allSettled(waiters);
     });

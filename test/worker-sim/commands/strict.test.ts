@@ -7,7 +7,7 @@ import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, test } from "vitest";
 import type { CommandProver } from "../../../worker-sim/commands/command-prover.ts";
-import { until } from "./processes.ts";
+import { eventually } from "../../support/eventually.ts";
 import { scriptedProvers, TASK } from "./scripted-provers.ts";
 
 const { root, serve } = scriptedProvers();
@@ -88,7 +88,7 @@ describe.runIf(process.platform === "linux").concurrent("long-running programs i
     const prover = program(`printf whole > "$out"; printf '{"ok":"secret"}\\n{"ok":true}\\n'`);
     const stop = new AbortController();
     const proving = prover.prove(TASK, { signal: stop.signal });
-    await until("the pool has warned", () => prover.logged.length > 0);
+    await eventually("the pool has warned", () => prover.logged.length > 0);
     stop.abort(new Error("cancelled"));
     await expect(proving).rejects.toThrow("cancelled");
     expect(prover.logged).toEqual([expect.stringContaining("ignored a line of JSON")]);
