@@ -28,23 +28,29 @@ export class BadDisk {
   readonly #random: Random;
   readonly #report: Report;
   /** Queries that find each damaged value for as long as it exists. */
-  #damaged: { readonly table: string; readonly query: string; readonly value: SqlValue }[] = [];
+  #damaged: {
+    readonly table: string;
+    readonly query: string;
+    readonly value: SqlValue;
+    readonly atStartup: boolean;
+  }[] = [];
   #disk: Disk | undefined;
 
   constructor(cluster: Cluster, random: Random, report: Report) {
     this.#cluster = cluster;
     this.#random = random;
     this.#report = report;
-    cluster.hasDamage = (disk) => this.#hasDamage(disk);
+    cluster.hasDamage = (disk, only) => this.#hasDamage(disk, only !== undefined);
   }
 
-  #hasDamage(disk: Disk): boolean {
+  #hasDamage(disk: Disk, onlyAtStartup: boolean): boolean {
     if (disk !== this.#disk) return false;
     // After a replacement, a table can have the same name but no checksums yet.
     const checksummed = "SELECT name FROM sqlite_master WHERE instr(sql, '_checksum')";
     const tables = rowsOf(disk, checksummed).map(({ name }) => name);
     return this.#damaged.some(
-      ({ table, query, value }) => tables.includes(table) && disk.exec(query, [value]).rows.length > 0,
+      ({ table, query, value, atStartup }) =>
+        (atStartup || !onlyAtStartup) && tables.includes(table) && disk.exec(query, [value]).rows.length > 0,
     );
   }
 
@@ -62,7 +68,7 @@ export class BadDisk {
       cluster.objects.some((one) => cluster.platform.instance(one).disk === this.#disk)
     )
       return;
-    const isOwn = random.chance(0.12);
+    const isOwn = random.chance(0.3);
     const tables = tablesOf(disk).filter((table) => isOwn === (table === "log" || table === "state"));
     const table = random.pick(
       tables.filter((one) => rowsOf(disk, `SELECT 1 FROM ${one} LIMIT 1`).length > 0),
@@ -76,7 +82,7 @@ export class BadDisk {
       .map((column) => `hex(${column})`)
       .join(" || ' ' || ");
     const others = [...columns.slice(layout.keyColumns), "head_checksum", "body_checksum"];
-    const column = random.chance(0.7) ? "body" : (random.pick(others) ?? "body");
+    const column = random.chance(table === "log" ? 0.3 : 0.7) ? "body" : (random.pick(others) ?? "body");
     const row = random.pick(rowsOf(disk, `SELECT ${key} AS id, ${column} AS value FROM ${table}`));
     const flipped = flipBit(row?.value, random);
     const value = flipped === null && !column.endsWith("checksum") ? 0 : flipped;
@@ -87,9 +93,15 @@ export class BadDisk {
     disk.flush();
     if (disk !== this.#disk) this.#damaged = [];
     this.#disk = disk;
-    this.#damaged.push({ table, value, query: `SELECT 1 FROM ${table} ${where} AND ${column} IS ?` });
+    const atStartup = table === "state" || (table === "log" && !column.startsWith("body"));
+    this.#damaged.push({
+      table,
+      value,
+      atStartup,
+      query: `SELECT 1 FROM ${table} ${where} AND ${column} IS ?`,
+    });
     this.#report.count(`damaged rows in ${isOwn ? table : "records"}`);
     this.#report.note(`damaged ${column} in ${table} of ${name}`);
-    if (random.chance(0.4)) instance.destroy();
+    if (atStartup || random.chance(0.4)) instance.destroy();
   }
 }

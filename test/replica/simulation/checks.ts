@@ -255,6 +255,12 @@ export function* erased(model: Model, disk: Disk, tables: readonly string[], thr
       }
 }
 
+/** The overflow of an export can contain erased inputs, so it must not outlast the export. */
+export function* noOverflow(disk: Disk): Violations {
+  if (tablesOf(disk).includes("export_overflow") && rowsOf(disk, "SELECT 1 FROM export_overflow").length > 0)
+    yield "export_overflow still has rows after its export";
+}
+
 const DELETED_TABLES = ["tasks", "inputs", "content", "children", "keys", "operations", "workers"] as const;
 const FILE_TABLES = ["files", "file_contents", "file_dues"] as const;
 

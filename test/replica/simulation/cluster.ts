@@ -52,8 +52,8 @@ export class Cluster {
   nextCommand: string | undefined;
   /** Set while a check reads a replica's storage, so that no error is injected. */
   isChecking = false;
-  /** Tells whether a disk has rows that the simulation has damaged. */
-  hasDamage: (disk: Disk) => boolean = () => false;
+  /** Tells whether a disk has rows that the simulation has damaged, or only those that startup must find. */
+  hasDamage: (disk: Disk, only?: { readonly atStartup: true }) => boolean = () => false;
   /** The only replica that may report damage. */
   victim: string | undefined;
   readonly #plan: Plan;
@@ -74,7 +74,11 @@ export class Cluster {
       flush_ms: dice.pick([1, 2, 8]),
       statesDiffer: true,
       logs: report.transcript,
-      started: (engine, instance) => this.#engines.set(instance.name, { engine, instance }),
+      started: (engine, instance) => {
+        this.#engines.set(instance.name, { engine, instance });
+        if (this.hasDamage(instance.disk, { atStartup: true }))
+          report.violate(`${engine.id} overlooked damage at startup`);
+      },
       applied: (entry, engine, instance) => instance.destroyed || this.#applied(entry, engine),
     });
     this.platform = this.group.platform;
@@ -115,6 +119,12 @@ export class Cluster {
   engineOf(name: string): Engine | undefined {
     const known = this.#engines.get(name);
     return known && !known.engine.closed && !known.instance.destroyed ? known.engine : undefined;
+  }
+
+  /** Returns the disk of an engine that is still running. */
+  diskOf(engine: Engine): Disk | undefined {
+    const name = [...this.#engines.keys()].find((one) => this.engineOf(one) === engine);
+    return name === undefined ? undefined : this.platform.instance(name).disk;
   }
 
   get engines(): readonly Engine[] {
@@ -221,7 +231,8 @@ export class Cluster {
     const { has } = this.#plan;
     for (const line of report.transcript.slice(fromLine)) {
       if (line.includes("snapshot: installed")) report.count("snapshots");
-      if (line.includes("state: replaced")) report.count("repairs while running");
+      if (line.includes("state: replaced"))
+        report.count(has.badDisk ? "repairs while running" : "divergences");
       if (line.includes("storage: repaired")) report.count("repairs while offline");
       const hasFailed = /stopping this instance|checkpoint: failed/.test(line) && !INJECTED.test(line);
       const hasDiverged = /state: .*differs/.test(line) && !has.divergence;

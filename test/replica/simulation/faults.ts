@@ -57,7 +57,7 @@ export class Faults {
    * Fails a statement now and then. Uniformly random errors would nearly always hit the same few statements,
    * so we prefer the kinds that this run has rarely seen.
    */
-  #maybeFail({ name }: Instance, query: string, [key]: readonly SqlValue[]): void {
+  #maybeFail({ name, newest }: Instance, query: string, [key]: readonly SqlValue[]): void {
     const { isChecking, nextCommand, victim } = this.#cluster;
     if (!this.#isActive || isChecking || !this.#has.sqlErrors) return;
     const statement = `${query.slice(0, 150).replace(/_\d+/g, "")} ${/ state /.test(query) ? key : ""}`;
@@ -66,7 +66,10 @@ export class Faults {
     this.#statements.set(kind, seen + 1);
     const outage = this.#outages.get(name);
     const isOut = outage !== undefined && --outage.after < 0 && outage.after >= -outage.lasting;
-    if (!isOut && (seen >= 3 || !this.#random.chance(oddsOfError(query)))) return;
+    // These two statements are rare, and their callers can hide an error.
+    const isAimed =
+      (newest?.path === "/pull" && / FROM live_/.test(query)) || /^DELETE FROM export/.test(query);
+    if (!isOut && !this.#random.chance(isAimed ? 0.5 : seen < 3 ? oddsOfError(query) : 0)) return;
     this.#report.count("SQL errors");
     this.#report.note(`SQL error on ${name}: ${statement}`);
     const isCorrupt = name.split("@")[0] === victim && this.#random.chance(0.03);
@@ -153,6 +156,5 @@ export class Faults {
 function oddsOfError(query: string): number {
   // A replica runs dozens of these in a row, and would never get through them.
   if (/^(CREATE|DROP|ALTER)/.test(query)) return 0.003;
-  // These statements are rare, and their callers are easy to get wrong.
-  return /json_each|DELETE FROM export_overflow|FROM live_\d+ WHERE number = /.test(query) ? 0.2 : 0.03;
+  return query.includes("json_each") ? 0.2 : 0.03;
 }

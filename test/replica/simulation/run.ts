@@ -5,6 +5,7 @@
  *
  * There is no router, pool or older release here. Other tests cover those.
  */
+import type { Engine } from "../../../src/replica/engine.ts";
 import { streamExport } from "../../../src/replica/streamed-responses.ts";
 import { hasEnded } from "../../../src/state-machine/task-status.ts";
 import { Random, streamOf } from "../../raft/simulation/random.ts";
@@ -44,7 +45,12 @@ export class Run {
   #clients = 0;
   /** The export that a slow client is reading, one chunk per step. */
   #export:
-    | { readonly expected: string; readonly reader: ReadableStreamDefaultReader; text: string }
+    | {
+        readonly engine: Engine;
+        readonly expected: string;
+        readonly reader: ReadableStreamDefaultReader;
+        text: string;
+      }
     | undefined;
 
   constructor(seed: number, report: Report) {
@@ -110,7 +116,7 @@ export class Run {
         await this.#recover();
         faults.start();
       }
-      if (random.chance(0.2)) this.#actAsWorker();
+      if (random.chance(0.3)) this.#actAsWorker();
       await time.pass(random.chance(0.02) ? 1_500 : random.pick([0, 0, 5, 20, 60, 150]));
       await time.until("a client finishes", 60_000, () => this.#clients < CLIENTS_MAX);
       await this.#readExport();
@@ -139,11 +145,11 @@ export class Run {
   async #readExport(): Promise<void> {
     const { cluster } = this.#parts;
     const engine =
-      this.#export === undefined && this.#random.chance(0.03) && this.#random.pick(cluster.current);
+      this.#export === undefined && this.#random.chance(0.08) && this.#random.pick(cluster.current);
     try {
       if (engine) {
         const reader = (streamExport(engine, "troika", EXPORT_ID).body as ReadableStream).getReader();
-        this.#export = { expected: cluster.model.export(), reader, text: "" };
+        this.#export = { engine, expected: cluster.model.export(), reader, text: "" };
       }
       if (this.#export === undefined) return;
       const { value, done } = await this.#export.reader.read();
@@ -157,6 +163,9 @@ export class Run {
     } catch (error) {
       if (!/interrupted|too slowly/.test(String(error))) this.#report.unexpected("an export threw", error);
     }
+    await flushPromises();
+    const disk = this.#export && cluster.diskOf(this.#export.engine);
+    if (disk) cluster.check(() => checks.noOverflow(disk));
     this.#export = undefined;
   }
 
