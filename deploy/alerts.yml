@@ -84,6 +84,19 @@ groups:
         annotations:
           summary: "{{ $labels.node }} has stopped because its disk is full or it keeps failing at the same log entry"
           runbook: "docs/troubleshooting.md, A replica fails again and again"
+      - alert: TroikaStorageDamaged
+        expr: max by (replica, part) (troika_storage_damaged) > 0
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.replica }} has damaged storage ({{ $labels.part }})"
+          runbook: "docs/troubleshooting.md, Damaged storage"
+      - alert: TroikaStorageRepaired
+        # A repair can finish between two scrapes, so this may be the only sign of a failing disk.
+        expr: time() - max by (node) (troika_storage_repaired_seconds) < 86400
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.node }} has recovered from damaged records, and its disk may need replacing"
+          runbook: "docs/troubleshooting.md, Damaged storage"
       - alert: TroikaServerErrors
         expr: >-
           sum(rate(http_requests_total{status=~"5.."}[5m])) / (sum(rate(http_requests_total[5m])) > 0) > 0.01

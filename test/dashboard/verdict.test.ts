@@ -86,6 +86,16 @@ test("lost storage takes priority over the resulting loss of fault tolerance", (
   );
 });
 
+test("names a replica whose storage is damaged, and quotes the damage", () => {
+  const detail = "a row of records_0 doesn't match its checksum";
+  const replicas = [replica(1), replica(2), { ...absent(3, "storage-damaged"), detail }];
+  expect(verdict({ replicas, failures_tolerated_now: 0 })).toMatchObject({
+    mood: "bad",
+    headline: "coordinator-3 has damaged storage",
+    detail,
+  });
+});
+
 test("an idle cluster is shown as idle, even without a known leader", () => {
   expect(verdict({ ...noLeader, asleep: true })).toMatchObject({ mood: "idle", headline: "Idle" });
   const replicas = [...[1, 2, 3, 4].map((number) => replica(number)), absent(5, "replica-stopped")];

@@ -258,6 +258,32 @@ export const cases: readonly Case[] = [
     when: "no replica fails",
     series: replicas("troika_replica_failed", 0, 0, 0),
   },
+  {
+    alert: "TroikaStorageDamaged",
+    when: "two replicas report the same damaged peer",
+    series: {
+      'troika_storage_damaged{node="coordinator-1",replica="coordinator-3",part="log"}': [1],
+      'troika_storage_damaged{node="coordinator-2",replica="coordinator-3",part="log"}': [1],
+    },
+    after_s: 0,
+  },
+  {
+    alert: "TroikaStorageDamaged",
+    when: "no replica reports damage",
+    series: replicas("troika_replica_failed", 0, 0, 0),
+    without: "troika_storage_damaged",
+  },
+  {
+    alert: "TroikaStorageRepaired",
+    when: "a replica has just repaired itself",
+    series: replicas("troika_storage_repaired_seconds", 0),
+    after_s: 0,
+  },
+  {
+    alert: "TroikaStorageRepaired",
+    when: "the repair was more than a day ago",
+    series: replicas("troika_storage_repaired_seconds", -DAY_S - 1),
+  },
   { alert: "TroikaServerErrors", when: "1.1 % are 5xx", series: requests(11), after_s: 310 },
   { alert: "TroikaServerErrors", when: "0.9 % are 5xx", series: requests(9) },
   {

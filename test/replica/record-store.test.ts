@@ -9,9 +9,7 @@ import { Store } from "../../src/replica/storage/store.ts";
 import type { CommandBody } from "../../src/state-machine/index.ts";
 import type { OpenTask } from "../../src/state-machine/record-store.ts";
 import type { AttemptRecord, Instant, TaskRecord, WorkerRecord } from "../../src/state-machine/records.ts";
-import type { Query } from "../../src/state-machine/views.ts";
-import { histories, take } from "../state-machine/histories.ts";
-import { Machine, TABLES, taskOf, tasksOf } from "../state-machine/machine.ts";
+import { Machine, taskOf, tasksOf } from "../state-machine/machine.ts";
 import { recordsSuite } from "../state-machine/records-suite.ts";
 import fc from "../support/properties.ts";
 import { storedRecords } from "../support/records.ts";
@@ -78,60 +76,6 @@ class Stored {
     return this.store.rowsWritten - before;
   }
 }
-
-const plans = fc.array(fc.constantFrom("go on", "go on", "checkpoint", "restart"), {
-  minLength: 1,
-  maxLength: 40,
-});
-
-const QUERIES: readonly Query[] = [
-  { type: "tasks", limit: 500 },
-  { type: "tasks", limit: 3, statuses: ["pending", "assigned"] },
-  { type: "tasks", limit: 3, statuses: ["pending", "failed"] },
-  { type: "tasks", limit: 3, circuit: "range" },
-  { type: "tasks", limit: 3, worker_id: "w1" },
-  { type: "tasks", limit: 3, statuses: ["pending", "scheduled"], created_before: 1_000_100_000 },
-  { type: "changeable", action: "cancel", limit: 500 },
-  { type: "changeable", action: "retry", limit: 500 },
-  { type: "changeable", action: "retry", limit: 500, cursor: "e7" },
-];
-
-test("the state machine returns the same results on SQLite as in memory, across random checkpoints and restarts", () => {
-  fc.assert(
-    fc.property(histories(150), plans, (steps, plan) => {
-      const inMemory = new Machine();
-      const responses = steps.map((step) => JSON.stringify(take(inMemory, step)));
-      inMemory.coordinator.takeChanges();
-      const stored = new Stored();
-      let machine = new Machine(stored.store.records);
-      const others = inMemory.log.map(({ command, place }, at) => {
-        const response = JSON.stringify(machine.coordinator.apply(command, place));
-        const next = plan[at % plan.length];
-        if (next !== "go on") {
-          stored.checkpoint(place.index, place.time, machine.coordinator.takeChanges());
-          expect(stored.store.checkpoint?.last.index).toBe(place.index);
-        }
-        if (next === "restart") {
-          stored.restart();
-          machine = new Machine(stored.store.records);
-        }
-        return response;
-      });
-      machine.coordinator.takeChanges();
-      expect(others).toEqual(responses);
-      for (const table of TABLES) {
-        for (const [key, record] of inMemory.records.live(table)) {
-          expect(stored.store.records.get(table, key)).toEqual(record);
-        }
-      }
-      expect(tasksOf(stored.store.records)).toEqual(tasksOf(inMemory.records));
-      for (const query of QUERIES) {
-        expect(machine.coordinator.query(query)).toEqual(inMemory.coordinator.query(query));
-      }
-    }),
-    { numRuns: 150 },
-  );
-});
 
 test("duplicate commands return their original results after checkpoints and restarts", () => {
   const stored = new Stored();

@@ -164,8 +164,8 @@ function groupOf(reported: readonly Reported[], configured: number, separate: bo
 }
 
 /**
- * Collects the warnings that only each host's own replica can report, such as those about its certificates,
- * tokens, settings and backup job.
+ * Collects the warnings that only each host's own replica can report, such as those about its disk,
+ * certificates, tokens, settings and backup job.
  */
 export function hostWarnings(reported: readonly Reported[]): readonly string[] {
   const oldHosts = new Set(reported.flatMap(({ seen }) => (seen.ok && seen.value.old_hosts) || []));
@@ -174,6 +174,7 @@ export function hostWarnings(reported: readonly Reported[]): readonly string[] {
     ...reported.flatMap(({ seen }) =>
       !seen.ok && mentionsHostMismatch(seen.problem.detail) ? seen.problem.detail : [],
     ),
+    ...reported.flatMap(({ seen }) => (seen.ok && seen.value.repaired) || []),
     ...tokenWarnings(reported),
     ...settingWarnings(reported),
     ...certificateWarnings(reported),

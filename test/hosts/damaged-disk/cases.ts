@@ -123,9 +123,16 @@ export class DamageTrial {
         assert.deepEqual(lines, this.#lines, `the export of ${host.name} has changed`);
       }
       assert.doesNotMatch(peer.output + other.output, /storage: .*damaged/, "a healthy host reports damage");
+      const isRepaired = /state: replaced|storage: repaired/.test(victim.output);
+      if (isRepaired && !isLost)
+        await until("the repair is reported", async () =>
+          (await peer.client.cluster.get()).warnings.find((text) =>
+            text.startsWith(`${victim.name} recovered`),
+          ),
+        );
       if (!isComplete || /lost log entries/.test(victim.output)) return "accepted gap";
       if (isLost) return "needed a replacement";
-      return /state: replaced|storage: repaired/.test(victim.output) ? "repaired" : "harmless";
+      return isRepaired ? "repaired" : "harmless";
     } finally {
       await this.#stop();
     }

@@ -132,4 +132,12 @@ export const damagedStorage: readonly Mutation[] = [
     after: "this.stateFull",
     killer: test("test/replica/full-import.test.ts", "a cluster that has reached %s can be restored"),
   },
+  {
+    id: "deleted-record-returns",
+    fault: "what was deleted is there again after a restart",
+    file: "src/replica/storage/record-cache.ts",
+    before: "if (!this.#tables.get(table)?.has(key)) segments.add(table, key, DELETED);",
+    after: "if (this.#tables.get(table)?.has(key)) segments.add(table, key, DELETED);",
+    killer: SIMULATION,
+  },
 ];

@@ -220,17 +220,6 @@ export const replica: readonly Mutation[] = [
     ),
   },
   {
-    id: "deleted-record-returns",
-    fault: "what was deleted is there again after a restart",
-    file: "src/replica/storage/record-cache.ts",
-    before: "if (!this.#tables.get(table)?.has(key)) segments.add(table, key, DELETED);",
-    after: "if (this.#tables.get(table)?.has(key)) segments.add(table, key, DELETED);",
-    killer: test(
-      "test/replica/record-store.test.ts",
-      "the state machine returns the same results on SQLite as in memory, across random checkpoints and restarts",
-    ),
-  },
-  {
     id: "changes-not-sent",
     fault: "a snapshot has old versions of what changed during its transfer",
     file: "src/replica/snapshot/snapshot-sender.ts",
