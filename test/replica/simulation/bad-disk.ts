@@ -54,8 +54,8 @@ export class BadDisk {
     );
   }
 
-  /** Damages a random row. Most of the time that is a record, and otherwise the log or the `state` table. */
-  strike(): void {
+  /** Damages a random row. That is a record, or with `hitsLog`, a row of the log or the `state` table. */
+  strike(hitsLog: boolean): void {
     const [cluster, random] = [this.#cluster, this.#random];
     const name = cluster.objects.find((one) => one.split("@")[0] === cluster.victim);
     if (name === undefined || cluster.engineOf(name)?.store.isChecksummed !== true) return;
@@ -68,8 +68,10 @@ export class BadDisk {
       cluster.objects.some((one) => cluster.platform.instance(one).disk === this.#disk)
     )
       return;
-    const isOwn = random.chance(0.3);
-    const tables = tablesOf(disk).filter((table) => isOwn === (table === "log" || table === "state"));
+    const part = hitsLog ? random.pick(["log", "log", "state"]) : "records";
+    const tables = tablesOf(disk).filter(
+      (table) => (/^(log|state)$/.test(table) ? table : "records") === part,
+    );
     const table = random.pick(
       tables.filter((one) => rowsOf(disk, `SELECT 1 FROM ${one} LIMIT 1`).length > 0),
     );
@@ -100,7 +102,7 @@ export class BadDisk {
       atStartup,
       query: `SELECT 1 FROM ${table} ${where} AND ${column} IS ?`,
     });
-    this.#report.count(`damaged rows in ${isOwn ? table : "records"}`);
+    this.#report.count(`damaged rows in ${part}`);
     this.#report.note(`damaged ${column} in ${table} of ${name}`);
     if (atStartup || random.chance(0.4)) instance.destroy();
   }

@@ -91,7 +91,7 @@ export class Faults {
     // entry back.
     if (this.#voters.length === 1) for (const one of cluster.objects) platform.instance(one).disk.flush();
 
-    if (has.badDisk && random.chance(0.04)) this.#badDisk.strike();
+    if (has.badDisk && random.chance(0.07)) this.#badDisk.strike(has.damagedLog && random.chance(0.7));
     if (has.restarts && happens("restarts", 0.02)) {
       const instance = platform.instance(name);
       instance.disk[random.pick(["flush", "lose"] as const)]();

@@ -17,7 +17,9 @@ const ODDS = {
   partitions: 0.7,
   lostMessages: 0.3,
   sqlErrors: 0.6,
-  badDisk: 0.5,
+  badDisk: 0.6,
+  /** The bad disk also damages the log and the vote, which usually takes its replica out of the run. */
+  damagedLog: 0.4,
   membershipChanges: 0.5,
   divergence: 0.2,
   restore: 0.25,
@@ -79,7 +81,7 @@ export function choosePlan(random: Random): Plan {
     MAX_BATCH_ENTRIES: random.pick([1, 4, 300]),
     MAX_BACKLOG: random.pick([15, 60, 150]),
     RETENTION_MS: retentionMs,
-    EVENT_RETENTION: 5,
+    EVENT_RETENTION: 2,
     LEASE_MS: random.pick([2_000, 10_000]),
     SLEEP_AFTER_MS: random.pick([300, 5_000]),
   };

@@ -116,7 +116,11 @@ export class Workload {
       }
       case "append-event": {
         const text = `${UNUSUAL}\uD800${"é".repeat(random.between(0, this.#has.largeEvents ? 12_000 : 50))}`;
-        return { ...body, body: JSON.stringify({ text }), ...(random.chance(0.8) && { retain: 5 }) };
+        return {
+          ...body,
+          body: JSON.stringify({ text }),
+          ...(random.chance(0.8) && { retain: random.pick([2, 5]) }),
+        };
       }
       case "put-operation":
         return {
