@@ -4,27 +4,17 @@
  * come out, and writes must continue throughout.
  */
 import { strict as assert } from "node:assert";
-import { setTimeout as sleep } from "node:timers/promises";
 import { ClientError, createClient } from "../../../src/client/index.ts";
 import { noop } from "../../../src/proofs/noop/circuit.ts";
 import { Random } from "../../raft/simulation/random.ts";
+import { eventually } from "../../support/eventually.ts";
 import { CHECKPOINT_ENTRIES, createHosts, type SupervisedHost } from "./hosts.ts";
 
 export type Verdict = "harmless" | "repaired" | "needed a replacement" | "accepted gap";
 
 const TASKS = 120;
-const WAIT_MS = 60_000;
 /** The lines of an export that no case changes. */
 const COMPARED = /^{"type":"(task|operation)"/;
-
-/** Polls until `look` returns something other than undefined. */
-async function until<Value>(what: string, look: () => Promise<Value | undefined>): Promise<Value> {
-  for (const deadline = Date.now() + WAIT_MS; Date.now() < deadline; await sleep(50)) {
-    const value = await look().catch(() => undefined);
-    if (value !== undefined) return value;
-  }
-  throw new Error(`timed out waiting until ${what}`);
-}
 
 async function exportOf({ url, name }: SupervisedHost): Promise<readonly string[]> {
   const { cluster } = createClient({ url: `${url}/replicas/${name}`, retry_for_ms: 0 });
@@ -70,7 +60,7 @@ export class DamageTrial {
     const random = new Random(1);
     const text = (length: number) => Array.from({ length }, () => random.between(0, 9)).join("");
     for (const one of this.hosts) one.start();
-    for (const one of this.hosts) await until("the hosts are healthy", () => healthOf(one));
+    for (const one of this.hosts) await eventually("the hosts are healthy", () => healthOf(one));
     const worker = { worker_id: "w", boot_id: "b" };
     const circuits = [{ name: noop.name, vk_hash: noop.vk_hash }];
     await workers.register({ ...worker, max_concurrent_tasks: 1, circuits, labels: {} });
@@ -116,16 +106,16 @@ export class DamageTrial {
       victim.start();
       const isComplete = await this.#readEverything(victim, peer, other);
       await write(peer);
-      const isLost = (await until("the victim settles", () => healthOf(victim))) === "lost";
+      const isLost = (await eventually("the victim settles", () => healthOf(victim))) === "lost";
       if (isLost) await this.#replace(victim, peer);
       for (const host of isComplete ? this.hosts : [other]) {
-        const lines = await until(`${host.name} exports`, () => exportOf(host));
+        const lines = await eventually(`${host.name} exports`, () => exportOf(host));
         assert.deepEqual(lines, this.#lines, `the export of ${host.name} has changed`);
       }
       assert.doesNotMatch(peer.output + other.output, /storage: .*damaged/, "a healthy host reports damage");
       const isRepaired = /state: replaced|storage: repaired/.test(victim.output);
       if (isRepaired && !isLost)
-        await until("the repair is reported", async () =>
+        await eventually("the repair is reported", async () =>
           (await peer.client.cluster.get()).warnings.find((text) =>
             text.startsWith(`${victim.name} recovered`),
           ),
@@ -144,9 +134,9 @@ export class DamageTrial {
     peer: SupervisedHost,
     other: SupervisedHost,
   ): Promise<boolean> {
-    const isLost = async () => (await until("the victim settles", () => healthOf(victim))) === "lost";
+    const isLost = async () => (await eventually("the victim settles", () => healthOf(victim))) === "lost";
     const lead = async () => {
-      await until("the victim leads", async () => {
+      await eventually("the victim leads", async () => {
         if ((await healthOf(victim)) === "lost") return true;
         await other.client.cluster.transferLeadership(victim.name, { retry_for_ms: 0 });
         return true;
@@ -174,7 +164,7 @@ export class DamageTrial {
     } finally {
       peer.start();
     }
-    await until("the peer catches up", () => healthOf(peer));
+    await eventually("the peer catches up", () => healthOf(peer));
     return isComplete;
   }
 
@@ -182,7 +172,7 @@ export class DamageTrial {
     await victim.stop();
     victim.eraseStorage();
     victim.start();
-    await until("the new host is added", () => client.cluster.add({ node_id: victim.name }));
+    await eventually("the new host is added", () => client.cluster.add({ node_id: victim.name }));
     await client.cluster.promote(victim.name);
   }
 }
