@@ -16,7 +16,7 @@ import { servingOldHosts } from "../install/old-cluster.ts";
 import { checkPublicNames, type PublicName } from "../install/public-check.ts";
 import { asOwnerOf } from "../system/ownership.ts";
 import { installationOf } from "../system/paths.ts";
-import { print, printJson, table } from "../terminal/output.ts";
+import { print, printJson, table, warn } from "../terminal/output.ts";
 import { addMemberCommands } from "./members.ts";
 
 const isOnHosts = (members: ClusterView["members"]): boolean =>
@@ -80,8 +80,13 @@ async function showCluster({
   const { summary: own, warnings } = verdictOf(shown, all, endsWithHost(session?.token ?? ""));
   const summary = old.length === 0 ? own : `unhealthy: ${oldHostsWarning(old)}`;
   const paths = installationOf(process.env.TROIKA_TOKEN_FILE);
-  const settings = paths && (await asOwnerOf(paths.host, () => readSettings(paths.host)));
-  const names = settings && (await checkPublicNames(settings, shown.health.raft?.founding_id));
+  // The cluster's status matters most when this host has lost its disk, so that mustn't fail the command.
+  const settings =
+    paths &&
+    (await asOwnerOf(paths.host, () => readSettings(paths.host)).catch((error: Error) =>
+      warn(`the public names weren't checked: ${error.message}`),
+    ));
+  const names = settings ? await checkPublicNames(settings, shown.health.raft?.founding_id) : undefined;
   if (json) {
     const { health, group, replicas } = shown;
     const addresses = all.map((seen) => ({

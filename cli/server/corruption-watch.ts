@@ -6,7 +6,7 @@
 
 /** Anchored at the start of a line, so that text from a request can't imitate it. */
 const REPORT =
-  /^workerd\/\S+ error: e = workerd\/util\/sqlite\.c\+\+:\d+: failed: SQLite failed; .* = ([\w ]+: SQLITE_(?:CORRUPT|NOTADB))/m;
+  /(?:^|\n)workerd\/\S+ error: e = workerd\/util\/sqlite\.c\+\+:\d+: failed: SQLite failed; .* = ([\w ]+: SQLITE_(?:CORRUPT|NOTADB))/;
 const LINE_CHARACTERS_MAX = 4_096;
 
 /** Returns a listener for workerd's stderr, which passes SQLite's error to `found`. */

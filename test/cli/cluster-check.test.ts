@@ -1,11 +1,16 @@
 /**
  * `cluster --check` passes only if all addresses belong to the same cluster, and that cluster accepts tasks.
  */
+import { mkdirSync, mkdtempSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
 import { afterEach, expect, type TestContext, test, vi } from "vitest";
+import { pathsIn } from "../../cli/system/paths.ts";
 import { createClient } from "../../src/client/index.ts";
 import { verdictOf } from "../../src/dashboard/model/verdict.ts";
 import { hangUp, respondWith, respondWithError, scriptedServer } from "../client/scripted-server.ts";
 import { eventually, startClusterForTest } from "../cluster/harness.ts";
+import { removeOnExit } from "../support/children.ts";
 import { tokenEntryOf } from "../support/tokens.ts";
 import { troika } from "./in-process.ts";
 
@@ -40,6 +45,18 @@ test("the check fails if the addresses belong to different clusters, even if one
     expect(await shown(one.url, other.url)).toMatch(/^unhealthy/);
   }
   await expect(check(other.url)).rejects.toThrow("from TROIKA_TOKEN");
+});
+
+test("the check still works on a host whose settings are gone, and says what it has skipped", async (context) => {
+  const TROIKA_TOKENS = JSON.stringify([tokenEntryOf("root", "operator")]);
+  const { url } = await single(context, { TROIKA_TOKENS });
+  const { admin } = pathsIn(removeOnExit(mkdtempSync(join(tmpdir(), "troika-check-"))));
+  mkdirSync(admin, { recursive: true });
+  writeFileSync(join(admin, "token"), "root");
+  vi.stubEnv("TROIKA_TOKEN_FILE", join(admin, "token"));
+  const { output, errors } = await eventually("the check passes", () => check(url));
+  expect(output).toMatch(/^healthy/);
+  expect(errors).toContain("the public names weren't checked");
 });
 
 test("a host that is down or partitioned fails the check, but an older version or different tokens don't", async (context) => {

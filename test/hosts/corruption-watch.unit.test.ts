@@ -20,4 +20,5 @@ test("recognizes workerd's report of corruption, even if it arrives in two chunk
 test("ignores other SQLite errors, and a report that is quoted within another line", () => {
   const quoted = `Uncaught Error: ${report("file is not a database: SQLITE_NOTADB")}`;
   expect(foundIn(report("database or disk is full: SQLITE_FULL"), quoted)).toEqual([]);
+  expect(foundIn(quoted.replace("Error: ", "\u2028"))).toEqual([]);
 });

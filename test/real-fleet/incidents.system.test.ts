@@ -9,10 +9,10 @@ import { fixedBytes } from "../../worker-sim/prover/memory-estimate.ts";
 import { troika } from "../cli/in-process.ts";
 import { type Cluster, ready, startCluster } from "../cluster/harness.ts";
 import { ZKVM_WORKER } from "../proofs/registered/fixtures.ts";
+import { eventually } from "../support/eventually.ts";
 import { preimageBytes, registerPreimage, verifying_key } from "../worker-sim/registered.ts";
 import { CHECKOUT, type Machine, PROVE, PROVE_SLOWLY, startFleet } from "./fleet.ts";
 import { startLink } from "./link.ts";
-import { eventually } from "../support/eventually.ts";
 
 const LEASE_MS = "2000";
 const UNHARMED = { status: "completed", attempts_spent: 0 };

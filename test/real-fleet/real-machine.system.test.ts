@@ -12,8 +12,8 @@ import { createClient } from "../../src/client/index.ts";
 import { openSpool } from "../../worker-sim/pool/delivery/spool.ts";
 import { type ProofRequest, runPool } from "../../worker-sim/pool/library.ts";
 import { type Cluster, ready, startCluster } from "../cluster/harness.ts";
-import { longRunningScript, openPoolHarness, script } from "./pool-harness.ts";
 import { eventually } from "../support/eventually.ts";
+import { longRunningScript, openPoolHarness, script } from "./pool-harness.ts";
 
 const UNHARMED = { status: "completed", attempts_spent: 0 };
 const hasPython = spawnSync("python3", ["--version"]).status === 0;
@@ -211,7 +211,9 @@ describe.runIf(process.platform === "linux").concurrent("on a real machine", () 
       }
       const env = { SPOOL_DIR, IDLE_EXIT_MS: "1000" };
       const { log } = await shop.pool({ [shop.name]: script(":") }, { env, fetch: later });
-      const decision = await eventually("the pool is idle", () => log.find((line) => line.startsWith("no work")));
+      const decision = await eventually("the pool is idle", () =>
+        log.find((line) => line.startsWith("no work")),
+      );
       return String(decision).includes("will keep running");
     }
     expect(await stays(3_600_000)).toBe(true);

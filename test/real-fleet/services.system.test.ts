@@ -12,8 +12,8 @@ import { afterAll, beforeAll, describe, expect, type TestContext, test } from "v
 import { isAlive } from "../../process/proc.ts";
 import { type Cluster, ready, startCluster } from "../cluster/harness.ts";
 import { ZKVM_WORKER } from "../proofs/registered/fixtures.ts";
-import { CHECKOUT, PROVE_SLOWLY, startFleet } from "./fleet.ts";
 import { eventually } from "../support/eventually.ts";
+import { CHECKOUT, PROVE_SLOWLY, startFleet } from "./fleet.ts";
 
 const UNIT = fileURLToPath(new URL("../../deploy/troika-pool.service", import.meta.url));
 const settings = (name: string): readonly string[] =>

@@ -357,12 +357,17 @@ describe("a single server", () => {
   });
 });
 
-test("with IGNORE_CHECKSUMS, a replica of an idle cluster exports the last write", async () => {
+test("with IGNORE_CHECKSUMS, the replicas of an idle cluster export the last write, even after one has woken up alone", async () => {
   const variables: Record<string, string> = { SLEEP_AFTER_MS: "500" };
   await start({ variables });
+  const [survivor] = group.followers;
   await group.apply({ type: "remove-worker", worker_id: "w" });
   await group.apply({ ...EVENT, kind: "the last write" });
   await group.time.pass(5_000);
+  group.platform.fate = ({ path }) => (path.startsWith("/peer") ? "lost" : "arrives");
+  group.platform.kill();
+  await readTask(group, survivor, "old");
+  await group.time.pass(60_000);
   variables.IGNORE_CHECKSUMS = "on";
   group.platform.kill();
   for (const name of NAMES) expect(await exportOf(group, name)).toContain("the last write");

@@ -48,7 +48,7 @@ export class IdlePosition {
 
   /** Invalidates the position when the replica has woken up and found no leader. */
   clear(status: Status, now: number): void {
-    if (this.matches(status)) this.#write({ tried_at: now });
+    if (this.matches(status)) this.#recordAttempt(now);
   }
 
   /**
@@ -58,7 +58,7 @@ export class IdlePosition {
   retry(now: number): boolean {
     // Use the absolute difference, in case the wall clock has been set back.
     if (Math.abs(now - (this.#stored?.tried_at ?? Number.NEGATIVE_INFINITY)) < RETRY_MS) return false;
-    this.#write({ tried_at: now });
+    this.#recordAttempt(now);
     return true;
   }
 
@@ -69,6 +69,12 @@ export class IdlePosition {
   hasLeader({ term, lastLog, applied }: Status): void {
     const tried = (this.#stored?.tried_at ?? 0) > 0;
     if (tried && lastLog.term === term && applied === lastLog.index) this.#write({ tried_at: 0 });
+  }
+
+  #recordAttempt(now: number): void {
+    // This overwrites the position, which may be the only evidence that the last entries are committed.
+    this.#store.keepCommitted(this.committed);
+    this.#write({ tried_at: now });
   }
 
   #write(position: StoredIdlePosition): void {

@@ -13,7 +13,7 @@ const REMEMBERED_MAX = 10_000;
 const IDENTIFIERS: readonly (readonly [table: RegExp, field: RegExp])[] = [
   [/\(table (tasks|sharing)_/, /"task_id":"[^"]*"/],
   [/\(table operations_/, /"operation_id":"[^"]*"/],
-  [/\(table events_/, /"seq":\d+\b/],
+  [/\(table events_/, /"seq":\d+,/],
 ];
 
 /** Lists the tasks in a segment or a log row. It doesn't parse the row, which may no longer be valid JSON. */

@@ -97,7 +97,8 @@ function leadershipOf({ source }: StoredExport, store: Store, founding: Founding
   const configuration = storedConfiguration(store, founding);
   const voters = votersOf(configuration);
   const { tokens, members } = source.stateMachine;
-  const logged = Math.max(tokens.index, new PendingTokens(store).lastAfter(source.appliedIndex));
+  const newest = Math.max(tokens.index, new PendingTokens(store).lastAfter(source.appliedIndex));
+  const logged = store.differsAt === undefined ? newest : null;
   return {
     name: nameOf(id),
     term: store.hardState().term,

@@ -63,7 +63,9 @@ export class SupervisedHost {
     });
   }
 
+  /** Kills the host, so that it leaves its write-ahead log behind. */
   async stop(): Promise<void> {
+    this.#supervisor?.kill();
     await this.#supervisor?.end();
   }
 
