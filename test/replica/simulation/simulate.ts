@@ -1,6 +1,7 @@
 /**
  * `npm run trial -- replicas [--from 1] [--to 1000] [--transcript]` simulates whole replicas, one cluster per
- * seed (see run.ts). It stops at the first seed that fails, unless `--keep-going` is given. `MUTATION` injects one of the mutation faults.
+ * seed (see run.ts). It stops at the first seed that fails, unless `--keep-going` is given. `MUTATION` injects
+ * one of the mutation faults.
  */
 import { parseArgs } from "node:util";
 import { installLoader } from "./loader.ts";
@@ -33,6 +34,7 @@ for (let seed = from; seed <= to; seed++) {
   report = new Report(counts);
   await new Run(seed, report).run();
   if (values.transcript) console.log(report.transcript.join("\n"));
+  if (seed % 25 === 0) console.error(`Finished seed ${seed}.`);
   if (report.violation === undefined) continue;
   console.log(`Seed ${seed} failed: ${report.violation}`);
   console.log(`To replay it, run: npm run trial -- replicas --from ${seed} --transcript`);
