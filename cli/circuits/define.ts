@@ -34,6 +34,7 @@ import {
   unnamedSignals,
 } from "./signals.ts";
 import { openSource, withFileErrors } from "./source.ts";
+import { staleKeyWarning } from "./stale-key.ts";
 import type { TriedSignal } from "./tried-signals.ts";
 
 /** The flags of `circuits add`. */
@@ -100,6 +101,8 @@ export async function define(options: AddOptions): Promise<Defined> {
       warnings.push(
         "Only the built-in prover can prove PLONK without a public signal. Pools that use snarkjs will fail.",
       );
+    const stale = sym && (await staleKeyWarning(sym, zkey.given, nPublic));
+    if (stale) warnings.push(stale);
     const tooLarge = sizeWarning(key);
     if (tooLarge !== undefined) warnings.push(tooLarge);
     // The pool supplies the context, so it isn't part of a task's input.

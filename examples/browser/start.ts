@@ -77,6 +77,7 @@ async function start(): Promise<void> {
   const page = { html: await readFile(here("index.html"), "utf8"), script: await bundle(circuit) };
   const server = createProofServer(client, circuit, page).listen(Number(flags.port), "127.0.0.1");
   await once(server, "listening");
+  console.log(`The key makes these signals public: ${built.signals.join(", ") || "none"}`);
   const sample = isSample ? ' and enter {"n": "391", "a": "17", "b": "23"}' : "";
   console.log(`Open http://localhost:${(server.address() as AddressInfo).port}${sample}`);
 }

@@ -96,6 +96,24 @@ test.each([
   expect(await add(name, files)).toContain(line);
 });
 
+test("warns if the key has more public signals than the .r1cs file, and ignores an unfinished one", async () => {
+  const { verifying_key } = recorded("mul");
+  const files = { ...circuitFiles("mul"), sym: path("stale.sym"), key: path("stale.json") };
+  writeFileSync(files.sym, readFileSync(circuitFiles("mul").sym));
+  writeFileSync(files.key, JSON.stringify(verifying_key));
+  // One section: the field, and then the numbers of wires, outputs, public inputs and private inputs.
+  const r1cs = (inputs: number) => {
+    const words = [1, 1, 1, 52, 0, 32, ...Array(8).fill(0), 4, 1, inputs, 2 - inputs];
+    return Buffer.concat([Buffer.from("r1cs"), Buffer.from(Uint32Array.from(words).buffer)]);
+  };
+  writeFileSync(path("stale.r1cs"), r1cs(0));
+  expect(await add("stale", files)).toMatch(/has 2 public signals, but .* has 1\. .* reveal a private input/);
+  for (const content of [r1cs(1), r1cs(0).subarray(0, 40), ""]) {
+    writeFileSync(path("stale.r1cs"), content);
+    expect(await add("stale", files)).not.toContain("stale.r1cs");
+  }
+});
+
 test("a circuit without its .sym file is rejected unless --unchecked is passed", async () => {
   await expect(add("named", {}, false)).rejects.toThrow(
     /^preimage\.sym wasn't found.* with --sym.* --unchecked\.$/,

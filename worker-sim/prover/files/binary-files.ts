@@ -14,6 +14,7 @@ const HEAD_BYTES = 12;
 const SECTIONS_MAX = 64;
 /** The number of sections in a Groth16 key. Keys for the other protocols have more. */
 const KEY_SECTIONS_MIN = 9;
+const FILE_KINDS = { zkey: "proving key", wtns: "witness", r1cs: "constraint system" } as const;
 const GZIP_MAGIC = 0x1f8b;
 /** The maximum size of a single read, which is enough for the points of 40,000 public signals. */
 const READ_BYTES_MAX = 4_000_000;
@@ -129,7 +130,7 @@ export interface Sections {
  */
 export async function withSections<Result>(
   path: string,
-  kind: "zkey" | "wtns",
+  kind: keyof typeof FILE_KINDS,
   use: (sections: Sections) => Promise<Result>,
 ): Promise<Result> {
   const file = await open(path);
@@ -147,7 +148,7 @@ export async function withSections<Result>(
       );
     }
     if (head.toString("latin1", 0, 4) !== kind || head.readUInt32LE(8) > SECTIONS_MAX) {
-      throw new BadFile(`is not a ${kind === "zkey" ? "proving key" : "witness"} in snarkjs format`);
+      throw new BadFile(`is not a ${FILE_KINDS[kind]} in snarkjs format`);
     }
     const locations = new Map<number, { readonly at: number; readonly length: number }>();
     for (let left = head.readUInt32LE(8), at = HEAD_BYTES; left > 0; left--) {
