@@ -18,6 +18,7 @@ export interface ReplicaStorageOptions
   extends Pick<OfflineRepairOptions, "transport" | "silenced" | "repaired" | "removed" | "failed"> {
   readonly storage: DurableObjectStorage;
   readonly configuration: Configuration;
+  readonly objectId: string;
   /** The replica's name, for when it can't be read from storage. */
   readonly name: string;
   readonly log: (text: string, level: "info" | "warn" | "error") => void;
@@ -29,6 +30,13 @@ export interface ReplicaStorageOptions
   readonly damaged: () => void;
 }
 
+/**
+ * The damage that has made each object's storage unusable. It must outlast the instance, because the platform
+ * discards an instance that meets corruption during a write, and the next one would start as if nothing had
+ * happened. An isolate has one configuration, so a restart or a deployment checks the storage again.
+ */
+const verdicts = new WeakMap<Configuration, Map<string, Damage>>();
+
 export class ReplicaStorage {
   /** Set if `IGNORE_CHECKSUMS` is on. */
   readonly salvage: Salvage | undefined;
@@ -36,12 +44,15 @@ export class ReplicaStorage {
   /** Set if there is no {@link store}. */
   unusable: UnusableReplica | undefined;
   readonly #options: ReplicaStorageOptions;
+  readonly #verdicts: Map<string, Damage>;
   #opened: { readonly store: Store; readonly failures: FailureRecord } | undefined;
 
   /** The caller must then call {@link open}. */
   constructor(options: ReplicaStorageOptions) {
     const { configuration, log } = options;
     this.#options = options;
+    this.#verdicts = verdicts.get(configuration) ?? new Map();
+    verdicts.set(configuration, this.#verdicts);
     if (configuration.ignore_checksums)
       this.salvage = new Salvage(configuration, (text) => log(text, "warn"));
   }
@@ -71,12 +82,14 @@ export class ReplicaStorage {
 
   /** Opens the storage from scratch. */
   open(): void {
-    const { storage, configuration, log, opened, failed, damaged } = this.#options;
+    const { storage, configuration, objectId, log, opened, failed, damaged } = this.#options;
     const { salvage } = this;
     this.#close();
     try {
       const { host_damage } = configuration;
       if (host_damage !== undefined) throw new Damage("database", `SQLite reports: ${host_damage}`);
+      const verdict = this.#verdicts.get(objectId);
+      if (verdict !== undefined) throw verdict;
       const store: Store = new Store(storage, {
         failed: (error) => store === this.#opened?.store && failed(error),
         damaged: ({ logged }) => {
@@ -143,13 +156,15 @@ export class ReplicaStorage {
   }
 
   #giveUp(damage: Damage): void {
-    const { storage, configuration, name, identity, log } = this.#options;
+    const { storage, configuration, objectId, name, identity, log } = this.#options;
     const rejoin = async (incarnation: string, founding: Founding): Promise<void> => {
       await storage.deleteAll();
+      this.#verdicts.delete(objectId);
       this.open();
       identity(incarnation).join(founding);
     };
     this.#close();
+    this.#verdicts.set(objectId, damage);
     this.unusable = new UnusableReplica({
       name,
       configuration,

@@ -1,8 +1,9 @@
-/** Two fixed cases of the `damaged-disk` trial: one that the replica detects, and one that only workerd sees. */
+/** Fixed cases of the `damaged-disk` trial, including ones in which workerd terminates the replica. */
 import { readFileSync, writeFileSync } from "node:fs";
+import { DatabaseSync } from "node:sqlite";
 import { beforeAll, expect, test } from "vitest";
 import { DamageTrial } from "./damaged-disk/cases.ts";
-import type { SupervisedHost } from "./damaged-disk/hosts.ts";
+import { CHECKPOINT_ENTRIES, type SupervisedHost } from "./damaged-disk/hosts.ts";
 
 let trial: DamageTrial;
 let victim: SupervisedHost;
@@ -35,4 +36,18 @@ test("a host whose database can't be opened says so, and can be replaced", async
   expect(victim.output).toContain(
     "this replica's storage is damaged: SQLite reports: file is not a database",
   );
+});
+
+test("a host that meets corruption while it installs a snapshot stays stopped", async () => {
+  function zeroPageOfTasks(bytes: Buffer): void {
+    const database = new DatabaseSync(victim.database, { readOnly: true });
+    const query = "SELECT pgoffset FROM dbstat WHERE name = 'tasks_0' AND pagetype = 'leaf'";
+    const at = Number(database.prepare(query).get()?.pgoffset);
+    database.close();
+    bytes.fill(0, at, at + 4_096);
+  }
+  const verdict = await trial.run(victim, () => edit(zeroPageOfTasks), 2 * CHECKPOINT_ENTRIES);
+  expect(verdict).toBe("needed a replacement");
+  expect(victim.output).toMatch(/snapshot: pulling.*storage is damaged/s);
+  expect(victim.output.match(/replica: started last_index=[1-9]/g)).toHaveLength(1);
 });

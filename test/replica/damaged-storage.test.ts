@@ -258,6 +258,24 @@ describe("a replica that can't trust its log or vote", () => {
       expect(await readTask(group, name, "old")).toMatchObject(INTACT);
     },
   );
+
+  test("stays stopped if the platform discards the instance that has found corruption", async () => {
+    await start({ keepsIsolates: true });
+    const [name] = group.followers;
+    group.platform.beforeStatement = (instance, query) => {
+      if (instance.name === name && query.includes("FROM tasks_0")) throw new Error("SQLITE_CORRUPT");
+    };
+    await readTask(group, name, "old").catch(() => {});
+    group.platform.beforeStatement = () => {};
+    restart(name);
+    await group.time.pass(15_000);
+    expect(await readTask(group, name, "old")).toMatchObject({ code: "storage-lost" });
+    for (const change of ["add", "promote"])
+      await group.time.outcome(group.call(group.leader, "/membership", { change, node_id: name }), 30_000);
+    restart(name);
+    await group.time.pass(15_000);
+    expect(await readTask(group, name, "old")).toMatchObject(INTACT);
+  });
 });
 
 describe("a single server", () => {

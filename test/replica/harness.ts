@@ -45,6 +45,8 @@ export interface GroupOptions {
   readonly flush_ms?: number;
   /** Settings, as they would appear in `wrangler.toml`. */
   readonly variables?: Readonly<Record<string, string>>;
+  /** Gives each instance of a replica the same `env`, as the platform does until its process restarts. */
+  readonly keepsIsolates?: boolean;
   /** Set this if the test makes replicas diverge on purpose. Otherwise, divergence fails the test. */
   readonly statesDiffer?: boolean;
   /** Whether the replicas share a thread, as in a local cluster. On Cloudflare, each has its own. */
@@ -135,12 +137,15 @@ export class Group {
     this.random = random;
     this.logs = options.logs ?? [];
     this.#statesDiffer = statesDiffer;
+    const envs = new Map<string, object>();
     this.platform = new Platform({
       cluster: CLUSTER,
       flush_ms,
       production: options.production ?? false,
       create: (ctx, REPLICA, REPLICA_2, instance) => {
-        const replica = new ObservedReplica(ctx, {
+        const env = (options.keepsIsolates && envs.get(instance.name)) || {};
+        envs.set(instance.name, env);
+        Object.assign(env, {
           CLUSTER_ID: CLUSTER,
           REPLICAS: "3",
           FAULTS: "on",
@@ -151,7 +156,8 @@ export class Group {
           ...variables,
           REPLICA,
           REPLICA_2,
-        } as never);
+        });
+        const replica = new ObservedReplica(ctx, env as never);
         replica.observer = { options, instance };
         return replica;
       },

@@ -96,13 +96,13 @@ export class DamageTrial {
   }
 
   /** Runs one case, and throws if it breaks a guarantee. `damage` is called while the victim is stopped. */
-  async run(victim: SupervisedHost, damage: () => void): Promise<Verdict> {
+  async run(victim: SupervisedHost, damage: () => void, missedWrites = 1): Promise<Verdict> {
     const [peer, other] = this.hosts.filter((host) => host !== victim) as [SupervisedHost, SupervisedHost];
     for (const host of this.hosts) host.reset();
     try {
       damage();
       for (const host of [peer, other]) host.start();
-      await write(peer);
+      for (let count = 0; count < missedWrites; count++) await write(peer);
       victim.start();
       const isComplete = await this.#readEverything(victim, peer, other);
       await write(peer);
