@@ -16,3 +16,12 @@ test("an export that lacks a damaged event fails, even if another event's number
   expect(await exportEvent(5)).toContain('"seq":5,');
   await expect(exportEvent(50)).rejects.toThrow("the export has stopped");
 });
+
+test("names the tasks and operations in a damaged log entry", () => {
+  const lines: string[] = [];
+  const body = JSON.stringify([{ task_id: "t-1" }, { operation_id: "order:7", payload: "private" }]);
+  new IgnoredRows((line) => lines.push(line)).add(new Damage("log", "wrong checksum (table log)"), body);
+  expect(lines).toEqual([
+    'storage: ignored a wrong checksum (table log); it mentions "task_id":"t-1" "operation_id":"order:7"',
+  ]);
+});

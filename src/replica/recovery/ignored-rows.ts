@@ -16,10 +16,12 @@ const IDENTIFIERS: readonly (readonly [table: RegExp, field: RegExp])[] = [
   [/\(table events_/, /"seq":\d+,/],
 ];
 
-/** Lists the tasks in a segment or a log row. It doesn't parse the row, which may no longer be valid JSON. */
-function tasksIn(body: string): readonly string[] {
-  const found = body.matchAll(/"task_id":"([\w-]{1,64})"/g);
-  return [...new Set(Array.from(found, ([, taskId = ""]) => taskId))];
+/**
+ * Lists the tasks and operations in a segment or a log row. It doesn't parse the row, which may no longer be
+ * valid JSON.
+ */
+function recordsIn(body: string): string {
+  return [...new Set(body.match(/"(task|operation)_id":"[^"]{1,256}"/g))].join(" ");
 }
 
 export class IgnoredRows {
@@ -41,8 +43,8 @@ export class IgnoredRows {
     if (this.#logged.has(damage.logged)) return;
     if (this.#logged.size < REMEMBERED_MAX) this.#logged.add(damage.logged);
     if (this.#reported.size < REPORTED_MAX) this.#reported.add(damage.message);
-    const tasks = tasksIn(body);
-    this.#log(`storage: ignored a ${damage.logged}${tasks.length > 0 ? `; tasks: ${tasks.join(" ")}` : ""}`);
+    const records = recordsIn(body);
+    this.#log(`storage: ignored a ${damage.logged}${records && `; it mentions ${records}`}`);
   }
 
   /** A sentence to append to the replica's status, or an empty string. */
