@@ -64,6 +64,7 @@ describe("a problem response", () => {
       "replica-stopped",
       "replica-unreachable",
       "state-differs",
+      "storage-damaged",
       "storage-lost",
       "store-failed",
       "transfer-failed",

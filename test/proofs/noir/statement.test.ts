@@ -97,7 +97,7 @@ test.each([
   [{ flags: [true, 4242] }, undefined, "input.flags[1]", "must be true or false"],
   [{ tag: "\ud800" }, undefined, "input.tag", "must be a string of 2 bytes in UTF-8"],
   [{}, { return: [1, 2, 3] }, "expect.return", "must be a list of length 2"],
-  [{}, { retrun: [1, 2] }, "expect.retrun", "is not returned by the program"],
+  [{}, { retrun: [1, 2] }, "expect.retrun", 'is not returned by the program; did you mean "return"?'],
   [{}, [1, 2], "expect", "must be an object with the field return"],
   [{ return: [1, 2] }, { return: [1, 3] }, "expect.return", "differs from input.return"],
 ])("%j with expect %j is rejected with an error for %s", (change, pinned, field, detail) => {
