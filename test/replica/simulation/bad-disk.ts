@@ -96,11 +96,14 @@ export class BadDisk {
     if (disk !== this.#disk) this.#damaged = [];
     this.#disk = disk;
     const atStartup = table === "state" || (table === "log" && !column.startsWith("body"));
+    // A later row may have the same key and value by coincidence, but it then has other checksums.
+    const checksums = "quote(head_checksum) || ' ' || quote(body_checksum)";
+    const [stored] = rowsOf(disk, `SELECT ${checksums} AS checksums FROM ${table} ${where}`);
     this.#damaged.push({
       table,
       value,
       atStartup,
-      query: `SELECT 1 FROM ${table} ${where} AND ${column} IS ?`,
+      query: `SELECT 1 FROM ${table} ${where} AND ${column} IS ? AND ${checksums} = '${stored?.checksums}'`,
     });
     this.#report.count(`damaged rows in ${part}`);
     this.#report.note(`damaged ${column} in ${table} of ${name}`);
