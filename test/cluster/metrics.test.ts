@@ -25,14 +25,20 @@ const FOREIGN: ReadonlySet<string> = new Set([
 ]);
 
 /**
- * Metrics that every router declares, but that have samples only when self-hosted. `test/hosts/joins.test.ts`
- * and `test/install/certificates.system.test.ts` check their values.
+ * Metrics that are always declared, but that have samples only when self-hosted or after damage.
+ * `test/hosts/joins.test.ts`, `test/install/certificates.system.test.ts` and
+ * `test/replica/damaged-storage.test.ts` check their values.
  */
-const OF_HOSTS: readonly string[] = ["troika_file_store_up", "troika_old_hosts_serving"];
+const WITHOUT_SAMPLES: readonly string[] = [
+  "troika_file_store_up",
+  "troika_old_hosts_serving",
+  "troika_storage_damaged",
+  "troika_storage_repaired_seconds",
+];
 
 /** Keywords and functions of PromQL. */
 const LANGUAGE: ReadonlySet<string> = new Set(
-  "absent and by count histogram_quantile increase le max max_over_time min on or rate scalar sum time unless node peer status circuit route job name value".split(
+  "absent and by count histogram_quantile increase le max max_over_time min on or rate scalar sum time unless node peer status circuit route job name value replica part".split(
     " ",
   ),
 );
@@ -290,7 +296,7 @@ describe("alert rules and dashboard", () => {
       [...replica.values()].flatMap((family) => [...family.samples.keys()]),
     );
     const exported = new Set(samples.map((sample) => sample.replace(/\{.*/, "")));
-    for (const name of OF_HOSTS) if (after.every((replica) => replica.has(name))) exported.add(name);
+    for (const name of WITHOUT_SAMPLES) if (after.every((replica) => replica.has(name))) exported.add(name);
     const alerts = await alertExpressions();
     const panels = await dashboardExpressions();
     expect([alerts.length >= 10, panels.length >= 20]).toEqual([true, true]);
