@@ -2,7 +2,7 @@
 import type { Imported } from "../api/exports.ts";
 import type { Channel } from "./channel.ts";
 import type { ClusterCalls, ReadOptions } from "./client.ts";
-import { ClientError, reasonOf } from "./errors.ts";
+import { badResponse, permanentError, reasonOf } from "./errors.ts";
 import { bodyOf, json, linesOf, query } from "./paths.ts";
 import { ofType } from "./responses.ts";
 
@@ -43,7 +43,7 @@ export function backupCalls(channel: Channel): Pick<ClusterCalls, "export" | "im
         reason = reasonOf(error);
       }
       const message = `the export is incomplete: ${reason}`;
-      throw new ClientError({ code: "unexpected-answer", status: 200, message, retryable: true });
+      throw badResponse(200, message);
     },
 
     async import(lines, { signal, retry_for_ms } = {}) {
@@ -80,7 +80,7 @@ export function backupCalls(channel: Channel): Pick<ClusterCalls, "export" | "im
       if (imported === undefined || text !== "") imported = await send();
       if (imported.done) return imported;
       const message = `the export is truncated after line ${imported.lines}. To resume, import a complete copy`;
-      throw new ClientError({ code: "import-invalid", status: 202, message, retryable: false });
+      throw permanentError("import-invalid", 202, message);
     },
   };
 }

@@ -7,7 +7,15 @@ import { isLoopback } from "../api/loopback.ts";
 import { transferTimeMs } from "../api/transfer-time.ts";
 import { backoff } from "./backoff.ts";
 import { checkHeaders, encodeBody, notSent } from "./encode.ts";
-import { ClientError, hasCode, isUncertain, isUntrusted, requestedDelayMs, unreachable } from "./errors.ts";
+import {
+  ClientError,
+  hasCode,
+  isUncertain,
+  isUntrusted,
+  noResponse,
+  requestedDelayMs,
+  unreachable,
+} from "./errors.ts";
 import type { Fallback } from "./fallback.ts";
 import { HostProber } from "./host-prober.ts";
 import {
@@ -307,15 +315,7 @@ export function createChannel(options: ClientOptions, fallback?: Fallback): Chan
       if (!result.retryable && result.code !== "unexpected-answer") return result;
       if (!failure?.retryable || (failure.code === "unreachable" && result.retryable)) failure = result;
     }
-    return (
-      failure ??
-      new ClientError({
-        code: "unreachable",
-        status: 0,
-        message: "no cluster address is configured",
-        retryable: true,
-      })
-    );
+    return failure ?? noResponse("no cluster address is configured");
   }
 
   return async (call) => {

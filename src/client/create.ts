@@ -17,7 +17,7 @@ import type {
   WriteOptions,
 } from "./client.ts";
 import { notSent } from "./encode.ts";
-import { ClientError } from "./errors.ts";
+import { permanentError } from "./errors.ts";
 import { followEvents } from "./event-stream.ts";
 import type { Fallback } from "./fallback.ts";
 import { fileCalls } from "./files.ts";
@@ -136,7 +136,7 @@ export function createClientWith(options: ClientOptions, fallback: Fallback | un
     if (filter.name === undefined || page.items.every(({ name }) => name === String(filter.name)))
       return page;
     const message = "filtering tasks by name requires Troika 0.6.0 or later on the cluster";
-    throw new ClientError({ code: "version-unknown", status: 200, message, retryable: false });
+    throw permanentError("version-unknown", 200, message);
   }
 
   function getTask(

@@ -3,10 +3,10 @@
  * isn't treated as an outage and retried.
  */
 import { withDigits } from "../proofs/exact-numbers.ts";
-import { ClientError } from "./errors.ts";
+import { type ClientError, permanentError } from "./errors.ts";
 
 export function notSent(message: string, cause?: unknown): ClientError {
-  return new ClientError({ code: "invalid-request", status: 0, message, retryable: false, cause });
+  return permanentError("invalid-request", 0, message, cause);
 }
 
 /**

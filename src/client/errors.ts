@@ -62,7 +62,26 @@ export function isUntrusted(error: unknown): boolean {
 /** Creates the error for when `url` doesn't respond. `shown` is how the address appears in the message. */
 export function unreachable(url: string, cause: unknown, shown = url): ClientError {
   const message = `cannot reach ${shown}: ${reasonOf(cause, url)}`;
+  return noResponse(message, cause);
+}
+
+export function noResponse(message: string, cause?: unknown): ClientError {
   return new ClientError({ code: "unreachable", status: 0, message, retryable: true, cause });
+}
+
+/** Creates an error that a retry won't fix. */
+export function permanentError(
+  code: ClientError["code"],
+  status: number,
+  message: string,
+  cause?: unknown,
+): ClientError {
+  return new ClientError({ code, status, message, retryable: false, cause });
+}
+
+/** Creates the error for a response that is incomplete or has the wrong form. */
+export function badResponse(status: number, message: string): ClientError {
+  return new ClientError({ code: "unexpected-answer", status, message, retryable: true });
 }
 
 /**

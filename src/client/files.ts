@@ -8,7 +8,7 @@ import { byteCount } from "../proofs/byte-count.ts";
 import { backoff } from "./backoff.ts";
 import { type Channel, pause, sendDelete } from "./channel.ts";
 import { notSent } from "./encode.ts";
-import { ClientError, reasonOf, requestedDelayMs } from "./errors.ts";
+import { ClientError, noResponse, permanentError, reasonOf, requestedDelayMs } from "./errors.ts";
 import { forgetHolds, trackHold } from "./holds.ts";
 import {
   type FileSource,
@@ -144,7 +144,7 @@ export function pathOrSource(given: string | Uint8Array | ArrayBuffer | FileSour
 export function requireStorable(bytes: number): void {
   if (bytes <= FILE_BYTES_MAX) return;
   const message = `the file exceeds the limit of ${FILE_BYTES_MAX} bytes`;
-  throw new ClientError({ code: "too-large", status: 413, message, retryable: false });
+  throw permanentError("too-large", 413, message);
 }
 
 async function updateHash(
@@ -186,7 +186,7 @@ function sizeOf({ headers }: Response, start: number): number {
 function verifyHash(file: StoredFile, sha256: string): StoredFile {
   if (sha256 === file.sha256) return file;
   const message = `the download of file ${file.file_id} has the wrong SHA-256, so it was deleted. Try downloading it again`;
-  throw new ClientError({ code: "hash-mismatch", status: 0, message, retryable: false });
+  throw permanentError("hash-mismatch", 0, message);
 }
 
 /**
@@ -381,7 +381,7 @@ export function fileCalls(channel: Channel, defaultRetryMs = RETRY_FOR_MS): File
       const failingMs = Date.now() - failingSince;
       if (failingMs >= retry_for_ms) {
         const message = `the download of file ${fileId} was interrupted after ${byteCount(done)}: ${reasonOf(cause ?? "the response ended early")}`;
-        throw new ClientError({ code: "unreachable", status: 0, message, retryable: true, cause });
+        throw noResponse(message, cause);
       }
       await pause(Math.min(50 + failingMs, 2_000), signal);
     }

@@ -1,6 +1,6 @@
 /** Builds paths and queries, and reads response bodies. */
 
-import { ClientError } from "./errors.ts";
+import { badResponse } from "./errors.ts";
 import { readContent } from "./responses.ts";
 
 export function query(parameters: Readonly<Record<string, string | number | boolean | undefined>>): string {
@@ -23,7 +23,7 @@ export function bodyOf(response: Response): NonNullable<Response["body"]> {
   const { url, status, body } = response;
   if (body !== null) return body;
   const message = `${url} returned HTTP ${status} with no body`;
-  throw new ClientError({ code: "unexpected-answer", status, message, retryable: true });
+  throw badResponse(status, message);
 }
 
 /** Yields the lines of a response body, dropping an unterminated last line. */
