@@ -171,14 +171,18 @@ export class ReadyLoop {
   }
 
   #persist({ persist }: Ready<Command>): boolean {
-    const { store, applier } = this.#options;
+    const { store, applier, checkpoints } = this.#options;
     if (persist === undefined) return false;
     if (!persist.mustSync) {
       if (persist.hardState) store.hint(persist.hardState);
       return false;
     }
     store.write(persist);
-    if (persist.snapshot) applier.restart();
+    if (persist.snapshot) {
+      // Transfers that we were serving refer to the old tables.
+      checkpoints.sender.abortAll();
+      applier.restart();
+    }
     return true;
   }
 }

@@ -4,6 +4,9 @@
  */
 import { afterEach, describe, expect, test } from "vitest";
 import type { ProposeResponse } from "../../src/replica/consensus/proposal-queue.ts";
+import type { Engine } from "../../src/replica/engine.ts";
+import type { TransferStep } from "../../src/replica/snapshot/snapshot-sender.ts";
+import { FIRST_POSITION } from "../../src/replica/storage/table-set.ts";
 import { differences, recordsOf } from "../support/records.ts";
 import { type Body, Group, NAMES, rowsOf, submission } from "./harness.ts";
 
@@ -220,4 +223,21 @@ describe("random replica crashes during a snapshot transfer", () => {
       expect(acknowledged.size).toBeGreaterThan(50);
     });
   }
+});
+
+test("a follower that installs a snapshot abandons the copy of its old tables that it was sending", async () => {
+  const engines = new Map<string, Engine>();
+  group = await Group.founded({ variables: SMALL, started: (engine, { name }) => engines.set(name, engine) });
+  const [away] = group.followers;
+  await applyMany(0, 100);
+  group.platform.fate = ({ from, to }) => (from.name === away || to === away ? "lost" : "arrives");
+  await applyMany(100, 300);
+  const ask = (nth: number, step: TransferStep) =>
+    engines.get(away)?.checkpoints.sender.answer("peer", { transfer: "copy", nth, step }, Date.now());
+  expect(ask(1, { type: "records", after: FIRST_POSITION })).toMatchObject({ type: "rows" });
+  group.platform.fate = () => "arrives";
+  await group.time.until("the snapshot is installed", 20_000, () =>
+    group.logs.some((line) => line.includes(`replica=${away} snapshot: installed`)),
+  );
+  expect(ask(2, { type: "pin" })).toEqual({ type: "unknown" });
 });
