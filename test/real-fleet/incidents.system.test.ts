@@ -4,27 +4,24 @@ import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { pathToFileURL } from "node:url";
-import { afterAll, beforeAll, describe, expect, test } from "vitest";
+import { describe, expect, type TestContext, test } from "vitest";
 import { fixedBytes } from "../../worker-sim/prover/memory-estimate.ts";
 import { troika } from "../cli/in-process.ts";
-import { type Cluster, ready, startCluster } from "../cluster/harness.ts";
+import { startCluster } from "../cluster/harness.ts";
 import { ZKVM_WORKER } from "../proofs/registered/fixtures.ts";
 import { eventually } from "../support/eventually.ts";
 import { preimageBytes, registerPreimage, verifying_key } from "../worker-sim/registered.ts";
 import { CHECKOUT, type Machine, PROVE, PROVE_SLOWLY, startFleet } from "./fleet.ts";
 import { startLink } from "./link.ts";
+import { ownCluster } from "./own-cluster.ts";
 
 const LEASE_MS = "2000";
 const UNHARMED = { status: "completed", attempts_spent: 0 };
 
-let cluster: Cluster;
-let at: { readonly url: string };
-beforeAll(async () => {
-  cluster = await startCluster({ variables: { LEASE_MS } }, ZKVM_WORKER);
-  at = { url: cluster.url };
-  await ready(cluster);
-});
-afterAll(() => cluster.stop());
+async function open(context: TestContext) {
+  const cluster = await ownCluster(context, { LEASE_MS }, ZKVM_WORKER);
+  return { ...(await startFleet({ url: cluster.url }, context)), cluster };
+}
 
 /** Kills the pool after it has finished a proof, but before it can deliver it. */
 async function killAfterProof(machine: Machine): Promise<void> {
@@ -38,7 +35,7 @@ async function killAfterProof(machine: Machine): Promise<void> {
 
 describe.concurrent("incidents don't lose work", () => {
   test("a pool reconnects and resumes pulling tasks after its WebSocket dies silently", async (context) => {
-    const fleet = await startFleet(at, context);
+    const fleet = await open(context);
     const machine = (await fleet.machine(PROVE)).start();
     await eventually("the socket is open", () => machine.link.sockets > 0);
     // The pool must be relying on the socket alone when the second task becomes due. The first task ends the
@@ -50,7 +47,7 @@ describe.concurrent("incidents don't lose work", () => {
   });
 
   test("a pool that was offline resumes its attempt", async (context) => {
-    const fleet = await startFleet(at, context);
+    const fleet = await open(context);
     const taskId = await fleet.submit();
     const machine = (await fleet.machine(PROVE_SLOWLY)).start();
     const becomes = (status: string) =>
@@ -67,11 +64,11 @@ describe.concurrent("incidents don't lose work", () => {
   });
 
   test("a spooled proof is delivered after kill -9, even if the worker ID and cluster address change", async (context) => {
-    const fleet = await startFleet(at, context);
+    const fleet = await open(context);
     const taskId = await fleet.submit();
     const machine = (await fleet.machine(PROVE_SLOWLY)).start();
     await killAfterProof(machine);
-    machine.env.TROIKA_URL = cluster.url;
+    machine.env.TROIKA_URL = fleet.cluster.url;
     machine.start();
     expect(await fleet.ended(taskId)).toMatchObject(UNHARMED);
     expect(machine.starts).toHaveLength(1);
@@ -79,7 +76,7 @@ describe.concurrent("incidents don't lose work", () => {
   });
 
   test("a proof made through the troika/pool library survives kill -9", async (context) => {
-    const fleet = await startFleet(at, context);
+    const fleet = await open(context);
     const taskId = await fleet.submit();
     const program = `
       const { runPool } = await import(${JSON.stringify(pathToFileURL(join(CHECKOUT, "worker-sim/pool/library.ts")))});
@@ -140,7 +137,7 @@ describe.concurrent("incidents don't lose work", () => {
   });
 
   test("a pool survives a proxy's error pages during registration", async (context) => {
-    const fleet = await startFleet(at, context);
+    const fleet = await open(context);
     const machine = await fleet.machine(PROVE, { env: { CIRCUITS: `range,${fleet.circuit}` } });
     machine.start();
     for (const status of [403, 404, 429, 200]) {
@@ -158,7 +155,7 @@ describe.concurrent("incidents don't lose work", () => {
 
 describe.concurrent("machine faults don't count against tasks", () => {
   test("one pool's stale credentials don't fail tasks while the other pool is busy", async (context) => {
-    const fleet = await startFleet(at, context);
+    const fleet = await open(context);
     fleet.bucket.answer = (_, response) =>
       response.req.headers.authorization === "stale" && Boolean(response.writeHead(403).end());
     await fleet.submit();
@@ -175,7 +172,7 @@ describe.concurrent("machine faults don't count against tasks", () => {
   });
 
   test("a download retries bucket errors within the same lease", async (context) => {
-    const fleet = await startFleet(at, context);
+    const fleet = await open(context);
     fleet.bucket.answer = (_, response) =>
       fleet.bucket.requests.length <= 4 && Boolean(response.writeHead(503).end());
     const taskId = await fleet.submit({ input: fleet.file(), max_attempts: 1 });
@@ -185,7 +182,7 @@ describe.concurrent("machine faults don't count against tasks", () => {
   });
 
   test("sending SIGTERM to both the pool and its prover releases the task", async (context) => {
-    const fleet = await startFleet(at, context);
+    const fleet = await open(context);
     const taskId = await fleet.submit({ max_attempts: 1 });
     const machine = (await fleet.machine(PROVE_SLOWLY, { env: { DRAIN_MS: "600000" } })).start();
     await machine.proves();
@@ -195,7 +192,7 @@ describe.concurrent("machine faults don't count against tasks", () => {
   });
 
   test("resubmitting an unfinished task updates its input URL", async (context) => {
-    const fleet = await startFleet(at, context);
+    const fleet = await open(context);
     const input = fleet.file();
     const taskId = await fleet.submit({ input: { ...input, url: `${input.url}?expired` } });
     expect(await fleet.submit({ input })).toBe(taskId);
@@ -204,7 +201,7 @@ describe.concurrent("machine faults don't count against tasks", () => {
   });
 
   test("a task that crashes the only prover fails, and its error includes the last line of a long stderr", async (context) => {
-    const fleet = await startFleet(at, context);
+    const fleet = await open(context);
     const taskId = await fleet.submit({ max_attempts: 1 });
     (await fleet.machine("seq 5000 >&2; echo the cause >&2; kill -KILL $$")).start();
     expect(await fleet.ended(taskId)).toMatchObject({
@@ -214,12 +211,12 @@ describe.concurrent("machine faults don't count against tasks", () => {
   });
 
   test("a pool runs only as many proofs as fit in its memory", async (context) => {
-    const fleet = await startFleet(at, context);
+    const fleet = await open(context);
     const { artifacts, signals } = registerPreimage(fleet.bucket, "large");
     const definition = JSON.stringify({ system: "groth16", verifying_key, signals, artifacts });
-    expect((await cluster.json("/api/v1/circuits/large", { method: "PUT", body: definition })).status).toBe(
-      201,
-    );
+    expect(
+      (await fleet.cluster.json("/api/v1/circuits/large", { method: "PUT", body: definition })).status,
+    ).toBe(201);
     const tasks = await Promise.all(
       ["1", "2"].map((value) => fleet.submit({ input: { preimage: [value, "2"] } }, "large")),
     );
@@ -244,7 +241,7 @@ describe.concurrent("machine faults don't count against tasks", () => {
 
 describe.concurrent("operating a pool", () => {
   test("no private input remains in a file or log after an attempt ends, even after kill -9", async (context) => {
-    const fleet = await startFleet(at, context);
+    const fleet = await open(context);
     const secret = "marked-secret-4711";
     const taskId = await fleet.submit({ input: fleet.file(secret) });
     const machine = (
@@ -268,7 +265,7 @@ describe.concurrent("operating a pool", () => {
   });
 
   test("no private input is left behind after a second Ctrl-C, or alongside a spooled proof", async (context) => {
-    const fleet = await startFleet(at, context);
+    const fleet = await open(context);
     const secret = "marked-secret-0815";
     await fleet.submit({ input: { secret } });
     const machine = (await fleet.machine(PROVE_SLOWLY, { env: { DRAIN_MS: "600000" } })).start();
@@ -290,7 +287,7 @@ describe.concurrent("operating a pool", () => {
   });
 
   test("draining a pool by its ID also drains its command workers", async (context) => {
-    const fleet = await startFleet(at, context);
+    const fleet = await open(context);
     const taskId = await fleet.submit();
     const machine = (await fleet.machine(PROVE_SLOWLY, { env: { WORKER_ID: "gpu.1" } })).start();
     await machine.proves();
@@ -308,12 +305,12 @@ describe.concurrent("operating a pool", () => {
   });
 
   test("a pool advertises its LABELS, and MAX_PROOFS limits all commands and pools on a machine", async (context) => {
-    const fleet = await startFleet(at, context);
+    const fleet = await open(context);
     const circuits = [fleet.circuit, await fleet.program(), await fleet.program()];
     const env = {
       MAX_PROOFS: "1",
       LABELS: "size=large, gpu=RTX 4090",
-      TAKEN: join(cluster.directory, "taken"),
+      TAKEN: join(fleet.cluster.directory, "taken"),
     };
     const alone = `mkdir "$TAKEN" || exit 65; ${PROVE_SLOWLY}; rmdir "$TAKEN"`;
     // Locking between pools works only on Linux.

@@ -4,28 +4,22 @@
  */
 import { rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { afterAll, beforeAll, describe, expect, test, vi } from "vitest";
+import { describe, expect, type TestContext, test, vi } from "vitest";
 import { troika } from "../cli/in-process.ts";
-import { type Cluster, eventually, ready, startCluster } from "../cluster/harness.ts";
 import { LONG_LEASES } from "../cluster/provers.ts";
 import { sp1Fixture, ZKVM_WORKER } from "../proofs/registered/fixtures.ts";
+import { eventually } from "../support/eventually.ts";
 import { type Fleet, PROVE, PROVE_SLOWLY, startFleet } from "./fleet.ts";
+import { ownCluster } from "./own-cluster.ts";
 
 const UNHARMED = { status: "completed", attempts_spent: 0 };
 const TOO_SMALL = "echo CUDA error: out of memory >&2; exit 101";
 const UNLESS_FULL = `if [ -e "$HOME/full" ]; then echo No space left on device >&2; exit 1; fi; ${PROVE}`;
 
-let cluster: Cluster;
-let at: { readonly url: string };
-beforeAll(async () => {
-  cluster = await startCluster(
-    { variables: { LEASE_MS: "2000", MACHINE_FAULT_WAIT_MS: "86400000" } },
-    ZKVM_WORKER,
-  );
-  at = { url: cluster.url };
-  await ready(cluster);
-});
-afterAll(() => cluster.stop());
+async function open(context: TestContext, leases: Readonly<Record<string, string>> = { LEASE_MS: "2000" }) {
+  const cluster = await ownCluster(context, { ...leases, MACHINE_FAULT_WAIT_MS: "86400000" }, ZKVM_WORKER);
+  return { ...(await startFleet({ url: cluster.url }, context)), cluster };
+}
 
 const submitMany = (fleet: Fleet, length: number) =>
   Promise.all(Array.from({ length }, () => fleet.submit({ max_attempts: 1 })));
@@ -43,7 +37,7 @@ const haveFailed = (fleet: Fleet, tasks: readonly string[]) =>
 
 describe.concurrent("machine faults", () => {
   test("tasks that are too big for a small machine wait for the large one to come online", async (context) => {
-    const fleet = await startFleet(at, context);
+    const fleet = await open(context);
     const tasks = await submitMany(fleet, 9);
     (await fleet.machine(TOO_SMALL)).start();
     await haveFailed(fleet, tasks);
@@ -52,7 +46,7 @@ describe.concurrent("machine faults", () => {
   });
 
   test("a task that runs out of memory on small machines waits for the large one", async (context) => {
-    const fleet = await startFleet(at, context);
+    const fleet = await open(context);
     await fleet.submit();
     const large = (await fleet.machine(PROVE_SLOWLY)).start();
     await large.proves();
@@ -69,7 +63,7 @@ describe.concurrent("machine faults", () => {
   });
 
   test("tasks survive a full disk on the only prover, and troika watch reports the cause immediately", async (context) => {
-    const fleet = await startFleet(at, context);
+    const fleet = await open(context);
     const machine = await fleet.machine(UNLESS_FULL);
     writeFileSync(join(machine.home, "full"), "");
     const tasks = await submitMany(fleet, 6);
@@ -77,7 +71,7 @@ describe.concurrent("machine faults", () => {
     await haveFailed(fleet, tasks);
     const [first = ""] = tasks;
     const cause = /a problem with that machine, so it doesn't count.*No space left/;
-    const watching = troika("watch", first, "--url", at.url);
+    const watching = troika("watch", first, "--url", fleet.cluster.url);
     // `troika` replaces console.log with a mock while the command runs.
     await eventually("watch reports the cause while the disk is still full", () =>
       cause.test(vi.mocked(console.log).mock.calls.join("\n")),
@@ -88,7 +82,7 @@ describe.concurrent("machine faults", () => {
   });
 
   test("a worker that recovers from a full disk retries its failed tasks while the other worker is busy", async (context) => {
-    const fleet = await startFleet(at, context);
+    const fleet = await open(context);
     await fleet.submit();
     await (await fleet.machine(PROVE_SLOWLY, { env: { PREFETCH: "0" } })).start().proves();
     const machine = await fleet.machine(UNLESS_FULL);
@@ -102,7 +96,7 @@ describe.concurrent("machine faults", () => {
   });
 
   test("a late result from an offline pool completes a task that has failed elsewhere", async (context) => {
-    const fleet = await startFleet(at, context);
+    const fleet = await open(context);
     const taskId = await fleet.submit({ max_attempts: 1 });
     const away = (await fleet.machine(PROVE_SLOWLY)).start();
     await away.proves();
@@ -116,12 +110,12 @@ describe.concurrent("machine faults", () => {
   });
 
   test("a hung proof shows up in a gauge, and times out when a limit is added to its circuit", async (context) => {
-    const fleet = await startFleet(at, context);
+    const fleet = await open(context);
     const taskId = await fleet.submit({ max_attempts: 1 });
     await (await fleet.machine(PROVE_SLOWLY)).start().proves();
     const gauge = new RegExp(`^troika_circuit_oldest_running_seconds{circuit="${fleet.circuit}"} [1-9]`, "m");
     await eventually("the attempt is a second old", async () =>
-      gauge.test(await (await fetch(`${at.url}/metrics`)).text()),
+      gauge.test(await (await fetch(`${fleet.cluster.url}/metrics`)).text()),
     );
     const { program_vkey } = sp1Fixture("6.1");
     await fleet.client.circuits.put(fleet.circuit, {
@@ -135,7 +129,7 @@ describe.concurrent("machine faults", () => {
 });
 
 test("queued tasks survive while the only prover keeps exiting with status 1, and the CLI shows its error", async (context) => {
-  const fleet = await startFleet(at, context);
+  const fleet = await open(context);
   const machine = await fleet.machine(
     `if [ -e "$HOME/broken" ]; then echo driver mismatch >&2; exit 1; fi; ${PROVE}`,
   );
@@ -143,11 +137,11 @@ test("queued tasks survive while the only prover keeps exiting with status 1, an
   const tasks = await Promise.all(Array.from({ length: 6 }, () => fleet.submit()));
   machine.start();
   await haveFailed(fleet, tasks);
-  expect((await troika("workers", "--url", at.url)).output).toMatch(
+  expect((await troika("workers", "--url", fleet.cluster.url)).output).toMatch(
     /wait until it is fixed.*driver mismatch/,
   );
   const [first = ""] = tasks;
-  const watching = troika("watch", first, "--url", at.url);
+  const watching = troika("watch", first, "--url", fleet.cluster.url);
   await eventually(
     "the task has failed four times",
     async () => (await fleet.outcomes(first)).filter((one) => one === "failed").length >= 4,
@@ -158,7 +152,7 @@ test("queued tasks survive while the only prover keeps exiting with status 1, an
 });
 
 test("submit --each reports that its tasks are waiting for a broken prover to be fixed", async (context) => {
-  const fleet = await startFleet(at, context);
+  const fleet = await open(context);
   const machine = await fleet.machine(
     `if [ -e "$HOME/broken" ]; then echo driver mismatch >&2; exit 1; fi; ${PROVE}`,
   );
@@ -170,7 +164,7 @@ test("submit --each reports that its tasks are waiting for a broken prover to be
   writeFileSync(broken, "");
   writeFileSync(inputs, [1, 2, 3, 4].map((block) => JSON.stringify({ block })).join("\n"));
   machine.start();
-  const running = troika("submit", fleet.circuit, "--each", inputs, "--out", out, "--url", at.url);
+  const running = troika("submit", fleet.circuit, "--each", inputs, "--out", out, "--url", fleet.cluster.url);
   await eventually("the worker has failed for some seconds", async () => {
     const { items } = await fleet.client.workers.list({ circuit: fleet.circuit });
     return items.some(({ failing }) => (failing?.failures ?? 0) >= 16);
@@ -183,11 +177,7 @@ test("submit --each reports that its tasks are waiting for a broken prover to be
 
 test("a small worker doesn't retry any of the 1,500 tasks that are waiting for a busy large worker", async (context) => {
   // Use long leases, because this test's workers must stay active without sending regular heartbeats.
-  const variables = { ...LONG_LEASES, REPLICAS: "1", MACHINE_FAULT_WAIT_MS: "86400000" };
-  const own = await startCluster({ variables }, ZKVM_WORKER);
-  context.onTestFinished(() => own.stop());
-  await ready(own);
-  const { client, circuit, submit } = await startFleet({ url: own.url }, context);
+  const { client, circuit, submit } = await open(context, LONG_LEASES);
   const circuits = [{ name: circuit, vk_hash: (await client.circuits.get(circuit)).vk_hash }];
   await submit();
   await client.workers.register({ worker_id: "large", boot_id: "b", max_concurrent_tasks: 1, circuits });

@@ -5,7 +5,7 @@ import { randomUUID } from "node:crypto";
 import { chmodSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { afterAll, beforeAll, describe, expect, type TestContext, test } from "vitest";
+import { describe, expect, type TestContext, test } from "vitest";
 import { workerTable } from "../../cli/cluster/worker-table.ts";
 import { createClient } from "../../src/client/index.ts";
 import { systemCapabilities } from "../../src/proofs/systems/index.ts";
@@ -13,9 +13,10 @@ import { deliverSpool } from "../../worker-sim/pool/delivery/delivery.ts";
 import { openSpool } from "../../worker-sim/pool/delivery/spool.ts";
 import { runPool } from "../../worker-sim/pool/library.ts";
 import { troika } from "../cli/in-process.ts";
-import { type Cluster, eventually, ready, startCluster, startClusterForTest } from "../cluster/harness.ts";
+import { eventually } from "../support/eventually.ts";
 import { preimageBytes, registerPreimage, verifying_key } from "../worker-sim/registered.ts";
 import { startLink } from "./link.ts";
+import { ownCluster } from "./own-cluster.ts";
 import {
   longRunningScript,
   openPoolHarness,
@@ -34,23 +35,14 @@ const PROVE = 'echo $TROIKA_TASK_ID > "$0"';
 /** A prover script that blocks until a file named after the task exists. */
 const PROVE_SLOWLY = `echo $TROIKA_TASK_ID >> ~/starts; until [ -e ~/$TROIKA_TASK_ID ]; do sleep 0.1; done; ${PROVE}`;
 
-let cluster: Cluster;
-beforeAll(async () => {
-  cluster = await startCluster({ variables });
-  await ready(cluster);
-});
-afterAll(() => cluster.stop());
-
 const logs = ({ log }: RunningPool, text: string) =>
   eventually(`the pool logs "${text}"`, () => log.some((line) => line.includes(text)));
 const begins = (pool: RunningPool, taskId: string) =>
   eventually(`the proof of ${taskId} has begun`, () => pool.lines("starts").includes(taskId));
 
-async function open(
-  context: TestContext,
-  url = cluster.url,
-): Promise<PoolHarness & { readonly name: string }> {
-  const shop = await openPoolHarness(url);
+async function open(context: TestContext) {
+  const cluster = await ownCluster(context, variables);
+  const shop = await openPoolHarness(cluster.url);
   context.onTestFinished(shop.close);
   const pools: RunningPool[] = [];
   context.onTestFailed(() => console.log(pools.flatMap(({ log }) => log.slice(-40)).join("\n")));
@@ -59,7 +51,7 @@ async function open(
     pools.push(started);
     return started;
   };
-  return { ...shop, pool, name: await shop.circuit() };
+  return { ...shop, cluster, pool, name: await shop.circuit() };
 }
 
 function directoryFor(context: TestContext): string {
@@ -96,7 +88,7 @@ describe.concurrent("a machine with a known problem doesn't take tasks", () => {
     const shop = await open(context);
     const { artifacts, signals } = registerPreimage(shop.bucket, "large");
     const body = JSON.stringify({ system: "groth16", verifying_key, signals, artifacts });
-    expect((await cluster.json("/api/v1/circuits/large", { method: "PUT", body })).status).toBe(201);
+    expect((await shop.cluster.json("/api/v1/circuits/large", { method: "PUT", body })).status).toBe(201);
     const taskId = await shop.submit("large", { input: { preimage: ["1", "2"] } });
     const MEMORY_GB = ((await preimageBytes()) / 2.4e9).toFixed(9);
     const pool = await shop.pool({}, { env: { CIRCUITS: "large", MEMORY_GB } });
@@ -158,13 +150,13 @@ describe.concurrent("a machine with a known problem doesn't take tasks", () => {
 
 describe.concurrent("a result is retained until it is delivered or no longer needed", () => {
   test("a pool retains its results and keeps proving during a restore", async (context) => {
-    const [lost, founded] = await Promise.all([
-      startClusterForTest(context, { variables }),
-      startClusterForTest(context, { variables }),
-    ]);
-    const link = await startLink(lost.url);
+    const founded = await ownCluster(context, variables);
+    const link = await startLink(founded.url);
     context.onTestFinished(link.close);
-    const shop = await open(context, lost.url);
+    const shop = await open(context);
+    const lost = shop.cluster;
+    // The link is created first so that it closes last, after the pool has shut down through it.
+    link.target = lost.url;
     const backup = join(directoryFor(context), "backup.jsonl");
     const [finished, running] = [await shop.submit(shop.name), await shop.submit(shop.name)];
     // The delay keeps this task from starting until after the export, so the backup contains the task but no
@@ -248,7 +240,7 @@ describe.concurrent("a result is retained until it is delivered or no longer nee
       capabilities: [...systemCapabilities, "files"],
     });
     const directory = directoryFor(context);
-    const spool = openSpool(join(directory, "spool"), [cluster.url], () => {});
+    const spool = openSpool(join(directory, "spool"), [shop.cluster.url], () => {});
     for (const { task_id, lease_id } of await client.workers.pull(worker.worker_id, {
       boot_id: "1",
       max: 2,
@@ -263,7 +255,7 @@ describe.concurrent("a result is retained until it is delivered or no longer nee
     const refusing: typeof fetch = async (url, init) =>
       refuses && init?.method === "PUT" ? Response.json(refusal, { status: 503 }) : fetch(url, init);
     const sender = {
-      client: createClient({ url: cluster.url, fetch: refusing }),
+      client: createClient({ url: shop.cluster.url, fetch: refusing }),
       log() {},
       signal: context.signal,
     };
@@ -299,7 +291,7 @@ describe.concurrent("a result is retained until it is delivered or no longer nee
       duration_ms: 1,
       output,
     };
-    await openSpool(SPOOL_DIR, [cluster.url], () => {}).put(result);
+    await openSpool(SPOOL_DIR, [shop.cluster.url], () => {}).put(result);
     let refuses = true;
     const refusal = { code: "not-available", detail: "the store is over its quota", retryable: true };
     const refusing: typeof fetch = async (url, init) =>
@@ -363,7 +355,7 @@ describe.concurrent("transfers don't occupy a slot", () => {
     const over = new AbortController();
     let proving = 0;
     const running = runPool({
-      url: cluster.url,
+      url: shop.cluster.url,
       artifacts_dir: directoryFor(context),
       signal: over.signal,
       log() {},
@@ -404,7 +396,7 @@ describe.concurrent("transfers don't occupy a slot", () => {
 
   test("downloads from a dead host don't occupy a slot while they are retried", async (context) => {
     const shop = await open(context);
-    const gone = await startLink(cluster.url);
+    const gone = await startLink(shop.cluster.url);
     gone.close();
     const dead = await Promise.all(
       [1, 2, 3].map((n) =>

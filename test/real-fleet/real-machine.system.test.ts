@@ -7,28 +7,22 @@ import { randomUUID } from "node:crypto";
 import { closeSync, existsSync, mkdtempSync, openSync, readdirSync, rmSync, writeSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
-import { afterAll, beforeAll, describe, expect, type TestContext, test } from "vitest";
+import { describe, expect, type TestContext, test } from "vitest";
 import { createClient } from "../../src/client/index.ts";
 import { openSpool } from "../../worker-sim/pool/delivery/spool.ts";
 import { type ProofRequest, runPool } from "../../worker-sim/pool/library.ts";
-import { type Cluster, ready, startCluster } from "../cluster/harness.ts";
 import { eventually } from "../support/eventually.ts";
+import { ownCluster } from "./own-cluster.ts";
 import { longRunningScript, openPoolHarness, script } from "./pool-harness.ts";
 
 const UNHARMED = { status: "completed", attempts_spent: 0 };
 const hasPython = spawnSync("python3", ["--version"]).status === 0;
 
-let cluster: Cluster;
-beforeAll(async () => {
-  cluster = await startCluster();
-  await ready(cluster);
-});
-afterAll(() => cluster.stop());
-
-async function open(context: TestContext, url = cluster.url) {
-  const shop = await openPoolHarness(url);
+async function open(context: TestContext) {
+  const cluster = await ownCluster(context);
+  const shop = await openPoolHarness(cluster.url);
   context.onTestFinished(shop.close);
-  return { ...shop, name: await shop.circuit() };
+  return { ...shop, cluster, name: await shop.circuit() };
 }
 
 describe.runIf(process.platform === "linux").concurrent("on a real machine", () => {
@@ -157,7 +151,7 @@ describe.runIf(process.platform === "linux").concurrent("on a real machine", () 
     }
     const circuits = { [shop.name]: prove };
     const running = runPool({
-      url: cluster.url,
+      url: shop.cluster.url,
       circuits,
       artifacts_dir: artifactsDir,
       signal: over.signal,
@@ -175,17 +169,10 @@ describe.runIf(process.platform === "linux").concurrent("on a real machine", () 
   });
 
   test("an idle pool keeps running for ten minutes after a restore if it holds a result for an unknown task", async (context) => {
-    const [backedUp, restored] = [
-      await startCluster({ variables: { REPLICAS: "1" } }),
-      await startCluster({ variables: { REPLICAS: "1" } }),
-    ];
-    await Promise.all([ready(backedUp), ready(restored)]);
+    const backedUp = await ownCluster(context);
     const SPOOL_DIR = mkdtempSync(join(tmpdir(), "troika-spool-"));
-    context.onTestFinished(async () => {
-      await Promise.all([backedUp.stop(), restored.stop()]);
-      rmSync(SPOOL_DIR, { recursive: true });
-    });
-    const shop = await open(context, restored.url);
+    context.onTestFinished(() => rmSync(SPOOL_DIR, { recursive: true }));
+    const shop = await open(context);
     const taskId = randomUUID();
     const result = {
       worker_id: "w",
@@ -193,7 +180,7 @@ describe.runIf(process.platform === "linux").concurrent("on a real machine", () 
       lease_id: `${taskId}.1.${"0".repeat(16)}`,
       founding_id: "the old one",
     };
-    await openSpool(SPOOL_DIR, [restored.url], () => {}).put({
+    await openSpool(SPOOL_DIR, [shop.cluster.url], () => {}).put({
       ...result,
       proof: {},
       public_inputs: [],

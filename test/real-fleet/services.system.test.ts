@@ -8,12 +8,12 @@ import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { fileURLToPath } from "node:url";
-import { afterAll, beforeAll, describe, expect, type TestContext, test } from "vitest";
+import { describe, expect, type TestContext, test } from "vitest";
 import { isAlive } from "../../process/proc.ts";
-import { type Cluster, ready, startCluster } from "../cluster/harness.ts";
 import { ZKVM_WORKER } from "../proofs/registered/fixtures.ts";
 import { eventually } from "../support/eventually.ts";
 import { CHECKOUT, PROVE_SLOWLY, startFleet } from "./fleet.ts";
+import { ownCluster } from "./own-cluster.ts";
 
 const UNIT = fileURLToPath(new URL("../../deploy/troika-pool.service", import.meta.url));
 const settings = (name: string): readonly string[] =>
@@ -29,13 +29,6 @@ test("the systemd unit runs nvidia-modprobe with full privileges, and starts eve
   expect(settings("ExecStartPre")).toEqual([expect.stringMatching(/^-\+.*nvidia-modprobe -c0 -u/)]);
 });
 
-let cluster: Cluster;
-beforeAll(async () => {
-  cluster = await startCluster({}, ZKVM_WORKER);
-  await ready(cluster);
-});
-afterAll(() => cluster.stop());
-
 /**
  * Runs a shell command in its own process group, in a project with Troika installed. Resolves once the
  * command's pool has started a proof.
@@ -45,6 +38,7 @@ async function proving(
   command: string,
   env: NodeJS.ProcessEnv = { DRAIN_MS: "600000" },
 ) {
+  const cluster = await ownCluster(context, {}, ZKVM_WORKER);
   const fleet = await startFleet({ url: cluster.url }, context);
   const taskId = await fleet.submit({ max_attempts: 1 });
   const machine = await fleet.machine(PROVE_SLOWLY, { env });

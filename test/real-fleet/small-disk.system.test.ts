@@ -3,20 +3,15 @@ import { execFileSync, spawnSync } from "node:child_process";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { afterAll, beforeAll, describe, expect, type TestContext, test } from "vitest";
+import { describe, expect, type TestContext, test } from "vitest";
 import { newIdentity, seal } from "../../src/client/sealed.ts";
 import { bytesIn } from "../../worker-sim/artifacts/eviction.ts";
-import { type Cluster, eventually, ready, startCluster } from "../cluster/harness.ts";
+import { eventually } from "../support/eventually.ts";
+import { ownCluster } from "./own-cluster.ts";
 import { openPoolHarness, script } from "./pool-harness.ts";
 
-let cluster: Cluster;
-beforeAll(async () => {
-  cluster = await startCluster();
-  await ready(cluster);
-});
-afterAll(() => cluster.stop());
-
 async function open(context: TestContext) {
+  const cluster = await ownCluster(context);
   const shop = await openPoolHarness(cluster.url);
   context.onTestFinished(shop.close);
   return { ...shop, name: await shop.circuit() };
