@@ -126,10 +126,11 @@ const PROVER_LAYERS = [
 /** The layers within `worker-sim/pool`, lowest first. */
 const POOL_LAYERS = [
   ["decisions.ts", "metrics.ts", "connection", "function-input.ts"],
-  ["delivery", "configuration.ts"],
+  ["delivery", "configuration.ts", "limits.ts"],
   ["jobs", "storage.ts", "idle-exit.ts"],
   ["worker"],
-  ["circuits"],
+  ["circuits", "assembly.ts"],
+  ["own-provers.ts"],
   ["pool.ts"],
   ["run.ts", "library.ts"],
 ];

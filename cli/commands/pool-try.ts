@@ -41,8 +41,7 @@ import type { Proved } from "../../worker-sim/contract/prover.ts";
 import type { Measured } from "../../worker-sim/failures/prover-error.ts";
 import { ProverError } from "../../worker-sim/failures/prover-error.ts";
 import { readPoolConfiguration } from "../../worker-sim/pool/configuration.ts";
-import { withoutSecrets } from "../../worker-sim/pool/pool.ts";
-import { openStorage } from "../../worker-sim/pool/storage.ts";
+import { assembleWithProvers } from "../../worker-sim/pool/own-provers.ts";
 import { filesOf, inputOf, registeredCircuit } from "../../worker-sim/prover/downloads/registered-circuit.ts";
 import { INPUTS_DIRECTORY, OUTPUT_FILE } from "../../worker-sim/prover/downloads/task-files.ts";
 import { createProver } from "../../worker-sim/prover/thread-prover.ts";
@@ -255,8 +254,9 @@ async function saveInput(input: object, directory: string): Promise<void> {
  * @throws {Problem} If proving fails or the cluster would reject the result.
  */
 export async function tryEntry(env: NodeJS.ProcessEnv, trial: Trial): Promise<void> {
-  const configuration = readPoolConfiguration(env);
-  const { urls, token, provers, identity_file } = configuration;
+  // Keep the identity file out of the assembly, because only a sealed task requires it to be readable.
+  const { identity_file, ...configuration } = readPoolConfiguration(env);
+  const { urls, token, provers } = configuration;
   const client = createClient({ urls, ...(token === undefined ? {} : { token }) });
   const { subject } = trial;
   const isTask = TASK_ID.test(subject) && !provers?.names.includes(subject);
@@ -283,36 +283,31 @@ export async function tryEntry(env: NodeJS.ProcessEnv, trial: Trial): Promise<vo
     warn(`${env.PROVERS_FILE} has no entry ${name} in "circuits", so the pool's own prover is used.`);
 
   const log = (text: string) => warn(text);
-  const { cache } = await openStorage(
-    { ...configuration, hosts: provers?.hosts ?? {}, store: client.files },
-    env,
-    log,
+  const { assembly, proverOptions, commandEnv } = await assembleWithProvers(
+    { ...configuration, threads: 1 },
+    { client, log, env },
   );
+  const { cache } = assembly;
   const directory = await mkdtemp(join(tmpdir(), "troika-try-"));
-  const { rapidsnark: program, groth16_prover, proof_cores: cores } = configuration;
   // Keep the log in the cache's scratch directory, which is removed even after a crash, so that a sealed
   // task's values don't stay on disk.
   const logFile = join(cache.scratch, "circuit.log");
   const savesInput = task !== undefined && task.sealed_to === undefined;
   const threads = createProver({
+    ...proverOptions,
     logFile,
     // A trial can't fail a real task, so diagnose a wrong witness on the first attempt. This requires file
     // hashes, which local files don't have.
     ...(task && { confirmsWrongWitness: async () => true }),
-    threads: 1,
-    cores,
     circuits: [],
     cache: savesInput ? forTrial(cache, directory) : cache,
-    rapidsnark:
-      program === undefined ? undefined : { program, scratch: cache.scratch, env: withoutSecrets(env) },
-    built_in: { off: groth16_prover === "snarkjs" },
   });
   let beganMs: number | undefined;
   let stopWatching = () => {};
   const options = {
     cache: forTrial(cache, directory),
     threads,
-    env: withoutSecrets(env),
+    env: commandEnv,
     log,
     spectator: {
       started(run) {
@@ -368,7 +363,7 @@ export async function tryEntry(env: NodeJS.ProcessEnv, trial: Trial): Promise<vo
       );
     throw failureProblem(error);
   } finally {
-    for (const part of [prover, threads, cache]) await part.close();
+    for (const part of [prover, threads, assembly]) await part.close();
     process.off("SIGINT", interrupt);
     if (savesInput) await saveInput(inputOf(circuit, job), directory);
     if (beganMs !== undefined) console.log(`The directory is kept: ${directory}`);

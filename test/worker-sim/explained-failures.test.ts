@@ -3,8 +3,10 @@
  * circuit.
  */
 import { globSync, mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
+import { syncBuiltinESMExports } from "node:module";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import v8 from "node:v8";
 import { gzipSync } from "node:zlib";
 import { afterAll, beforeAll, expect, onTestFinished, test, vi } from "vitest";
 import { tryEntry } from "../../cli/commands/pool-try.ts";
@@ -12,6 +14,7 @@ import { headline } from "../../src/api/headline.ts";
 import { seal } from "../../src/client/sealed.ts";
 import { FAILING_THRESHOLD } from "../../src/state-machine/records.ts";
 import { startCluster, type TestCluster } from "../../testing/index.ts";
+import { supportsAvx2 } from "../../worker-sim/prover/common/avx2.ts";
 import { CIRCUITS, circuitFiles } from "../circuits/index.ts";
 import { troika } from "../cli/in-process.ts";
 import { startFileServer } from "./artifacts/file-server.ts";
@@ -117,6 +120,20 @@ test.each([
   const { output, errors } = await troika(...command);
   expect(errors).toMatch(/The circuit logged:\n +s is 3/);
   expect(output).toMatch(/o = 6\n +p = 2/);
+});
+
+test.each([
+  ["built-in", supportsAvx2()],
+  ["built-in-no-avx2", false],
+])("pool --try with the %s prover uses AVX2 exactly if a pool would", async (prover, usesAvx2) => {
+  const setFlags = vi.spyOn(v8, "setFlagsFromString");
+  syncBuiltinESMExports();
+  onTestFinished(() => {
+    setFlags.mockRestore();
+    syncBuiltinESMExports();
+  });
+  await troika("pool", "--try", "mul", `@${at("input.json")}`, "--groth16-prover", prover);
+  expect(setFlags.mock.calls.flat().includes("--experimental-wasm-revectorize")).toBe(usesAvx2);
 });
 
 test.each([

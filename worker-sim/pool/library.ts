@@ -3,10 +3,9 @@
  * tasks, sends heartbeats, forwards cancellations and delivers the proofs.
  */
 
-import { randomBytes, randomUUID } from "node:crypto";
+import { randomBytes } from "node:crypto";
 import { join } from "node:path";
 import type { CircuitResponse } from "../../src/api/circuits.ts";
-import type { Identities } from "../../src/client/age.ts";
 import { addresses } from "../../src/client/channel.ts";
 import { isRefusal } from "../../src/client/errors.ts";
 import { type Client, ClientError, type ClientOptions } from "../../src/client/index.ts";
@@ -16,20 +15,15 @@ import type { ProofJob } from "../contract/proof-job.ts";
 import type { Proved } from "../contract/prover.ts";
 import { ProverError } from "../failures/prover-error.ts";
 import { createPoolLog, type PoolLog } from "../log.ts";
-import { Machine } from "../machine/admission-control.ts";
 import { fetchTaskFiles, OUTPUT_FILE } from "../prover/downloads/task-files.ts";
 import { externalResult } from "../results/external-result.ts";
 import { waitForCompleteResult } from "../results/result-completeness.ts";
-import { poolIdentities } from "../sealed/unsealing.ts";
+import { type Assembly, assemblePool, type PoolContext } from "./assembly.ts";
 import { connect } from "./connection/connect.ts";
 import { tokenFile } from "./connection/token-file.ts";
-import { deliverSpool } from "./delivery/delivery.ts";
 import { functionInput } from "./function-input.ts";
-import { drainWhenIdle } from "./idle-exit.ts";
-import { PoolMetrics } from "./metrics.ts";
-import { openStorage, type Storage, spoolDirectory } from "./storage.ts";
+import { spoolDirectory } from "./storage.ts";
 import { pause } from "./worker/session.ts";
-import { createPoolWorker } from "./worker/worker.ts";
 
 export type { PoolLog } from "../log.ts";
 export { PoolRefused } from "./worker/session.ts";
@@ -178,15 +172,14 @@ export interface PoolOptions extends ClientOptions {
 }
 
 /**
- * Runs a pool until `signal` is aborted or the pool has been idle for `idle_exit_ms`. Rejects if a circuit
- * doesn't exist, or if the cluster won't accept the pool.
+ * Runs a pool until `signal` is aborted or the pool has been idle for `idle_exit_ms`. Rejects if an option
+ * is invalid, if a circuit doesn't exist, or if the cluster won't accept the pool.
  */
 export async function runPool(given: PoolOptions): Promise<void> {
   const file = given.token_file ?? (given.token === undefined ? process.env.TROIKA_TOKEN_FILE : undefined);
   const options = file ? { ...given, token: tokenFile(file) } : given;
   const workerId = options.worker_id ?? `pool-${randomBytes(4).toString("hex")}`;
   const log = options.log ?? createPoolLog(workerId);
-  const identities = await poolIdentities(options.identity_file ?? process.env.TROIKA_IDENTITY_FILE);
   const shutdown = new AbortController();
   const client = await connect(options, {
     worker_id: workerId,
@@ -195,50 +188,38 @@ export async function runPool(given: PoolOptions): Promise<void> {
     log,
     signal: shutdown.signal,
   });
-  const storage = await openStorage(
-    { ...options, urls: addresses(options), store: client.files },
-    process.env,
-    log,
-  ).catch((error: unknown) => {
-    shutdown.abort();
-    throw error;
-  });
-  const recovered = deliverSpool({ client, log, signal: shutdown.signal }, storage.spool);
+  const identityFile = options.identity_file ?? process.env.TROIKA_IDENTITY_FILE;
+  const settings = { ...options, urls: addresses(options), worker_id: workerId };
+  const context = { client, log, env: process.env };
+  let assembly: Assembly | undefined;
   try {
-    await work(options, { ...storage, client, worker_id: workerId, log, recovered, identities });
+    assembly = await assemblePool({ ...settings, identity_file: identityFile }, context);
+    await work(settings, assembly, context);
   } finally {
     shutdown.abort();
-    await storage.cache.close();
+    await assembly?.close();
   }
 }
 
-interface Parts extends Storage {
-  readonly client: Client;
-  readonly worker_id: string;
-  readonly log: PoolLog;
-  readonly recovered: Promise<void>;
-  readonly identities: Identities;
-}
-
 async function work(
-  options: PoolOptions,
-  { client, worker_id, log, cache, spool, recovered, identities }: Parts,
+  options: PoolOptions & { readonly worker_id: string },
+  assembly: Assembly,
+  { client, log }: PoolContext,
 ): Promise<void> {
-  const { circuits, slots = 1, labels = {}, signal = new AbortController().signal, drain_ms } = options;
+  const { circuits, worker_id, labels = {}, signal = new AbortController().signal } = options;
+  const { cache, limits } = assembly;
   const announced: { readonly name: string; readonly vk_hash: string }[] = [];
   const external = new Set<string>();
-  const abis = new Map<string, Abi | undefined>();
   for (const name of Object.keys(circuits)) {
     const circuit = await fetchCircuit(name, client, log, signal);
     if (circuit === undefined) return;
     announced.push({ name, vk_hash: circuit.vk_hash });
-    if (circuit.source === "registered" && hasResultFile(circuit.system)) external.add(name);
-    if (circuit.source === "registered") abis.set(name, circuit.abi as Abi | undefined);
+    if (circuit.source !== "registered") continue;
+    if (hasResultFile(circuit.system)) external.add(name);
+    assembly.circuits.set(name, { isExternal: external.has(name), abi: circuit.abi as Abi | undefined });
   }
-  const metrics = new PoolMetrics();
-  const pool = createPoolWorker({
-    client,
-    metrics,
+  if (signal.aborted) return;
+  assembly.addWorker({
     prover: {
       circuits: announced,
       takesTurn: () => true,
@@ -260,41 +241,17 @@ async function work(
       close: async () => undefined,
     },
     worker_id,
-    boot_id: randomUUID(),
-    threads: slots,
-    prefetch: options.prefetch ?? slots,
+    threads: limits.slots,
+    prefetch: limits.prefetch ?? limits.slots,
     prefetch_needs_phases: true,
     async findProblems() {
       const reason = external.size === 0 ? undefined : await cache.diskProblem();
       return reason === undefined ? [] : Array.from(external, (circuit) => ({ circuit, reason }));
     },
-    unsealing: {
-      identities,
-      logs_errors: options.log_sealed_errors === true,
-      isExternal: (circuit) => external.has(circuit),
-      abiOf: (circuit) => abis.get(circuit),
-    },
-    capabilities: ["files"],
-    spool,
-    recovered,
-    machine: new Machine(options),
     labels,
-    ...(drain_ms === undefined ? {} : { drain_ms }),
-    log,
   });
-  if (signal.aborted) return;
-  signal.addEventListener("abort", pool.drain, { once: true });
-  const shutdown = new AbortController();
-  const { idle_exit_ms } = options;
-  const watched = { isBusy: () => pool.held > 0, hasPulled: () => pool.pulled, drain: pool.drain };
-  if (idle_exit_ms !== undefined)
-    void drainWhenIdle({ idle_exit_ms, ...watched, metrics, spool, log }, shutdown.signal);
-  try {
-    await pool.run();
-  } finally {
-    shutdown.abort();
-    signal.removeEventListener("abort", pool.drain);
-  }
+  signal.addEventListener("abort", assembly.drain, { once: true });
+  await assembly.run().finally(() => signal.removeEventListener("abort", assembly.drain));
 }
 
 type Paths = Pick<ProofRequest, "files" | "output">;

@@ -1,7 +1,4 @@
-/**
- * Opens a pool's on-disk state: the cache of circuit files and the spool of results. Both the `pool` command
- * and the `troika/pool` library use this.
- */
+/** Opens a pool's on-disk state: the cache of circuit files and the spool of results. */
 
 import { homedir } from "node:os";
 import { join, resolve } from "node:path";

@@ -48,7 +48,7 @@ export function createCapacity(
     const needsPhases = options.prefetch_needs_phases === true || machine.max_proofs !== undefined;
     if (needsPhases && !cluster.tracksPhases) return 0;
     const depth = cluster.tracksPhases && options.prefetch_adapts ? runner().depth : 1;
-    return (options.prefetch ?? PREFETCH_DEFAULT) * depth;
+    return Math.min((options.prefetch ?? PREFETCH_DEFAULT) * depth, Math.max(LEASES_MAX - slots(), 0));
   }
 
   function maxLeases(): number {

@@ -31,7 +31,7 @@ export interface PoolWorkerOptions {
   readonly findProblems?: () => Promise<readonly WorkerProblem[]>;
   readonly labels: Readonly<Record<string, string>>;
   /** How long running proofs may continue after `drain`. Defaults to one lease period. */
-  readonly drain_ms?: number;
+  readonly drain_ms?: number | undefined;
   readonly capabilities?: readonly string[];
   /**
    * The private keys that decrypt sealed (end-to-end encrypted) tasks. A worker without keys isn't assigned
