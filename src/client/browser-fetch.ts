@@ -8,16 +8,18 @@ export const nodeOptions: typeof OfNode.nodeOptions = () => ({});
 export const describeAddress: typeof OfNode.describeAddress = (url) => url;
 export const isNodeFetch: typeof OfNode.isNodeFetch = () => false;
 export const clusterFetch = (): typeof fetch => fetch.bind(globalThis);
-// Browsers don't reveal why a connection failed, so there is nothing to classify.
-export const connectionFailure: typeof OfNode.connectionFailure = () => undefined;
-export const isWrongLocalScheme: typeof OfNode.isWrongLocalScheme = () => false;
 export const reasonOf: typeof OfNode.reasonOf = (error) => String(Object(error).message || error);
-export const streamPart: typeof OfNode.streamPart = () => {
-  throw new Error("streamed uploads require Node");
-};
 // These stubs are empty so that minifiers can remove the calls to them.
 export function checkAwaited(): void {}
 export function checkDestination(): void {}
+export function checkNoPassword(): void {}
 export function checkTaskId(): void {}
 export function checkTaskIds(): void {}
+export function guardPausedParsers(): void {}
+export function warnOfNonFinite(): void {}
 export function warnOfWrongScheme(): void {}
+export function withStreamedPart(): void {}
+// Browsers don't reveal why a connection failed, so there is nothing to classify.
+export function connectionFailure(): void {}
+export function isWrongLocalScheme(): void {}
+export function neverConnected(): void {}

@@ -3,6 +3,8 @@
  * next one after a refused connection, a stopped replica, a 503 or an unresponsive host. Every request must
  * therefore be idempotent, either through its own ID or through an idempotency key.
  */
+
+import { WAIT_S_MAX } from "../api/constants.ts";
 import { isLoopback } from "../api/loopback.ts";
 import { transferTimeMs } from "../api/transfer-time.ts";
 import { backoff } from "./backoff.ts";
@@ -19,13 +21,17 @@ import {
 import type { Fallback } from "./fallback.ts";
 import { HostProber } from "./host-prober.ts";
 import {
+  checkNoPassword,
   clusterFetch,
   describeAddress,
+  guardPausedParsers,
   isNodeFetch,
   isWrongLocalScheme,
-  streamPart,
+  warnOfNonFinite,
   warnOfWrongScheme,
+  withStreamedPart,
 } from "./node-fetch.ts";
+import { numberOr } from "./numeric-options.ts";
 import { fetchWithRedirects } from "./redirects.ts";
 import {
   type Expected,
@@ -130,7 +136,12 @@ export function addresses(options: ClientOptions): readonly string[] {
 }
 
 export function fetchOf({ binding, fetch: own }: ClientOptions): typeof fetch {
+  guardPausedParsers();
   return binding === undefined ? (own ?? clusterFetch()) : (binding.fetch.bind(binding) as typeof fetch);
+}
+
+export function retryPeriodMs(given: unknown, fallback = RETRY_FOR_MS): number {
+  return numberOr(fallback, "retry_for_ms", given);
 }
 
 /** Returns the timeout for an attempt that starts now. */
@@ -208,15 +219,17 @@ export function createChannel(options: ClientOptions, fallback?: Fallback): Chan
   const failedOver = new WeakSet<Call>();
   /** Calls with an attempt that timed out after their deadline. They aren't retried. */
   const overdue = new WeakSet<Call>();
+  const defaultRetryMs = retryPeriodMs(options.retry_for_ms ?? undefined);
   let preferred = 0;
 
-  function prepareRequest({ method, path, body, bytes, headers: more }: Call): Prepared {
+  function prepareRequest({ method, path, body, bytes, headers: more, wait_ms = 0 }: Call): Prepared {
     if (options.fetch === undefined && !urls.some((url) => /^(?:https?:|\/)/i.test(url))) {
       throw notSent(`the address ${urls[0]} must start with http:// or https://`);
     }
-    // Check this ourselves, because the error from `fetch` would include the password.
-    if (isNodeFetch(send) && urls.some((url) => /^\w+:\/\/[^/]*@/.test(url)))
-      throw notSent("the address must not contain a user name or password; use a token instead");
+    checkNoPassword(urls, send, notSent);
+    // The cluster validates `wait`, but with these values our timer would fire before it could respond.
+    if (!(wait_ms >= 0 && wait_ms < 2 ** 30)) throw notSent(`wait must be 0 to ${WAIT_S_MAX} seconds`);
+    warnOfNonFinite(body, options);
     // An empty or dot segment would resolve to a different route, such as the list of all tasks.
     if (/^\/[^?]*\/\.{0,2}(\/|\?|$)/.test(pathOf(path)))
       throw notSent("an ID or name is empty or consists only of dots");
@@ -232,9 +245,9 @@ export function createChannel(options: ClientOptions, fallback?: Fallback): Chan
 
   async function withBody({ part }: Call, request: Prepared, attempt: AbortController): Promise<RequestInit> {
     if (part === undefined) return request;
-    if (!isNodeFetch(send)) return { ...request, body: await part.whole() };
-    const headers = { ...request.headers, "content-length": String(part.size) };
-    return { ...request, headers, body: streamPart(part, attempt), duplex: "half" } as RequestInit;
+    return isNodeFetch(send)
+      ? withStreamedPart(request, part, attempt)
+      : { ...request, body: await part.whole() };
   }
 
   async function attempt(url: string, call: Call, request: Prepared): Promise<Response | ClientError> {
@@ -320,7 +333,7 @@ export function createChannel(options: ClientOptions, fallback?: Fallback): Chan
 
   return async (call) => {
     const request = prepareRequest(call);
-    const { retry_for_ms = options.retry_for_ms ?? RETRY_FOR_MS } = call;
+    const retryForMs = retryPeriodMs(call.retry_for_ms, defaultRetryMs);
     // The retry period starts at the first failure, because a long poll or an upload may run for a long time
     // before failing.
     let deadline: number | undefined;
@@ -337,7 +350,7 @@ export function createChannel(options: ClientOptions, fallback?: Fallback): Chan
         (await (fallback?.send((urls) => tryEachAddress(call, request, urls), call.signal) ??
           tryEachAddress(call, request, urls)));
       if (!(result instanceof ClientError)) return result;
-      deadline ??= Date.now() + retry_for_ms;
+      deadline ??= Date.now() + retryForMs;
       const delayMs = backoff(failures, { retry_after_ms: requestedDelayMs(result) });
       if (!result.retryable || isUntrusted(result.cause) || overdue.has(call)) throw result;
       if (isWrongLocalScheme(result.cause, urls)) throw result;

@@ -92,3 +92,8 @@ export function reasonOf(error: unknown, url = ""): string {
       return String(message || code || Object(error).message || error);
   }
 }
+
+/** Whether the connection failed before any part of the request could be sent. */
+export function neverConnected(error: unknown): boolean {
+  return ["refused", "unknown-host", "unknown-ca"].includes(connectionFailure(error) ?? "");
+}

@@ -1,7 +1,7 @@
 /** `ClientError`, and helpers for classifying errors. */
 import type { FieldError } from "../api/problem.ts";
 import type { ProblemCode } from "../api/problem-codes.ts";
-import { connectionFailure, reasonOf } from "./node-fetch.ts";
+import { connectionFailure, neverConnected, reasonOf } from "./node-fetch.ts";
 
 export { reasonOf };
 
@@ -102,8 +102,7 @@ export function requestedDelayMs({ code, retry_after_ms }: ClientError): number 
 
 /** Whether the request may have taken effect despite this error. */
 export function isUncertain({ code, status, cause }: ClientError): boolean {
-  if (code === "unreachable")
-    return !["refused", "unknown-host", "unknown-ca"].includes(connectionFailure(cause) ?? "");
+  if (code === "unreachable") return !neverConnected(cause);
   return code === "commit-outcome-unknown" || (code === "unexpected-answer" && status >= 499);
 }
 

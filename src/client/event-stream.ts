@@ -41,7 +41,7 @@ export async function* followEvents(
       after = id ?? after;
       // The cluster is up but has no leader. Wait for one indefinitely, unless the caller set `retry_for_ms`.
       if (event === "end" && data?.includes('"no-leader"') && retry_for_ms === undefined)
-        repeatUntil = Number.POSITIVE_INFINITY;
+        repeatUntil = Infinity;
       if (data === undefined || event === "end") continue;
       failures = 0;
       yield { ...(id === undefined ? {} : { id }), event: JSON.parse(data), text: data };

@@ -6,7 +6,7 @@ import type { TaskResult } from "../api/graphs.ts";
 import type { List } from "../api/tasks.ts";
 import { byteCount } from "../proofs/byte-count.ts";
 import { backoff } from "./backoff.ts";
-import { type Channel, pause, sendDelete } from "./channel.ts";
+import { type Channel, pause, retryPeriodMs, sendDelete } from "./channel.ts";
 import { notSent } from "./encode.ts";
 import { ClientError, noResponse, permanentError, reasonOf, requestedDelayMs } from "./errors.ts";
 import { forgetHolds, trackHold } from "./holds.ts";
@@ -15,10 +15,11 @@ import {
   type Hash,
   nodeModule,
   type OpenFile,
+  requireNodeModule,
   sourceOf,
-  throwNodeRequired,
   writeAt,
 } from "./node-files.ts";
+import { numberOr } from "./numeric-options.ts";
 import { at, json, query } from "./paths.ts";
 import { FILE, hashOf, NO_CONTENT } from "./responses.ts";
 import { save } from "./save-file.ts";
@@ -180,7 +181,7 @@ export async function sha256Of(source: FileSource, options: TransferOptions): Pr
  */
 function sizeOf({ headers }: Response, start: number): number {
   const length = headers.has("content-encoding") ? null : headers.get("content-length");
-  return Number(headers.get("content-range")?.split("/")[1] ?? start + Number(length ?? Number.NaN));
+  return Number(headers.get("content-range")?.split("/")[1] ?? start + Number(length ?? NaN));
 }
 
 function verifyHash(file: StoredFile, sha256: string): StoredFile {
@@ -197,13 +198,16 @@ function isResumable(error: unknown): boolean {
   return !(error instanceof ClientError) || error.retryable || error.code === "unexpected-answer";
 }
 
-export function fileCalls(channel: Channel, defaultRetryMs = RETRY_FOR_MS): FileCalls {
+export function fileCalls(channel: Channel, clientRetryMs?: number): FileCalls {
+  const defaultRetryMs = retryPeriodMs(clientRetryMs, RETRY_FOR_MS);
+
   async function sendParts(
     source: FileSource,
     { file_id, part_bytes, missing }: FileUpload,
     options: TransferOptions,
   ): Promise<void> {
-    const { retry_for_ms = defaultRetryMs, onProgress, onTrouble } = options;
+    const { onProgress, onTrouble } = options;
+    const retryMs = retryPeriodMs(options.retry_for_ms, defaultRetryMs);
     const total = source.size;
     let done = missing.reduce((rest, part) => rest - Math.min(part_bytes, total - part * part_bytes), total);
     onProgress?.({ phase: "uploading", done, total });
@@ -239,15 +243,15 @@ export function fileCalls(channel: Channel, defaultRetryMs = RETRY_FOR_MS): File
       for (const part of untried) if (retryableError === undefined) await send(part, 0);
     };
     const recordError = (error: unknown): void => {
-      if (error instanceof ClientError && error.retryable && retry_for_ms > 0) retryableError = error;
+      if (error instanceof ClientError && error.retryable && retryMs > 0) retryableError = error;
       else failed.abort(error);
     };
     // On a slow link, concurrent parts can all exceed a proxy's timeout. So after a failure, send them one at
     // a time.
     const sendSequentially = async (cause: ClientError): Promise<void> => {
       onTrouble?.(cause.message);
-      await pause(Math.min(backoff(0, { retry_after_ms: requestedDelayMs(cause) }), retry_for_ms), signal);
-      for (const part of left) await send(part, retry_for_ms);
+      await pause(Math.min(backoff(0, { retry_after_ms: requestedDelayMs(cause) }), retryMs), signal);
+      for (const part of left) await send(part, retryMs);
     };
     await Promise.all(Array.from({ length: UPLOAD_CONCURRENCY }, () => sendUntilError().catch(recordError)));
     if (retryableError !== undefined && !signal.aborted)
@@ -285,7 +289,8 @@ export function fileCalls(channel: Channel, defaultRetryMs = RETRY_FOR_MS): File
     await channel({
       method: "POST",
       path,
-      body: { keep_ms },
+      // The cluster needs a whole number. `Infinity` would arrive as null, which deletes the file at once.
+      body: { keep_ms: Math.min(Math.ceil(numberOr(0, "keep_ms", keep_ms)), 2 ** 53 - 1) },
       expects: NO_CONTENT,
       headers,
       signal,
@@ -296,14 +301,15 @@ export function fileCalls(channel: Channel, defaultRetryMs = RETRY_FOR_MS): File
   const upload: FileCalls["upload"] = async (contentOrPath, options = {}) => {
     const source = pathOrSource(contentOrPath);
     if (typeof source === "string") {
-      const file = await (nodeModule("fs/promises") ?? throwNodeRequired()).open(source, "r");
+      const file = await requireNodeModule("fs/promises").open(source, "r");
       try {
         return await upload(await sourceOf(file, source), options);
       } finally {
         await file.close();
       }
     }
-    const { signal, retry_for_ms = defaultRetryMs, keep_ms = KEEP_MS, onTrouble } = options;
+    const { signal, retry_for_ms = defaultRetryMs, onTrouble } = options;
+    const keepMs = numberOr(KEEP_MS, "keep_ms", options.keep_ms, 0);
     const content = { sha256: options.sha256 ?? (await sha256Of(source, options)), bytes: source.size };
     const post = { method: "POST", signal, retry_for_ms, onTrouble } as const;
     const headers = { "idempotency-key": options.idempotency_key ?? crypto.randomUUID() };
@@ -323,7 +329,7 @@ export function fileCalls(channel: Channel, defaultRetryMs = RETRY_FOR_MS): File
         }).catch(() => undefined);
       throw error;
     }
-    trackHold(file_id, (given = keep_ms) => releaseHold(file_id, { keep_ms: given }));
+    trackHold(file_id, (given = keepMs) => releaseHold(file_id, { keep_ms: given }));
     return { file_id, ...content };
   };
 
@@ -338,7 +344,8 @@ export function fileCalls(channel: Channel, defaultRetryMs = RETRY_FOR_MS): File
       retry_for_ms,
       onTrouble,
     } as const;
-    let done = options.offset ?? 0;
+    let done = Math.floor(options.offset ?? 0);
+    if (!(done >= 0 && done < Infinity)) throw notSent("offset must be a number of bytes");
     let failingSince: number | undefined;
     // Start one byte early, because `offset` may be the end of the file and HTTP can't request an empty
     // range.
@@ -379,7 +386,7 @@ export function fileCalls(channel: Channel, defaultRetryMs = RETRY_FOR_MS): File
         return { file_id: fileId, sha256: hashOf(response) ?? "", bytes: position };
       failingSince ??= Date.now();
       const failingMs = Date.now() - failingSince;
-      if (failingMs >= retry_for_ms) {
+      if (failingMs >= retryPeriodMs(retry_for_ms, defaultRetryMs)) {
         const message = `the download of file ${fileId} was interrupted after ${byteCount(done)}: ${reasonOf(cause ?? "the response ended early")}`;
         throw noResponse(message, cause);
       }
@@ -390,11 +397,7 @@ export function fileCalls(channel: Channel, defaultRetryMs = RETRY_FOR_MS): File
   const download: FileCalls["download"] = (fileId, path, options = {}) => {
     const fill = async (file: OpenFile): Promise<StoredFile> => {
       const begun = await sourceOf(file, path);
-      const hash = await updateHash(
-        (nodeModule("crypto") ?? throwNodeRequired()).createHash("sha256"),
-        begun,
-        options,
-      );
+      const hash = await updateHash(requireNodeModule("crypto").createHash("sha256"), begun, options);
       const chunks = read(fileId, { ...options, offset: begun.size });
       let next = await chunks.next();
       for (let position = begun.size; !next.done; next = await chunks.next()) {

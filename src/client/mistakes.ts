@@ -1,6 +1,7 @@
 /** Explains common mistakes in calls to the client. Browser bundles omit these checks to stay small. */
 import { connectionFailure } from "./connection-errors.ts";
 import { nodeModule } from "./node-files.ts";
+import { logWarning } from "./warnings.ts";
 
 /**
  * Throws if a task or its input is a promise that the caller forgot to await. It would be serialized as `{}`,
@@ -39,6 +40,20 @@ export function checkDestination(path: string): void {
   if (stat(path)?.isDirectory()) throw failure("EISDIR", "it is a directory; add a file name");
   if (stat(nodeModule("path")?.dirname(path) ?? ".") === undefined)
     throw failure("ENOENT", "its directory doesn't exist");
+}
+
+/**
+ * Warns about each field of a request, or of a batch's items, that is `NaN` or infinite. JSON turns such a
+ * number into `null`, which the cluster treats as an omitted option.
+ */
+export function warnOfNonFinite(
+  body: unknown,
+  { onWarning = logWarning }: { readonly onWarning?: (warning: string) => void },
+): void {
+  for (const fields of [body, Object(body).items].flat())
+    for (const [name, value] of Object.entries(Object(fields)))
+      if (typeof value === "number" && !Number.isFinite(value))
+        onWarning(`${name} was ignored, because it isn't a finite number`);
 }
 
 const warned = new Set<string>();

@@ -10,10 +10,19 @@
  * - It gives up on a distant server's IP addresses before they have had time to respond.
  */
 import { isLoopback } from "../api/loopback.ts";
+import { fieldOf } from "./undici-fields.ts";
 
-export { connectionFailure, isWrongLocalScheme, reasonOf } from "./connection-errors.ts";
-export { checkAwaited, checkDestination, checkTaskId, checkTaskIds, warnOfWrongScheme } from "./mistakes.ts";
-export { streamPart } from "./part-stream.ts";
+export { connectionFailure, isWrongLocalScheme, neverConnected, reasonOf } from "./connection-errors.ts";
+export {
+  checkAwaited,
+  checkDestination,
+  checkTaskId,
+  checkTaskIds,
+  warnOfNonFinite,
+  warnOfWrongScheme,
+} from "./mistakes.ts";
+export { withStreamedPart } from "./part-stream.ts";
+export { guardPausedParsers } from "./paused-parser.ts";
 
 interface Dispatcher {
   dispatch(options: object, handler: unknown): boolean;
@@ -40,13 +49,6 @@ const GLOBAL = Symbol.for(`undici.globalDispatcher.${undici >= 8 ? 2 : 1}`);
 export const DISTANT_CONNECTION = { autoSelectFamilyAttemptTimeout: 2_000 } as const;
 
 const globalDispatcher = (): Dispatcher => Reflect.get(globalThis, GLOBAL);
-
-/** Reads one of undici's private, symbol-keyed fields. */
-function fieldOf(dispatcher: Dispatcher | undefined, name: string): unknown {
-  const fields = Object(dispatcher);
-  const key = Object.getOwnPropertySymbols(fields).find(({ description }) => description === name);
-  return key && fields[key];
-}
 
 /**
  * Returns a dispatcher that bypasses the proxy, if a proxy is configured. Node doesn't export one, so we
@@ -155,6 +157,16 @@ export function clusterFetch(
  */
 export function isNodeFetch(send: typeof fetch): boolean {
   return native.has(send);
+}
+
+/** Rejects an address with credentials, because the error from Node's `fetch` would include the password. */
+export function checkNoPassword(
+  urls: readonly string[],
+  send: typeof fetch,
+  errorOf: (message: string) => Error,
+): void {
+  if (isNodeFetch(send) && urls.some((url) => /^\w+:\/\/[^/]*@/.test(url)))
+    throw errorOf("the address must not contain a user name or password; use a token instead");
 }
 
 /** Describes an address in an error, including the proxy that `send` uses to reach it. */

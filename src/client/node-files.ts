@@ -24,6 +24,7 @@ interface Stats {
 }
 
 export interface OpenFile {
+  readonly fd: number;
   stat(): Promise<Stats>;
   chown(uid: number, gid: number): Promise<void>;
   chmod(mode: number): Promise<void>;
@@ -40,7 +41,6 @@ export interface OpenFile {
     length: number,
     position: number,
   ): Promise<{ readonly bytesWritten: number }>;
-  sync(): Promise<void>;
   close(): Promise<void>;
 }
 
@@ -50,7 +50,13 @@ export interface OpenFile {
  */
 interface NodeModules {
   readonly crypto: { createHash(name: "sha256"): Hash };
-  readonly fs: { statSync(path: string, options: object): { isDirectory(): boolean } | undefined };
+  readonly diagnostics_channel: {
+    subscribe(name: string, listener: (message: { readonly socket: unknown }) => void): void;
+  };
+  readonly fs: {
+    fsync(fd: number, done: (error: unknown) => void): void;
+    statSync(path: string, options: object): { isDirectory(): boolean } | undefined;
+  };
   readonly os: { tmpdir(): string };
   readonly path: { dirname(path: string): string; resolve(...paths: string[]): string };
   readonly "fs/promises": {
@@ -69,7 +75,9 @@ export function nodeModule<Name extends keyof NodeModules>(name: Name): NodeModu
   return process?.getBuiltinModule?.(name) as NodeModules[Name] | undefined;
 }
 
-export function throwNodeRequired(): never {
+export function requireNodeModule<Name extends keyof NodeModules>(name: Name): NodeModules[Name] {
+  const module = nodeModule(name);
+  if (module) return module;
   throw new Error(
     "file paths require Node 20.16 or later. In other runtimes, upload a Blob and download with files.read",
   );

@@ -3,7 +3,7 @@ import type { OperationResponse, OperationView } from "../api/operations.ts";
 import type { List } from "../api/tasks.ts";
 import { backoff } from "./backoff.ts";
 import { exportedLines } from "./backup.ts";
-import { type Channel, pause, RETRY_FOR_MS } from "./channel.ts";
+import { type Channel, pause, retryPeriodMs } from "./channel.ts";
 import type {
   CallOptions,
   ClientOptions,
@@ -31,7 +31,7 @@ export function operationCalls(channel: Channel, client: ClientOptions): Operati
 
   async function put(...[operationId, operation, options = {}]: Parameters<OperationCalls["put"]>) {
     const { wait, signal } = options;
-    const retryForMs = options.retry_for_ms ?? client.retry_for_ms ?? RETRY_FOR_MS;
+    const retryForMs = retryPeriodMs(options.retry_for_ms ?? client.retry_for_ms ?? undefined);
     let deadline: number | undefined;
     for (;;) {
       const response = await channel({

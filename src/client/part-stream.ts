@@ -7,6 +7,15 @@ const STEP_BYTES = 64 * 1_024;
 const READ_BYTES = 16 * STEP_BYTES;
 const REUSED_BUFFERS_MAX = 8;
 
+export function withStreamedPart(
+  request: { readonly headers: object },
+  part: PartBody,
+  attempt: AbortController,
+): RequestInit {
+  const headers = { ...request.headers, "content-length": String(part.size) };
+  return { ...request, headers, body: streamPart(part, attempt), duplex: "half" } as RequestInit;
+}
+
 /**
  * Returns the part as a stream. Aborts `attempt` if the connection accepts no bytes for too long, or if no
  * response follows the last byte. The caller aborts `attempt` to stop the timer.

@@ -1,7 +1,7 @@
 /** Saves a file in Node so that it only appears once it is complete and verified. */
 
 import { checkDestination } from "./node-fetch.ts";
-import { nodeModule, type OpenFile, sourceOf, throwNodeRequired } from "./node-files.ts";
+import { type OpenFile, requireNodeModule, sourceOf } from "./node-files.ts";
 
 /**
  * Errors after which we fall back to writing in place. A file can be writable but not replaceable if it is
@@ -18,8 +18,8 @@ const COPIED_BYTES = 2 ** 20;
 
 /** Resolves symbolic links, even if the target doesn't exist yet. */
 async function targetOf(path: string): Promise<string> {
-  const { readlink, realpath } = nodeModule("fs/promises") ?? throwNodeRequired();
-  const { dirname, resolve } = nodeModule("path") ?? throwNodeRequired();
+  const { readlink, realpath } = requireNodeModule("fs/promises");
+  const { dirname, resolve } = requireNodeModule("path");
   let target = path;
   for (let links = 0; links < LINKS_MAX; links++) {
     const next = await readlink(target).catch(() => undefined);
@@ -31,10 +31,7 @@ async function targetOf(path: string): Promise<string> {
 
 async function copyInto(path: string, from: OpenFile): Promise<void> {
   const source = await sourceOf(from, path);
-  const to = await (nodeModule("fs/promises") ?? throwNodeRequired()).open(
-    path,
-    DESCRIPTOR.test(path) ? "a" : "w",
-  );
+  const to = await requireNodeModule("fs/promises").open(path, DESCRIPTOR.test(path) ? "a" : "w");
   try {
     for (let at = 0; at < source.size; at += COPIED_BYTES)
       await to.writeFile(new Uint8Array(await source.slice(at, at + COPIED_BYTES).arrayBuffer()));
@@ -57,7 +54,7 @@ export async function save<Result>(
   fill: (file: OpenFile) => Promise<Result>,
   isResumable: (error: unknown) => boolean = () => false,
 ): Promise<Result> {
-  const { constants, open, rename, rm, stat } = nodeModule("fs/promises") ?? throwNodeRequired();
+  const { constants, open, rename, rm, stat } = requireNodeModule("fs/promises");
   checkDestination(path);
   const old = await stat(path).catch(() => undefined);
   const ignoreNotReplaceable = (error: { readonly code?: unknown }): undefined => {
@@ -71,13 +68,15 @@ export async function save<Result>(
     ));
   const partial = sibling
     ? `${target}.${name}.part`
-    : `${nodeModule("os")?.tmpdir()}/troika-${crypto.randomUUID()}.part`;
+    : `${requireNodeModule("os").tmpdir()}/troika-${crypto.randomUUID()}.part`;
   const file = sibling || (await open(partial, "wx+", 0o600));
   let skipCleanup = false;
   try {
     const result = await fill(file);
     const replace = async (target: string): Promise<true> => {
-      await file.sync();
+      // Yarn's Plug'n'Play doesn't implement `file.sync()`.
+      const error = await new Promise((done) => requireNodeModule("fs").fsync(file.fd, done));
+      if (error) throw error;
       if (old !== undefined) await file.chown(old.uid, old.gid).then(() => file.chmod(old.mode));
       await rename(partial, target);
       return true;

@@ -16,8 +16,8 @@ import {
   type FileSource,
   nodeModule,
   type OpenFile,
+  requireNodeModule,
   sourceOf,
-  throwNodeRequired,
   writeAt,
 } from "./node-files.ts";
 import { save } from "./save-file.ts";
@@ -84,7 +84,7 @@ export async function sealFile(
 ): Promise<SealedFile> {
   const source = pathOrSource(contentOrPath);
   if (typeof source === "string") {
-    const file = await (nodeModule("fs/promises") ?? throwNodeRequired()).open(source, "r");
+    const file = await requireNodeModule("fs/promises").open(source, "r");
     try {
       const [extension] = /(?<=[^\\/])\.[\w-]{1,16}$/.exec(source) ?? [];
       return await sealFile(await sourceOf(file, source), { ...(extension && { extension }), ...options });
@@ -115,7 +115,7 @@ export async function sealFile(
  * Decrypts a downloaded result (Node only). `to` isn't written until the entire file has been authenticated.
  */
 export async function openFile(from: string, to: string, identities: Identities): Promise<void> {
-  const sealed = await (nodeModule("fs/promises") ?? throwNodeRequired()).open(from, "r");
+  const sealed = await requireNodeModule("fs/promises").open(from, "r");
   try {
     const plain = await decryptStream(streamOf(await sourceOf(sealed, from)), identities.values());
     await save(to, crypto.randomUUID(), (file) => writeStream(plain, file));
@@ -137,7 +137,7 @@ export async function downloadResult(
   const sealed = `${path}.age`;
   await files.download(fileId, sealed, options);
   await openFile(sealed, path, options.identities);
-  await (nodeModule("fs/promises") ?? throwNodeRequired()).rm(sealed);
+  await requireNodeModule("fs/promises").rm(sealed);
 }
 
 /**

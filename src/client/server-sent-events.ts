@@ -16,7 +16,7 @@ export interface ServerSentEvent {
  */
 export async function* serverSentEvents(
   body: ReadableStream<Uint8Array>,
-  idleMs = Number.POSITIVE_INFINITY,
+  idleMs = Infinity,
 ): AsyncGenerator<ServerSentEvent> {
   const reader = body.getReader();
   const decoder = new TextDecoder();
@@ -48,7 +48,7 @@ export async function* serverSentEvents(
 }
 
 function withIdleTimeout<Value>(idleMs: number, reading: Promise<Value>): Promise<Value> {
-  if (idleMs === Number.POSITIVE_INFINITY) return reading;
+  if (idleMs === Infinity) return reading;
   return new Promise((resolve, reject) => {
     const timer = setTimeout(() => reject(new Error(`no data for ${idleMs} ms`)), idleMs);
     void reading.then(resolve, reject).finally(() => clearTimeout(timer));

@@ -6,6 +6,7 @@ import { endedStatuses, WAIT_S_MAX, WAITED_TASKS_MAX } from "../api/constants.ts
 import type { EndedTasks, TaskResponse, TaskView } from "../api/tasks.ts";
 import { type Call, type Channel, pause } from "./channel.ts";
 import { deferred } from "./deferred.ts";
+import { notSent } from "./encode.ts";
 import { hasCode } from "./errors.ts";
 import { checkTaskId, checkTaskIds } from "./node-fetch.ts";
 import { at, json, query } from "./paths.ts";
@@ -52,9 +53,10 @@ export async function waitForTask(
   options: WaitOptions & { readonly timeout_ms?: number } = {},
 ): Promise<TaskResponse> {
   const { timeout_ms = WAIT_TIMEOUT_MS, consistency, signal, retry_for_ms } = options;
-  const deadline = Date.now() + timeout_ms;
+  const deadline = Date.now() + Number(timeout_ms);
+  if (Number.isNaN(deadline)) throw notSent("timeout_ms must be a number");
   // A timeout of 0 means "check once", so that request gets the normal amount of time to respond.
-  const timeout = { at: deadline, grace_ms: timeout_ms > 0 ? LAST_RESPONSE_MS : Number.POSITIVE_INFINITY };
+  const timeout = { at: deadline, grace_ms: timeout_ms > 0 ? LAST_RESPONSE_MS : Infinity };
   const wait = (): number => Math.min(WAIT_S_MAX, Math.ceil(Math.max(0, deadline - Date.now()) / 100) / 10);
   const path = (): string => at`/api/v1/tasks/${taskId}` + query({ wait: wait(), consistency });
   for (;;) {
@@ -173,7 +175,7 @@ class TaskWaiter {
     for (const task of tasks) {
       // Ignore a poll that started before the ID was added. The task may have been retried since, making this
       // result stale.
-      if (number < (this.#awaited.get(task.task_id) ?? Number.POSITIVE_INFINITY)) continue;
+      if (number < (this.#awaited.get(task.task_id) ?? Infinity)) continue;
       this.#awaited.delete(task.task_id);
       this.#uncovered.delete(task.task_id);
       this.#ended.push(task);
@@ -182,11 +184,7 @@ class TaskWaiter {
 
   #poll<Body>(call: Call, wait: number): Promise<Body> {
     const { signal, retry_for_ms } = this.#options;
-    return poll(
-      this.#channel,
-      { ...call, wait_ms: wait * 1_000, signal, retry_for_ms },
-      Number.POSITIVE_INFINITY,
-    );
+    return poll(this.#channel, { ...call, wait_ms: wait * 1_000, signal, retry_for_ms }, Infinity);
   }
 
   async #pollBatch(taskIds: readonly string[], wait: number): Promise<readonly EndedTask[]> {

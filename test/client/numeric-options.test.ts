@@ -1,0 +1,109 @@
+/** Each numeric option of the client either takes effect, or is named in an error or a warning. */
+import { randomBytes } from "node:crypto";
+import { buffer } from "node:stream/consumers";
+import { afterAll, beforeAll, expect, onTestFinished, test, vi } from "vitest";
+import { type Client, createClient } from "../../src/client/index.ts";
+import { newIdentity, seal } from "../../src/client/sealed.ts";
+import { startCluster, type TestCluster } from "../../testing/index.ts";
+import { hangUp, respondWith, scriptedServer } from "./scripted-server.ts";
+
+let cluster: TestCluster;
+let client: Client;
+let taskId: string;
+beforeAll(async () => {
+  cluster = await startCluster({ variables: { REPLICAS: "1" } });
+  client = cluster.client;
+  await client.circuits.put("job", { system: "external" });
+  taskId = (await client.tasks.submit("job", { input: {} })).task_id;
+});
+afterAll(() => cluster.close());
+
+function captureWarnings(): () => string {
+  const warn = vi.spyOn(console, "warn").mockImplementation(() => {});
+  onTestFinished(() => warn.mockRestore());
+  return () => warn.mock.calls.join("\n");
+}
+
+test.each([0, -5, 0.5, null, "50"])("timeout_ms %o returns an unfinished task", async (ms) => {
+  expect((await client.tasks.wait(taskId, { timeout_ms: ms as number })).status).toBe("pending");
+});
+
+test.each([Infinity, 2 ** 31])("timeout_ms %o keeps waiting", async (ms) => {
+  const waiting = client.tasks.wait(taskId, { timeout_ms: ms, signal: AbortSignal.timeout(100) });
+  await expect(waiting).rejects.toMatchObject({ name: "TimeoutError" });
+});
+
+test.each([NaN, "30s"])("timeout_ms %o is rejected by name", async (ms) => {
+  await expect(client.tasks.wait(taskId, { timeout_ms: ms as number })).rejects.toThrow("timeout_ms must");
+});
+
+test.each([NaN, -20, Infinity, 2 ** 31])("wait %o is rejected by name", async (wait) => {
+  const options = { wait, retry_for_ms: 0 };
+  await expect(client.tasks.get(taskId, options)).rejects.toThrow("wait must");
+  await expect(client.events.list(options)).rejects.toThrow("wait must");
+  await expect(client.workers.pull("w", { boot_id: "b", wait }, options)).rejects.toThrow("wait must");
+});
+
+test.each([NaN, -1, 1.5, Infinity])("limit and after %o are rejected by name", async (value) => {
+  await expect(client.tasks.list({ limit: value })).rejects.toThrow("limit");
+  await expect(client.operations.committed({ after: value }).next()).rejects.toThrow("after");
+});
+
+test.each([0, -5, 0.5, null, "1"])("retry_for_ms %o gives up", async (ms) => {
+  const { url } = await scriptedServer(hangUp);
+  const call = createClient({ url }).session({ retry_for_ms: ms as number });
+  await expect(call).rejects.toMatchObject({ code: "unreachable" });
+});
+
+test("retry_for_ms as a string limits the wait for an operation's commit", async () => {
+  const { url } = await scriptedServer(respondWith(202, { committed: false }));
+  const { operations } = createClient({ url, retry_for_ms: "1" as never });
+  expect((await operations.put("id", { type: "t", payload: {} })).committed).toBe(false);
+});
+
+test.each([Infinity, 2 ** 31, "60000", NaN])("retry_for_ms %o retries, and only NaN warns", async (ms) => {
+  const warnings = captureWarnings();
+  const { url } = await scriptedServer(hangUp, respondWith(200, { request_id: "r" }));
+  await createClient({ url, retry_for_ms: ms as number }).session();
+  expect(warnings().includes("retry_for_ms was ignored")).toBe(Number.isNaN(ms));
+});
+
+test("a read starts at its offset, or rejects it by name", async () => {
+  const { file_id } = await client.files.upload(Buffer.from("abcdef"));
+  const read = async (offset: unknown) =>
+    String(await buffer(client.files.read(file_id, { offset: offset as number })));
+  expect(await Promise.all([null, "2", 2.5, 6].map(read))).toEqual(["abcdef", "cdef", "cdef", ""]);
+  for (const offset of [-2, NaN, Infinity]) await expect(read(offset)).rejects.toThrow("offset must");
+});
+
+test.each([Infinity, 60_000.5, "60000", NaN])("keep_ms %o releases a rejected task's file", async (ms) => {
+  const warnings = captureWarnings();
+  const released: number[] = [];
+  const { files, tasks } = createClient({
+    url: cluster.url,
+    async fetch(url, init) {
+      const response = await fetch(url, init);
+      if (String(url).endsWith("/release")) released.push(response.status);
+      return response;
+    },
+  });
+  const file = await files.upload(randomBytes(8), { keep_ms: ms as number });
+  await expect(tasks.submit("missing", { files: { file } })).rejects.toThrow("missing");
+  expect(released).toEqual([204]);
+  expect(await files.bytes(file.file_id)).toHaveLength(8);
+  expect(warnings().includes("keep_ms was ignored")).toBe(Number.isNaN(ms));
+});
+
+test("a task option that JSON turns into null is named in a warning", async () => {
+  const warnings: string[] = [];
+  const { tasks } = createClient({ url: cluster.url, onWarning: (text) => warnings.push(text) });
+  const { recipient } = await newIdentity();
+  await tasks.submit("job", { input: {}, max_attempts: Infinity, priority: null });
+  await tasks.batch([{ circuit: "job", input: {}, delay_ms: NaN }]);
+  await tasks.submit("job", await seal("job", { priority: NaN }, { recipient, result_to: recipient }));
+  expect(warnings.map((text) => text.split(" was ignored")[0])).toEqual([
+    "max_attempts",
+    "delay_ms",
+    "priority",
+  ]);
+});
