@@ -4,7 +4,7 @@ import { createHash } from "node:crypto";
 import { lstatSync } from "node:fs";
 import { type FileHandle, mkdir, open, readdir, rename, rm } from "node:fs/promises";
 import { dirname, join } from "node:path";
-import { flush } from "../../process/files/flush.ts";
+import { flush, flushHandle } from "../../process/files/flush.ts";
 import { type Client, ClientError } from "../../src/client/index.ts";
 import type { FileRecord } from "../../src/state-machine/file-records.ts";
 import { warn } from "../terminal/output.ts";
@@ -45,7 +45,7 @@ async function writeParts(
         position += piece.length;
         chunk = chunk.subarray(piece.length);
         if (position < file.bytes && position % file.part_bytes !== 0) continue;
-        await part.sync();
+        await flushHandle(part);
         await part.close();
         part = undefined;
       }

@@ -4,11 +4,12 @@
  */
 
 import { createReadStream, createWriteStream } from "node:fs";
-import { mkdtemp, open, rm } from "node:fs/promises";
+import { mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { pipeline } from "node:stream/promises";
 import { usableCores } from "../../process/cgroup.ts";
+import { readHead } from "../../process/files/read-head.ts";
 import { Problem } from "../../process/problem.ts";
 import { sentence } from "../../process/sentence.ts";
 import { statementOf, vkHashOf } from "../../src/proofs/registered/index.ts";
@@ -65,8 +66,7 @@ const NO_CRS = "Without --crs, bb downloads the CRS from Aztec on each pool that
 function crsIn(directory: string): Promise<string> {
   const path = join(directory, CRS_FILE);
   return withFileErrors(path, async () => {
-    const file = await open(path);
-    const { buffer } = await file.read(Buffer.alloc(2 * POINT_BYTES)).finally(() => file.close());
+    const buffer = await readHead(path, 2 * POINT_BYTES);
     if (numbersIn(buffer).join() !== IGNITION.join())
       throw new BadFile(
         "does not begin with the uncompressed points of Aztec's CRS. Use the file that bb downloads to ~/.bb-crs",

@@ -1,5 +1,5 @@
 /** The SP1-specific checks of `circuits add`. */
-import { open } from "node:fs/promises";
+import { readHead } from "../../process/files/read-head.ts";
 import { Problem } from "../../process/problem.ts";
 import type { NamedPaths } from "../connection/transfers.ts";
 import { withFileErrors } from "./source.ts";
@@ -9,11 +9,7 @@ const MAGIC = "\x7fELF";
 /** The offset of `e_machine` in an ELF header, and its value for RISC-V. */
 const MACHINE = { at: 18, risc_v: 243 };
 
-async function headerOf(path: string): Promise<Buffer> {
-  const file = await open(path);
-  const { buffer } = await file.read(Buffer.alloc(MACHINE.at + 2)).finally(() => file.close());
-  return buffer;
-}
+const headerOf = (path: string): Promise<Buffer> => readHead(path, MACHINE.at + 2);
 
 /**
  * Checks that artifacts such as `elf` and `parent_elf` are RISC-V ELF files, because a circuit's files can't

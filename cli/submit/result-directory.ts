@@ -6,6 +6,7 @@
 import { hash } from "node:crypto";
 import { mkdir, open, readdir, readFile, rename, stat, writeFile } from "node:fs/promises";
 import { join } from "node:path";
+import { flushHandle } from "../../process/files/flush.ts";
 import { ignoreInGit } from "../../process/files/git-ignore.ts";
 import { ignoreMissing } from "../../worker-sim/artifacts/eviction.ts";
 
@@ -66,7 +67,7 @@ export class ResultDirectory {
     // Sync before renaming, or a power loss could leave empty files that look like a result.
     for (const written of await readdir(partial)) {
       const file = await open(join(partial, written), "r+");
-      await file.sync().finally(() => file.close());
+      await flushHandle(file).finally(() => file.close());
     }
     await writeFile(this.#record(name), digest, { flush: true });
     await rename(partial, this.pathOf(name));

@@ -1,5 +1,11 @@
-import { fstatSync } from "node:fs";
-import { open } from "node:fs/promises";
+import { fstatSync, fsync } from "node:fs";
+import { type FileHandle, open } from "node:fs/promises";
+import { promisify } from "node:util";
+
+/** Use this instead of `file.sync()`, which Yarn's Plug'n'Play doesn't implement. */
+export function flushHandle(file: FileHandle): Promise<void> {
+  return promisify(fsync)(file.fd);
+}
 
 /**
  * Rethrows `error` unless it means that the file system can't fsync a directory, as on network shares. In
@@ -14,8 +20,7 @@ function ignoreUnsupportedDirectorySync(error: unknown, descriptor: number): voi
 /** Syncs a file's contents or a directory's entries to disk, so that they survive a power failure. */
 export async function flush(path: string): Promise<void> {
   const file = await open(path);
-  await file
-    .sync()
+  await flushHandle(file)
     .catch((error: unknown) => ignoreUnsupportedDirectorySync(error, file.fd))
     .finally(() => file.close());
 }

@@ -1,6 +1,8 @@
 import { randomUUID } from "node:crypto";
-import { rename, rm, writeFile } from "node:fs/promises";
+import { createWriteStream } from "node:fs";
+import { rename, rm } from "node:fs/promises";
 import { dirname, join, parse } from "node:path";
+import { pipeline } from "node:stream/promises";
 import type { CacheContext } from "./cache-context.ts";
 import { DERIVED_PREFIX, fitsWithoutEviction } from "./eviction.ts";
 
@@ -35,7 +37,8 @@ async function save(
   const part = join(directory.held, `${DERIVED_PREFIX}${randomUUID()}`);
   claims.claim(part, bytes);
   try {
-    await writeFile(part, content, { mode: 0o400, signal });
+    // Use a stream, because `writeFile` rejects an iterable under Yarn's Plug'n'Play.
+    await pipeline(content, createWriteStream(part, { mode: 0o400 }), { signal });
     await rename(part, path);
     return true;
   } finally {

@@ -1,7 +1,8 @@
 /** Checks whether a command in the provers file can be started, without running it. */
 import { existsSync } from "node:fs";
-import { access, constants, open, stat } from "node:fs/promises";
+import { access, constants, stat } from "node:fs/promises";
 import { basename, delimiter, isAbsolute, join, normalize } from "node:path";
+import { readHead } from "../../process/files/read-head.ts";
 
 /** The kernel reads at most this much of a script's shebang line. */
 const FIRST_LINE_BYTES = 256;
@@ -118,9 +119,8 @@ async function errorOf(path: string): Promise<string | undefined> {
 
 async function findInterpreterError(path: string): Promise<string | undefined> {
   // Skip the check if we can't open the file, because a binary can be executable without being readable.
-  const file = await open(path).catch(() => undefined);
-  if (file === undefined) return undefined;
-  const { buffer } = await file.read(Buffer.alloc(FIRST_LINE_BYTES)).finally(() => file.close());
+  const buffer = await readHead(path, FIRST_LINE_BYTES).catch(() => undefined);
+  if (buffer === undefined) return undefined;
   const [, interpreter] = /^#![ \t]*([^ \t\n\0]+)/.exec(buffer.toString()) ?? [];
   if (interpreter === undefined || !isAbsolute(interpreter) || (await errorOf(interpreter)) === undefined)
     return undefined;
