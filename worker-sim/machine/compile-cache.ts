@@ -10,3 +10,6 @@ export function compileCacheOptions(): { readonly env?: Record<string, string> }
   const directory = module.getCompileCacheDir?.();
   return directory ? { env: { NODE_COMPILE_CACHE: directory, ...process.env } } : {};
 }
+
+/** Lets later threads use the modules that this one has compiled. Node would save them only when it exits. */
+export const saveCompileCache = (): void => module.flushCompileCache?.();

@@ -12,7 +12,7 @@ import { BroadcastChannel } from "node:worker_threads";
  * A thread forces a garbage collection after its proofs have processed this many scalars. That corresponds to
  * about 20 MB of garbage, and keeps the collection overhead at about 1% of proving time.
  */
-const SCALARS_MAX = 100_000;
+export const SCALARS_MAX = 100_000;
 const CHANNEL = "troika: collect garbage";
 
 let gc: (() => void) | undefined;

@@ -4,14 +4,9 @@
 
 import { bn254 } from "./bn254.ts";
 import type { Curve, Fp2, G1, G2 } from "./curve.ts";
+import { FP_BYTES, instantiateMcl } from "./mcl-instance.ts";
 
-/** mcl's ID for the curve that Ethereum uses. The curve that mcl calls BN254 is a different one. */
-const BN_SNARK1 = 4;
-/** The sizes of Fr (4) and Fp (6) in 64-bit words. They must match how the package was compiled. */
-const UNIT_SIZES = 46;
-const PAGES = 32;
 const FR_BYTES = 32;
-const FP_BYTES = 48;
 const G1_BYTES = 3 * FP_BYTES;
 const G2_BYTES = 6 * FP_BYTES;
 const GT_BYTES = 12 * FP_BYTES;
@@ -35,34 +30,12 @@ const PSI: readonly Fp2[] = [
   ],
 ];
 
-type Name =
-  | "__wasm_call_ctors"
-  | "malloc"
-  | `mclBn_${"init" | "verifyOrderG1" | "verifyOrderG2" | "millerLoopVec" | "finalExp"}`
-  | `mclBn${"Fr_setLittleEndianMod" | "Fp_setLittleEndianMod" | "Fp_getLittleEndian" | "Fp_neg" | "Fp2_mul" | "GT_isOne"}`
-  | `mclBnG1_${"isValid" | "isZero" | "normalize" | "clear" | "neg" | "add" | "mulVec"}`
-  | `mclBnG2_${"isValid" | "isEqual" | "add" | "dbl"}`;
-
-const { WebAssembly: wasm } = globalThis as unknown as {
-  readonly WebAssembly: {
-    readonly Memory: new (size: { initial: number }) => { readonly buffer: ArrayBuffer };
-    readonly Instance: new (
-      module: object,
-      imports: object,
-    ) => { readonly exports: Readonly<Record<Name, (...values: number[]) => number>> };
-  };
-};
-
 type Point1 = Uint8Array & G1;
 type Point2 = Uint8Array & G2;
 
 /** Creates a BN254 implementation from the compiled WebAssembly module of the mcl-wasm package. */
 export function bn254OnMcl(module: object): Curve {
-  const memory = new wasm.Memory({ initial: PAGES });
-  const mcl = new wasm.Instance(module, { env: { memory } }).exports;
-  mcl.__wasm_call_ctors();
-  if (mcl.mclBn_init(BN_SNARK1, UNIT_SIZES) !== 0)
-    throw new Error("this build of mcl has unexpected type sizes");
+  const { mcl, memory } = instantiateMcl(module);
   // Turn off mcl's subgroup checks, so that `isValid` checks only the curve equation.
   mcl.mclBn_verifyOrderG1(0);
   mcl.mclBn_verifyOrderG2(0);

@@ -10,8 +10,9 @@ import { windowsOf } from "../../../worker-sim/prover/common/costs.ts";
 import { R } from "../../../worker-sim/prover/common/field.ts";
 import { limbsOf, range } from "../../../worker-sim/prover/common/limbs.ts";
 import { mclReady } from "../../../worker-sim/prover/common/mcl.ts";
-import { computeMsmPart, emptyBitSums } from "../../../worker-sim/prover/common/msm.ts";
-import { totalInG1 } from "../../../worker-sim/prover/common/points.ts";
+import { computeMsmPart } from "../../../worker-sim/prover/common/msm.ts";
+import { planMsms } from "../../../worker-sim/prover/common/plan.ts";
+import { g1OfWords } from "../../../worker-sim/prover/common/points.ts";
 import { loadWitness } from "../../../worker-sim/prover/common/reading.ts";
 import { readProvingKey } from "../../../worker-sim/prover/files/binary-files.ts";
 import { loadKey } from "../../../worker-sim/prover/groth16/key.ts";
@@ -79,7 +80,7 @@ test("proofs match snarkjs when MSMs are split by point range across many thread
   for (const key of [plain, withPrecomputations(plain)]) {
     const { work, release, finish, end } = startPausedProof(new Helpers(1), key, witness, 100);
     onTestFinished(end);
-    expect(work.parts.some(({ points }) => points.first > 0)).toBe(true);
+    expect(planMsms(work.msms.operands, 100).some(({ points }) => points.first > 0)).toBe(true);
     release();
     expect(finish()).toBe(expected);
   }
@@ -124,9 +125,8 @@ test("an MSM handles negative scalars at every window width", async () => {
     for (const isSparse of [false, true]) {
       const windows = { first: 0, end: windowsOf(width) };
       const part = { width, windows, points: { first: 0, end: values.length }, is_sparse: isSparse };
-      const result = emptyBitSums(bases, part);
-      computeMsmPart(bases, scalars, part, result);
-      expect(totalInG1([result]).getStr(), `width ${width}`).toBe(`1 ${x} ${y}`);
+      const { point } = computeMsmPart(bases, scalars, part);
+      expect(g1OfWords(point).getStr(), `width ${width}`).toBe(`1 ${x} ${y}`);
     }
   }
 });

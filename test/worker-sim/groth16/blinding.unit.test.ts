@@ -9,7 +9,7 @@ await mclReady;
 const key = recorded("mul").verifying_key as unknown as VerifyingKey;
 
 test("a blinded proof can't be used to confirm a guess of the unblinded one", () => {
-  const guess = unblinded([], key);
+  const guess = unblinded({ operands: [], rows: new Uint32Array() }, key);
   const [first, second] = [blinded(guess, key), blinded(guess, key)];
   for (const point of ["A", "B", "C"] as const)
     expect(new Set([guess, first, second].map((proof) => proof[point].getStr())).size, point).toBe(3);

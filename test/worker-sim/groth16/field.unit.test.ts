@@ -4,6 +4,7 @@ import { bn254 } from "@noble/curves/bn254.js";
 import { bytesToNumberLE, numberToBytesLE } from "@noble/curves/utils.js";
 import { describe, expect, test } from "vitest";
 import { Field, type Product, R, WEIGHT_MAX } from "../../../worker-sim/prover/common/field.ts";
+import { instantiate } from "../../../worker-sim/prover/common/generator.ts";
 import { isZero, laneAt, pack, range, unpack } from "../../../worker-sim/prover/common/limbs.ts";
 import { DOMAIN_MAX } from "../../../worker-sim/prover/common/limits.ts";
 import { selfTest } from "../../../worker-sim/prover/common/self-test.ts";
@@ -53,7 +54,7 @@ describe.each([
       expect(total).toBeLessThanOrEqual(WEIGHT_MAX);
       const out = field.reserve();
       field.generator.define("run", () => field.multiply(out, products, subtrahends));
-      const { doubles, routine } = field.instantiate(0);
+      const { doubles, routine } = instantiate(field.compile());
 
       for (const round of range(100)) {
         for (const [address, weight] of weights) {
@@ -96,7 +97,7 @@ describe.each([
     const field = new Field(p);
     const a = field.reserve();
     field.generator.define("reduce", () => field.multiply(a, [[a, field.constant(R)]]));
-    const { doubles, routine } = field.instantiate(0);
+    const { doubles, routine } = instantiate(field.compile());
     const edges = [
       ...range(6).map((i) => BigInt(i) * p),
       ...range(256).map((i) => 1n << BigInt(i)),

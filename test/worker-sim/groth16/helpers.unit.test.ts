@@ -11,6 +11,7 @@ import type { Help } from "../../../worker-sim/prover/common/help.ts";
 import { WORDS } from "../../../worker-sim/prover/common/limbs.ts";
 import { sharedArray } from "../../../worker-sim/prover/common/msm.ts";
 import { loadWitness } from "../../../worker-sim/prover/common/reading.ts";
+import { sharedCode } from "../../../worker-sim/prover/common/shared-code.ts";
 import {
   abandon,
   createProgress,
@@ -24,7 +25,7 @@ import {
 } from "../../../worker-sim/prover/files/binary-files.ts";
 import { proofOf, unblinded } from "../../../worker-sim/prover/groth16/blinding.ts";
 import { loadKey } from "../../../worker-sim/prover/groth16/key.ts";
-import { computeMsms, type Work } from "../../../worker-sim/prover/groth16/proof.ts";
+import { computeMsms, createWork, msmSizesOf, type Work } from "../../../worker-sim/prover/groth16/proof.ts";
 import { quotientWorkspace } from "../../../worker-sim/prover/groth16/quotient.ts";
 import { circuitFiles } from "../../circuits/index.ts";
 import { seeded } from "../../proofs/random.ts";
@@ -160,10 +161,30 @@ test("two proofs share only the key's buffers, and never write to them", async (
     const witness = await loadWitness(file, key.header.witness_size);
     computeMsms(key, witness, { cores: () => 2, offer: (work) => offers.push(work) });
   }
-  const own = offers.flatMap(buffersIn).filter((buffer) => !ofKey.has(buffer));
+  const own = offers.flatMap((work) => [...new Set(buffersIn(work))]).filter((buffer) => !ofKey.has(buffer));
   expect(own.length).toBeGreaterThan(8);
   expect(new Set(own).size).toBe(own.length);
   expect(contentOfKey() === before).toBe(true);
+});
+
+test("the message to a helper has as many buffers for 96 threads as for two", () => {
+  const buffersFor = (threads: number) => buffersIn(createWork(key, first, msmSizesOf(key, first), threads));
+  expect(buffersFor(96)).toHaveLength(buffersFor(2).length);
+});
+
+test("a helper that receives the proving thread's code compiles none of its own", async () => {
+  const entry = new URL("../../../worker-sim/prover/built-in/helper.ts", import.meta.url).href;
+  const script = `import(${JSON.stringify(entry)}).then(() => {
+    WebAssembly.Module = undefined;
+    require("node:worker_threads").parentPort.postMessage("loaded");
+  });`;
+  const helper = new Worker(script, { eval: true, workerData: { sharedCode: sharedCode() } });
+  onTestFinished(async () => void (await helper.terminate()));
+  await once(helper, "message");
+  const work = createWork(key, first, msmSizesOf(key, first), 2);
+  helper.postMessage({ type: "join", work, recalled: sharedArray(Int32Array, 1) });
+  await once(helper, "message");
+  expect(isFinished(work.progress)).toBe(true);
 });
 
 test("data that one witness leaves in a thread's memory doesn't affect the next proof", async () => {

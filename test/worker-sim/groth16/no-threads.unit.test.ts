@@ -7,6 +7,7 @@ import { Helpers, helpThrough } from "../../../worker-sim/prover/built-in/helper
 import { KeyCache } from "../../../worker-sim/prover/built-in/key-cache.ts";
 import { WORDS } from "../../../worker-sim/prover/common/limbs.ts";
 import { mclReady } from "../../../worker-sim/prover/common/mcl.ts";
+import { totalOf } from "../../../worker-sim/prover/common/msm-table.ts";
 import { readProvingKey } from "../../../worker-sim/prover/files/binary-files.ts";
 import { loadKey } from "../../../worker-sim/prover/groth16/key.ts";
 import { computeMsms, createWork, msmSizesOf } from "../../../worker-sim/prover/groth16/proof.ts";
@@ -55,5 +56,7 @@ test("a proof whose helpers can't start does all the work itself", async () => {
   help.offer(createWork(loaded, witness, msmSizesOf(loaded, witness), 2));
   await expect.poll(() => vi.mocked(Worker).mock.calls.length, { timeout: 60_000 }).toBeGreaterThan(0);
   const { msms } = computeMsms(loaded, witness, help);
-  expect(new Set(msms.map(({ msm }) => msm))).toEqual(new Set("ABCH"));
+  const alone = computeMsms(loaded, witness).msms;
+  expect(totalOf(msms, 1, "A", "C", "H")).toEqual(totalOf(alone, 1, "A", "C", "H"));
+  expect(totalOf(msms, 2, "B")).toEqual(totalOf(alone, 2, "B"));
 });

@@ -12,17 +12,11 @@ import { bestWidth } from "../../../worker-sim/prover/common/costs.ts";
 import { mclReady } from "../../../worker-sim/prover/common/mcl.ts";
 import { precompute } from "../../../worker-sim/prover/common/msm.ts";
 import { loadWitness, publicSignalsOf } from "../../../worker-sim/prover/common/reading.ts";
-import { runNextPart } from "../../../worker-sim/prover/common/stages.ts";
+import { runNextPart, waitForParts } from "../../../worker-sim/prover/common/stages.ts";
 import { readProvingKey } from "../../../worker-sim/prover/files/binary-files.ts";
 import { proofOf, unblinded } from "../../../worker-sim/prover/groth16/blinding.ts";
 import { type Groth16Key, loadKey } from "../../../worker-sim/prover/groth16/key.ts";
-import {
-  createWork,
-  msmSizesOf,
-  resultsOf,
-  stagesOf,
-  type Work,
-} from "../../../worker-sim/prover/groth16/proof.ts";
+import { createWork, msmSizesOf, stagesOf, type Work } from "../../../worker-sim/prover/groth16/proof.ts";
 
 // These tests terminate helper threads, so they need the same V8 flag that threads.ts sets.
 setFlagsFromString("--no-wasm-code-gc");
@@ -65,8 +59,9 @@ export function startPausedProof(helpers: Helpers, key: Groth16Key, witness: Uin
   /** Runs the parts that are left, and returns the proof as snarkjs would print it. */
   function finish(): string {
     while (runNextPart(stages, work.progress));
+    if (!waitForParts(work.progress, parts)) throw new Error("a helper has failed");
     const verifyingKey = key.header.verifying_key as unknown as VerifyingKey;
-    const proof = proofOf(unblinded(resultsOf(work), verifyingKey));
+    const proof = proofOf(unblinded(work.msms, verifyingKey));
     return JSON.stringify({ proof, publicSignals: publicSignalsOf(witness, verifyingKey.nPublic) });
   }
   return { work, joinedBy, release, finish, end, joined: () => Math.max(0, claimed() - firstStage) };

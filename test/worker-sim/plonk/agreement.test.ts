@@ -10,6 +10,7 @@ import { proveBuiltIn } from "../../../worker-sim/prover/built-in/checked.ts";
 import { Helpers, helpThrough } from "../../../worker-sim/prover/built-in/helpers.ts";
 import { range } from "../../../worker-sim/prover/common/limbs.ts";
 import { precompute } from "../../../worker-sim/prover/common/msm.ts";
+import { createTable } from "../../../worker-sim/prover/common/msm-table.ts";
 import { loadWitness } from "../../../worker-sim/prover/common/reading.ts";
 import { abandon, isFinished } from "../../../worker-sim/prover/common/stages.ts";
 import { readProvingKey, readWitness } from "../../../worker-sim/prover/files/binary-files.ts";
@@ -134,13 +135,13 @@ test("a helper thread computes the same commitments as the proving thread, in ev
   onTestFinished(() => helpers.close());
   const help = helpThrough(helpers.begin().link);
   for (const work of offers) {
-    const results = () => work.parts.map(({ result }) => [...result.words]);
-    const own = results();
-    for (const { result } of work.parts) result.words.fill(0);
+    const own = work.msms.rows.slice();
+    work.msms.rows.set(createTable(work.msms.operands, Math.min(2, work.threads_max)).rows);
+    expect(work.msms.rows).not.toEqual(own);
     work.progress.counters.fill(0);
     help.offer(work);
     await expect.poll(() => isFinished(work.progress), { timeout: 30_000 }).toBe(true);
-    expect(results()).toEqual(own);
+    expect(work.msms.rows).toEqual(own);
   }
 });
 

@@ -2,12 +2,8 @@
 // same verifier that the router uses, so a bug in our arithmetic costs time but can't fail a task. An invalid
 // proof never leaves the thread, because it would let others test guesses about the witness.
 
-import { readFileSync } from "node:fs";
-import { createRequire } from "node:module";
 import { bn254OnMcl } from "../../../src/proofs/curves/bn254-mcl.ts";
-import { MCL_LOADER, moduleIn } from "../../../src/proofs/curves/mcl-loader.ts";
 import { Malformed } from "../../../src/proofs/malformed.ts";
-import { compileModule } from "../../../src/proofs/poseidon/poseidon.ts";
 import { runToCompletion } from "../../../src/proofs/steps.ts";
 import { curveOf, type KeyVerifier, keyVerifier } from "../../../src/proofs/systems/circom/protocol.ts";
 import { parseKey } from "../../../src/proofs/systems/groth16/key.ts";
@@ -15,6 +11,7 @@ import { groth16 } from "../../../src/proofs/systems/groth16/protocol.ts";
 import { plonk } from "../../../src/proofs/systems/plonk/protocol.ts";
 import type { Proved } from "../../contract/prover.ts";
 import { ProverError, unsatisfiedKeyError } from "../../failures/prover-error.ts";
+import { mclModule } from "../common/mcl-calls.ts";
 import { loadWitness, publicSignalsOf } from "../common/reading.ts";
 import { BadFile, type ProvingKey, type Witness } from "../files/binary-files.ts";
 import { type HelpLink, helpThrough } from "./helpers.ts";
@@ -24,8 +21,7 @@ const VERIFIERS_MAX = 16;
 /** Matches V8's error messages for a failed buffer or WebAssembly memory allocation. */
 const ALLOCATION_FAILED = /allocation failed|(?:could not|cannot) allocate/i;
 
-const loader = readFileSync(createRequire(import.meta.url).resolve(MCL_LOADER), "utf8");
-const bn254 = bn254OnMcl(compileModule(Buffer.from(moduleIn(loader), "base64")));
+const bn254 = bn254OnMcl(mclModule());
 const verifiers = new Map<string, KeyVerifier>();
 
 /**

@@ -1,18 +1,21 @@
 // The entry point of a helper thread, which runs parts of other threads' proofs, precomputes an MSM's points,
 // or computes a key's derived points.
+//
+// A large machine starts dozens of helpers, so this file imports as little as possible.
 
 import { constants, getPriority, setPriority } from "node:os";
 import { parentPort } from "node:worker_threads";
-import { collectAfter, collectOnRequest } from "../../machine/garbage-collection.ts";
+import { saveCompileCache } from "../../machine/compile-cache.ts";
+import { collectNow, collectOnRequest } from "../../machine/garbage-collection.ts";
 import { groupOf } from "../common/buckets.ts";
-import { mclReady } from "../common/mcl.ts";
 import { type Precomputation, precompute } from "../common/msm.ts";
+import { msmStage } from "../common/msm-table.ts";
 import { runNextPart } from "../common/stages.ts";
 import { derive } from "../groth16/derivation.ts";
 import type { DerivedBases } from "../groth16/key.ts";
+import { stagesOf } from "../groth16/proof.ts";
 import { quotientWorkspace } from "../groth16/quotient.ts";
 import type { Request } from "./helpers.ts";
-import { stagesOfWork } from "./protocols.ts";
 
 const { PRIORITY_BELOW_NORMAL, PRIORITY_LOW } = constants.priority;
 
@@ -40,14 +43,14 @@ function handleRequest(request: Request): Precomputation | DerivedBases | undefi
     return undefined;
   }
   const { work, recalled } = request;
-  const stages = stagesOfWork(work);
+  const stages = "quotient" in work ? stagesOf(work) : [msmStage(work.msms)];
   while (Atomics.load(recalled, 0) === 0 && runNextPart(stages, work.progress));
-  collectAfter(work.scalar_count);
   return undefined;
 }
 
 collectOnRequest();
-parentPort?.on("message", async (request: Request) => {
-  await mclReady;
-  parentPort?.postMessage(handleRequest(request));
+saveCompileCache();
+parentPort?.on("message", (request: Request | "collect") => {
+  if (request === "collect") collectNow();
+  else parentPort?.postMessage(handleRequest(request));
 });

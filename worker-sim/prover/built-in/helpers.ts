@@ -11,12 +11,18 @@ import { compileCacheOptions } from "../../machine/compile-cache.ts";
 import { collectAfter } from "../../machine/garbage-collection.ts";
 import type { Help } from "../common/help.ts";
 import type { Bases } from "../common/msm.ts";
+import { type SharedCode, sharedCode } from "../common/shared-code.ts";
 import { abandon, hasUnclaimedParts, isFinished } from "../common/stages.ts";
 import type { DerivationSource } from "../groth16/derivation.ts";
+import { type Buffers, HelperGarbage } from "./helper-garbage.ts";
 import type { Work } from "./protocols.ts";
 
 /** How long to wait before starting another helper thread after one has died during startup. */
 const START_COOLDOWN_MS = 60_000;
+/** A helper that has been idle for this long collects its garbage, so that it doesn't keep old witnesses. */
+const IDLE_MS = 3_000;
+/** A helper allocates few objects, but V8 would still grow its young generation to tens of megabytes. */
+const RESOURCE_LIMITS = { maxYoungGenerationSizeMb: 3 };
 /** Starting a helper thread takes as long as this many point additions. */
 export const START_ADDITIONS = 500_000;
 
@@ -48,9 +54,16 @@ export interface HelpedJob {
   end(): Promise<void>;
 }
 
+/** A proving thread's request for helpers. */
+interface Offer {
+  readonly work: Work;
+  readonly code: SharedCode;
+}
+
 interface Job {
   /** The work that the job most recently offered to helpers. A PLONK proof offers new work in each round. */
   work?: Work | undefined;
+  buffers?: Buffers;
 }
 
 interface Helper {
@@ -58,6 +71,9 @@ interface Helper {
   /** The main thread sets this flag in shared memory to make the helper leave its job. */
   readonly recalled: Int32Array;
   state: "starting" | "idle" | "ending" | Job;
+  /** The buffers of the work that the helper last joined. Its job may have moved on to other work. */
+  buffers?: Buffers | undefined;
+  idleTimer?: NodeJS.Timeout;
 }
 
 const sharedInteger = () => new Int32Array(new SharedArrayBuffer(4));
@@ -69,7 +85,7 @@ const sharedInteger = () => new Int32Array(new SharedArrayBuffer(4));
 export function helpThrough({ port, cores, running }: HelpLink): Help<Work> {
   return {
     cores: () => Math.ceil(cores / Math.max(1, Atomics.load(running, 0))),
-    offer: (work) => port.postMessage(work),
+    offer: (work) => port.postMessage({ work, code: sharedCode() } satisfies Offer),
   };
 }
 
@@ -77,12 +93,13 @@ export function helpThrough({ port, cores, running }: HelpLink): Help<Work> {
  * Starts a helper thread. Returns undefined if the system refuses another thread, which is harmless because
  * proofs also finish without helpers.
  */
-export function startHelper(): Worker | undefined {
+export function startHelper(code: SharedCode = {}): Worker | undefined {
   try {
-    return new Worker(
-      new URL(import.meta.url.replace(/helpers(?=\.[jt]s$)/, "helper")),
-      compileCacheOptions(),
-    );
+    return new Worker(new URL(import.meta.url.replace(/helpers(?=\.[jt]s$)/, "helper")), {
+      ...compileCacheOptions(),
+      resourceLimits: RESOURCE_LIMITS,
+      workerData: { sharedCode: code },
+    });
   } catch {
     return undefined;
   }
@@ -94,6 +111,8 @@ export class Helpers {
   readonly #jobs = new Set<Job>();
   readonly #running = sharedInteger();
   readonly #helpers = new Set<Helper>();
+  readonly #garbage = new HelperGarbage<Helper>();
+  #code: SharedCode = {};
   #noStartBeforeMs = 0;
 
   constructor(cores: number) {
@@ -112,9 +131,11 @@ export class Helpers {
   begin(): HelpedJob {
     const job: Job = {};
     const { port1, port2 } = new MessageChannel();
-    port1.on("message", (work: Work) => {
+    port1.on("message", ({ work, code }: Offer) => {
+      this.#code = { ...code, ...this.#code };
       if (job.work !== undefined) collectAfter(job.work.scalar_count);
       if (this.#jobs.has(job)) job.work = work;
+      job.buffers = { scalars: work.scalar_count };
       this.#assign();
     });
     this.#jobs.add(job);
@@ -181,18 +202,32 @@ export class Helpers {
   #send(helper: Helper, job: Job, work: Work): void {
     const { worker, recalled } = helper;
     helper.state = job;
+    helper.buffers = job.buffers;
+    clearTimeout(helper.idleTimer);
     Atomics.store(recalled, 0, 0);
     worker.postMessage({ type: "join", work, recalled } satisfies Request);
   }
 
+  #setIdle(helper: Helper): void {
+    helper.state = "idle";
+    if (helper.buffers === undefined) return;
+    const collect = () => {
+      helper.worker.postMessage("collect");
+      this.#garbage.release(helper);
+    };
+    if (this.#garbage.keep(helper, helper.buffers, this.#helpers.size))
+      helper.idleTimer = setTimeout(collect, IDLE_MS).unref();
+    else collect();
+  }
+
   #start(): void {
     if (this.#helpers.size >= this.#cores - 1 || performance.now() < this.#noStartBeforeMs) return;
-    const worker = startHelper();
+    const worker = startHelper(this.#code);
     if (worker === undefined) return;
     const helper: Helper = { worker, recalled: sharedInteger(), state: "starting" };
     this.#helpers.add(helper);
     worker.on("message", () => {
-      if (helper.state !== "ending") helper.state = "idle";
+      if (helper.state !== "ending") this.#setIdle(helper);
       this.#assign();
     });
     // Ignore the error, because its message could contain secret witness values. The "exit" handler deals
@@ -201,6 +236,7 @@ export class Helpers {
     worker.on("exit", () => {
       const { state } = helper;
       this.#helpers.delete(helper);
+      this.#garbage.release(helper);
       if (state === "starting") this.#noStartBeforeMs = performance.now() + START_COOLDOWN_MS;
       // The helper may have died while working on a part of the proof. Abandon the shared work, so that other
       // threads don't wait for that part forever.

@@ -4,12 +4,11 @@
 import type { VerifyingKey } from "../../../src/proofs/systems/groth16/key.ts";
 import type { MsmSize } from "../common/costs.ts";
 import type { Help } from "../common/help.ts";
-import type { Stage } from "../common/stages.ts";
 import type { ProvingKey } from "../files/binary-files.ts";
 import { blinded, proofOf, unblinded } from "../groth16/blinding.ts";
 import { type DomainSizes, type Groth16Key, loadKey } from "../groth16/key.ts";
-import { computeMsms, type Work as Groth16Work, stagesOf } from "../groth16/proof.ts";
-import { type CommitmentWork, commitmentStages } from "../plonk/commitments.ts";
+import { computeMsms, type Work as Groth16Work } from "../groth16/proof.ts";
+import type { CommitmentWork } from "../plonk/commitments.ts";
 import { loadPlonkKey, type PlonkKey } from "../plonk/key.ts";
 import { PLONK_MSMS, provePlonk } from "../plonk/prover.ts";
 
@@ -51,9 +50,6 @@ export function proveUnchecked(
   const proof = proofOf(blinded(unblinded(msms, verifyingKey), verifyingKey));
   return { proof, msm_sizes: Object.entries(msm_sizes), domain_sizes };
 }
-
-export const stagesOfWork = (work: Work): Stage[] =>
-  "powers" in work ? commitmentStages(work) : stagesOf(work);
 
 /**
  * Returns how many scalars a proof processes. garbage-collection.ts uses this to estimate how much garbage

@@ -13,9 +13,11 @@ import {
   type Address,
   type Code,
   type Instance,
+  instantiate,
   load,
   loadAddress,
   negate,
+  type Program,
   plus,
   type Routine,
   scaled,
@@ -32,7 +34,8 @@ import {
   VECTOR_BYTES,
   WORDS,
 } from "./limbs.ts";
-import mcl from "./mcl.ts";
+import { invert, mclWorkspace } from "./mcl-calls.ts";
+import { compileOnce } from "./shared-code.ts";
 
 /** The degree of the coordinates' field over the base field: 1 for G1, and 2 for G2. */
 export type Degree = 1 | 2;
@@ -57,9 +60,7 @@ const V = VECTOR_BYTES;
  * step.
  */
 const LIST_STEP = 4 * LANES;
-const element = new mcl.Fp();
 const inverted = new Uint32Array(WORDS);
-const invertedBytes = new Uint8Array(inverted.buffer);
 
 /**
  * Returns the byte offsets within a slot. A slot is the scratch memory in which four point additions, one in
@@ -145,14 +146,6 @@ function defineGroup(field: Field, degree: Degree, layout: MemoryLayout): void {
     generator.keepAddress(plus(slots, scaled(offset, offsets.bytes / LIST_STEP)));
 
   const pointBytes = 2 * degree * NUMBER_BYTES;
-  for (const name of ["copy", "copyNegated"]) {
-    define(name, (to, from) => {
-      for (let offset = 0; offset < pointBytes; offset += PAIR_BYTES) {
-        const limbs = load(from, offset);
-        generator.store(to, offset, name === "copy" || offset < pointBytes / 2 ? limbs : negate(limbs));
-      }
-    });
-  }
   // Pulls the first point of each pair into the CPU's cache by reading it, because WebAssembly has no
   // prefetch instruction. Unlike `chord`, this loop is short enough to have many cache misses in flight. The
   // stores only keep V8 from removing the loads.
@@ -249,11 +242,8 @@ function defineGroup(field: Field, degree: Degree, layout: MemoryLayout): void {
   });
 }
 
-/**
- * Generates the code for both groups, and allocates one thread's memory, with `cellBytes` for the caller's
- * points.
- */
-export function openCurve(cellBytes: number): Readonly<Record<Degree, Group>> {
+/** Generates the code for both groups. */
+function compileCurve(): { readonly program: Program; readonly layout: Layout } {
   const field = new Field(Fp.ORDER);
   const reserveBytes = (bytes: number) => field.reserve(Math.ceil(bytes / V));
   const places: MemoryLayout = {
@@ -295,9 +285,30 @@ export function openCurve(cellBytes: number): Readonly<Record<Degree, Group>> {
       field.scatter(point, plus(firsts, offset), 2);
     }),
   );
+  // Both groups share these routines, because V8 inlines a call to WebAssembly only if it has a single target.
+  for (const name of ["copy", "copyNegated"]) {
+    const { generator } = field;
+    generator.define(name, (to, from, coordinateBytes) =>
+      generator.loop(0, coordinateBytes, NUMBER_BYTES, (x) => {
+        const y = plus(x, coordinateBytes);
+        for (let offset = 0; offset < NUMBER_BYTES; offset += PAIR_BYTES) {
+          generator.store(plus(to, x), offset, load(plus(from, x), offset));
+          const limbs = load(plus(from, y), offset);
+          generator.store(plus(to, y), offset, name === "copy" ? limbs : negate(limbs));
+        }
+      }),
+    );
+  }
   for (const degree of [1, 2] as const) defineGroup(field, degree, places);
-  const instance = field.instantiate(cellBytes);
-  const layout = { ...places, one, plain, cells: instance.free, modulus: field.limbs };
+  const program = field.compile();
+  return { program, layout: { ...places, one, plain, cells: program.free, modulus: field.limbs } };
+}
+
+/** Allocates one thread's memory for both groups, with `cellBytes` for the caller's points. */
+export function openCurve(cellBytes: number): Readonly<Record<Degree, Group>> {
+  const { program, layout } = compileOnce("curve", compileCurve);
+  const instance = instantiate(program, cellBytes);
+  mclWorkspace();
   return { 1: new Group(1, instance, layout), 2: new Group(2, instance, layout) };
 }
 
@@ -360,8 +371,8 @@ export class Group {
     this.#slot = slotOf(degree);
     const own = (name: string) => routine(`${name} ${degree}`);
     this.#run = {
-      copy: own("copy"),
-      copyNegated: own("copyNegated"),
+      copy: routine("copy"),
+      copyNegated: routine("copyNegated"),
       prefetch: own("prefetch"),
       chord: own("chord"),
       tangent: own("tangent"),
@@ -400,8 +411,8 @@ export class Group {
 
   /** Copies a point between two addresses, and negates it if `sign` is −1. */
   copy(to: number, from: number, sign: number): void {
-    if (sign > 0) this.#run.copy(to, from);
-    else this.#run.copyNegated(to, from);
+    if (sign > 0) this.#run.copy(to, from, this.point_bytes >> 1);
+    else this.#run.copyNegated(to, from, this.point_bytes >> 1);
   }
 
   /**
@@ -453,8 +464,7 @@ export class Group {
     const { spare, modulus } = this.#layout;
     this.#run.merge(vector);
     pack(inverted.fill(0), 0, this.doubles, laneAt(spare, 0), modulus);
-    element.setLittleEndianMod(invertedBytes);
-    invertedBytes.set(mcl.inv(element).serialize());
+    invert(inverted);
     for (let lane = 0; lane < LANES; lane++) unpack(this.doubles, laneAt(spare, lane), inverted, 0);
     this.#run.split();
   }

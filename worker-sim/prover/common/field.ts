@@ -34,12 +34,11 @@ import {
   add,
   type Code,
   Generator,
-  type Instance,
-  instantiate,
   load,
   loadAddress,
   multiplyAdd,
   multiplySubtract,
+  type Program,
   pick,
   subtract,
   times,
@@ -138,7 +137,6 @@ export class Field {
   #reserved = VECTOR_BYTES;
   readonly #doubles = new Map<number, number>();
   readonly #constants = new Map<bigint, number>();
-  #module: object | undefined;
   /**
    * A base address for constants. It is 0, but is read from memory so that V8 cannot see its value. V8 does
    * not reorder a load from a constant address with one from a variable address, and that would keep it from
@@ -169,17 +167,16 @@ export class Field {
     return address;
   }
 
-  /**
-   * Compiles the module, and returns an instance whose memory holds the constants. Call this after the last
-   * function is defined. The caller may use `bytes` bytes of that memory from the address `free`.
-   */
-  instantiate(bytes: number): Instance & { readonly free: number } {
-    this.#module ??= this.generator.compile();
-    const instance = instantiate(this.#module, this.#reserved + bytes);
-    const { doubles } = instance;
-    for (const [value, address] of this.#doubles) doubles.fill(value, address / 8, address / 8 + LANES);
-    for (const [value, address] of this.#constants) writeVector(doubles, address, () => value % this.order);
-    return { ...instance, free: this.#reserved };
+  /** Compiles the module. Call this after the last function is defined. */
+  compile(): Program {
+    const constants = new Map<number, Float64Array>();
+    for (const [value, address] of this.#doubles) constants.set(address, new Float64Array(LANES).fill(value));
+    for (const [value, address] of this.#constants) {
+      const vector = new Float64Array(LANES * LIMBS);
+      writeVector(vector, 0, () => value % this.order);
+      constants.set(address, vector);
+    }
+    return { module: this.generator.compile(), constants, free: this.#reserved };
   }
 
   add(out: Address, a: Address, b: Address): void {

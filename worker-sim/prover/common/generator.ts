@@ -195,17 +195,29 @@ export class Generator {
 }
 
 export interface Instance {
-  /** A view of the instance's zero-initialized memory. The memory never grows, so the view stays valid. */
+  /** A view of the instance's memory. The memory never grows, so the view stays valid. */
   readonly doubles: Float64Array;
   routine(name: string): Routine;
 }
 
-export function instantiate(module: object, bytes: number): Instance {
-  const pages = Math.ceil(bytes / PAGE_BYTES);
+/** A compiled module and the initial contents of its memory. It can be sent to another thread. */
+export interface Program {
+  readonly module: object;
+  /** The constants, by address. */
+  readonly constants: ReadonlyMap<number, Float64Array>;
+  /** The first address that the module itself doesn't use. */
+  readonly free: number;
+}
+
+/** Creates an instance with its own memory, of which the caller may use `bytes` bytes from the address `free`. */
+export function instantiate({ module, constants, free }: Program, bytes = 0): Instance {
+  const pages = Math.ceil((free + bytes) / PAGE_BYTES);
   const memory = new WebAssembly.Memory({ initial: pages, maximum: pages });
   const { exports } = new WebAssembly.Instance(module, { env: { memory } });
+  const doubles = new Float64Array(memory.buffer);
+  for (const [address, values] of constants) doubles.set(values, address / 8);
   return {
-    doubles: new Float64Array(memory.buffer),
+    doubles,
     routine(name) {
       const routine = exports[name];
       if (routine === undefined) throw new Error(`the module has no function ${name}`);

@@ -44,7 +44,7 @@ export function writeVector(doubles: Float64Array, vector: number, valueIn: (lan
  * Wraps an array in a `Buffer`. For shared memory, `Buffer.copy` is faster than `set`, which V8 implements as
  * one atomic access per word.
  */
-export const bufferOf = ({ buffer, byteOffset, byteLength }: Float64Array): Buffer =>
+export const bufferOf = ({ buffer, byteOffset, byteLength }: ArrayBufferView): Buffer =>
   Buffer.from(buffer, byteOffset, byteLength);
 
 /**

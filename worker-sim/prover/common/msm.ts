@@ -10,6 +10,7 @@ import { Buckets, groupOf } from "./buckets.ts";
 import { BITS, windowsOf } from "./costs.ts";
 import { BATCH, type Degree } from "./curve.ts";
 import { bufferOf, LIMBS, range, WORDS } from "./limbs.ts";
+import { sumOf, type Term } from "./mcl-calls.ts";
 
 /**
  * The approximate total number of buckets when several narrow windows are processed together. Bucket
@@ -23,6 +24,9 @@ const BUCKETS_TOGETHER = 2 ** 14;
  * them sequentially.
  */
 const SELECTION_MAX = 4_096;
+/** How many scalars we read to estimate an MSM's size. */
+const SAMPLE_MAX = 4_096;
+const GOLDEN_RATIO = (1 + Math.sqrt(5)) / 2;
 
 /** The points of an MSM, multiplied in advance by 2^(window·width) for each window. */
 export interface Precomputation {
@@ -65,15 +69,6 @@ export interface MsmPart {
   readonly is_sparse: boolean;
 }
 
-/**
- * The result of one `MsmPart`, as a list of points. Its value is the sum of 2^(first_bit + i) times point i.
- * `words` holds their affine coordinates, not in Montgomery form. The point at infinity is all zeros.
- */
-export interface BitSums {
-  readonly first_bit: number;
-  readonly words: Uint32Array;
-}
-
 export function sharedArray<View>(
   Type: { new (buffer: SharedArrayBuffer): View; readonly BYTES_PER_ELEMENT: number },
   length: number,
@@ -96,13 +91,19 @@ function bitLength(scalars: Uint32Array, index: number): number {
 }
 
 /**
- * Returns the MSM's effective size, which is the total bit length of its scalars divided by that of one
- * full-length scalar.
+ * Estimates the MSM's effective size, which is the total bit length of its scalars divided by that of one
+ * full-length scalar. The size affects only speed, so a sample is enough for a large MSM.
  */
 export function msmSizeOf({ indexes }: Bases, scalars: Uint32Array): number {
+  const { length } = indexes;
+  const count = Math.min(length, SAMPLE_MAX);
   let bits = 0;
-  for (let i = 0; i < indexes.length; i++) bits += bitLength(scalars, indexes[i] ?? 0);
-  return bits / BITS;
+  for (let i = 0; i < count; i++) {
+    // A regular stride could hit the same signal in each of a circuit's repeated components.
+    const position = count === length ? i : Math.floor(((i * GOLDEN_RATIO) % 1) * length);
+    bits += bitLength(scalars, indexes[position] ?? 0);
+  }
+  return (bits / BITS) * (length / Math.max(1, count));
 }
 
 /** For each point of the current batch, the signed digit of its scalar in the current window. */
@@ -232,24 +233,11 @@ function longPositions(indexes: Uint32Array, scalars: Uint32Array, width: number
 }
 
 /**
- * Allocates shared memory for the result of `computeMsmPart`: one point for each bit of each window that the
- * part covers. With precomputed points, all windows share the points of one window.
- */
-export function emptyBitSums({ degree, precomputation }: Bases, { width, windows }: MsmPart): BitSums {
-  const bits = (precomputation ? 1 : windows.end - windows.first) * width;
-  return {
-    first_bit: precomputation ? 0 : windows.first * width,
-    words: sharedArray(Uint32Array, bits * 2 * degree * WORDS),
-  };
-}
-
-/**
- * Runs Pippenger's method on the windows and points in `part`, and writes the result to `words`, which must
- * be zeroed.
+ * Runs Pippenger's method on the windows and points in `part`.
  *
  * @param scalars Eight 32-bit words per scalar, in two's complement. Each must be below 2^254 in magnitude.
  */
-export function computeMsmPart(bases: Bases, scalars: Uint32Array, part: MsmPart, { words }: BitSums): void {
+export function computeMsmPart(bases: Bases, scalars: Uint32Array, part: MsmPart): Term {
   const { degree, precomputation } = bases;
   const { width, windows, points } = part;
   const setSize = setSizeOf(width);
@@ -257,6 +245,7 @@ export function computeMsmPart(bases: Bases, scalars: Uint32Array, part: MsmPart
   const long = part.is_sparse
     ? longPositions(basesOf(bases, points, 0).indexes, scalars, width)
     : new Uint32Array();
+  const bitSums: Term[] = [];
   for (let first = windows.first; first < windows.end; first += together) {
     const count = Math.min(together, windows.end - first);
     const sets = precomputation ? 1 : count;
@@ -279,10 +268,14 @@ export function computeMsmPart(bases: Bases, scalars: Uint32Array, part: MsmPart
     }
     reduceBuckets(buckets, sets, width);
     for (const [bit, cell] of buckets.sums().entries()) {
-      const index = (first - windows.first) * width + bit;
-      if (cell !== 0) buckets.group.write(cell, words, index * 2 * degree * WORDS);
+      if (cell === 0) continue;
+      const point = new Uint32Array(2 * degree * WORDS);
+      buckets.group.write(cell, point, 0);
+      bitSums.push({ exponent: (first - windows.first) * width + bit, point });
     }
   }
+  // Precomputed points already include their window's power of 2.
+  return { exponent: precomputation ? 0 : windows.first * width, point: sumOf(degree, bitSums) };
 }
 
 export function precompute({ degree, points }: Bases, width: number): Precomputation {

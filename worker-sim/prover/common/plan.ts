@@ -14,6 +14,11 @@ import type { Bases, MsmPart } from "./msm.ts";
  */
 const THREAD_COST_MIN = 15_000;
 /**
+ * How much another thread must shorten a proof, in G1 additions (about half a millisecond). Every thread adds
+ * messages, bucket reductions and a garbage collection, which cancel out a smaller gain.
+ */
+const THREAD_GAIN_MIN = 2_500;
+/**
  * The MSMs are split into about this many units of work for each thread. More units balance the load better,
  * but each has a fixed overhead.
  */
@@ -90,11 +95,12 @@ function totalCost(msms: readonly Msm<unknown>[]): number {
 }
 
 /**
- * Returns the number of threads that the MSMs can keep busy. With more, waking a thread would take longer
- * than its share of the work.
+ * Returns the number of threads that make the MSMs faster. The nth thread shortens them by about 1/n² of their
+ * total cost.
  */
 export function usefulThreads(msms: readonly Msm<unknown>[]): number {
-  return Math.ceil(totalCost(msms) / THREAD_COST_MIN);
+  const cost = totalCost(msms);
+  return Math.ceil(Math.min(cost / THREAD_COST_MIN, Math.sqrt(cost / THREAD_GAIN_MIN)));
 }
 
 /**

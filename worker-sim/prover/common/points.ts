@@ -1,9 +1,8 @@
-// Combines the partial results of an MSM into a single mcl point.
+// Converts coordinates to mcl's points, and those to snarkjs's JSON.
 
 import type { Fp, G1, G2 } from "mcl-wasm";
-import { isBlank, WORDS } from "./limbs.ts";
+import { isBlank, range, WORDS } from "./limbs.ts";
 import mcl from "./mcl.ts";
-import type { BitSums } from "./msm.ts";
 
 const NUMBER_BYTES = 4 * WORDS;
 
@@ -38,34 +37,16 @@ export function g2([x0 = one(), x1 = one(), y0 = one(), y1 = one()]: readonly Fp
   return point;
 }
 
-/**
- * Sums an MSM's partial results. Each is a list of points with `length` coordinates, where point i has the
- * weight 2^(first_bit + i). The points are grouped by that exponent, and combined by double-and-add.
- */
-function total<Point extends G1 | G2>(
-  results: readonly BitSums[],
-  length: number,
-  infinity: Point,
-  pointOf: (coordinates: readonly Fp[]) => Point,
-): Point {
-  const byExponent: Point[][] = [];
-  for (const { first_bit, words } of results) {
-    const coordinate = (n: number) => elementOf(new Uint8Array(words.buffer, n * NUMBER_BYTES, NUMBER_BYTES));
-    for (let i = 0; i * length * WORDS < words.length; i++) {
-      if (isBlank(words, i * length * WORDS, length * WORDS)) continue;
-      const points = byExponent[first_bit + i] ?? [];
-      points.push(pointOf(Array.from({ length }, (_, n) => coordinate(i * length + n))));
-      byExponent[first_bit + i] = points;
-    }
-  }
-  let result = infinity;
-  for (const points of byExponent.toReversed())
-    result = (points ?? []).reduce((sum, point) => mcl.add(sum, point), mcl.dbl(result));
-  return result;
-}
+const coordinatesOf = ({ buffer, byteOffset, length }: Uint32Array): Fp[] =>
+  range(length / WORDS).map((n) =>
+    elementOf(new Uint8Array(buffer, byteOffset + n * NUMBER_BYTES, NUMBER_BYTES)),
+  );
 
-export const totalInG1 = (results: readonly BitSums[]): G1 => total(results, 2, new mcl.G1(), g1);
-export const totalInG2 = (results: readonly BitSums[]): G2 => total(results, 4, new mcl.G2(), g2);
+/** Converts the result of an MSM, in which zeros stand for the point at infinity. */
+export const g1OfWords = (words: Uint32Array): G1 =>
+  isBlank(words, 0, words.length) ? new mcl.G1() : g1(coordinatesOf(words));
+export const g2OfWords = (words: Uint32Array): G2 =>
+  isBlank(words, 0, words.length) ? new mcl.G2() : g2(coordinatesOf(words));
 
 /**
  * Converts a point to snarkjs's JSON format. mcl prints a finite point as "1 x y" in affine coordinates, and

@@ -5,7 +5,7 @@ import { bytesToNumberLE, numberToBytesLE } from "@noble/curves/utils.js";
 import { BadFile, type Sections, withSections } from "../files/binary-files.ts";
 import { groupOf } from "./buckets.ts";
 import type { Degree } from "./curve.ts";
-import { isBlank, LIMBS, range, WORDS } from "./limbs.ts";
+import { bufferOf, isBlank, LIMBS, range, WORDS } from "./limbs.ts";
 import { type Bases, sharedArray } from "./msm.ts";
 
 const POINTS_PER_READ = 16_384;
@@ -70,7 +70,7 @@ export async function readBases(
 export async function loadWitness(file: string | Uint8Array, size: number): Promise<Uint32Array> {
   const words = sharedArray(Uint32Array, size * WORDS);
   // An in-memory witness comes from the calculator, which always puts the elements at the end of the file.
-  if (typeof file !== "string") bytesOf(words).set(file.subarray(-words.byteLength));
+  if (typeof file !== "string") bufferOf(file.subarray(-words.byteLength)).copy(bytesOf(words));
   else await withSections(file, "wtns", (sections) => sections.fill(2, 0, bytesOf(words)));
   const highest = Number(Fr.ORDER >> 224n);
   for (let at = 0; at < words.length; at += WORDS) {

@@ -4,6 +4,7 @@
 import { setFlagsFromString } from "node:v8";
 import { bn254 } from "@noble/curves/bn254.js";
 import { Field, R } from "./field.ts";
+import { instantiate } from "./generator.ts";
 import { isZero, LANES, laneAt, range, writeVector } from "./limbs.ts";
 
 /** Returns the reason why the built-in prover can't run on this machine, or undefined if it can. */
@@ -21,7 +22,7 @@ export function selfTest(): string | undefined {
   // single call wouldn't trigger it.
   setFlagsFromString("--no-liftoff");
   try {
-    const { doubles, routine } = field.instantiate(0);
+    const { doubles, routine } = instantiate(field.compile());
     const valueIn = (lane: number) => Fr.inv(BigInt(lane + 3));
     writeVector(doubles, a, (lane) => Fr.mul(valueIn(lane), R));
     writeVector(doubles, square, (lane) => Fr.mul(Fr.sqr(valueIn(lane)), R));

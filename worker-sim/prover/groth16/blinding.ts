@@ -17,9 +17,9 @@ import { randomBytes } from "node:crypto";
 import type { Fr, G1, G2 } from "mcl-wasm";
 import type { VerifyingKey } from "../../../src/proofs/systems/groth16/key.ts";
 import mcl from "../common/mcl.ts";
-import { elementOf, g1, g2, jsonOfG1, totalInG1, totalInG2 } from "../common/points.ts";
+import { type MsmTable, totalOf } from "../common/msm-table.ts";
+import { elementOf, g1, g1OfWords, g2, g2OfWords, jsonOfG1 } from "../common/points.ts";
 import type { MsmName } from "./key.ts";
-import type { PartialMsm } from "./proof.ts";
 
 export interface ProofPoints {
   readonly A: G1;
@@ -32,12 +32,11 @@ export interface ProofPoints {
  */
 const RANDOM_BYTES = 64;
 
-export function unblinded(msms: readonly PartialMsm[], key: VerifyingKey): ProofPoints {
-  const named = (...names: MsmName[]) => msms.filter(({ msm }) => names.includes(msm));
+export function unblinded(msms: MsmTable<MsmName>, key: VerifyingKey): ProofPoints {
   return {
-    A: mcl.add(totalInG1(named("A")), g1(key.vk_alpha_1.map(elementOf))),
-    B: mcl.add(totalInG2(named("B")), g2(key.vk_beta_2.flat().map(elementOf))),
-    C: totalInG1(named("C", "H", "K", "U", "Q")),
+    A: mcl.add(g1OfWords(totalOf(msms, 1, "A")), g1(key.vk_alpha_1.map(elementOf))),
+    B: mcl.add(g2OfWords(totalOf(msms, 2, "B")), g2(key.vk_beta_2.flat().map(elementOf))),
+    C: g1OfWords(totalOf(msms, 1, "C", "H", "K", "U", "Q")),
   };
 }
 

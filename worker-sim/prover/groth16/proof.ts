@@ -5,22 +5,26 @@
 // reveal the witness, so only blinding.ts may read them.
 
 import { type Help, runWithHelp, type SharedWork } from "../common/help.ts";
-import { type Bases, type BitSums, computeMsmPart, emptyBitSums, msmSizeOf } from "../common/msm.ts";
-import { type PlannedPart, planMsms, usefulThreads } from "../common/plan.ts";
-import { createProgress, type Stage, waitForParts } from "../common/stages.ts";
+import { type Bases, msmSizeOf } from "../common/msm.ts";
+import { createTable, type MsmTable, msmStage } from "../common/msm-table.ts";
+import { usefulThreads } from "../common/plan.ts";
+import { createProgress, type Stage } from "../common/stages.ts";
 import type { DomainSizes, Groth16Key, MsmName } from "./key.ts";
-import { createQuotient, domainSizesOf, type Quotient, quotientStages } from "./quotient.ts";
+import {
+  type Constraints,
+  constraintsOf,
+  createQuotient,
+  domainSizesOf,
+  type Quotient,
+  quotientStages,
+} from "./quotient.ts";
 
 /** The effective size of each MSM of a proof, as `MsmSize` defines it. */
 export type MsmSizes = Readonly<Partial<Record<MsmName, number>>>;
 
-export interface PartialMsm extends BitSums {
-  readonly msm: MsmName;
-}
-
 /** Everything that a thread needs to join a proof. All arrays are in shared memory. */
 export interface Work extends SharedWork {
-  readonly key: Groth16Key;
+  readonly constraints: Constraints;
   readonly witness: Uint32Array;
   /**
    * The FFT's rows. We don't wrap this array in an object, because V8 would discard the object's hidden class
@@ -28,7 +32,7 @@ export interface Work extends SharedWork {
    */
   readonly matrix: Float64Array;
   readonly quotient: Quotient;
-  readonly parts: readonly (PlannedPart<MsmName> & { readonly result: BitSums })[];
+  readonly msms: MsmTable<MsmName>;
 }
 
 function basesOf({ bases }: Groth16Key, msm: MsmName): Bases {
@@ -37,15 +41,8 @@ function basesOf({ bases }: Groth16Key, msm: MsmName): Bases {
   return found;
 }
 
-export function stagesOf({ key, witness, matrix, quotient, parts }: Omit<Work, "progress">): Stage[] {
-  function run(index: number): void {
-    const part = parts[index];
-    if (part === undefined) throw new Error(`the plan has no part ${index}`);
-    const { msm } = part;
-    const scalars = msm === "H" || msm === "U" || msm === "Q" ? quotient[msm] : witness;
-    computeMsmPart(basesOf(key, msm), scalars, part, part.result);
-  }
-  return [...quotientStages(key, witness, matrix, quotient), { parts: parts.length, run }];
+export function stagesOf({ constraints, witness, matrix, quotient, msms }: Omit<Work, "progress">): Stage[] {
+  return [...quotientStages(constraints, witness, matrix, quotient), msmStage(msms)];
 }
 
 /**
@@ -85,25 +82,19 @@ export const threadsFor = (key: Groth16Key, msmSizes: MsmSizes, cores: number): 
  */
 export function createWork(key: Groth16Key, witness: Uint32Array, msmSizes: MsmSizes, threads: number): Work {
   const { header } = key;
-  const parts = planMsms(msmsOf(key, msmSizes), threads);
+  const { matrix, quotient } = createQuotient(key);
+  const scalarsOf = (msm: MsmName) => (msm === "H" || msm === "U" || msm === "Q" ? quotient[msm] : witness);
+  const operands = msmsOf(key, msmSizes).map((each) => ({ ...each, scalars: scalarsOf(each.msm) }));
   const work = {
-    key,
+    constraints: constraintsOf(key),
     witness,
-    ...createQuotient(key),
-    parts: parts.map((part) => ({ ...part, result: emptyBitSums(basesOf(key, part.msm), part) })),
+    matrix,
+    quotient,
+    msms: createTable(operands, threads),
     threads_max: threadsFor(key, msmSizes, Infinity),
     scalar_count: header.domain + header.witness_size,
   };
   return { ...work, progress: createProgress(stagesOf(work)) };
-}
-
-/**
- * Blocks until all threads have finished their parts of the proof, and returns the partial results of the
- * MSMs.
- */
-export function resultsOf({ parts, progress }: Work): PartialMsm[] {
-  if (!waitForParts(progress, progress.parts)) throw new Error("a helper has failed");
-  return parts.map(({ msm, result }) => ({ msm, ...result }));
 }
 
 /**
@@ -115,12 +106,12 @@ export function computeMsms(
   witness: Uint32Array,
   help?: Help<Work>,
 ): {
-  readonly msms: readonly PartialMsm[];
+  readonly msms: MsmTable<MsmName>;
   readonly msm_sizes: MsmSizes;
   readonly domain_sizes: DomainSizes;
 } {
   const msmSizes = msmSizesOf(key, witness);
   const work = createWork(key, witness, msmSizes, threadsFor(key, msmSizes, help?.cores() ?? 1));
   if (!runWithHelp(work, stagesOf(work), help)) return computeMsms(key, witness);
-  return { msms: resultsOf(work), msm_sizes: msmSizes, domain_sizes: domainSizesOf(work.quotient) };
+  return { msms: work.msms, msm_sizes: msmSizes, domain_sizes: domainSizesOf(work.quotient) };
 }

@@ -11,7 +11,7 @@
 import { bn254 } from "@noble/curves/bn254.js";
 import { BITS } from "../common/costs.ts";
 import { Field, R, WEIGHT_MAX } from "../common/field.ts";
-import { type Address, plus } from "../common/generator.ts";
+import { type Address, instantiate, plus } from "../common/generator.ts";
 import {
   bufferOf,
   isBlank,
@@ -26,6 +26,7 @@ import {
   WORDS,
 } from "../common/limbs.ts";
 import { sharedArray } from "../common/msm.ts";
+import { compileOnce } from "../common/shared-code.ts";
 import type { Stage } from "../common/stages.ts";
 import { defineFft, Fft, matrixDoubles, ROW_BYTES } from "./fft.ts";
 import type { DomainSizes, Groth16Key } from "./key.ts";
@@ -79,7 +80,20 @@ export interface Quotient {
   readonly sizes: Float64Array;
 }
 
-function createWorkspace() {
+/** The parts of a key that the quotient needs. Every helper receives a copy, so this omits the verifying key. */
+export interface Constraints {
+  readonly terms: Groth16Key["terms"];
+  readonly domain: number;
+  readonly isShifted: boolean;
+}
+
+export const constraintsOf = ({ terms, header, rows }: Groth16Key): Constraints => ({
+  terms,
+  domain: header.domain,
+  isShifted: rows.is_shifted,
+});
+
+function compileQuotient() {
   const field = new Field(bn254.fields.Fr.ORDER);
   const [left, right, one] = [field.reserve(), field.reserve(), field.constant(R)];
   const chunkRows = field.reserve(SUMS * CHUNK_ROWS);
@@ -115,17 +129,18 @@ function createWorkspace() {
     ]),
   );
   const unscale = field.constant(1n << 16n);
-  const instance = field.instantiate(0);
+  const layout = { left, right, one, unscale, chunk_rows: chunkRows, modulus: field.limbs };
+  return { program: field.compile(), layout, fftAddresses };
+}
+
+function createWorkspace() {
+  const { program, layout, fftAddresses } = compileOnce("quotient", compileQuotient);
+  const instance = instantiate(program);
   const { doubles, routine } = instance;
   return {
     doubles,
     bytes: bufferOf(doubles),
-    left,
-    right,
-    one,
-    unscale,
-    chunk_rows: chunkRows,
-    modulus: field.limbs,
+    ...layout,
     multiply: routine("multiply"),
     begin: routine("begin"),
     end: routine("end"),
@@ -241,7 +256,7 @@ function packRow(scalars: Uint32Array, row: number, vector: number, modulus: rea
 function storeChunk(
   values: Float64Array,
   matrix: Buffer,
-  { U, Q, side_b, sizes }: Quotient,
+  [U, Q, side_b, sizes]: readonly [Uint32Array, Uint32Array, Uint32Array, Float64Array],
   chunk: number,
 ): void {
   const { doubles, bytes, begin, multiply, left, unscale, modulus, chunk_rows } = quotientWorkspace();
@@ -296,23 +311,22 @@ export function domainSizesOf({ sizes }: Quotient): DomainSizes {
  * into parts that threads can share. `matrix` and `quotient` must be fresh buffers from `createQuotient`.
  */
 export function quotientStages(
-  key: Groth16Key,
+  { terms: allTerms, domain, isShifted }: Constraints,
   witness: Uint32Array,
   matrix: Float64Array,
   quotient: Quotient,
 ): Stage[] {
   const { doubles, left, right, end, endOnDomain, modulus, coset, derivative } = quotientWorkspace();
-  const { domain } = key.header;
-  const { H, U, side_b } = quotient;
+  const { H, U, Q, side_b, sizes } = quotient;
   const rows = bufferOf(matrix);
-  // Pass the key's fields to the hot loops instead of the key object. V8 discards the object's hidden class
+  // Pass fields to the hot loops instead of the work's objects. V8 discards those objects' hidden classes
   // after each proof, and would then have to reoptimize the loops.
   function evaluateChunk(chunk: number): void {
-    const terms = termsOfChunk(new Uint32Array(key.terms), chunk);
+    const terms = termsOfChunk(new Uint32Array(allTerms), chunk);
     // Skip chunks without terms, such as the domain's padding. Their rows must be zero, and the buffers are
     // already zeroed.
     if (terms.length > 0)
-      storeChunk(sumTerms(witness, terms, domain, key.rows.is_shifted), rows, quotient, chunk);
+      storeChunk(sumTerms(witness, terms, domain, isShifted), rows, [U, Q, side_b, sizes], chunk);
   }
   function finishOnCoset(address: number, row: number): void {
     end(address);
@@ -330,7 +344,7 @@ export function quotientStages(
   }
   return [
     { parts: chunksOf(domain), run: evaluateChunk },
-    ...(key.bases.U === undefined
+    ...(U.length === 0
       ? coset.stages(rows, domain, finishOnCoset)
       : derivative.stages(rows, domain, finishOnDomain)),
   ];

@@ -3,31 +3,19 @@
 
 import { byName } from "../../../src/proofs/systems/plonk/setup.ts";
 import { type Help, runWithHelp, type SharedWork } from "../common/help.ts";
-import { type Bases, type BitSums, computeMsmPart, emptyBitSums } from "../common/msm.ts";
-import { type PlannedPart, planMsms, usefulThreads } from "../common/plan.ts";
-import { jsonOfG1, totalInG1 } from "../common/points.ts";
-import { createProgress, type Stage } from "../common/stages.ts";
+import type { Bases } from "../common/msm.ts";
+import { createTable, type MsmTable, msmStage, totalOf } from "../common/msm-table.ts";
+import { usefulThreads } from "../common/plan.ts";
+import { g1OfWords, jsonOfG1 } from "../common/points.ts";
+import { createProgress } from "../common/stages.ts";
 import { type Column, scalarsOf } from "./polynomials.ts";
 
 /**
- * Everything that a thread needs to join a round. All arrays are in shared memory, and only `powers` is
- * reused between rounds.
+ * Everything that a thread needs to join a round. All arrays are in shared memory, and only the key's
+ * powers are reused between rounds.
  */
 export interface CommitmentWork extends SharedWork {
-  readonly powers: Bases;
-  readonly parts: readonly (PlannedPart<string> & {
-    readonly scalars: Uint32Array;
-    readonly result: BitSums;
-  })[];
-}
-
-export function commitmentStages({ powers, parts }: Pick<CommitmentWork, "powers" | "parts">): Stage[] {
-  function run(index: number): void {
-    const part = parts[index];
-    if (part === undefined) throw new Error(`the plan has no part ${index}`);
-    computeMsmPart(powers, part.scalars, part, part.result);
-  }
-  return [{ parts: parts.length, run }];
+  readonly msms: MsmTable<string>;
 }
 
 function createWork(
@@ -37,21 +25,16 @@ function createWork(
 ): CommitmentWork {
   // Assume full-length scalars, because the coefficients look random regardless of the witness.
   const size = powers.indexes.length;
-  const msms = Object.entries(polynomials).map(([msm, polynomial]) => ({
+  const operands = Object.entries(polynomials).map(([msm, polynomial]) => ({
     msm,
     bases: powers,
     size,
     scalars: scalarsOf(polynomial),
   }));
-  const threadsMax = usefulThreads(msms);
-  const plan = planMsms(msms, Math.min(cores, threadsMax));
-  const parts = plan.flatMap((part) =>
-    msms
-      .filter(({ msm }) => msm === part.msm)
-      .map(({ scalars }) => ({ ...part, scalars, result: emptyBitSums(powers, part) })),
-  );
-  const progress = createProgress(commitmentStages({ powers, parts }));
-  return { powers, parts, threads_max: threadsMax, scalar_count: size * msms.length, progress };
+  const threadsMax = usefulThreads(operands);
+  const msms = createTable(operands, Math.min(cores, threadsMax));
+  const progress = createProgress([msmStage(msms)]);
+  return { msms, threads_max: threadsMax, scalar_count: size * operands.length, progress };
 }
 
 /**
@@ -65,8 +48,8 @@ export function commit<Name extends string>(
   meanwhile?: () => void,
 ): Record<Name, readonly string[]> {
   const work = createWork(powers, polynomials, help?.cores() ?? 1);
-  if (!runWithHelp(work, commitmentStages(work), help, meanwhile)) return commit(powers, polynomials);
-  const resultsOf = (name: string) =>
-    work.parts.filter(({ msm }) => msm === name).map(({ result }) => result);
-  return byName(Object.keys(polynomials) as Name[], (name) => jsonOfG1(totalInG1(resultsOf(name))));
+  if (!runWithHelp(work, [msmStage(work.msms)], help, meanwhile)) return commit(powers, polynomials);
+  return byName(Object.keys(polynomials) as Name[], (name) =>
+    jsonOfG1(g1OfWords(totalOf(work.msms, 1, name))),
+  );
 }

@@ -7,7 +7,7 @@
 
 import { bn254 } from "@noble/curves/bn254.js";
 import { Field, R } from "../common/field.ts";
-import { plus } from "../common/generator.ts";
+import { instantiate, plus } from "../common/generator.ts";
 import { LANES, LIMB_BITS, LIMBS, limbsOf, range, VECTOR_BYTES, writeVector } from "../common/limbs.ts";
 import { GATES_MAX } from "../common/limits.ts";
 import { log2 } from "../common/roots.ts";
@@ -60,7 +60,7 @@ function createWorkspace() {
       power: field.reserve(),
     },
   };
-  const { doubles, routine } = field.instantiate(0);
+  const { doubles, routine } = instantiate(field.compile());
   return {
     ...addresses,
     doubles,

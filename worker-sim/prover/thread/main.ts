@@ -8,6 +8,7 @@ import { copyFile, readFile, writeFile } from "node:fs/promises";
 import { constants, getPriority, setPriority } from "node:os";
 import { compileModule, installPoseidon } from "../../../src/proofs/poseidon/poseidon.ts";
 import { isUnsatisfiedKey, ProverError, unsatisfiedKeyError } from "../../failures/prover-error.ts";
+import { saveCompileCache } from "../../machine/compile-cache.ts";
 import { collectAfter, collectOnRequest } from "../../machine/garbage-collection.ts";
 import { assertValid, loadChecked, proveBuiltIn } from "../built-in/checked.ts";
 import { scalarCountOf } from "../built-in/protocols.ts";
@@ -56,6 +57,7 @@ const ready = Promise.all([mclReady, readFile(POSEIDON).then(compileModule).then
 // threads, which the line above has already started. On other systems, it affects the entire process.
 if (getPriority() < PRIORITY) setPriority(PRIORITY);
 collectOnRequest();
+saveCompileCache();
 
 export default async function handleJob(order: ThreadRequest): Promise<ThreadResponse> {
   await ready;

@@ -1,0 +1,130 @@
+// Runs the built-in prover on up to 96 real threads. The keys are small, so the tests force that many threads to
+// join, and compare their results with those of a verified proof.
+
+import type { Worker } from "node:worker_threads";
+import { afterAll, describe, expect, test } from "vitest";
+import { assertValid } from "../../worker-sim/prover/built-in/checked.ts";
+import { Helpers, helpThrough } from "../../worker-sim/prover/built-in/helpers.ts";
+import { precompute } from "../../worker-sim/prover/common/msm.ts";
+import { createTable, msmStage, totalOf } from "../../worker-sim/prover/common/msm-table.ts";
+import { g1OfWords, jsonOfG1 } from "../../worker-sim/prover/common/points.ts";
+import { loadWitness } from "../../worker-sim/prover/common/reading.ts";
+import { createProgress, isFinished, runNextPart } from "../../worker-sim/prover/common/stages.ts";
+import { startThreads } from "../../worker-sim/prover/dispatch/threads.ts";
+import { readProvingKey } from "../../worker-sim/prover/files/binary-files.ts";
+import { derive } from "../../worker-sim/prover/groth16/derivation.ts";
+import { loadKey } from "../../worker-sim/prover/groth16/key.ts";
+import type { CommitmentWork } from "../../worker-sim/prover/plonk/commitments.ts";
+import { loadPlonkKey } from "../../worker-sim/prover/plonk/key.ts";
+import { provePlonk } from "../../worker-sim/prover/plonk/prover.ts";
+import { CIRCUITS, circuitFiles, recorded } from "../circuits/index.ts";
+import { eventually } from "../support/eventually.ts";
+import { directory } from "./groth16/changed-keys.ts";
+import { startPausedProof, withPrecomputations } from "./groth16/on-threads.ts";
+import { circuitMaker } from "./plonk/circuits.ts";
+import { startSnarkjs } from "./snarkjs.ts";
+
+await startSnarkjs();
+const plonk = await circuitMaker(directory, 9)({ gates: 512, publics: 2, sums: [40] }, 1);
+const plonkKey = await loadPlonkKey(plonk.zkey, await readProvingKey(plonk.zkey));
+const plonkWitness = await loadWitness(plonk.witness, plonkKey.header.witness_size);
+
+const job = { circuit: "bits", task_id: "t", input: CIRCUITS.bits.input, files: circuitFiles("bits") };
+const plain = await loadKey(job.files.zkey, await readProvingKey(job.files.zkey));
+const derived = { ...plain, bases: { ...plain.bases, ...derive(plain) } };
+const keys = [plain, derived].flatMap((key) => [key, withPrecomputations(key)]);
+const [calculator, witnessFile] = [startThreads(1, 1), `${directory}/bits.wtns`];
+await calculator.run({ ...job, witness_file: witnessFile }).finally(calculator.close);
+const witness = await loadWitness(witnessFile, plain.header.witness_size);
+
+/** The callbacks to run when the main thread sends a proof's work to a helper. */
+const onJoin: ((helper: Worker) => unknown)[] = [];
+function watch(worker: Worker): void {
+  const post = worker.postMessage.bind(worker);
+  worker.postMessage = (message, transfers) => {
+    post(message, transfers);
+    if (message?.type === "join") onJoin.shift()?.(worker);
+  };
+}
+process.on("worker", watch);
+afterAll(() => void process.off("worker", watch));
+
+describe.each([1, 2, 3, 31, 96])("with %i threads", (threads) => {
+  const helpers = new Helpers(threads);
+  afterAll(() => helpers.close());
+
+  async function expectValid({ release, finish, end }: ReturnType<typeof startPausedProof>): Promise<void> {
+    release();
+    const { proof, publicSignals } = JSON.parse(finish());
+    assertValid("bits", plain.header, { proof, public_inputs: publicSignals });
+    await end();
+  }
+
+  test("Groth16 proofs verify with plain, derived and precomputed points", async () => {
+    for (const key of keys) {
+      const proof = startPausedProof(helpers, key, witness, threads);
+      await proof.joinedBy(threads - 1);
+      expect(proof.joined()).toBe(threads - 1);
+      await expectValid(proof);
+    }
+  });
+
+  test("PLONK commitments are correct with plain and precomputed points", async () => {
+    const { powers } = plonkKey.bases;
+    for (const precomputation of [undefined, precompute(powers, 9)]) {
+      const rounds: CommitmentWork[] = [];
+      const key = { ...plonkKey, bases: { powers: { ...powers, precomputation } } };
+      const proof = provePlonk(key, plonkWitness, { cores: () => 2, offer: (work) => rounds.push(work) });
+      assertValid("plonk", key.header, { proof, public_inputs: plonk.public_inputs });
+      expect(rounds.flatMap(({ msms }) => msms.operands)).toHaveLength(9);
+      const { link, end } = helpers.begin();
+      for (const round of rounds) {
+        const msms = createTable(round.msms.operands, threads);
+        const progress = createProgress([msmStage(msms)]);
+        helpThrough(link).offer({ ...round, msms, progress, threads_max: threads });
+        while (threads === 1 && runNextPart([msmStage(msms)], progress));
+        await eventually("the round to finish", () => isFinished(progress));
+        for (const { msm } of msms.operands)
+          expect(jsonOfG1(g1OfWords(totalOf(msms, 1, msm)))).toEqual(proof[msm]);
+      }
+      await end();
+    }
+  });
+
+  test("concurrent proofs verify when another one is canceled", async () => {
+    const share = Math.max(1, Math.floor(threads / keys.length));
+    const [cancelled, ...others] = keys.map((key) => startPausedProof(helpers, key, witness, share));
+    for (const proof of [cancelled, ...others]) await proof?.joinedBy(share - 1);
+    await cancelled?.end();
+    for (const proof of others) await expectValid(proof);
+  });
+});
+
+test.for([2, 3, 31, 96])(
+  "a pool with %i cores survives dead helpers and cancellations",
+  async (cores, context) => {
+    const { run, close } = startThreads(2, cores, { spareBytes: () => 0 });
+    context.onTestFinished(close);
+    const circuits = [{ ...recorded("bits"), job }, plonk];
+    async function prove(
+      { job, public_inputs }: (typeof circuits)[number],
+      signal?: AbortSignal,
+    ): Promise<void> {
+      const made = await run(job, signal, () =>
+        expect.unreachable("the built-in prover made an invalid proof"),
+      );
+      expect(made).toMatchObject({ type: "proved", public_inputs });
+    }
+    for (const circuit of circuits) {
+      // A small proof can finish before its helpers have started, so keep proving until one joins.
+      onJoin.push((helper) => helper.terminate());
+      while (onJoin.length > 0) await prove(circuit);
+      const abort = new AbortController();
+      onJoin.push(() => queueMicrotask(() => abort.abort()));
+      await expect(async () => {
+        for (;;) await prove(circuit, abort.signal);
+      }).rejects.toMatchObject({ name: "AbortError" });
+      await Promise.all(circuits.map((each) => prove(each)));
+    }
+  },
+);

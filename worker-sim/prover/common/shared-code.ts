@@ -1,0 +1,22 @@
+// Lets helper threads reuse the WebAssembly that a proving thread has generated and compiled. Building it again
+// would take each helper longer than its share of a proof.
+
+import { workerData } from "node:worker_threads";
+
+/** Compiled modules and their memory layouts, by name. They never contain data from a key or a witness. */
+export type SharedCode = Readonly<Record<string, object>>;
+
+const code: Record<string, object> = { ...workerData?.sharedCode };
+
+/**
+ * Returns the code with this name, and builds it unless this thread already has it.
+ *
+ * @param build Must return a value that can be sent to another thread.
+ */
+export function compileOnce<Code extends object>(name: string, build: () => Code): Code {
+  code[name] ??= build();
+  return code[name] as Code;
+}
+
+/** Returns this thread's code. To share it with a new thread, pass it as `workerData.sharedCode`. */
+export const sharedCode = (): SharedCode => code;
