@@ -16,7 +16,12 @@
 //     node bench/circuits.ts cores 1040000   # a single proof on all cores of this machine
 //     node bench/circuits.ts plonk-cores 105 # the same for PLONK, with N Poseidon hashes
 //     node bench/circuits.ts saturated       # how much point derivation slows down when all cores are busy
-//     node bench/circuits.ts replay 1040000  # the estimated speedup on 16 cores
+//     node bench/circuits.ts main-thread     # how many small tasks a pool's main thread can handle
+//
+// To estimate what happens on a large machine, optionally with AGAINST:
+//
+//     node bench/circuits.ts replay 190000 1,16,32,96  # a lone proof's modelled time on that many cores
+//     node bench/circuits.ts threads 190000 96         # the CPU time and memory of the real threads
 //
 // To measure end-to-end tasks and their individual steps:
 //
@@ -49,13 +54,16 @@ import { sampleOf } from "../test/proofs/samples.ts";
 import type { Proved } from "../worker-sim/contract/prover.ts";
 import { createProver } from "../worker-sim/prover/thread-prover.ts";
 import { compareOnJob, compareOnMerkle, measureMemory } from "./provers/compare.ts";
-import { measureOnAllCores, replayOnManyCores } from "./provers/cores.ts";
+import { measureOnAllCores } from "./provers/cores.ts";
 import { fittedJob } from "./provers/fitted-job.ts";
 import { compareFrequentKey } from "./provers/frequent-key.ts";
 import { compareLoneProofs } from "./provers/lone-proof.ts";
+import { measureMainThread } from "./provers/main-thread.ts";
+import { measureManyThreads } from "./provers/many-threads.ts";
 import { compareWithOtherCommit } from "./provers/other-commit.ts";
 import { comparePlonkTasks } from "./provers/plonk.ts";
 import { poseidonJob } from "./provers/poseidon-chain.ts";
+import { replayOnManyCores } from "./provers/replay.ts";
 import { measureSaturatedDerivation } from "./provers/saturated.ts";
 import { sha256Job, sha256Paths } from "./provers/sha256.ts";
 import { compareSystems } from "./provers/systems.ts";
@@ -265,7 +273,10 @@ else if (what === "cores") await measureOnAllCores(`${constraints} constraints`,
 else if (what === "plonk") await comparePlonkTasks(hashes);
 else if (what === "plonk-cores")
   await measureOnAllCores(`PLONK, ${hashes} hashes`, poseidonJob(hashes, "plonk"));
-else if (what === "replay") await replayOnManyCores(constraints);
+else if (what === "replay")
+  await replayOnManyCores(constraints, (operands[1] ?? "1,16,32,96").split(",").map(Number));
+else if (what === "threads") await measureManyThreads(constraints, Number(operands[1] ?? 96));
+else if (what === "main-thread") await measureMainThread();
 else {
   await measureCircuits();
   const proved = await measureProver();

@@ -133,6 +133,15 @@ export async function otherCheckout(): Promise<URL | undefined> {
   return new URL("..", (await checkOut(AGAINST, (text) => console.log(`# ${text}`))).entry);
 }
 
+/** Returns this checkout, followed by the one in AGAINST if that is set. */
+export async function checkouts(): Promise<{ readonly name: string; readonly url: URL }[]> {
+  const [own, other] = [
+    { name: "this commit", url: new URL("../..", import.meta.url) },
+    await otherCheckout(),
+  ];
+  return other ? [own, { name: AGAINST, url: other }] : [own];
+}
+
 /** Runs a checkout's proving threads in a child process. */
 export function forkedContender(
   name: string,
