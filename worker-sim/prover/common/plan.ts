@@ -77,6 +77,7 @@ function splitMsm<Name>({ msm, bases, size }: Msm<Name>, share: number): Planned
     first: Math.floor((i * length) / pieces),
     end: Math.floor(((i + 1) * length) / pieces),
   });
+  const lengthOf = ({ first, end }: MsmPart["windows"]) => end - first;
   return range(slices).flatMap((slice) =>
     range(groups).map((group) => ({
       msm,
@@ -84,7 +85,7 @@ function splitMsm<Name>({ msm, bases, size }: Msm<Name>, share: number): Planned
       windows: span(group, groups, windows),
       points: span(slice, slices, points),
       is_sparse: size < points / 2,
-      cost: cost / groups + (group === 0 ? short_cost : 0),
+      cost: (cost * lengthOf(span(group, groups, windows))) / windows + (group === 0 ? short_cost : 0),
     })),
   );
 }
