@@ -1,5 +1,5 @@
-// Measures the CPU time that a real pool's main thread spends on each small task. That thread pulls, spools and
-// delivers every task, so it limits the pool's throughput however many cores are proving.
+// Measures the CPU time that a real pool's main thread spends on each small task. That thread pulls, spools
+// and delivers every task, so it limits the pool's throughput however many cores are proving.
 
 import { createClient } from "../../src/client/index.ts";
 import { PATIENT_TIMING } from "../../test/support/timing.ts";

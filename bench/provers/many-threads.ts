@@ -1,5 +1,6 @@
 // Measures what helper threads cost, by running the real threads of a large machine on this one. CPU time and
-// memory carry over roughly, but elapsed time doesn't. Each round runs consecutive lone proofs in a new process.
+// memory carry over roughly, but elapsed time doesn't. Each round runs consecutive lone proofs in a new
+// process.
 
 import { execFileSync } from "node:child_process";
 import { fileURLToPath } from "node:url";

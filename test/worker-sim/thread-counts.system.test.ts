@@ -1,5 +1,5 @@
-// Runs the built-in prover on up to 96 real threads. The keys are small, so the tests force that many threads to
-// join, and compare their results with those of a verified proof.
+// Runs the built-in prover on up to 96 real threads. The keys are small, so the tests force that many threads
+// to join, and compare their results with those of a verified proof.
 
 import type { Worker } from "node:worker_threads";
 import { afterAll, describe, expect, test } from "vitest";

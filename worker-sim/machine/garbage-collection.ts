@@ -13,17 +13,22 @@ import { BroadcastChannel } from "node:worker_threads";
  * about 20 MB of garbage, and keeps the collection overhead at about 1% of proving time.
  */
 export const SCALARS_MAX = 100_000;
+/** A thread collects less garbage than that after this delay, because it contains witnesses. */
+export const GARBAGE_AGE_MAX_MS = 60_000;
 const CHANNEL = "troika: collect garbage";
 
 let gc: (() => void) | undefined;
 let isDue = false;
 let scalars = 0;
+let timer: NodeJS.Timeout | undefined;
 
 export function collectNow(): void {
   if (gc === undefined) setFlagsFromString("--expose-gc");
   gc ??= runInNewContext("gc");
   isDue = false;
   scalars = 0;
+  clearTimeout(timer);
+  timer = undefined;
   gc?.();
 }
 
@@ -39,11 +44,12 @@ function collectSoon(): void {
 
 /**
  * Records that this thread no longer needs the buffers for `count` scalars, and collects once enough have
- * accumulated.
+ * accumulated or the oldest reaches its age limit.
  */
 export function collectAfter(count: number): void {
   scalars += count;
   if (scalars > SCALARS_MAX) collectSoon();
+  else timer ??= setTimeout(collectNow, GARBAGE_AGE_MAX_MS).unref();
 }
 
 export function collectEverywhere(): void {

@@ -18,6 +18,7 @@ const PROCESS_BYTES = 150e6;
  * calculators.
  */
 const THREAD_BYTES = 90e6;
+/** Includes the garbage that a helper may keep (built-in/helper-garbage.ts). */
 const HELPER_BYTES = 60e6;
 /** The maximum fraction of memory for helper threads, unless the operator has configured their number. */
 const HELPERS_SHARE = 0.25;

@@ -9,6 +9,7 @@ const THREADS = "worker-sim/prover/dispatch/threads.ts";
 const DISPATCH = "worker-sim/prover/dispatch/dispatch.ts";
 const AGREEMENT = "test/worker-sim/groth16/agreement.unit.test.ts";
 const HELPERS = "test/worker-sim/groth16/helpers.unit.test.ts";
+const GARBAGE = "test/worker-sim/groth16/helper-garbage.test.ts";
 const CHECKS = "test/worker-sim/groth16/checks.test.ts";
 const KEPT_KEYS = "test/worker-sim/groth16/key-cache.unit.test.ts";
 const DERIVATION = "test/worker-sim/groth16/derivation.unit.test.ts";
@@ -448,5 +449,21 @@ export const prover: readonly Mutation[] = [
     before: "opened.push(file);",
     after: "",
     killer: test(PLONK_GUARDS, "snarkjs leaves no file open after a wrong witness"),
+  },
+  {
+    id: "helper-keeps-large-proofs",
+    fault: "busy helpers keep the buffers of every proof, and the pool exceeds MEMORY_GB",
+    file: `${BUILT_IN}/helpers.ts`,
+    before: "else collect();",
+    after: "",
+    killer: test(GARBAGE, "a helper releases a large proof's witness immediately"),
+  },
+  {
+    id: "idle-helper-keeps-witness",
+    fault: "an idle helper keeps a witness indefinitely",
+    file: `${BUILT_IN}/helpers.ts`,
+    before: "setTimeout(collect, GARBAGE_AGE_MAX_MS)",
+    after: "setTimeout(() => {}, GARBAGE_AGE_MAX_MS)",
+    killer: test(GARBAGE, "a helper releases a small proof's witness after a delay"),
   },
 ];

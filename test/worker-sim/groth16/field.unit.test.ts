@@ -58,8 +58,8 @@ describe.each([
 
       for (const round of range(100)) {
         for (const [address, weight] of weights) {
-          // SIMD lane 0 holds the worst case for overflow. All limbs of a number have the maximum magnitude and
-          // the same sign, so the partial products add up without canceling.
+          // SIMD lane 0 holds the worst case for overflow. All limbs of a number have the maximum magnitude
+          // and the same sign, so the partial products add up without canceling.
           const common = random.pick([1, -1]);
           for (const lane of range(4)) {
             for (const i of range(6)) {

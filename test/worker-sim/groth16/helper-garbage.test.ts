@@ -1,7 +1,13 @@
 // Tests that helper threads release the buffers of finished proofs, although they skip most collections.
 
+import { setFlagsFromString } from "node:v8";
 import { expect, onTestFinished, test, vi } from "vitest";
-import { collectNow, SCALARS_MAX } from "../../../worker-sim/machine/garbage-collection.ts";
+import {
+  collectAfter,
+  collectNow,
+  GARBAGE_AGE_MAX_MS,
+  SCALARS_MAX,
+} from "../../../worker-sim/machine/garbage-collection.ts";
 import { HelperGarbage } from "../../../worker-sim/prover/built-in/helper-garbage.ts";
 import { Helpers, helpThrough } from "../../../worker-sim/prover/built-in/helpers.ts";
 import { WORDS } from "../../../worker-sim/prover/common/limbs.ts";
@@ -13,7 +19,11 @@ import { createWork, msmSizesOf } from "../../../worker-sim/prover/groth16/proof
 import { circuitFiles } from "../../circuits/index.ts";
 import { seeded } from "../../proofs/random.ts";
 import { eventually } from "../../support/eventually.ts";
-import "./on-threads.ts";
+
+// These tests terminate helper threads, so they need the same flag that threads.ts sets.
+setFlagsFromString("--no-wasm-code-gc");
+// V8 collects once a few seconds after a thread starts, which would hide a missing collection.
+setFlagsFromString("--no-memory-reducer");
 
 test("buffers that several helpers keep are counted once", () => {
   const [garbage, buffers] = [new HelperGarbage(), { scalars: 3 * SCALARS_MAX }];
@@ -44,7 +54,7 @@ function isWitnessAlive(): boolean {
   return process.memoryUsage().arrayBuffers >= WITNESS_BYTES;
 }
 
-/** Has a real helper compute a proof alone, with the idle timer stopped. */
+/** Has a real helper compute a proof alone, with timers stopped. */
 async function proveOnHelper(scalarCount: number): Promise<void> {
   const { zkey } = circuitFiles("mul");
   const key = await loadKey(zkey, await readProvingKey(zkey));
@@ -68,10 +78,21 @@ test("a helper releases a large proof's witness immediately", async () => {
   await eventually("the witness to be freed", () => !isWitnessAlive());
 });
 
-test("a helper releases a small proof's witness once it has been idle", async () => {
+test("a helper releases a small proof's witness after a delay", async () => {
   await proveOnHelper(1);
   await eventually("the witness to be freed", () => {
     vi.runOnlyPendingTimers();
     return !isWitnessAlive();
   });
+});
+
+test("any other thread also collects a small proof's garbage after a delay", async () => {
+  collectNow();
+  vi.useFakeTimers({ toFake: ["setTimeout", "clearTimeout"] });
+  onTestFinished(() => void vi.useRealTimers());
+  const witness = new WeakRef(sharedArray(Uint32Array, WORDS));
+  collectAfter(1);
+  await new Promise(setImmediate);
+  vi.advanceTimersByTime(GARBAGE_AGE_MAX_MS);
+  expect(witness.deref()).toBeUndefined();
 });

@@ -10,6 +10,7 @@ import { collectNow, collectOnRequest } from "../../machine/garbage-collection.t
 import { groupOf } from "../common/buckets.ts";
 import { type Precomputation, precompute } from "../common/msm.ts";
 import { msmStage } from "../common/msm-table.ts";
+import { sharedCode } from "../common/shared-code.ts";
 import { runNextPart } from "../common/stages.ts";
 import { derive } from "../groth16/derivation.ts";
 import type { DerivedBases } from "../groth16/key.ts";
@@ -27,7 +28,9 @@ function lowerPriority(priority: number): void {
   if (process.platform === "linux" && getPriority() < priority) setPriority(priority);
 }
 
-function handleRequest(request: Request): Precomputation | DerivedBases | undefined {
+function handleRequest(
+  request: Exclude<Request, { type: "collect" }>,
+): Precomputation | DerivedBases | undefined {
   if (request.type === "derive") {
     lowerPriority(PRIORITY_LOW);
     return derive(request.source);
@@ -39,7 +42,8 @@ function handleRequest(request: Request): Precomputation | DerivedBases | undefi
   if (request.type === "prepare") {
     lowerPriority(PRIORITY_BELOW_NORMAL);
     groupOf(1);
-    quotientWorkspace();
+    // A pool that has only proved with PLONK has no code for Groth16's quotient.
+    if ("quotient" in sharedCode()) quotientWorkspace();
     return undefined;
   }
   const { work, recalled } = request;
@@ -50,7 +54,7 @@ function handleRequest(request: Request): Precomputation | DerivedBases | undefi
 
 collectOnRequest();
 saveCompileCache();
-parentPort?.on("message", (request: Request | "collect") => {
-  if (request === "collect") collectNow();
+parentPort?.on("message", (request: Request) => {
+  if (request.type === "collect") collectNow();
   else parentPort?.postMessage(handleRequest(request));
 });

@@ -6,28 +6,28 @@
 // and stops after its current part. A helper works on one job at a time, and receives only that job's
 // buffers.
 
-import { MessageChannel, type MessagePort, Worker } from "node:worker_threads";
+import { MessageChannel, type MessagePort, Worker, type WorkerOptions } from "node:worker_threads";
 import { compileCacheOptions } from "../../machine/compile-cache.ts";
-import { collectAfter } from "../../machine/garbage-collection.ts";
+import { collectAfter, GARBAGE_AGE_MAX_MS } from "../../machine/garbage-collection.ts";
 import type { Help } from "../common/help.ts";
 import type { Bases } from "../common/msm.ts";
 import { type SharedCode, sharedCode } from "../common/shared-code.ts";
 import { abandon, hasUnclaimedParts, isFinished } from "../common/stages.ts";
 import type { DerivationSource } from "../groth16/derivation.ts";
-import { type Buffers, HelperGarbage } from "./helper-garbage.ts";
+import { type BufferRecord, HelperGarbage } from "./helper-garbage.ts";
 import type { Work } from "./protocols.ts";
 
 /** How long to wait before starting another helper thread after one has died during startup. */
 const START_COOLDOWN_MS = 60_000;
-/** A helper that has been idle for this long collects its garbage, so that it doesn't keep old witnesses. */
-const IDLE_MS = 3_000;
 /** A helper allocates few objects, but V8 would still grow its young generation to tens of megabytes. */
 const RESOURCE_LIMITS = { maxYoungGenerationSizeMb: 3 };
 /** Starting a helper thread takes as long as this many point additions. */
 export const START_ADDITIONS = 500_000;
 
-/** A request to a helper thread, which responds with exactly one message. */
+/** A request to a helper thread, which responds with exactly one message unless noted. */
 export type Request =
+  /** Makes the helper collect its garbage before it handles the next request. There is no response. */
+  | { readonly type: "collect" }
   /**
    * Makes a new helper thread allocate its WebAssembly memory. If that fails, the thread exits before any
    * proof depends on it.
@@ -63,7 +63,7 @@ interface Offer {
 interface Job {
   /** The work that the job most recently offered to helpers. A PLONK proof offers new work in each round. */
   work?: Work | undefined;
-  buffers?: Buffers;
+  buffers?: BufferRecord;
 }
 
 interface Helper {
@@ -72,8 +72,9 @@ interface Helper {
   readonly recalled: Int32Array;
   state: "starting" | "idle" | "ending" | Job;
   /** The buffers of the work that the helper last joined. Its job may have moved on to other work. */
-  buffers?: Buffers | undefined;
-  idleTimer?: NodeJS.Timeout;
+  buffers?: BufferRecord | undefined;
+  /** Runs while the helper has garbage. */
+  collectionTimer?: NodeJS.Timeout | undefined;
 }
 
 const sharedInteger = () => new Int32Array(new SharedArrayBuffer(4));
@@ -93,12 +94,11 @@ export function helpThrough({ port, cores, running }: HelpLink): Help<Work> {
  * Starts a helper thread. Returns undefined if the system refuses another thread, which is harmless because
  * proofs also finish without helpers.
  */
-export function startHelper(code: SharedCode = {}): Worker | undefined {
+export function startHelper(options?: WorkerOptions): Worker | undefined {
   try {
     return new Worker(new URL(import.meta.url.replace(/helpers(?=\.[jt]s$)/, "helper")), {
       ...compileCacheOptions(),
-      resourceLimits: RESOURCE_LIMITS,
-      workerData: { sharedCode: code },
+      ...options,
     });
   } catch {
     return undefined;
@@ -203,7 +203,6 @@ export class Helpers {
     const { worker, recalled } = helper;
     helper.state = job;
     helper.buffers = job.buffers;
-    clearTimeout(helper.idleTimer);
     Atomics.store(recalled, 0, 0);
     worker.postMessage({ type: "join", work, recalled } satisfies Request);
   }
@@ -212,17 +211,19 @@ export class Helpers {
     helper.state = "idle";
     if (helper.buffers === undefined) return;
     const collect = () => {
-      helper.worker.postMessage("collect");
+      clearTimeout(helper.collectionTimer);
+      helper.collectionTimer = undefined;
+      helper.worker.postMessage({ type: "collect" } satisfies Request);
       this.#garbage.release(helper);
     };
     if (this.#garbage.keep(helper, helper.buffers, this.#helpers.size))
-      helper.idleTimer = setTimeout(collect, IDLE_MS).unref();
+      helper.collectionTimer ??= setTimeout(collect, GARBAGE_AGE_MAX_MS).unref();
     else collect();
   }
 
   #start(): void {
     if (this.#helpers.size >= this.#cores - 1 || performance.now() < this.#noStartBeforeMs) return;
-    const worker = startHelper(this.#code);
+    const worker = startHelper({ resourceLimits: RESOURCE_LIMITS, workerData: { sharedCode: this.#code } });
     if (worker === undefined) return;
     const helper: Helper = { worker, recalled: sharedInteger(), state: "starting" };
     this.#helpers.add(helper);

@@ -285,7 +285,8 @@ function compileCurve(): { readonly program: Program; readonly layout: Layout } 
       field.scatter(point, plus(firsts, offset), 2);
     }),
   );
-  // Both groups share these routines, because V8 inlines a call to WebAssembly only if it has a single target.
+  // Both groups share these routines, because V8 inlines a call to WebAssembly only if it has a single
+  // target.
   for (const name of ["copy", "copyNegated"]) {
     const { generator } = field;
     generator.define(name, (to, from, coordinateBytes) =>

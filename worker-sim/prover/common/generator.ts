@@ -209,7 +209,9 @@ export interface Program {
   readonly free: number;
 }
 
-/** Creates an instance with its own memory, of which the caller may use `bytes` bytes from the address `free`. */
+/**
+ * Creates an instance with its own memory, of which the caller may use `bytes` bytes from the address `free`.
+ */
 export function instantiate({ module, constants, free }: Program, bytes = 0): Instance {
   const pages = Math.ceil((free + bytes) / PAGE_BYTES);
   const memory = new WebAssembly.Memory({ initial: pages, maximum: pages });

@@ -16,7 +16,10 @@ export const mclModule = (): object =>
     return new WebAssembly.Module(Buffer.from(moduleIn(loader), "base64"));
   });
 
-/** A point times 2^exponent. `point` holds its affine coordinates, or zeros for the point at infinity. */
+/**
+ * A point times 2^exponent. `point` holds its affine coordinates, not in Montgomery form, or zeros for the
+ * point at infinity.
+ */
 export interface Term {
   readonly exponent: number;
   readonly point: Uint32Array;
@@ -70,7 +73,7 @@ export function sumOf(degree: 1 | 2, terms: readonly Term[]): Uint32Array {
   const group = `mclBnG${degree}` as const;
   const [add, double] = [mcl[`${group}_add`], mcl[`${group}_dbl`]];
   mcl[`${group}_clear`](sum);
-  // mcl uses Jacobian coordinates, in which every operand has Z = 1.
+  // mcl uses Jacobian coordinates. Our operands are affine, so we set Z to 1 once.
   write(operand + 2 * degree * FP_BYTES, new Uint32Array(degree * WORDS).fill(1, 0, 1));
   const finite = terms.filter(({ point }) => !isBlank(point, 0, point.length));
   finite.sort((a, b) => b.exponent - a.exponent);

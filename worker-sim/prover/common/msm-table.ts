@@ -11,8 +11,8 @@ import { type Msm, planMsms } from "./plan.ts";
 import type { Stage } from "./stages.ts";
 
 /**
- * A row starts with seven words that describe its part. The result's exponent and point follow, and only the
- * thread that has claimed the part writes them.
+ * A row starts with the index of its MSM and the six numbers of its `MsmPart`. The result's exponent and
+ * point follow, and only the thread that has claimed the part writes them.
  */
 const [EXPONENT, POINT] = [7, 8];
 const ROW_WORDS = POINT + 4 * WORDS;

@@ -96,8 +96,8 @@ function totalCost(msms: readonly Msm<unknown>[]): number {
 }
 
 /**
- * Returns the number of threads that make the MSMs faster. The nth thread shortens them by about 1/n² of their
- * total cost.
+ * Returns the number of threads that make the MSMs faster. The nth thread shortens them by about 1/n² of
+ * their total cost.
  */
 export function usefulThreads(msms: readonly Msm<unknown>[]): number {
   const cost = totalCost(msms);

@@ -1,5 +1,5 @@
-// Lets helper threads reuse the WebAssembly that a proving thread has generated and compiled. Building it again
-// would take each helper longer than its share of a proof.
+// Lets helper threads reuse the WebAssembly that a proving thread has generated and compiled. Building it
+// again would take each helper longer than its share of a proof.
 
 import { workerData } from "node:worker_threads";
 

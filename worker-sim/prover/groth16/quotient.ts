@@ -80,7 +80,9 @@ export interface Quotient {
   readonly sizes: Float64Array;
 }
 
-/** The parts of a key that the quotient needs. Every helper receives a copy, so this omits the verifying key. */
+/**
+ * The parts of a key that the quotient needs. Every helper receives a copy, so this omits the verifying key.
+ */
 export interface Constraints {
   readonly terms: Groth16Key["terms"];
   readonly domain: number;
@@ -256,7 +258,7 @@ function packRow(scalars: Uint32Array, row: number, vector: number, modulus: rea
 function storeChunk(
   values: Float64Array,
   matrix: Buffer,
-  [U, Q, side_b, sizes]: readonly [Uint32Array, Uint32Array, Uint32Array, Float64Array],
+  [U, Q, sideB, sizes]: readonly [Uint32Array, Uint32Array, Uint32Array, Float64Array],
   chunk: number,
 ): void {
   const { doubles, bytes, begin, multiply, left, unscale, modulus, chunk_rows } = quotientWorkspace();
@@ -274,7 +276,7 @@ function storeChunk(
     bytes.copy(matrix, row * rowBytes, a, a + rowBytes);
     if (!onDomain) continue;
     packRow(U, row, left, modulus);
-    packRow(side_b, row, a + V, modulus);
+    packRow(sideB, row, a + V, modulus);
     packRow(Q, row, a + 2 * V, SIGNED);
   }
   sizes.set([nonzeroRows, productBits / BITS], 2 * chunk);
@@ -344,6 +346,7 @@ export function quotientStages(
   }
   return [
     { parts: chunksOf(domain), run: evaluateChunk },
+    // U is empty if the key has no derived points.
     ...(U.length === 0
       ? coset.stages(rows, domain, finishOnCoset)
       : derivative.stages(rows, domain, finishOnDomain)),
