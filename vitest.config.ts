@@ -58,6 +58,13 @@ export default defineConfig({
     // Keep this low, because each concurrent test starts its own cluster.
     maxConcurrency: 3,
     sequence: { sequencer: SlowestFirst },
+    // V8 reports coverage only for code that runs in Vitest's own processes, which excludes workerd.
+    coverage: {
+      include: ["src/{raft,state-machine,replica}/**/*.ts"],
+      reporter: ["text", "html", "json"],
+      reportsDirectory: "dist/coverage",
+      reportOnFailure: true,
+    },
     silent: "passed-only",
     reporters: [
       "default",
