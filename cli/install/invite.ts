@@ -29,6 +29,7 @@ import { inspect, replicaWithCa } from "./inspect.ts";
 import { writeInvitation } from "./invitation.ts";
 import type { Machine } from "./machine.ts";
 import { oldClusterIn } from "./old-cluster.ts";
+import { addToBackup } from "./server-backup.ts";
 
 export interface InviteOptions {
   readonly invited: Addressee;
@@ -187,6 +188,10 @@ export async function inviteHost(machine: Machine, { invited, out, address }: In
       `${invited.name} is already part of the cluster. The new machine will replace it only if it no longer responds.`,
     );
   print(`Then delete ${out}. It gives full control of the cluster, even after it has been used.`);
+  // A broken backup must not prevent the replacement of a host.
+  await addToBackup(paths, settings, invited.address).catch((error: Error) =>
+    warn(`the new host's address couldn't be added to this host's backup: ${error.message}`),
+  );
   if (!variables.S3_URL)
     warn(`without a bucket, a cluster of several hosts can't accept files. To add one first: ${BUCKET_STEP}`);
   if (publicCertificate(host) !== undefined)

@@ -39,7 +39,8 @@ async function planNewDestination(
     throw new Problem(
       `${folder} contains a backup of another cluster. Choose another directory${source.type === "new" && restore === undefined ? ", or restore that cluster with --restore" : `, such as ${join(folder, cluster?.cluster_id ?? "new")}`}.`,
     );
-  await requireOldServerGone(restored.old_urls, "backup directory", own);
+  const old = (restore ?? record)?.old_cluster ?? { urls: restored.old_urls };
+  await requireOldServerGone(old, "backup directory", own);
   return { folder, mount };
 }
 

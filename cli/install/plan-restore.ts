@@ -35,6 +35,7 @@ async function readRestore(given: string, begun?: string): Promise<Restore> {
   const recorded = await readFoundingFile(directory);
   const oldCluster = {
     urls: server.urls,
+    machine_urls: server.machine_urls,
     founding_id: recorded?.export_id === export_id ? recorded.founding_id : undefined,
   };
   return {
@@ -52,14 +53,18 @@ function requireOwnBackup(found: Installed, { record }: Restore): void {
   );
 }
 
-async function requireImportable(paths: Paths, { server }: Restore, usesOldBucket: boolean): Promise<void> {
+async function requireImportable(
+  paths: Paths,
+  { server, old_cluster }: Restore,
+  usesOldBucket: boolean,
+): Promise<void> {
   const [key, saved] = [textsIn(paths.authority, ["ca.key"])["ca.key"], server.authority["ca.key"]];
   const isDifferentCa = key !== undefined && saved !== undefined && key !== saved;
   if (isDifferentCa)
     throw new Problem(
       `${paths.authority} contains a different CA from the backup's. Move ${paths.hosts} out of the way, and rerun the command.`,
     );
-  if (server.variables.S3_URL && usesOldBucket) await requireOldServerGone(server.urls, "bucket");
+  if (server.variables.S3_URL && usesOldBucket) await requireOldServerGone(old_cluster, "bucket");
 }
 
 /** Returns the restore to start or resume, or undefined if there is nothing to import. */

@@ -5,6 +5,7 @@ import { Problem } from "../../process/problem.ts";
 import { endsWithHost } from "../../src/config/tokens.ts";
 import { bareHost } from "../../worker-sim/artifacts/proxy.ts";
 import { localUrl } from "../host-settings/public-names.ts";
+import { findOldHosts, type OldCluster } from "../server/old-hosts.ts";
 import { portState } from "../system/ports.ts";
 import { identityAt, probe } from "../system/probe.ts";
 import { credentialVariables } from "../tokens/credentials.ts";
@@ -31,15 +32,14 @@ async function isOtherServerAt(url: string, own: HostFiles | undefined): Promise
  * each other's files.
  * @param own This server, which the old name may already point to.
  */
-export async function requireOldServerGone(
-  urls: readonly string[],
-  shared: string,
-  own?: HostFiles,
-): Promise<void> {
-  const at = (await Promise.all(urls.map((url) => isOtherServerAt(url, own)))).indexOf(true);
-  if (at >= 0)
+export async function requireOldServerGone(old: OldCluster, shared: string, own?: HostFiles): Promise<void> {
+  // Any other server at the clients' addresses counts. The machines' other addresses may have been reassigned,
+  // so a server there counts only if it identifies itself as the old one.
+  const at = (await Promise.all(old.urls.map((url) => isOtherServerAt(url, own)))).indexOf(true);
+  const serving = old.urls[at] ?? (await findOldHosts(old, own && localUrl(own.settings)))[0];
+  if (serving !== undefined)
     throw new Problem(
-      `The old server still responds at ${urls[at]}, so this one cannot take over its ${shared}. To test a backup, use --restore with --rehearsal instead. If only one of three hosts is lost, replace that host: see docs/hosts.md#replace-a-host. To replace the whole cluster, first shut down its hosts permanently.`,
+      `The old server still responds at ${serving}, so this one cannot take over its ${shared}. To test a backup, use --restore with --rehearsal instead. If only one of three hosts is lost, replace that host: see docs/hosts.md#replace-a-host. To replace the whole cluster, first shut down its hosts permanently.`,
     );
 }
 

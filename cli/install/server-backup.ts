@@ -16,7 +16,7 @@ import { foreignEntry } from "../backup/ownership.ts";
 import { replaceFile } from "../backup/replace-file.ts";
 import { findServerFileDefect, hasForeignServerFile, SERVER_FILE, withHash } from "../backup/server-file.ts";
 import { clientUrls } from "../host-settings/public-names.ts";
-import { PUBLIC_CERTIFICATE } from "../host-settings/settings.ts";
+import { type HostSettings, PUBLIC_CERTIFICATE } from "../host-settings/settings.ts";
 import { jsonText, readRecord } from "../hosts/record.ts";
 import { listeningAt } from "../server/host-process.ts";
 import { asOwnerOf, requireProtected } from "../system/ownership.ts";
@@ -24,6 +24,7 @@ import { type Paths, SERVED_CERTIFICATE } from "../system/paths.ts";
 import { keyPairError } from "./certificates.ts";
 import { ownHost, ownView, peersIn } from "./cluster-link.ts";
 import { readHost, readPublicPair, textsIn } from "./host-files.ts";
+import { listeningUrls, resolvedUrls } from "./machine-urls.ts";
 
 /**
  * The name that release 0.7.0 gave to a restored export while the new server wrote its first backup to the
@@ -40,6 +41,8 @@ const serverBackup = z.object({
    */
   public_names: z.array(z.string()).readonly().optional(),
   public_port: z.int(),
+  /** The machines' IP addresses, as client URLs. Releases up to 0.10.0 didn't save them. */
+  machine_urls: z.array(z.url({ protocol: /^https?$/ })).optional(),
   variables: z.record(z.string(), z.string()),
   authority: z.partialRecord(z.enum(["ca.pem", "ca.key"]), z.string()),
   tls: z.partialRecord(z.enum(["public.pem", "public.key"]), z.string()),
@@ -119,6 +122,17 @@ function usablePublicPair(directory: string): ServerBackup["tls"] {
   return pairs.find((pair) => "public.pem" in pair && keyPairError(pair) === undefined) ?? {};
 }
 
+async function requireBackupOf({ cluster_id }: HostSettings, directory: string): Promise<void> {
+  if ((await exportIn(directory))?.cluster_id !== cluster_id)
+    throw new Problem(`${directory} contains no backup of this cluster.`);
+}
+
+/** Replaces `server.json`, and resolves once it is on disk. */
+async function writeServerFile(directory: string, backup: ServerBackup, writer: string): Promise<void> {
+  await replaceFile(directory, SERVER_FILE, jsonText(withHash(backup)), encodeURIComponent(writer));
+  await flush(directory);
+}
+
 /** Writes `server.json` and reports success. The job runs this after `troika backup` has succeeded. */
 export async function completeBackup(paths: Paths): Promise<void> {
   const directory = readRecord(paths.hosts)?.backup?.folder;
@@ -133,13 +147,14 @@ export async function completeBackup(paths: Paths): Promise<void> {
   const { settings, variables, tls } = host;
   // Fetch the current members, because host.json doesn't list hosts that joined later.
   const view = await ownView(ownHost(host));
-  if ((await exportIn(directory))?.cluster_id !== settings.cluster_id)
-    throw new Problem(`${directory} contains no backup of this cluster.`);
+  await requireBackupOf(settings, directory);
+  const urls = [...clientUrls({ ...settings, peers: view ? peersIn(view) : settings.peers })];
   const backup: ServerBackup = {
     v: 1,
-    urls: [...clientUrls({ ...settings, peers: view ? peersIn(view) : settings.peers })],
+    urls,
     public_names: settings.public_names ?? [],
     public_port: listeningAt(settings.public).port,
+    machine_urls: [...new Set([...listeningUrls(settings), ...(await resolvedUrls(urls, settings))])],
     variables,
     authority: caToBackUp(paths, path, tls["ca.pem"]),
     tls: await asOwnerOf(paths.host, () => usablePublicPair(paths.host)),
@@ -149,8 +164,20 @@ export async function completeBackup(paths: Paths): Promise<void> {
     throw new Problem(
       `Every user can read the secrets in ${directory}. Mount its disk so that only root has access.`,
     );
-  await replaceFile(directory, SERVER_FILE, jsonText(withHash(backup)), encodeURIComponent(settings.replica));
-  // Success is reported only once the file is on disk.
-  await flush(directory);
+  await writeServerFile(directory, backup, settings.replica);
   await reportBackup(paths, Date.now());
+}
+
+/**
+ * Adds an invited host's address to this host's latest backup, if it has a backup job. Otherwise, a cluster
+ * restored from that backup wouldn't know that the host ever existed.
+ */
+export async function addToBackup(paths: Paths, settings: HostSettings, address: string): Promise<void> {
+  const directory = readRecord(paths.hosts)?.backup?.folder;
+  if (directory === undefined) return;
+  const added = await resolvedUrls([address], settings);
+  await requireBackupOf(settings, directory);
+  const saved = readServerBackup(directory);
+  const backup = { ...saved, machine_urls: [...new Set([...(saved.machine_urls ?? []), ...added])] };
+  await writeServerFile(directory, backup, `${settings.replica}-invite`);
 }

@@ -18,7 +18,12 @@ import { identityAt } from "../system/probe.ts";
 import type { OwnReplica } from "./call-host.ts";
 
 /** The cluster that a restore has replaced. Its hosts must stay off. */
-export const oldCluster = z.object({ urls: z.array(z.string()), founding_id: z.string().optional() });
+export const oldCluster = z.object({
+  urls: z.array(z.string()),
+  /** Its machines' IP addresses, which still lead to them after the names in `urls` have moved. */
+  machine_urls: z.array(z.string()).optional(),
+  founding_id: z.string().optional(),
+});
 
 export type OldCluster = z.output<typeof oldCluster>;
 
@@ -29,17 +34,22 @@ const POLL_MS = 15_000;
 
 /**
  * Returns the addresses at which the old cluster is serving.
- * @param here This host's local URL. A public name wouldn't do, because it may still point to the old cluster.
+ * @param here This host's local URL, unless it isn't installed yet. A public name wouldn't do, because it may
+ *   still point to the old cluster.
  */
-export async function findOldHosts(old: OldCluster, here: string): Promise<readonly string[]> {
-  const [own, ...others] = await Promise.all([here, ...old.urls].map(identityAt));
-  return old.urls.filter((_, at) => {
+export async function findOldHosts(old: OldCluster, here: string | undefined): Promise<readonly string[]> {
+  const urls = [...new Set([...old.urls, ...(old.machine_urls ?? [])])];
+  const [own, ...others] = await Promise.all([
+    here === undefined ? undefined : identityAt(here),
+    ...urls.map(identityAt),
+  ]);
+  return urls.filter((url, at) => {
     const other = others[at];
     if (other === undefined || (own !== undefined && other.founding_id === own.founding_id)) return false;
     if (old.founding_id !== undefined) return (other.founding_id ?? old.founding_id) === old.founding_id;
-    if (own !== undefined) return true;
+    if (own !== undefined || here === undefined) return true;
     throw new Problem(
-      `This host is not responding, so it is unknown whether ${old.urls[at]} belongs to the cluster that the restore replaced. Check \`systemctl status troika\`.`,
+      `This host is not responding, so it is unknown whether ${url} belongs to the cluster that the restore replaced. Check \`systemctl status troika\`.`,
     );
   });
 }

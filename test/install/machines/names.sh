@@ -66,9 +66,11 @@ check_unchanged() {
 }
 
 # Checks that the latest backup records the address of each given machine.
+backup_lists() { for machine in "$@"; do grep -qF "https://$(address_of "$machine"):8443" /mnt/backup/server.json; done; }
+
 backup_records() {
   last_backup
-  for machine in "$@"; do grep -qF "https://$(address_of "$machine"):8443" /mnt/backup/server.json; done
+  backup_lists "$@"
 }
 
 # Restores from the backup of machine $1.

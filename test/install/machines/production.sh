@@ -77,6 +77,8 @@ renew_retired() {
 # Sends a request to this host with root's token.
 ask_as_root() { curl -sSk --fail -H @<(echo "Authorization: Bearer $(cat /etc/troika/admin/token)") "https://localhost:8443$1"; }
 
+until_ready() { curl -sk --fail --retry 120 --retry-delay 1 --retry-all-errors https://localhost:8443/readyz; }
+
 # The arguments are the old cluster's machines that are serving.
 reports_old_hosts() {
   refuses "unhealthy: the old cluster" operator cluster --check

@@ -61,6 +61,8 @@ export const production: Story = async (fresh) => {
   const invite = command("hosts", "invite coordinator-2");
   await join(first, invite, 2, second);
   await join(first, invite.replaceAll("2", "3"), 3, third);
+  // This backup was taken while the first host was a single server.
+  await on(first, "backup_lists", first.name, second.name, third.name);
   // Swap the second and third hosts' DNS names, to check that nothing depends on their order.
   for (const [host, name] of [
     [second, "3"],
@@ -116,8 +118,12 @@ export const production: Story = async (fresh) => {
   for (const host of old) await on(host, "renew_retired", hook);
   await check([restored]);
 
-  for (const host of old) await on(host, "systemctl", "start", "troika");
+  // The first old host to return has no quorum.
+  await on(heir, "systemctl", "start", "troika");
   await on(office, "check_monitoring", "--firing", "TroikaOldClusterServes");
+  await on(restored, "reports_old_hosts", heir.name);
+  await on(second, "systemctl", "start", "troika");
+  await on(second, "until_ready");
   await on(restored, "reports_old_hosts", heir.name, second.name);
   for (const host of old) {
     await on(host, "export_stranded", command("disaster", "stranded.jsonl"));
