@@ -110,7 +110,7 @@ botch_renewal() {
   operator cluster
   grep -q "warning: .*queue3.example.com.*full chain" said
 
-  sed -i '1a "LEASE_MS": "45000",' $tokens
+  set_variable LEASE_MS 45000
   timeout 30 sh -c 'until grep -q LEASE_MS /var/lib/troika/run/tokens/pending.json; do sleep 0.2; done'
   hook_fails "$1" "edits in variables.json"
   sed -i /LEASE_MS/d $tokens
@@ -135,8 +135,10 @@ point_here() {
 }
 point_queue() { for nth in "$@"; do point_here "queue$nth.example.com"; done; }
 
+set_variable() { sed -i "1a \"$1\": \"$2\"," $tokens; }
+
 separate_tenants() {
-  sed -i '1a "TENANTS": "separate",' $tokens
+  set_variable TENANTS separate
   as_person cp /disk/bucket.json $home
 }
 

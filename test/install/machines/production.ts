@@ -4,6 +4,7 @@
  * addresses as the manual's examples.
  */
 import { commandsOf, examplesOf } from "../../docs/examples.ts";
+import { PATIENT_TIMING } from "../../support/timing.ts";
 import type { Container } from "./containers.ts";
 import { on, type Story } from "./story.ts";
 
@@ -53,6 +54,9 @@ export const production: Story = async (fresh) => {
   await on(first, "point_queue", "1", "2", "3");
   await on(first, "type_in", command("one-server", "hosts install --backup-to"));
   await on(first, "separate_tenants");
+  // The machines share cores and a disk, so an installation on one can stall the others for longer than the
+  // default election timeout.
+  await on(first, "set_variable", "PROFILE", PATIENT_TIMING.PROFILE);
   await on(first, "type_in", command("hosts", "--variables bucket.json"));
   await on(first, "certbot", hook, "1");
   await on(first, "register_and_hand_out");
