@@ -172,9 +172,12 @@ describe("npm run deploy", () => {
     rules: RULES_VERSION,
   };
   test.each<[Partial<RunningVersions>, RegExp]>([
-    [{ tables: 1 }, /version 1 for its tables, .* 2 to 3.* export the data from/],
-    [{ tables: 4 }, /version 4 for its tables, .* release is older/],
-    [{ log: 3 }, /version 3 for its log, .* release is older/],
+    [{ tables: 1 }, RegExp(`version 1 for its tables, .* 2 to ${current.tables}.* export the data from`)],
+    [
+      { tables: current.tables + 1 },
+      RegExp(`version ${current.tables + 1} for its tables, .* release is older`),
+    ],
+    [{ log: current.log + 1 }, RegExp(`version ${current.log + 1} for its log, .* release is older`)],
     [{ rules: RULES_VERSION + 1 }, /state machine version is \d+, .* release is older/],
     [
       { messages: 1 },
