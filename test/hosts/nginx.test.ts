@@ -151,6 +151,7 @@ beforeAll(async () => {
   await eventually("the cluster is ready", () => clientAt(urls.guide).ready(), 60_000);
 });
 beforeEach(({ skip }) => skip(!isInstalled, "nginx or SeaweedFS is not installed"));
+beforeEach(({ onTestFailed }) => onTestFailed(() => console.log(said.get("nginx"))));
 afterAll(async () => {
   const running = [...children.values()].filter(({ exitCode }) => exitCode === null);
   for (const child of running) killGroup(child);
