@@ -9,7 +9,7 @@ import { startPool } from "../pool.ts";
 import { proveMany, timeInterleaved } from "./compare.ts";
 import { mainThreadMs } from "./cpu-time.ts";
 
-const [THREADS, WARM_UP, TASKS_PER_ROUND] = [8, 400, 200];
+const [THREADS, WARM_UP, TASKS_PER_ROUND] = [4, 300, 100];
 
 export async function measureMainThread(): Promise<void> {
   const cluster = await startWorkerd(PATIENT_TIMING);
