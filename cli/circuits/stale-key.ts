@@ -30,7 +30,8 @@ export async function staleKeyWarning(
   nPublic: number,
 ): Promise<string | undefined> {
   const r1cs = `${sym.replace(/\.sym$/, "")}.r1cs`;
-  const expected = existsSync(r1cs) ? await publicCountIn(r1cs) : undefined;
+  const expected = existsSync(r1cs) ? await publicCountIn(r1cs).catch((error: Error) => error) : undefined;
+  if (expected instanceof Error) return `${zkey} couldn't be compared with ${r1cs}: ${expected.message}`;
   if (expected === undefined || expected === nPublic) return undefined;
   const risk = nPublic > expected ? " Proofs with this key may reveal a private input." : "";
   return `${zkey} has ${nPublic} public signals, but ${r1cs} has ${expected}.${risk} Generate the key again from the current build.`;

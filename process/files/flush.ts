@@ -2,9 +2,12 @@ import { fstatSync, fsync } from "node:fs";
 import { type FileHandle, open } from "node:fs/promises";
 import { promisify } from "node:util";
 
-/** Use this instead of `file.sync()`, which Yarn's Plug'n'Play doesn't implement. */
+/**
+ * Use this instead of `file.sync()`, which Yarn's Plug'n'Play doesn't implement. We call `fsync` only there,
+ * because Node 20's permission model forbids it.
+ */
 export function flushHandle(file: FileHandle): Promise<void> {
-  return promisify(fsync)(file.fd);
+  return process.versions.pnp ? promisify(fsync)(file.fd) : file.sync();
 }
 
 /**

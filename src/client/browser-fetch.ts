@@ -9,6 +9,7 @@ export const describeAddress: typeof OfNode.describeAddress = (url) => url;
 export const isNodeFetch: typeof OfNode.isNodeFetch = () => false;
 export const clusterFetch = (): typeof fetch => fetch.bind(globalThis);
 export const reasonOf: typeof OfNode.reasonOf = (error) => String(Object(error).message || error);
+export const flushHandle: typeof OfNode.flushHandle = (file) => file.sync();
 // These stubs are empty so that minifiers can remove the calls to them.
 export function checkAwaited(): void {}
 export function checkDestination(): void {}

@@ -290,7 +290,8 @@ export function fileCalls(channel: Channel, clientRetryMs?: number): FileCalls {
       method: "POST",
       path,
       // The cluster needs a whole number. `Infinity` would arrive as null, which deletes the file at once.
-      body: { keep_ms: Math.min(Math.ceil(numberOr(0, "keep_ms", keep_ms)), 2 ** 53 - 1) },
+      // Anything that isn't a number is left for the cluster to reject.
+      body: { keep_ms: Math.min(Math.ceil(Number(keep_ms)), 2 ** 53 - 1) || keep_ms },
       expects: NO_CONTENT,
       headers,
       signal,
@@ -344,7 +345,7 @@ export function fileCalls(channel: Channel, clientRetryMs?: number): FileCalls {
       retry_for_ms,
       onTrouble,
     } as const;
-    let done = Math.floor(options.offset ?? 0);
+    let done = Math.floor(options.offset || 0);
     if (!(done >= 0 && done < Infinity)) throw notSent("offset must be a number of bytes");
     let failingSince: number | undefined;
     // Start one byte early, because `offset` may be the end of the file and HTTP can't request an empty

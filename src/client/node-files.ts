@@ -26,6 +26,7 @@ interface Stats {
 export interface OpenFile {
   readonly fd: number;
   stat(): Promise<Stats>;
+  sync(): Promise<void>;
   chown(uid: number, gid: number): Promise<void>;
   chmod(mode: number): Promise<void>;
   writeFile(bytes: Uint8Array): Promise<void>;

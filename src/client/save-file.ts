@@ -1,6 +1,6 @@
 /** Saves a file in Node so that it only appears once it is complete and verified. */
 
-import { checkDestination } from "./node-fetch.ts";
+import { checkDestination, flushHandle } from "./node-fetch.ts";
 import { type OpenFile, requireNodeModule, sourceOf } from "./node-files.ts";
 
 /**
@@ -74,9 +74,7 @@ export async function save<Result>(
   try {
     const result = await fill(file);
     const replace = async (target: string): Promise<true> => {
-      // Yarn's Plug'n'Play doesn't implement `file.sync()`.
-      const error = await new Promise((done) => requireNodeModule("fs").fsync(file.fd, done));
-      if (error) throw error;
+      await flushHandle(file);
       if (old !== undefined) await file.chown(old.uid, old.gid).then(() => file.chmod(old.mode));
       await rename(partial, target);
       return true;

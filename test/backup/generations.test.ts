@@ -358,13 +358,15 @@ test("generations work on a network share without directory fsync or hard links"
   const sync = (descriptor: number): void => {
     if (fs.fstatSync(descriptor).isDirectory()) throw failure("EINVAL");
   };
+  const handle = await promises.open(import.meta.filename);
+  await handle.close();
   const spies = [
     vi.spyOn(fs, "fsyncSync").mockImplementation(sync),
-    vi
-      .spyOn(fs, "fsync")
-      .mockImplementation((descriptor, done) =>
-        done(fs.fstatSync(descriptor).isDirectory() ? failure("EINVAL") : null),
-      ),
+    vi.spyOn(Object.getPrototypeOf(handle), "sync").mockImplementation(async function (
+      this: promises.FileHandle,
+    ) {
+      sync(this.fd);
+    }),
   ];
   disableHardLinks();
   syncBuiltinESMExports();

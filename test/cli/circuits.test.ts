@@ -2,7 +2,7 @@
  * Tests the automatic detection and the errors of `circuits add`. The guide in docs/your-circuit.md covers
  * the rest.
  */
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, afterEach, beforeAll, expect, test, vi } from "vitest";
@@ -112,6 +112,9 @@ test("warns if the key has more public signals than the .r1cs file, and ignores 
     writeFileSync(path("stale.r1cs"), content);
     expect(await add("stale", files)).not.toContain("stale.r1cs");
   }
+  rmSync(path("stale.r1cs"));
+  mkdirSync(path("stale.r1cs"));
+  expect(await add("stale", files)).toMatch(/couldn't be compared with .*stale.r1cs/);
 });
 
 test("a circuit without its .sym file is rejected unless --unchecked is passed", async () => {

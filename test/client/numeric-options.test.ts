@@ -72,8 +72,14 @@ test("a read starts at its offset, or rejects it by name", async () => {
   const { file_id } = await client.files.upload(Buffer.from("abcdef"));
   const read = async (offset: unknown) =>
     String(await buffer(client.files.read(file_id, { offset: offset as number })));
-  expect(await Promise.all([null, "2", 2.5, 6].map(read))).toEqual(["abcdef", "cdef", "cdef", ""]);
-  for (const offset of [-2, NaN, Infinity]) await expect(read(offset)).rejects.toThrow("offset must");
+  expect(await Promise.all([null, NaN, "2", 2.5, 6].map(read))).toEqual([
+    "abcdef",
+    "abcdef",
+    "cdef",
+    "cdef",
+    "",
+  ]);
+  for (const offset of [-2, Infinity]) await expect(read(offset)).rejects.toThrow("offset must");
 });
 
 test.each([Infinity, 60_000.5, "60000", NaN])("keep_ms %o releases a rejected task's file", async (ms) => {
@@ -92,6 +98,12 @@ test.each([Infinity, 60_000.5, "60000", NaN])("keep_ms %o releases a rejected ta
   expect(released).toEqual([204]);
   expect(await files.bytes(file.file_id)).toHaveLength(8);
   expect(warnings().includes("keep_ms was ignored")).toBe(Number.isNaN(ms));
+});
+
+test("a release with an unusable keep_ms is rejected, and keeps the file", async () => {
+  const { file_id } = await client.files.upload(randomBytes(8));
+  await expect(client.files.release(file_id, { keep_ms: "1h" as never })).rejects.toThrow("keep_ms");
+  expect(await client.files.bytes(file_id)).toHaveLength(8);
 });
 
 test("a task option that JSON turns into null is named in a warning", async () => {

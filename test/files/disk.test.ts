@@ -1,5 +1,5 @@
 /** Tests the disk store through a Worker on plain workerd. */
-import fs, {
+import {
   existsSync,
   fstatSync,
   mkdirSync,
@@ -11,7 +11,7 @@ import fs, {
   statSync,
   writeFileSync,
 } from "node:fs";
-import { syncBuiltinESMExports } from "node:module";
+import { type FileHandle, open } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, onTestFinished, test, vi } from "vitest";
@@ -74,21 +74,18 @@ test("verifying a file detects a part that was modified or lost on disk", async 
   expect(await check()).toBe("differs");
 });
 
-function spyOnSync() {
-  const spy = vi.spyOn(fs, "fsync");
-  syncBuiltinESMExports();
-  onTestFinished(() => {
-    spy.mockRestore();
-    syncBuiltinESMExports();
-  });
+async function spyOnSync() {
+  const handle = await open(directory);
+  await handle.close();
+  const spy = vi.spyOn(Object.getPrototypeOf(handle) as FileHandle, "sync");
+  onTestFinished(() => spy.mockRestore());
   return spy;
 }
 
 test("an object is synced before it is renamed into place, and its directories before it is acknowledged", async () => {
   const synced = new Map<number, string>();
-  spyOnSync().mockImplementation((descriptor, done) => {
-    synced.set(fstatSync(descriptor).ino, existsSync(join(directory, "new/file/0.a")) ? "named" : "unnamed");
-    done(null);
+  (await spyOnSync()).mockImplementation(async function (this: FileHandle) {
+    synced.set(fstatSync(this.fd).ino, existsSync(join(directory, "new/file/0.a")) ? "named" : "unnamed");
   });
   expect(await put("new/file/0.a")).toBe("");
   const paths = ["new/file/0.a", "new/file", "new", "."];
@@ -101,7 +98,7 @@ test("an object is synced before it is renamed into place, and its directories b
 });
 
 test("an object is neither acknowledged nor stored if its fsync fails", async () => {
-  spyOnSync().mockImplementation((_, done) => done(new Error("EIO: i/o error")));
+  (await spyOnSync()).mockRejectedValue(new Error("EIO: i/o error"));
   expect(await put("unsynced/0.a")).toContain("EIO");
   expect(readdirSync(directory)).not.toContain("unsynced");
 });

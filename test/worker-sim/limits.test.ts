@@ -78,6 +78,13 @@ test.each([
   expect(await proof.drain()).toBe("completed");
 });
 
+test.each([NaN, "30s"])("drain_ms %o is named in a warning, and the pool still proves", async (ms) => {
+  const lines: string[] = [];
+  const proof = await startProof({ drain_ms: ms, log: (text: string) => lines.push(text) });
+  expect(lines).toContainEqual(expect.stringMatching(/^drain_ms is .*isn't a number/));
+  expect(await proof.drain()).toBe("pending");
+});
+
 test.each([
   ["slots", 0],
   ["slots", 1_001],
@@ -85,9 +92,6 @@ test.each([
   ["slots", NaN],
   ["prefetch", -1],
   ["max_proofs", 0.5],
-  ["drain_ms", NaN],
-  ["drain_ms", "30s"],
-  ["idle_exit_ms", NaN],
 ])("%s %o is rejected by name", async (name, value) => {
   await expect(startProof({ [name]: value })).rejects.toThrow(new RegExp(`^${name} is .*, but it must be`));
 });

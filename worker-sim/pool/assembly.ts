@@ -70,7 +70,7 @@ export interface Assembly extends Pick<PoolWorker, "ready" | "held" | "slots" | 
 /** @throws {SettingProblem} If a setting is invalid. */
 export async function assemblePool(settings: PoolSettings, context: PoolContext): Promise<Assembly> {
   const { client, log, env, metrics = new PoolMetrics() } = context;
-  const limits = checkLimits(settings);
+  const limits = checkLimits(settings, (text) => log(text, {}, "warn"));
   const { max_proofs, drain_ms, idle_exit_ms } = limits;
   const identities = await poolIdentities(settings.identity_file);
   const { cache, spool } = await openStorage({ ...settings, store: client.files }, env, log);

@@ -27,7 +27,7 @@ const PROOFS_MAX = 10_000;
  *
  * @throws {SettingProblem} If a value can't be honored.
  */
-export function checkLimits(given: GivenLimits): PoolLimits {
+export function checkLimits(given: GivenLimits, warn: (text: string) => void): PoolLimits {
   const problem = (name: keyof PoolLimits, expected: string) =>
     new SettingProblem(name, `is ${inspect(given[name])}, but it must be ${expected}.`);
 
@@ -39,6 +39,13 @@ export function checkLimits(given: GivenLimits): PoolLimits {
     return Math.min(Math.max(value, 0), cap);
   }
 
+  // Released pools ran with such a time, so rejecting it would stop a working program.
+  function readTime(name: "drain_ms" | "idle_exit_ms"): number | undefined {
+    if (!Number.isNaN(Number(given[name] ?? 0))) return read(name);
+    warn(`${name} is ${inspect(given[name])}, which isn't a number, so it counts as 0`);
+    return 0;
+  }
+
   const slots = read("slots", 1, PROOFS_MAX) ?? 1;
   const maxProofs = read("max_proofs", 1, PROOFS_MAX);
   if (Math.min(slots, maxProofs ?? slots) > LEASES_MAX) throw problem("slots", `at most ${LEASES_MAX}`);
@@ -46,7 +53,7 @@ export function checkLimits(given: GivenLimits): PoolLimits {
     slots,
     prefetch: read("prefetch", 0),
     max_proofs: maxProofs,
-    drain_ms: read("drain_ms"),
-    idle_exit_ms: read("idle_exit_ms"),
+    drain_ms: readTime("drain_ms"),
+    idle_exit_ms: readTime("idle_exit_ms"),
   };
 }
