@@ -1,6 +1,6 @@
 /**
- * Tests bucket settings before a host starts to use them. Settings that it already uses aren't tested, so that
- * an outage of the bucket doesn't block an upgrade or a certificate renewal.
+ * Tests bucket settings before a host starts to use them. Settings that it already uses aren't tested, so
+ * that an outage of the bucket doesn't block an upgrade or a certificate renewal.
  */
 import { randomUUID } from "node:crypto";
 import { join } from "node:path";
@@ -8,6 +8,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { getCACertificates, setDefaultCACertificates } from "node:tls";
 import { isDeepStrictEqual } from "node:util";
 import { Problem } from "../../process/problem.ts";
+import { connectionFailure } from "../../src/client/connection-errors.ts";
 import { S3Error } from "../../src/files/s3.ts";
 import type { Bytes, FileStore } from "../../src/files/store.ts";
 import { bucketIn } from "../hosts/move-files.ts";
@@ -73,7 +74,9 @@ async function testBucket(
     const { message, cause } = error as Error;
     const reason = cause instanceof Error ? cause.message || (cause as NodeJS.ErrnoException).code : message;
     const isRejected = error instanceof S3Error && error.status < 500 && !TEMPORARY.includes(error.status);
-    if (!isRejected && mayBeDown)
+    // A host that already uses a bucket may trust a private CA that we don't, through its own SSL_CERT_FILE.
+    const mayTrustMore = Boolean(previousUrl) && connectionFailure(error) === "unknown-ca";
+    if (!isRejected && (mayBeDown || mayTrustMore))
       return `the bucket in ${file} couldn't be tested (${reason}). Check it with \`sudo troika cluster --check\``;
     const advice = isRejected
       ? "Check S3_URL and the access keys"

@@ -12,6 +12,10 @@ export type PublicName =
   | { readonly url: string; readonly host: string }
   | { readonly url: string; readonly problem: string };
 
+/**
+ * A host that can't reach its own names waits this long in every check, and monitors often allow only 10 s.
+ */
+const NAME_TIMEOUT_MS = 5_000;
 const NAME_MISMATCH = "ERR_TLS_CERT_ALTNAME_INVALID";
 const UNKNOWN_ISSUER = /^UNABLE_TO_(VERIFY_LEAF_SIGNATURE|GET_ISSUER_CERT)/;
 
@@ -46,7 +50,7 @@ async function checkName(
   const failure = (problem: string): PublicName => ({ url, problem });
   let response: Probed;
   try {
-    response = await probe(`${url}/health`, RESPONSE_MS, trust);
+    response = await probe(`${url}/health`, NAME_TIMEOUT_MS, trust);
   } catch (error) {
     const { name, code, message } = error as NodeJS.ErrnoException;
     return failure(

@@ -1,10 +1,12 @@
 /** Tests changes to an installed server's bucket settings, with a real host and buckets that check the key's ID. */
+import { once } from "node:events";
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { getCACertificates, setDefaultCACertificates } from "node:tls";
+import { createServer, getCACertificates, setDefaultCACertificates } from "node:tls";
 import { expect, onTestFinished, test } from "vitest";
 import { installHost } from "../../cli/install/host.ts";
 import type { InstallOptions } from "../../cli/install/options.ts";
+import { makeCertificate } from "../../cli/local-cluster/certificate.ts";
 import { readCredentials } from "../../cli/tokens/credentials.ts";
 import { createClient } from "../../src/client/index.ts";
 import { startMemoryBucket } from "../support/memory-bucket.ts";
@@ -57,6 +59,13 @@ test("the installer tests new bucket settings before it restarts the host", {
   edit({ ...first.variables, S3_URL: `http://127.0.0.1:${await freePort()}/bucket` });
   await expect.soft(install()).rejects.toThrow("add --force");
   expect.soft(await install({ force: true, dryRun: true })).toMatch(/warning: .*ECONNREFUSED/);
+  // Only the service may know a private CA, through SSL_CERT_FILE.
+  const { key, certificate } = await makeCertificate(Date.now());
+  const [privateStore, port] = [createServer({ key, cert: certificate }), await freePort()];
+  onTestFinished(() => void privateStore.close());
+  await once(privateStore.listen(port, "127.0.0.1"), "listening");
+  edit({ S3_URL: `https://127.0.0.1:${port}/bucket` });
+  expect(await install({ dryRun: true })).toMatch(/warning: .*couldn't be tested .*certificate/);
   expect.soft(restarts()).toBe(1);
 
   edit({ ...first.variables, S3_SECRET_ACCESS_KEY: "rotated" });
