@@ -199,13 +199,13 @@ function createProofChecker(client: Client, view: View, statement: RegisteredSta
 }
 
 /**
- * Wraps the cache so that the attempt runs in `directory`, which isn't deleted afterward, and can use local
- * files.
+ * Wraps the cache so that the attempt can use local files. If `directory` is given, the attempt runs there,
+ * and it isn't deleted afterward.
  */
-function forTrial(cache: ArtifactCache, directory: string): ArtifactCache {
+function forTrial(cache: ArtifactCache, directory?: string): ArtifactCache {
   return {
     ...cache,
-    attempt: (use) => use(directory),
+    attempt: directory === undefined ? cache.attempt : (use) => use(directory),
     place: (file, path, ...rest) =>
       file.sha256 === LOCAL
         ? copyFile(file.url, path, constants.COPYFILE_FICLONE)
@@ -300,7 +300,7 @@ export async function tryEntry(env: NodeJS.ProcessEnv, trial: Trial): Promise<vo
     // hashes, which local files don't have.
     ...(task && { confirmsWrongWitness: async () => true }),
     circuits: [],
-    cache: savesInput ? forTrial(cache, directory) : cache,
+    cache: forTrial(cache, savesInput ? directory : undefined),
   });
   let beganMs: number | undefined;
   let stopWatching = () => {};

@@ -112,6 +112,7 @@ test("a failed constraint can be debugged with pool --try, which never saves a s
 
 test.each([
   ["pool --try", ["pool", "--try", "mul", `@${at("input.json")}`]],
+  ["pool --try with a file", ["pool", "--try", "mul", '{"p":2}', "--file", `input=${at("input.json")}`]],
   [
     "circuits add --try",
     ["circuits", "add", "mul", "--wasm", mul.wasm, "--zkey", mul.zkey, "--try", at("input.json")],
