@@ -44,7 +44,7 @@ export function checkDestination(path: string): void {
 
 /**
  * Warns about each field of a request, or of a batch's items, that is `NaN` or infinite. JSON turns such a
- * number into `null`, which the cluster treats as an omitted option.
+ * number into `null`, which the cluster usually treats as an omitted option.
  */
 export function warnOfNonFinite(
   body: unknown,
@@ -53,7 +53,7 @@ export function warnOfNonFinite(
   for (const fields of [body, Object(body).items].flat())
     for (const [name, value] of Object.entries(Object(fields)))
       if (typeof value === "number" && !Number.isFinite(value))
-        onWarning(`${name} was ignored, because it isn't a finite number`);
+        onWarning(`${name} was sent as null, because it isn't a finite number`);
 }
 
 const warned = new Set<string>();

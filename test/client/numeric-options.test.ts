@@ -113,7 +113,7 @@ test("a task option that JSON turns into null is named in a warning", async () =
   await tasks.submit("job", { input: {}, max_attempts: Infinity, priority: null });
   await tasks.batch([{ circuit: "job", input: {}, delay_ms: NaN }]);
   await tasks.submit("job", await seal("job", { priority: NaN }, { recipient, result_to: recipient }));
-  expect(warnings.map((text) => text.split(" was ignored")[0])).toEqual([
+  expect(warnings.map((text) => text.split(" was sent as null")[0])).toEqual([
     "max_attempts",
     "delay_ms",
     "priority",

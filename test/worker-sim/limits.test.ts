@@ -78,7 +78,7 @@ test.each([
   expect(await proof.drain()).toBe("completed");
 });
 
-test.each([NaN, "30s"])("drain_ms %o is named in a warning, and the pool still proves", async (ms) => {
+test.each([NaN, "30s", ""])("drain_ms %o is named in a warning, and the pool still proves", async (ms) => {
   const lines: string[] = [];
   const proof = await startProof({ drain_ms: ms, log: (text: string) => lines.push(text) });
   expect(lines).toContainEqual(expect.stringMatching(/^drain_ms is .*isn't a number/));

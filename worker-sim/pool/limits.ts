@@ -41,7 +41,7 @@ export function checkLimits(given: GivenLimits, warn: (text: string) => void): P
 
   // Released pools ran with such a time, so rejecting it would stop a working program.
   function readTime(name: "drain_ms" | "idle_exit_ms"): number | undefined {
-    if (!Number.isNaN(Number(given[name] ?? 0))) return read(name);
+    if (given[name] !== "" && !Number.isNaN(Number(given[name] ?? 0))) return read(name);
     warn(`${name} is ${inspect(given[name])}, which isn't a number, so it counts as 0`);
     return 0;
   }
