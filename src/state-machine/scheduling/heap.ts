@@ -14,11 +14,6 @@ export class Heap<Item> {
     return this.#items.length;
   }
 
-  /** Returns the items in the order of the heap, which is not sorted. */
-  get items(): readonly Item[] {
-    return this.#items;
-  }
-
   peek(): Item | undefined {
     return this.#items[0];
   }

@@ -15,10 +15,6 @@ export class ChangedRecords {
     this.#records = records;
   }
 
-  get<T extends Table>(table: T, key: string): RecordTypes[T] | undefined {
-    return this.#records.get(table, key);
-  }
-
   put<T extends Table>(table: T, key: string, record: RecordTypes[T]): void {
     for (const snapshot of this.#snapshots) snapshot.changing(table, key);
     this.#records.put(table, key, record);
