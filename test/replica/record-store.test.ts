@@ -393,3 +393,15 @@ describe("row usage", () => {
     );
   });
 });
+
+test("waiting tasks are listed in full after a restart, when only their index is in memory", () => {
+  const stored = new Stored();
+  const machine = new Machine(stored.store.records);
+  machine.submit({ task_id: "a" });
+  const query = { type: "tasks", limit: 9, statuses: ["pending"] } as const;
+  const before = machine.coordinator.query(query);
+  expect(before).toMatchObject({ items: [{ task_id: "a" }] });
+  stored.checkpoint(1, machine.time, machine.coordinator.takeChanges());
+  stored.restart();
+  expect(new Machine(stored.store.records).coordinator.query(query)).toEqual(before);
+});

@@ -2,11 +2,12 @@
  * Tests the stored log against a plain array as its model, and checks that rows stay within the platform's
  * size limit.
  */
-import { afterEach, describe, expect, test } from "vitest";
+import { afterEach, describe, expect, test, vi } from "vitest";
 import type { LogEntry } from "../../src/protocol/codec.ts";
 import { VERSIONS } from "../../src/protocol/versions.ts";
 import type { HardState } from "../../src/raft/index.ts";
 import { Store } from "../../src/replica/storage/store.ts";
+import { addRequests } from "../../src/replica/storage/stored-metrics.ts";
 import type { Command } from "../../src/state-machine/commands.ts";
 import { Random } from "../raft/simulation/random.ts";
 import { Group, NAMES, rowsOf } from "./harness.ts";
@@ -454,4 +455,26 @@ describe("an active group", () => {
     expect(last).toEqual(NAMES.map(() => last[0]));
     expect(reads).toEqual([]);
   });
+});
+
+test("a failed write of metrics or of an export's overflow isn't fatal", () => {
+  const disk = new Disk();
+  const store = new Store(storageOn(disk));
+  const requests = (count: number) => addRequests(store, [["rows", {}, [count]]]);
+  requests(1);
+  expect(requests(2)).toEqual([["rows", {}, [3]]]);
+  disk.exec("PRAGMA query_only = ON", []);
+  expect(requests(4)).toEqual([["rows", {}, [3]]]);
+  expect(store.overflowOf("e", EVERYTHING).keep("input")).toBeUndefined();
+  expect(store.errors.fatal).toBeUndefined();
+});
+
+test("corruption that is found while measuring the database is fatal damage", () => {
+  const disk = new Disk();
+  const store = new Store(storageOn(disk));
+  vi.spyOn(disk, "bytes", "get").mockImplementation(() => {
+    throw new Error("database disk image is malformed");
+  });
+  expect(() => store.databaseBytes).toThrow("malformed");
+  expect(store.errors.fatal).toMatchObject({ name: "Damage", part: "database" });
 });

@@ -2,7 +2,9 @@
 import { describe, expect, test } from "vitest";
 import { headChecksum, murmur3 } from "../../src/replica/storage/checksum.ts";
 import { Damage } from "../../src/replica/storage/damage.ts";
+import { Database } from "../../src/replica/storage/database.ts";
 import { Store } from "../../src/replica/storage/store.ts";
+import { Table } from "../../src/replica/storage/table.ts";
 import { Disk, storageOn } from "./platform.ts";
 
 const TASK_ID = "019a20c7-e9b1-7abc-8def-000000000000";
@@ -64,4 +66,34 @@ test("checksums are added in bounded steps that resume after a restart, while ro
   expect(store.state("identity")?.v).toBe(4);
   for (const key of keys) expect(store.records.tableSet.record("operations", key)).toBe(body);
   expect(store.records.tableSet.record("tasks", TASK_ID)).toHaveLength(2_100_002);
+});
+
+test.each([
+  ["arrivals_0", { number: 7, first: 1, last: 2 }, "part 7 of the list of tasks"],
+  ["sharing_0", { place: "secret" }, "a task or its input"],
+  ["long_0", { owner: "secret", part: 0 }, "part of a large record"],
+  ["export_overflow", { export_id: "e", number: 0, part: 0 }, "a record that was saved for an export"],
+])(
+  "the error for a damaged row describes it without revealing its contents: %s",
+  (name, head, description) => {
+    const disk = new Disk();
+    storeWithChecksums(disk);
+    const table = new Table(new Database(storageOn(disk)), name).create();
+    table.put({ ...head, body: "secret" });
+    disk.exec(`UPDATE ${name} SET body = 'secres'`, []);
+    const message = `wrong checksum for ${description} (table ${name})`;
+    expect(() => table.rows("")).toThrow(expect.objectContaining({ part: "records", message }));
+  },
+);
+
+test("the store stays usable if adding checksums is rolled back", () => {
+  const disk = new Disk();
+  const store = new Store(storageOn(disk));
+  store.setState("identity", { name: "coordinator-1", incarnation: "1" });
+  disk.exec("CREATE TRIGGER failing BEFORE INSERT ON state BEGIN SELECT RAISE(ABORT, 'no space'); END", []);
+  expect(() => store.addChecksums()).toThrow("no space");
+  expect([store.schemaVersion, store.state("identity")?.v]).toEqual([3, 3]);
+  disk.exec("DROP TRIGGER failing", []);
+  store.addChecksums();
+  expect(store.state("identity")?.v).toBe(4);
 });

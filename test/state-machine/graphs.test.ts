@@ -1,5 +1,6 @@
 /** Tests pipelines, in which tasks depend on other tasks. */
 import { expect, test } from "vitest";
+import { CHILDREN_MAX } from "../../src/state-machine/graph-records.ts";
 import type { TaskView } from "../../src/state-machine/index.ts";
 import { PipelineMachine, settle } from "./graphs.ts";
 import { contentsOf } from "./machine.ts";
@@ -213,6 +214,21 @@ test("an import retains old parents for their children, and resumes the pipeline
   expect([...copy.prove(), ...copy.prove()]).toEqual(["t1", "t2"]);
 });
 
+test("an import resumes a retry that hadn't reached all ancestors", () => {
+  const m = PipelineMachine.begun();
+  m.chain(700);
+  m.change("cancel-task", "t0");
+  m.pass(1);
+  m.change("retry-task", "t699");
+  expect(m.statuses("t0")).toEqual(["cancelled"]);
+  const copy = new PipelineMachine();
+  for (const line of m.exported()) {
+    expect(copy.apply(line).outcome.type).toBe("imported");
+    copy.pass(1);
+  }
+  expect(copy.coordinator.counts.tasks).toMatchObject({ pending: 1, blocked: 699 });
+});
+
 test("an import is abandoned once it has stalled for the retention period", () => {
   const m = PipelineMachine.begun();
   m.add("secret");
@@ -289,4 +305,49 @@ test("wide and deep pipelines are updated in bounded steps, even across restarts
   };
   expect(slices("cancel-task", "t0")).toMatchObject({ blocked: 0, failed: 1_999 });
   expect(slices("retry-task", "t999")).toMatchObject({ blocked: 1_999, pending: 1, failed: 0 });
+});
+
+test("a task's relatives are paged, and omit details that the caller may not see", () => {
+  const m = PipelineMachine.begun();
+  m.add("parent", [], { circuit: "merkle", registered: undefined });
+  m.add("middle", ["parent"]);
+  for (const child of ["a", "b"]) m.add(child, ["middle"]);
+  m.change("cancel-task", "b");
+  const relatives = (taskId: string, more = {}) =>
+    m.coordinator.query({ type: "relatives", task_id: taskId, limit: 1, ...more });
+  const parent = { name: "of-parent", task_id: "parent" };
+  expect(relatives("middle")).toEqual({
+    parents: [{ ...parent, status: "pending", circuit: "merkle" }],
+    children: [{ task_id: "a", status: "blocked", circuit: "c" }],
+    open_children: 1,
+    next_cursor: "1",
+  });
+  expect(relatives("middle", { cursor: "1", by: { owner: "app", circuits: ["c"] } })).toEqual({
+    parents: [parent],
+    children: [{ task_id: "b", status: "cancelled", circuit: "c" }],
+    open_children: 1,
+  });
+  const by = { owner: "app", circuits: ["merkle"] };
+  expect(relatives("parent", { by })).toMatchObject({ children: [] });
+  expect(relatives("middle", { by })).toBeNull();
+});
+
+test("a pending step is dropped if its task has been deleted", () => {
+  const m = PipelineMachine.begun();
+  m.chain(2);
+  m.add("parent");
+  m.add("child", ["parent"]);
+  for (const leaseId of m.grant("w", 2)) m.complete(leaseId, "w");
+  m.change("cancel-task", "t1");
+  m.change("delete-task", "t0");
+  m.pass(1);
+  expect(m.statuses("t0", "child")).toEqual([undefined, "pending"]);
+});
+
+test("a task can have only a limited number of children", () => {
+  const m = PipelineMachine.begun();
+  m.chain(2);
+  m.records.put("children", "t0", { v: 1, ids: ["t1"], open: 1, total: CHILDREN_MAX - 1 });
+  expect(m.add("last", ["t0"])).toMatchObject({ status: "blocked" });
+  expect(m.add("extra", ["t0"])).toMatchObject({ code: "task-conflict" });
 });

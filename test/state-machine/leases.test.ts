@@ -332,3 +332,28 @@ describe("expiring a lease", () => {
     expect(machine.task("a")).toBe(before);
   });
 });
+
+test("version 3 trims a long history by dropping the oldest released attempt", () => {
+  const old = Object.assign(new Machine(), { v: 3 });
+  old.register("w");
+  old.submit({ task_id: "a" });
+  old.fail(old.grant("w", 1)[0] ?? "", "w");
+  old.time += 3_600_000;
+  for (let nth = 0; nth < 64; nth++)
+    old.apply({ type: "release-lease", lease_id: old.grant("w", 1)[0] ?? "", worker_id: "w" });
+  const ids = old.task("a").attempts.map(({ lease_id }) => lease_id);
+  expect([ids.length, ids[0], ids[1]]).toEqual([64, "a.1", "a.3"]);
+});
+
+test.each([
+  ["old", 1],
+  ["new", 0],
+])("version 8 excuses a failure only if the URL was renewed meanwhile: %s URL", (url, spent) => {
+  const old = Object.assign(new Machine(), { v: 8 });
+  old.register("w");
+  old.submit({ task_id: "a", input: { url: "old" } });
+  old.grant("w", 1);
+  old.submit({ task_id: "b", content_hash: "content of a", input: { url } });
+  old.fail("a.1", "w");
+  expect(old.task("a")).toMatchObject({ attempts_spent: spent, attempts: [{ outcome: "failed" }] });
+});

@@ -260,3 +260,16 @@ test("an unknown command stops the state machine before it changes anything", ()
   expect(() => machine.coordinator.apply(newer, place)).toThrow(/entry 42.*upgrade/);
   expect(machine.coordinator.takeChanges()).toEqual([]);
 });
+
+test("a submission's outcome can be looked up by its idempotency key", () => {
+  const machine = new Machine();
+  const keyed = (key: string, digest = "d") => ({ client_key: { scope: "tasks", key, digest } });
+  const find = (key: string, digest?: string) =>
+    machine.coordinator.query({ type: "batch", ...keyed(key, digest) });
+  expect(find("one")).toBeNull();
+  const one = machine.apply({ type: "submit-task", task: taskOf({ task_id: "a" }), ...keyed("one") });
+  const items = [{ index: 0, task: taskOf({ task_id: "b" }) }];
+  const batch = machine.apply({ type: "submit-batch", items, ...keyed("batch") });
+  expect([find("one"), find("batch")]).toEqual([one.outcome, batch.outcome]);
+  expect(find("one", "of another request")).toMatchObject({ type: "refused" });
+});

@@ -1,5 +1,6 @@
 import { describe, expect, test } from "vitest";
 import type { CommandBody, Records } from "../../src/state-machine/index.ts";
+import { Deadlines } from "../../src/state-machine/scheduling/deadlines.ts";
 import { PRIORITY_STEP_MS, WaitingQueue } from "../../src/state-machine/scheduling/task-queue.ts";
 import { WorkerCapacity } from "../../src/state-machine/state/worker-capacity.ts";
 import { createMemoryRecords } from "../support/memory-records.ts";
@@ -269,4 +270,22 @@ describe("a log from before priority aging", () => {
     again.submit({ task_id: "last", priority: 9 });
     expect(grant(again, 1)).toMatchObject({ leases: [{ task_id: "newer" }] });
   });
+});
+
+test("a grant skips a limited number of expired tasks, and never leases one", () => {
+  const machine = new Machine();
+  machine.register("w");
+  for (let nth = 0; nth < 500; nth++) machine.submit({ task_id: `t${nth}`, deadline: machine.time + 1 });
+  machine.submit({ task_id: "valid" });
+  machine.time += 1;
+  expect(machine.grant("w", 1)).toEqual([]);
+  machine.pass(0);
+  expect(machine.grant("w", 1)).toEqual(["valid.1"]);
+});
+
+test("current deadlines survive when replaced ones are purged", () => {
+  const deadlines = new Deadlines();
+  deadlines.add("first", 0);
+  for (let at = 1; at <= 2_000; at++) deadlines.add("moving", at);
+  expect([deadlines.overdue(1_999), deadlines.nextAfter(0)]).toEqual([["first"], 2_000]);
 });

@@ -589,3 +589,64 @@ test("a grant reads no more records with 1,200 prefetched tasks than with 300", 
   };
   expect(readsBeside(12)).toBe(readsBeside(3));
 });
+
+test("an urgent task displaces a prefetched one, even if an older task heads the queue", () => {
+  const fleet = new Fleet();
+  fleet.add("old");
+  fleet.register("other", { slots: 1 });
+  fleet.grant("other", 1);
+  fleet.pass(600_000);
+  fleet.busy("w", "a", "b");
+  expect(fleet.leases("w")).toEqual(["a.1", "b.1"]);
+  fleet.apply({ type: "release-lease", lease_id: "old.1", worker_id: "other" });
+  fleet.add("urgent", { priority: 5 });
+  fleet.complete("a.1", "w");
+  expect(fleet.beat("w", { "b.1": "proving" })).toBe("lost");
+  expect(fleet.task("b").status).toBe("pending");
+});
+
+test("a moved task starts ahead of newer tasks that its new worker has prefetched", () => {
+  const fleet = new Fleet();
+  fleet.busy("slow", "long", "moved");
+  fleet.join("w", 2);
+  fleet.add("a b");
+  expect(fleet.pull("w", 2)).toEqual(["a.1", "b.1"]);
+  fleet.beat("w", { "a.1": "proving", "b.1": "waiting" });
+  fleet.apply({ type: "release-lease", lease_id: "moved.1", worker_id: "slow" });
+  expect(fleet.offers("w", 1)).toMatchObject([{ lease_id: "moved.2", ahead_of: "b.1" }]);
+});
+
+test.each([
+  [0, "a.1"],
+  [100_000, "urgent.2"],
+])(
+  "a prefetched task must wait long enough to justify another key load: after %i ms, the grant is %s",
+  (ms, leaseId) => {
+    const fleet = new Fleet();
+    fleet.busy("slow", "long", "urgent", { priority: 5, circuit: "range" });
+    fleet.pass(ms);
+    fleet.add("a");
+    fleet.join("w", 0);
+    expect(fleet.pull("w", 1, { range: 10_000 })).toEqual([leaseId]);
+  },
+);
+
+test("after failing a doubted task, a worker runs a new task before another doubted one", () => {
+  const fleet = new Fleet();
+  fleet.add("a b", { max_attempts: 9 });
+  for (const workerId of ["u", "v"]) {
+    fleet.register(workerId);
+    for (const leaseId of fleet.grant(workerId, 2)) fleet.fail(leaseId, workerId);
+    fleet.apply({ type: "remove-worker", worker_id: workerId });
+    fleet.pass(60_000);
+  }
+  fleet.join("w");
+  const [first = "", second = ""] = fleet.pull("w", 2);
+  fleet.beat("w", { [first]: "proving", [second]: "waiting" });
+  fleet.pass(1_000);
+  fleet.fail(first, "w");
+  fleet.add("new");
+  expect(fleet.leases("w")).toEqual([second]);
+  expect(fleet.beat("w", { [second]: "proving" })).toBe("lost");
+  expect(fleet.pull("w", 1)).toEqual(["new.1"]);
+});

@@ -156,3 +156,27 @@ test("a backup includes tokens, and a restore keeps each secret's earlier expiry
   });
   expect(ends).toEqual([undefined, undefined, undefined, true, true, machine.time + 500]);
 });
+
+test("an import can fill the token table to twice its usual limit, but no further", () => {
+  put("gpu", "a", {
+    role: "prover",
+    circuits: Array.from({ length: 32 }, (_, at) => `${at}`.padEnd(128, "c")),
+  });
+  const lines = exported().flatMap((item): ExportLine[] =>
+    item.type === "token"
+      ? Array.from({ length: 1_100 }, (_, at) => ({
+          ...item,
+          record: { ...item.record, sha256: hash(`${at}`) },
+        }))
+      : [item],
+  );
+  const restored = new Machine();
+  const outcomes = lines.map(
+    (item, at) => restored.apply({ type: "import-line", export_id: "e", line: at + 1, item }).outcome,
+  );
+  expect(outcomes.find(({ type }) => type === "refused")).toMatchObject({
+    code: "import-invalid",
+    detail: expect.stringContaining("the token table is full"),
+  });
+  expect(JSON.stringify(restored.coordinator.tokens.all()).length / TOKEN_BYTES_MAX).toBeCloseTo(2, 1);
+});

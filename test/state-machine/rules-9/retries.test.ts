@@ -1,5 +1,6 @@
 /** Tests which worker gets to retry a failed task in state machine version 9. */
 import { beforeEach, describe, expect, test } from "vitest";
+import type { TaskView } from "../../../src/state-machine/index.ts";
 import { AWAITS_IDLE_MS } from "../../../src/state-machine/legacy/failures.ts";
 import { MachineOfRules9 as Machine } from "../machine.ts";
 
@@ -143,4 +144,30 @@ describe("a retry", () => {
     machine.time = machine.task("a").not_before ?? 0;
     expect(machine.grant("v", 1)).toEqual(["a.3"]);
   });
+});
+
+test("a task reports when the worker that had two machine faults may retry it", () => {
+  const machine = new Machine();
+  machine.register("w");
+  machine.submit({ task_id: "a" });
+  for (const leaseId of ["a.1", "a.2"]) {
+    machine.pass(10_000);
+    expect(machine.grant("w", 1)).toEqual([leaseId]);
+    machine.pass(1_000);
+    machine.apply({
+      type: "fail-lease",
+      lease_id: leaseId,
+      worker_id: "w",
+      error_code: "prover",
+      message: "",
+      retryable: true,
+      cause: "machine",
+    });
+  }
+  const { waiting } = machine.coordinator.query({ type: "task", task_id: "a" }) as TaskView;
+  expect(waiting?.for).toBe("retry");
+  machine.pass((waiting?.until ?? 0) - machine.time - 1);
+  expect(machine.grant("w", 1)).toEqual([]);
+  machine.pass(1);
+  expect(machine.grant("w", 1)).toEqual(["a.3"]);
 });
