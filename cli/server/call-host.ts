@@ -49,6 +49,11 @@ export function callHost<Reply>(
         ? requestHttp(url, options)
         : requestHttps(url, { ...options, ca: tls["ca.pem"], cert: tls["host.pem"], key: tls["host.key"] });
     request.on("error", reject);
+    // If the server switches protocols, the request emits neither a response nor an error.
+    request.on("upgrade", (response, socket) => {
+      socket.destroy();
+      reject(new HostResponseError(path, response.statusCode, ""));
+    });
     request.on("response", (response) => {
       text(response).then((responseBody) => {
         if (response.statusCode === 200) resolve(responseBody);

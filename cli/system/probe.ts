@@ -43,7 +43,8 @@ export async function probe(
     signal: AbortSignal.timeout(timeoutMs),
   };
   const request = (url.startsWith("https:") ? getHttps : getHttp)(url, options).on("error", () => {});
-  const [response] = (await once(request, "response")) as [IncomingMessage];
+  // If the server switches protocols, the request emits neither a response nor an error.
+  const [response] = (await once(request, "response", { signal: options.signal })) as [IncomingMessage];
   const tls = response.socket instanceof TLSSocket ? response.socket : undefined;
   const shown = tls?.getPeerX509Certificate();
   const rejection = tls?.authorized === false ? String(tls.authorizationError) : undefined;

@@ -98,6 +98,8 @@ async function get(url: URL, from: number, route: Route, signal: AbortSignal): P
     request.setTimeout(IDLE_MS, () => request.destroy(new Error(`no data for ${IDLE_MS / 1_000} s`)));
     request.on("response", resolve);
     request.on("error", reject);
+    // If the server switches protocols, the request emits neither of these events.
+    request.on("close", () => reject(new Error("the server sent no usable response")));
   });
 }
 
