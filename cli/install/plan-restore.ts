@@ -36,7 +36,7 @@ async function readRestore(given: string, begun?: string): Promise<Restore> {
   const oldCluster = {
     urls: server.urls,
     machine_urls: server.machine_urls,
-    founding_id: recorded?.export_id === export_id ? recorded.founding_id : undefined,
+    founding_id: recorded?.export_id === export_id ? recorded.founding_id : server.founding_id,
   };
   return {
     record: { folder: directory, export_id, old_urls: server.urls, is_imported: false },

@@ -12,6 +12,7 @@ import { Problem } from "../../process/problem.ts";
 import { BACKUP_STATUS_FILE } from "../../src/config/backup-status.ts";
 import { EXPORT, type Head, headOf } from "../backup/export-file.ts";
 import { adviceForMissingBackup, rejectFileAsBackup } from "../backup/opened-backup.ts";
+import { readFoundingFile } from "../backup/last-backup.ts";
 import { foreignEntry } from "../backup/ownership.ts";
 import { replaceFile } from "../backup/replace-file.ts";
 import { findServerFileDefect, hasForeignServerFile, SERVER_FILE, withHash } from "../backup/server-file.ts";
@@ -43,6 +44,8 @@ const serverBackup = z.object({
   public_port: z.int(),
   /** The machines' IP addresses, as client URLs. Releases up to 0.10.0 didn't save them. */
   machine_urls: z.array(z.url({ protocol: /^https?$/ })).optional(),
+  /** Identifies the cluster at those addresses, even if this file is copied without `founding.json`. */
+  founding_id: z.string().optional(),
   variables: z.record(z.string(), z.string()),
   authority: z.partialRecord(z.enum(["ca.pem", "ca.key"]), z.string()),
   tls: z.partialRecord(z.enum(["public.pem", "public.key"]), z.string()),
@@ -155,6 +158,7 @@ export async function completeBackup(paths: Paths): Promise<void> {
     public_names: settings.public_names ?? [],
     public_port: listeningAt(settings.public).port,
     machine_urls: [...new Set([...listeningUrls(settings), ...(await resolvedUrls(urls, settings))])],
+    founding_id: (await readFoundingFile(directory))?.founding_id,
     variables,
     authority: caToBackUp(paths, path, tls["ca.pem"]),
     tls: await asOwnerOf(paths.host, () => usablePublicPair(paths.host)),

@@ -46,8 +46,12 @@ export async function findOldHosts(old: OldCluster, here: string | undefined): P
   return urls.filter((url, at) => {
     const other = others[at];
     if (other === undefined || (own !== undefined && other.founding_id === own.founding_id)) return false;
-    if (old.founding_id !== undefined) return (other.founding_id ?? old.founding_id) === old.founding_id;
-    if (own !== undefined || here === undefined) return true;
+    if (old.founding_id !== undefined && other.founding_id !== undefined)
+      return other.founding_id === old.founding_id;
+    // Old releases have no ID to compare. We then rely on the clients' addresses, but not on the machines'
+    // other addresses, which may have been reassigned.
+    if (!old.urls.includes(url)) return false;
+    if (old.founding_id !== undefined || own !== undefined || here === undefined) return true;
     throw new Problem(
       `This host is not responding, so it is unknown whether ${url} belongs to the cluster that the restore replaced. Check \`systemctl status troika\`.`,
     );

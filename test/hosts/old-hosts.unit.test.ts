@@ -6,10 +6,10 @@ import type { AddressInfo } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
-import { OLD_CLUSTER_FILE, watchOldHosts } from "../../cli/server/old-hosts.ts";
+import { findOldHosts, OLD_CLUSTER_FILE, watchOldHosts } from "../../cli/server/old-hosts.ts";
 import { OLD_HOSTS_FILE } from "../../src/config/old-hosts.ts";
 
-const memberOf = (id: string) => JSON.stringify({ raft: { role: "follower", founding_id: id } });
+const memberOf = (id: string | undefined) => JSON.stringify({ raft: { role: "follower", founding_id: id } });
 
 async function serve(body: string) {
   const stub = { url: "", body, requests: [] as IncomingHttpHeaders[] };
@@ -62,4 +62,15 @@ test("an old host is reported while it serves, but other servers at its address 
     false,
   ]);
   expect(new Set(other.requests.flatMap(Object.keys))).toEqual(new Set(["host", "connection"]));
+});
+
+test.for([
+  { old: "old", other: "old", isOld: true },
+  { old: "old", other: undefined, isOld: false },
+  { old: undefined, other: "stranger", isOld: false },
+  { old: undefined, other: undefined, isOld: false },
+])("a server at a machine's address must have the old cluster's ID: %o", async ({ old, other, isOld }) => {
+  const { url } = await serve(memberOf(other));
+  const found = await findOldHosts({ urls: [], machine_urls: [url], founding_id: old }, undefined);
+  expect(found).toEqual(isOld ? [url] : []);
 });

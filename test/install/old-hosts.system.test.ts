@@ -1,5 +1,5 @@
 /** Tests that a restored server finds old hosts that none of the backup's public names leads to. */
-import { cpSync } from "node:fs";
+import { cpSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { getCACertificates, setDefaultCACertificates } from "node:tls";
 import { expect, onTestFinished, test } from "vitest";
@@ -31,6 +31,8 @@ test("a restored server finds the old server after its name has moved, and a hos
 
   const restore = { restore: restored.disk, publicName: ["localhost"], publicPort: await freePort(1_000) };
   cpSync(first.disk, restored.disk, { recursive: true });
+  // The manual's steps for a surviving host don't copy this file.
+  rmSync(join(restored.disk, "founding.json"));
   await expect
     .soft(install(restored, { ...restore, backupTo: restored.disk, dryRun: true }))
     .rejects.toThrow(`still responds at ${firstUrl}`);
