@@ -28,6 +28,8 @@ const TEMPORARY = [408, 429];
 const bucketSettings = (variables: Texts): Texts =>
   Object.fromEntries(Object.entries(variables).filter(isBucketSetting));
 
+const originOf = (url = ""): string | undefined => URL.parse(url)?.origin;
+
 /** Returns the bucket settings that the host last started with. They are empty if it has never started. */
 async function settingsInUse({ paths, host }: Installed): Promise<Texts> {
   const name = `run/${host.settings.replica}.capnp`;
@@ -74,8 +76,9 @@ async function testBucket(
     const { message, cause } = error as Error;
     const reason = cause instanceof Error ? cause.message || (cause as NodeJS.ErrnoException).code : message;
     const isRejected = error instanceof S3Error && error.status < 500 && !TEMPORARY.includes(error.status);
-    // A host that already uses a bucket may trust a private CA that we don't, through its own SSL_CERT_FILE.
-    const mayTrustMore = Boolean(previousUrl) && connectionFailure(error) === "unknown-ca";
+    // A host that already uses this store may trust a private CA that we don't, through its own SSL_CERT_FILE.
+    const isSameStore = originOf(previousUrl) === originOf(settings.S3_URL);
+    const mayTrustMore = isSameStore && connectionFailure(error) === "unknown-ca";
     if (!isRejected && (mayBeDown || mayTrustMore))
       return `the bucket in ${file} couldn't be tested (${reason}). Check it with \`sudo troika cluster --check\``;
     const advice = isRejected

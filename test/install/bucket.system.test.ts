@@ -59,13 +59,13 @@ test("the installer tests new bucket settings before it restarts the host", {
   edit({ ...first.variables, S3_URL: `http://127.0.0.1:${await freePort()}/bucket` });
   await expect.soft(install()).rejects.toThrow("add --force");
   expect.soft(await install({ force: true, dryRun: true })).toMatch(/warning: .*ECONNREFUSED/);
-  // Only the service may know a private CA, through SSL_CERT_FILE.
   const { key, certificate } = await makeCertificate(Date.now());
   const [privateStore, port] = [createServer({ key, cert: certificate }), await freePort()];
   onTestFinished(() => void privateStore.close());
   await once(privateStore.listen(port, "127.0.0.1"), "listening");
-  edit({ S3_URL: `https://127.0.0.1:${port}/bucket` });
-  expect(await install({ dryRun: true })).toMatch(/warning: .*couldn't be tested .*certificate/);
+  const privateBucket = { S3_URL: `https://127.0.0.1:${port}/bucket` };
+  edit(privateBucket);
+  await expect.soft(install({ dryRun: true })).rejects.toThrow(/certificate.*add --force/);
   expect.soft(restarts()).toBe(1);
 
   edit({ ...first.variables, S3_SECRET_ACCESS_KEY: "rotated" });
@@ -85,4 +85,10 @@ test("the installer tests new bucket settings before it restarts the host", {
   expect(await install({ dryRun: true })).not.toContain("warning");
   edit({ S3_SECRET_ACCESS_KEY: "rotated" });
   await expect(install()).rejects.toThrow("add --force");
+
+  // If the host already uses the store, its service may know the private CA, through SSL_CERT_FILE.
+  edit(privateBucket);
+  await install({ force: true });
+  edit({ S3_SECRET_ACCESS_KEY: "newer" });
+  expect(await install({ dryRun: true })).toMatch(/warning: .*couldn't be tested .*certificate/);
 });
