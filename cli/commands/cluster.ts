@@ -13,7 +13,7 @@ import { type TargetFlags, withTarget } from "../connection/flags.ts";
 import { clientFor, urlsOf } from "../connection/target.ts";
 import { readSettings } from "../host-settings/settings.ts";
 import { servingOldHosts } from "../install/old-cluster.ts";
-import { checkPublicNames, type PublicName } from "../install/public-check.ts";
+import { judgeName, type PublicName, probePublicNames } from "../install/public-check.ts";
 import { asOwnerOf } from "../system/ownership.ts";
 import { installationOf } from "../system/paths.ts";
 import { print, printJson, table, warn } from "../terminal/output.ts";
@@ -60,6 +60,15 @@ async function showCluster({
   check,
   ...target
 }: TargetFlags & { readonly check: boolean }): Promise<void> {
+  const paths = installationOf(process.env.TROIKA_TOKEN_FILE);
+  // The cluster's status matters most when this host has lost its disk, so that mustn't fail the command.
+  const settings =
+    paths &&
+    (await asOwnerOf(paths.host, () => readSettings(paths.host)).catch((error: Error) =>
+      warn(`the public names weren't checked: ${error.message}`),
+    ));
+  // Dead public names and dead old hosts both cost a timeout, so wait for them in parallel.
+  const probing = settings ? probePublicNames(settings) : undefined;
   // Filter out the old cluster's hosts first, so that we never send them a token.
   const old = await servingOldHosts(process.env.TROIKA_TOKEN_FILE);
   const urls = urlsOf(target).filter((url) => !old.includes(url.replace(/\/$/, "")));
@@ -79,14 +88,7 @@ async function showCluster({
     : undefined;
   const { summary: own, warnings } = verdictOf(shown, all, endsWithHost(session?.token ?? ""));
   const summary = old.length === 0 ? own : `unhealthy: ${oldHostsWarning(old)}`;
-  const paths = installationOf(process.env.TROIKA_TOKEN_FILE);
-  // The cluster's status matters most when this host has lost its disk, so that mustn't fail the command.
-  const settings =
-    paths &&
-    (await asOwnerOf(paths.host, () => readSettings(paths.host)).catch((error: Error) =>
-      warn(`the public names weren't checked: ${error.message}`),
-    ));
-  const names = settings ? await checkPublicNames(settings, shown.health.raft?.founding_id) : undefined;
+  const names = (await probing)?.map((probed) => judgeName(probed, shown.health.raft?.founding_id));
   if (json) {
     const { health, group, replicas } = shown;
     const addresses = all.map((seen) => ({

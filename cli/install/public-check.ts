@@ -42,17 +42,28 @@ export async function chainError(url: string): Promise<string | undefined> {
   return rejection === undefined || rejection === NAME_MISMATCH ? undefined : explainRejection(rejection);
 }
 
-async function checkName(
-  url: string,
-  trust: SecureContext,
-  foundingId: string | undefined,
-): Promise<PublicName> {
+export interface ProbedName {
+  readonly url: string;
+  readonly response: Probed | NodeJS.ErrnoException;
+}
+
+/** Requests `/health` at each public name. Never rejects. */
+export function probePublicNames(settings: HostSettings): Promise<readonly ProbedName[]> {
+  const urls = (settings.public_names ?? []).map((name) => urlAt(urlHost(name), settings));
+  const trust = clientTrust();
+  return Promise.all(
+    urls.map(async (url) => ({
+      url,
+      response: await probe(`${url}/health`, NAME_TIMEOUT_MS, trust).catch((error: Error) => error),
+    })),
+  );
+}
+
+/** @param foundingId Identifies the cluster that the name should lead to. */
+export function judgeName({ url, response }: ProbedName, foundingId: string | undefined): PublicName {
   const failure = (problem: string): PublicName => ({ url, problem });
-  let response: Probed;
-  try {
-    response = await probe(`${url}/health`, NAME_TIMEOUT_MS, trust);
-  } catch (error) {
-    const { name, code, message } = error as NodeJS.ErrnoException;
+  if (!("body" in response)) {
+    const { name, code, message } = response;
     return failure(
       `it doesn't respond (${name === "AbortError" ? "timed out" : (code ?? message)}). Check where the name points, unless this host can't reach its own public names`,
     );
@@ -66,14 +77,4 @@ async function checkName(
     return failure("it leads to a different cluster. Check where the name points");
   const name = identity.host ?? "a host of this cluster";
   return status === 200 ? { url, host: name } : failure(`it leads to ${name}, which isn't healthy`);
-}
-
-/** @param foundingId Identifies the cluster that the names should lead to. */
-export function checkPublicNames(
-  settings: HostSettings,
-  foundingId: string | undefined,
-): Promise<readonly PublicName[]> {
-  const urls = (settings.public_names ?? []).map((name) => urlAt(urlHost(name), settings));
-  const trust = clientTrust();
-  return Promise.all(urls.map((url) => checkName(url, trust, foundingId)));
 }

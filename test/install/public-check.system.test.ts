@@ -8,7 +8,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { getCACertificates, setDefaultCACertificates } from "node:tls";
 import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
-import { checkPublicNames } from "../../cli/install/public-check.ts";
+import { judgeName, probePublicNames } from "../../cli/install/public-check.ts";
 import { createIdentity, type Identity } from "../../cli/system/x509.ts";
 
 const directory = mkdtempSync(join(tmpdir(), "troika-public-"));
@@ -59,7 +59,8 @@ test.for([
     const url = `https://127.0.0.1:${(server.address() as AddressInfo).port}`;
     const names = { public: url, public_names: ["127.0.0.1"], peers: {} };
     const settings = { v: 1 as const, replica: "coordinator-1", cluster_id: "own", keys: {}, ...names };
-    expect(JSON.stringify(await checkPublicNames(settings, "own"))).toContain(expected);
+    const found = (await probePublicNames(settings)).map((probed) => judgeName(probed, "own"));
+    expect(JSON.stringify(found)).toContain(expected);
     expect(requests).toEqual([["connection", "host"]]);
   },
 );
