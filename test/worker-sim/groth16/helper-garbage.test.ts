@@ -16,6 +16,7 @@ import { isFinished } from "../../../worker-sim/prover/common/stages.ts";
 import { readProvingKey } from "../../../worker-sim/prover/files/binary-files.ts";
 import { loadKey } from "../../../worker-sim/prover/groth16/key.ts";
 import { createWork, msmSizesOf } from "../../../worker-sim/prover/groth16/proof.ts";
+import handleJob from "../../../worker-sim/prover/thread/main.ts";
 import { circuitFiles } from "../../circuits/index.ts";
 import { seeded } from "../../proofs/random.ts";
 import { eventually } from "../../support/eventually.ts";
@@ -95,4 +96,16 @@ test("any other thread also collects a small proof's garbage after a delay", asy
   await new Promise(setImmediate);
   vi.advanceTimersByTime(GARBAGE_AGE_MAX_MS);
   expect(witness.deref()).toBeUndefined();
+});
+
+test("a proving thread schedules a collection even if the job ends before its proof", async () => {
+  collectNow();
+  vi.useFakeTimers({ toFake: ["setTimeout", "clearTimeout"] });
+  onTestFinished(() => void vi.useRealTimers());
+  const job = { circuit: "preimage", task_id: "task", attempt: 1, input: {}, cores: 1 };
+  expect(await handleJob(job)).toMatchObject({ type: "failed", code: "invalid-input" });
+  const secret = new WeakRef(sharedArray(Uint32Array, WORDS));
+  await new Promise(setImmediate);
+  vi.advanceTimersByTime(GARBAGE_AGE_MAX_MS);
+  expect(secret.deref()).toBeUndefined();
 });

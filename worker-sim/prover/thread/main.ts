@@ -77,6 +77,9 @@ export default async function handleJob(order: ThreadRequest): Promise<ThreadRes
       code: "key-mismatch",
       message: `a file of the circuit ${order.circuit} ${error.message}`,
     };
+  } finally {
+    // A job can leave a witness behind even if it doesn't reach a proof.
+    collectAfter(0);
   }
 }
 
