@@ -14,17 +14,18 @@ interface Known {
   readonly key?: string | undefined;
 }
 
-/** Returns the names that the circuit's source file may have had, given its key. */
-function stemsOf({ name, zkey }: Known): readonly string[] {
+/** Returns the key's name with and without its suffix. The circuit's source file may have had either. */
+function stemsOf(zkey: string): readonly [string, string] {
   const stem = basename(zkey, ".zkey");
-  return [stem, name, stem.replace(/[._-][^._-]*$/, "")];
+  return [stem, stem.replace(/[._-][^._-]*$/, "")];
 }
 
 /** Looks for a wasm next to the zkey. */
-export function findWasm(known: Known): string | undefined {
-  if (isUrl(known.zkey)) return undefined;
-  return stemsOf(known)
-    .flatMap((stem) => [`${stem}_js`, "."].map((part) => join(dirname(known.zkey), part, `${stem}.wasm`)))
+export function findWasm({ name, zkey }: Known): string | undefined {
+  if (isUrl(zkey)) return undefined;
+  const [whole, shortened] = stemsOf(zkey);
+  return [whole, name, shortened]
+    .flatMap((stem) => [`${stem}_js`, "."].map((part) => join(dirname(zkey), part, `${stem}.wasm`)))
     .find(existsSync);
 }
 
@@ -33,10 +34,9 @@ export function symbolsName(wasm: string): string {
 }
 
 /** Looks for the `.sym` file that is named after the wasm or, without a wasm, after the key. */
-export function findSymbols(known: Known): string | undefined {
-  const { name, wasm, key, zkey } = known;
+export function findSymbols({ name, wasm, key, zkey }: Known): string | undefined {
   if (wasm === undefined) {
-    const near = stemsOf(known).map((stem) => join(dirname(zkey), `${stem}.sym`));
+    const near = [...stemsOf(zkey), name].map((stem) => join(dirname(zkey), `${stem}.sym`));
     return (isUrl(zkey) ? [`${name}.sym`] : near).find(existsSync);
   }
   return [wasm, isUrl(wasm) ? undefined : dirname(resolve(wasm)), key, zkey]

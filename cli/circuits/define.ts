@@ -218,7 +218,7 @@ async function publicSignals(
   const file = sym ?? findSymbols(options);
   if (file !== undefined) return symbolSignals(file, total, calculator);
   throw new Problem(
-    `${symbolsName(wasm)} wasn't found, and Troika needs its signal names to check each proof against its task. Compile with \`circom --sym\`, pass the file's path with --sym, or list the public inputs with --public a,b[3]. If provers may choose all public signals, use --unchecked.`,
+    `${symbolsName(wasm)} wasn't found, and Troika needs its signal names to check each proof against its task. Compile with \`circom --sym\`, pass the file's path or URL with --sym, or list the public inputs with --public a,b[3]. If provers may choose all public signals, use --unchecked.`,
   );
 }
 
