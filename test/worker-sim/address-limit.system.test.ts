@@ -1,21 +1,34 @@
 // Tests a real pool with its address space limited by `ulimit -v`, as under Slurm.
 
-import { spawn } from "node:child_process";
+import { execFile, spawn } from "node:child_process";
 import { once } from "node:events";
+import { writeFileSync } from "node:fs";
+import { join } from "node:path";
 import { fileURLToPath } from "node:url";
+import { promisify } from "node:util";
 import { expect, onTestFinished, test } from "vitest";
 import { circuits, runToCompletion } from "../../src/proofs/index.ts";
+import { startCluster } from "../../testing/index.ts";
 import { startCoordinator } from "./coordinator.ts";
 import { directory } from "./groth16/changed-keys.ts";
 
 const TROIKA = fileURLToPath(new URL("../../cli/troika.js", import.meta.url));
 const preimage = circuits.get("preimage") ?? expect.unreachable();
 
+/** Returns the shell's arguments for running `troika pool` with this much address space. */
+const limitedPool = (gib: number) => [
+  "-c",
+  `ulimit -v ${gib * 2 ** 20} && exec "$@"`,
+  "sh",
+  process.execPath,
+  TROIKA,
+  "pool",
+];
+
 async function startPool(gib: number, settings: NodeJS.ProcessEnv) {
   const coordinator = await startCoordinator();
   const env = { HOME: directory, TROIKA_URL: coordinator.url, ...settings };
-  const script = `ulimit -v ${gib * 2 ** 20} && exec "$@"`;
-  const pool = spawn("/bin/sh", ["-c", script, "sh", process.execPath, TROIKA, "pool"], { env });
+  const pool = spawn("/bin/sh", limitedPool(gib), { env });
   const closed = once(pool, "close");
   onTestFinished(async () => {
     pool.kill("SIGKILL");
@@ -53,5 +66,24 @@ test.runIf(process.platform === "linux")(
     const { closed, log } = await startPool(8, { CONCURRENCY: "16" });
     expect((await closed)[0]).toBeGreaterThan(0);
     expect(log()).toMatch(/limited to 8.6 GB \(ulimit -v\), but the pool needs at least .* CONCURRENCY=16/);
+  },
+);
+
+test.runIf(process.platform === "linux")(
+  "a trial of a command reserves nothing for helper threads",
+  async () => {
+    const cluster = await startCluster({ variables: { REPLICAS: "1" } });
+    onTestFinished(() => cluster.close());
+    await cluster.client.circuits.put("copy", { system: "external" });
+    const provers = join(directory, "provers.json");
+    writeFileSync(
+      provers,
+      JSON.stringify({ circuits: { copy: { run: ["/bin/cp", "{input}", "{output}"] } } }),
+    );
+    const env = { HOME: directory, TROIKA_URL: cluster.url, PROVERS_FILE: provers, PROOF_CORES: "16" };
+    const { stdout } = await promisify(execFile)("/bin/sh", [...limitedPool(8), "--try", "copy", "{}"], {
+      env,
+    });
+    expect(stdout).toContain("$ /bin/cp");
   },
 );
