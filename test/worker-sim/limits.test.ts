@@ -6,7 +6,7 @@ import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
 import { startCluster, type TestCluster } from "../../testing/index.ts";
-import { type ProofRequest, runPool } from "../../worker-sim/pool/library.ts";
+import { type PoolOptions, type ProofRequest, runPool } from "../../worker-sim/pool/library.ts";
 
 const directory = mkdtempSync(join(tmpdir(), "troika limits "));
 let cluster: TestCluster;
@@ -19,7 +19,7 @@ afterAll(async () => {
 });
 
 /** Starts a pool, and resolves once it is proving a task. The proof lasts until `finish` is called. */
-async function startProof(options: object) {
+async function startProof(options: object, pass = (all: PoolOptions) => all) {
   const { url, client } = cluster;
   const circuit = `c-${randomUUID()}`;
   await client.circuits.put(circuit, { system: "external" });
@@ -33,7 +33,7 @@ async function startProof(options: object) {
   }
   const shutdown = new AbortController();
   const common = { url, artifacts_dir: directory, signal: shutdown.signal, log() {} };
-  const running = runPool({ ...common, circuits: { [circuit]: prove }, ...options });
+  const running = runPool(pass({ ...common, circuits: { [circuit]: prove }, ...options }));
   onTestFinished(async () => {
     shutdown.abort();
     finished.resolve();
@@ -78,11 +78,14 @@ test.each([
   expect(await proof.drain()).toBe("completed");
 });
 
-test.each([NaN, "30s", ""])("drain_ms %o is named in a warning, and the pool still proves", async (ms) => {
+test.each([NaN, "30s", "", false])("drain_ms %o is ignored with a warning", async (ms) => {
   const lines: string[] = [];
   const proof = await startProof({ drain_ms: ms, log: (text: string) => lines.push(text) });
-  expect(lines).toContainEqual(expect.stringMatching(/^drain_ms is .*isn't a number/));
-  expect(await proof.drain()).toBe("pending");
+  expect(lines).toContainEqual(expect.stringMatching(/^drain_ms .*isn't a number/));
+  const status = proof.drain();
+  await sleep(250);
+  proof.finish();
+  expect(await status).toBe("completed");
 });
 
 test.each([
@@ -94,4 +97,11 @@ test.each([
   ["max_proofs", 0.5],
 ])("%s %o is rejected by name", async (name, value) => {
   await expect(startProof({ [name]: value })).rejects.toThrow(new RegExp(`^${name} is .*, but it must be`));
+});
+
+test("inherited options count, as the getters of a class do", async () => {
+  const inherit = ({ artifacts_dir, ...others }: PoolOptions) =>
+    Object.assign(Object.create(others), { artifacts_dir });
+  await expect(startProof({ slots: 0 }, inherit)).rejects.toThrow(/^slots is 0/);
+  expect(await (await startProof({ drain_ms: 0 }, inherit)).drain()).toBe("pending");
 });

@@ -188,13 +188,24 @@ export async function runPool(given: PoolOptions): Promise<void> {
     log,
     signal: shutdown.signal,
   });
-  const identityFile = options.identity_file ?? process.env.TROIKA_IDENTITY_FILE;
-  const settings = { ...options, urls: addresses(options), worker_id: workerId };
+  // Spreading `options` isn't enough, because it skips getters and inherited properties.
+  const { slots, prefetch, max_proofs, drain_ms, idle_exit_ms, log_sealed_errors = false } = options;
+  const settings = {
+    ...options,
+    slots,
+    prefetch,
+    max_proofs,
+    drain_ms,
+    idle_exit_ms,
+    log_sealed_errors,
+    urls: addresses(options),
+    identity_file: options.identity_file ?? process.env.TROIKA_IDENTITY_FILE,
+  };
   const context = { client, log, env: process.env };
   let assembly: Assembly | undefined;
   try {
-    assembly = await assemblePool({ ...settings, identity_file: identityFile }, context);
-    await work(settings, assembly, context);
+    assembly = await assemblePool(settings, context);
+    await work(options, workerId, assembly, context);
   } finally {
     shutdown.abort();
     await assembly?.close();
@@ -202,11 +213,12 @@ export async function runPool(given: PoolOptions): Promise<void> {
 }
 
 async function work(
-  options: PoolOptions & { readonly worker_id: string },
+  options: PoolOptions,
+  workerId: string,
   assembly: Assembly,
   { client, log }: PoolContext,
 ): Promise<void> {
-  const { circuits, worker_id, labels = {}, signal = new AbortController().signal } = options;
+  const { circuits, labels = {}, signal = new AbortController().signal } = options;
   const { cache, limits } = assembly;
   const announced: { readonly name: string; readonly vk_hash: string }[] = [];
   const external = new Set<string>();
@@ -240,7 +252,7 @@ async function work(
       },
       close: async () => undefined,
     },
-    worker_id,
+    worker_id: workerId,
     threads: limits.slots,
     prefetch: limits.prefetch ?? limits.slots,
     prefetch_needs_phases: true,

@@ -41,9 +41,10 @@ export function checkLimits(given: GivenLimits, warn: (text: string) => void): P
 
   // Released pools ran with such a time, so rejecting it would stop a working program.
   function readTime(name: "drain_ms" | "idle_exit_ms"): number | undefined {
-    if (given[name] !== "" && !Number.isNaN(Number(given[name] ?? 0))) return read(name);
-    warn(`${name} is ${inspect(given[name])}, which isn't a number, so it counts as 0`);
-    return 0;
+    const value = given[name] ?? 0;
+    if (value !== "" && value !== false && !Number.isNaN(Number(value))) return read(name);
+    warn(`${name} was ignored, because ${inspect(value)} isn't a number`);
+    return undefined;
   }
 
   const slots = read("slots", 1, PROOFS_MAX) ?? 1;
