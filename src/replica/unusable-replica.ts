@@ -5,7 +5,7 @@
  * Consensus-Based Storage", FAST 2018).
  *
  * It therefore behaves like a replica that has lost its storage, but deletes nothing until an operator adds
- * it to the cluster again. The verdict is kept only in memory, so a restart checks the storage again.
+ * it to the cluster again. The verdict is kept only in memory, so a new process checks the storage again.
  */
 import type { Configuration } from "../config/configuration.ts";
 import { findProbe } from "../files/same-store.ts";

@@ -324,7 +324,7 @@ describe.concurrent("operating a pool", () => {
     for (const pool of pools) pool.start();
     // The prover script fails its task permanently if another proof is running, so this wait would time out
     // if MAX_PROOFS weren't enforced.
-    await eventually("one task is proved, and all others wait for room", async () => {
+    await eventually("one task is proved, and all others wait for a slot", async () => {
       const waits = await Promise.all(
         tasks.map(async (id) => (await fleet.client.tasks.get(id)).waiting?.for),
       );
