@@ -74,7 +74,9 @@ export function judgeName({ url, response }: ProbedName, foundingId: string | un
   if (identity === undefined)
     return failure(`it doesn't lead to a host of this cluster (HTTP ${status}). Check where the name points`);
   if (foundingId !== undefined && identity.founding_id !== foundingId)
-    return failure("it leads to a different cluster. Check where the name points");
+    return failure(
+      "it leads to a different cluster. If that one was restored to replace this one, see docs/disaster.md#if-old-hosts-return. Otherwise, check where the name points",
+    );
   const name = identity.host ?? "a host of this cluster";
   return status === 200 ? { url, host: name } : failure(`it leads to ${name}, which isn't healthy`);
 }
