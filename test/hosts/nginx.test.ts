@@ -24,6 +24,7 @@ import { killGroup, killGroupOnExit, removeOnExit, runOnExit } from "../support/
 import { machineOf } from "../support/machines.ts";
 import { freePort } from "../support/ports.ts";
 import { hasS3, type S3Server, startS3 } from "../support/s3.ts";
+import { PATIENT_TIMING } from "../support/timing.ts";
 
 vi.setConfig({ testTimeout: 180_000, hookTimeout: 240_000 });
 
@@ -85,7 +86,10 @@ async function nginxConfiguration(hostsPort: number): Promise<string> {
     .replace("# 127.0.0.2", "127.0.0.2")
     .replaceAll("/etc/nginx/troika/", "")
     .split(/^(?=server )/m);
-  const defaults = guide.replace(/client_max_body_size.*/s, "location / { proxy_pass https://troika; } }");
+  // The other servers need their own upstream, because nginx caches TLS sessions there. If the documented
+  // server resumed one of their unverified sessions, it would reject a healthy host.
+  const plain = `upstream plain { ${NAMES.map((_, at) => `server 127.0.0.${at + 1}:${hostsPort};`).join(" ")} }`;
+  const defaults = guide.replace(/client_max_body_size.*/s, "location / { proxy_pass https://plain; } }");
   const buffering = defaults.replace("proxy_pass", "proxy_ignore_headers X-Accel-Buffering; $&");
   const servers: string[] = [];
   for (const [name, server] of Object.entries({ guide, defaults, buffering })) {
@@ -97,14 +101,14 @@ async function nginxConfiguration(hostsPort: number): Promise<string> {
     (name) => `${name}_temp_path ${name};`,
   );
   return `daemon off; pid nginx.pid; user ${userInfo().username}; events {}
-    http { ${directories.join(" ")} ${upstream} ${servers.join("")} }`;
+    http { ${directories.join(" ")} ${upstream} ${plain} ${servers.join("")} }`;
 }
 
 beforeAll(async () => {
   if (!isInstalled) return;
   s3 = await startS3();
   const variables = join(root, "variables.json");
-  writeFileSync(variables, JSON.stringify(s3.variables));
+  writeFileSync(variables, JSON.stringify({ ...PATIENT_TIMING, ...s3.variables }));
   const { token } = JSON.parse(
     (await troika("token", "ops", "operator", "--file", variables, "--json")).output,
   );
