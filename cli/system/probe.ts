@@ -44,7 +44,11 @@ export async function probe(
   };
   const request = (url.startsWith("https:") ? getHttps : getHttp)(url, options).on("error", () => {});
   // If the server switches protocols, the request emits neither a response nor an error.
-  const [response] = (await once(request, "response", { signal: options.signal })) as [IncomingMessage];
+  request.on("upgrade", (_, socket) => {
+    socket.destroy();
+    request.emit("error", new Error("the server switched protocols"));
+  });
+  const [response] = (await once(request, "response")) as [IncomingMessage];
   const tls = response.socket instanceof TLSSocket ? response.socket : undefined;
   const shown = tls?.getPeerX509Certificate();
   const rejection = tls?.authorized === false ? String(tls.authorizationError) : undefined;

@@ -10,7 +10,8 @@ import { probe } from "../../cli/system/probe.ts";
 import { download } from "../../worker-sim/artifacts/download.ts";
 
 const RESPONSE = "HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: other\r\n\r\n";
-const TIMEOUT_MS = 200;
+/** A command would exit before its timeout, so the requests must not depend on one. */
+const TIMEOUT_MS = 3_600_000;
 
 const REQUESTS: Record<string, (url: string) => Promise<unknown>> = {
   "a probe": (url) => probe(url, TIMEOUT_MS),
