@@ -41,6 +41,7 @@ async function startProof(options: object, pass = (all: PoolOptions) => all) {
   });
   await Promise.race([started.promise, running]);
   return {
+    running,
     finish: finished.resolve,
     /** Shuts the pool down, and returns the task's status afterward. */
     async drain() {
@@ -104,4 +105,12 @@ test("inherited options count, as the getters of a class do", async () => {
     Object.assign(Object.create(others), { artifacts_dir });
   await expect(startProof({ slots: 0 }, inherit)).rejects.toThrow(/^slots is 0/);
   expect(await (await startProof({ drain_ms: 0 }, inherit)).drain()).toBe("pending");
+});
+
+test("a pool with an unusable idle_exit_ms warns, and still exits when it is idle", async () => {
+  const lines: string[] = [];
+  const proof = await startProof({ idle_exit_ms: "30s", log: (text: string) => lines.push(text) });
+  expect(lines).toContainEqual(expect.stringMatching(/^idle_exit_ms .*isn't a number/));
+  proof.finish();
+  await proof.running;
 });

@@ -39,12 +39,12 @@ export function checkLimits(given: GivenLimits, warn: (text: string) => void): P
     return Math.min(Math.max(value, 0), cap);
   }
 
-  // Released pools ran with such a time, so rejecting it would stop a working program.
-  function readTime(name: "drain_ms" | "idle_exit_ms"): number | undefined {
+  // Released pools ran with an unusable time, so rejecting it would stop a working program.
+  function readTime(name: "drain_ms" | "idle_exit_ms", fallback?: number): number | undefined {
     const value = given[name] ?? 0;
     if (value !== "" && value !== false && !Number.isNaN(Number(value))) return read(name);
-    warn(`${name} was ignored, because ${inspect(value)} isn't a number`);
-    return undefined;
+    warn(`${name} is ${inspect(value)}, which isn't a number, so the pool uses ${fallback ?? "the default"}`);
+    return fallback;
   }
 
   const slots = read("slots", 1, PROOFS_MAX) ?? 1;
@@ -55,6 +55,7 @@ export function checkLimits(given: GivenLimits, warn: (text: string) => void): P
     prefetch: read("prefetch", 0),
     max_proofs: maxProofs,
     drain_ms: readTime("drain_ms"),
-    idle_exit_ms: readTime("idle_exit_ms"),
+    // The default is never to exit, which could leave a rented machine running.
+    idle_exit_ms: readTime("idle_exit_ms", 0),
   };
 }
