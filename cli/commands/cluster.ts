@@ -70,7 +70,7 @@ async function showCluster({
   // Dead public names and dead old hosts both cost a timeout, so wait for them in parallel.
   const probing = settings ? probePublicNames(settings) : undefined;
   // Filter out the old cluster's hosts first, so that we never send them a token.
-  const old = await servingOldHosts(process.env.TROIKA_TOKEN_FILE);
+  const old = await servingOldHosts(process.env.TROIKA_TOKEN_FILE, settings || undefined);
   const urls = urlsOf(target).filter((url) => !old.includes(url.replace(/\/$/, "")));
   const clientAt = (url: string): Client => clientFor({ ...target, url }, 0);
   const all = await Promise.all(urls.map((url) => survey(url, clientAt(url))));
