@@ -182,6 +182,10 @@ export async function addToBackup(paths: Paths, settings: HostSettings, address:
   const added = await resolvedUrls([address], settings);
   await requireBackupOf(settings, directory);
   const saved = readServerBackup(directory);
-  const backup = { ...saved, machine_urls: [...new Set([...(saved.machine_urls ?? []), ...added])] };
+  const backup = {
+    ...saved,
+    machine_urls: [...new Set([...(saved.machine_urls ?? []), ...added])],
+    founding_id: saved.founding_id ?? (await readFoundingFile(directory))?.founding_id,
+  };
   await writeServerFile(directory, backup, `${settings.replica}-invite`);
 }
