@@ -285,7 +285,7 @@ export async function tryEntry(env: NodeJS.ProcessEnv, trial: Trial): Promise<vo
   const log = (text: string) => warn(text);
   const { assembly, proverOptions, commandEnv } = await assembleWithProvers(
     // A command needs no helper threads, which might not fit under `ulimit -v`.
-    { ...configuration, threads: 1, ...(command && { proof_cores: 1 }) },
+    { ...configuration, threads: 1, ...(command && { proof_cores: 1, rapidsnark: undefined }) },
     { client, log, env },
   );
   const { cache } = assembly;
