@@ -46,8 +46,8 @@ const PLONK_KEY_BYTES_PER_GATE = 2_250;
  * MSMs.
  */
 const PLONK_PROOF_BYTES_PER_GATE = 2_200;
-/** The memory for summing a PLONK proof's MSM results, which doesn't depend on the circuit's size. */
-const PLONK_SUMS_BYTES = 2e6;
+/** Covers the tables of a PLONK proof's MSM parts, which grow with the number of threads instead of gates. */
+const PLONK_TABLES_BYTES = 0.3e6;
 
 /** snarkjs uses 2.6 to 4 times the key's size in memory. */
 const SNARKJS_BYTES_PER_KEY_BYTE = 4;
@@ -114,7 +114,7 @@ async function calculatorOf(wasm: string | undefined, header: ProvingKey | undef
 /** Estimates the built-in prover's memory for the loaded key, and for one proof excluding its witness. */
 async function builtInBytes(zkey: string, { witness_size, domain, verifying_key }: ProvingKey) {
   if (verifying_key.protocol === "plonk") {
-    const proofBytes = PLONK_SUMS_BYTES + PLONK_PROOF_BYTES_PER_GATE * domain;
+    const proofBytes = PLONK_TABLES_BYTES + PLONK_PROOF_BYTES_PER_GATE * domain;
     return { key_bytes: PLONK_KEY_BYTES_PER_GATE * domain, proof_bytes: proofBytes };
   }
   const termsBytes = await withSections(zkey, "zkey", async ({ length }) => length(GROTH16_SECTION.terms));
