@@ -40,6 +40,7 @@ import type { ProofJob } from "../../worker-sim/contract/proof-job.ts";
 import type { Proved } from "../../worker-sim/contract/prover.ts";
 import type { Measured } from "../../worker-sim/failures/prover-error.ts";
 import { ProverError } from "../../worker-sim/failures/prover-error.ts";
+import { ADDRESS_LIMIT } from "../../worker-sim/machine/address-space.ts";
 import { readPoolConfiguration } from "../../worker-sim/pool/configuration.ts";
 import { assembleWithProvers } from "../../worker-sim/pool/own-provers.ts";
 import { filesOf, inputOf, registeredCircuit } from "../../worker-sim/prover/downloads/registered-circuit.ts";
@@ -284,9 +285,10 @@ export async function tryEntry(env: NodeJS.ProcessEnv, trial: Trial): Promise<vo
 
   const log = (text: string) => warn(text);
   const { assembly, proverOptions, commandEnv } = await assembleWithProvers(
-    // A command needs no helper threads, which might not fit under `ulimit -v`.
-    { ...configuration, threads: 1, ...(command && { proof_cores: 1, rapidsnark: undefined }) },
+    { ...configuration, threads: 1 },
     { client, log, env },
+    // Helper threads might not fit under `ulimit -v`, and a trial can do without them.
+    ADDRESS_LIMIT === undefined ? undefined : 1,
   );
   const { cache } = assembly;
   const directory = await mkdtemp(join(tmpdir(), "troika-try-"));

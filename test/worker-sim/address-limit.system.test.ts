@@ -9,6 +9,7 @@ import { promisify } from "node:util";
 import { expect, onTestFinished, test } from "vitest";
 import { circuits, runToCompletion } from "../../src/proofs/index.ts";
 import { startCluster } from "../../testing/index.ts";
+import { circuitFiles } from "../circuits/index.ts";
 import { startCoordinator } from "./coordinator.ts";
 import { directory } from "./groth16/changed-keys.ts";
 
@@ -85,5 +86,19 @@ test.runIf(process.platform === "linux")(
       env,
     });
     expect(stdout).toContain("$ /bin/cp");
+  },
+);
+
+test.runIf(process.platform === "linux")(
+  "a trial of the built-in prover runs even if the pool's helper threads wouldn't fit",
+  async () => {
+    const cluster = await startCluster({ variables: { REPLICAS: "1" } });
+    onTestFinished(() => cluster.close());
+    const { wasm, zkey, sym } = circuitFiles("mul");
+    await cluster.addCircuit("mul", { wasm, zkey, sym });
+    const env = { HOME: directory, TROIKA_URL: cluster.url, PROOF_CORES: "16" };
+    const args = [...limitedPool(8), "--try", "mul", '{"p":2,"s":3}'];
+    const { stdout } = await promisify(execFile)("/bin/sh", args, { env });
+    expect(stdout).toMatch(/o = 6\n +p = 2/);
   },
 );

@@ -27,7 +27,7 @@ export interface PoolConfiguration extends MachineLimits {
    */
   readonly proof_cores?: number | undefined;
   /** The absolute path of rapidsnark, which replaces the built-in prover for Groth16 on BN254. */
-  readonly rapidsnark?: string | undefined;
+  readonly rapidsnark?: string;
   /** Turns off the built-in prover's use of AVX2, or replaces that prover with snarkjs. */
   readonly groth16_prover?: "built-in-no-avx2" | "snarkjs";
   /** How many extra tasks to lease while all threads are busy. Defaults to 1. */

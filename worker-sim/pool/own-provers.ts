@@ -19,13 +19,14 @@ export interface AssemblyWithProvers {
   readonly wasmBytes: number | undefined;
 }
 
+/** @param threadCores How many of this process's threads may share one proof. */
 export async function assembleWithProvers(
   configuration: PoolConfiguration,
   context: PoolContext,
+  threadCores: number = configuration.proof_cores ?? affordableCores(allowedMemory(configuration)),
 ): Promise<AssemblyWithProvers> {
   const { log, env } = context;
   const { threads, provers } = configuration;
-  const threadCores = configuration.proof_cores ?? affordableCores(allowedMemory(configuration));
   const addresses = divideAddressSpace(threads, threadCores);
   const settings = {
     ...configuration,
