@@ -24,6 +24,24 @@ test("the checksums never change, because they are stored", () => {
   expect(headChecksum("tasks_0", [7, "key", null])).toBe(-1519957334);
 });
 
+describe("the checksum of a long text doesn't depend on how it is split into blocks", () => {
+  const pairs = Array.from({ length: 128 * 128 }, (_, at) => String.fromCharCode(at >> 7, at & 127)).join("");
+  const atEndOfBlock = (character: string) => pairs.slice(0, 8_191) + character + pairs;
+
+  // The expected values come from hashing one pair of code units at a time.
+  test.each([
+    ["every pair of ASCII characters", pairs, 2119314937],
+    ["an odd length", pairs.slice(1), -356271600],
+    ["just under one block", pairs.slice(0, 4_095), 1816850309],
+    ["just over one block", pairs.slice(0, 4_097), 1046212285],
+    ["an accented letter at the end of a block", atEndOfBlock("é"), 1355806371],
+    ["a surrogate pair that spans two blocks", atEndOfBlock("😀"), 2020910804],
+    ["a lone surrogate", atEndOfBlock("\uD800"), -776809865],
+  ])("%s", (_, text, expected) => {
+    expect(murmur3(text, -7)).toBe(expected);
+  });
+});
+
 describe("a row is rejected", () => {
   test.each([
     ["if its body changes", `UPDATE tasks_0 SET body = '{"a":0}'`],

@@ -14,6 +14,13 @@ export type Value = string | number | null;
  */
 const UNSTORABLE = /[\p{Surrogate}\uFFFD]+/gu;
 
+const BLOCK_CHARACTERS = 4_096;
+const blockBytes = new Uint8Array(BLOCK_CHARACTERS);
+const blockView = new DataView(blockBytes.buffer);
+const utf8 = new TextEncoder();
+/** The scrambled form of each pair of ASCII characters, indexed by the pair's two bytes. */
+const ASCII_PAIRS = new Int32Array(0x8000).map((_, pair) => scramble((pair & 0xff) | ((pair >>> 8) << 16)));
+
 export function headChecksum(table: string, values: readonly Value[]): number {
   let checksum = murmur3(table, 0);
   for (const value of values)
@@ -32,22 +39,48 @@ function storable(text: string): string {
 
 /**
  * The 32-bit MurmurHash3 of a string's UTF-16LE encoding, as a signed integer. Each step is reversible, so
- * replacing one character always changes the result. Workers have no synchronous CRC, and hashing the code
- * units directly saves encoding the string.
+ * replacing one character always changes the result. Workers have no synchronous CRC.
  */
 export function murmur3(text: string, seed: number): number {
   const { length } = text;
   let hash = seed | 0;
   let at = 0;
-  for (; at + 1 < length; at += 2) {
-    hash ^= scramble(text.charCodeAt(at) | (text.charCodeAt(at + 1) << 16));
-    hash = (Math.imul((hash << 13) | (hash >>> 19), 5) + 0xe6546b64) | 0;
-  }
-  if (at < length) hash ^= scramble(text.charCodeAt(at));
+  for (; at + BLOCK_CHARACTERS <= length; at += BLOCK_CHARACTERS)
+    hash = mixBlock(hash, text.slice(at, at + BLOCK_CHARACTERS));
+  hash = mixPairs(hash, text, at);
+  if (length % 2 === 1) hash ^= scramble(text.charCodeAt(length - 1));
   hash ^= 2 * length;
   hash = Math.imul(hash ^ (hash >>> 16), 0x85ebca6b);
   hash = Math.imul(hash ^ (hash >>> 13), 0xc2b2ae35);
   return hash ^ (hash >>> 16);
+}
+
+/**
+ * Returns the same value as {@link mixPairs}, but is much faster for ASCII, which it reads from a buffer four
+ * characters at a time. This matters at startup, when a replica verifies its entire backlog.
+ */
+function mixBlock(seed: number, block: string): number {
+  // The buffer has one byte per character, so only ASCII fits.
+  if (utf8.encodeInto(block, blockBytes).read !== BLOCK_CHARACTERS) return mixPairs(seed, block, 0);
+  let hash = seed | 0;
+  for (let at = 0; at < BLOCK_CHARACTERS; at += 4) {
+    const four = blockView.getInt32(at, true);
+    hash = mix(mix(hash, ASCII_PAIRS[four & 0xffff] as number), ASCII_PAIRS[four >>> 16] as number);
+  }
+  return hash;
+}
+
+/** Hashes every complete pair of code units from `start` onward. */
+function mixPairs(seed: number, text: string, start: number): number {
+  let hash = seed | 0;
+  for (let at = start; at + 1 < text.length; at += 2)
+    hash = mix(hash, scramble(text.charCodeAt(at) | (text.charCodeAt(at + 1) << 16)));
+  return hash;
+}
+
+function mix(hash: number, scrambled: number): number {
+  const mixed = hash ^ scrambled;
+  return (Math.imul((mixed << 13) | (mixed >>> 19), 5) + 0xe6546b64) | 0;
 }
 
 function scramble(word: number): number {
