@@ -24,7 +24,7 @@ test("the checksums never change, because they are stored", () => {
   expect(headChecksum("tasks_0", [7, "key", null])).toBe(-1519957334);
 });
 
-describe("the checksum of a long text doesn't depend on how it is split into blocks", () => {
+describe("hashing a long text in blocks doesn't change its checksum", () => {
   const pairs = Array.from({ length: 128 * 128 }, (_, at) => String.fromCharCode(at >> 7, at & 127)).join("");
   const atEndOfBlock = (character: string) => pairs.slice(0, 8_191) + character + pairs;
 

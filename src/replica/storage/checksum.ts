@@ -14,11 +14,12 @@ export type Value = string | number | null;
  */
 const UNSTORABLE = /[\p{Surrogate}\uFFFD]+/gu;
 
+/** Must be a multiple of 4, because {@link mixBlock} reads four characters at a time. */
 const BLOCK_CHARACTERS = 4_096;
 const blockBytes = new Uint8Array(BLOCK_CHARACTERS);
 const blockView = new DataView(blockBytes.buffer);
 const utf8 = new TextEncoder();
-/** The scrambled form of each pair of ASCII characters, indexed by the pair's two bytes. */
+/** The scrambled form of each pair of ASCII characters, indexed by `first | (second << 8)`. */
 const ASCII_PAIRS = new Int32Array(0x8000).map((_, pair) => scramble((pair & 0xff) | ((pair >>> 8) << 16)));
 
 export function headChecksum(table: string, values: readonly Value[]): number {
@@ -39,7 +40,7 @@ function storable(text: string): string {
 
 /**
  * The 32-bit MurmurHash3 of a string's UTF-16LE encoding, as a signed integer. Each step is reversible, so
- * replacing one character always changes the result. Workers have no synchronous CRC.
+ * replacing one character always changes the result. We use it because Workers have no synchronous CRC.
  */
 export function murmur3(text: string, seed: number): number {
   const { length } = text;
@@ -56,11 +57,11 @@ export function murmur3(text: string, seed: number): number {
 }
 
 /**
- * Returns the same value as {@link mixPairs}, but is much faster for ASCII, which it reads from a buffer four
- * characters at a time. This matters at startup, when a replica verifies its entire backlog.
+ * Mixes one complete block into the hash. It returns the same value as {@link mixPairs}, but is much faster
+ * for ASCII. This matters at startup, when a replica verifies its entire backlog.
  */
 function mixBlock(seed: number, block: string): number {
-  // The buffer has one byte per character, so only ASCII fits.
+  // A non-ASCII character needs at least two bytes, so the block fits only if it is all ASCII.
   if (utf8.encodeInto(block, blockBytes).read !== BLOCK_CHARACTERS) return mixPairs(seed, block, 0);
   let hash = seed | 0;
   for (let at = 0; at < BLOCK_CHARACTERS; at += 4) {
