@@ -9,6 +9,7 @@ import (
 	"net/http/httptest"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"testing"
 	"time"
 )
@@ -148,5 +149,21 @@ func TestWaitManyDoesNotWrapTheContextsError(t *testing.T) {
 	})
 	if last != context.DeadlineExceeded {
 		t.Fatalf("the wait ended with %v", last)
+	}
+}
+
+// Which error net/http returns depends on a race between its reader and its writer, so we list them all here.
+func TestEveryFormOfAClosedConnectionIsExplained(t *testing.T) {
+	const want = "the server closed the connection. If it uses HTTPS, use https://host"
+	for _, err := range []error{
+		io.EOF,
+		&net.OpError{Op: "read", Err: syscall.ECONNRESET},
+		&net.OpError{Op: "write", Err: syscall.EPIPE},
+		&net.OpError{Op: "readfrom", Err: &net.OpError{Op: "write", Err: net.ErrClosed}},
+		errors.New("http: server closed idle connection"),
+	} {
+		if got := explain(err, "http://host"); got != want {
+			t.Errorf("%v was explained as %q", err, got)
+		}
 	}
 }

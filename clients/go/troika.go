@@ -1831,12 +1831,20 @@ func explain(err error, address string) string {
 		return "the connection timed out. Check the address and any firewall"
 	case errors.Is(err, http.ErrSchemeMismatch), errors.As(err, new(tls.RecordHeaderError)):
 		return "the server doesn't use HTTPS. For a local cluster, use http://" + host
-	case errors.Is(err, io.EOF), errors.Is(err, syscall.ECONNRESET), errors.Is(err, syscall.EPIPE):
+	case isClosedByServer(err):
 		return "the server closed the connection" + tryHTTPS
 	case strings.Contains(err.Error(), "malformed HTTP"): // net/http has no type for this error.
 		return "the server's response isn't HTTP. Check the port" + tryHTTPS
 	}
 	return err.Error()
+}
+
+// isClosedByServer reports whether the server closed the connection. When net/http notices that, it closes our end too,
+// so a request that is still being written can fail with net.ErrClosed.
+func isClosedByServer(err error) bool {
+	return errors.Is(err, io.EOF) || errors.Is(err, syscall.ECONNRESET) || errors.Is(err, syscall.EPIPE) ||
+		errors.Is(err, net.ErrClosed) ||
+		strings.Contains(err.Error(), "server closed idle connection") // net/http doesn't export this error.
 }
 
 func certificateAdvice(err error) string {
