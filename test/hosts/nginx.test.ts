@@ -60,12 +60,16 @@ async function stopHost(name: string): Promise<void> {
   await once(child, "exit");
 }
 
-/** Sends one request through the documented nginx configuration, without retries. */
+/**
+ * Sends one request through the documented nginx configuration, without retries. In the result, `upstream` is
+ * the address of the host that passed nginx's readiness check, or `troika` if none did.
+ */
 async function send(path: string, body?: object) {
   const headers = { authorization: `Bearer ${env.TROIKA_TOKEN}` };
   const write = body && { method: "POST", body: JSON.stringify(body) };
   const response = await fetchWith(urls.guide + path, { dispatcher, headers, ...write });
-  return { status: response.status, text: await response.text() };
+  const upstream = response.headers.get("x-upstream")?.split(":")[0];
+  return { status: response.status, text: await response.text(), upstream };
 }
 
 function workerdOf(replica: string): number {
@@ -101,7 +105,10 @@ async function nginxConfiguration(hostsPort: number): Promise<string> {
     (name) => `${name}_temp_path ${name};`,
   );
   return `daemon off; pid nginx.pid; user ${userInfo().username}; events {}
-    http { ${directories.join(" ")} ${upstream} ${plain} ${servers.join("")} }`;
+    http {
+      add_header X-Upstream $proxy_host always;
+      ${directories.join(" ")} ${upstream} ${plain} ${servers.join("")}
+    }`;
 }
 
 beforeAll(async () => {
@@ -250,10 +257,13 @@ test("nginx avoids a host that has lost its data, but doesn't mark healthy hosts
   const write = () => send("/events", event("Noted", { text: "x".repeat(50_000) }));
   const read = () => send("/api/v1/tasks");
   async function expectAllServed(): Promise<void> {
-    await eventually("nginx uses only the healthy hosts", async () => {
-      for (const _ of NAMES) if ((await read()).status !== 200) return false;
-      return true;
-    });
+    // Successful reads don't prove that nginx has recovered from an outage. Until `fail_timeout` expires, it
+    // still rotates through all hosts, and the pool's requests may take the bad host's turns.
+    for (const address of ["127.0.0.1", "127.0.0.2"])
+      await eventually(`nginx considers ${address} ready`, async () => {
+        const { status, upstream } = await read();
+        return status === 200 && upstream === address;
+      });
     // Send only writes first, for longer than `fail_timeout`. This shows that nginx avoids the bad host even
     // when no failed read has marked it as down.
     for (const request of [write, read])
