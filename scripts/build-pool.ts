@@ -6,6 +6,7 @@ import { cpSync, globSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { build } from "esbuild";
 import manifest from "../package.json" with { type: "json" };
+import { MCL_LOADER } from "../src/proofs/curves/mcl-loader.ts";
 import { SP1_WASM_FILE } from "../src/proofs/systems/sp1-compressed/verifier-wasm.ts";
 import { compile, pack, ROOT } from "./packing.ts";
 
@@ -52,8 +53,8 @@ async function dependencies(): Promise<Record<string, string>> {
   const imported = Object.values(metafile.inputs).flatMap(({ imports }) =>
     imports.map(({ path }) => `${path}/`),
   );
-  // `pool --try` reads this file from disk instead of importing it, so esbuild doesn't see the dependency.
-  imported.push(SP1_WASM_FILE);
+  // The pool reads these files from disk instead of importing them, so esbuild doesn't see the dependencies.
+  imported.push(MCL_LOADER, SP1_WASM_FILE);
   return Object.fromEntries(
     Object.entries(manifest.dependencies).filter(([name]) =>
       imported.some((path) => path.startsWith(`${name}/`)),
