@@ -161,6 +161,7 @@ export class Engine {
       log,
       sent: raft.reportSnapshot.bind(raft),
       downloading: () => this.snapshotReceiver.active,
+      lacksSpace: () => this.snapshotReceiver.shortage !== undefined,
     });
     this.snapshotReceiver = this.#createSnapshotReceiver();
     this.leadership = this.#createLeadership();

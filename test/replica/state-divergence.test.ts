@@ -4,6 +4,7 @@
  * in which they apply an entry, and the leader is always first.
  */
 import { afterEach, beforeEach, describe, expect, test, vi } from "vitest";
+import { CAPACITY_FILE } from "../../src/config/storage-capacity.ts";
 import type { ProposeResponse } from "../../src/replica/consensus/proposal-queue.ts";
 import type { Outcome } from "../../src/state-machine/index.ts";
 import { CrashTrigger } from "../support/crash-points.ts";
@@ -117,6 +118,25 @@ describe("a follower whose state differs from the majority's", () => {
     await group.time.pass(500);
     stop();
     expect(refused).toEqual([]);
+    await expectEqualRecords();
+  });
+
+  test("keeps compacting its log while the repair waits for disk space", async () => {
+    let capacity = 1_000_000;
+    const folder = {
+      fetch: async (url: string) =>
+        url.endsWith(CAPACITY_FILE) ? new Response(`${capacity}`) : new Response(null, { status: 404 }),
+    };
+    const variables = { CHECKPOINT_ENTRIES: "10", LOG_TAIL_ENTRIES: "0", TOKEN_FOLDER: folder as never };
+    group = await Group.founded({ variables, statesDiffer: true });
+    failAt(2);
+    await group.apply(EVENT);
+    await group.apply(ODD);
+    await group.time.until("it waits", 15_000, () => logged("The repair needs").length > 0);
+    for (let count = 0; count < 100; count++) await group.apply(EVENT);
+    for (const name of NAMES) expect(diskOf(name).exec("SELECT * FROM log", []).rows.length).toBeLessThan(20);
+    capacity = 1e9;
+    await group.time.until("it answers again", 15_000, () => logged("serving requests again").length > 0);
     await expectEqualRecords();
   });
 

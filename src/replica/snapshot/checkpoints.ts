@@ -42,6 +42,8 @@ export interface CheckpointsOptions {
   readonly sent: (peer: string, result: "delivered" | "failed") => void;
   /** Whether this replica is receiving a snapshot. */
   readonly downloading: () => boolean;
+  /** Whether a repair is waiting for disk space. */
+  readonly lacksSpace: () => boolean;
 }
 
 export class Checkpoints {
@@ -93,10 +95,12 @@ export class Checkpoints {
 
   /**
    * Whether our tables are about to be replaced. If so, we must keep the log, in order to replay it on top of
-   * them. Damage counts only during a download, because a healthy copy may never become available.
+   * them. Damage counts only during a download, because a healthy copy may never become available. A repair
+   * that is waiting for disk space doesn't count either, or the log would take up what is left.
    */
   get #isRepairing(): boolean {
-    const { store, downloading } = this.#options;
+    const { store, downloading, lacksSpace } = this.#options;
+    if (lacksSpace()) return false;
     return store.differsAt !== undefined || (store.damage.current !== undefined && downloading());
   }
 
