@@ -103,8 +103,10 @@ async function copyRecords(from: string, to: string): Promise<void> {
   await copyFile(from, to);
   const database = new DatabaseSync(to);
   database.prepare("ATTACH ? AS own").run(own);
-  for (const table of ["state", "log"])
-    database.exec(`DELETE FROM main.${table}; INSERT INTO main.${table} SELECT * FROM own.${table}`);
+  // The checkpoint holds the tables' totals, so it has to stay with the copied tables.
+  database.exec(`DELETE FROM main.state WHERE key <> 'checkpoint';
+    INSERT INTO main.state SELECT * FROM own.state WHERE key <> 'checkpoint';
+    DELETE FROM main.log; INSERT INTO main.log SELECT * FROM own.log`);
   database.close();
 }
 
