@@ -82,7 +82,10 @@ export function clusterOf(view: ReplicaView): ClusterView {
 /** Reports who the leader is, and whether writes can be committed. */
 export function leadershipOf(view: ReplicaView): Leadership {
   const { name, engine } = view;
-  if (!engine) return { name, term: 0, leads: false, ready: false };
+  if (!engine) {
+    const successors = view.declined?.code === "removed" ? view.store?.state("former")?.members : undefined;
+    return { name, term: 0, leads: false, ready: false, ...(successors && { successors }) };
+  }
   const { leadership, members, stateMachine, quiescence, raft, role, ready } = engine;
   const { leader } = leadership;
   return {
@@ -99,6 +102,11 @@ export function leadershipOf(view: ReplicaView): Leadership {
     ...(quiescence.idle ? { asleep: true } : {}),
     tokens: tokenPositionOf(view, engine),
   };
+}
+
+/** Returns the names of the members that a router can call without knowing an address. */
+export function membersWithoutAddress({ members, stateMachine }: Engine): readonly string[] {
+  return members.ids.filter((id) => stateMachine.members.address(id) === undefined).map(nameOf);
 }
 
 /**

@@ -117,9 +117,14 @@ interface StateValues {
   fault: FaultState & { readonly v: number };
   /**
    * The replica's previous identity, if it was removed. This keeps it from bootstrapping or joining a cluster
-   * until it is added again.
+   * until it is added again. `members` are those that it left behind, and is absent up to release 0.11.0.
    */
-  former: { readonly v: number; readonly founding_id: string; readonly incarnation: string };
+  former: {
+    readonly v: number;
+    readonly founding_id: string;
+    readonly incarnation: string;
+    readonly members?: readonly string[];
+  };
   /**
    * Set if this replica has stopped because it bootstrapped a duplicate of the cluster that `leader` leads
    * (see second-cluster.ts).

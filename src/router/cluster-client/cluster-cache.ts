@@ -37,6 +37,8 @@ export class ClusterCache {
         readonly index: number;
       }
     | undefined;
+  /** The replicas that removed ones have referred us to, since a member last responded. */
+  readonly #successors = new Set<ReplicaName>();
   readonly #configured: Configuration["addresses"];
   /**
    * The address that the cluster has recorded for this host's replica. The host may have moved since then.
@@ -71,13 +73,13 @@ export class ClusterCache {
   }
 
   /**
-   * The replicas to query for the current leader: the known members, plus the replica on this router's host.
-   * We include the local replica because it may have joined recently, and all the members that we know of may
-   * have left.
+   * The replicas to query for the current leader. All the members that we know of may have left, so we add
+   * the replica on this router's host, or the members' successors if we aren't on a host.
    */
   get candidates(): readonly ReplicaName[] {
     const { names } = this;
-    return this.#local === undefined || names.includes(this.#local) ? names : [...names, this.#local];
+    const others = this.#local === undefined ? [...this.#successors] : [this.#local];
+    return [...names, ...others.filter((name) => !names.includes(name))];
   }
 
   knownAddressOf(name: ReplicaName): string | undefined {
@@ -130,8 +132,10 @@ export class ClusterCache {
   }
 
   /** Updates the cached members from a replica's response, unless the cached list is at least as recent. */
-  learn({ members, members_index, addresses }: Leadership): void {
+  learn({ members, members_index, addresses, successors = [] }: Leadership): void {
+    for (const name of successors) this.#successors.add(name);
     if (members === undefined || members_index === undefined) return;
+    this.#successors.clear();
     if (this.#members !== undefined && this.#members.index >= members_index) return;
     this.#members = { names: members, addresses, index: members_index };
   }
