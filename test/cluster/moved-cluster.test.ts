@@ -26,4 +26,9 @@ test("a new router finds the cluster through the replicas that have left it", as
   const { status, body, text } = await cluster.post("/events", event("Written", {}));
   expect([status, body.seq], text).toEqual([200, 2]);
   expect((await cluster.json("/api/v1/cluster")).body).toMatchObject({ leader: "coordinator-3" });
+
+  await cluster.restart();
+  expect((await cluster.json("/api/v1/overview")).body).toMatchObject({
+    replicas: [{ node_id: "coordinator-3" }],
+  });
 });

@@ -100,8 +100,8 @@ export class Checkpoints {
    */
   get #isRepairing(): boolean {
     const { store, downloading, lacksSpace } = this.#options;
-    if (lacksSpace()) return false;
-    return store.differsAt !== undefined || (store.damage.current !== undefined && downloading());
+    if (store.differsAt !== undefined) return downloading() || !lacksSpace();
+    return store.damage.current !== undefined && downloading();
   }
 
   /**

@@ -104,11 +104,6 @@ export function leadershipOf(view: ReplicaView): Leadership {
   };
 }
 
-/** Returns the names of the members that a router can call without knowing an address. */
-export function membersWithoutAddress({ members, stateMachine }: Engine): readonly string[] {
-  return members.ids.filter((id) => stateMachine.members.address(id) === undefined).map(nameOf);
-}
-
 /**
  * Returns the members' recorded addresses by name. While a voter is being replaced by a learner with the same
  * name, the voter's address wins.

@@ -80,11 +80,12 @@ function better(a: Leadership, b: Leadership): boolean {
 
 /**
  * Combines the responses received so far. Only voters count toward a quorum. Older releases don't list the
- * voters, so in that case every member counts unless it reports that it is a learner.
+ * voters, so in that case every member counts unless it reports that it is a learner or has been removed.
  */
 function tally(views: readonly Leadership[], names: readonly ReplicaName[]) {
   const best = views.reduce<Leadership | undefined>((a, b) => (a && !better(b, a) ? a : b), undefined);
-  const mayVote = (name: ReplicaName): boolean => !views.some((view) => view.name === name && view.learner);
+  const mayVote = (name: ReplicaName): boolean =>
+    !views.some((view) => view.name === name && (view.learner || view.successors));
   const voters = best?.voters ?? names.filter(mayVote);
   const majority = Math.floor(voters.length / 2) + 1;
   const votes = views.filter(({ name, learner }) => voters.includes(name) && learner !== true);
