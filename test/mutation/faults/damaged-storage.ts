@@ -28,7 +28,7 @@ export const damagedStorage: readonly Mutation[] = [
     file: TABLE,
     before: "for (const row of rows) this.#verify(row, false);",
     after: "",
-    killer: SIMULATION,
+    killer: damaged("stops if the %s is damaged, until it is replaced"),
   },
   {
     id: "checksum-goes-stale",
