@@ -4,6 +4,7 @@
  * replica or a finished export.
  */
 
+import { nameOf } from "../../../src/protocol/replica-id.ts";
 import type { Engine } from "../../../src/replica/engine.ts";
 import { isRecordDamage } from "../../../src/replica/storage/damage.ts";
 import { isKnown, isStored } from "../../../src/replica/storage/record-kinds.ts";
@@ -21,6 +22,8 @@ interface SavedRow {
   readonly table: string;
   readonly where: string;
   readonly values: string;
+  /** The row's checksums, which identify its version even if its contents are damaged. */
+  readonly version: string;
 }
 
 const literal = (column: string): string =>
@@ -37,13 +40,14 @@ function savedRows(disk: Disk, table: string): readonly SavedRow[] {
   const columns = Object.keys(head);
   const values = [...columns, "body", "head_checksum", "body_checksum"].map(literal).join(" || ', ' || ");
   const key = columns.slice(0, keyColumns).map((column) => `'${column} = ' || ${literal(column)}`);
-  const query = `SELECT ${key.join(" || ' AND ' || ")} AS clause, ${values} AS list FROM ${table}`;
+  const query = `SELECT ${key.join(" || ' AND ' || ")} AS clause, ${values} AS list, head_checksum, body_checksum FROM ${table}`;
   const tables = tablesInUse(disk);
-  return rowsOf(disk, query).map(({ clause, list }) => ({
+  return rowsOf(disk, query).map(({ clause, list, head_checksum, body_checksum }) => ({
     tables,
     table,
     where: `${clause}`,
     values: `${list}`,
+    version: `${table} ${clause} ${head_checksum} ${body_checksum}`,
   }));
 }
 
@@ -101,6 +105,8 @@ export class LostRows {
     const old = random.chance(0.6) ? random.pick(outdated) : undefined;
     const row = old ?? random.pick(random.pick(rows.filter(({ length }) => length > 0)) ?? []);
     if (row === undefined) return;
+    // If the row has only been damaged since, restoring it would repair it.
+    if (old && rows.flat().some(({ version }) => version === old.version)) return;
 
     const { table, where, values } = row;
     const [key] = Object.keys(layoutOf(table)?.head ?? {});
@@ -167,6 +173,8 @@ export class LostRows {
     );
     if (victim === undefined || peer === undefined || victim.checkpoints.index < peer.store.log.firstIndex)
       return;
+    // The peer's own replacement doesn't count, because an offline victim doesn't know its address.
+    if (cluster.reliable.every((one) => nameOf(one.id) === nameOf(peer.id))) return;
     cluster.check(() => {
       peer.store.markDiffering(peer.appliedIndex);
       void peer.snapshotReceiver.copyFrom(victim.id);
