@@ -84,6 +84,7 @@ export class ReplicaStorage {
   open(): void {
     const { storage, configuration, objectId, log, opened, failed, damaged } = this.#options;
     const { salvage } = this;
+    const isReopening = this.isOpen || this.unusable !== undefined;
     this.#close();
     try {
       const { host_damage } = configuration;
@@ -104,7 +105,11 @@ export class ReplicaStorage {
     } catch (error) {
       // A row whose checksum was ignored may be unreadable.
       const damage = error instanceof Damage ? error : salvage?.last;
-      if (damage === undefined) throw error;
+      if (damage === undefined) {
+        // Nothing would open the storage again, so this instance has to make way for a new one.
+        if (isReopening && !this.isOpen) failed(error);
+        throw error;
+      }
       this.#giveUp(damage);
     }
   }

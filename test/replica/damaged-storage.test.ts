@@ -228,6 +228,24 @@ describe("a replica that can't trust its log or vote", () => {
     },
   );
 
+  test("can be replaced even if its erased storage fails to open at first", async () => {
+    await start();
+    const [name] = group.followers;
+    tamper(group, name, DAMAGE.vote);
+    restart(name);
+    await group.time.pass(3_000);
+    let errors = 0;
+    group.platform.beforeStatement = (instance) => {
+      if (instance.name === name && errors++ === 0) throw new Error("disk I/O error: SQLITE_IOERR");
+    };
+    const change = (change: string) =>
+      group.time.outcome(group.call(group.leader, "/membership", { change, node_id: name }), 30_000);
+    expect(await change("add")).toMatchObject({ code: "replica-unreachable" });
+    expect(await change("add")).toMatchObject({ type: "changed" });
+    expect(await change("promote")).toMatchObject({ type: "changed" });
+    expect(await readTask(group, name, "old")).toMatchObject(INTACT);
+  });
+
   test("doesn't vote", async () => {
     await start();
     const { leader } = group;
