@@ -147,14 +147,14 @@ async function measureProver(): Promise<Proved & { readonly task: ReturnType<typ
 }
 
 const COORDINATOR = `
-  import { atOnce, circuits } from "./src/proofs/built-in/index.ts";
+  import { circuits, runToCompletion } from "./src/proofs/built-in/index.ts";
   import poseidonModule from "./src/proofs/poseidon/poseidon.wasm";
   import { installPoseidon } from "./src/proofs/poseidon/poseidon.ts";
   const merkle = circuits.get("merkle");
   export function run({ action, times, task, proof, public_inputs }) {
     for (let i = 0; i < times; i++) {
       if (action === "install") installPoseidon(poseidonModule);
-      else if (action === "statement") atOnce(merkle.statement(task));
+      else if (action === "statement") runToCompletion(merkle.statement(task));
       else if (!merkle.verify(proof, public_inputs, public_inputs).valid) throw new Error("refused");
     }
   }
