@@ -188,6 +188,28 @@ describe("a replica that can't load its state or apply an entry", () => {
     expect(await observe(group, name)).toMatchObject({ status: "healthy" });
     expect(logged("stopping this instance")).toEqual([]);
   });
+
+  test("can be removed after its log has become unreadable, and refers routers to the others", async () => {
+    await start();
+    const { leader } = group;
+    const [name, other] = group.followers;
+    // These entries overflow the log's cache, but don't trigger a checkpoint.
+    for (const id of ["a", "b", "c"])
+      await group.apply({ type: "submit-task", task: taskOf({ task_id: id, input: id.repeat(900_000) }) });
+    await group.time.pass(200);
+    blockTransfers();
+    tamper(group, name, "UPDATE live_0 SET body = body || ' '");
+    restart(name);
+    expect(await readTask(group, name, "old")).toMatchObject(DAMAGED);
+    tamper(group, name, "UPDATE log SET body = body || ' '");
+
+    const removal = group.call(leader, "/membership", { change: "remove", node_id: name });
+    expect(await group.time.outcome(removal, 60_000)).toMatchObject({ type: "changed" });
+    await group.time.until("it erases its data", 120_000, () => stateOf(name, "former").length > 0);
+    expect(await readTask(group, name, "old")).toMatchObject({ code: "removed" });
+    const { successors } = await observe<Leadership>(group, name, "leadership");
+    expect(successors).toEqual(expect.arrayContaining([leader, other]));
+  });
 });
 
 describe("a replica that can't trust its log or vote", () => {

@@ -208,6 +208,14 @@ describe("a probe during a deployment", () => {
   });
 });
 
+it("a probe doesn't count removed replicas toward a quorum", async () => {
+  const fake = fakeGroup();
+  for (const name of NAMES) fake.observed(name, { term: 0, successors: ["coordinator-4"] });
+  const group = { ...fake.group, names: [...NAMES, "coordinator-4"] };
+  const { result } = await timed(probeLeader(group, { request_id: "r", timeout_ms: 300, grace_ms: 50 }));
+  expect(result).toMatchObject({ minority: true });
+});
+
 describe("overdue responses", () => {
   it("the router probes all replicas 100 ms after leader stickiness expires, and resends to the new leader", async () => {
     const fake = fakeGroup("coordinator-1");

@@ -86,6 +86,10 @@ export class OfflineRepair {
     this.#copier.update();
   }
 
+  get members(): ReadonlyMap<string, string | undefined> {
+    return this.#members;
+  }
+
   get declined(): Unavailable {
     const remedy =
       this.#members.size > 0
