@@ -87,7 +87,7 @@ export class Machine extends EventEmitter<{ change: [] }> {
   readonly memory_bytes: number;
   /** The name of the setting that limits the memory, for error messages. */
   readonly #setting: string;
-  #fixedBytes: number;
+  readonly #fixedBytes: number;
   readonly #curveBytes: number;
   readonly #curves = new Set<string>();
   readonly #addressBytes: number;
@@ -126,9 +126,14 @@ export class Machine extends EventEmitter<{ change: [] }> {
     this.#addressBytes = address_bytes;
   }
 
+  /** The most memory that the process and its threads use while no proof runs, given the curves used so far. */
+  get #idleBytes(): number {
+    return this.#fixedBytes + (this.#curves.size > 1 ? this.#curveBytes : 0);
+  }
+
   /** The unreserved memory. It is negative while an oversized proof runs alone. */
   get spare_bytes(): number {
-    return this.memory_bytes - this.#fixedBytes - this.#bytes;
+    return this.memory_bytes - this.#idleBytes - this.#bytes;
   }
 
   /**
@@ -136,7 +141,7 @@ export class Machine extends EventEmitter<{ change: [] }> {
    * proved so far are considered.
    */
   get bytes_beside_fallback(): number {
-    return this.memory_bytes - this.#fixedBytes - this.#largestFallbackBytes;
+    return this.memory_bytes - this.#idleBytes - this.#largestFallbackBytes;
   }
 
   /**
@@ -163,7 +168,8 @@ export class Machine extends EventEmitter<{ change: [] }> {
 
   /**
    * Throws a `ProverError` if the proof needs so much memory that attempting it would get the pool killed,
-   * along with its other proofs.
+   * along with its other proofs. This ignores the memory for a second curve, because a pool that has
+   * accepted a circuit keeps leasing its tasks, and would then fail every one of them.
    */
   assertFits({ bytes, built_in }: Demand): void {
     const needed = bytes + (built_in?.key_bytes ?? 0);
@@ -195,10 +201,7 @@ export class Machine extends EventEmitter<{ change: [] }> {
     if (demand.bytes === 0 && this.max_proofs === undefined)
       return { async fallBack() {}, suspend() {}, async resume() {}, leave() {} };
     const { fallback_bytes = 0, curve } = demand.built_in ?? {};
-    if (curve !== undefined && !this.#curves.has(curve)) {
-      if (this.#curves.size > 0) this.#fixedBytes += this.#curveBytes;
-      this.#curves.add(curve);
-    }
+    if (curve !== undefined) this.#curves.add(curve);
     if (this.#mayFallBack(fallback_bytes))
       this.#largestFallbackBytes = Math.max(this.#largestFallbackBytes, fallback_bytes);
     const ticket = Symbol();
@@ -240,7 +243,7 @@ export class Machine extends EventEmitter<{ change: [] }> {
   }
 
   #mayFallBack(bytes: number): boolean {
-    return this.#fixedBytes + bytes <= this.memory_bytes;
+    return this.#idleBytes + bytes <= this.memory_bytes;
   }
 
   /**
@@ -253,7 +256,7 @@ export class Machine extends EventEmitter<{ change: [] }> {
     if (!this.#mayFallBack(bytes)) {
       throw new ProverError(
         "no-proof",
-        `the built-in prover found no valid proof, so the witness probably does not satisfy the proving key. To confirm that with snarkjs, this pool would need about ${size(this.#fixedBytes + bytes)}, but it has ${size(this.memory_bytes)} (${this.#setting})`,
+        `the built-in prover found no valid proof, so the witness probably does not satisfy the proving key. To confirm that with snarkjs, this pool would need about ${size(this.#idleBytes + bytes)}, but it has ${size(this.memory_bytes)} (${this.#setting})`,
       );
     }
     await this.#regain(ticket, { bytes, is_fallback: true }, signal);

@@ -4,7 +4,7 @@
 import { readFileSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
 import { expect, onTestFinished, test } from "vitest";
-import { type Demand, Machine } from "../../../worker-sim/machine/admission-control.ts";
+import { type Demand, installedMemory, Machine } from "../../../worker-sim/machine/admission-control.ts";
 import { CURVE_NAMES, pointWords } from "../../../worker-sim/prover/common/curve-parameters.ts";
 import { DOMAIN_MAX, fits } from "../../../worker-sim/prover/common/limits.ts";
 import { startThreads } from "../../../worker-sim/prover/dispatch/threads.ts";
@@ -184,4 +184,15 @@ test("a pool sets memory aside for its threads once it has proved on both curves
     fixed.push((machine.memory_bytes - machine.spare_bytes) / 1e6);
   }
   expect(fixed).toEqual([390, 390, 490, 490, 490]);
+});
+
+test("a proof that barely fits is still admitted after the pool has proved on the other curve", async () => {
+  const machine = new Machine({}, fixedBytes(2, 2), curveBytes(2, 2));
+  const demandOn = async (curve: CurveName) => (await estimateOf({ zkey: keyOn(curve) }, BUILT_IN)).demand;
+  const [small, other] = [await demandOn("bn128"), await demandOn("bls12381")];
+  const large = { ...small, bytes: installedMemory() - fixedBytes(2, 2) - (small.built_in?.key_bytes ?? 0) };
+  for (const demand of [large, other]) (await machine.enter(demand, new AbortController().signal)).leave();
+  await machine.enter(large, new AbortController().signal);
+  expect(machine.room(other)).toBe(0);
+  expect(() => machine.assertFits({ ...large, bytes: large.bytes + 1 })).toThrow("the pool itself 390 MB");
 });
