@@ -43,6 +43,8 @@ describe.skipIf(!hasToolchains)("the clients' messages", () => {
     const { error } = await ask({ do: "wait", id, timeout_ms: 8_000, path: "" });
     expect(error?.code).toBe("timeout");
     expect(error?.message).toContain(`task ${id} is still pending`);
-    expect(error?.message).toContain(waiting?.reason.slice(0, -1));
+    // The advice includes the address that was asked, and this client connects through a relay.
+    const message = error?.message.replace(/(?<=--url )http:\/\/[\w.]+:\d+/, cluster.url);
+    expect(message).toContain(waiting?.reason.slice(0, -1));
   });
 });
