@@ -241,6 +241,35 @@ for truststore.SSLContext in truststore.SSLContext, Keychain:
     },
   );
 
+  // The first client gets truststore's context, which gevent breaks. The second gets an ordinary context with
+  // the system's CAs, as it would from a newer httpx2 on Linux.
+  test.runIf(ALL.includes("python")).for(["before", "after"])(
+    "python: uses the system trust store wherever it works, if gevent patches ssl %s truststore loads",
+    async (order, context) => {
+      const relays = await startRelays(cluster.url, tls);
+      context.onTestFinished(relays.closeAll);
+      const program = `
+${order === "after" ? "import truststore" : ""}
+from gevent import monkey
+monkey.patch_all()
+import httpx2, os, ssl, troika
+
+def ordinary():
+    return ssl.create_default_context(cafile=os.environ["SYSTEM_CA"])
+
+for httpx2.create_ssl_context in httpx2.create_ssl_context, ordinary:
+    try:
+        print(troika.Client("${relays.urls[0]}", "ann").call("GET", "/status")["is_leader"])
+    except troika.Error as error:
+        print(error)
+`;
+      const variables = { PYTHONPATH: pythonPath("gevent==26.9.0"), SYSTEM_CA: tls.certificateFile, program };
+      // `-S` hides the machine's packages, because some versions of trio can't be imported under gevent.
+      const command = 'env -u SSL_CERT_FILE -u SSL_CERT_DIR python3 -S -W ignore -c "$program"';
+      expect(await shell(".", command, variables)).toMatch(/^.*is not trusted.*\nTrue\n$/);
+    },
+  );
+
   test.concurrent.for(OTHERS)("%s: trusts the CA in SSL_CERT_FILE", async (language, context) => {
     const variables = { NODE_EXTRA_CA_CERTS: "", SSL_CERT_FILE: tls.certificateFile };
     const id = await (await connect(language, context, variables)).submit();

@@ -129,15 +129,17 @@ class WithSystemTrust:
             # These variables are meant to replace the system's CAs, so don't fall back.
             if os.environ.get("SSL_CERT_FILE") or os.environ.get("SSL_CERT_DIR"):
                 raise
-            # truststore doesn't work once a library such as gevent has replaced the ssl module's classes.
-            if ssl.SSLContext.__module__ != "ssl":
-                raise
             if address not in self._system:
                 self._system[address] = self._kind([address], httpx2.create_ssl_context)
             try:
                 answer = await self._system[address].exchange(exchange)
             except Untrusted:
                 # Report OpenSSL's error, since only OpenSSL checked the user's custom CAs.
+                raise refusal from None
+            except (AttributeError, RecursionError, TypeError):
+                # truststore's handshake can break in these ways once gevent has replaced the ssl module's classes.
+                if ssl.SSLContext.__module__ == "ssl":
+                    raise
                 raise refusal from None
             self._needs_system.add(address)
             return answer
