@@ -211,10 +211,12 @@ describe.skipIf(!hasToolchains)("the clients", () => {
   // Linux has no trust store other than OpenSSL's, so the script simulates a keychain by adding the CA to
   // truststore's context.
   test.runIf(ALL.includes("python"))(
-    "python: trusts a CA that is only in the system trust store",
+    "python: trusts a CA that is only in the system trust store, even if the first response is lost",
     async (context) => {
       const relays = await startRelays(cluster.url, tls);
       context.onTestFinished(relays.closeAll);
+      // Each of the two clients that connect sends three requests, including its retry.
+      relays.fail(() => (relays.saw(/status/).length % 3 === 1 ? "lose-answer" : undefined));
       const program = `
 import asyncio, os, troika, truststore
 
@@ -238,6 +240,7 @@ for truststore.SSLContext in truststore.SSLContext, Keychain:
         variables,
       );
       expect(printed).toMatch(/^(.*is not trusted.*\n){2}(True True\n){2}$/);
+      expect(relays.saw(/status/)).toHaveLength(6);
     },
   );
 

@@ -125,24 +125,26 @@ class WithSystemTrust:
             self._needs_system.discard(address)
         try:
             return await self._openssl.exchange(exchange)
-        except Untrusted as refusal:
+        except Untrusted as error:
             # These variables are meant to replace the system's CAs, so don't fall back.
             if os.environ.get("SSL_CERT_FILE") or os.environ.get("SSL_CERT_DIR"):
                 raise
-            if address not in self._system:
-                self._system[address] = self._kind([address], httpx2.create_ssl_context)
-            try:
-                answer = await self._system[address].exchange(exchange)
-            except Untrusted:
-                # Report OpenSSL's error, since only OpenSSL checked the user's custom CAs.
-                raise refusal from None
-            except (AttributeError, RecursionError, TypeError):
-                # truststore's handshake can break in these ways once gevent has replaced the ssl module's classes.
-                if ssl.SSLContext.__module__ == "ssl":
-                    raise
-                raise refusal from None
-            self._needs_system.add(address)
-            return answer
+            refusal = error
+        # Inside the handler, a lost response would be chained to OpenSSL's error, and be mistaken for it.
+        if address not in self._system:
+            self._system[address] = self._kind([address], httpx2.create_ssl_context)
+        try:
+            answer = await self._system[address].exchange(exchange)
+        except Untrusted:
+            # Report OpenSSL's error, since only OpenSSL checked the user's custom CAs.
+            raise refusal from None
+        except (AttributeError, RecursionError, TypeError):
+            # truststore's handshake can break in these ways once gevent has replaced the ssl module's classes.
+            if ssl.SSLContext.__module__ == "ssl":
+                raise
+            raise refusal from None
+        self._needs_system.add(address)
+        return answer
 
     async def close(self) -> None:
         await self._openssl.close()
