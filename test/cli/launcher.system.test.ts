@@ -282,6 +282,8 @@ test(
   "a cluster accepts commands, keeps its state after kill -9 and shuts down on SIGTERM",
   LONG,
   async () => {
+    // Earlier tests leave their logs and a stopped replica here.
+    rmSync(join(state, "3"), { recursive: true, force: true });
     const first = start();
     await prints(first, "Try next");
     expect(first.output()).toContain("on 3 of 3 replicas");
