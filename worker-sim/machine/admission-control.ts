@@ -15,6 +15,12 @@ import { lockOneOf } from "./locks.ts";
  * external prover commands.
  */
 const USABLE_SHARE = 0.8;
+/**
+ * When deciding whether a BLS12-381 proof fits, we count at most this share of the machine's memory as the
+ * pool's own, which is the most that the default settings take. Up to 0.11.0, snarkjs proved these circuits
+ * however many threads a pool had. Such pools must keep working, and the built-in prover needs less memory.
+ */
+const BLS12_381_FIXED_SHARE_MAX = 0.4;
 
 /** Returns the machine's memory in bytes, or the cgroup's limit if that is lower. */
 export function installedMemory(): number {
@@ -177,7 +183,9 @@ export class Machine extends EventEmitter<{ change: [] }> {
     // estimate for the built-in prover is accurate, so it must also fit in the machine's physical memory. No
     // proof may exceed the address space limit.
     const existing = built_in === undefined ? Infinity : Math.max(this.memory_bytes, installedMemory());
-    if (needed <= Math.min(2 * this.memory_bytes, existing - this.#fixedBytes, this.#addressBytes)) return;
+    const fixedMax = built_in?.curve === "bls12381" ? BLS12_381_FIXED_SHARE_MAX * existing : Infinity;
+    const available = existing - Math.min(this.#fixedBytes, fixedMax);
+    if (needed <= Math.min(2 * this.memory_bytes, available, this.#addressBytes)) return;
     throw new ProverError("out-of-memory", this.#tooLargeMessage(needed));
   }
 
