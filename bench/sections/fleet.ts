@@ -15,7 +15,7 @@ import { checkOut } from "../../test/support/checkout.ts";
 import type { Figure, Section } from "../figure.ts";
 import { measureUrgent, URGENT_TITLE } from "./fleet-urgent.ts";
 
-const RELEASE = "e76545b2";
+const RELEASE = "0d9956b5";
 
 interface Case {
   readonly name: string;
@@ -144,7 +144,8 @@ export const fleet: Section = {
       const entry = directory
         ? pathToFileURL(`${directory}/src/worker.ts`)
         : (await checkOut(RELEASE, bench.note)).entry;
-      versions.push({ label: `: ${RELEASE}`, url: await start(entry), checkout: new URL("..", entry) });
+      const label = `: ${directory || RELEASE}`;
+      versions.push({ label, url: await start(entry), checkout: new URL("..", entry) });
     }
     const figures: Figure[] = [];
     const isChosen = (name: string): boolean => only?.split(",").includes(name) ?? true;
