@@ -31,7 +31,7 @@ export const acceptedVersions = z
   .max(16)
   .optional()
   .describe(
-    "Versions whose proofs are accepted. By default all except those with a caution in docs/proofs.md.",
+    "Versions whose proofs are accepted. See docs/proofs.md for the defaults, some of which are unsafe.",
   );
 
 interface Program {
