@@ -22,6 +22,8 @@ export async function asRoot({ paths, root }: FakeMachine, ...args: readonly str
       process.exit(1);
     };`;
   const node = ["--import", `data:text/javascript,${encodeURIComponent(preload)}`, ...LAUNCHER];
-  const options = { cwd: root, env: { HOME: root, TMPDIR: root } };
+  // The CLI keeps its own compile cache in TMPDIR, which starts out empty on each machine.
+  const { NODE_COMPILE_CACHE } = process.env;
+  const options = { cwd: root, env: { HOME: root, TMPDIR: root, NODE_COMPILE_CACHE } };
   return (await promisify(execFile)(process.execPath, [...node, ...args], options)).stdout;
 }
