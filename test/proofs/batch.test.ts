@@ -5,6 +5,7 @@ import { afterEach, beforeEach, expect, test, vi } from "vitest";
 import { type Curve, POINTS_PER_STEP } from "../../src/proofs/curves/curve.ts";
 import { groth16 } from "../../src/proofs/systems/groth16/protocol.ts";
 import { runToCompletion, type Steps } from "../../src/proofs/verification/steps.ts";
+import { ALL_SEEDS } from "../support/seeds.ts";
 import {
   BLS12_381,
   BN254,
@@ -28,9 +29,10 @@ const EACH_IMPLEMENTATION = [
   ["noble's BLS12-381", BLS12_381.noble, BLS12_381.points],
 ] as const;
 
+// These counts don't use `seedCount`, because a quarter of the proofs would miss some kinds of tampering.
 test.each([
-  ["BN254", BN254, 200, 10],
-  ["BLS12-381", BLS12_381, 50, 11],
+  ["BN254", BN254, ALL_SEEDS ? 200 : 60, 10],
+  ["BLS12-381", BLS12_381, ALL_SEEDS ? 50 : 30, 11],
 ] as const)(
   "on %s, noble, mcl and batches agree on valid proofs and every kind of tampering",
   (_, curve, proofs, kinds) => {

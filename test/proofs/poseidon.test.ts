@@ -10,6 +10,7 @@ import { FIELD_ORDER } from "../../src/proofs/encoding/field.ts";
 import { assemble } from "../../src/proofs/poseidon/assemble.ts";
 import { compileModule, hashesOf, installPoseidon, poseidon } from "../../src/proofs/poseidon/poseidon.ts";
 import fc from "../support/properties.ts";
+import { seedCount } from "../support/seeds.ts";
 import { merkleFixture } from "./fixture.ts";
 
 const file = new URL("../../src/proofs/poseidon/poseidon.wasm", import.meta.url);
@@ -35,7 +36,7 @@ test.each([
     fc.property(inputs, (given) => {
       expect(hash(given)).toBe(reference(given));
     }),
-    { numRuns: 500 },
+    { numRuns: seedCount(500) },
   );
 });
 

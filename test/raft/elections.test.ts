@@ -3,6 +3,7 @@
  * simulation.test.ts covers whole groups under faults.
  */
 import { describe, expect, test } from "vitest";
+import { seedCount } from "../support/seeds.ts";
 import { Group } from "./harness/group.ts";
 import {
   append,
@@ -433,7 +434,7 @@ describe("pre-votes", () => {
   });
 
   test("votes are not split: the first election after a crash has a winner", () => {
-    for (let seed = 1; seed <= 200; seed += 1) {
+    for (let seed = 1; seed <= seedCount(200); seed += 1) {
       const group = new ScriptedSimulation(seed, { timing: TIMING });
       group.pass(seed % TIMING.heartbeatInterval);
       const term = group.leader.status?.term ?? 0;

@@ -3,6 +3,7 @@
  * it.
  */
 import { describe, expect, test } from "vitest";
+import { seedCount } from "../support/seeds.ts";
 import { Group } from "./harness/group.ts";
 import {
   append,
@@ -489,7 +490,7 @@ describe("a replica that starts quiescent", () => {
 const LATE_MS = 4_000;
 
 test("after random faults a group quiesces, and wakes with the next request", () => {
-  for (let seed = 1; seed <= 60; seed += 1) {
+  for (let seed = 1; seed <= seedCount(60); seed += 1) {
     const group = new ScriptedSimulation(seed, { timing });
     const { hosts, network, clients } = group;
     const [first, ...others] = hosts;

@@ -6,6 +6,7 @@ import { describe, expect, it } from "vitest";
 import { canonicalJson } from "../../src/router/util/digest.ts";
 import { exactJson } from "../../src/router/util/exact-json.ts";
 import fc from "../support/properties.ts";
+import { seedCount } from "../support/seeds.ts";
 
 function bodyOf(source: string): { readonly value: unknown; readonly text: string } {
   return { value: JSON.parse(source), text: source };
@@ -46,7 +47,7 @@ describe("a number in a request", () => {
       fc.property(source, (text) => {
         expect(exactText(text)).toBe(text);
       }),
-      { numRuns: 2_000 },
+      { numRuns: seedCount(2_000) },
     );
   });
 

@@ -7,6 +7,7 @@ import type { FeedCursor, FeedReader } from "../../src/state-machine/index.ts";
 import { SYSTEM_EVENTS_MAX } from "../../src/state-machine/queries/event-feed.ts";
 import { BUCKET_ENTRIES } from "../../src/state-machine/state/ring-log.ts";
 import fc from "../support/properties.ts";
+import { seedCount } from "../support/seeds.ts";
 import { histories, take } from "./histories.ts";
 import { Machine, putOperation } from "./machine.ts";
 
@@ -111,7 +112,7 @@ test("a reader that resumes from any event receives exactly the events after it"
         critical.map(({ text }) => text),
       );
     }),
-    { numRuns: 150 },
+    { numRuns: seedCount(150) },
   );
 });
 

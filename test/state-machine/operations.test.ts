@@ -7,6 +7,7 @@ import { FAILURE_MS, OPERATION_BYTES_MAX } from "../../src/state-machine/apply/o
 import { type Outcome, type QueryResults, RULES_VERSION } from "../../src/state-machine/index.ts";
 import { PAGE_BYTES_MAX } from "../../src/state-machine/page-builder.ts";
 import fc from "../support/properties.ts";
+import { seedCount } from "../support/seeds.ts";
 import { histories, type Step, take } from "./histories.ts";
 import { Machine, putOperation } from "./machine.ts";
 
@@ -281,6 +282,6 @@ test("operation results, events and listings match a reference model in random h
       const { items } = machine.coordinator.query(query) as QueryResults["operations"];
       expect(items.map(({ operation_id, log_index }) => ({ operation_id, log_index }))).toEqual(due);
     }),
-    { numRuns: 200 },
+    { numRuns: seedCount(200) },
   );
 });

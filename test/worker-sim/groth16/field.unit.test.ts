@@ -18,6 +18,7 @@ import {
 import { selfTest } from "../../../worker-sim/prover/common/self-test.ts";
 import { NOBLE } from "../../circuits/trapdoor-key.ts";
 import { seeded } from "../../proofs/random.ts";
+import { seedCount } from "../../support/seeds.ts";
 
 const LIMB_MAX = 2 ** 43;
 const size = (value: bigint) => (value < 0n ? -value : value);
@@ -96,7 +97,7 @@ describe.each(FIELDS)("arithmetic in $name", ({ noble, format }) => {
       field.generator.define("run", () => field.multiply(out, products, subtrahends));
       const { doubles, routine } = instantiate(field.compile());
 
-      for (const round of range(100)) {
+      for (const round of range(seedCount(100))) {
         for (const [address, weight] of weights) {
           // SIMD lane 0 holds the worst case for overflow. All limbs of a number have the maximum magnitude
           // and the same sign, so the partial products add up without canceling.
