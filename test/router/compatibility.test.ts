@@ -25,11 +25,12 @@ function corrected(document: Document): Document {
 
 const file = readFileSync(new URL("openapi-e565f09.json.br", import.meta.url));
 const before = corrected(JSON.parse(brotliDecompressSync(file).toString()));
+const current = JSON.stringify(openApi(routes));
 /**
  * The current OpenAPI document. We compare patterns as text, so the `blocked` value that was added to the
  * status filter's pattern would look like a breaking change. It is therefore removed here.
  */
-const after = JSON.parse(JSON.stringify(openApi(routes)).replaceAll("(blocked|", "(")) as Document;
+const after = JSON.parse(current.replaceAll("(blocked|", "(")) as Document;
 
 /**
  * Matches a harmless difference: public inputs can now be null. That happens only if the prover computes
@@ -44,9 +45,7 @@ test("no route, field, status or value of the earliest API has been removed or c
 });
 
 test.each(LISTED)("the API is backward compatible with release %s", (commit) => {
-  expect(
-    incompatibilities(corrected(documentOf(commit)), JSON.parse(JSON.stringify(openApi(routes)))),
-  ).toEqual([]);
+  expect(incompatibilities(corrected(documentOf(commit)), JSON.parse(current))).toEqual([]);
 });
 
 describe("the compatibility check", () => {

@@ -95,20 +95,26 @@ test("the recorded histories catch an off-by-one change to any released version 
   const released = Object.entries(RULE).filter(
     ([name, since]) => since >= OLDEST && since <= RELEASED_RULES && !unread.includes(name),
   );
-  // Try the releases that use the correct or the altered version first, because their histories are the most
-  // likely to catch the change.
-  const searchOrder = (versions: number[]) =>
-    [true, false].flatMap((isNear) =>
-      recorded
-        .filter(({ rules }) => versions.includes(rules) === isNear)
-        .flatMap(({ commit }) => histories.get(commit) ?? [])
-        .toSorted((a, b) => a.log.length - b.log.length),
-    );
+  const all = [...histories.values()].flat();
+  /**
+   * Returns all histories, starting with those most likely to catch the change. They come from the release
+   * that introduced the rule, and use the one version whose behavior the change affects.
+   */
+  function searchOrder(since: number, wrong: number): readonly History[] {
+    const affected = Math.min(since, wrong);
+    const likely = (histories.get(recorded.find(({ rules }) => rules === since)?.commit ?? "") ?? [])
+      .filter(({ log }) => log.some((entry) => "command" in entry && entry.command.v === affected))
+      .toSorted((a, b) => a.log.length - b.log.length);
+    const ofAffected = recorded
+      .filter(({ rules }) => rules === affected)
+      .flatMap(({ commit }) => histories.get(commit) ?? []);
+    return [...new Set([...likely, ...ofAffected, ...all])];
+  }
   const unnoticed = released.flatMap(([name, since]) =>
     [since - 1, since + 1].flatMap((wrong) => {
       table[name] = wrong;
       try {
-        return wrong < OLDEST || searchOrder([since, wrong]).some(differs) ? [] : `${name} from ${wrong}`;
+        return wrong < OLDEST || searchOrder(since, wrong).some(differs) ? [] : `${name} from ${wrong}`;
       } finally {
         table[name] = since;
       }

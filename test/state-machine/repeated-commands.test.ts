@@ -193,10 +193,10 @@ test("a ring stores each large entry in its own bucket", () => {
   for (let at = 0; at < 1_000; at++) {
     ring.append(at, at, at % 3 === 0);
     const alone = [...buckets.values()].filter(({ entries }) => entries.some((entry) => entry % 3 === 0));
-    for (const { entries } of alone) expect(entries).toHaveLength(1);
+    expect(alone.filter(({ entries }) => entries.length !== 1)).toEqual([]);
     ring.expire(0, (entry) => dropped.push(entry));
     const kept = [...buckets.values()].flatMap(({ entries }) => entries);
-    expect(kept).toEqual(Array.from(kept, (_, nth) => dropped.length + nth));
+    expect(kept.filter((entry, nth) => entry !== dropped.length + nth)).toEqual([]);
     // The entries between two large ones share a bucket, so they are evicted together.
     expect(kept.length).toBeGreaterThanOrEqual(Math.min(at + 1, max - 1));
     expect(kept.length).toBeLessThanOrEqual(max);
