@@ -22,6 +22,8 @@ const REPLACES_A_MODULE = /\bvi\.(mock|doMock)\(|\binstallPoseidon\b/;
 /** Test files that get their own process, in which Node loads them without Vite. */
 const NATIVE =
   /^test\/(simulated-fleet|failover)\/|^test\/tokens\/(configured-tokens|routers|simulation)\.cluster/;
+/** Like `NATIVE`: these run so much of the prover's code that Vite would cost more than a new process. */
+const NATIVE_PROVER = /^test\/worker-sim\/groth16\/(agreement|derivation)\.unit\./;
 
 /**
  * Assigns a test file to a Vitest project. Starting a process per file costs almost a second, so files in
@@ -31,7 +33,7 @@ const NATIVE =
 function projectOf(file: string): string {
   const layer = layerOf(file);
   if (REPLACES_A_MODULE.test(readFileSync(new URL(file, import.meta.url), "utf8"))) return layer;
-  if (NATIVE.test(file)) return `${layer}-native`;
+  if (NATIVE.test(file) || NATIVE_PROVER.test(file)) return `${layer}-native`;
   if (file.startsWith("test/replica/") && layer !== "unit") return `${layer}-native-shared`;
   if (SHARING.test(file)) return `${layer}-shared`;
   return layer === "unit" ? "unit-reloaded" : layer;

@@ -44,6 +44,10 @@ export const SLOWEST: readonly string[] = [
   "test/simulated-fleet/incidents.test.ts",
   "test/files/pools.test.ts",
   "test/worker-sim/calculators.test.ts",
+  // These take less than a minute, but are the slowest files of `npm test`.
+  "test/worker-sim/worker.test.ts",
+  "test/proofs/batch.test.ts",
+  "test/state-machine/old-logs.test.ts",
 ];
 
 export class SlowestFirst extends BaseSequencer {
