@@ -7,7 +7,7 @@ import os from "node:os";
 import { afterEach, expect, test, vi } from "vitest";
 import { allowedMemory, installedMemory, Machine } from "../../worker-sim/machine/admission-control.ts";
 import { readPoolConfiguration } from "../../worker-sim/pool/configuration.ts";
-import { affordableCores, fixedBytes, shrunkCounts } from "../../worker-sim/prover/memory-estimate.ts";
+import { affordableCores, fixedBytes } from "../../worker-sim/prover/memory-estimate.ts";
 
 afterEach(() => {
   vi.restoreAllMocks();
@@ -34,9 +34,7 @@ function poolOn(cores: number, bytes: number, env = {}, kernelFiles: Record<stri
   syncBuiltinESMExports();
   const configuration = readPoolConfiguration(env);
   const { threads, proof_cores = affordableCores(allowedMemory(configuration)) } = configuration;
-  const smallest = shrunkCounts({ threads, cores: proof_cores }, Infinity, allowedMemory(configuration));
-  const shrunkBytes = fixedBytes(smallest.threads, smallest.cores);
-  return { threads, machine: new Machine(configuration, fixedBytes(threads, proof_cores), 0, shrunkBytes) };
+  return { threads, machine: new Machine(configuration, fixedBytes(threads, proof_cores)) };
 }
 
 const proofOf = (bytes: number) => ({ bytes, built_in: { zkey: "a", key_bytes: 0, fallback_bytes: 0 } });
@@ -66,8 +64,8 @@ test("the default thread count depends on MEMORY_GB and PROOF_CORES, and CONCURR
 test.each([
   [
     { CONCURRENCY: "24" },
-    1.6e9,
-    "a proof needs about 1.6 GB and the pool itself 660 MB, but this pool has 1.72 GB (MEMORY_GB). Lower PROOF_CORES, or give the machine or container more memory",
+    828e3,
+    "a proof needs about 0.828 MB and the pool itself 2.73 GB, but this pool has 1.72 GB (MEMORY_GB). Lower CONCURRENCY and PROOF_CORES, or give the machine or container more memory",
   ],
   [
     { MEMORY_GB: "0.5" },
@@ -77,7 +75,7 @@ test.each([
   [
     {},
     3e9,
-    "a proof needs about 3 GB and the pool itself 660 MB, but this pool has 1.72 GB (MEMORY_GB). Give the machine or container more memory",
+    "a proof needs about 3 GB and the pool itself 840 MB, but this pool has 1.72 GB (MEMORY_GB). Give the machine or container more memory",
   ],
 ])(
   "with %j, the out-of-memory error reports consistent numbers and suggests a fix",

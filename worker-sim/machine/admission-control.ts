@@ -15,6 +15,12 @@ import { lockOneOf } from "./locks.ts";
  * external prover commands.
  */
 const USABLE_SHARE = 0.8;
+/**
+ * When deciding whether a BLS12-381 proof fits, we count at most this share of the machine's memory as the
+ * pool's own, which is the most that the default settings take. Up to 0.11.0, snarkjs proved these circuits
+ * however many threads a pool had. Such pools must keep working, and the built-in prover needs less memory.
+ */
+const BLS12_381_FIXED_SHARE_MAX = 0.4;
 
 /** Returns the machine's memory in bytes, or the cgroup's limit if that is lower. */
 export function installedMemory(): number {
@@ -89,7 +95,6 @@ export class Machine extends EventEmitter<{ change: [] }> {
   readonly #setting: string;
   readonly #fixedBytes: number;
   readonly #curveBytes: number;
-  readonly #shrunkBytes: number;
   readonly #curves = new Set<string>();
   readonly #addressBytes: number;
   /** The memory that each admitted proof holds now. */
@@ -110,13 +115,11 @@ export class Machine extends EventEmitter<{ change: [] }> {
   /**
    * @param fixedBytes the memory that the process and its threads use while no proof runs
    * @param curveBytes how much that memory grows once the built-in prover uses a second curve
-   * @param shrunkBytes what remains of `fixedBytes` once the pool has stopped all the threads that it can spare
    */
   constructor(
     { max_proofs, memory_gb, address_bytes = Infinity }: MachineLimits = {},
     fixedBytes = 0,
     curveBytes = 0,
-    shrunkBytes: number = fixedBytes,
   ) {
     super();
     this.setMaxListeners(0);
@@ -126,7 +129,6 @@ export class Machine extends EventEmitter<{ change: [] }> {
     this.#setting = this.memory_bytes < memoryBytes ? "ulimit -v" : "MEMORY_GB";
     this.#fixedBytes = fixedBytes;
     this.#curveBytes = curveBytes;
-    this.#shrunkBytes = shrunkBytes;
     this.#addressBytes = address_bytes;
   }
 
@@ -138,20 +140,6 @@ export class Machine extends EventEmitter<{ change: [] }> {
   /** The unreserved memory. It is negative while an oversized proof runs alone. */
   get spare_bytes(): number {
     return this.memory_bytes - this.#idleBytes - this.#bytes;
-  }
-
-  /** The machine's memory, unless the operator has allowed more, such as swap space. */
-  get #existingBytes(): number {
-    return Math.max(this.memory_bytes, installedMemory());
-  }
-
-  /**
-   * How much memory the pool must free by stopping threads, so that an oversized proof fits in the machine.
-   * Only the built-in prover's estimates are accurate enough for this.
-   */
-  get missing_bytes(): number {
-    if (this.#keys.size === 0 || this.spare_bytes >= 0) return 0;
-    return Math.max(0, this.#idleBytes + this.#bytes - this.#existingBytes);
   }
 
   /**
@@ -194,7 +182,9 @@ export class Machine extends EventEmitter<{ change: [] }> {
     // We tend to overestimate other provers' memory, so we allow an estimate of up to twice the limit. The
     // estimate for the built-in prover is accurate, so it must also fit in the machine's physical memory. No
     // proof may exceed the address space limit.
-    const available = built_in === undefined ? Infinity : this.#existingBytes - this.#shrunkBytes;
+    const existing = built_in === undefined ? Infinity : Math.max(this.memory_bytes, installedMemory());
+    const fixedMax = built_in?.curve === "bls12381" ? BLS12_381_FIXED_SHARE_MAX * existing : Infinity;
+    const available = existing - Math.min(this.#fixedBytes, fixedMax);
     if (needed <= Math.min(2 * this.memory_bytes, available, this.#addressBytes)) return;
     throw new ProverError("out-of-memory", this.#tooLargeMessage(needed));
   }
@@ -203,10 +193,10 @@ export class Machine extends EventEmitter<{ change: [] }> {
     const proof = `a proof needs about ${size(needed)}`;
     if (needed > this.#addressBytes)
       return `${proof}, but this pool has ${size(this.#addressBytes)} (ulimit -v). Raise that limit, or lower CONCURRENCY and PROOF_CORES`;
-    const figures = `${proof} and the pool itself ${size(this.#shrunkBytes)}, but this pool has ${size(this.memory_bytes)} (${this.#setting})`;
-    if (needed + this.#shrunkBytes <= installedMemory()) return `${figures}. Raise MEMORY_GB`;
+    const figures = `${proof} and the pool itself ${size(this.#fixedBytes)}, but this pool has ${size(this.memory_bytes)} (${this.#setting})`;
+    if (needed + this.#fixedBytes <= installedMemory()) return `${figures}. Raise MEMORY_GB`;
     return needed < USABLE_SHARE * installedMemory()
-      ? `${figures}. Lower PROOF_CORES, or give the machine or container more memory`
+      ? `${figures}. Lower CONCURRENCY and PROOF_CORES, or give the machine or container more memory`
       : `${figures}. Give the machine or container more memory`;
   }
 

@@ -28,8 +28,6 @@ export interface PoolSettings
   readonly fixedBytes?: number;
   /** How much `fixedBytes` grows once the pool proves on a second curve. */
   readonly curveBytes?: number;
-  /** What remains of `fixedBytes` once the pool has stopped all the threads that it can spare. */
-  readonly shrunkBytes?: number;
 }
 
 export interface PoolContext {
@@ -78,12 +76,7 @@ export async function assemblePool(settings: PoolSettings, context: PoolContext)
   const { max_proofs, drain_ms, idle_exit_ms } = limits;
   const identities = await poolIdentities(settings.identity_file);
   const { cache, spool } = await openStorage({ ...settings, store: client.files }, env, log);
-  const machine = new Machine(
-    { ...settings, max_proofs },
-    settings.fixedBytes,
-    settings.curveBytes,
-    settings.shrunkBytes,
-  );
+  const machine = new Machine({ ...settings, max_proofs }, settings.fixedBytes, settings.curveBytes);
   const circuits: Assembly["circuits"] = new Map();
   const unsealing = {
     identities,

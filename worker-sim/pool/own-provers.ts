@@ -4,7 +4,7 @@ import { divideAddressSpace } from "../machine/address-space.ts";
 import { allowedMemory } from "../machine/admission-control.ts";
 import { openCoreSets } from "../machine/core-sets.ts";
 import type { BuiltInOptions } from "../prover/dispatch/threads.ts";
-import { affordableCores, curveBytes, fixedBytes, shrunkCounts } from "../prover/memory-estimate.ts";
+import { affordableCores, curveBytes, fixedBytes } from "../prover/memory-estimate.ts";
 import type { ProverOptions } from "../prover/thread-prover.ts";
 import { type Assembly, assemblePool, type PoolContext } from "./assembly.ts";
 import type { PoolConfiguration } from "./configuration.ts";
@@ -28,10 +28,6 @@ export async function assembleWithProvers(
   const { log, env } = context;
   const { threads, provers } = configuration;
   const addresses = divideAddressSpace(threads, threadCores);
-  const memoryBytes = allowedMemory(configuration);
-  const shrink = (missingBytes: number) =>
-    shrunkCounts({ threads, cores: threadCores }, missingBytes, memoryBytes);
-  const smallest = shrink(Infinity);
   const settings = {
     ...configuration,
     slots: threads,
@@ -39,7 +35,6 @@ export async function assembleWithProvers(
     address_bytes: addresses?.data_bytes,
     fixedBytes: fixedBytes(threads, threadCores),
     curveBytes: curveBytes(threads, threadCores),
-    shrunkBytes: fixedBytes(smallest.threads, smallest.cores),
   };
   const assembly = await assemblePool(settings, context);
   const commandEnv = withoutSecrets(env);
@@ -60,10 +55,7 @@ export async function assembleWithProvers(
     thread_cores: threadCores,
     cache: assembly.cache,
     rapidsnark,
-    built_in: {
-      ...builtInOptions(configuration, assembly, context),
-      allowedCounts: () => shrink(assembly.machine.missing_bytes),
-    },
+    built_in: builtInOptions(configuration, assembly, context),
   };
   return { assembly, proverOptions, commandEnv, wasmBytes: addresses?.wasm_bytes };
 }

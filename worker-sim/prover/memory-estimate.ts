@@ -101,27 +101,6 @@ export function curveBytes(threads: number, cores: number): number {
   return threads * THREAD_CURVE_BYTES + (cores - 1) * HELPER_CURVE_BYTES;
 }
 
-/** How many proving threads a pool may run, and how many cores may share one proof. */
-export interface ThreadCounts {
-  readonly threads: number;
-  readonly cores: number;
-}
-
-/**
- * Returns the counts that save `missingBytes`, or else the smallest counts that a pool shrinks to. It keeps
- * the default number of helpers, because a proof would be far slower without them.
- */
-export function shrunkCounts(
-  { threads, cores }: ThreadCounts,
-  missingBytes: number,
-  memoryBytes: number,
-): ThreadCounts {
-  const remaining = threads - Math.ceil(missingBytes / THREAD_BYTES);
-  return remaining > 0
-    ? { threads: remaining, cores }
-    : { threads: 1, cores: affordableCores(memoryBytes, cores) };
-}
-
 async function calculatorOf(wasm: string | undefined, header: ProvingKey | undefined) {
   if (wasm === undefined) return { wasm_bytes: 0, code_bytes: 0 };
   const file = await open(wasm);

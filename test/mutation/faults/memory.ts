@@ -9,10 +9,6 @@ const IN_TURN = test(
   MACHINE_TEST,
   "proofs waiting for the fallback prover release their memory, and then run one at a time ahead of new proofs",
 );
-const SHRINKS = test(
-  "test/worker-sim/shrinking.test.ts",
-  "threads finish their jobs and stop for a large proof, and restart after it",
-);
 
 export const memory: readonly Mutation[] = [
   {
@@ -22,22 +18,6 @@ export const memory: readonly Mutation[] = [
     before: "if (built_in === undefined || this.#keys.has(built_in.zkey)) continue;",
     after: "if (built_in === undefined) continue;",
     killer: test(MACHINE_TEST, "proofs that share a key reserve the key's memory only once"),
-  },
-  {
-    id: "threads-keep-their-memory",
-    fault: "idle threads keep the memory that a large proof needs",
-    file: "worker-sim/prover/dispatch/threads.ts",
-    before: ", ...surplus.map(stopThread)",
-    after: "",
-    killer: SHRINKS,
-  },
-  {
-    id: "busy-thread-stopped",
-    fault: "making room for a large proof fails other tasks",
-    file: "worker-sim/prover/dispatch/threads.ts",
-    before: " || surplus.some(({ isBusy }) => isBusy)",
-    after: "",
-    killer: SHRINKS,
   },
   {
     id: "fallback-starves",

@@ -83,22 +83,6 @@ test("a helper thread finishes its current part and then yields its core to a ne
   expect(proof.finish()).toBe(expected[0]);
 });
 
-test("reducing the cores stops the idle helpers that are no longer allowed", async () => {
-  const helpers = helpersFor(2);
-  const proof = startPausedProof(helpers, key, first, 2);
-  await proof.joinedBy(1);
-  const left = Promise.all(Array.from(workers, (worker) => once(worker, "message")));
-  await helpers.resize(1);
-  expect(workers.size).toBe(1);
-  proof.release();
-  await left;
-  expect(proof.finish()).toBe(expected[0]);
-  await helpers.resize(2);
-  expect(workers.size).toBe(1);
-  await helpers.resize(1);
-  expect(workers.size).toBe(0);
-});
-
 test("canceling a proof terminates only its own helpers, and other proofs remain correct", async () => {
   const helpers = helpersFor(4);
   const [cancelled, other] = [

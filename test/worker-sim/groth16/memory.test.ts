@@ -3,7 +3,7 @@
 
 import { readFileSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
-import { expect, onTestFinished, test } from "vitest";
+import { expect, onTestFinished, test, vi } from "vitest";
 import { type Demand, installedMemory, Machine } from "../../../worker-sim/machine/admission-control.ts";
 import { CURVE_NAMES, pointWords } from "../../../worker-sim/prover/common/curve-parameters.ts";
 import { DOMAIN_MAX, fits } from "../../../worker-sim/prover/common/limits.ts";
@@ -195,4 +195,23 @@ test("a proof that barely fits is still admitted after the pool has proved on th
   await machine.enter(large, new AbortController().signal);
   expect(machine.room(other)).toBe(0);
   expect(() => machine.assertFits({ ...large, bytes: large.bytes + 1 })).toThrow("the pool itself 390 MB");
+});
+
+test("a small pool with many threads still accepts the BLS12-381 circuits that snarkjs proved in 0.11.0", async () => {
+  const limit = vi.spyOn(process, "constrainedMemory").mockReturnValue(1e9);
+  onTestFinished(() => limit.mockRestore());
+  async function check(threads: number, curve: CurveName, neededBytes: number) {
+    const { demand } = await estimateOf({ zkey: keyOn(curve) }, BUILT_IN);
+    const bytes = neededBytes - (demand.built_in?.key_bytes ?? 0);
+    new Machine({}, fixedBytes(threads, 2)).assertFits({ ...demand, bytes });
+  }
+  for (const [threads, curve, largest] of [
+    [8, "bls12381", 600e6],
+    [8, "bn128", 70e6],
+    [2, "bls12381", 610e6],
+    [2, "bn128", 610e6],
+  ] as const) {
+    await expect(check(threads, curve, largest)).resolves.toBeUndefined();
+    await expect(check(threads, curve, largest + 1)).rejects.toThrow("Lower CONCURRENCY");
+  }
 });

@@ -109,7 +109,7 @@ export function startHelper(options?: WorkerOptions): Worker | undefined {
 }
 
 export class Helpers {
-  #cores: number;
+  readonly #cores: number;
   /** The running jobs, oldest first. */
   readonly #jobs = new Set<Job>();
   readonly #running = sharedInteger();
@@ -150,13 +150,6 @@ export class Helpers {
         return this.#end(job);
       },
     };
-  }
-
-  /** Changes the number of cores, and stops the surplus helpers that aren't working. */
-  async resize(cores: number): Promise<void> {
-    this.#cores = cores;
-    const surplus = [...this.#helpers].slice(cores - 1).filter(({ state }) => typeof state === "string");
-    await Promise.all(surplus.map((helper) => this.#terminate(helper)));
   }
 
   async close(): Promise<void> {

@@ -17,7 +17,6 @@ import { Helpers } from "../built-in/helpers.ts";
 import type { LoadedKey } from "../built-in/protocols.ts";
 import { enableAvx2 } from "../common/avx2.ts";
 import { selfTest } from "../common/self-test.ts";
-import type { ThreadCounts } from "../memory-estimate.ts";
 import type { ThreadJob, ThreadRequest, ThreadResponse } from "../thread-job.ts";
 import { createDispatcher, type Dispatcher, type DispatchOptions } from "./dispatch.ts";
 
@@ -30,35 +29,19 @@ export interface BuiltInOptions extends DispatchOptions {
    */
   readonly avx2?: boolean;
   readonly onUnusable?: (reason: string) => void;
-  /**
-   * Returns how many threads and cores fit in memory now. The others stop before the next job starts, and
-   * restart once they fit and are needed.
-   */
-  readonly allowedCounts?: () => ThreadCounts;
 }
 
-interface Slot {
-  /** Undefined while the thread is stopped. */
-  thread: Piscina<ThreadRequest, ThreadResponse> | undefined;
-  isBusy: boolean;
-}
-
-function startThread(): Piscina<ThreadRequest, ThreadResponse> {
-  return new Piscina({
+function startGroup(size: number) {
+  const pool = new Piscina<ThreadRequest, ThreadResponse>({
     filename: fileURLToPath(import.meta.url.replace(/dispatch\/threads(?=\.[jt]s$)/, "thread/main")),
     ...compileCacheOptions(),
-    minThreads: 1,
-    maxThreads: 1,
+    minThreads: size,
+    maxThreads: size,
     concurrentTasksPerWorker: 1,
     // Keep idle threads' event loops running, so that they receive requests to collect garbage.
     atomics: "disabled",
   });
-}
-
-async function stopThread(slot: Slot): Promise<void> {
-  const { thread } = slot;
-  slot.thread = undefined;
-  await thread?.destroy();
+  return { pool, free: size };
 }
 
 export function startThreads(
@@ -78,21 +61,11 @@ export function startThreads(
   // Every thread and helper pipes its output to these streams, which would trigger Node's listener leak
   // warning.
   for (const stream of [process.stdout, process.stderr]) stream.setMaxListeners(0);
-  const slots = Array.from({ length: count }, (): Slot => ({ thread: startThread(), isBusy: false }));
+  const groups = [1, count - 1].filter((size) => size > 0).map(startGroup);
   const helpers = new Helpers(cores);
   const events = new EventEmitter().setMaxListeners(0);
   let closed = false;
   const wasClosed = () => new DOMException("the prover was closed", "AbortError");
-
-  /** Claims the first free thread, once the threads that don't fit in memory have finished their jobs. */
-  function claim(): { slot: Slot; shrinking: Promise<unknown> } | undefined {
-    const allowed = options.allowedCounts?.() ?? { threads: count, cores };
-    const slot = slots.slice(0, allowed.threads).find(({ isBusy }) => !isBusy);
-    const surplus = slots.slice(allowed.threads);
-    if (slot === undefined || surplus.some(({ isBusy }) => isBusy)) return undefined;
-    slot.isBusy = true;
-    return { slot, shrinking: Promise.all([helpers.resize(allowed.cores), ...surplus.map(stopThread)]) };
-  }
 
   /** Waits for a free thread, and runs the job on it. */
   async function runOnThread(
@@ -100,20 +73,19 @@ export function startThreads(
     key: LoadedKey | undefined,
     signal: AbortSignal | undefined,
   ): Promise<ThreadResponse> {
-    let claimed = claim();
-    for (; claimed === undefined; claimed = claim()) await once(events, "free", { signal });
-    const { slot, shrinking } = claimed;
+    const freeGroup = () => groups.find(({ free }) => free > 0);
+    let group = freeGroup();
+    for (; group === undefined; group = freeGroup()) await once(events, "free", { signal });
+    group.free--;
     const { link, end } = helpers.begin();
     try {
       // Yield first, so that jobs that arrive together are all counted as running before any of them decides
       // how many cores to use.
       await new Promise(process.nextTick);
-      await shrinking;
       if (closed) throw wasClosed();
-      const spread = slot === slots[0] && helpers.running < cores;
+      const spread = group === groups[0] && helpers.running < cores;
       const builtIn = key && { key, helpers: link };
-      slot.thread ??= startThread();
-      return await slot.thread.run(
+      return await group.pool.run(
         { ...job, cores: spread ? cores : 1, built_in: builtIn },
         { signal: signal ?? null, transferList: key ? [link.port] : [] },
       );
@@ -124,7 +96,7 @@ export function startThreads(
       throw new ProverError("prover-crashed", message, { cause });
     } finally {
       await end();
-      slot.isBusy = false;
+      group.free++;
       events.emit("free");
     }
   }
@@ -137,7 +109,7 @@ export function startThreads(
     ...dispatcher,
     async close() {
       closed = true;
-      await Promise.all([dispatcher.close(), helpers.close(), ...slots.map(stopThread)]);
+      await Promise.all([dispatcher.close(), helpers.close(), ...groups.map(({ pool }) => pool.destroy())]);
     },
   };
 }
