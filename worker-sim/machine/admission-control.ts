@@ -16,9 +16,9 @@ import { lockOneOf } from "./locks.ts";
  */
 const USABLE_SHARE = 0.8;
 /**
- * When deciding whether a BLS12-381 proof fits, we count at most this share of the machine's memory as the
- * pool's own, which is the most that the default settings take. Up to 0.11.0, snarkjs proved these circuits
- * however many threads a pool had. Such pools must keep working, and the built-in prover needs less memory.
+ * Up to 0.11.0, snarkjs proved BLS12-381 circuits however many threads a pool had. Such pools must keep
+ * working, and the built-in prover needs less memory. So if snarkjs could have proved such a circuit here, we
+ * count at most this share of the machine's memory as the pool's own when deciding whether it fits.
  */
 const BLS12_381_FIXED_SHARE_MAX = 0.4;
 
@@ -55,6 +55,8 @@ export interface Demand {
      * `bytes` and `key_bytes`.
      */
     readonly fallback_bytes: number;
+    /** A lower bound on the memory that snarkjs would use for the proof. */
+    readonly snarkjs_bytes_min?: number;
   };
   /** Set while snarkjs redoes a proof after the built-in prover has failed. */
   readonly is_fallback?: boolean;
@@ -95,6 +97,7 @@ export class Machine extends EventEmitter<{ change: [] }> {
   readonly #setting: string;
   readonly #fixedBytes: number;
   readonly #curveBytes: number;
+  readonly #startupBytes: number;
   readonly #curves = new Set<string>();
   readonly #addressBytes: number;
   /** The memory that each admitted proof holds now. */
@@ -115,11 +118,13 @@ export class Machine extends EventEmitter<{ change: [] }> {
   /**
    * @param fixedBytes the memory that the process and its threads use while no proof runs
    * @param curveBytes how much that memory grows once the built-in prover uses a second curve
+   * @param startupBytes a lower bound on that memory
    */
   constructor(
     { max_proofs, memory_gb, address_bytes = Infinity }: MachineLimits = {},
     fixedBytes = 0,
     curveBytes = 0,
+    startupBytes = 0,
   ) {
     super();
     this.setMaxListeners(0);
@@ -129,6 +134,7 @@ export class Machine extends EventEmitter<{ change: [] }> {
     this.#setting = this.memory_bytes < memoryBytes ? "ulimit -v" : "MEMORY_GB";
     this.#fixedBytes = fixedBytes;
     this.#curveBytes = curveBytes;
+    this.#startupBytes = startupBytes;
     this.#addressBytes = address_bytes;
   }
 
@@ -183,7 +189,9 @@ export class Machine extends EventEmitter<{ change: [] }> {
     // estimate for the built-in prover is accurate, so it must also fit in the machine's physical memory. No
     // proof may exceed the address space limit.
     const existing = built_in === undefined ? Infinity : Math.max(this.memory_bytes, installedMemory());
-    const fixedMax = built_in?.curve === "bls12381" ? BLS12_381_FIXED_SHARE_MAX * existing : Infinity;
+    const mayHaveFitBefore =
+      built_in?.curve === "bls12381" && this.#startupBytes + (built_in.snarkjs_bytes_min ?? 0) <= existing;
+    const fixedMax = mayHaveFitBefore ? BLS12_381_FIXED_SHARE_MAX * existing : Infinity;
     const available = existing - Math.min(this.#fixedBytes, fixedMax);
     if (needed <= Math.min(2 * this.memory_bytes, available, this.#addressBytes)) return;
     throw new ProverError("out-of-memory", this.#tooLargeMessage(needed));

@@ -28,6 +28,8 @@ export interface PoolSettings
   readonly fixedBytes?: number;
   /** How much `fixedBytes` grows once the pool proves on a second curve. */
   readonly curveBytes?: number;
+  /** A lower bound on `fixedBytes`. */
+  readonly startupBytes?: number;
 }
 
 export interface PoolContext {
@@ -76,7 +78,8 @@ export async function assemblePool(settings: PoolSettings, context: PoolContext)
   const { max_proofs, drain_ms, idle_exit_ms } = limits;
   const identities = await poolIdentities(settings.identity_file);
   const { cache, spool } = await openStorage({ ...settings, store: client.files }, env, log);
-  const machine = new Machine({ ...settings, max_proofs }, settings.fixedBytes, settings.curveBytes);
+  const { fixedBytes, curveBytes, startupBytes } = settings;
+  const machine = new Machine({ ...settings, max_proofs }, fixedBytes, curveBytes, startupBytes);
   const circuits: Assembly["circuits"] = new Map();
   const unsealing = {
     identities,

@@ -4,7 +4,7 @@ import { divideAddressSpace } from "../machine/address-space.ts";
 import { allowedMemory } from "../machine/admission-control.ts";
 import { openCoreSets } from "../machine/core-sets.ts";
 import type { BuiltInOptions } from "../prover/dispatch/threads.ts";
-import { affordableCores, curveBytes, fixedBytes } from "../prover/memory-estimate.ts";
+import { affordableCores, curveBytes, fixedBytes, startupBytes } from "../prover/memory-estimate.ts";
 import type { ProverOptions } from "../prover/thread-prover.ts";
 import { type Assembly, assemblePool, type PoolContext } from "./assembly.ts";
 import type { PoolConfiguration } from "./configuration.ts";
@@ -35,6 +35,7 @@ export async function assembleWithProvers(
     address_bytes: addresses?.data_bytes,
     fixedBytes: fixedBytes(threads, threadCores),
     curveBytes: curveBytes(threads, threadCores),
+    startupBytes: startupBytes(threads),
   };
   const assembly = await assemblePool(settings, context);
   const commandEnv = withoutSecrets(env);

@@ -19,6 +19,8 @@ const PROCESS_BYTES = 150e6;
  * calculators.
  */
 const THREAD_BYTES = 90e6;
+/** Lower bounds on what the main thread and a proving thread use before their first proof. */
+const [PROCESS_STARTUP_BYTES, THREAD_STARTUP_BYTES] = [120e6, 50e6];
 /** Includes the garbage that a helper may keep (built-in/helper-garbage.ts). */
 const HELPER_BYTES = 60e6;
 /** What a proving thread and a helper retain for a second curve: its code, MSM buckets and FFT workspaces. */
@@ -49,7 +51,7 @@ const PLONK_PROOF_BYTES_PER_GATE = 2_200;
 const PLONK_TABLES_BYTES = 0.3e6;
 
 /** snarkjs uses 2.6 to 4 times the key's size in memory. */
-const SNARKJS_BYTES_PER_KEY_BYTE = 4;
+const [SNARKJS_BYTES_PER_KEY_BYTE_MIN, SNARKJS_BYTES_PER_KEY_BYTE] = [2.6, 4];
 /**
  * A thread that falls back to snarkjs must load it and build its engine, on top of the memory that it retains
  * for the built-in prover.
@@ -94,6 +96,11 @@ export function affordableThreads(memoryBytes: number, proofCores = affordableCo
  */
 export function fixedBytes(threads: number, cores: number): number {
   return PROCESS_BYTES + threads * THREAD_BYTES + (cores - 1) * HELPER_BYTES;
+}
+
+/** Returns the least memory that the pool's process uses. Helpers don't count, because they start on demand. */
+export function startupBytes(threads: number): number {
+  return PROCESS_STARTUP_BYTES + threads * THREAD_STARTUP_BYTES;
 }
 
 /** Returns how much `fixedBytes` grows if the built-in prover uses both curves. */
@@ -166,7 +173,12 @@ export async function estimateOf(
   const cellBytes = Math.ceil(wasm_bytes / SLOT_TO_CELL_RATIO);
   const bytes = calculator + cellBytes + BYTES_PER_SIGNAL * header.witness_size + proof_bytes;
   const { curve } = header.verifying_key;
-  return {
-    demand: { bytes, built_in: { zkey, key_bytes, curve, fallback_bytes: snarkjsBytes + FALLBACK_BYTES } },
+  const builtIn = {
+    zkey,
+    key_bytes,
+    curve,
+    fallback_bytes: snarkjsBytes + FALLBACK_BYTES,
+    snarkjs_bytes_min: SNARKJS_BYTES_PER_KEY_BYTE_MIN * size,
   };
+  return { demand: { bytes, built_in: builtIn } };
 }
