@@ -15,12 +15,6 @@ import { lockOneOf } from "./locks.ts";
  * external prover commands.
  */
 const USABLE_SHARE = 0.8;
-/**
- * Up to 0.11.0, snarkjs proved BLS12-381 circuits however many threads a pool had. Such pools must keep
- * working, and the built-in prover needs less memory. So if snarkjs could have proved such a circuit here, we
- * count at most this share of the machine's memory as the pool's own when deciding whether it fits.
- */
-const BLS12_381_FIXED_SHARE_MAX = 0.4;
 
 /** Returns the machine's memory in bytes, or the cgroup's limit if that is lower. */
 export function installedMemory(): number {
@@ -55,11 +49,21 @@ export interface Demand {
      * `bytes` and `key_bytes`.
      */
     readonly fallback_bytes: number;
-    /** A lower bound on the memory that snarkjs would use for the proof. */
-    readonly snarkjs_bytes_min?: number;
+    /** Set on BLS12-381, which snarkjs proved up to 0.11.0. */
+    readonly legacy?: LegacyDemand | undefined;
   };
   /** Set while snarkjs redoes a proof after the built-in prover has failed. */
   readonly is_fallback?: boolean;
+}
+
+/** The memory that snarkjs needed for a proof before the built-in prover supported its curve. */
+interface LegacyDemand {
+  /** The estimate that 0.11.0 checked. */
+  readonly bytes: number;
+  /** A lower bound on the memory that snarkjs actually used. */
+  readonly prover_bytes_min: number;
+  /** The memory that the witness calculator declares. It is only used if the calculator runs. */
+  readonly calculator_bytes: number;
 }
 
 export const NO_DEMAND: Demand = { bytes: 0 };
@@ -182,18 +186,25 @@ export class Machine extends EventEmitter<{ change: [] }> {
    * Throws a `ProverError` if the proof needs so much memory that attempting it would get the pool killed,
    * along with its other proofs. This ignores the memory for a second curve, because a pool that has
    * accepted a circuit keeps leasing its tasks, and would then fail every one of them.
+   *
+   * @param runsCalculator whether the task lacks a witness file. Such a task can be rejected even though its
+   *   circuit was accepted, because the circuit's other tasks may fit.
    */
-  assertFits({ bytes, built_in }: Demand): void {
+  assertFits({ bytes, built_in }: Demand, runsCalculator = false): void {
     const needed = bytes + (built_in?.key_bytes ?? 0);
     // We tend to overestimate other provers' memory, so we allow an estimate of up to twice the limit. The
-    // estimate for the built-in prover is accurate, so it must also fit in the machine's physical memory. No
-    // proof may exceed the address space limit.
+    // estimate for the built-in prover is accurate, so it must also fit in the machine's physical memory. The
+    // address space limit has no such allowance.
     const existing = built_in === undefined ? Infinity : Math.max(this.memory_bytes, installedMemory());
-    const mayHaveFitBefore =
-      built_in?.curve === "bls12381" && this.#startupBytes + (built_in.snarkjs_bytes_min ?? 0) <= existing;
-    const fixedMax = mayHaveFitBefore ? BLS12_381_FIXED_SHARE_MAX * existing : Infinity;
-    const available = existing - Math.min(this.#fixedBytes, fixedMax);
-    if (needed <= Math.min(2 * this.memory_bytes, available, this.#addressBytes)) return;
+    const limit = Math.min(2 * this.memory_bytes, this.#addressBytes);
+    if (needed <= Math.min(limit, existing - this.#fixedBytes)) return;
+    // Up to 0.11.0, pools accepted BLS12-381 circuits regardless of their thread count. To keep those pools
+    // working, we apply the old check, and reject only what couldn't have fit beside unused threads.
+    const legacy = built_in?.legacy;
+    if (legacy !== undefined && legacy.bytes <= limit) {
+      const usedMin = Math.max(legacy.prover_bytes_min, runsCalculator ? legacy.calculator_bytes : 0);
+      if (this.#startupBytes + usedMin <= existing) return;
+    }
     throw new ProverError("out-of-memory", this.#tooLargeMessage(needed));
   }
 
@@ -212,8 +223,8 @@ export class Machine extends EventEmitter<{ change: [] }> {
    * Waits until the proof may start, and reserves its memory. Aborting `signal` also cancels any later wait
    * in `fallBack` or `resume`.
    */
-  async enter(demand: Demand, signal: AbortSignal): Promise<Reservation> {
-    this.assertFits(demand);
+  async enter(demand: Demand, signal: AbortSignal, runsCalculator = false): Promise<Reservation> {
+    this.assertFits(demand, runsCalculator);
     if (demand.bytes === 0 && this.max_proofs === undefined)
       return { async fallBack() {}, suspend() {}, async resume() {}, leave() {} };
     const { fallback_bytes = 0, curve } = demand.built_in ?? {};

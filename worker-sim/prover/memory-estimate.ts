@@ -50,8 +50,13 @@ const PLONK_PROOF_BYTES_PER_GATE = 2_200;
 /** Covers the tables of a PLONK proof's MSM parts, which grow with the number of threads instead of gates. */
 const PLONK_TABLES_BYTES = 0.3e6;
 
-/** snarkjs uses 2.6 to 4 times the key's size in memory. */
-const [SNARKJS_BYTES_PER_KEY_BYTE_MIN, SNARKJS_BYTES_PER_KEY_BYTE] = [2.6, 4];
+/** snarkjs typically uses 2.6 to 4 times the key's size in memory. */
+const SNARKJS_BYTES_PER_KEY_BYTE = 4;
+/**
+ * snarkjs uses at least this multiple of our estimate for the built-in prover. The key's size would be a poor
+ * basis for this bound, because a PLONK key with many public signals is large but needs little memory.
+ */
+const SNARKJS_TO_BUILT_IN_RATIO_MIN = 1.3;
 /**
  * A thread that falls back to snarkjs must load it and build its engine, on top of the memory that it retains
  * for the built-in prover.
@@ -171,14 +176,19 @@ export async function estimateOf(
   // A recompiled calculator adds an 8-byte cell for each of circom's 40-byte value slots
   // (recompiler/representation.ts), on top of the memory that the wasm declares.
   const cellBytes = Math.ceil(wasm_bytes / SLOT_TO_CELL_RATIO);
-  const bytes = calculator + cellBytes + BYTES_PER_SIGNAL * header.witness_size + proof_bytes;
+  const proverBytes = BYTES_PER_SIGNAL * header.witness_size + proof_bytes;
+  const legacy = {
+    bytes: snarkjsBytes,
+    prover_bytes_min: SNARKJS_TO_BUILT_IN_RATIO_MIN * (key_bytes + proverBytes),
+    calculator_bytes: wasm_bytes,
+  };
   const { curve } = header.verifying_key;
   const builtIn = {
     zkey,
     key_bytes,
     curve,
     fallback_bytes: snarkjsBytes + FALLBACK_BYTES,
-    snarkjs_bytes_min: SNARKJS_BYTES_PER_KEY_BYTE_MIN * size,
+    legacy: curve === "bls12381" ? legacy : undefined,
   };
-  return { demand: { bytes, built_in: builtIn } };
+  return { demand: { bytes: calculator + cellBytes + proverBytes, built_in: builtIn } };
 }

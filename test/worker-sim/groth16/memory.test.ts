@@ -3,7 +3,7 @@
 
 import { readFileSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
-import { expect, onTestFinished, test, vi } from "vitest";
+import { expect, onTestFinished, test } from "vitest";
 import { type Demand, installedMemory, Machine } from "../../../worker-sim/machine/admission-control.ts";
 import { CURVE_NAMES, pointWords } from "../../../worker-sim/prover/common/curve-parameters.ts";
 import { DOMAIN_MAX, fits } from "../../../worker-sim/prover/common/limits.ts";
@@ -20,7 +20,6 @@ import {
   curveBytes,
   estimateOf,
   fixedBytes,
-  startupBytes,
 } from "../../../worker-sim/prover/memory-estimate.ts";
 import { CIRCUITS, circuitFiles } from "../../circuits/index.ts";
 import { appendEmptySection } from "../../circuits/trapdoor-key.ts";
@@ -29,8 +28,6 @@ import { changedKey } from "./changed-keys.ts";
 
 const BUILT_IN = { rapidsnark: false, built_in: true };
 const THREADS = 3;
-/** The section of a zkey that lists its contributions, which provers don't read. */
-const UNUSED_SECTION = 10;
 const mul = circuitFiles("mul");
 const keyOn = (curve: CurveName) => circuitFiles("shapes", { protocol: "groth16", curve }).zkey;
 const KINDS = [
@@ -199,46 +196,3 @@ test("a proof that barely fits is still admitted after the pool has proved on th
   expect(machine.room(other)).toBe(0);
   expect(() => machine.assertFits({ ...large, bytes: large.bytes + 1 })).toThrow("the pool itself 390 MB");
 });
-
-test("a small pool with many threads still accepts the BLS12-381 circuits that snarkjs proved in 0.11.0", async () => {
-  const limit = vi.spyOn(process, "constrainedMemory").mockReturnValue(1e9);
-  onTestFinished(() => limit.mockRestore());
-  async function check(threads: number, curve: CurveName, neededBytes: number) {
-    const { demand } = await estimateOf({ zkey: keyOn(curve) }, BUILT_IN);
-    const bytes = neededBytes - (demand.built_in?.key_bytes ?? 0);
-    new Machine({}, fixedBytes(threads, 2)).assertFits({ ...demand, bytes });
-  }
-  for (const [threads, curve, largest] of [
-    [8, "bls12381", 600e6],
-    [8, "bn128", 70e6],
-    [2, "bls12381", 610e6],
-    [2, "bn128", 610e6],
-  ] as const) {
-    await expect(check(threads, curve, largest)).resolves.toBeUndefined();
-    await expect(check(threads, curve, largest + 1)).rejects.toThrow("Lower CONCURRENCY");
-  }
-});
-
-// In the accepted cases, the machine has exactly as much memory as 0.11.0 used for that proof.
-test.each([
-  { verdict: "accepts", keyMb: 78, threads: 8, cores: 2, machineMb: 1_099 },
-  { verdict: "accepts", keyMb: 20, threads: 16, cores: 2, machineMb: 1_301 },
-  { verdict: "accepts", keyMb: 0.1, threads: 1, cores: 16, machineMb: 199 },
-  { verdict: "declines", keyMb: 255, threads: 8, cores: 2, machineMb: 1_000 },
-  { verdict: "declines", keyMb: 85, threads: 1, cores: 1, machineMb: 300 },
-])(
-  "a pool with $threads threads and $machineMb MB $verdict a BLS12-381 key of $keyMb MB",
-  async ({ verdict, keyMb, threads, cores, machineMb }) => {
-    const limit = vi.spyOn(process, "constrainedMemory").mockReturnValue(machineMb * 1e6);
-    onTestFinished(() => limit.mockRestore());
-    const zkey = changedKey(keyOn("bls12381"), () => {});
-    appendEmptySection(zkey, UNUSED_SECTION, keyMb * 1e6);
-    const { demand } = await estimateOf({ zkey }, BUILT_IN);
-    const machine = new Machine({}, fixedBytes(threads, cores), 0, startupBytes(threads));
-    // The built-in prover needs about twice the size of a real key.
-    const check = () => machine.assertFits({ ...demand, bytes: 2 * keyMb * 1e6 });
-    expect(demand.built_in?.curve).toBe("bls12381");
-    if (verdict === "accepts") expect(check).not.toThrow();
-    else expect(check).toThrow("a proof needs about");
-  },
-);

@@ -7,6 +7,7 @@ import type { Workspace, Workspaces } from "../../artifacts/workspaces.ts";
 import type { AdmissionHandle } from "../../contract/admission-handle.ts";
 import { ProverError } from "../../failures/prover-error.ts";
 import { type Demand, type Machine, NO_DEMAND, type Reservation } from "../../machine/admission-control.ts";
+import { withParentFiles } from "../../prover/downloads/parent-results.ts";
 import { canStartUnconfirmed } from "../decisions.ts";
 import type { Delivery } from "../delivery/delivery.ts";
 import type { Job, Jobs } from "./jobs.ts";
@@ -127,7 +128,8 @@ export function createJobAdmission(options: JobAdmissionOptions, giveUp: (job: J
       jobs.wake();
       const timer =
         machine.max_proofs && !knowsPhases() ? setTimeout(releaseAtCapacity, AT_CAPACITY_MS, job) : undefined;
-      const entering = machine.enter(memoryOf(job.lease.circuit), job.abort.signal);
+      const { circuit, files } = withParentFiles(job.lease);
+      const entering = machine.enter(memoryOf(circuit), job.abort.signal, files?.witness === undefined);
       reservation = await entering.finally(() => clearTimeout(timer));
     }
     return {
