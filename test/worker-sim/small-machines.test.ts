@@ -11,7 +11,11 @@ import { PoolMetrics } from "../../worker-sim/pool/metrics.ts";
 import { assembleWithProvers } from "../../worker-sim/pool/own-provers.ts";
 import { createPool } from "../../worker-sim/pool/pool.ts";
 import { Reader } from "../../worker-sim/prover/common/wasm-binary.ts";
-import { type CurveName, GROTH16_SECTION } from "../../worker-sim/prover/files/binary-files.ts";
+import {
+  type CurveName,
+  GROTH16_SECTION,
+  PLONK_SECTION,
+} from "../../worker-sim/prover/files/binary-files.ts";
 import { estimateOf } from "../../worker-sim/prover/memory-estimate.ts";
 import { CIRCUITS, circuitFiles } from "../circuits/index.ts";
 import { appendEmptySection } from "../circuits/trapdoor-key.ts";
@@ -19,8 +23,6 @@ import { troika } from "../cli/in-process.ts";
 import { ready, startCluster } from "../cluster/harness.ts";
 import { changedKey, directory } from "./groth16/changed-keys.ts";
 
-/** The section of a zkey that lists its contributions, which provers don't read. */
-const UNUSED_SECTION = 10;
 const WASM_MEMORY_SECTION = 5;
 const TERM_BYTES = 44;
 const filesOn = (curve: CurveName) => circuitFiles("shapes", { protocol: "groth16", curve });
@@ -41,8 +43,8 @@ function poolOptions(
   return { configuration: readPoolConfiguration(env), client: createClient({ url }), log() {}, env };
 }
 
-/** Creates a sparse key file of about `fileMb`, for which the built-in prover needs about `proofMb`. */
-function paddedKey(curve: CurveName, fileMb: number, proofMb: number): string {
+/** Creates a sparse Groth16 key for which the built-in prover needs about `proofMb`. */
+function groth16Key(curve: CurveName, proofMb: number): string {
   const terms = Math.floor((proofMb * 1e6) / TERM_BYTES);
   const zkey = changedKey(filesOn(curve).zkey, () => {});
   const countAt = readFileSync(zkey).length + 12;
@@ -51,7 +53,25 @@ function paddedKey(curve: CurveName, fileMb: number, proofMb: number): string {
   count.writeUInt32LE(terms);
   writeSync(file, count, 0, 4, countAt);
   closeSync(file);
-  appendEmptySection(zkey, UNUSED_SECTION, (fileMb - proofMb) * 1e6);
+  return zkey;
+}
+
+/** Creates a sparse PLONK key on BLS12-381. */
+function plonkKey(gates: number, publics: number): string {
+  const original = circuitFiles("shapes", { protocol: "plonk", curve: "bls12381" }).zkey;
+  const zkey = changedKey(original, (section) => {
+    // After the fields, the header counts the signals, public signals, domain elements, additions and gates.
+    for (const [index, count] of [gates, publics, gates, 0, gates].entries())
+      section("header").writeUInt32LE(count, 88 + 4 * index);
+  });
+  const { additions, A, B, C, Qm, Ql, Qr, Qo, Qc, sigma, lagrange, powers } = PLONK_SECTION;
+  const polynomialBytes = 160 * gates;
+  appendEmptySection(zkey, additions, 0);
+  for (const id of [A, B, C]) appendEmptySection(zkey, id, 4 * gates);
+  for (const id of [Qm, Ql, Qr, Qo, Qc]) appendEmptySection(zkey, id, polynomialBytes);
+  appendEmptySection(zkey, sigma, 3 * polynomialBytes);
+  appendEmptySection(zkey, lagrange, publics * polynomialBytes);
+  appendEmptySection(zkey, powers, 96 * (gates + 6));
   return zkey;
 }
 
@@ -89,13 +109,17 @@ test.each([
   { key: "a tiny key", proofMb: 1, threads: 1, cores: 16, machineMb: 199 },
   { key: "a tiny key", proofMb: 1, threads: 8, cores: 1, machineMb: 580 },
 ])("a pool with CONCURRENCY=$threads and $machineMb MB accepts $key on BLS12-381", async (setup) => {
-  await expect(check(setup, paddedKey("bls12381", setup.proofMb, setup.proofMb))).resolves.toBeUndefined();
+  await expect(check(setup, groth16Key("bls12381", setup.proofMb))).resolves.toBeUndefined();
 });
 
-// A PLONK key with 256 public signals has these proportions. snarkjs needed 272 MB for it, and eight idle
-// threads use 552 MB.
-test("a pool accepts a BLS12-381 key whose file is much larger than its proofs' memory", async () => {
-  await expect(check({ machineMb: 824 }, paddedKey("bls12381", 173, 20))).resolves.toBeUndefined();
+// The second machine has the 272 MB that snarkjs needed, plus 552 MB for the process and its idle threads.
+test.each([
+  { gates: 2 ** 18, publics: 1, threads: 1, cores: 1, machineMb: 1_323 },
+  { gates: 2 ** 12, publics: 256, threads: 8, cores: 1, machineMb: 824 },
+])("a pool with $machineMb MB accepts a PLONK key with $gates gates on BLS12-381", async (setup) => {
+  const zkey = plonkKey(setup.gates, setup.publics);
+  await expect(check(setup, zkey)).resolves.toBeUndefined();
+  await expect(check({ ...setup, machineMb: setup.machineMb - 300 }, zkey)).rejects.toThrow("a proof needs");
 });
 
 test.each([
@@ -104,7 +128,7 @@ test.each([
   [2, "bls12381", 610],
   [2, "bn128", 610],
 ] as const)("with 1 GB and %i threads, a proof on %s may need about %i MB", async (threads, curve, mb) => {
-  const checkProof = (proofMb: number) => check({ threads }, paddedKey(curve, proofMb, proofMb));
+  const checkProof = (proofMb: number) => check({ threads }, groth16Key(curve, proofMb));
   await expect(checkProof(mb - 1)).resolves.toBeUndefined();
   await expect(checkProof(mb + 1)).rejects.toThrow("Lower CONCURRENCY");
 });
@@ -135,7 +159,7 @@ test("a BLS12-381 calculator that can't fit fails only the tasks that don't supp
   });
   const submit = (...flags: string[]) =>
     troika("submit", "large", JSON.stringify(input), "--max-attempts", "1", ...flags);
-  await expect(submit()).rejects.toThrow(/out-of-memory: a proof needs about 600 MB/);
+  await expect(submit()).rejects.toThrow(/out-of-memory: the witness calculator needs 500 MB.* 430 MB/);
   expect((await submit("--file", `witness=${witness}`)).output).toMatch(/verified/i);
   const { task_id } = await options.client.tasks.submit("parent", { input: {} });
   expect((await submit("--after", `witness=${task_id}`)).output).toMatch(/verified/i);

@@ -200,12 +200,15 @@ export class Machine extends EventEmitter<{ change: [] }> {
     if (needed <= Math.min(limit, existing - this.#fixedBytes)) return;
     // Up to 0.11.0, pools accepted BLS12-381 circuits regardless of their thread count. To keep those pools
     // working, we apply the old check, and reject only what couldn't have fit beside unused threads.
-    const legacy = built_in?.legacy;
-    if (legacy !== undefined && legacy.bytes <= limit) {
-      const usedMin = Math.max(legacy.prover_bytes_min, runsCalculator ? legacy.calculator_bytes : 0);
-      if (this.#startupBytes + usedMin <= existing) return;
+    const [legacy, freeMax] = [built_in?.legacy, existing - this.#startupBytes];
+    if (legacy === undefined || legacy.bytes > limit || legacy.prover_bytes_min > freeMax)
+      throw new ProverError("out-of-memory", this.#tooLargeMessage(needed));
+    if (runsCalculator && legacy.calculator_bytes > freeMax) {
+      throw new ProverError(
+        "out-of-memory",
+        `the witness calculator needs ${size(legacy.calculator_bytes)}, but the pool's threads leave at most ${size(freeMax)}. Supply a witness, or add memory`,
+      );
     }
-    throw new ProverError("out-of-memory", this.#tooLargeMessage(needed));
   }
 
   #tooLargeMessage(needed: number): string {

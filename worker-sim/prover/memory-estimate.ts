@@ -56,7 +56,7 @@ const SNARKJS_BYTES_PER_KEY_BYTE = 4;
  * snarkjs uses at least this multiple of our estimate for the built-in prover. The key's size would be a poor
  * basis for this bound, because a PLONK key with many public signals is large but needs little memory.
  */
-const SNARKJS_TO_BUILT_IN_RATIO_MIN = 1.3;
+const [SNARKJS_GROTH16_RATIO_MIN, SNARKJS_PLONK_RATIO_MIN] = [1.3, 0.8];
 /**
  * A thread that falls back to snarkjs must load it and build its engine, on top of the memory that it retains
  * for the built-in prover.
@@ -177,12 +177,13 @@ export async function estimateOf(
   // (recompiler/representation.ts), on top of the memory that the wasm declares.
   const cellBytes = Math.ceil(wasm_bytes / SLOT_TO_CELL_RATIO);
   const proverBytes = BYTES_PER_SIGNAL * header.witness_size + proof_bytes;
+  const { curve, protocol } = header.verifying_key;
+  const ratioMin = protocol === "plonk" ? SNARKJS_PLONK_RATIO_MIN : SNARKJS_GROTH16_RATIO_MIN;
   const legacy = {
     bytes: snarkjsBytes,
-    prover_bytes_min: SNARKJS_TO_BUILT_IN_RATIO_MIN * (key_bytes + proverBytes),
+    prover_bytes_min: ratioMin * (key_bytes + proverBytes),
     calculator_bytes: wasm_bytes,
   };
-  const { curve } = header.verifying_key;
   const builtIn = {
     zkey,
     key_bytes,
