@@ -160,6 +160,8 @@ export class ReadyLoop {
   /**
    * The last index that can be evicted from the log cache. It must be applied and, if we are the leader,
    * stored by every follower.
+   *
+   * We evict entries promptly, because a larger heap means longer garbage collection pauses.
    */
   get #releasable(): LogIndex {
     const { raft, applier } = this.#options;

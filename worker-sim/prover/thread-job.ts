@@ -29,7 +29,10 @@ export interface ThreadJob
   readonly files?: CircuitFiles;
   /** The registered hash of `files.wasm`. */
   readonly wasm_sha256?: string | undefined;
-  /** Bypasses the thread's cached calculator: the wasm is read, hashed and compiled again, unmodified. */
+  /**
+   * Bypasses the thread's cached calculator: the wasm is read, hashed and compiled again, unmodified. A
+   * damaged copy fails the same way every time, as a wrong input does, so we rule that out first.
+   */
   readonly original_wasm?: boolean;
   /** Where to write the circuit's `log()` output. Only `--try` sets this, together with `original_wasm`. */
   readonly log_file?: string;

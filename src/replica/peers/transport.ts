@@ -1,6 +1,8 @@
 /**
  * The transport interface for calls between replicas, and its Durable Object implementation. Every transport
  * must pass the tests in test/replica/peer-transport.ts.
+ *
+ * Replicas don't use WebSockets, which would reduce billed requests but save almost no time.
  */
 
 import type { JsonText } from "../../protocol/json-text.ts";

@@ -32,7 +32,7 @@ interface Sp1Version<Key> extends WrapVersion<Key> {
 
 /**
  * The keys and constants come from `contracts/src` in succinctlabs/sp1-contracts (MIT), which has one
- * directory per version.
+ * directory per version. For 6.1, the PLONK key is the file whose SHA-256 appears in SP1's contract.
  */
 export const sp1Versions: readonly (Sp1Version<VerifyingKey> & {
   readonly plonk: { readonly selector: string; readonly key: Fields };
