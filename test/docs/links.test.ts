@@ -14,15 +14,20 @@ const pages = [
 ].filter((path) => path.endsWith(".md") && existsSync(new URL(path, ROOT)));
 const textOf = (path: string): string => readFileSync(new URL(path, ROOT), "utf8");
 
-/** Returns the anchors of a page's headings. Code blocks are skipped, because `#` starts a comment there. */
+/**
+ * Returns the anchors of a page's headings and of its `<a id>` elements. Code is skipped, because `#` starts
+ * a comment there, and HTML isn't rendered.
+ */
 function anchorsOf(markdown: string): readonly string[] {
-  const headings = markdown.replaceAll(/^```.*?^```$/gms, "").matchAll(/^#+ (.+)$/gm);
-  return Array.from(headings, ([, heading = ""]) =>
+  const prose = markdown.replaceAll(/^```.*?^```$/gms, "");
+  const headings = Array.from(prose.matchAll(/^#+ (.+)$/gm), ([, heading = ""]) =>
     heading
       .toLowerCase()
       .replaceAll(/[^\w\- ]/g, "")
       .replaceAll(" ", "-"),
   );
+  const elements = prose.replaceAll(/`[^`\n]*`/g, "").matchAll(/<a id="([\w-]+)"><\/a>/g);
+  return [...headings, ...Array.from(elements, ([, id = ""]) => id)];
 }
 
 function brokenLinks(page: string, markdown: string): readonly string[] {
@@ -108,6 +113,11 @@ test("the index lists every page", () => {
   const index = textOf("docs/README.md");
   const names = pages.filter((page) => page.startsWith("docs/")).map((page) => page.slice("docs/".length));
   expect(names.filter((name) => !index.includes(`](${name})`))).toEqual(["README.md"]);
+});
+
+test("recognizes HTML anchors, except in code", () => {
+  const markdown = '# Title\n<a id="kept"></a> `<a id="inline"></a>`\n```\n<a id="block"></a>\n```\n';
+  expect(anchorsOf(markdown)).toEqual(["title", "kept"]);
 });
 
 test("detects broken links and missing files", () => {
