@@ -39,7 +39,7 @@ const WORKER = `
       const rows = store.records.tableSet;
       for (const count of [() => rows.firstCount(), () => rows.recount(() => true)])
         for (const recount = count(); !recount.step(); ) rewrite();
-      for (const key of keys) rows.of("operations").recordsOf([key, "after" + key, "z" + key]);
+      for (const key of keys) rows.of("operations").shortBodies([key, "after" + key, "z" + key], 1e9);
       const read = ["operations", "tasks"].flatMap((table) => rows.of(table).first({}, 1e9));
       return { isResumed: steps > 1, intact: read.filter((record) => record.body === body).length };
     }
@@ -64,7 +64,7 @@ const WORKER = `
       );
       const many = tables.of("tasks").putAll(Array.from({ length: 33 }, (_, nth) => [id(nth % 3), "e" + nth]));
       const read = [0, 1, 2, 3].map((nth) => tables.record("tasks", id(nth)) ?? null);
-      const together = tables.of("tasks").recordsOf([id(0), id(2)]).map(({ body }) => body).sort();
+      const together = [...tables.of("tasks").shortBodies([id(0), id(2)], 100).values()].sort();
       const last = tables.of("tasks").lastRowKey;
       dropTables(database, 0);
       return { rows, many, read, together, last, chunks, tables: [...sql.exec("SELECT name FROM sqlite_master WHERE name LIKE '%_0'")].length };

@@ -42,11 +42,11 @@ const intact = readFileSync(file);
 /** Each way to find a row. It returns whether it has. */
 const LOOKUPS: Record<string, (table: RecordTable, key: string, previous: string) => boolean> = {
   "a single lookup": (table, key) => table.record(key) === BODY,
-  "a batched lookup": (table, key) => table.recordsOf([key]).length === 1,
+  "a batched lookup": (table, key) => table.shortBodies([key], BODY.length).get(key) === BODY,
   "a search": (table, key) => table.shortBodies([key], 0).has(key),
   "a range of records": (table, key, after) => table.first({ after }, 1)[0]?.key === key,
   "a range of keys": (table, key, after) => table.keysAfter(after, 1)[0] === key,
-  "a deletion": (table, key) => table.delete(key) === 1,
+  "a deletion": (table, key) => table.deleteAll([key]) === 1,
 };
 
 // The first cell of an interior page has a child's page number, and then a key, which takes two bytes here.

@@ -63,7 +63,11 @@ describe("records in a table set", () => {
         const expected = new Map<string, string>();
         for (const { where, body, many } of steps) {
           const { table, key } = where;
-          if (body === null) {
+          if (body === null && many) {
+            const others = KEYS[table]?.filter((one) => one !== key) ?? [];
+            generation.of(table).deleteAll(others);
+            for (const one of others) expected.delete(nameOf(table, one));
+          } else if (body === null) {
             expect(generation.put(["records", table, key, null]) > 0).toBe(
               expected.delete(nameOf(table, key)),
             );
@@ -83,15 +87,11 @@ describe("records in a table set", () => {
         }
         for (const table of Object.keys(KEYS) as StoredTable[]) {
           const keys = KEYS[table] ?? [];
-          const several = new Map(
-            generation
-              .of(table)
-              .recordsOf(keys)
-              .map(({ key, body }) => [key, body]),
-          );
+          const several = generation.of(table).shortBodies(keys, 100);
           for (const key of keys) {
-            expect(generation.record(table, key)).toBe(expected.get(nameOf(table, key)));
-            expect(several.get(key)).toBe(expected.get(nameOf(table, key)));
+            const body = expected.get(nameOf(table, key));
+            expect(generation.record(table, key)).toBe(body);
+            expect(several.get(key)).toBe(body !== undefined && body.length > 100 ? null : body);
           }
         }
         const stored = storedRecords((query) => disk.exec(query, []).rows, 0);

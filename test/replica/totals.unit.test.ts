@@ -1,5 +1,5 @@
 /** Tests that the totals follow every write, and reveal every lost row. */
-import { expect, test } from "vitest";
+import { expect, test, vi } from "vitest";
 import { RecountedExport } from "../../src/replica/recounted-export.ts";
 import { SnapshotSender, type TransferStep } from "../../src/replica/snapshot/snapshot-sender.ts";
 import { Store } from "../../src/replica/storage/store.ts";
@@ -162,6 +162,31 @@ test("the totals cost a checkpoint no extra row", () => {
     return storage.store.rowsWritten - before;
   });
   expect(rowsWritten).toEqual([52, 52]);
+});
+
+test("a checkpoint needs two statements for each batch of insertions or deletions", () => {
+  const storage = new Storage();
+  storage.checkpoint(numbered(100, "text"));
+  const exec = vi.spyOn(storage.disk, "exec");
+  storage.checkpoint(numbered(200, "text").map(([seq, text]) => [seq, seq > 100 ? text : undefined]));
+  expect(exec.mock.calls.filter(([query]) => query.includes(" events_0 ")).length).toBe(2 * (200 / 20));
+  expect(storage.recount()).toBe(1);
+});
+
+test("a prefetch leaves large records to be read on demand", () => {
+  const storage = new Storage();
+  const events = [...numbered(40, LARGE), [41, "short"] as const];
+  storage.checkpoint(events);
+  const exec = vi.spyOn(storage.disk, "exec");
+  const { records } = storage.store;
+  records.prefetch(
+    "events",
+    events.map(([seq]) => `${seq}`),
+  );
+  expect(JSON.stringify(exec.mock.results).length).toBeLessThan(2 * 1024 * 1024);
+  exec.mockClear();
+  for (const [seq, text] of events) expect(records.get("events", `${seq}`)?.body).toBe(text);
+  expect(exec).toHaveBeenCalledTimes(40);
 });
 
 test("the totals don't outlive a checkpoint that is rolled back", () => {

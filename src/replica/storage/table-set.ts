@@ -142,7 +142,7 @@ export class TableSet {
     switch (row[0]) {
       case "records": {
         const [, table, key, body] = row;
-        return body === null ? this.of(table).delete(key) : this.of(table).put(key, body);
+        return body === null ? this.of(table).deleteAll([key]) : this.of(table).put(key, body);
       }
       case "live":
         return this.putLive(row[1], row[2]);
