@@ -61,6 +61,7 @@ const EVENTS = [
   "replacements",
   "repairs while running",
   "repairs while offline",
+  "repairs that waited for space",
   "flipped keys",
   "deleted rows",
   "moved rows",

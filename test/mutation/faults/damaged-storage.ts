@@ -208,6 +208,14 @@ export const damagedStorage: readonly Mutation[] = [
     killer: damaged("stops after %s, and checks again after a restart"),
   },
   {
+    id: "log-grows-while-repair-waits",
+    fault: "a diverged replica that is short of disk space fills the rest with its log",
+    file: "src/replica/snapshot/checkpoints.ts",
+    before: "return downloading() || !lacksSpace();",
+    after: "return true;",
+    killer: SIMULATION,
+  },
+  {
     id: "import-without-reserve",
     fault: "a full cluster's backup can't be restored",
     file: "src/replica/leader/admission.ts",

@@ -1,5 +1,6 @@
 /** The simulation's invariants. Each check yields a description of every violation that it finds. */
 import { exportLine } from "../../../src/api/exports.ts";
+import type { Engine } from "../../../src/replica/engine.ts";
 import { RECORD_KINDS } from "../../../src/replica/storage/record-kinds.ts";
 import { layoutOf } from "../../../src/replica/storage/schema.ts";
 import type { StoredTotals } from "../../../src/replica/storage/totals.ts";
@@ -16,6 +17,7 @@ import type { Random } from "../../raft/simulation/random.ts";
 import { recordsOf } from "../../support/records.ts";
 import type { Disk } from "../platform.ts";
 import { EXPORT_ID, Model, secretsIn } from "./model.ts";
+import type { Plan } from "./plan.ts";
 
 type Violations = Iterable<string>;
 
@@ -279,6 +281,18 @@ export function* erased(model: Model, disk: Disk, tables: readonly string[], thr
         if (erasedAt <= through && (model.mentionedAt.get(secret) ?? 0) <= erasedAt)
           yield `${table} still has ${secret}, which entry ${erasedAt} erased`;
       }
+}
+
+/**
+ * Checks that a replica still writes checkpoints and compacts its log. Compaction takes several events and waits
+ * until it is worthwhile, so it may be up to two checkpoints behind.
+ */
+export function* boundedLog({ id, store, checkpoints }: Engine, settings: Plan["variables"]): Violations {
+  const covered = checkpoints.index - store.log.firstIndex + 1;
+  if (covered > Number(settings.LOG_TAIL_ENTRIES) + 2 * Number(settings.CHECKPOINT_ENTRIES))
+    yield `the log of ${id} keeps ${covered} entries that its checkpoint covers`;
+  if (checkpoints.entriesSinceCheckpoint > Number(settings.MAX_LOG_ENTRIES))
+    yield `the log of ${id} has ${checkpoints.entriesSinceCheckpoint} entries after its checkpoint`;
 }
 
 /** The overflow of an export can contain erased inputs, so it must not outlast the export. */

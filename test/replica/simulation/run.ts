@@ -22,6 +22,8 @@ const STORMS = 3;
 const STEPS = 80;
 const CLIENTS_MAX = 6;
 const IMPORTED_LINES = 8;
+/** How many entries the cluster commits while a repair waits for disk space, once the other faults have stopped. */
+const WAITING_ENTRIES = 100;
 const NOTHING = { type: "advance-tasks", limit: 1 } as const;
 
 /** Makes the IDs that the replicas generate depend on the seed. */
@@ -84,6 +86,7 @@ export class Run {
         await this.#storm();
         if (storm === 2 && has.restore && !this.#hasFailed) await this.#restore();
         if (!this.#hasFailed) await this.#recover();
+        if (storm === 1 && has.littleSpace && !this.#hasFailed) await this.#divergeWithoutSpace();
       }
       if (!this.#hasFailed) await this.#drain();
     } catch (error) {
@@ -179,6 +182,7 @@ export class Run {
     faults.stop();
     while (this.#export !== undefined) await this.#readExport();
     await time.until("the clients finish", 60_000, () => this.#clients === 0 && !faults.isChanging);
+    await this.#endShortage();
     const isHealthy = (id: string): boolean =>
       cluster.reliable.some((one) => one.id === id && !one.agreement.refusal && !one.store.damage.current);
     const unhealthy = () => cluster.members.filter(({ replica_id }) => !isHealthy(replica_id));
@@ -195,6 +199,35 @@ export class Run {
     } while (unhealthy().length > 0 && !this.#hasFailed);
     await this.#checkFullness();
     cluster.platform.invocations.splice(0, cluster.platform.invocations.length - 5_000);
+  }
+
+  /** Makes a follower diverge while the disks are short of space, which storms rarely do. */
+  async #divergeWithoutSpace(): Promise<void> {
+    const { cluster, faults } = this.#parts;
+    cluster.lacksSpace = true;
+    faults.diverge();
+    await cluster.write(NOTHING);
+    await cluster.time.pass(1_000);
+    await this.#recover();
+  }
+
+  /** Frees disk space. If a repair is waiting for it, we first check that its log doesn't take up what is left. */
+  async #endShortage(): Promise<void> {
+    const { cluster } = this.#parts;
+    const waiting = cluster.engines.filter(({ snapshotReceiver }) => snapshotReceiver.shortage !== undefined);
+    if (cluster.lacksSpace && waiting.length > 0) {
+      const until = cluster.model.index + WAITING_ENTRIES;
+      // A write may fail, because the cluster hasn't recovered yet.
+      for (let tries = 0; tries < WAITING_ENTRIES && cluster.model.index < until; tries++) {
+        await cluster.wait(cluster.propose(cluster.commandOf(NOTHING)));
+        await cluster.time.pass(50);
+      }
+      for (const engine of waiting.filter((one) => cluster.current.includes(one))) {
+        cluster.check(() => checks.boundedLog(engine, this.#plan.variables));
+        this.#report.count("repairs that waited for space");
+      }
+    }
+    cluster.lacksSpace = false;
   }
 
   /** Does what the manual tells an operator to do about a replica whose log or vote is damaged. */
