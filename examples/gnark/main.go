@@ -12,13 +12,14 @@ import (
 	"io"
 	"math/big"
 	"os"
+	"regexp"
 
 	"github.com/consensys/gnark-crypto/ecc"
 	"github.com/consensys/gnark/backend/groth16"
 	"github.com/consensys/gnark/constraint"
-	bn254 "github.com/consensys/gnark/constraint/bn254"
 	"github.com/consensys/gnark/frontend"
 	"github.com/consensys/gnark/frontend/cs/r1cs"
+	"github.com/consensys/gnark/logger"
 
 	"prover/troika"
 )
@@ -62,23 +63,43 @@ func load(systemPath, keyPath string) (prover, error) {
 	return p, errors.Join(read(systemPath, p.system), read(keyPath, p.key))
 }
 
-func (p prover) prove(job troika.Job[input]) error {
+var (
+	// Each curve has its own error types, so we match the text.
+	unsatisfied = regexp.MustCompile(`^constraint #\d+ is not satisfied`)
+	// These errors mean that the prover, the constraint system and the key don't belong together.
+	mismatched = regexp.MustCompile(`^(invalid witness size|can't set fr.Element|solver missing hint|` +
+		`len\(points\) != len\(scalars\)|must have as many values)`)
+)
+
+// redact classifies an error from gnark. Clients can read a task's error, and gnark and its hints quote private values,
+// so only known phrases are kept.
+func redact(err error) error {
+	if phrase := mismatched.FindString(err.Error()); phrase != "" {
+		return errors.New(phrase)
+	}
+	if phrase := unsatisfied.FindString(err.Error()); phrase != "" {
+		return fmt.Errorf("%w: %s", troika.ErrNoProof, phrase)
+	}
+	return fmt.Errorf("%w: gnark or a hint rejected one of its values", troika.ErrNoProof)
+}
+
+func (p prover) prove(job troika.Job[input]) (err error) {
+	defer func() {
+		if recover() != nil {
+			err = errors.New("the prover panicked; the reason is withheld, because it may quote a private value")
+		}
+	}()
 	assignment, err := assignmentOf(job.Input)
 	if err != nil {
 		return err
 	}
 	witness, err := frontend.NewWitness(assignment, curve.ScalarField())
 	if err != nil {
-		return err
+		return redact(err)
 	}
 	proof, err := groth16.Prove(p.system, p.key, witness)
-	var unsatisfied *bn254.UnsatisfiedConstraintError
-	if errors.As(err, &unsatisfied) {
-		// Clients can read this message, so don't use gnark's, which quotes private values.
-		return fmt.Errorf("%w: constraint %d is not satisfied", troika.ErrNoProof, unsatisfied.CID)
-	}
 	if err != nil {
-		return err
+		return redact(err)
 	}
 	public, err := witness.Public()
 	if err != nil {
@@ -131,6 +152,7 @@ func run(args []string) error {
 	if err != nil {
 		return err
 	}
+	logger.Disable() // gnark's log quotes private values too.
 	return troika.Serve(p.prove)
 }
 

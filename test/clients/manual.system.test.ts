@@ -40,6 +40,37 @@ const LANGUAGES = {
   },
 };
 
+const SECRET = "7654321";
+/** Additions to the gnark example. If B is 2, 3 or 4, they cause an error or a panic that quotes A. */
+const GNARK_FAULTS = `package main
+
+import (
+	"fmt"
+	"math/big"
+
+	"github.com/consensys/gnark/constraint/solver"
+)
+
+func init() { solver.RegisterHint(quoting) }
+
+func quoting(_ *big.Int, in, _ []*big.Int) error {
+	switch in[1].Int64() {
+	case 2:
+		return fmt.Errorf("%s is not a byte", in[0])
+	case 3:
+		panic(in[0].String())
+	}
+	return nil
+}
+
+func unparsable(a, b *big.Int) any {
+	if b.Int64() == 4 {
+		return a.String() + "?"
+	}
+	return a
+}
+`;
+
 const variablesIn = (directory: string) => ({
   TROIKA_URL: cluster.url,
   INIT_CWD: "",
@@ -156,12 +187,11 @@ describe.skipIf(!hasToolchains)("the manual's programs in other languages", { ti
     expect(await run(directory, `go mod init program\n${edit}\ngo run -trimpath .`)).toMatch(/^\[\d+ \d+\]/);
   });
 
+  const gnarkSteps = blocksOf(readFileSync(inCheckout("examples/gnark/README.md"), "utf8"), "sh");
+
   test("the cluster verifies a proof from examples/gnark, and an invalid input fails without retries", async () => {
     const directory = join(root, "repository/examples/gnark");
-    const [build = "", register = "", trial = "", proving = ""] = blocksOf(
-      readFileSync(join(directory, "README.md"), "utf8"),
-      "sh",
-    );
+    const [build = "", register = "", trial = "", proving = ""] = gnarkSteps;
     await run(directory, `${build}\ngo vet .\n${register}`);
     expect(await run(directory, `${trial.trim()} 2>&1`)).toContain("The proof is valid.");
     startPool(directory, "factors-v1");
@@ -171,5 +201,34 @@ describe.skipIf(!hasToolchains)("the manual's programs in other languages", { ti
       input: { Product: 392, A: 17, B: 23 },
     });
     expect(await cluster.client.tasks.wait(task_id)).toMatchObject({ status: "failed", attempt: 1 });
+  });
+
+  test.for(["BN254", "BLS12_381"])("on %s, examples/gnark never prints a private value", async (curve) => {
+    const directory = join(root, `repository/examples/gnark-${curve}`);
+    const source = readFileSync(inCheckout("examples/gnark/main.go"), "utf8")
+      .replace("ecc.BN254", `ecc.${curve}`)
+      .replace(/Define\(api frontend.API\) error \{/, "$&\napi.Compiler().NewHint(quoting, 1, c.A, c.B)")
+      .replace("A: a,", "A: unparsable(a, b),");
+    mkdirSync(directory);
+    writeFileSync(join(directory, "main.go"), source);
+    writeFileSync(join(directory, "faults.go"), GNARK_FAULTS);
+    await run(directory, gnarkSteps[0] ?? "");
+    async function prove(B: number): Promise<unknown> {
+      writeFileSync(join(directory, "input.json"), JSON.stringify({ Product: 1, A: SECRET, B }));
+      const job = JSON.stringify({ input: "input.json", proof: "proof", public: "public" });
+      const printed = await run(directory, `echo '${job}' | ./prover serve circuit.r1cs circuit.pk 2>&1`);
+      expect(printed).not.toContain(SECRET);
+      return JSON.parse(printed.trim().split("\n").at(-1) ?? "");
+    }
+    expect(await prove(1)).toEqual({ exit: 65, error: expect.stringMatching(/constraint #?\d+ is not/) });
+    expect([await prove(2), await prove(3), await prove(4)]).toMatchObject([
+      { exit: 65 },
+      { exit: 1 },
+      { exit: 65 },
+    ]);
+    // An outdated constraint system isn't the input's fault.
+    writeFileSync(join(directory, "main.go"), source.replace("A, B ", "A, B, C "));
+    await run(directory, "go build -o other . && ./other setup");
+    expect(await prove(1)).toEqual({ exit: 1, error: "invalid witness size" });
   });
 });
