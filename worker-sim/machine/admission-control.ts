@@ -15,6 +15,11 @@ import { lockOneOf } from "./locks.ts";
  * external prover commands.
  */
 const USABLE_SHARE = 0.8;
+/**
+ * The largest share of the memory for proofs that we set aside for a second curve. That estimate assumes that
+ * every thread uses both curves, so in a small pool it could take all of the memory, and serialize the proofs.
+ */
+const CURVE_SHARE_MAX = 0.25;
 
 /** Returns the machine's memory in bytes, or the cgroup's limit if that is lower. */
 export function installedMemory(): number {
@@ -137,7 +142,7 @@ export class Machine extends EventEmitter<{ change: [] }> {
     this.memory_bytes = Math.min(memoryBytes, fixedBytes + address_bytes);
     this.#setting = this.memory_bytes < memoryBytes ? "ulimit -v" : "MEMORY_GB";
     this.#fixedBytes = fixedBytes;
-    this.#curveBytes = curveBytes;
+    this.#curveBytes = Math.min(curveBytes, CURVE_SHARE_MAX * Math.max(0, this.memory_bytes - fixedBytes));
     this.#startupBytes = startupBytes;
     this.#addressBytes = address_bytes;
   }

@@ -186,6 +186,17 @@ test("a pool sets memory aside for its threads once it has proved on both curves
   expect(fixed).toEqual([390, 390, 490, 490, 490]);
 });
 
+test("a pool with little memory keeps most of its concurrency after proving on a second curve", async () => {
+  // These are the limits of a 1 GiB container with CONCURRENCY=4.
+  const machine = new Machine({ memory_gb: 0.859 }, fixedBytes(4, 4), curveBytes(4, 4));
+  const demandOn = async (curve: CurveName) => (await estimateOf({ zkey: keyOn(curve) }, BUILT_IN)).demand;
+  const [usual, other] = [await demandOn("bn128"), await demandOn("bls12381")];
+  const demand = { ...usual, bytes: 40e6 };
+  expect(machine.room(demand)).toBe(4);
+  for (const small of [usual, other]) (await machine.enter(small, new AbortController().signal)).leave();
+  expect(machine.room(demand)).toBe(3);
+});
+
 test("a proof that barely fits is still admitted after the pool has proved on the other curve", async () => {
   const machine = new Machine({}, fixedBytes(2, 2), curveBytes(2, 2));
   const demandOn = async (curve: CurveName) => (await estimateOf({ zkey: keyOn(curve) }, BUILT_IN)).demand;
