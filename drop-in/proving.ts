@@ -1,4 +1,5 @@
 import { readFileSync } from "node:fs";
+import { logWarning } from "../src/client/warnings.ts";
 import type { Proving } from "./types.ts";
 
 type Protocol = "groth16" | "plonk" | "fflonk";
@@ -24,23 +25,35 @@ function assertVerifiable(protocol: Protocol, entry: string | undefined): void {
 }
 
 /**
+ * Warns about the `transcript` option, which forks of snarkjs accept. snarkjs itself ignores it, so the call
+ * must still succeed, but the proof isn't the kind that the caller asked for.
+ */
+function warnOfTranscript(ignored: readonly unknown[]): void {
+  if (ignored.some((options) => Object(options).transcript != null))
+    logWarning(
+      "the transcript option was ignored, so a verifier that expects another transcript will reject the proof. For Cardano, use Groth16",
+    );
+}
+
+/**
  * Creates `fullProve` and `prove` for a protocol. They load the client lazily, because the hook runs in every
  * process and thread of the user's program.
  *
  * @param findEntry Returns the entry point of the snarkjs that will verify the proofs, if one is installed.
  */
 export function createProving(protocol: Protocol, findEntry: () => string | undefined): Proving {
-  function loadProver() {
+  function loadProver(ignored: readonly unknown[]) {
+    warnOfTranscript(ignored);
     assertVerifiable(protocol, findEntry());
     return import("./prove.ts");
   }
   return {
-    async fullProve(input, wasm, zkey) {
+    async fullProve(input, wasm, zkey, ...ignored) {
       // Copy the input before the first await, because snarkjs lets callers modify it as soon as the call
       // returns.
       const copy = copyOf(input) as object;
-      return (await loadProver()).fullProve(protocol, copy, wasm, zkey);
+      return (await loadProver(ignored)).fullProve(protocol, copy, wasm, zkey);
     },
-    prove: async (zkey, witness) => (await loadProver()).prove(protocol, zkey, witness),
+    prove: async (zkey, witness, ...ignored) => (await loadProver(ignored)).prove(protocol, zkey, witness),
   };
 }

@@ -307,3 +307,18 @@ test("a call reports why it is waiting, and survives a leader failure", async ()
   expect((await call).publicSignals).toEqual(["16", "2"]);
   await cluster.start(leader);
 }, 90_000);
+
+test("the transcript option is ignored with a warning, because the proof won't use that transcript", async () => {
+  const warn = vi.spyOn(console, "warn").mockImplementation(() => {});
+  const files = circuitFiles("mul", { protocol: "plonk", curve: "bn128" });
+  const input = { p: 2, s: 3 };
+  await plonk.fullProve(input, files.wasm, files.zkey, undefined, {}, { singleThread: true });
+  expect(warn).not.toHaveBeenCalled();
+  const options = { transcript: "keccak256-compressed" };
+  const results = [
+    await plonk.fullProve(input, files.wasm, files.zkey, undefined, undefined, options),
+    await plonk.prove(files.zkey, await witnessOf(files.wasm, input), undefined, options),
+  ];
+  expect(results.map(({ proof }) => proof.protocol)).toEqual(["plonk", "plonk"]);
+  expect(warn.mock.calls).toEqual([[expect.stringMatching(/transcript option was ignored.*Cardano/)]]);
+});
