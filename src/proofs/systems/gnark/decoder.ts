@@ -40,8 +40,11 @@ export class Decoder {
     return this.#bytes.length - this.#offset;
   }
 
+  /** A file doesn't record its curve, so one for another curve looks like a damaged one. */
   refusal(reason: string): Malformed {
-    return new Malformed(`${this.#what} is not in gnark's binary format for BN254: ${reason}`);
+    return new Malformed(
+      `${this.#what} is not in gnark's binary format for BN254: ${reason}. For Groth16 on BLS12-381, use JSON`,
+    );
   }
 
   take(length: number): Uint8Array {
