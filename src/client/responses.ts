@@ -96,10 +96,13 @@ export const FILE: Expected = (response) =>
 const PROXY_LIMIT =
   "a proxy in front of the cluster limits the size of requests; raise that limit to 100 MB (client_max_body_size in nginx)";
 
-/** The body of the 404 that Cloudflare returns when a Worker fetches another Worker in the same account. */
+/**
+ * The body of the 404 that Cloudflare returns when a Worker fetches another Worker in the same account, and
+ * briefly for any request to a new address.
+ */
 const WORKER_TO_WORKER = /^error code: 1042\s*$/;
-const USE_A_BINDING =
-  "Cloudflare error 1042. From a Worker in the same account, pass a service binding to createClient as `binding`";
+const EXPLANATION_OF_1042 =
+  "Cloudflare error 1042. A new workers.dev address can return this for about a minute. From a Worker in the same account, pass a service binding to createClient as `binding`";
 
 /**
  * Summarizes an unexpected response in one line. We redact the token and drop a redirect's query string,
@@ -111,7 +114,7 @@ function describeResponse(
   token: string | undefined,
 ): string {
   if (status === 413) return PROXY_LIMIT;
-  if (WORKER_TO_WORKER.test(text)) return USE_A_BINDING;
+  if (WORKER_TO_WORKER.test(text)) return EXPLANATION_OF_1042;
   const location = status >= 300 && status < 400 ? headers.get("location") : null;
   if ((type as string) === "opaqueredirect") return "a redirect";
   const shown = location

@@ -1,6 +1,7 @@
 /** Runs the commands that work with any cluster as child processes, against a real cluster and prover. */
 import { spawn } from "node:child_process";
 import { once } from "node:events";
+import { createServer as createHttpServer } from "node:http";
 import { type AddressInfo, createServer } from "node:net";
 import { fileURLToPath } from "node:url";
 import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
@@ -238,6 +239,17 @@ test("smoke checks a deployment step by step and names the step that fails", asy
 
   const plain = await troika(["smoke", "http://troika.example.com"]);
   expect([plain.code, plain.errors]).toEqual([1, expect.stringContaining("doesn't use HTTPS")]);
+});
+
+test("smoke explains that a new Cloudflare address can return error 1042", async () => {
+  const server = createHttpServer((_, response) => response.writeHead(404).end("error code: 1042"));
+  onTestFinished(() => void server.close());
+  await once(server.listen(0, "127.0.0.1"), "listening");
+  const { code, errors } = await troika([
+    "smoke",
+    `http://127.0.0.1:${(server.address() as AddressInfo).port}`,
+  ]);
+  expect([code, errors]).toEqual([1, expect.stringMatching(/1042.*new.*address.*a minute.*service binding/)]);
 });
 
 test("events prints one event per line, resumes after a given event and follows new events", async () => {
