@@ -102,6 +102,11 @@ const TRIALS: Readonly<Record<string, Trial>> = {
       "checks how the last release's router handles tokens created by the current code. It needs git history",
     run: ["test/upgrade/released-router.ts"],
   },
+  "unsound-versions": {
+    about:
+      "checks UNSOUND_VERSIONS with RISC Zero's published receipts, on circuits that 0.12.0 registered: DIR. It needs git history",
+    run: ["test/upgrade/unsound-versions.ts"],
+  },
   memory: {
     about: `looks for leaks in a host and a pool under a week's load: [--minutes 120] [--idle-minutes 5] [--tasks-per-minute 84].
       It needs Linux`,

@@ -188,8 +188,12 @@ function createProofChecker(client: Client, view: View, statement: RegisteredSta
       return verdict.valid ? undefined : verdict.reason;
     }
     if (!("signals" in definition) || systemOf(definition).unavailable?.() === undefined) {
-      const verdict = registeredVerifier(definition)(statement, { proof, public_inputs });
-      return verdict.valid ? undefined : verdict.reason;
+      // Omit an empty list, as the pool does, because a zkVM program's signals are derived from its proof.
+      const submission = { proof, ...(public_inputs.length > 0 && { public_inputs }) };
+      const verdict = registeredVerifier(definition)(statement, submission);
+      if (!verdict.valid) return verdict.reason;
+      // Whether the cluster accepts an unsound version depends on its settings.
+      return verdict.warning && (await client.circuits.verify({ circuit: name, proof })).reason;
     }
     // Have the cluster verify the proof, because only routers include the Noir verifier.
     const check = { circuit: name, proof, public_inputs: [...public_inputs] };
@@ -258,7 +262,7 @@ export async function tryEntry(env: NodeJS.ProcessEnv, trial: Trial): Promise<vo
   // Keep the identity file out of the assembly, because only a sealed task requires it to be readable.
   const { identity_file, ...configuration } = readPoolConfiguration(env);
   const { urls, token, provers } = configuration;
-  const client = createClient({ urls, ...(token === undefined ? {} : { token }) });
+  const client = createClient({ urls, onWarning: warn, ...(token === undefined ? {} : { token }) });
   const { subject } = trial;
   const isTask = TASK_ID.test(subject) && !provers?.names.includes(subject);
   if (isTask && (trial.input !== undefined || Object.keys(trial.files).length > 0))

@@ -4,7 +4,7 @@
  */
 import { setTimeout as sleep } from "node:timers/promises";
 import type { ClusterView } from "../../src/api/members.ts";
-import { sharedSettings } from "../../src/config/shared-settings.ts";
+import { effectiveSettings, sharedSettings } from "../../src/config/shared-settings.ts";
 import { digestOfTokens } from "../../src/config/token-directory.ts";
 import { isFirstAdmin, isInstallerToken } from "../../src/config/tokens.ts";
 import type { Addressee } from "../server/call-host.ts";
@@ -14,7 +14,7 @@ import type { Texts } from "./host-files.ts";
 import { NEW_TOKEN_MS } from "./session.ts";
 
 /**
- * The settings that must match. A difference in any other can't lose or expose data, and `troika cluster`
+ * The settings that must match. A difference in any other can't lose or expose data or admit a forged proof, and `troika cluster`
  * reports it.
  */
 const CRITICAL_SETTINGS = [
@@ -24,6 +24,7 @@ const CRITICAL_SETTINGS = [
   "EVENT_RETENTION",
   "FILE_HOLD_MS",
   "TENANTS",
+  "UNSOUND_VERSIONS",
 ];
 
 const UPGRADE_ADVICE =
@@ -64,7 +65,8 @@ export async function findSettingsMismatch(
     const report = await link.observe(at, "overview").catch(() => undefined);
     // Release 0.7.0 doesn't report its settings.
     if (report?.settings === undefined) return undefined;
-    const { settings, pending, shared_tokens_digest, installer_tokens } = report;
+    const { pending, shared_tokens_digest, installer_tokens } = report;
+    const settings = effectiveSettings(report.settings);
     if (shared_tokens_digest !== digest) return `${at.name} has different tokens. ${remedy}`;
     // The digest leaves out admin, which may have been rotated or revoked since the invitation was written.
     if (

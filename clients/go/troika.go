@@ -1654,6 +1654,27 @@ func (e *Error) outranks(other *Error) bool {
 	return other.Code == "unreachable"
 }
 
+const rememberedWarningsMax = 1_000
+
+var (
+	warningsMutex  sync.Mutex
+	loggedWarnings = map[string]bool{}
+)
+
+// isNewWarning reports whether this process has yet to log the warning, and remembers it.
+func isNewWarning(warning string) bool {
+	warningsMutex.Lock()
+	defer warningsMutex.Unlock()
+	if loggedWarnings[warning] {
+		return false
+	}
+	if len(loggedWarnings) >= rememberedWarningsMax {
+		clear(loggedWarnings)
+	}
+	loggedWarnings[warning] = true
+	return true
+}
+
 func decode(body []byte, result any) error {
 	if raw, wantsBytes := result.(*[]byte); wantsBytes {
 		*raw = body
@@ -1662,7 +1683,9 @@ func decode(body []byte, result any) error {
 	var common struct{ Warnings []string }
 	if json.Unmarshal(body, &common) == nil {
 		for _, warning := range common.Warnings {
-			slog.Warn("troika: " + warning)
+			if isNewWarning(warning) {
+				slog.Warn("troika: " + warning)
+			}
 		}
 	}
 	if result == nil || len(body) == 0 {

@@ -3,7 +3,7 @@
 import * as z from "zod";
 import { ROLES } from "../config/tokens.ts";
 import { SIGNALS_MAX } from "../proofs/inputs/bounds.ts";
-import { ANY_OBJECT } from "./fields.ts";
+import { ANY_OBJECT, warnings } from "./fields.ts";
 
 /** Old clients rely on the order of these fields. Replicas add further fields after them. */
 export const health = z
@@ -71,6 +71,7 @@ export type Status = z.output<typeof status>;
 export const verdict = z.object({
   valid: z.boolean(),
   reason: z.string().optional().describe("Why the proof is invalid."),
+  warnings,
   request_id: z.string(),
 });
 export type Verified = z.output<typeof verdict>;

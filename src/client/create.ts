@@ -102,6 +102,11 @@ export function createClientWith(options: ClientOptions, fallback: Fallback | un
     return json(await post(...request));
   }
 
+  function reportWarnings<Body>(body: Body): Body {
+    for (const warning of [Object(body).warnings ?? []].flat()) onWarning(String(warning));
+    return body;
+  }
+
   /**
    * Sends a POST request that creates a resource, with an idempotency key that makes it safe to retry.
    *
@@ -120,8 +125,7 @@ export function createClientWith(options: ClientOptions, fallback: Fallback | un
       headers: { "idempotency-key": key },
       recheck: async () => check?.({ ...options, retry_for_ms: 0 }),
     });
-    for (const warning of [Object(created).warnings ?? []].flat()) onWarning(String(warning));
-    return created;
+    return reportWarnings(created);
   }
 
   async function listTasks({ signal, retry_for_ms, ...filter }: TaskFilter = {}): Promise<List<TaskView>> {
@@ -245,15 +249,17 @@ export function createClientWith(options: ClientOptions, fallback: Fallback | un
       heartbeat: async (workerId, beat, options) =>
         postJson(at`/api/v1/workers/${workerId}/heartbeat`, beat, "leases", options),
       complete: async (leaseId, completion, options) =>
-        withLeases(
-          await settleHoldsAfter(
-            idsOf([completion.proof]),
-            post(
-              at`/api/v1/leases/${leaseId}/complete`,
-              completion,
-              "task_id",
-              options,
-              verificationTimeout(completion),
+        reportWarnings(
+          await withLeases(
+            await settleHoldsAfter(
+              idsOf([completion.proof]),
+              post(
+                at`/api/v1/leases/${leaseId}/complete`,
+                completion,
+                "task_id",
+                options,
+                verificationTimeout(completion),
+              ),
             ),
           ),
         ),
@@ -303,7 +309,9 @@ export function createClientWith(options: ClientOptions, fallback: Fallback | un
       resume: async (circuit, options) =>
         postJson(at`/api/v1/circuits/${circuit}/resume`, undefined, "paused", options),
       verify: async (check, options) =>
-        postJson("/api/v1/proofs/verify", check, "valid", options, verificationTimeout(check)),
+        reportWarnings(
+          await postJson("/api/v1/proofs/verify", check, "valid", options, verificationTimeout(check)),
+        ),
     },
     cluster: {
       ...backupCalls(channel),

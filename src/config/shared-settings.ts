@@ -14,6 +14,7 @@ const SHARED = [
   "FILE_HOLD_MS",
   "LOG_TAIL_MS",
   "TENANTS",
+  "UNSOUND_VERSIONS",
   "LEASE_MS",
   "MAX_ATTEMPTS",
   "MACHINE_FAULT_WAIT_MS",
@@ -41,4 +42,11 @@ export function sharedSettings(configuration: Configuration): Readonly<Record<st
   return Object.fromEntries(
     SHARED.map((name) => [name, textOf(configuration[name.toLowerCase() as Lowercase<typeof name>])]),
   );
+}
+
+/** Completes the settings that a host reported. Hosts up to 0.12.0 ignore `UNSOUND_VERSIONS`, and omit it. */
+export function effectiveSettings(
+  reported: Readonly<Record<string, string>>,
+): Readonly<Record<string, string>> {
+  return { UNSOUND_VERSIONS: "warn", ...reported };
 }

@@ -86,5 +86,5 @@ export function startDriver(
     return value as Value;
   }
 
-  return { ask, run, pid: child.pid, stop: () => void child.kill("SIGKILL") };
+  return { ask, run, stderr: () => log, pid: child.pid, stop: () => void child.kill("SIGKILL") };
 }

@@ -1,8 +1,9 @@
 /** Checks that every client gives helpful error messages for common mistakes. */
 import { describe, expect, test } from "vitest";
+import { eventually } from "../support/eventually.ts";
 import { ALL, hasToolchains, OTHERS } from "./programs.ts";
 import { startRelays } from "./relays.ts";
-import { cluster, connect, each, idleTask, tls, useCluster } from "./suite.ts";
+import { cluster, connect, each, idleTask, tls, unique, useCluster } from "./suite.ts";
 
 describe.skipIf(!hasToolchains)("the clients' messages", () => {
   useCluster();
@@ -33,6 +34,19 @@ describe.skipIf(!hasToolchains)("the clients' messages", () => {
       }
     },
   );
+
+  each(ALL, "a repeated warning is logged once", async ({ run, submit, stderr }) => {
+    await cluster.client.circuits.put("guest", { system: "risc0", image_id: `0x${"11".repeat(32)}` });
+    await submit({ input: unique() }, "guest");
+    await submit({ input: unique() }, "guest");
+    await run({ do: "batch", circuit: "guest", requests: [{ input: unique() }, { input: unique() }] });
+    // A different warning shows that we have read all of the earlier output.
+    await submit({ input: unique(), name: "n".repeat(1_000) });
+    await eventually("the last warning is logged", async () =>
+      stderr().includes("the field name was ignored"),
+    );
+    expect(stderr().match(/GHSA-g6qg-9j8p-7j87/g)).toHaveLength(1);
+  });
 
   // Only Python has its own timeout error. JavaScript's wait returns the unfinished task, and Go and Rust
   // leave timeouts to the caller.

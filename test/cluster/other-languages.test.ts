@@ -30,7 +30,11 @@ beforeAll(async () => {
   cluster = await startCluster({ variables: { BENCH: "on" } });
   await ready(cluster);
   for (const name of ["copy", "function", "raw"]) await client().circuits.put(name, { system: "external" });
-  await client().circuits.put("program", { system: "risc0", image_id: `0x${"11".repeat(32)}` });
+  await client().circuits.put("program", {
+    system: "risc0",
+    image_id: `0x${"11".repeat(32)}`,
+    versions: ["3.1"],
+  });
 });
 afterAll(async () => {
   await cluster.stop();

@@ -15,7 +15,7 @@ beforeAll(async () => {
   cluster = await startCluster({ variables: { REPLICAS: "1" } });
   await ready(cluster);
   task = `/api/v1/tasks/${(await cluster.post("/api/v1/tasks/merkle", { leaves: ["1"] })).body.task_id}`;
-  const body = JSON.stringify({ system: "risc0", image_id: `0x${"11".repeat(32)}` });
+  const body = JSON.stringify({ system: "risc0", image_id: `0x${"11".repeat(32)}`, versions: ["3.1"] });
   await cluster.json("/api/v1/circuits/program", { method: "PUT", body });
 });
 afterAll(() => cluster.stop());

@@ -47,6 +47,13 @@ test.concurrent("a host can't join until a member with different settings report
   expect(await differenceBeside([equal], [longer, undefined, equal])).toBeUndefined();
 });
 
+test.concurrent("a member that doesn't report UNSOUND_VERSIONS counts as having the default", async () => {
+  const { UNSOUND_VERSIONS: _, ...released } = equal.settings;
+  const rejecting = { ...equal, settings: { ...released, UNSOUND_VERSIONS: "reject" } };
+  expect(await differenceBeside([{ ...equal, settings: released }])).toBeUndefined();
+  expect(await differenceBeside([equal], [rejecting])).toContain("2 has a different UNSOUND_VERSIONS");
+});
+
 test.concurrent("a host can't join while a member's variables.json is invalid", async () => {
   const wrong = { ...equal, pending: { changed: [], is_wrong: true } };
   expect(await differenceBeside([equal], [wrong])).toContain("coordinator-2 are invalid");

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import functools
 import logging
 import math
 import random
@@ -31,6 +32,13 @@ STALL_S_MAX = 900
 SLOWEST_BYTES_PER_S = 10_000
 PAUSE_S_MIN = 0.1
 PAUSE_S_MAX = 2
+REMEMBERED_WARNINGS_MAX = 1_000
+
+
+@functools.lru_cache(maxsize=REMEMBERED_WARNINGS_MAX)
+def _warn_once(warning: str) -> None:
+    """Logs a warning from the cluster. The cache skips those that this process has already logged."""
+    log.warning("troika: %s", warning)
 
 
 @dataclass
@@ -186,7 +194,7 @@ class Channel:
             return _Failure(error, asked_pause(error, answer))
         if isinstance(value, dict) and isinstance(value.get("warnings"), list):
             for warning in value["warnings"]:
-                log.warning("troika: %s", warning)
+                _warn_once(str(warning))
         return value
 
     async def _watched(self, exchange: Exchange, abandon_at: float) -> Answer:

@@ -36,7 +36,9 @@ export interface ProofSystem<Schema extends z.ZodType = z.ZodType, Definition = 
    * Returns warnings that depend on this release, and therefore aren't stored. `stored` is the definition as
    * it appears in listings, without its key.
    */
-  advisories?(stored: Readonly<Record<string, unknown>>): readonly string[];
+  advisories?(stored: Readonly<Record<string, unknown>>, unsound: UnsoundVersions): readonly string[];
+  /** Returns a warning if the circuit accepts forgeable proofs that `UNSOUND_VERSIONS=reject` would exclude. */
+  unsoundWarning?(definition: Definition): string | undefined;
   /**
    * Returns the parts of a definition that can never change after registration. We store hashes of the
    * result, so it must stay the same across releases for any definition that was ever valid.
@@ -59,8 +61,14 @@ export interface ProofSystem<Schema extends z.ZodType = z.ZodType, Definition = 
    */
   verifier(
     definition: Definition,
-  ): (statement: RegisteredStatement, submission: Submission) => Steps<Accepted>;
+  ): (statement: RegisteredStatement, submission: Submission, unsound?: UnsoundVersions) => Steps<Accepted>;
 }
+
+/**
+ * How a circuit without `versions` treats the zkVM versions that have a published soundness defect. The
+ * default is `warn`, which accepts them.
+ */
+export type UnsoundVersions = "warn" | "reject";
 
 export interface Findings {
   /**
@@ -127,4 +135,6 @@ export interface Accepted {
   readonly public_values?: string;
   /** The proof to store with the task, if it differs from the one submitted. */
   readonly proof?: unknown;
+  /** Set if `UNSOUND_VERSIONS=reject` would have rejected the proof. It isn't stored. */
+  readonly warning?: string;
 }

@@ -14,11 +14,19 @@ export class Malformed extends Error {
  */
 export class StatementMismatch extends Malformed {}
 
+/**
+ * Thrown when a proof comes from another program or zkVM version than its circuit accepts. That is a machine
+ * fault, because another prover could still complete the task.
+ */
+export class WrongProver extends Malformed {}
+
 export interface Rejection {
   readonly valid: false;
   readonly reason: string;
   /** Set if the cause is a {@link StatementMismatch}. */
   readonly mismatch?: true;
+  /** Set if the cause is a {@link WrongProver}. */
+  readonly wrong_prover?: true;
 }
 
 export type Verdict = { readonly valid: true } | Rejection;
@@ -30,6 +38,7 @@ export function rejectionOf(error: Malformed): Rejection {
     valid: false,
     reason: error.message,
     ...(error instanceof StatementMismatch && { mismatch: true }),
+    ...(error instanceof WrongProver && { wrong_prover: true }),
   };
 }
 

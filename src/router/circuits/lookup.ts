@@ -17,7 +17,7 @@ import { hasResultFile, isVerified } from "../../proofs/systems/catalog.ts";
 import { checkClearInput, type PublicParts } from "../../proofs/systems/clear-input.ts";
 import { shallowJson } from "../../proofs/systems/fields.ts";
 import { systemNamed, systemOf } from "../../proofs/systems/index.ts";
-import type { Accepted } from "../../proofs/systems/system.ts";
+import type { Accepted, UnsoundVersions } from "../../proofs/systems/system.ts";
 import { type Checked, catchMalformed } from "../../proofs/verification/malformed.ts";
 import { inOneStep } from "../../proofs/verification/steps.ts";
 import type { SubmittedTask } from "../../state-machine/records.ts";
@@ -48,6 +48,8 @@ export interface TaskCircuit
   readonly capability?: string | undefined;
   /** Whether each task must supply a file named `witness`. */
   readonly witness_only?: boolean;
+  /** The warning for submitters, unless `UNSOUND_VERSIONS` is `reject`. */
+  readonly unsound_warning?: string | undefined;
   readonly signal_count: number;
   /** The size of a registered key's JSON, including any fields that verification doesn't use. */
   readonly key_bytes: number;
@@ -56,10 +58,12 @@ export interface TaskCircuit
   statement(
     task: Parameters<Circuit["statement"]>[0],
   ): Steps<TaskStatement & { readonly warnings?: readonly string[] }>;
+  /** `unsound` is an argument because an isolate's cached circuits can outlive a change of the settings. */
   verify(
     proof: unknown,
     publicInputs: unknown,
     statement: Pick<TaskStatement, "public_inputs" | "expected_values">,
+    unsound: UnsoundVersions,
   ): Steps<ProofVerdict>;
 }
 
@@ -217,6 +221,7 @@ function registeredCircuit({ name, vk_hash, definition: stored = {} }: CircuitVi
     registered: true,
     capability: system.capability(definition),
     witness_only: isWitnessOnly(definition),
+    unsound_warning: system.unsoundWarning?.(definition),
     signal_count: system.signalCount(definition),
     key_bytes: JSON.stringify(stored.verifying_key ?? null).length,
     circuit_type: definition.system,
@@ -250,10 +255,14 @@ function registeredCircuit({ name, vk_hash, definition: stored = {} }: CircuitVi
           ...(expectedValues === undefined ? {} : { expected_values: expectedValues }),
         };
       }),
-    verify(proof, publicInputs, { public_inputs: expected, expected_values }) {
+    verify(proof, publicInputs, { public_inputs: expected, expected_values }, unsound) {
       const condition = expected_values === undefined ? {} : { public_values: expected_values };
       return catchMalformed(
-        verifyProof({ public_inputs: expected, ...condition }, { proof, public_inputs: publicInputs }),
+        verifyProof(
+          { public_inputs: expected, ...condition },
+          { proof, public_inputs: publicInputs },
+          unsound,
+        ),
       );
     },
   };

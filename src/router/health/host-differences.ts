@@ -2,6 +2,7 @@
  * Warns when hosts are configured differently from each other, or from their own settings files. Hosts that
  * don't report a value are ignored.
  */
+import { effectiveSettings } from "../../config/shared-settings.ts";
 import type { ReplicaReport } from "../../protocol/rpc.ts";
 import type { Reported } from "../cluster-client/cluster-client.ts";
 
@@ -47,7 +48,7 @@ export function tokenWarnings(reported: readonly Reported[]): readonly string[] 
 export function settingWarnings(reported: readonly Reported[]): readonly string[] {
   const names = new Set(reported.flatMap(({ seen }) => Object.keys((seen.ok && seen.value.settings) || {})));
   const differing = [...names].flatMap((name) => {
-    const groups = disagreement(reported, ({ settings }) => settings?.[name]);
+    const groups = disagreement(reported, ({ settings }) => settings && effectiveSettings(settings)[name]);
     const values = groups?.map(([value, hosts]) => `${value} on ${hosts}`).join(", ");
     return values ? `${name} differs between the hosts (${values}): set the same value on all of them` : [];
   });

@@ -18,7 +18,6 @@ import {
   reportRepairs,
 } from "../../api/workers.ts";
 import { hasResultFile, isVerified } from "../../proofs/systems/catalog.ts";
-import { otherProgramIn } from "../../proofs/systems/sp1-compressed/other-program.ts";
 import type { Rejection } from "../../proofs/verification/malformed.ts";
 import { type LeaseStatus, newNonce } from "../../protocol/rpc.ts";
 import type { CommandBody, CompleteLease } from "../../state-machine/commands.ts";
@@ -154,10 +153,13 @@ async function verifyFor(
     };
   }
   // If this lease has already completed the task, use the stored signals, so that only the proof has to
-  // match.
-  const given = task.outcome === "completed" ? task.public_inputs : publicInputs;
+  // match. The proof stays accepted even if `UNSOUND_VERSIONS` has changed since.
+  const [given, unsound] =
+    task.outcome === "completed"
+      ? [task.public_inputs, "warn" as const]
+      : [publicInputs, context.configuration.unsound_versions];
   const limits = { limiter: verifications, cluster: context.cluster };
-  const verified = await verify(circuit, proof, { given, expected: task }, limits);
+  const verified = await verify(circuit, proof, { given, expected: task, unsound }, limits);
   const verifiedMs = clampDuration(Date.now() - began);
   if (verified.type === "too-busy") return { type: "problem", problem: tooBusy("proof verifications") };
   const verdict = verified.value;
@@ -169,7 +171,8 @@ async function verifyFor(
     };
   // An invalid proof can have any size and depth, so only valid proofs are converted to canonical JSON.
   const proofDigest = await sha256Hex(canonicalJson(proof));
-  const { valid: _, ...output } = verdict;
+  const { valid: _, warning, ...output } = verdict;
+  if (warning !== undefined) context.warnings.add(warning);
   return {
     type: "valid",
     accepted: { proof, proof_digest: proofDigest, verified_ms: verifiedMs, ...output },
@@ -250,7 +253,7 @@ export const leaseRoutes: readonly Route[] = [
       if (verified.type === "invalid" && !accepted) {
         // An invalid proof counts as a failed attempt if the lease is current. For a statement mismatch, omit
         // `fault_wait_ms`, because waiting for the machine to be repaired wouldn't help.
-        const { reason, mismatch } = verified;
+        const { reason, mismatch, wrong_prover } = verified;
         const wait = !mismatch && {
           fault_wait_ms: context.configuration.machine_fault_wait_ms,
         };
@@ -260,7 +263,7 @@ export const leaseRoutes: readonly Route[] = [
           worker_id,
           reason,
           ...wait,
-          ...(otherProgramIn(reason) !== undefined && { cause: "machine" as const }),
+          ...(wrong_prover && { cause: "machine" as const }),
           ...measured,
         } as const;
         const rejected = await propose(context, rejection, "attempt-ended");

@@ -224,6 +224,15 @@ function warnOfDeadline({ warnings }: RequestContext, submitted: readonly Submit
   }
 }
 
+/**
+ * Warns if the circuit accepts proofs that can be forged. Call this before validating any task, because a
+ * response has a limited number of warnings.
+ */
+function warnOfUnsoundVersions({ configuration, warnings }: RequestContext, circuit: TaskCircuit): void {
+  if (configuration.unsound_versions === "warn" && circuit.unsound_warning !== undefined)
+    warnings.add(circuit.unsound_warning);
+}
+
 function entryResult(
   context: RequestContext,
   outcome: BatchOutcome,
@@ -251,6 +260,7 @@ async function taskOf(
   circuit: TaskCircuit,
   body: JsonBody,
 ): Promise<Result<NewTask>> {
+  warnOfUnsoundVersions(context, circuit);
   const exact = circuit.registered ? withExactNumbers(body) : body.value;
   const request = singleTask(circuit, { value: body.value, exact, warnings: context.warnings });
   if (!request.ok) return request;
@@ -405,6 +415,7 @@ const lenientRoutes: readonly Route[] = [
       const exact = (withExactNumbers(received) as { readonly items: readonly unknown[] }).items;
       const characters = items.map((item, index) => charactersOf(item, exact[index]));
       const named = await circuitsNamed(context, new Set(items.map(circuitOfItem)));
+      for (const circuit of named.values()) if (circuit.ok) warnOfUnsoundVersions(context, circuit.value);
       const valid = new Map<number, TaskRequest>();
       for (const [index, item] of items.entries()) {
         const submitted = { value: item, exact: exact[index], warnings: context.warnings };

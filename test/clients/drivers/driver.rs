@@ -175,6 +175,20 @@ fn prove(job: Job<Input>) -> Result<(), Failure> {
     Ok(fs::write(job.output(), format!("{} {} {} {key} {files}", process::id(), job.task_id(), job.input.n))?)
 }
 
+struct Stderr;
+
+impl log::Log for Stderr {
+    fn enabled(&self, _: &log::Metadata) -> bool {
+        true
+    }
+
+    fn log(&self, record: &log::Record) {
+        eprintln!("{}", record.args());
+    }
+
+    fn flush(&self) {}
+}
+
 fn main() -> io::Result<()> {
     let argument = env::args().nth(1).unwrap();
     if argument == "serve" {
@@ -182,6 +196,8 @@ fn main() -> io::Result<()> {
         io::stdout().flush()?;
         return job::serve(prove);
     }
+    log::set_logger(&Stderr).unwrap();
+    log::set_max_level(log::LevelFilter::Warn);
     let runtime = tokio::runtime::Runtime::new()?;
     let client =
         Client::new(Config { retry_for: Duration::from_millis(argument.parse().unwrap()), ..Config::from_env() });

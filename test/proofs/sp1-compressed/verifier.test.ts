@@ -55,7 +55,10 @@ test("a real proof is accepted only if its public values match the task's expect
 
 test("a proof is rejected for a different program, even if the file is edited to claim that program", () => {
   const programVkey = `0x${(BigInt(definition.program_vkey) ^ 1n).toString(16).padStart(64, "0")}`;
-  expect(verdict(valid, { program_vkey: programVkey })).toEqual(refused("another program"));
+  expect(verdict(valid, { program_vkey: programVkey })).toEqual({
+    ...refused("another program"),
+    wrong_prover: true,
+  });
   const claiming = changed(STATED + 4 * 143, (word) => word ^ 1);
   expect(verdict(claiming, { program_vkey: programVkey })).toEqual(refused("verifier rejected"));
 });

@@ -7,6 +7,7 @@ import { addresses, fetchOf } from "../../../src/client/channel.ts";
 import { createClientWith } from "../../../src/client/create.ts";
 import { type Client, type ClientOptions, createClient } from "../../../src/client/index.ts";
 import { readErrorBody } from "../../../src/client/responses.ts";
+import { withoutRepeats } from "../../../src/client/warnings.ts";
 import type { PoolLog } from "../../log.ts";
 import { AddressBook, type ProbeResult } from "./address-book.ts";
 import { openAddressFile } from "./address-file.ts";
@@ -57,7 +58,8 @@ async function readHealth(
 export async function connect(given: ClientOptions, pool: ConnectOptions): Promise<Client> {
   const { worker_id, directory, log, signal = new AbortController().signal } = pool;
   const configured = spread(addresses(given), worker_id);
-  const options = { ...given, url: "", urls: configured };
+  const { onWarning = withoutRepeats((warning) => log(warning, {}, "warn")) } = given;
+  const options = { ...given, url: "", urls: configured, onWarning };
   if (pool.learn_addresses === false || given.binding !== undefined) return createClient(options);
   const send = fetchOf(options);
   const probe = (url: string): Promise<ProbeResult | undefined> => readHealth(send, url, signal);

@@ -1,6 +1,8 @@
 //! Sends requests with retries, failing over between the cluster's addresses.
 
+use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use ring::rand::{SecureRandom, SystemRandom};
@@ -15,6 +17,17 @@ use super::{Error, Problem};
 
 const FIRST_PAUSE: Duration = Duration::from_millis(100);
 const PAUSE_MAX: Duration = Duration::from_secs(2);
+const REMEMBERED_WARNINGS_MAX: usize = 1_000;
+
+/// Returns whether this process has yet to log the warning, and remembers it.
+fn is_new_warning(warning: &str) -> bool {
+    static LOGGED: Mutex<BTreeSet<String>> = Mutex::new(BTreeSet::new());
+    let mut logged = LOGGED.lock().unwrap_or_else(PoisonError::into_inner);
+    if logged.len() >= REMEMBERED_WARNINGS_MAX {
+        logged.clear();
+    }
+    logged.insert(warning.to_owned())
+}
 
 pub(super) struct Channel {
     addresses: Vec<Address>,
@@ -45,7 +58,9 @@ impl Channel {
         }
         let body = self.send(call, retry_for).await?.body;
         for warning in serde_json::from_slice::<Common>(&body).unwrap_or_default().warnings {
-            log::warn!("{warning}");
+            if is_new_warning(&warning) {
+                log::warn!("{warning}");
+            }
         }
         Ok(serde_json::from_slice(if body.is_empty() { b"null" } else { &body })?)
     }

@@ -1,5 +1,5 @@
-// The rejection message for a proof that was generated for a different program. The router and the pool both
-// match on it, because this error isn't the task's fault.
+// The rejection message for a proof that was generated for a different program. The pool matches on it, and
+// pauses the circuit.
 
 const REASON = "the proof is of another program than program_vkey";
 

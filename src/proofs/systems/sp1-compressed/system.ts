@@ -6,7 +6,7 @@ import { blake3 } from "@noble/hashes/blake3.js";
 import { sha256 } from "@noble/hashes/sha2.js";
 import { bytesToHex } from "@noble/hashes/utils.js";
 import * as z from "zod";
-import { Malformed } from "../../verification/malformed.ts";
+import { Malformed, WrongProver } from "../../verification/malformed.ts";
 import { inOneStep } from "../../verification/steps.ts";
 import { commonFields } from "../fields.ts";
 import type { Accepted, ProofSystem, PublicValuesCondition } from "../system.ts";
@@ -47,7 +47,7 @@ function verifyFile(
   if (!(file instanceof Uint8Array)) throw new Malformed("the proof must be a file");
   const { proof, program, is_complete, exit_code, values_digest, public_values } = readProofFile(file);
   const expected = digestOf(programVkey);
-  if (program.join() !== expected.join()) throw new Malformed(otherProgram(keyOf(program), programVkey));
+  if (program.join() !== expected.join()) throw new WrongProver(otherProgram(keyOf(program), programVkey));
   if (!is_complete) throw new Malformed("the proof is incomplete: it covers only a part of the execution");
   if (exit_code !== 0) throw new Malformed(`the program failed with exit code ${exit_code}`);
   const digest = sha256(public_values);

@@ -15,9 +15,10 @@ import type {
   PublicValuesCondition,
   RegisteredStatement,
   TaskRequest,
+  UnsoundVersions,
 } from "../system.ts";
 import { conditionOf, expectedPublicValues } from "./public-values.ts";
-import { defaultVersions, type WrapVersion } from "./wrap.ts";
+import { type Advisory, defaultVersions, type WrapVersion } from "./wrap.ts";
 
 /** A 32-byte program or image ID, written as "0x" followed by 64 hex digits. */
 export const programId = z
@@ -54,10 +55,18 @@ interface Zkvm<Schema extends z.ZodType<Program>> {
     definition: z.output<Schema>,
     condition: PublicValuesCondition | undefined,
     proof: unknown,
+    unsound?: UnsoundVersions,
   ): Steps<Accepted>;
 }
 
 export function programSystem<Schema extends z.ZodType<Program>>(zkvm: Zkvm<Schema>): ProofSystem<Schema> {
+  const advisoriesOf = (accepted: readonly string[]): readonly Advisory[] => [
+    ...new Set(
+      zkvm.versions.flatMap(({ version, advisory }) => (accepted.includes(version) && advisory) || []),
+    ),
+  ];
+  const defaultWarnings = (unsound: UnsoundVersions): readonly string[] =>
+    advisoriesOf(defaultVersions(zkvm.versions, unsound)).map((advisory) => advisory.if_default);
   return {
     definition: zkvm.definition,
     input: inputObject,
@@ -68,14 +77,11 @@ export function programSystem<Schema extends z.ZodType<Program>>(zkvm: Zkvm<Sche
         zkvm.check?.(definition);
         return checkVersions(zkvm.title, zkvm.versions, definition.versions);
       }),
-    advisories({ versions }) {
-      const accepted = Array.isArray(versions) ? versions : defaultVersions(zkvm.versions);
-      return [
-        ...new Set(
-          zkvm.versions.flatMap(({ version, advisory }) => (accepted.includes(version) && advisory) || []),
-        ),
-      ];
-    },
+    advisories: ({ versions }, unsound) =>
+      Array.isArray(versions)
+        ? advisoriesOf(versions).map((advisory) => advisory.if_listed)
+        : defaultWarnings(unsound),
+    unsoundWarning: ({ versions }) => (versions === undefined ? defaultWarnings("warn")[0] : undefined),
     identity: (definition) => ({
       key: {
         system: definition.system,
@@ -90,8 +96,8 @@ export function programSystem<Schema extends z.ZodType<Program>>(zkvm: Zkvm<Sche
     content: (input) => (isFileReference(input) ? { ...input, url: "" } : input),
     statement: (_, task) => programStatement(task),
     verifier: (definition) =>
-      function* (statement, { proof, public_inputs }) {
-        const accepted = yield* zkvm.verify(definition, statement.public_values, proof);
+      function* (statement, { proof, public_inputs }, unsound) {
+        const accepted = yield* zkvm.verify(definition, statement.public_values, proof, unsound);
         const error =
           public_inputs === undefined ? undefined : difference(public_inputs, accepted.public_inputs);
         if (error !== undefined) throw error;

@@ -4,11 +4,22 @@
 import { bytesToHex } from "@noble/hashes/utils.js";
 import { readBytes } from "../../encoding/bytes.ts";
 import { bytesToField } from "../../encoding/field.ts";
-import { Malformed } from "../../verification/malformed.ts";
+import { Malformed, WrongProver } from "../../verification/malformed.ts";
 import type { Steps } from "../../verification/steps.ts";
 import { type KeyVerifier, keyVerifier } from "../circom/protocol.ts";
 import type { VerifyingKey } from "../groth16/key.ts";
 import { groth16 } from "../groth16/protocol.ts";
+import type { UnsoundVersions } from "../system.ts";
+
+/** A soundness defect that was published after circuits had started to accept a version by default. */
+export interface Advisory {
+  /** Why the version is rejected. */
+  readonly defect: string;
+  /** The warning for a circuit without `versions`. It is constant, so that clients can log it only once. */
+  readonly if_default: string;
+  /** The warning for a circuit that lists the version. */
+  readonly if_listed: string;
+}
 
 /** A zkVM version that has its own proof format or key. */
 export interface WrapVersion<Key = VerifyingKey> {
@@ -20,8 +31,8 @@ export interface WrapVersion<Key = VerifyingKey> {
    * Why this version is disabled by default. If set, only circuits that list the version accept its proofs.
    */
   readonly caution?: string;
-  /** Why users should move off this version, even though it is still accepted by default. */
-  readonly advisory?: string;
+  /** If set, `UNSOUND_VERSIONS=reject` removes this version from the defaults. */
+  readonly advisory?: Advisory;
   readonly key: Key;
 }
 
@@ -36,16 +47,24 @@ const verifiers = new Map<VerifyingKey, KeyVerifier>();
 let replacement: ((signals: number) => VerifyingKey) | undefined;
 
 /**
- * Replaces the real verifying keys, so that tests can generate proofs with throwaway keys. Only test entry
- * points call this, and no setting or request can reach it.
+ * Replaces the real verifying keys, so that tests can generate proofs with throwaway keys. Only tests call
+ * this, and no setting or request can reach it. Pass undefined to restore the real keys.
  */
-export function unsafeReplaceWrapKeys(keyFor: (signals: number) => VerifyingKey): void {
+export function unsafeReplaceWrapKeys(keyFor: typeof replacement): void {
   replacement = keyFor;
   verifiers.clear();
 }
 
-export function defaultVersions(versions: readonly WrapVersion<unknown>[]): readonly string[] {
-  return versions.filter(({ caution }) => caution === undefined).map(({ version }) => version);
+/** Returns the versions that a circuit accepts if it doesn't list any. */
+export function defaultVersions(
+  versions: readonly WrapVersion<unknown>[],
+  unsound: UnsoundVersions = "warn",
+): readonly string[] {
+  return versions
+    .filter(
+      ({ caution, advisory }) => caution === undefined && (advisory === undefined || unsound === "warn"),
+    )
+    .map(({ version }) => version);
 }
 
 export function selectorOf(proof: Uint8Array): string {
@@ -73,8 +92,9 @@ export function selectVersion<Version extends WrapVersion<unknown>>(
   }
   const usable = accepted ?? defaultVersions(versions);
   if (!usable.includes(version.version)) {
-    const why = version.caution === undefined ? "" : ` (${version.caution})`;
-    throw new Malformed(
+    const flaw = version.advisory?.defect ?? version.caution;
+    const why = flaw === undefined ? "" : ` (${flaw})`;
+    throw new WrongProver(
       `the proof comes from ${system} ${version.version}${why}, but the circuit accepts ${usable.join(", ")}`,
     );
   }

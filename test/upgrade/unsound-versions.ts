@@ -1,0 +1,103 @@
+/**
+ * `npm run trial -- unsound-versions DIR` registers RISC Zero's published receipts with 0.12.0, and checks
+ * how the current code treats them under each value of `UNSOUND_VERSIONS`. It requires Git history, and a
+ * directory of conformance vectors with one receipt each from 2.2, 3.0 and 3.1.
+ */
+import assert from "node:assert/strict";
+import { mkdtempSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join, resolve } from "node:path";
+import type { CircuitDefinition } from "../../src/api/circuits.ts";
+import type { Completed } from "../../src/api/workers.ts";
+import { type Client, createClient } from "../../src/client/index.ts";
+import { risc0Versions } from "../../src/proofs/systems/risc0/system.ts";
+import { ready, startCluster } from "../cluster/harness.ts";
+import { vectorsIn } from "../conformance/vectors.ts";
+import { checkOut } from "../support/checkout.ts";
+import { removeOnExit } from "../support/children.ts";
+
+interface Receipt {
+  readonly circuit: string;
+  readonly definition: CircuitDefinition;
+  readonly proof: Record<string, unknown>;
+}
+
+const ADVISORY = /GHSA-g6qg-9j8p-7j87/;
+const { vectors } = vectorsIn(resolve(process.env.INIT_CWD ?? ".", process.argv[2] ?? "."));
+const directory = removeOnExit(mkdtempSync(join(tmpdir(), "troika-unsound-")));
+
+function receiptOf(version: string): Receipt {
+  const selector = risc0Versions.find((entry) => entry.version === version)?.selector;
+  const found = vectors.find(({ output }) => String(output?.proof.seal).startsWith(`0x${selector}`));
+  assert(found?.output, `the directory has no receipt from RISC Zero ${version}`);
+  const definition = found.definition as CircuitDefinition;
+  return { circuit: `guest-${version}`, definition, proof: found.output.proof };
+}
+
+const sound = receiptOf("3.1");
+const unsound = [receiptOf("2.2"), receiptOf("3.0")];
+
+async function withCluster(
+  variables: Readonly<Record<string, string>>,
+  use: (client: Client) => Promise<void>,
+  entry?: URL,
+): Promise<void> {
+  const cluster = await startCluster({ directory, variables: { REPLICAS: "1", ...variables } }, entry);
+  try {
+    await ready(cluster);
+    await use(createClient({ url: cluster.url, onWarning: () => {} }));
+  } finally {
+    await cluster.stop();
+  }
+}
+
+function submit(client: Client, circuit: string): ReturnType<Client["tasks"]["submit"]> {
+  return client.tasks.submit(circuit, { input: { nonce: crypto.randomUUID() }, max_attempts: 1 });
+}
+
+/** Has a new worker lease the circuit's next task, and deliver the proof. */
+async function deliver(client: Client, circuit: string, proof: Receipt["proof"]): Promise<Completed> {
+  const worker = { worker_id: crypto.randomUUID(), boot_id: "boot", max_concurrent_tasks: 1 };
+  const { vk_hash } = await client.circuits.get(circuit);
+  await client.workers.register({ ...worker, circuits: [{ name: circuit, vk_hash }] });
+  const [lease] = await client.workers.pull(worker.worker_id, { boot_id: "boot", wait: 10 });
+  assert(lease, `no task for ${circuit}`);
+  return client.workers.complete(lease.lease_id, { worker_id: worker.worker_id, proof });
+}
+
+const hashes = new Map<string, string>();
+async function register(client: Client): Promise<void> {
+  for (const { circuit, definition } of [sound, ...unsound]) {
+    const { vk_hash } = await client.circuits.put(circuit, definition);
+    assert.equal(vk_hash, hashes.get(circuit) ?? vk_hash);
+    hashes.set(circuit, vk_hash);
+  }
+}
+
+await withCluster({}, register, (await checkOut("24d9273d", console.log)).entry);
+
+await withCluster({}, async (client) => {
+  for (const { circuit, proof } of [sound, ...unsound]) {
+    assert.match(String((await submit(client, circuit)).warnings), ADVISORY);
+    const verdict = await client.circuits.verify({ circuit, proof });
+    assert(verdict.valid, verdict.reason);
+    for (const { warnings } of [verdict, await deliver(client, circuit, proof)])
+      assert.equal(ADVISORY.test(String(warnings)), circuit !== sound.circuit);
+  }
+  await register(client);
+  console.log("By default, all three receipts are accepted, and 2.2 and 3.0 get a warning.");
+});
+
+await withCluster({ UNSOUND_VERSIONS: "reject" }, async (client) => {
+  for (const { circuit, proof } of unsound) {
+    assert.match(String((await client.circuits.verify({ circuit, proof })).reason), ADVISORY);
+    // Each receipt is for a different image, so only the 3.1 circuit's tasks can be completed.
+    const { task_id, warnings } = await submit(client, sound.circuit);
+    assert.equal(warnings, undefined);
+    await assert.rejects(deliver(client, sound.circuit, proof), ADVISORY);
+    const completed = await deliver(client, sound.circuit, sound.proof);
+    assert.deepEqual([completed.task_id, completed.warnings], [task_id, undefined]);
+  }
+  await register(client);
+  console.log("With reject, 2.2 and 3.0 are rejected, and a 3.1 prover then completes the task.");
+});
