@@ -6,6 +6,7 @@ import { syncBuiltinESMExports } from "node:module";
 import os from "node:os";
 import { afterEach, expect, test, vi } from "vitest";
 import { allowedMemory, installedMemory, Machine } from "../../worker-sim/machine/admission-control.ts";
+import { reducibleSettings } from "../../worker-sim/machine/thread-settings.ts";
 import { readPoolConfiguration } from "../../worker-sim/pool/configuration.ts";
 import { affordableCores, fixedBytes } from "../../worker-sim/prover/memory-estimate.ts";
 
@@ -34,7 +35,8 @@ function poolOn(cores: number, bytes: number, env = {}, kernelFiles: Record<stri
   syncBuiltinESMExports();
   const configuration = readPoolConfiguration(env);
   const { threads, proof_cores = affordableCores(allowedMemory(configuration)) } = configuration;
-  return { threads, machine: new Machine(configuration, fixedBytes(threads, proof_cores)) };
+  const limits = { ...configuration, reducible: reducibleSettings(threads, proof_cores) };
+  return { threads, machine: new Machine(limits, fixedBytes(threads, proof_cores)) };
 }
 
 const proofOf = (bytes: number) => ({ bytes, built_in: { zkey: "a", key_bytes: 0, fallback_bytes: 0 } });
@@ -53,6 +55,11 @@ test("the default thread count leaves most of the memory for proofs, on machines
   }
 });
 
+test("the out-of-memory error doesn't advise lowering settings that are already 1", () => {
+  const { machine } = poolOn(1, 2 ** 30);
+  expect(() => machine.assertFits(proofOf(850e6))).toThrow(/\)\. Give the machine or container more memory$/);
+});
+
 test("the default thread count depends on MEMORY_GB and PROOF_CORES, and CONCURRENCY overrides it", () => {
   const threadsWith = (env: object) => poolOn(24, 64e9, env).threads;
   expect(threadsWith({ MEMORY_GB: "2" })).toBe(4);
@@ -66,6 +73,11 @@ test.each([
     { CONCURRENCY: "24" },
     828e3,
     "a proof needs about 0.828 MB and the pool itself 2.73 GB, but this pool has 1.72 GB (MEMORY_GB). Lower CONCURRENCY and PROOF_CORES, or give the machine or container more memory",
+  ],
+  [
+    { CONCURRENCY: "1", PROOF_CORES: "8" },
+    1.6e9,
+    "a proof needs about 1.6 GB and the pool itself 660 MB, but this pool has 1.72 GB (MEMORY_GB). Lower PROOF_CORES, or give the machine or container more memory",
   ],
   [
     { MEMORY_GB: "0.5" },

@@ -9,6 +9,7 @@ import { totalmem } from "node:os";
 import { cgroupMemoryLimit } from "../../process/cgroup.ts";
 import { ProverError } from "../failures/prover-error.ts";
 import { lockOneOf } from "./locks.ts";
+import { addressLimitAdvice } from "./thread-settings.ts";
 
 /**
  * By default, the pool may use this share of the memory. The rest is for the operating system and for
@@ -32,6 +33,8 @@ export interface MachineLimits {
   readonly memory_gb?: number | undefined;
   /** The address space that is left for proofs under a limit on virtual memory (`ulimit -v`). */
   readonly address_bytes?: number | undefined;
+  /** The settings that an error may advise lowering. See `reducibleSettings`. */
+  readonly reducible?: string | undefined;
 }
 
 export function allowedMemory({ memory_gb }: MachineLimits): number {
@@ -102,6 +105,7 @@ const size = (bytes: number): string => {
 export class Machine extends EventEmitter<{ change: [] }> {
   readonly max_proofs: number | undefined;
   readonly memory_bytes: number;
+  readonly reducible: MachineLimits["reducible"];
   /** The name of the setting that limits the memory, for error messages. */
   readonly #setting: string;
   readonly #fixedBytes: number;
@@ -130,7 +134,7 @@ export class Machine extends EventEmitter<{ change: [] }> {
    * @param startupBytes a lower bound on that memory
    */
   constructor(
-    { max_proofs, memory_gb, address_bytes = Infinity }: MachineLimits = {},
+    { max_proofs, memory_gb, address_bytes = Infinity, reducible }: MachineLimits = {},
     fixedBytes = 0,
     curveBytes = 0,
     startupBytes = 0,
@@ -141,6 +145,7 @@ export class Machine extends EventEmitter<{ change: [] }> {
     const memoryBytes = allowedMemory({ memory_gb });
     this.memory_bytes = Math.min(memoryBytes, fixedBytes + address_bytes);
     this.#setting = this.memory_bytes < memoryBytes ? "ulimit -v" : "MEMORY_GB";
+    this.reducible = reducible;
     this.#fixedBytes = fixedBytes;
     this.#curveBytes = Math.min(curveBytes, CURVE_SHARE_MAX * Math.max(0, this.memory_bytes - fixedBytes));
     this.#startupBytes = startupBytes;
@@ -219,11 +224,11 @@ export class Machine extends EventEmitter<{ change: [] }> {
   #tooLargeMessage(needed: number): string {
     const proof = `a proof needs about ${size(needed)}`;
     if (needed > this.#addressBytes)
-      return `${proof}, but this pool has ${size(this.#addressBytes)} (ulimit -v). Raise that limit, or lower CONCURRENCY and PROOF_CORES`;
+      return `${proof}, but this pool has ${size(this.#addressBytes)} (ulimit -v). ${addressLimitAdvice(this.reducible)}`;
     const figures = `${proof} and the pool itself ${size(this.#fixedBytes)}, but this pool has ${size(this.memory_bytes)} (${this.#setting})`;
     if (needed + this.#fixedBytes <= installedMemory()) return `${figures}. Raise MEMORY_GB`;
-    return needed < USABLE_SHARE * installedMemory()
-      ? `${figures}. Lower CONCURRENCY and PROOF_CORES, or give the machine or container more memory`
+    return this.reducible !== undefined && needed < USABLE_SHARE * installedMemory()
+      ? `${figures}. Lower ${this.reducible}, or give the machine or container more memory`
       : `${figures}. Give the machine or container more memory`;
   }
 

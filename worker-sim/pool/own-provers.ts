@@ -3,6 +3,7 @@ import { availableParallelism } from "node:os";
 import { divideAddressSpace } from "../machine/address-space.ts";
 import { allowedMemory } from "../machine/admission-control.ts";
 import { openCoreSets } from "../machine/core-sets.ts";
+import { reducibleSettings } from "../machine/thread-settings.ts";
 import type { BuiltInOptions } from "../prover/dispatch/threads.ts";
 import { affordableCores, curveBytes, fixedBytes, startupBytes } from "../prover/memory-estimate.ts";
 import type { ProverOptions } from "../prover/thread-prover.ts";
@@ -33,6 +34,7 @@ export async function assembleWithProvers(
     slots: threads,
     hosts: provers?.hosts ?? {},
     address_bytes: addresses?.data_bytes,
+    reducible: reducibleSettings(threads, threadCores),
     fixedBytes: fixedBytes(threads, threadCores),
     curveBytes: curveBytes(threads, threadCores),
     startupBytes: startupBytes(threads),

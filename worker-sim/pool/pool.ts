@@ -101,6 +101,7 @@ export async function createPool(options: PoolOptions): Promise<Pool> {
         rapidsnark: configuration.rapidsnark !== undefined,
         built_in: prover.triesBuiltIn(zkey),
         wasm_bytes: wasmBytes,
+        reducible: machine.reducible,
       };
       const { demand, warning } = await estimateOf(
         { zkey, wasm: witnesses.has(entryOf(name)) ? undefined : wasm },

@@ -5,6 +5,7 @@ import { open, stat } from "node:fs/promises";
 import { usableCores } from "../../process/cgroup.ts";
 import { ProverError } from "../failures/prover-error.ts";
 import type { Demand } from "../machine/admission-control.ts";
+import { addressLimitAdvice } from "../machine/thread-settings.ts";
 import { initialMemoryBytes } from "./calculator/calculator-code.ts";
 import { type Degree, pointDoubles } from "./common/curve-parameters.ts";
 import { fits, sizeWarning } from "./common/limits.ts";
@@ -155,7 +156,12 @@ export interface Estimate {
  */
 export async function estimateOf(
   { zkey, wasm }: { readonly zkey: string; readonly wasm?: string | undefined },
-  has: { readonly rapidsnark: boolean; readonly built_in: boolean; readonly wasm_bytes?: number | undefined },
+  has: {
+    readonly rapidsnark: boolean;
+    readonly built_in: boolean;
+    readonly wasm_bytes?: number | undefined;
+    readonly reducible?: string | undefined;
+  },
 ): Promise<Estimate> {
   // Ignore an unreadable key here, because the proving thread will report it.
   const header = await readProvingKey(zkey).catch(() => undefined);
@@ -163,7 +169,7 @@ export async function estimateOf(
   if (wasm_bytes + CALCULATOR_STACK_BYTES > (has.wasm_bytes ?? Infinity)) {
     throw new ProverError(
       "out-of-memory",
-      `the witness calculator needs ${Math.ceil(wasm_bytes / 1e6)} MB, but the limit on virtual memory (ulimit -v) leaves less than that for each thread. Raise the limit, or lower CONCURRENCY and PROOF_CORES`,
+      `the witness calculator needs ${Math.ceil(wasm_bytes / 1e6)} MB, but the limit on virtual memory (ulimit -v) leaves less than that for each thread. ${addressLimitAdvice(has.reducible)}`,
     );
   }
   const calculator = wasm_bytes + code_bytes;
