@@ -51,7 +51,8 @@ test.each(SCHEMES)(
     }
     await client.tasks.batch([{ circuit: name, input: { p: 2, s: 3 } }]);
     const calldata = client.tasks.proof(await complete(name, { proof, public_inputs }), { file: "calldata" });
-    if (scheme.curve !== "bn128") return await expect(calldata).rejects.toThrow("BN254 verifying key");
+    if (scheme.curve !== "bn128")
+      return await expect(calldata).rejects.toThrow("calldata is available only for BN254");
     const exporter = Reflect.get(Reflect.get(snarkjs, scheme.protocol), "exportSolidityCallData");
     expect(await calldata).toBe(
       await (scheme.protocol === "fflonk" ? exporter(public_inputs, proof) : exporter(proof, public_inputs)),

@@ -40,12 +40,13 @@ async function argumentsOf(context: RequestContext, task: TaskView): Promise<Res
   // Older state machine versions delete a retired circuit's key. In that case we fall back to the proof,
   // because snarkjs proofs also specify their protocol and curve.
   const { protocol, curve } = ((found.ok ? found.value.verifying_key : proof) ?? {}) as Fields;
-  return textOr(
+  const text =
     curveNamed(curve)?.name === "bn128"
       ? protocolNamed(protocol)?.calldata(proof as Fields, public_inputs)
-      : undefined,
-    "only proofs with a BN254 verifying key do, and those on BLS12-381 don't; download the proof instead",
-  );
+      : undefined;
+  if (text !== undefined) return { ok: true, value: text };
+  const detail = "calldata is available only for BN254; download the proof instead";
+  return { ok: false, problem: problem("invalid-request", detail) };
 }
 
 /** Responds to `proof?file=calldata` for a task that has a proof. */
