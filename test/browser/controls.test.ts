@@ -57,6 +57,26 @@ describe.skipIf(browserMissing() !== undefined)("dashboard controls", () => {
     await client.tasks.cancel(taskId);
   });
 
+  test("a retried task has a single notice, and its worker lists registered circuits first", async () => {
+    await client.circuits.put("own", { system: "external" });
+    const worker = { worker_id: "flaky", boot_id: "boot" };
+    const circuits = [await client.circuits.get("range"), await client.circuits.get("own")];
+    await client.workers.register({ ...worker, max_concurrent_tasks: 1, circuits, capabilities: ["files"] });
+    const { task_id } = await client.tasks.submit("own", { input: {} });
+    const [lease] = await pull("flaky");
+    const failure = { error_code: "no-gpu", message: "the driver crashed", cause: "machine" } as const;
+    await client.workers.fail(lease?.lease_id ?? "", { ...worker, ...failure });
+    await page.goto(`/dashboard#/tasks/${task_id}`);
+    await page.getByText("a problem with that machine").waitFor();
+    expect(await page.locator(".note:not(.muted)").allTextContents()).toEqual([
+      expect.stringMatching(/the driver crashed.*a problem with that machine/),
+    ]);
+    await page.goto("/dashboard#/provers");
+    await page.getByRole("cell", { name: "own, range" }).waitFor();
+    await client.tasks.cancel(task_id);
+    await client.workers.remove("flaky");
+  });
+
   test("pausing and resuming a circuit is reflected in its task, the overview and the log", async () => {
     await connect("one", "noop");
     const taskId = await submit("paused");
@@ -82,7 +102,9 @@ describe.skipIf(browserMissing() !== undefined)("dashboard controls", () => {
   test("the circuit list counts warnings, and the circuit's page shows them", async () => {
     await client.circuits.put("blocks", { system: "risc0", image_id: `0x${"ab".repeat(32)}` });
     await page.goto("/dashboard#/circuits");
-    expect(await page.locator("[data-circuit=blocks]").textContent()).toMatch(/RISC Zero, \d caveatsActive/);
+    expect(await page.locator("[data-circuit=blocks]").textContent()).toMatch(
+      /RISC Zero with Groth16 on BN254, \d caveatsActive/,
+    );
     await page.getByRole("link", { name: "blocks" }).click();
     expect(await page.locator(".caution").textContent()).toMatch(/a dishonest prover can forge/);
   });

@@ -1,6 +1,7 @@
 import { expect, test } from "vitest";
+import { stateOf } from "../../src/api/worker-state.ts";
 import type { WorkerView } from "../../src/api/workers.ts";
-import { countSlots, drawSlots, proverAt, stateOf, totalOf } from "../../src/dashboard/model/slots.ts";
+import { countSlots, drawSlots, proverAt, totalOf } from "../../src/dashboard/model/slots.ts";
 
 function prover(workerId: string, fields: Partial<WorkerView> = {}): WorkerView {
   return {

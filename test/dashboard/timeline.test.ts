@@ -1,8 +1,8 @@
 import { describe, expect, test } from "vitest";
 import type { ReplicaOverview } from "../../src/api/overview.ts";
+import { provingTimeMs, waitingTimeMs } from "../../src/api/task-times.ts";
 import type { AttemptView } from "../../src/api/tasks.ts";
 import { replicasWith, ticksOf, timelineOf } from "../../src/dashboard/model/tasks/timeline.ts";
-import { provingTimeMs, waitingTimeMs } from "../../src/dashboard/model/tasks/times.ts";
 
 const START = Date.parse("2027-01-31T12:00:00.000Z");
 const at = (ms: number): string => new Date(START + ms).toISOString();

@@ -1,7 +1,8 @@
 /** Groups failed tasks by cause, for the overview. */
+
+import { endingOf } from "../../api/attempt-text.ts";
 import { headline } from "../../api/headline.ts";
 import type { TaskView } from "../../api/tasks.ts";
-import { endingOf } from "./tasks/timeline.ts";
 
 type Failed = Pick<TaskView, "name" | "error" | "worker_id" | "circuit" | "completed_at">;
 

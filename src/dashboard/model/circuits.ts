@@ -1,7 +1,8 @@
 /** Builds the rows of the circuit list by joining each definition with its statistics from the overview. */
+
+import { ownCircuitsFirst, proofSystemOf } from "../../api/circuit-text.ts";
 import type { CircuitView } from "../../api/circuits.ts";
 import type { CircuitOverview, Overview } from "../../api/overview.ts";
-import { factsOf } from "../../proofs/systems/catalog.ts";
 
 export interface CircuitRow {
   readonly name: string;
@@ -18,14 +19,6 @@ export interface CircuitRow {
 
 const UNUSED: CircuitOverview = { waiting: 0, leased: 0, provers: 0, slots: 0 };
 
-export function ownCircuitsFirst<Circuit extends Pick<CircuitView, "source">>(
-  circuits: readonly Circuit[],
-): readonly Circuit[] {
-  return circuits.toSorted(
-    (one, other) => Number(one.source === "built-in") - Number(other.source === "built-in"),
-  );
-}
-
 export function circuitRows(
   circuits: readonly CircuitView[],
   seen: Overview | undefined,
@@ -35,7 +28,7 @@ export function circuitRows(
   return ownCircuitsFirst(circuits).map((circuit) => {
     const { name, setup } = circuit;
     const own = circuit.source === "registered" ? circuit : undefined;
-    const system = own === undefined ? "Built in" : (factsOf(own.system)?.title ?? own.system ?? "");
+    const system = own === undefined ? "Built in" : (proofSystemOf(own) ?? "");
     const load = loads.get(name) ?? (hasAll ? UNUSED : undefined);
     return {
       name,

@@ -1,7 +1,8 @@
 /** Turns cluster events into readable log lines. */
+
+import { endingOf } from "../../api/attempt-text.ts";
 import { statusesIn, type TaskStatus } from "../../state-machine/task-status.ts";
 import { abbreviate } from "./format.ts";
-import { endingOf } from "./tasks/timeline.ts";
 
 /** A segment of a log line: either plain text, or a link to a task or worker. */
 export type Segment = string | { readonly task: string } | { readonly prover: string };

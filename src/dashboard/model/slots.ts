@@ -1,5 +1,5 @@
 /** Lays out workers' slots as a grid of cells. */
-import { isFlagged } from "../../api/failing-worker.ts";
+import { stateOf } from "../../api/worker-state.ts";
 import type { WorkerView } from "../../api/workers.ts";
 import { slotUse } from "../../state-machine/pools.ts";
 
@@ -10,25 +10,7 @@ import { slotUse } from "../../state-machine/pools.ts";
 export const slotStates = ["busy", "silent", "free", "off"] as const;
 export type SlotState = (typeof slotStates)[number];
 
-/** A worker's display states, in order of precedence. They combine several fields from the API. */
-export const proverStates = ["dead", "suspect", "draining", "failing", "paused", "active"] as const;
-export type ProverState = (typeof proverStates)[number];
-
-export function stateOf(worker: WorkerView): ProverState {
-  const { state, draining, paused } = worker;
-  if (state !== "active") return state;
-  if (draining) return "draining";
-  if (isFlagged(worker)) return "failing";
-  return paused === undefined ? "active" : "paused";
-}
-
 export type SlotCounts = Readonly<Record<SlotState, number>>;
-
-/** Returns the healthiest state among a pool's workers, or "failing" if any of them is failing. */
-export function poolState(workers: readonly WorkerView[]): ProverState {
-  if (workers.some((worker) => stateOf(worker) === "failing")) return "failing";
-  return proverStates.findLast((state) => workers.some((worker) => stateOf(worker) === state)) ?? "dead";
-}
 
 function slotsOf(prover: WorkerView): SlotCounts {
   const state = stateOf(prover);

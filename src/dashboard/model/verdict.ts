@@ -2,10 +2,11 @@
  * Summarizes the cluster's health as a headline and an explanation. Conditions are checked in priority order,
  * and the first match wins.
  */
+
+import { type Blocker, blockersOf } from "../../api/blockers.ts";
 import type { Overview, ReplicaOverview } from "../../api/overview.ts";
 import { otherRefusals } from "../../api/refusals.ts";
 import type { ClientError } from "../../client/index.ts";
-import { type Blocker, blockersOf } from "./blockers.ts";
 import { clock, count, moment, plural, roughDuration } from "./format.ts";
 
 export type Mood = "good" | "busy" | "idle" | "warning" | "bad";

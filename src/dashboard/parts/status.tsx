@@ -1,57 +1,57 @@
 /** Shows the status of a task, attempt, worker or replica with a matching icon, label and color. */
+import { statusText } from "../../api/status-text.ts";
 import type { TaskStatus } from "../../api/tasks.ts";
 import type { AttemptOutcome } from "../../state-machine/records.ts";
 import { Icon, type IconName } from "./icon.tsx";
 
 interface Appearance {
-  readonly word: string;
   readonly icon: IconName;
   /** The CSS class that sets the color. */
   readonly tone: "waiting" | "running" | "done" | "failed" | "scheduled" | "muted" | "accent";
 }
 
 const tasks: Readonly<Record<TaskStatus, Appearance>> = {
-  blocked: { word: "Blocked", icon: "pause", tone: "scheduled" },
-  scheduled: { word: "Scheduled", icon: "calendar", tone: "scheduled" },
-  pending: { word: "Waiting", icon: "clock", tone: "waiting" },
-  assigned: { word: "Assigned", icon: "run", tone: "running" },
-  in_progress: { word: "Proving", icon: "run", tone: "running" },
-  completed: { word: "Completed", icon: "check", tone: "done" },
-  failed: { word: "Failed", icon: "cross", tone: "failed" },
-  cancelled: { word: "Cancelled", icon: "stop", tone: "muted" },
-  expired: { word: "Expired", icon: "clock", tone: "failed" },
+  blocked: { icon: "pause", tone: "scheduled" },
+  scheduled: { icon: "calendar", tone: "scheduled" },
+  pending: { icon: "clock", tone: "waiting" },
+  assigned: { icon: "run", tone: "running" },
+  in_progress: { icon: "run", tone: "running" },
+  completed: { icon: "check", tone: "done" },
+  failed: { icon: "cross", tone: "failed" },
+  cancelled: { icon: "stop", tone: "muted" },
+  expired: { icon: "clock", tone: "failed" },
 };
 
 const attempts: Readonly<Record<Exclude<AttemptOutcome, TaskStatus>, Appearance>> = {
-  "proof-invalid": { word: "Invalid proof", icon: "cross", tone: "failed" },
-  "timed-out": { word: "Took too long", icon: "cross", tone: "failed" },
-  "worker-lost": { word: "Lost", icon: "cross", tone: "failed" },
-  missing: { word: "Lost", icon: "cross", tone: "failed" },
-  released: { word: "Released", icon: "back", tone: "muted" },
-  superseded: { word: "Superseded", icon: "stop", tone: "muted" },
+  "proof-invalid": { icon: "cross", tone: "failed" },
+  "timed-out": { icon: "cross", tone: "failed" },
+  "worker-lost": { icon: "cross", tone: "failed" },
+  missing: { icon: "cross", tone: "failed" },
+  released: { icon: "back", tone: "muted" },
+  superseded: { icon: "stop", tone: "muted" },
 };
 
 const others: Readonly<Record<string, Appearance>> = {
   ...attempts,
-  retired: { word: "Retired", icon: "stop", tone: "muted" },
-  active: { word: "Active", icon: "check", tone: "done" },
-  suspect: { word: "Silent", icon: "warning", tone: "waiting" },
-  dead: { word: "Lost", icon: "cross", tone: "failed" },
-  draining: { word: "Draining", icon: "pause", tone: "scheduled" },
-  failing: { word: "Failing", icon: "warning", tone: "failed" },
-  paused: { word: "Paused", icon: "pause", tone: "waiting" },
-  leader: { word: "Leader", icon: "check", tone: "accent" },
-  follower: { word: "Follower", icon: "check", tone: "done" },
-  candidate: { word: "Candidate", icon: "clock", tone: "waiting" },
-  learner: { word: "Learner", icon: "clock", tone: "waiting" },
-  stopped: { word: "Stopped", icon: "stop", tone: "failed" },
-  unreachable: { word: "Unreachable", icon: "cross", tone: "failed" },
-  answers: { word: "Responding", icon: "check", tone: "muted" },
-  idle: { word: "Idle", icon: "moon", tone: "muted" },
+  retired: { icon: "stop", tone: "muted" },
+  active: { icon: "check", tone: "done" },
+  suspect: { icon: "warning", tone: "waiting" },
+  dead: { icon: "cross", tone: "failed" },
+  draining: { icon: "pause", tone: "scheduled" },
+  failing: { icon: "warning", tone: "failed" },
+  paused: { icon: "pause", tone: "waiting" },
+  leader: { icon: "check", tone: "accent" },
+  follower: { icon: "check", tone: "done" },
+  candidate: { icon: "clock", tone: "waiting" },
+  learner: { icon: "clock", tone: "waiting" },
+  stopped: { icon: "stop", tone: "failed" },
+  unreachable: { icon: "cross", tone: "failed" },
+  answers: { icon: "check", tone: "muted" },
+  idle: { icon: "moon", tone: "muted" },
 };
 
 export function statusWord(name: string): string {
-  return appearanceOf(name).word;
+  return statusText(name).replace(/^./, (first) => first.toUpperCase());
 }
 
 export function toneOf(name: string): Appearance["tone"] {
@@ -59,7 +59,7 @@ export function toneOf(name: string): Appearance["tone"] {
 }
 
 function appearanceOf(name: string): Appearance {
-  return tasks[name as TaskStatus] ?? others[name] ?? { word: name, icon: "warning", tone: "muted" };
+  return tasks[name as TaskStatus] ?? others[name] ?? { icon: "warning", tone: "muted" };
 }
 
 /** Shows only the status icon, for use next to text that already describes the status. */
@@ -74,11 +74,11 @@ export function StatusIcon({ of }: { readonly of: string | undefined }) {
 }
 
 export function Status({ of }: { readonly of: string }) {
-  const { word, icon, tone } = appearanceOf(of);
+  const { icon, tone } = appearanceOf(of);
   return (
     <span class={`status ${tone}`}>
       <Icon name={icon} />
-      {word}
+      {statusWord(of)}
     </span>
   );
 }

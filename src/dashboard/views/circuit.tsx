@@ -1,5 +1,6 @@
 /** The detail page for a circuit, with its load, public signals, security caveats and files. */
 
+import { proofSystemOf } from "../../api/circuit-text.ts";
 import type { CircuitResponse } from "../../api/circuits.ts";
 import { declarationOf } from "../../proofs/inputs/input-list.ts";
 import { isVerified } from "../../proofs/systems/catalog.ts";
@@ -21,8 +22,10 @@ const SIGNALS_SHOWN = 32;
 function Facts({ circuit }: { readonly circuit: CircuitResponse }) {
   const { vk_hash, setup } = circuit;
   const { max_runtime_ms, artifacts = {}, inputs = [] } = circuit.source === "registered" ? circuit : {};
+  const system = proofSystemOf(circuit);
   return (
     <dl class="panel facts">
+      {system !== undefined && <Fact name="Proof system">{system}</Fact>}
       <Fact name="Key">
         {circuit.source === "built-in" || isVerified(circuit.system) ? (
           <>

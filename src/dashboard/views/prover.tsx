@@ -1,11 +1,13 @@
 /** The detail page for a worker, with its current activity and recent tasks. */
+
+import { ownNamesFirst } from "../../api/circuit-text.ts";
 import type { TaskView } from "../../api/tasks.ts";
+import { stateOf } from "../../api/worker-state.ts";
 import type { WorkerView } from "../../api/workers.ts";
 import { ignoring } from "../../client/errors.ts";
 import { useEveryRefresh, useQuery } from "../live/query.ts";
 import { client } from "../live/session.ts";
 import { clock } from "../model/format.ts";
-import { stateOf } from "../model/slots.ts";
 import { Actions } from "../parts/actions.tsx";
 import { Age, Empty, Fact, Failure, Loading, Panel, TaskLink } from "../parts/basics.tsx";
 import { Icon } from "../parts/icon.tsx";
@@ -49,7 +51,7 @@ function Facts({ prover }: { readonly prover: WorkerView }) {
       <Fact name="Connected">
         <Age of={registered_at} />
       </Fact>
-      <Fact name="Circuits">{circuits.join(", ") || "none"}</Fact>
+      <Fact name="Circuits">{ownNamesFirst(circuits).join(", ") || "none"}</Fact>
       {Object.keys(labels).length > 0 && (
         <Fact name="Labels" wide>
           <Labels of={labels} />

@@ -1,5 +1,7 @@
 /** The workers page, with slot usage, each worker's health, and instructions for connecting more. */
 import { useSignal } from "@preact/signals";
+import { ownNamesFirst } from "../../api/circuit-text.ts";
+import { poolState, proverStates } from "../../api/worker-state.ts";
 import type { WorkerView } from "../../api/workers.ts";
 import { pagesOf } from "../../client/pages.ts";
 import { byPool } from "../../state-machine/pools.ts";
@@ -7,7 +9,7 @@ import { mayAct, session } from "../live/permission.ts";
 import { useEveryRefresh, useQuery } from "../live/query.ts";
 import { client } from "../live/session.ts";
 import { count, plural } from "../model/format.ts";
-import { countSlots, poolState, proverStates, slotStates, totalOf } from "../model/slots.ts";
+import { countSlots, slotStates, totalOf } from "../model/slots.ts";
 import { Button, Empty, Failure, Loading, Panel } from "../parts/basics.tsx";
 import { Dialog } from "../parts/dialog.tsx";
 import { Connect } from "../parts/provers/connect.tsx";
@@ -65,9 +67,9 @@ function SlotSummary({ provers }: { readonly provers: readonly WorkerView[] }) {
 
 function Filters({ provers }: { readonly provers: readonly WorkerView[] }) {
   const { query } = route.value;
-  const circuits = [
-    ...new Set(provers.flatMap((prover) => prover.circuits).concat(query.circuit ?? [])),
-  ].sort();
+  const circuits = ownNamesFirst(
+    [...new Set(provers.flatMap((prover) => prover.circuits).concat(query.circuit ?? []))].sort(),
+  );
   const counts = Map.groupBy(byPool(provers).values(), poolState);
   const choose = (name: string) => (event: { readonly currentTarget: HTMLSelectElement }) =>
     navigate(href("provers", undefined, { ...query, [name]: event.currentTarget.value }));

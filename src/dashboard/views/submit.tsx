@@ -1,9 +1,9 @@
 /** The "New task" page, whose form is generated from the selected circuit's schema. */
 import { useSignal } from "@preact/signals";
+import { ownCircuitsFirst } from "../../api/circuit-text.ts";
 import type { CircuitView } from "../../api/circuits.ts";
 import { readCircuits } from "../live/circuits.ts";
 import { useQuery } from "../live/query.ts";
-import { ownCircuitsFirst } from "../model/circuits.ts";
 import { plural } from "../model/format.ts";
 import { Empty, Fact, Failure, Loading } from "../parts/basics.tsx";
 import { Prose } from "../parts/prose.tsx";

@@ -115,13 +115,12 @@ function Loaded({ found: { task, attempts }, changed }: { found: Found; changed:
   return (
     <>
       <Header task={task} changed={changed} />
-      {task.error !== undefined && task.status !== "completed" && (
-        <p class={`note ${hasEnded(task.status) ? endings[task.status].tone : "failed"}`}>
-          <strong>{hasEnded(task.status) ? "Reason:" : "The last attempt failed:"}</strong>{" "}
-          <span class="error-text">{task.error}</span>
+      {!hasEnded(task.status) && <Waiting task={task} />}
+      {hasEnded(task.status) && task.status !== "completed" && task.error !== undefined && (
+        <p class={`note ${endings[task.status].tone}`}>
+          <strong>Reason:</strong> <span class="error-text">{task.error}</span>
         </p>
       )}
-      <Waiting task={task} />
       {reproduce !== undefined && (
         <Panel title="Reproduce the failure">
           <p class="muted">

@@ -2,13 +2,14 @@
  * Builds a task's timeline as rows on a shared time axis that starts at its creation. All times come from the
  * replicated log's clock.
  */
+
+import { attemptText, beginOf, endingOf } from "../../../api/attempt-text.ts";
 import type { ReplicaOverview } from "../../../api/overview.ts";
+import { type Timed, waitingTimeMs } from "../../../api/task-times.ts";
 import type { AttemptView, TaskView } from "../../../api/tasks.ts";
-import type { AttemptOutcome, FailureCause } from "../../../state-machine/records.ts";
 import { hasEnded } from "../../../state-machine/task-status.ts";
 import { bytes, duration, plural } from "../format.ts";
 import { endings } from "./phases.ts";
-import { type Timed, waitingTimeMs } from "./times.ts";
 
 interface Bar {
   readonly from_ms: number;
@@ -37,39 +38,6 @@ export interface Timeline {
 
 type Task = Timed & Pick<TaskView, "created_index" | "ended_index">;
 
-interface Ending {
-  /** The text that follows the worker's name, such as "took too long". */
-  readonly words: string;
-  readonly tone: TimelineRow["tone"];
-  /** Set if this outcome doesn't count toward `max_attempts`. */
-  readonly free?: true;
-}
-
-const outcomes: Readonly<Record<Exclude<AttemptOutcome, "completed">, Ending>> = {
-  failed: { words: "failed", tone: "failed" },
-  "proof-invalid": { words: "returned an invalid proof", tone: "failed" },
-  "timed-out": { words: "took too long", tone: "failed" },
-  "worker-lost": { words: "was lost", tone: "muted", free: true },
-  missing: { words: "no longer had the task", tone: "muted", free: true },
-  released: { words: "released the task", tone: "muted", free: true },
-  superseded: { words: "was superseded by another attempt", tone: "muted" },
-  cancelled: { words: "was told to stop", tone: "muted" },
-  expired: { words: "reached the deadline", tone: "failed" },
-};
-
-/**
- * Describes an unsuccessful attempt's outcome. Returns undefined for worker-defined error codes, and for
- * outcomes added in a later version.
- */
-export function endingOf(outcome: string): Ending | undefined {
-  return Object.entries(outcomes).find(([known]) => known === outcome)?.[1];
-}
-
-const causes: Readonly<Record<string, string>> = {
-  machine: " because of its machine",
-  transient: " because of a temporary fault",
-} satisfies Record<Exclude<FailureCause, "task">, string>;
-
 /**
  * Builds the timeline from a task and its attempts.
  *
@@ -97,14 +65,6 @@ export function timelineOf(task: Task, recorded: readonly AttemptView[], nowMs: 
 
 function moment(atMs: number): Bar {
   return { from_ms: atMs, to_ms: atMs };
-}
-
-/**
- * Returns when an attempt's bar starts. For a completed attempt, that is when proving began, because the
- * cluster counts the wait for a slot or files as queue time.
- */
-function beginOf({ outcome, granted_at, proving_at = granted_at }: AttemptView): string {
-  return outcome === "completed" ? proving_at : granted_at;
 }
 
 /**
@@ -138,19 +98,6 @@ function toneOf(outcome: string | undefined): TimelineRow["tone"] {
   return endingOf(outcome)?.tone ?? "muted";
 }
 
-function endOf({ outcome, cause, proved_ms }: AttemptView, tookMs: number): string {
-  const took = duration(tookMs);
-  if (outcome === undefined) return `proving for ${took}`;
-  if (outcome === "completed") {
-    // Clamp the prover's reported time. It comes from a different clock, so it can exceed the attempt's
-    // duration.
-    const computing = duration(Math.min(proved_ms ?? tookMs, tookMs));
-    return `proved in ${took}${computing === took ? "" : `, of which ${computing} computing`}`;
-  }
-  const { words = outcome, free = cause !== undefined } = endingOf(outcome) ?? {};
-  return `${words} after ${took}${causes[cause ?? ""] ?? ""}${free ? "; this does not count as an attempt" : ""}`;
-}
-
 /** Builds the rows for one attempt. If its proof was verified, the verification gets a separate row. */
 function rowsOf(attempt: AttemptView, since: (time: string) => number, end: number): readonly TimelineRow[] {
   const { outcome, worker_id, error, verified_ms = 0, peak_memory_bytes, load_allowance_ms } = attempt;
@@ -163,7 +110,7 @@ function rowsOf(attempt: AttemptView, since: (time: string) => number, end: numb
     title: `Attempt ${attempt.attempt}`,
     tone: toneOf(outcome),
     bars: [{ from_ms: fromMs, to_ms: toMs }],
-    text: endOf(attempt, endedMs - fromMs) + load + memory,
+    text: attemptText(attempt, endedMs - fromMs) + load + memory,
     worker_id,
     // Strip the outcome prefix, which the row's text already shows.
     error: error?.replace(`${outcome}: `, ""),

@@ -4,6 +4,7 @@
  */
 import type { ComponentChildren } from "preact";
 import { useRef } from "preact/hooks";
+import { type Blocker, blockersOf, blockerText } from "../../../api/blockers.ts";
 import type { Overview, ReplicaOverview } from "../../../api/overview.ts";
 import { injectFault } from "../../live/faults.ts";
 import { overview } from "../../live/overview.ts";
@@ -11,7 +12,6 @@ import { mayAct, session } from "../../live/permission.ts";
 import { useQuery } from "../../live/query.ts";
 import { client } from "../../live/session.ts";
 import { detailOf, failureGroups, namesOf } from "../../model/attention.ts";
-import { type Blocker, blockersOf } from "../../model/blockers.ts";
 import { dayAndClock, plural } from "../../model/format.ts";
 import { sum } from "../../model/history.ts";
 import { hasResponded, problemOf } from "../../model/replica.ts";
@@ -203,29 +203,21 @@ function UnresponsiveWorkers() {
   ));
 }
 
-function BlockerItem({ kind, circuit, tasks, repair }: Blocker) {
-  const wait = plural(tasks, `${circuit} task is waiting`, `${circuit} tasks are waiting`);
-  const { text, detail } = {
-    "no-worker": {
-      text: wait,
-      detail: (
-        <>
-          No worker supports this circuit. <a href={href("provers")}>Connect one</a>
-        </>
-      ),
-    },
-    unmatched: {
-      text: `${plural(tasks, `${circuit} task matches`, `${circuit} tasks match`)} no worker`,
-      detail: "No worker has the required labels or capabilities.",
-    },
-    repair: {
-      text: `${wait} for a repair`,
-      detail: (
-        <>
-          <a href={href("provers", repair?.worker_id)}>{repair?.worker_id}</a>: {repair?.error}
-        </>
-      ),
-    },
+function BlockerItem(blocker: Blocker) {
+  const { kind, circuit, repair } = blocker;
+  const { text, detail: cause } = blockerText(blocker);
+  const detail = {
+    "no-worker": (
+      <>
+        {cause} <a href={href("provers")}>Connect one</a>
+      </>
+    ),
+    unmatched: cause,
+    repair: (
+      <>
+        <a href={href("provers", repair?.worker_id)}>{repair?.worker_id}</a>: {cause}
+      </>
+    ),
   }[kind];
   const filter = kind === "unmatched" ? { circuit, unmatched: "true" } : { status: WAITING, circuit };
   return (

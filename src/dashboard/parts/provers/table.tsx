@@ -1,10 +1,9 @@
 import { useSignal } from "@preact/signals";
+import { ownNamesFirst } from "../../../api/circuit-text.ts";
 import { failingText } from "../../../api/failing-worker.ts";
+import { busyText, poolState, stateOf } from "../../../api/worker-state.ts";
 import type { WorkerView } from "../../../api/workers.ts";
-import { slotUse } from "../../../state-machine/pools.ts";
 import { age, count, plural } from "../../model/format.ts";
-import { sum } from "../../model/history.ts";
-import { poolState, stateOf } from "../../model/slots.ts";
 import { PROVING } from "../../model/tasks/phases.ts";
 import { href } from "../../routes.ts";
 import { Actions } from "../actions.tsx";
@@ -34,8 +33,7 @@ export function LastHeard({ prover: { state, heard_ms_ago } }: { readonly prover
 }
 
 export function Busy({ of: workers }: { readonly of: readonly WorkerView[] }) {
-  const uses = workers.map((worker) => slotUse(worker, worker.leases.length));
-  return <>{`${sum(uses.map(({ busy }) => busy))} of ${sum(uses.map(({ slots }) => slots))} busy`}</>;
+  return <>{busyText(workers)}</>;
 }
 
 /** Shows why a worker is failing tasks or not accepting them, either for one circuit or for all. */
@@ -116,7 +114,7 @@ function WorkerCells({ worker }: { readonly worker: WorkerView }) {
         <Busy of={[worker]} />
       </td>
       <td>
-        <Circuits names={worker.circuits} />
+        <Circuits names={ownNamesFirst(worker.circuits)} />
         {worker.labels.gpu_devices !== undefined && <small>on GPU {worker.labels.gpu_devices}</small>}
         <Problems of={worker} />
       </td>

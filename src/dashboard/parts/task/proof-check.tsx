@@ -5,6 +5,7 @@
 import { useSignal } from "@preact/signals";
 import type { ComponentChildren } from "preact";
 import { useEffect } from "preact/hooks";
+import { curveOf } from "../../../api/circuit-text.ts";
 import type { CircuitResponse } from "../../../api/circuits.ts";
 import type { TaskView } from "../../../api/tasks.ts";
 import { act } from "../../live/actions.ts";
@@ -76,8 +77,7 @@ function save(name: string, content: unknown): void {
 function hasCalldata(circuit: CircuitResponse): boolean {
   if (circuit.source === "registered" && circuit.system === "noir")
     return String(circuit.target).startsWith("evm");
-  const { curve = "" } = (circuit.verifying_key ?? {}) as { readonly curve?: string };
-  return /^(alt_?)?bn(128|254)$/i.test(curve);
+  return curveOf(circuit) === "BN254";
 }
 
 /** Shows the calldata for a verifier contract. */

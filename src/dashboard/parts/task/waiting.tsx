@@ -1,4 +1,4 @@
-/** Explains why a task is still waiting. */
+/** Explains in a single notice why a task is still waiting, and how its last attempt failed. */
 
 import type { TaskView } from "../../../api/tasks.ts";
 import { isQueued } from "../../../state-machine/task-status.ts";
@@ -14,7 +14,7 @@ interface Props {
 
 function Unmatched({ task: { circuit, requires, files } }: Props) {
   return (
-    <p class="note waiting">
+    <p>
       <strong>No worker matches this task.</strong> It needs one for {circuit}
       {requires !== undefined && (
         <>
@@ -28,19 +28,19 @@ function Unmatched({ task: { circuit, requires, files } }: Props) {
   );
 }
 
-function Queue({ task: { circuit, waiting } }: Props) {
+function Queue({ task: { circuit } }: Props) {
   const demand = overview.value?.circuits?.[circuit];
-  if (demand === undefined || waiting?.for === "worker") return null;
+  if (demand === undefined) return null;
   const list = href("tasks", undefined, { circuit, status: WAITING });
   if (demand.slots === 0)
     return (
-      <p class="note waiting">
+      <p>
         <strong>No worker for {circuit}.</strong> The task will wait until one connects.{" "}
         <a href={href("provers")}>Connect a worker</a>
       </p>
     );
   return (
-    <p class="note waiting">
+    <p>
       <a href={list}>{plural(demand.waiting, "task")}</a> {demand.waiting === 1 ? "is" : "are"} waiting for{" "}
       {circuit}, including this one. <a href={href("provers")}>{plural(demand.provers, "worker")}</a> with{" "}
       {plural(demand.slots, "slot")} {demand.provers === 1 ? "supports" : "support"} it, and{" "}
@@ -50,17 +50,22 @@ function Queue({ task: { circuit, waiting } }: Props) {
 }
 
 /**
- * Wait reasons that `Reason` normally skips, because they have a dedicated note below or appear elsewhere on
+ * Wait reasons that `Reason` normally skips, because they have a dedicated paragraph or appear elsewhere on
  * the page.
  */
 const SHOWN_ELSEWHERE: readonly string[] = ["resume", "matching-worker", "start-time", "turn", "proof"];
 
-function Reason({ task: { waiting } }: Props) {
-  if (waiting === undefined) return null;
-  const { reason, until, fault, interruptions } = waiting;
-  if (SHOWN_ELSEWHERE.includes(waiting.for) && (fault ?? interruptions) === undefined) return null;
+function hasOwnReason({ waiting }: TaskView): boolean {
+  if (waiting === undefined) return false;
+  return !SHOWN_ELSEWHERE.includes(waiting.for) || (waiting.fault ?? waiting.interruptions) !== undefined;
+}
+
+function Reason({ task }: Props) {
+  const { waiting } = task;
+  if (waiting === undefined || !hasOwnReason(task)) return null;
+  const { reason, until } = waiting;
   return (
-    <p class="note waiting">
+    <p>
       {reason} {until !== undefined && `It will be tried by ${moment(Date.parse(until), Date.now(), true)}.`}
       {waiting.for === "worker" && <a href={href("provers")}>Connect a worker</a>}
     </p>
@@ -68,7 +73,7 @@ function Reason({ task: { waiting } }: Props) {
 }
 
 /** Shows every reason why the task is waiting, because all of them must be resolved before it can run. */
-export function Waiting({ task }: Props) {
+function Reasons({ task }: Props) {
   const { circuit, status, not_before, paused, unmatched } = task;
   if (!isQueued(status)) return <Reason task={task} />;
   const delayed =
@@ -77,18 +82,31 @@ export function Waiting({ task }: Props) {
     <>
       <Reason task={task} />
       {paused && (
-        <p class="note waiting">
+        <p>
           <strong>The circuit {circuit} is paused.</strong> The task will wait until an operator resumes it
           under <a href={href("circuits")}>Circuits</a>.
         </p>
       )}
       {unmatched && <Unmatched task={task} />}
       {delayed && (
-        <p class="note scheduled">
-          This task will not be assigned before {moment(Date.parse(not_before), Date.now(), true)}.
+        <p>This task will not be assigned before {moment(Date.parse(not_before), Date.now(), true)}.</p>
+      )}
+      {!paused && !unmatched && !delayed && !hasOwnReason(task) && <Queue task={task} />}
+    </>
+  );
+}
+
+export function Waiting({ task }: Props) {
+  const { status, error } = task;
+  const tone = error !== undefined ? "failed" : status === "scheduled" ? "scheduled" : "waiting";
+  return (
+    <div class={`note ${tone}`}>
+      {error !== undefined && (
+        <p>
+          <strong>Last error:</strong> <span class="error-text">{error}</span>
         </p>
       )}
-      {!paused && !unmatched && !delayed && <Queue task={task} />}
-    </>
+      <Reasons task={task} />
+    </div>
   );
 }

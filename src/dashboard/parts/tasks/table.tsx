@@ -1,9 +1,9 @@
 import { headline } from "../../../api/headline.ts";
+import { provingTimeMs, waitingTimeMs } from "../../../api/task-times.ts";
 import type { TaskView } from "../../../api/tasks.ts";
 import { isLeased } from "../../../state-machine/task-status.ts";
 import { overview } from "../../live/overview.ts";
 import { duration } from "../../model/format.ts";
-import { provingTimeMs, waitingTimeMs } from "../../model/tasks/times.ts";
 import { href } from "../../routes.ts";
 import { Age, TaskLink } from "../basics.tsx";
 import { Labels } from "../labels.tsx";

@@ -1,5 +1,6 @@
-/** Finds what is preventing tasks from being proved, for the overview's headline and its list of issues. */
-import type { CircuitOverview, Overview } from "../../api/overview.ts";
+/** Finds what is preventing tasks from being proved, for the CLI and the dashboard. */
+import type { CircuitOverview, Overview } from "./overview.ts";
+import { plural } from "./quantities.ts";
 
 export interface Blocker {
   /**
@@ -31,4 +32,23 @@ export function blockersOf({ circuits = {}, tasks: counts }: Overview): readonly
     })
     .filter(({ tasks }) => tasks > 0)
     .sort((one, other) => other.tasks - one.tasks);
+}
+
+/** Says how many tasks are blocked, and why. */
+export function blockerText({ kind, circuit, tasks, repair }: Blocker): {
+  readonly text: string;
+  readonly detail: string;
+} {
+  const wait = plural(tasks, `${circuit} task is waiting`, `${circuit} tasks are waiting`);
+  switch (kind) {
+    case "no-worker":
+      return { text: wait, detail: "No worker supports this circuit." };
+    case "unmatched":
+      return {
+        text: `${plural(tasks, `${circuit} task matches`, `${circuit} tasks match`)} no worker`,
+        detail: "No worker has the required labels or capabilities.",
+      };
+    case "repair":
+      return { text: `${wait} for a repair`, detail: repair?.error ?? "Its recent attempts failed." };
+  }
 }

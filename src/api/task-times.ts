@@ -2,8 +2,9 @@
  * Computes the waiting and proving times shown in the task list and on a task's page. For a completed task,
  * they add up to the time from submission to completion.
  */
-import type { TaskView } from "../../../api/tasks.ts";
-import { isWaiting } from "../../../state-machine/task-status.ts";
+
+import { isWaiting } from "../state-machine/task-status.ts";
+import type { TaskView } from "./tasks.ts";
 
 export type Timed = Pick<TaskView, "status" | "created_at" | "started_at" | "completed_at">;
 
@@ -23,4 +24,16 @@ export function waitingTimeMs(
 export function provingTimeMs({ status, started_at, completed_at }: Timed): number | undefined {
   if (status !== "completed" || started_at === undefined || completed_at === undefined) return undefined;
   return Date.parse(completed_at) - Date.parse(started_at);
+}
+
+/** Returns how long the last attempt ran, or has been running. Returns undefined while the task is waiting. */
+export function runningTimeMs(
+  { status, started_at, completed_at }: Timed,
+  nowMs: number,
+): number | undefined {
+  if (isWaiting(status) || started_at === undefined) return undefined;
+  return Math.max(
+    0,
+    (completed_at === undefined ? nowMs : Date.parse(completed_at)) - Date.parse(started_at),
+  );
 }

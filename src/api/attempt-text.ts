@@ -1,0 +1,62 @@
+/** Describes a task's attempts for the CLI and the dashboard. */
+import type { AttemptOutcome, FailureCause } from "../state-machine/records.ts";
+import { duration } from "./quantities.ts";
+import type { AttemptView } from "./tasks.ts";
+
+interface Ending {
+  /** The text that follows the worker's name, such as "took too long". */
+  readonly words: string;
+  readonly tone: "failed" | "muted";
+  /** Set if this outcome doesn't count toward `max_attempts`. */
+  readonly free?: true;
+}
+
+const outcomes: Readonly<Record<Exclude<AttemptOutcome, "completed">, Ending>> = {
+  failed: { words: "failed", tone: "failed" },
+  "proof-invalid": { words: "returned an invalid proof", tone: "failed" },
+  "timed-out": { words: "took too long", tone: "failed" },
+  "worker-lost": { words: "was lost", tone: "muted", free: true },
+  missing: { words: "no longer had the task", tone: "muted", free: true },
+  released: { words: "released the task", tone: "muted", free: true },
+  superseded: { words: "was superseded by another attempt", tone: "muted" },
+  cancelled: { words: "was told to stop", tone: "muted" },
+  expired: { words: "reached the deadline", tone: "failed" },
+};
+
+/**
+ * Describes an unsuccessful attempt's outcome. Returns undefined for worker-defined error codes, and for
+ * outcomes added in a later version.
+ */
+export function endingOf(outcome: string): Ending | undefined {
+  return Object.entries(outcomes).find(([known]) => known === outcome)?.[1];
+}
+
+const causes: Readonly<Record<string, string>> = {
+  machine: " because of its machine",
+  transient: " because of a temporary fault",
+} satisfies Record<Exclude<FailureCause, "task">, string>;
+
+/**
+ * Returns when an attempt began. For a completed attempt, that is when proving began, because the
+ * cluster counts the wait for a slot or files as queue time.
+ */
+export function beginOf({ outcome, granted_at, proving_at = granted_at }: AttemptView): string {
+  return outcome === "completed" ? proving_at : granted_at;
+}
+
+/**
+ * Describes an attempt in words that follow its worker's name.
+ * @param tookMs The time from {@link beginOf} until the attempt ended, or until now.
+ */
+export function attemptText({ outcome, cause, proved_ms }: AttemptView, tookMs: number): string {
+  const took = duration(tookMs);
+  if (outcome === undefined) return `proving for ${took}`;
+  if (outcome === "completed") {
+    // Clamp the prover's reported time. It comes from a different clock, so it can exceed the attempt's
+    // duration.
+    const computing = duration(Math.min(proved_ms ?? tookMs, tookMs));
+    return `proved in ${took}${computing === took ? "" : `, of which ${computing} computing`}`;
+  }
+  const { words = outcome, free = cause !== undefined } = endingOf(outcome) ?? {};
+  return `${words} after ${took}${causes[cause ?? ""] ?? ""}${free ? "; this does not count as an attempt" : ""}`;
+}
