@@ -18,7 +18,10 @@ const POLL_MS = 250;
 const RETRY_MS = 2_000;
 const REQUEST_TIMEOUT_MS = 10_000;
 
-async function fetchOverview(url: string, stopped: AbortSignal): Promise<Overview | "denied" | undefined> {
+export async function fetchOverview(
+  url: string,
+  stopped: AbortSignal,
+): Promise<Overview | "denied" | undefined> {
   try {
     const signal = AbortSignal.any([stopped, AbortSignal.timeout(REQUEST_TIMEOUT_MS)]);
     const response = await clusterFetch()(`${url}/api/v1/overview`, { signal });

@@ -27,9 +27,10 @@ import { localFilesDirectory } from "./local-files.ts";
 import { startPool } from "./local-pool.ts";
 import { type Gate, type LocalProxy, openLocalProxy, type Upstream } from "./local-proxy.ts";
 import { type Logs, openLogs } from "./logs.ts";
-import { reportChanges } from "./report-changes.ts";
+import { fetchOverview, reportChanges } from "./report-changes.ts";
 import { startRuntime } from "./runtime.ts";
 import { showSample } from "./sample.ts";
+import { blockingFaults, drillAdvice, type SavedFault } from "./saved-drill.ts";
 import { startSeparateProcesses } from "./separate-processes.ts";
 import { emptyData, emptyState, openState, requireDirectory } from "./state.ts";
 import { tryNext } from "./try-next.ts";
@@ -63,6 +64,8 @@ export interface StartOptions extends Omit<LayoutOptions, "temporary"> {
 
 const READY_MS = 90_000;
 const READY_POLL_MS = 100;
+/** The interval while we wait for the user to end a drill. */
+const DRILL_POLL_MS = 1_000;
 /** How long to wait for a killed launcher's child processes to exit. */
 const TAKEOVER_TIMEOUT_MS = 8_000;
 const SHOWN_LOG_LINES = 15;
@@ -85,10 +88,34 @@ async function isReady(url: string): Promise<boolean> {
   return response.ready === true;
 }
 
-async function untilReady(url: string, layout: Layout, logs: Logs, stopped: AbortSignal): Promise<void> {
-  const startedAt = Date.now();
+/**
+ * Waits for the cluster. There is no time limit while a drill prevents a quorum.
+ * @param onDrill Called once for each different set of faults that does so.
+ */
+async function untilReady(
+  url: string,
+  layout: Layout,
+  logs: Logs,
+  stopped: AbortSignal,
+  onDrill?: (faults: readonly SavedFault[]) => void,
+): Promise<void> {
+  let startedAt = Date.now();
+  let respondingSince: number | undefined;
+  const reported = new Set<string>();
   while (!(await isReady(url))) {
     stopped.throwIfAborted();
+    const overview = onDrill && (await fetchOverview(url, stopped));
+    if (typeof overview === "object") {
+      respondingSince ??= Date.now();
+      const faults = blockingFaults(overview, Date.now() - respondingSince);
+      if (faults.length > 0) {
+        if (!reported.has(JSON.stringify(faults))) onDrill?.(faults);
+        reported.add(JSON.stringify(faults));
+        await sleep(DRILL_POLL_MS, undefined, { signal: stopped });
+        startedAt = Date.now();
+        continue;
+      }
+    }
     if (Date.now() - startedAt > READY_MS) {
       const lines = [
         ...logs.recent("wrangler", SHOWN_LOG_LINES),
@@ -223,6 +250,20 @@ async function run(
     components.pool.failed.catch(fail);
   }
 
+  const state = options.stateRoot === join(options.root, ".troika") ? undefined : options.stateRoot;
+
+  function reportDrill(faults: readonly SavedFault[]): void {
+    const { cause, commands } = drillAdvice(faults, layout, state, tls?.certificateFile);
+    if (options.demo) {
+      // Without a quorum, a graceful shutdown of the pool would only delay the advice.
+      components.pool?.kill();
+      throw new Problem(
+        `The cluster has no quorum, because ${cause}.\nTo end the drill, run \`${commandLine("start")}\` instead of the demo, with the same flags. Then run this in another terminal:\n${commands}`,
+      );
+    }
+    terminal.step("no quorum", `${cause}. To end it, run this in another terminal:\n${commands}`);
+  }
+
   const upstream = await launchRuntime();
   const gate = reloader?.admit.bind(reloader);
   const proxied = { secret, state: layout.persistDirectory, gate, ...(tls && { tls }) };
@@ -235,7 +276,16 @@ async function run(
   const url = ungated ? `http://${HOST}:${ungated.port}` : routerUrl(layout);
   // The pool starts before the cluster is ready, because it needs time to load its keys.
   if (options.pool) launchPool();
-  await Promise.race([untilReady(url, layout, logs, stopped), failed]);
+  await Promise.race([
+    untilReady(
+      url,
+      layout,
+      logs,
+      AbortSignal.any([stopped, failure.signal]),
+      created ? undefined : reportDrill,
+    ),
+    failed,
+  ]);
   if (bucketUrl !== undefined && !options.apart)
     terminal.step(
       "files",
@@ -275,8 +325,7 @@ async function run(
     return reloader.run({ layout, url, restart }, signal).finally(() => failure.signal.throwIfAborted());
   }
 
-  const stateFlag =
-    options.stateRoot === join(options.root, ".troika") ? "" : ` --state ${shellWord(options.stateRoot)}`;
+  const stateFlag = state === undefined ? "" : ` --state ${shellWord(state)}`;
   if (components.pool === undefined) {
     terminal.step("no pool", `tasks wait until you start a pool: ${commandLine("pool")}${stateFlag}`);
   } else {

@@ -350,3 +350,29 @@ test(
     expect(poolLog().trimEnd()).toMatch(/ ended$/);
   },
 );
+
+test("a saved drill that prevents a quorum is reported with the commands that end it", LONG, async () => {
+  const first = start("--fresh", "--no-pool");
+  await prints(first, "Try next");
+  const client = createClient({ url: `http://localhost:${port}` });
+  await client.fault("coordinator-1", "stop");
+  await client.fault("coordinator-2", "isolate");
+  first.process.kill("SIGINT");
+  await first.exit;
+
+  const cause =
+    "a drill from an earlier run is still in effect: coordinator-1 is stopped and coordinator-2 is cut off";
+  const remedy = `start coordinator-1 --state ${state}\n`;
+  const demo = await run("demo", "--state", state, "--port", String(port), "--threads", "1");
+  expect(demo).toEqual({ code: 1, output: expect.stringContaining(cause) });
+  expect(demo.output).toContain(remedy);
+
+  const second = start("--no-pool");
+  await prints(second, cause);
+  await prints(second, remedy);
+  await prints(second, '"heal"');
+  const [heal = ""] = /curl .*/.exec(second.output()) ?? [];
+  execFileSync("sh", ["-c", heal], { stdio: "ignore" });
+  await prints(second, "Try next");
+  expect((await run("start", "coordinator-1", "--state", state)).code).toBe(0);
+});
