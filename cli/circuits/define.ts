@@ -79,10 +79,13 @@ export async function define(options: AddOptions): Promise<Defined> {
     const zkey = await openSource(options.zkey, scratch);
     const key = await withFileErrors(zkey.given, () => readProvingKey(zkey.path));
     const reason = calculator && shapeMismatch(calculator, key);
-    if (reason !== undefined)
-      throw new Problem(
-        `${wasm?.given} doesn't match ${zkey.given}: ${reason}. Use a wasm and a zkey from the same build.`,
-      );
+    if (reason !== undefined) {
+      const remedy =
+        calculator?.order === key.order
+          ? "Use a wasm and a zkey from the same build"
+          : `Compile the circuit with \`--prime ${key.verifying_key.curve}\`, or use a zkey from the wasm's build`;
+      throw new Problem(`${wasm?.given} doesn't match ${zkey.given}: ${reason}. ${remedy}.`);
+    }
     const { protocol: system, nPublic } = key.verifying_key;
     const sym = options.sym ?? findSymbols(options);
     const listed =

@@ -46,6 +46,11 @@ export function parseInputFile(name: string, source: Uint8Array | string): objec
   }
 }
 
+/** Removes the @ that users put before a path out of habit, for flags that accept only files. */
+export function withoutAt(path: string): string {
+  return path.startsWith("@") && !existsSync(path) ? path.slice(1) : path;
+}
+
 function contentOf(argument: string): Uint8Array | string {
   if (argument !== "-" && !argument.startsWith("@")) return argument;
   try {

@@ -1,6 +1,6 @@
 /**
- * Renders the worker table for `workers` and `status`. Each pool gets a row, with a nested row per worker if
- * it has several.
+ * Renders the worker table that `workers` and `status` print to a pipe. Scripts may parse it, so its columns
+ * and cells must not change. Each pool gets a row, with a nested row per worker if it has several.
  */
 import { failingText, isFlagged } from "../../src/api/failing-worker.ts";
 import type { WorkerView } from "../../src/api/workers.ts";
@@ -8,7 +8,15 @@ import { byPool, slotUse } from "../../src/state-machine/pools.ts";
 import { printable } from "../../src/telemetry/printable.ts";
 import { table } from "../terminal/output.ts";
 
-function stateOf(worker: WorkerView): string {
+export const NO_POOL = "No pool is connected, or this token isn't allowed to see it.";
+
+/** Leaves out a live pool's dead workers, which are left over from prover commands that it no longer runs. */
+export function countedWorkers(pool: readonly WorkerView[]): readonly WorkerView[] {
+  const living = pool.filter(({ state }) => state !== "dead");
+  return living.length > 0 ? living : pool;
+}
+
+function flagsOf(worker: WorkerView): string {
   const { state, draining, paused } = worker;
   return [state, isFlagged(worker) && "failing", draining && "draining", paused && "paused"]
     .filter(Boolean)
@@ -30,7 +38,7 @@ function slotsOf(workers: readonly WorkerView[]): string {
 function rowOf(name: string, worker: WorkerView): readonly string[] {
   const { circuits, labels, registered_at } = worker;
   const gpus = labels.gpu_devices === undefined ? "" : ` on GPU ${labels.gpu_devices}`;
-  return [name, stateOf(worker), slotsOf([worker]), circuits.join(",") + gpus, registered_at];
+  return [name, flagsOf(worker), slotsOf([worker]), circuits.join(",") + gpus, registered_at];
 }
 
 function poolRows([poolId, workers]: readonly [
@@ -38,10 +46,8 @@ function poolRows([poolId, workers]: readonly [
   readonly WorkerView[],
 ]): readonly (readonly string[])[] {
   if (workers.length === 1) return workers.map((worker) => rowOf(worker.worker_id, worker));
-  // Don't count dead workers in a live pool. They are left over from prover commands that it no longer runs.
-  const living = workers.filter(({ state }) => state !== "dead");
-  const counted = living.length > 0 ? living : workers;
-  const states = [...new Set(counted.flatMap((worker) => stateOf(worker).split(", ")))];
+  const counted = countedWorkers(workers);
+  const states = [...new Set(counted.flatMap((worker) => flagsOf(worker).split(", ")))];
   return [
     [poolId, states.join(", "), slotsOf(counted)],
     ...workers.map((worker, nth) =>
@@ -61,9 +67,6 @@ function reasonsOf({ worker_id, circuits, problems = [], failing }: WorkerView):
 export function workerTable(workers: readonly WorkerView[]): string {
   const rows = [...byPool(workers)].flatMap(poolRows);
   const listed = table([["POOL", "STATE", "SLOTS", "CIRCUITS", "SINCE"], ...rows]);
-  const reasons =
-    workers.length === 0
-      ? ["No pool is connected, or this token isn't allowed to see it."]
-      : workers.flatMap(reasonsOf).map(printable);
+  const reasons = workers.length === 0 ? [NO_POOL] : workers.flatMap(reasonsOf).map(printable);
   return reasons.length === 0 ? listed : [listed, "", ...reasons].join("\n");
 }

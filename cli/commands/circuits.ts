@@ -5,25 +5,22 @@ import { type Command, Option } from "commander";
 import { readJson } from "../../process/files/read-json.ts";
 import { commandLine } from "../../process/installation.ts";
 import { Problem, UsageProblem } from "../../process/problem.ts";
-import type {
-  CircuitDefinition,
-  CircuitResponse,
-  CircuitView,
-  RegisteredCircuit,
-} from "../../src/api/circuits.ts";
+import { ownCircuitsFirst, proofSystemOf } from "../../src/api/circuit-text.ts";
+import type { CircuitDefinition, CircuitView, RegisteredCircuit } from "../../src/api/circuits.ts";
 import { repairText } from "../../src/api/failing-worker.ts";
 import type { CircuitOverview } from "../../src/api/overview.ts";
 import { hasCode } from "../../src/client/errors.ts";
 import { pagesOf } from "../../src/client/pages.ts";
-import { declarationOf } from "../../src/proofs/inputs/input-list.ts";
-import { isVerified } from "../../src/proofs/systems/catalog.ts";
+import { factsOf, isVerified } from "../../src/proofs/systems/catalog.ts";
 import { COMMITMENT_HASHES } from "../../src/proofs/systems/circom/protocol.ts";
 import { FORGERY_RISK, NO_SETUP } from "../../src/proofs/systems/circom/setup-warning.ts";
 import { TARGET_NAMES } from "../../src/proofs/systems/noir/format.ts";
+import { printCircuit, signalOrigin, submitExample } from "../circuits/circuit-view.ts";
 import type { AddOptions, Defined } from "../circuits/define.ts";
 import type { NoirAddOptions } from "../circuits/define-noir.ts";
 import { withExtensions } from "../circuits/extensions.ts";
 import type { GnarkAddOptions } from "../circuits/gnark.ts";
+import { withoutAt } from "../circuits/input.ts";
 import {
   limitLines,
   registeredAs,
@@ -33,13 +30,15 @@ import {
 } from "../circuits/settings.ts";
 import { rejectSnarkjsKey } from "../circuits/snarkjs-key.ts";
 import { SIGNALS_SHOWN_MAX, signalLines } from "../circuits/tried-signals.ts";
+import { printWithConcerns, queueConcerns } from "../cluster/concerns.ts";
 import { asProblem } from "../connection/errors.ts";
 import { required, type TargetFlags, withTarget } from "../connection/flags.ts";
 import { rejectingRepeats } from "../connection/repeated-flags.ts";
+import { suggestedCommand } from "../connection/suggested-command.ts";
 import { clientFor } from "../connection/target.ts";
 import { type NamedPaths, namedPath, uploadAll } from "../connection/transfers.ts";
+import { fittedTable } from "../terminal/fitted-table.ts";
 import { print, printJson, shellWord, table } from "../terminal/output.ts";
-import { fileSize } from "../terminal/progress.ts";
 import { approximateDuration } from "../terminal/progress-bar.ts";
 
 interface AddFlags
@@ -59,10 +58,6 @@ interface AddFlags
 
 const SETUP_ADVICE = `${FORGERY_RISK}. Record their origin with --setup TEXT.`;
 
-function origin({ name, equals, from }: NonNullable<RegisteredCircuit["signals"]>[number]): string {
-  return equals === undefined ? `${name} (from the ${from ?? "prover"})` : `${name} (always ${equals})`;
-}
-
 function sourceOf(circuit: CircuitView): string {
   const retired = circuit.source === "registered" && circuit.retired;
   return (retired ? "retired" : circuit.source) + (circuit.paused ? ", paused" : "");
@@ -74,43 +69,10 @@ function workOf({ waiting = 0, leased = 0, finish_ms, repair }: Partial<CircuitO
   return `${waiting + leased} open${finish_ms === undefined ? "" : `, about ${approximateDuration(finish_ms)} left`}`;
 }
 
-/**
- * Returns the fields for `circuits show`, where each array item gets its own line. Unrecognized fields of a
- * proof system are passed through unchanged.
- */
-function fieldsOf(circuit: CircuitResponse): Readonly<Record<string, unknown>> {
-  const { verifying_key: _, request_id: _r, paused: _p, ...shown } = circuit;
-  const source = sourceOf(circuit);
-  if (shown.source === "built-in") {
-    const { statement, input_schema, ...rest } = shown;
-    const signals = statement.map(({ name, meaning }) => `${name}: ${meaning}`);
-    return { ...rest, source, signals, example: (input_schema as { readonly examples?: unknown }).examples };
-  }
-  const { retired: _t, ...rest } = shown as RegisteredCircuit;
-  const artifacts = Object.entries(rest.artifacts ?? {}).map(
-    ([name, { bytes, sha256, url }]) => `${name}: ${fileSize(bytes)}, sha256 ${sha256}, ${url}`,
-  );
-  return {
-    ...rest,
-    source,
-    signals: rest.signals?.map(origin),
-    inputs: rest.inputs?.map(declarationOf),
-    artifacts,
-  };
-}
-
 async function show(name: string, flags: TargetFlags): Promise<void> {
   const circuit = await clientFor(flags).circuits.get(name, { inputs: true });
   if (flags.json) return printJson(circuit);
-  const rows = Object.entries({ name, ...fieldsOf(circuit) }).flatMap(([field, values]) =>
-    [values ?? []]
-      .flat()
-      .map((value, nth) => [
-        nth === 0 ? field : "",
-        typeof value === "string" ? value : JSON.stringify(value),
-      ]),
-  );
-  console.log(table(rows));
+  printCircuit(circuit, flags);
 }
 
 /**
@@ -141,23 +103,19 @@ function describe(
 ): readonly string[] {
   const { name, system, vk_hash, artifacts = {}, signals = [], warnings = [] } = circuit;
   // A long list shows only the end, where the inputs are.
-  const origins = signals.slice(-SIGNALS_SHOWN_MAX).map(origin);
+  const origins = signals.slice(-SIGNALS_SHOWN_MAX).map(signalOrigin);
   if (origins.length < signals.length) origins.unshift("…");
   const free = signals.filter(({ from }) => from === undefined).length;
   const remains = free === 1 ? "1 public signal remains" : `${free} public signals remain`;
   const listed = options.gnark === undefined ? options.public : undefined;
-  const input = options.noir === undefined ? "@input.json" : "@Prover.toml";
-  const guestInput = "parent_elf" in artifacts ? "--after block-1=TASK_ID" : "'{}' --file data=input.bin";
-  const [key, example] =
-    "program_vkey" in circuit
-      ? [`program_vkey ${circuit.program_vkey}`, guestInput]
-      : [`key ${vk_hash.slice(0, 16)}`, input];
+  const key =
+    "program_vkey" in circuit ? `program_vkey ${circuit.program_vkey}` : `key ${vk_hash.slice(0, 16)}`;
   return [
     ...(options.try === undefined ? [] : [`${options.try} was proved and verified on this machine.`]),
     ...triedLines(tried, options),
     `${name} ${options.dryRun ? "would be" : "is"} registered, ${isVerified(system) ? `with the ${key}` : "as an external circuit"}.`,
     ...(isVerified(system)
-      ? []
+      ? [`Proof system: ${proofSystemOf(circuit)}.`]
       : Object.entries(artifacts).map(
           ([file, { sha256 }]) => `Its file ${file} has the sha256 ${sha256.slice(0, 16)}.`,
         )),
@@ -170,7 +128,7 @@ function describe(
     ...warnings.map((warning) => `Warning: ${warning === NO_SETUP ? SETUP_ADVICE : warning}`),
     options.dryRun
       ? "This was a dry run: nothing was uploaded, and no name was taken."
-      : `Submit a task with: ${commandLine("submit")} ${name} ${example}${circuit.witness_only ? " --file witness=witness.wtns" : ""}${options.sealedOnly ? " --seal age1…" : ""}`,
+      : `Submit a task with: ${suggestedCommand(submitExample(circuit), options)}`,
   ];
 }
 
@@ -185,6 +143,29 @@ async function confirmAction(question: string): Promise<boolean> {
   }
 }
 
+function circuitsSection(
+  circuits: readonly CircuitView[],
+  loads: ReadonlyMap<string, CircuitOverview>,
+): string {
+  const stateOf = (circuit: CircuitView): string => {
+    if (circuit.paused) return "paused";
+    return circuit.source === "registered" && circuit.retired ? "retired" : "active";
+  };
+  return fittedTable(
+    [
+      { title: "CIRCUIT", cell: ({ name }) => name },
+      {
+        title: "KIND",
+        cell: (circuit) => (circuit.source === "built-in" ? "Built in" : factsOf(circuit.system)?.title),
+      },
+      { title: "STATE", cell: stateOf },
+      { title: "TASKS", cell: ({ name }) => workOf({ ...loads.get(name), repair: undefined }) },
+      { title: "DESCRIPTION", cell: ({ description }) => description, minWidth: 16, importance: 1 },
+    ],
+    ownCircuitsFirst(circuits),
+  );
+}
+
 async function list(flags: TargetFlags): Promise<void> {
   const client = clientFor(flags);
   const items: CircuitView[] = [];
@@ -193,6 +174,9 @@ async function list(flags: TargetFlags): Promise<void> {
   if (flags.json) return printJson({ items });
   const overview = await client.overview();
   const loads = new Map(Object.entries(overview.circuits ?? {}));
+  if (process.stdout.isTTY)
+    return printWithConcerns(queueConcerns(overview), [circuitsSection(items, loads)], flags);
+  // Scripts may parse this table, so its columns and cells must not change.
   const rows = items.map((circuit) => [
     circuit.name,
     sourceOf(circuit),
@@ -404,7 +388,7 @@ export function circuitsCommand(command: Command): void {
       runtimeLimit,
     )
     .option("--setup <text>", "who generated the keys, and how")
-    .option("--try <file>", "prove this input locally first; without --wasm, pass a witness")
+    .option("--try <file>", "prove this input locally first; without --wasm, pass a witness", withoutAt)
     .option(
       "--dry-run",
       "run all checks and show the result without registering the name, which is permanent",

@@ -11,6 +11,7 @@ import { join } from "node:path";
 import { Problem, UsageProblem } from "../../process/problem.ts";
 import { sentence } from "../../process/sentence.ts";
 import type { CircuitResponse } from "../../src/api/circuits.ts";
+import { ignoring } from "../../src/client/errors.ts";
 import { type Client, createClient } from "../../src/client/index.ts";
 import { taskContext } from "../../src/proofs/encoding/context.ts";
 import { compileModule } from "../../src/proofs/poseidon/poseidon.ts";
@@ -56,7 +57,7 @@ import { signalLines, withValues } from "../circuits/tried-signals.ts";
 import type { NamedPaths } from "../connection/transfers.ts";
 import { checkArgument } from "../submit/bare-input.ts";
 import { storedJob } from "../tasks/stored-task.ts";
-import { resolveTaskId } from "../tasks/task-id.ts";
+import { isShortId, resolveTaskId } from "../tasks/task-id.ts";
 import { shellWord, warn } from "../terminal/output.ts";
 import { fileSize, withProgress } from "../terminal/progress.ts";
 
@@ -71,7 +72,7 @@ export interface Trial {
 /** A placeholder hash that marks a file as local. */
 const LOCAL = "local";
 
-/** A task's id, or its short form. */
+/** A task's ID, or its short form in the dashboard. */
 const TASK_ID = /^[0-9a-f]{8}(?:-[0-9a-f-]{27}|(?:…|\.\.\.)[0-9a-f]+)$/i;
 
 const SHELL_OPERATOR = /^(?:2?>>?|2>&1|<|\|\|?|&&)$/;
@@ -83,6 +84,12 @@ const EFFECTS = {
   machine: "A pool would blame its machine, so this wouldn't count toward max_attempts",
   transient: "A pool would treat this as temporary, so it wouldn't count toward max_attempts",
 };
+
+/** The short IDs in lists are also valid names for a circuit, which takes precedence. */
+async function isTaskId(client: Client, subject: string): Promise<boolean> {
+  if (!isShortId(subject)) return TASK_ID.test(subject);
+  return (await client.circuits.get(subject).catch(ignoring("circuit-unknown"))) === undefined;
+}
 
 async function loadSp1Verifier(): Promise<void> {
   const module = await readFile(createRequire(import.meta.url).resolve(SP1_WASM_FILE));
@@ -264,7 +271,7 @@ export async function tryEntry(env: NodeJS.ProcessEnv, trial: Trial): Promise<vo
   const { urls, token, provers } = configuration;
   const client = createClient({ urls, onWarning: warn, ...(token === undefined ? {} : { token }) });
   const { subject } = trial;
-  const isTask = TASK_ID.test(subject) && !provers?.names.includes(subject);
+  const isTask = !provers?.names.includes(subject) && (await isTaskId(client, subject));
   if (isTask && (trial.input !== undefined || Object.keys(trial.files).length > 0))
     throw new UsageProblem("--try TASK_ID takes no input or --file, because it uses the task's own.");
   const task = isTask ? await client.tasks.get(await resolveTaskId(client, subject)) : undefined;

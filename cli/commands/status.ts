@@ -1,11 +1,20 @@
 /** `status`: shows replicas and workers. Each replica reports its own status. */
 
 import type { Command } from "commander";
-import type { Health, Status } from "../../src/api/cluster.ts";
+import type { Health } from "../../src/api/cluster.ts";
 import type { WorkerView } from "../../src/api/workers.ts";
 import { type Client, ClientError } from "../../src/client/index.ts";
+import { overviewConcerns, printWithConcerns } from "../cluster/concerns.ts";
 import { roleOf } from "../cluster/replica-role.ts";
+import {
+  clusterConcerns,
+  type ReplicaReport,
+  replicaConcerns,
+  replicasSection,
+  STOPPED,
+} from "../cluster/replica-view.ts";
 import { workerTable } from "../cluster/worker-table.ts";
+import { workerConcerns, workersSection } from "../cluster/worker-view.ts";
 import { explainError } from "../connection/errors.ts";
 import { type TargetFlags, withTarget } from "../connection/flags.ts";
 import { requireRunning } from "../connection/running.ts";
@@ -13,17 +22,13 @@ import { clientFor, urlOf } from "../connection/target.ts";
 import { stateRootOf } from "../system/directories.ts";
 import { print, printJson, table } from "../terminal/output.ts";
 
-type ReplicaReport =
-  | { readonly name: string; readonly url: string; readonly status: Status; readonly health: Health }
-  | { readonly name: string; readonly url: string; readonly trouble: string };
-
 async function fetchReplicaReport(client: Client, name: string, url: string): Promise<ReplicaReport> {
   try {
     const [status, health] = await Promise.all([client.status(name), client.health(name)]);
     return { name, url, status, health };
   } catch (error) {
     if (!(error instanceof ClientError)) throw error;
-    return { name, url, trouble: error.code === "replica-stopped" ? "stopped" : explainError(error) };
+    return { name, url, trouble: error.code === "replica-stopped" ? STOPPED : explainError(error) };
   }
 }
 
@@ -64,16 +69,28 @@ async function membersOf(
 
 async function showStatus(target: TargetFlags): Promise<void> {
   const client = clientFor(target, 0);
-  const members =
-    urlOf(target) === undefined
-      ? requireRunning(stateRootOf(target), target.replicas).members
-      : await membersOf(client);
+  const isLocal = urlOf(target) === undefined;
+  const members = isLocal
+    ? requireRunning(stateRootOf(target), target.replicas).members
+    : await membersOf(client);
   const [reports, workers] = await Promise.all([
     Promise.all(members.map(({ name, url }) => fetchReplicaReport(client, name, url))),
     fetchWorkers(client),
   ]);
   if (target.json) return printJson({ replicas: reports, workers });
   const healths = reports.flatMap((report) => ("health" in report ? [report.health] : []));
+  if (process.stdout.isTTY) {
+    const isListed = typeof workers !== "string";
+    const concerns = [
+      ...replicaConcerns(reports, isLocal),
+      ...(await overviewConcerns(client, clusterConcerns)),
+      ...(isListed
+        ? workerConcerns(workers)
+        : [{ title: "The list of workers is unavailable.", details: [workers] }]),
+    ];
+    const sections = [replicasSection(reports, healths), isListed ? workersSection(workers) : ""];
+    return printWithConcerns(concerns, sections, target);
+  }
   console.log(
     table([
       ["REPLICA", "ROLE", "TERM", "COMMIT", "APPLIED", "LOG", "PARTITION", "ADDRESS"],

@@ -1,11 +1,10 @@
 /** `submit`: submits a task and waits for its result. Bulk submissions are in `submit/each.ts`. */
 
-import { existsSync } from "node:fs";
 import { resolve } from "node:path";
 import type { Command } from "commander";
 import { commandLine } from "../../process/installation.ts";
 import { UsageProblem } from "../../process/problem.ts";
-import { readInput } from "../circuits/input.ts";
+import { readInput, withoutAt } from "../circuits/input.ts";
 import { type TargetFlags, withTarget, withTimeout } from "../connection/flags.ts";
 import { type InputOptions, submitInput } from "../submit/one.ts";
 import { type TaskFlags, withTaskFlags } from "../submit/request.ts";
@@ -51,8 +50,7 @@ async function run(
   command: Command,
 ): Promise<void> {
   const { asFile } = flags;
-  // Accept `--each @FILE` too, since users are accustomed to the @ from single inputs.
-  const each = flags.each?.startsWith("@") && !existsSync(flags.each) ? flags.each.slice(1) : flags.each;
+  const each = flags.each && withoutAt(flags.each);
   if (/^[@{]/.test(circuit))
     throw new UsageProblem(
       `The circuit's name must come before the input, as in \`${commandLine("submit CIRCUIT @input.json")}\`.`,

@@ -138,7 +138,7 @@ export function withTaskFlags(command: Command): Command {
     .option("--tag <tag>", "a tag for finding the task later; can be repeated", addTag)
     .option(
       "--priority <n>",
-      "from -100 to 100; each point is worth one minute of waiting",
+      "from -100 to 100, and higher goes first; each point is worth one minute of waiting",
       integerFlag("priority", -100, 100),
     )
     .option(

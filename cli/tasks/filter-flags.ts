@@ -1,6 +1,7 @@
 /** The flags that select tasks in `tasks`, `cancel`, `retry` and `delete`. */
 import { Option } from "commander";
 import { taskStatuses } from "../../src/api/constants.ts";
+import { statusText } from "../../src/api/status-text.ts";
 import type { TaskStatus } from "../../src/api/tasks.ts";
 import { hasCode } from "../../src/client/errors.ts";
 import type { Client } from "../../src/client/index.ts";
@@ -10,6 +11,7 @@ const STATUS_SYNONYMS: ReadonlyMap<string, string> = new Map([
   ["canceled", "cancelled"],
   ["in-progress", "in_progress"],
   ["running", "in_progress"],
+  ...taskStatuses.map((status) => [statusText(status), status] as const),
 ]);
 
 /** The values of {@link filterOptions}. */

@@ -1,7 +1,5 @@
-import { commandLine } from "../../process/installation.ts";
 import type { Client } from "../../src/client/index.ts";
-import type { TargetFlags } from "../connection/flags.ts";
-import { shellWord } from "../terminal/output.ts";
+import { type ChosenCluster, suggestedCommand } from "../connection/suggested-command.ts";
 
 /**
  * How long to wait before reporting that no worker is available. A pool can take ten seconds to notice a new
@@ -20,7 +18,7 @@ export const WORKER_MISSING_MS = 12_000;
 export async function missingWorker(
   client: Client,
   name: string,
-  flags: Partial<Pick<TargetFlags, "url" | "state">>,
+  flags: ChosenCluster,
   isReported = false,
 ): Promise<string | undefined> {
   const [workers, anyWorkers, circuit] = await Promise.all([
@@ -28,14 +26,13 @@ export async function missingWorker(
     client.workers.list({ state: "active" }),
     client.circuits.get(name),
   ]).catch(() => []);
-  if (circuit === undefined || workers?.items.length !== 0) return undefined;
+  if (circuit === undefined || workers?.items.every(({ draining }) => draining) !== true) return undefined;
+  const [drained] = workers.items;
+  if (drained !== undefined)
+    return `${drained.worker_id} could prove ${name}, but it is draining. Restart its pool, or start another one.`;
   const needsCommand = circuit.source === "registered" && Object.keys(circuit.artifacts ?? {}).length === 0;
   if (isReported && !needsCommand) return undefined;
-  const choice = (["url", "state"] as const).flatMap((flag) => {
-    const value = flags[flag];
-    return value === undefined ? [] : `--${flag} ${shellWord(value)}`;
-  });
-  const command = (words: string) => [commandLine(words), ...choice].join(" ");
+  const command = (words: string) => suggestedCommand(words, flags);
   const start = command(needsCommand ? "pool --provers-file FILE" : "pool");
   if (anyWorkers?.items.length === 0) return `No pool is active. Start one with \`${start}\`.`;
   const entry = needsCommand ? " and that its provers file has a command for it" : "";

@@ -1,10 +1,10 @@
 /** Formats task errors for display. */
-import { commandLine } from "../../process/installation.ts";
+
+import type { CircuitView } from "../../src/api/circuits.ts";
 import { hasFailedAttempt, REPRODUCE_ROLE, reproduceArguments } from "../../src/api/reproduce.ts";
 import type { TaskView } from "../../src/api/tasks.ts";
 import { type Client, ClientError } from "../../src/client/index.ts";
-import type { Target } from "../connection/target.ts";
-import { shellWord } from "../terminal/output.ts";
+import { type ChosenCluster, suggestedCommand } from "../connection/suggested-command.ts";
 
 /**
  * Returns a task's error, followed by that of the ancestor that failed first. `parent-failed` alone doesn't
@@ -24,19 +24,15 @@ export async function errorWithCause(
   return `${error}\n${cause.name === undefined ? "Its error" : `The error of ${cause.name}`}: ${cause.error}`;
 }
 
+/** Fetches a task's circuit for extra details. The task matters more, so a failed lookup is ignored. */
+export function circuitIfAvailable(client: Client, { circuit }: TaskView): Promise<CircuitView | undefined> {
+  return client.circuits.get(circuit, { retry_for_ms: 0 }).catch(() => undefined);
+}
+
 /** Returns a new paragraph with the command that reproduces the task's failure, or "" if there is none. */
-export async function reproduceHint(
-  client: Client,
-  task: TaskView,
-  target: Partial<Target>,
-): Promise<string> {
+export async function reproduceHint(client: Client, task: TaskView, cluster: ChosenCluster): Promise<string> {
   if (!hasFailedAttempt(task)) return "";
-  // The task's own error matters more than this hint, so a failed lookup must not replace it.
-  const circuit = await client.circuits.get(task.circuit, { retry_for_ms: 0 }).catch(() => undefined);
-  const words = reproduceArguments(task, circuit);
+  const words = reproduceArguments(task, await circuitIfAvailable(client, task));
   if (words === undefined) return "";
-  const cluster = (["url", "state", "replicas"] as const).flatMap((flag) =>
-    target[flag] === undefined ? [] : `--${flag} ${shellWord(String(target[flag]))}`,
-  );
-  return `\nTo reproduce the failure on this machine, run \`${[commandLine(words), ...cluster].join(" ")}\`. ${REPRODUCE_ROLE}`;
+  return `\nTo reproduce the failure on this machine, run \`${suggestedCommand(words, cluster)}\`. ${REPRODUCE_ROLE}`;
 }

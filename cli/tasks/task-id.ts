@@ -1,4 +1,4 @@
-/** Resolves short task IDs, like those in the dashboard, to full ones. */
+/** Resolves short task IDs, like those in lists and the dashboard, to full ones. */
 
 import { commandLine } from "../../process/installation.ts";
 import { Problem } from "../../process/problem.ts";
@@ -10,6 +10,19 @@ import { printable } from "../../src/telemetry/printable.ts";
 export const TASK_ARGUMENT = "the task's ID, its short ID, or any unique part of the ID";
 const FULL_ID_LENGTH = 36;
 const SHOWN_MAX = 5;
+const SHORT_ID_LENGTH = 12;
+
+/**
+ * Returns the last group of a task's ID, for lists. Its 48 bits are random, whereas the ID starts with a
+ * timestamp that all tasks in a burst share.
+ */
+export function shortId(taskId: string): string {
+  return taskId.slice(-SHORT_ID_LENGTH);
+}
+
+export function isShortId(text: string): boolean {
+  return text.length === SHORT_ID_LENGTH && /^[0-9a-f]+$/i.test(text);
+}
 
 /** Formats a task's name and ID for a message. The name is untrusted, so we sanitize it. */
 export function titleOf({
@@ -40,6 +53,8 @@ export async function resolveTaskId(client: Client, id: string): Promise<string>
   const matches = (fullId: string): boolean =>
     last === undefined ? fullId.includes(first) : fullId.startsWith(first) && fullId.endsWith(last);
   const found: string[] = [];
+  // A short ID is practically unique, so don't search the entire history for a second match.
+  const enough = isShortId(id) ? 1 : 2;
   let cursor: string | undefined;
   do {
     const query = { id, limit: SHOWN_MAX, ...(cursor === undefined ? {} : { cursor }) };
@@ -47,7 +62,7 @@ export async function resolveTaskId(client: Client, id: string): Promise<string>
     if (page === undefined) throw notAnId(id);
     found.push(...page.items.map(({ task_id }) => task_id).filter(matches));
     cursor = page.next_cursor;
-  } while (cursor !== undefined && found.length < 2);
+  } while (cursor !== undefined && found.length < enough);
   const [only] = found;
   if (only === undefined)
     throw new Problem(

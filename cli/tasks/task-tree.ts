@@ -1,11 +1,22 @@
 /** Renders a task's ancestors and descendants as a text tree. */
 import type { Relatives } from "../../src/api/graphs.ts";
+import { statusText } from "../../src/api/status-text.ts";
 import { type Client, ClientError } from "../../src/client/index.ts";
-import { titleOf } from "./task-id.ts";
+import { shortId } from "./task-id.ts";
 
 /** The tree is truncated after this many lines. */
 const LINES_MAX = 60;
 const WITHOUT_RESULT: readonly (string | undefined)[] = ["failed", "cancelled", "expired"];
+
+export interface TreeRow {
+  /** The tree's lines, followed by the task's short ID. */
+  readonly branch: string;
+  readonly name?: string | undefined;
+  readonly status?: string;
+  readonly circuit?: string;
+  /** The name under which the child receives this parent's result. */
+  readonly file?: string;
+}
 
 type Family = Pick<Relatives, "parents" | "children" | "next_cursor">;
 type Names = ReadonlyMap<string, string | undefined>;
@@ -57,8 +68,8 @@ export async function treeRows(
   root: Family | undefined,
   direction: "parents" | "children",
   names: Names = new Map(),
-): Promise<readonly (readonly string[])[]> {
-  const rows: string[][] = [];
+): Promise<readonly TreeRow[]> {
+  const rows: TreeRow[] = [];
   const seen = new Set<string>();
   async function add(of: Family, indent: string): Promise<void> {
     const causes =
@@ -66,23 +77,19 @@ export async function treeRows(
     const tasks = [...new Set([...causes, ...of[direction]])];
     const hasMore = direction === "children" && of.next_cursor !== undefined;
     for (const [nth, task] of tasks.entries()) {
-      if (rows.length >= LINES_MAX) return void rows.push([`${indent}└ …`]);
+      if (rows.length >= LINES_MAX) return void rows.push({ branch: `${indent}└ …` });
       const { task_id, status, circuit = "" } = task;
       const isLast = nth === tasks.length - 1 && !hasMore;
       const file = direction === "parents" && "name" in task ? String(task.name) : "";
-      const title = titleOf({ task_id, name: names.get(task_id) });
-      rows.push([`${indent}${isLast ? "└" : "├"} ${title}`, status ?? "deleted", circuit, file]);
+      const branch = `${indent}${isLast ? "└" : "├"} ${shortId(task_id)}`;
+      rows.push({ branch, name: names.get(task_id), status: statusText(status ?? "deleted"), circuit, file });
       if (status === undefined || seen.has(task_id) || (causes.length > 0 && nth >= causes.length)) continue;
       seen.add(task_id);
       const next = await read(task_id);
       if (next !== undefined) await add(next, `${indent}${isLast ? " " : "│"} `);
     }
-    if (hasMore) rows.push([`${indent}└ …`]);
+    if (hasMore) rows.push({ branch: `${indent}└ …` });
   }
   if (root !== undefined) await add(root, "");
-  if (rows.length === 0) return rows;
-  return [
-    direction === "parents" ? ["PARENTS", "STATUS", "CIRCUIT", "FILE"] : ["CHILDREN", "STATUS", "CIRCUIT"],
-    ...rows,
-  ];
+  return rows;
 }

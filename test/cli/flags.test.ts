@@ -91,7 +91,9 @@ test("tasks ID shows a program's expected output", async () => {
   await client.circuits.put("guest", { system: "risc0", image_id: `0x${"11".repeat(32)}` });
   for (const condition of [{ prefix: "0x6b" }, { sha256: `0x${"ab".repeat(32)}` }]) {
     const taskId = await submitted("guest", JSON.stringify({ input: {}, expect: condition }));
-    expect(/^expect +(.*)/m.exec(await output("tasks", taskId))?.[1]).toBe(JSON.stringify(condition));
+    expect(/^Expects +(.*)/m.exec(await output("tasks", taskId))?.[1]).toBe(
+      Object.entries(condition)[0]?.join(" "),
+    );
   }
 });
 
@@ -122,11 +124,11 @@ test("a dry run of circuits add reports mistakes without reserving the circuit's
   expect(binds).toEqual(["p"]);
   expect(await output("circuits", "show", "mul")).toMatch(
     new RegExp(
-      `^name +mul\n.*vk_hash +${vk_hash}\n.* p \\(from the input\\)\n.*zkey: [\\d.]+ kB, sha256 `,
+      `^mul is .* p \\(from the input\\)\nKey hash +${vk_hash}\n.*File zkey, [\\d.]+ kB\n +sha256 `,
       "s",
     ),
   );
-  expect(await output("circuits", "show", "preimage")).toMatch(/^example +\{"preimage":/m);
+  expect(await output("circuits", "show", "preimage")).toMatch(/ submit preimage '\{"preimage":/);
 });
 
 test("adding an external circuit lists its files, and a dry run checks that the name is available", async () => {
@@ -207,6 +209,17 @@ test("a traceback's headline keeps the first and last lines within the length li
   expect(headline(`${"a".repeat(99)}\nb\n${"c".repeat(99)}`, 33)).toBe(
     `${"a".repeat(9)}… … ${"c".repeat(19)}…`,
   );
+});
+
+test("a headline keeps the advice at the end of a long error", () => {
+  const advice = "Lower CONCURRENCY and PROOF_CORES, or give the machine or container more memory";
+  const error = `out-of-memory: a proof needs about 0.828 MB and the pool itself 2.73 GB, but this pool has 1.72 GB (MEMORY_GB). ${advice}`;
+  for (const text of [error, `Traceback\n${error}`]) {
+    expect(headline(text)).toMatch(new RegExp(`out-of-memory: a proof needs .*… ${advice}$`));
+    expect(headline(text)).toHaveLength(160);
+  }
+  // The cause matters more than a last sentence that would leave no space for it.
+  expect(headline(error, 90)).toBe(`${error.slice(0, 89)}…`);
 });
 
 test("pool --help lists every environment variable that a pool reads", async () => {

@@ -22,3 +22,14 @@ export async function troika(...typed: readonly string[]): Promise<{ output: str
     error.mockRestore();
   }
 }
+
+/** Runs a command as if standard output were a terminal of this width, and returns its output. */
+export async function inTerminal(columns: number, ...typed: readonly string[]): Promise<string> {
+  const before = { isTTY: process.stdout.isTTY, columns: process.stdout.columns };
+  Object.assign(process.stdout, { isTTY: true, columns });
+  try {
+    return (await troika(...typed)).output;
+  } finally {
+    Object.assign(process.stdout, before);
+  }
+}

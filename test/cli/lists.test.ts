@@ -18,6 +18,25 @@ test("tasks shows why tasks have failed, in one line each", async () => {
   ]);
 });
 
+test("in a pipe, tasks keeps the columns and cells of earlier releases", async () => {
+  const id = "019b5f3a-0000-7000-8000-00000000000";
+  const task = { circuit: "mul", created_at: "2026-12-24T20:00:00.000Z", owner: "ann" };
+  const done = { ...task, worker_id: "gpu", completed_at: "2026-12-24T20:00:01.000Z" };
+  const items = [
+    { ...task, task_id: `${id}1`, status: "pending", paused: true, unmatched: true, tags: ["a", "b"] },
+    { ...done, task_id: `${id}2`, status: "completed", verified: false, name: "Order 7" },
+    { ...done, task_id: `${id}3`, status: "failed", error: `${"x".repeat(100)}. Add memory` },
+  ];
+  const { url } = await scriptedServer(respondWith(200, { items }));
+  expect((await troika("tasks", "--url", url)).output.split("\n")).toEqual([
+    "NAME     TASK                                  STATUS                      CIRCUIT  OWNER  WORKER  CREATED                   COMPLETED                 TAGS  ERROR",
+    `-        ${id}1  pending, paused, unmatched  mul      ann            2026-12-24T20:00:00.000Z                            a,b`,
+    `Order 7  ${id}2  completed, not verified     mul      ann    gpu     2026-12-24T20:00:00.000Z  2026-12-24T20:00:01.000Z`,
+    `-        ${id}3  failed                      mul      ann    gpu     2026-12-24T20:00:00.000Z  2026-12-24T20:00:01.000Z        ${"x".repeat(99)}…`,
+    "",
+  ]);
+});
+
 test("tasks --name continues past empty pages, and fails if the cluster doesn't support the filter", async () => {
   const task = { task_id: "a", status: "failed", circuit: "merkle", created_at: "2026-12-24T20:00:00Z" };
   const { url, seen } = await scriptedServer(

@@ -24,7 +24,7 @@ function treeOf(failed: readonly string[], truncated = false) {
 async function linesOf(client: Client, taskId: string, direction: "parents" | "children") {
   const { read } = await relativesReader(client, taskId);
   const rows = await treeRows(read, await read(taskId), direction);
-  return rows.map((row) => row.join(" "));
+  return rows.map(({ branch, status, circuit, file }) => [branch, status, circuit, file].join(" "));
 }
 
 test("the tree of a large pipeline shows every failed step, without a request for each line", async () => {
@@ -34,10 +34,7 @@ test("the tree of a large pipeline shows every failed step, without a request fo
     "│ │ │ ├ t0003 failed join p3",
     "│ │ │ ├ t3020 failed join p0",
   ]);
-  expect((await linesOf(client, "t30", "children")).slice(1)).toEqual([
-    "└ t3 failed join ",
-    "  └ t failed join ",
-  ]);
+  expect(await linesOf(client, "t30", "children")).toEqual(["└ t3 failed join ", "  └ t failed join "]);
   expect(relatives).not.toHaveBeenCalled();
 });
 

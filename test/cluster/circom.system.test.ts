@@ -229,7 +229,12 @@ describe("circuits add", () => {
       [],
       "it has 5 signals, but the key has 4",
     ],
-    ["a wasm for another curve", { ...mul, wasm: bls }, [], "not for the curve bn128"],
+    [
+      "a wasm for another curve",
+      { ...mul, wasm: bls },
+      [],
+      "not for the curve bn128. Compile the circuit with `--prime bn128`",
+    ],
     ["half of a zkey", { ...mul, zkey: written(zkey.subarray(0, zkey.length / 2)) }, [], "is truncated"],
     [
       "the key of another setup",

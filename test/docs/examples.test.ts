@@ -2,9 +2,10 @@
  * Checks the manual's examples as far as possible without a cluster: every example is covered by a test,
  * commands parse, and data matches its schema.
  */
+import { execFileSync } from "node:child_process";
 import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
-import { join } from "node:path";
+import { dirname, join } from "node:path";
 import type { Command } from "commander";
 import { parse as parseToml } from "smol-toml";
 import { afterAll, describe, expect, test } from "vitest";
@@ -29,6 +30,7 @@ import {
   NOT_RUN,
   PAGES,
   TESTED_ELSEWHERE,
+  textOf,
 } from "./examples.ts";
 
 const examples = PAGES.flatMap((page) => examplesOf(page));
@@ -190,4 +192,17 @@ describe("data", () => {
     expect(faultsOfJson('{"preimage":["1"]}')).not.toEqual([]);
     expect(() => faultsOfJson('{"circuits":{"a":{"command":["b"]}}}')).toThrow();
   });
+});
+
+test("every page calls a clone's CLI through the same alias, which works in any directory", () => {
+  const taught = PAGES.flatMap(
+    (page) => textOf(page).match(/(?<=`)[^`\n]*cli\/troika\.js[^`\n]*(?=`)/g) ?? [],
+  );
+  const [alias, ...others] = new Set(taught);
+  expect(others).toEqual([]);
+  const env = { ...process.env, PATH: `${dirname(process.execPath)}:${process.env.PATH}` };
+  const script = `shopt -s expand_aliases\n${alias}\ncd /\ntroika --version`;
+  expect(execFileSync("bash", ["-c", script], { cwd: ROOT, env, encoding: "utf8" })).toContain(
+    manifest.version,
+  );
 });

@@ -136,6 +136,8 @@ function isReadOnly(command: string): boolean {
  */
 const TIMEOUT_MS = 100_000;
 const PAUSE_MS = 200;
+/** Matches the commands whose output differs on a terminal, unless it is redirected. */
+const VIEW = /^troika (tasks|workers|status|circuits$|circuits show)[^|>]*$/;
 /** Matches the progress line that a slow command prints every ten seconds. */
 const PROGRESS = /^.* \(\d+ s\)\n/gm;
 
@@ -148,8 +150,9 @@ export async function runTranscriptCommand(
   { command, expected }: { readonly command: string; readonly expected: string },
 ): Promise<string | undefined> {
   const pattern = patternOf(expected);
+  const typed = VIEW.test(command) ? `LAUNCHER=in_terminal ${command}` : command;
   for (const deadline = Date.now() + TIMEOUT_MS; ; ) {
-    const { status, output: printed } = await shell.run(command);
+    const { status, output: printed } = await shell.run(typed);
     const output = printed.replaceAll(PROGRESS, "");
     if (status === 0 && pattern.test(output === "" ? "\n" : `${output.trimEnd()}\n`)) return undefined;
     const again = isReadOnly(command) || output.includes('"retryable":true');
@@ -163,9 +166,13 @@ const ROOT = fileURLToPath(new URL("../..", import.meta.url)).replace(/\/$/, "")
 
 /**
  * Defines `troika` and `npx` as shell functions that run this checkout's programs directly, which saves a
- * second of npm startup time.
+ * second of npm startup time. With `LAUNCHER=in_terminal`, `troika` runs in a pseudo-terminal of 100 columns.
  */
 export function checkoutCommands(): string {
-  return `troika() ( "${process.execPath}" --no-warnings "${ROOT}/cli/troika.js" "$@" )
+  return `in_terminal() {
+  command python3 -c 'import os, pty, sys; sys.exit(os.waitstatus_to_exitcode(pty.spawn(sys.argv[1:])))' \\
+    sh -c 'stty cols 100 -onlcr && exec "$@"' sh "$@" < /dev/null
+}
+troika() ( $LAUNCHER "${process.execPath}" --no-warnings "${ROOT}/cli/troika.js" "$@" )
 npx() ( PATH="${ROOT}"/node_modules/.bin:$PATH; "$@" )`;
 }

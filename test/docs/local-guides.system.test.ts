@@ -214,12 +214,18 @@ class Reader {
   constructor(stage: Stage, directory: string) {
     this.#stage = stage;
     this.#directory = directory;
-    this.#shell = openShell(directory, VARIABLES);
+    const shell = openShell(directory, VARIABLES);
+    // Suggested commands repeat the `--state` flag, which we add and the reader doesn't type.
+    const run: Shell["run"] = async (command) => {
+      const { status, output } = await shell.run(command);
+      return { status, output: output.replaceAll(` --state ${STATE}`, "") };
+    };
+    this.#shell = { ...shell, run };
   }
 
   async begin(): Promise<void> {
     await this.#shell.run(`${checkoutCommands()}
-troika() { case $1 in token | key) ${TROIKA} "$@" ;; *) ${TROIKA} "$@" --state "${STATE}" ;; esac; }
+troika() { case $1 in token | key) ${TROIKA} "$@" ;; *) $LAUNCHER ${TROIKA} "$@" --state "${STATE}" ;; esac; }
 python3() { TROIKA_URL=${url} command python3 "$@"; }
 curl() { command curl --silent --show-error "$@"; }
 set -a`);

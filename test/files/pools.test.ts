@@ -295,7 +295,7 @@ test("examples/aggregation: a tree finishes after its submitter has exited, and 
   expect((await runExample("aggregation/submit.mjs")).trim()).toBe(taskId);
   const { output } = await troika("tasks", taskId);
   expect(output).toMatch(
-    /└ \S+ +blocked +sum-aggregate +proof\n +├ \S+ +blocked +sum-aggregate +part-0\n +│ ├ \S+ +pending/,
+    /└ \S+ +blocked +sum-aggregate +proof\n +├ \S+ +blocked +sum-aggregate +part-0\n +│ ├ \S+ +waiting/,
   );
   const PROVERS_FILE = examplePath("aggregation/provers.json");
   await startPool("gpu", { CIRCUITS: "sum-range,sum-aggregate", PROVERS_FILE });

@@ -161,7 +161,7 @@ test("the time that a long-running prover spends loading its key doesn't count t
   await ended(taskId);
   expect(await attemptsOf(taskId)).toMatchObject([{ outcome: "completed", load_allowance_ms: 600_000 }]);
   if (process.platform === "linux")
-    expect((await troika("tasks", taskId)).output).toMatch(/completed +[\d.]+ [kM]B/);
+    expect((await troika("tasks", taskId)).output).toMatch(/proved in .*; peak memory [\d.]+ [kM]B/);
 });
 
 test("a failed command's stdout goes to a private file, and only the file's path is logged", async () => {

@@ -384,7 +384,7 @@ test("a backup token can read the export, every file and each task's owner", asy
   vi.stubEnv("TROIKA_URL", cluster.url).stubEnv("TROIKA_TOKEN", "root");
   onTestFinished(() => void vi.unstubAllEnvs());
   expect((await troika("tasks", "--circuit", open)).output).toMatch(/CIRCUIT +OWNER.*\n.* open-backup +ann /);
-  expect((await troika("tasks", taskId)).output).toMatch(/^owner +ann$/m);
+  expect((await troika("tasks", taskId)).output).toMatch(/^Owner +ann$/m);
 });
 
 test("each administrative action logs one audit line with the token's name, and routine requests log none", async () => {

@@ -10,6 +10,7 @@ import v8 from "node:v8";
 import { gzipSync } from "node:zlib";
 import { afterAll, beforeAll, expect, onTestFinished, test, vi } from "vitest";
 import { tryEntry } from "../../cli/commands/pool-try.ts";
+import { shortId } from "../../cli/tasks/task-id.ts";
 import { headline } from "../../src/api/headline.ts";
 import { seal } from "../../src/client/sealed.ts";
 import { FAILING_THRESHOLD } from "../../src/state-machine/records.ts";
@@ -54,7 +55,7 @@ afterAll(async () => {
 });
 
 test("a circuit's input signals are listed only on request, and survive a backup and import", async () => {
-  expect((await troika("circuits", "show", "shapes")).output).toMatch(/^inputs .*m\[4\].*hidden/ms);
+  expect((await troika("circuits", "show", "shapes")).output).toMatch(/^Inputs .*m\[4\].*hidden/ms);
   const { circuits } = cluster.client;
   expect(JSON.stringify([await circuits.get("mul"), await circuits.list()])).not.toContain('"inputs"');
   const copy = await startCluster({ variables: { REPLICAS: "1" } });
@@ -101,8 +102,10 @@ test("a failed constraint can be debugged with pool --try, which never saves a s
   expect(task.error).toBe("invalid-input: a constraint failed: Assert Failed. Error in template T_0 line: 2");
   const hint = new RegExp(`pool --try ${task.task_id}.*operator`);
   await expect(troika("watch", task.task_id)).rejects.toThrow(hint);
-  expect((await troika("tasks", task.task_id)).output).toMatch(hint);
-  await tryTask(task.task_id);
+  expect((await troika("tasks", task.task_id)).output).toMatch(
+    new RegExp(`operator.*pool --try ${task.task_id}`),
+  );
+  await tryTask(shortId(task.task_id));
   const [path = ""] = saved();
   expect(printed.join("\n")).toContain(path);
   expect(JSON.parse(readFileSync(path, "utf8"))).toEqual(input);

@@ -184,8 +184,8 @@ test("the CLI doesn't show a task without a proof as verified", async () => {
   vi.stubEnv("TROIKA_URL", cluster.url).stubEnv("TROIKA_TOKEN", "ann");
   onTestFinished(() => void vi.unstubAllEnvs());
   const { output } = await troika("tasks", task_id);
-  expect(output).toMatch(/^status +assigned/m);
-  expect(output).not.toMatch(/^verified/m);
+  expect(output).toMatch(/^Task \S+ is assigned/);
+  expect(output).not.toMatch(/verified/);
 });
 
 test("a prover's output file reaches troika submit --out unchanged", async () => {
