@@ -14,8 +14,8 @@ import type { Texts } from "./host-files.ts";
 import { NEW_TOKEN_MS } from "./session.ts";
 
 /**
- * The settings that must match. A difference in any other can't lose or expose data or admit a forged proof, and `troika cluster`
- * reports it.
+ * The settings that must match. A difference in one of them could lose or expose data, or admit a forged proof.
+ * `troika cluster` reports differences in the others.
  */
 const CRITICAL_SETTINGS = [
   "RETENTION_MS",
@@ -80,6 +80,8 @@ export async function findSettingsMismatch(
     if (changed !== undefined)
       return `a change to ${changed} has not taken effect yet. Restart ${at.name} first. If the quorum depends on that host, undo the change until this one has joined.`;
     const name = CRITICAL_SETTINGS.find((one) => settings[one] !== own[one]);
+    if (name !== undefined && !(name in report.settings))
+      return `${at.name} runs a release that ignores ${name}. Upgrade it first, or remove that setting until this host has joined.`;
     return name === undefined || `${at.name} has a different ${name}. ${remedy}`;
   }
   let verdicts: readonly (true | string | undefined)[] = [];

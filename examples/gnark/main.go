@@ -15,8 +15,10 @@ import (
 	"regexp"
 
 	"github.com/consensys/gnark-crypto/ecc"
+	"github.com/consensys/gnark/backend"
 	"github.com/consensys/gnark/backend/groth16"
 	"github.com/consensys/gnark/constraint"
+	"github.com/consensys/gnark/constraint/solver"
 	"github.com/consensys/gnark/frontend"
 	"github.com/consensys/gnark/frontend/cs/r1cs"
 	"github.com/consensys/gnark/logger"
@@ -68,7 +70,7 @@ var (
 	unsatisfied = regexp.MustCompile(`^constraint #\d+ is not satisfied`)
 	// These errors mean that the prover, the constraint system and the key don't belong together.
 	mismatched = regexp.MustCompile(`^(invalid witness size|can't set fr.Element|solver missing hint|` +
-		`len\(points\) != len\(scalars\)|must have as many values)`)
+		`len\(points\) != len\(scalars\)|must have as many values|solver didn't assign)`)
 )
 
 // redact classifies an error from gnark. Clients can read a task's error, and gnark and its hints quote private values,
@@ -81,6 +83,23 @@ func redact(err error) error {
 		return fmt.Errorf("%w: %s", troika.ErrNoProof, phrase)
 	}
 	return fmt.Errorf("%w: gnark or a hint rejected one of its values", troika.ErrNoProof)
+}
+
+// recoveringHints turns a hint's panic into an error. gnark runs hints on its own goroutines, where a panic would end
+// the process and print its message.
+func recoveringHints() backend.ProverOption {
+	var options []solver.Option
+	for _, hint := range solver.GetRegisteredHints() {
+		options = append(options, solver.OverrideHint(solver.GetHintID(hint), func(field *big.Int, in, out []*big.Int) (err error) {
+			defer func() {
+				if recover() != nil {
+					err = errors.New("a hint panicked")
+				}
+			}()
+			return hint(field, in, out)
+		}))
+	}
+	return backend.WithSolverOptions(options...)
 }
 
 func (p prover) prove(job troika.Job[input]) (err error) {
@@ -97,7 +116,7 @@ func (p prover) prove(job troika.Job[input]) (err error) {
 	if err != nil {
 		return redact(err)
 	}
-	proof, err := groth16.Prove(p.system, p.key, witness)
+	proof, err := groth16.Prove(p.system, p.key, witness, recoveringHints())
 	if err != nil {
 		return redact(err)
 	}

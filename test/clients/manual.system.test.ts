@@ -207,7 +207,11 @@ describe.skipIf(!hasToolchains)("the manual's programs in other languages", { ti
     const directory = join(root, `repository/examples/gnark-${curve}`);
     const source = readFileSync(inCheckout("examples/gnark/main.go"), "utf8")
       .replace("ecc.BN254", `ecc.${curve}`)
-      .replace(/Define\(api frontend.API\) error \{/, "$&\napi.Compiler().NewHint(quoting, 1, c.A, c.B)")
+      // gnark solves this many independent hints on other goroutines.
+      .replace(
+        /Define\(api frontend.API\) error \{/,
+        "$&\nfor range 200 { api.NewHint(quoting, 1, c.A, c.B) }",
+      )
       .replace("A: a,", "A: unparsable(a, b),");
     mkdirSync(directory);
     writeFileSync(join(directory, "main.go"), source);
@@ -223,7 +227,7 @@ describe.skipIf(!hasToolchains)("the manual's programs in other languages", { ti
     expect(await prove(1)).toEqual({ exit: 65, error: expect.stringMatching(/constraint #?\d+ is not/) });
     expect([await prove(2), await prove(3), await prove(4)]).toMatchObject([
       { exit: 65 },
-      { exit: 1 },
+      { exit: 65 },
       { exit: 65 },
     ]);
     // An outdated constraint system isn't the input's fault.

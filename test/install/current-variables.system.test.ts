@@ -18,7 +18,7 @@ const longer = { ...equal, settings: { ...equal.settings, RETENTION_MS: "9000000
  * Runs `findSettingsMismatch` against stub members. Each returns its reports in order and then repeats the
  * last; undefined means no response. The third member is a learner.
  */
-function differenceBeside(...reports: (object | undefined)[][]) {
+function differenceWith(variables: Record<string, string>, reports: (object | undefined)[][]) {
   const members = reports.map((_, nth) => ({ name: `coordinator-${nth + 1}`, address: `${nth}` }));
   async function observe({ address }: { address: string }) {
     const own = reports[Number(address)] ?? [];
@@ -28,10 +28,12 @@ function differenceBeside(...reports: (object | undefined)[][]) {
     { observe } as unknown as HostLink,
     members,
     ["coordinator-1", "coordinator-2"],
-    {},
+    variables,
     "Copy them.",
   );
 }
+
+const differenceBeside = (...reports: (object | undefined)[][]) => differenceWith({}, reports);
 
 test.concurrent("a host can't join if the only responding members run 0.7.0, which doesn't report retention settings", async () => {
   expect(await differenceBeside([OF_0_7_0], [OF_0_7_0], [undefined])).toContain("install this version there");
@@ -52,6 +54,12 @@ test.concurrent("a member that doesn't report UNSOUND_VERSIONS counts as having 
   const rejecting = { ...equal, settings: { ...released, UNSOUND_VERSIONS: "reject" } };
   expect(await differenceBeside([{ ...equal, settings: released }])).toBeUndefined();
   expect(await differenceBeside([equal], [rejecting])).toContain("2 has a different UNSOUND_VERSIONS");
+});
+
+test.concurrent("a host with UNSOUND_VERSIONS=reject can't join until the members are upgraded", async () => {
+  const { UNSOUND_VERSIONS: _, ...released } = equal.settings;
+  const mismatch = await differenceWith({ UNSOUND_VERSIONS: "reject" }, [[{ ...equal, settings: released }]]);
+  expect(mismatch).toMatch(/ignores UNSOUND_VERSIONS. Upgrade it/);
 });
 
 test.concurrent("a host can't join while a member's variables.json is invalid", async () => {

@@ -14,6 +14,6 @@ function warningsFor(...hosts: readonly Readonly<Record<string, string>>[]): rea
 test("a host that doesn't report UNSOUND_VERSIONS counts as having the default", () => {
   expect(warningsFor({ UNSOUND_VERSIONS: "warn" }, {})).toEqual([]);
   expect(warningsFor({ UNSOUND_VERSIONS: "reject" }, {})).toEqual([
-    "UNSOUND_VERSIONS differs between the hosts (reject on coordinator-1, warn on coordinator-2): set the same value on all of them",
+    "UNSOUND_VERSIONS differs between the hosts (reject on coordinator-1, warn on coordinator-2): upgrade coordinator-2, whose release ignores this setting",
   ]);
 });

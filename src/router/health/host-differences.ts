@@ -50,7 +50,13 @@ export function settingWarnings(reported: readonly Reported[]): readonly string[
   const differing = [...names].flatMap((name) => {
     const groups = disagreement(reported, ({ settings }) => settings && effectiveSettings(settings)[name]);
     const values = groups?.map(([value, hosts]) => `${value} on ${hosts}`).join(", ");
-    return values ? `${name} differs between the hosts (${values}): set the same value on all of them` : [];
+    const outdated = reported.find(
+      ({ seen }) => seen.ok && seen.value.settings && !(name in seen.value.settings),
+    );
+    const remedy = outdated
+      ? `upgrade ${outdated.node_id}, whose release ignores this setting`
+      : "set the same value on all of them";
+    return values ? `${name} differs between the hosts (${values}): ${remedy}` : [];
   });
   const restarts = reported.flatMap(({ node_id, seen }) => {
     const { changed = [], is_wrong = false } = (seen.ok && seen.value.pending) || {};

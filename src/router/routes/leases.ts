@@ -172,7 +172,8 @@ async function verifyFor(
   // An invalid proof can have any size and depth, so only valid proofs are converted to canonical JSON.
   const proofDigest = await sha256Hex(canonicalJson(proof));
   const { valid: _, warning, ...output } = verdict;
-  if (warning !== undefined) context.warnings.add(warning);
+  if (warning !== undefined && unsound === context.configuration.unsound_versions)
+    context.warnings.add(warning);
   return {
     type: "valid",
     accepted: { proof, proof_digest: proofDigest, verified_ms: verifiedMs, ...output },

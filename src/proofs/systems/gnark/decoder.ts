@@ -43,7 +43,7 @@ export class Decoder {
   /** A file doesn't record its curve, so one for another curve looks like a damaged one. */
   refusal(reason: string): Malformed {
     return new Malformed(
-      `${this.#what} is not in gnark's binary format for BN254: ${reason}. For Groth16 on BLS12-381, use JSON`,
+      `${this.#what} is not in gnark's binary format for BN254: ${reason}. If it is for Groth16 on BLS12-381, use JSON`,
     );
   }
 
