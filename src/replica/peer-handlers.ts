@@ -10,6 +10,7 @@ import {
   type PeerRefusal,
   type ResponseMetadata,
 } from "../protocol/codec.ts";
+import { yieldToEventLoop } from "../protocol/event-loop.ts";
 import type { JsonText } from "../protocol/json-text.ts";
 import { nameOf } from "../protocol/replica-id.ts";
 import type { ReplicaName } from "../protocol/rpc.ts";
@@ -19,7 +20,7 @@ import type { Identity } from "./membership/identity.ts";
 import type { MemberCommands } from "./membership/member-commands.ts";
 import type { PeerCalls } from "./peers/calls.ts";
 import { isFromLeader } from "./second-cluster.ts";
-import type { TransferResponse } from "./snapshot/snapshot-sender.ts";
+import type { TransferRequest, TransferResponse } from "./snapshot/snapshot-sender.ts";
 import type { Store } from "./storage/store.ts";
 
 export interface PeerCallContext {
@@ -51,6 +52,10 @@ type AnyReplicaPath = "/peer/hello" | "/peer/found" | "/peer/member";
 type MemberPath = Exclude<keyof PeerCalls, AnyReplicaPath>;
 
 const v = VERSIONS.messages.newest;
+/** A recount takes at most about one step for each chunk of a snapshot, so it adds one request in sixteen. */
+const RECOUNT_STEPS_PER_REQUEST = 16;
+/** A slow or busy sender performs fewer steps, so that the request doesn't time out. */
+const RECOUNT_MS_PER_REQUEST = 500;
 
 /** Handlers for the calls that work even if this replica doesn't belong to a cluster. */
 const ANY_REPLICA: {
@@ -111,7 +116,8 @@ const MEMBER: {
     if (sleeps_at !== undefined) return { v, roused: false, sleeps: engine.quiescence.isIdleAt(sleeps_at) };
     return { v, roused: engine.quiescence.wokenByPeer() };
   },
-  "/peer/transfer"({ from, request }, { engine, store, now }) {
+  async "/peer/transfer"({ from, request }, { engine, store, now }) {
+    if (request.step.type === "pin") await continueRecount(engine, from, request);
     store.assertCurrentInstance();
     let response: TransferResponse = { type: "unknown" };
     const isWrong = engine.agreement.refusal !== undefined || store.damage.current !== undefined;
@@ -126,6 +132,22 @@ const MEMBER: {
     return { v };
   },
 };
+
+/**
+ * Advances a snapshot's recount by several steps, each in its own event. With one step for each request, the
+ * receiver would spend a round trip on every step.
+ */
+async function continueRecount(engine: Engine, from: string, request: TransferRequest): Promise<void> {
+  const deadline = Date.now() + RECOUNT_MS_PER_REQUEST;
+  for (let steps = 0; steps < RECOUNT_STEPS_PER_REQUEST && Date.now() < deadline; steps++) {
+    let continues = false;
+    engine.event(() => {
+      continues = engine.checkpoints.sender.continueRecount(from, request);
+    });
+    if (!continues) return;
+    await yieldToEventLoop();
+  }
+}
 
 /** Passes Raft messages to the core, and returns its replies for the response. */
 function receiveMessages(

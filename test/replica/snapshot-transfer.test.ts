@@ -98,6 +98,21 @@ describe("a snapshot transfer", () => {
     expectSameRecords(from, into);
   });
 
+  test("keeps up with 1,600 changed records a second over a link with 150 ms round trips", async () => {
+    const [from, into] = [new ReplicaStorage(), new ReplicaStorage()];
+    const changesPerRequest = 1_600 * 0.15;
+    // Each of these fills a chunk, and all new records sort before them.
+    from.checkpoint(events(1_000_000, 120, "x".repeat(140_000)));
+    const { outcome, answers } = await transfer(from, into, ({ step }, nth) => {
+      const isPinned = step.type === "live" || step.type === "arrivals";
+      if (!isPinned) from.checkpoint(events(1 + nth * changesPerRequest, changesPerRequest, "new"));
+      return undefined;
+    });
+    expect(outcome.type).toBe("complete");
+    expect(answers.length).toBeGreaterThan(120);
+    expectSameRecords(from, into);
+  });
+
   test("deletes records left over from an earlier attempt if the sender doesn't have them", async () => {
     const [other, from, into] = [new ReplicaStorage(), new ReplicaStorage(), new ReplicaStorage()];
     other.checkpoint([...events(1000, 3_000, "other"), ...events(8000, 2_000, "other")]);

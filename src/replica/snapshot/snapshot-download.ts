@@ -15,7 +15,7 @@ import {
 import { type RowsCheck, RowsDigest } from "./row-digest.ts";
 import type { TransferRequest, TransferResponse, TransferStep } from "./snapshot-sender.ts";
 
-/** How many chunks of records to download between requests for changes. */
+/** How many chunks of records to download before catching up with the changes. */
 const CHUNKS_BETWEEN_CHANGES = 16;
 /** How much data from an earlier download to compare per request. This matches the sender's chunk size. */
 const HELD_CHARACTERS = 256 * 1024;
@@ -116,11 +116,20 @@ export class SnapshotDownload {
         if (last === undefined) return true;
         after = last;
       }
-      if (chunks % CHUNKS_BETWEEN_CHANGES === 0) {
-        const changes = await this.#step({ type: "changes" });
-        if (typeof changes === "string") return false;
-        this.#applyChanges(changes.rows);
-      }
+      if (chunks % CHUNKS_BETWEEN_CHANGES === 0 && !(await this.#downloadChanges())) return false;
+    }
+  }
+
+  /**
+   * Downloads changes until none remain, because the sender drops a download that falls too far behind. Returns
+   * false if it has.
+   */
+  async #downloadChanges(): Promise<boolean> {
+    for (;;) {
+      const response = await this.#step({ type: "changes" });
+      if (typeof response === "string") return false;
+      this.#applyChanges(response.rows);
+      if (response.done) return true;
     }
   }
 

@@ -195,15 +195,31 @@ export class SnapshotSender {
     if (answered !== undefined && nth <= answered.nth) {
       return nth === answered.nth ? answered.answer : { type: "unknown" };
     }
+    const response = this.#read(peer, () => this.#handleStep(peer, transfer, step, now));
+    if (response === undefined) return { type: "unknown" };
+    transfer.answered = { nth, answer: response };
+    return response;
+  }
+
+  /**
+   * Performs an extra step of the recount that a `pin` request is waiting for. Returns whether another step should
+   * precede the response, which isn't the case once there are enough changes to fill it.
+   */
+  continueRecount(peer: string, { transfer: id }: TransferRequest): boolean {
+    const transfer = this.#transfers.get(peer);
+    if (transfer?.id !== id || transfer.changes.size >= CHANGES_PER_CHUNK) return false;
+    return this.#read(peer, () => this.#recount(transfer)) === false;
+  }
+
+  /** Runs `work` for a peer's transfer. After a storage error, drops the transfer and returns undefined. */
+  #read<Result>(peer: string, work: () => Result): Result | undefined {
     try {
-      const response = this.#store.errors.tolerated(() => this.#handleStep(peer, transfer, step, now));
-      transfer.answered = { nth, answer: response };
-      return response;
+      return this.#store.errors.tolerated(work);
     } catch (error) {
       if (!(error instanceof Error && this.#store.errors.includes(error))) throw error;
       // A failed read has changed nothing but this transfer.
       this.#transfers.delete(peer);
-      return { type: "unknown" };
+      return undefined;
     }
   }
 
