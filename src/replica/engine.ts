@@ -133,7 +133,7 @@ export class Engine {
       setAlarm: (at) => setAlarm(at === undefined ? at : this.logClock.onWallClock(at)),
       lease_ms,
       log_tail_ms,
-      nextJobAt: (state) => nextJobAt(state, configuration),
+      nextJobAt: (state) => this.#nextJobAt(state),
     });
     const pass = (): void => this.event(() => {});
     const renew = (): void => this.#alarm.setNow(this.logClock.estimate());
@@ -438,8 +438,12 @@ export class Engine {
   /** Whether the cluster is still idle even though the leader's alarm should have woken it. */
   get isAlarmOverdue(): boolean {
     if (!this.quiescence.idle) return false;
-    const due = nextJobAt(this.stateMachine, this.#options.configuration);
+    const due = this.#nextJobAt(this.stateMachine);
     return due !== undefined && due < this.logClock.estimate();
+  }
+
+  #nextJobAt(state: StateMachine): number | undefined {
+    return this.#leader ? this.#leader.nextJobAt(state) : nextJobAt(state, this.#options.configuration);
   }
 
   receive(messages: readonly PeerMessage[]): void {

@@ -35,8 +35,9 @@ import type { Store } from "../storage/store.ts";
 import { Admission } from "./admission.ts";
 import type { FailingCommands } from "./failing-commands.ts";
 import { withExtendedWait } from "./fault-wait.ts";
+import { FileRecount } from "./file-recount.ts";
 import { Pulls } from "./pulls.ts";
-import { SLICE_TASKS, TIMED_JOBS, type TimedJob } from "./timed-jobs.ts";
+import { nextJobAt, SLICE_TASKS, TIMED_JOBS, type TimedJob } from "./timed-jobs.ts";
 import { withMismatchDeferred } from "./wasm-mismatch.ts";
 import type { WorkNotifier } from "./work-notifications.ts";
 import { WorkerLiveness } from "./worker-liveness.ts";
@@ -82,6 +83,7 @@ export class Leader {
   readonly #options: LeaderOptions;
   readonly #admission: Admission;
   readonly #pulls: Pulls;
+  readonly #fileRecount: FileRecount;
   #liveness: WorkerLiveness;
   /** The state machine instance that `#liveness` was created for. */
   #stateMachine: StateMachine;
@@ -102,6 +104,7 @@ export class Leader {
     this.#admission = new Admission(configuration, store, checkpoints, applier);
     this.#stateMachine = applier.stateMachine;
     this.#liveness = new WorkerLiveness(applier.stateMachine, configuration.lease_ms, now());
+    this.#fileRecount = new FileRecount({ store, now, event });
     this.#pulls = new Pulls({
       term: raft.status.term,
       raft,
@@ -124,6 +127,7 @@ export class Leader {
       this.#pulls.busy ||
       notifier.awaitsWorker(applier.stateMachine) ||
       this.#inProgress.size > 0 ||
+      this.#fileRecount.isRunning ||
       this.#notifiesSoon
     );
   }
@@ -312,10 +316,20 @@ export class Leader {
     this.#proposeAll(this.#liveness.due(now));
   }
 
-  #dueAt({ type, dueAt }: TimedJob): number {
-    if (this.#inProgress.has(type)) return Number.POSITIVE_INFINITY;
+  /** Returns when the alarm must wake the cluster for the next job. A paused job waits for the end of its pause. */
+  nextJobAt(state: StateMachine): number | undefined {
+    return nextJobAt(state, this.#options.configuration, (job) => this.#resumesAt(job));
+  }
+
+  #resumesAt({ type, needsFileRecount }: TimedJob): number {
+    return Math.max(this.#pausedUntil.get(type) ?? 0, needsFileRecount ? this.#fileRecount.pausedUntil : 0);
+  }
+
+  #dueAt(job: TimedJob): number {
+    const isRunning = this.#inProgress.has(job.type) || (job.needsFileRecount && this.#fileRecount.isRunning);
+    if (isRunning) return Number.POSITIVE_INFINITY;
     const { applier, configuration } = this.#options;
-    return Math.max(dueAt(applier.stateMachine, configuration), this.#pausedUntil.get(type) ?? 0);
+    return Math.max(job.dueAt(applier.stateMachine, configuration), this.#resumesAt(job));
   }
 
   #runJobs(hasApplied: boolean): void {
@@ -326,6 +340,10 @@ export class Leader {
       if (this.#inProgress.has(job.type)) continue;
       if (this.#dueAt(job) > time && !(hasApplied && job.mayRun?.(stateMachine, configuration, time)))
         continue;
+      if (job.needsFileRecount && !this.#fileRecount.hasPassed) {
+        this.#fileRecount.start();
+        continue;
+      }
       const command = job.run(stateMachine, configuration, time);
       if (!(command instanceof Promise)) {
         this.#maintain(command, now());
@@ -372,6 +390,7 @@ export class Leader {
 
   close(response: Declined): void {
     this.#closed = true;
+    this.#fileRecount.close();
     this.#pulls.close(response);
   }
 

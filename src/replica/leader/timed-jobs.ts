@@ -19,6 +19,8 @@ const NEVER = Number.POSITIVE_INFINITY;
 /** A job that the leader runs when it is due. All times are in log time. */
 export interface TimedJob {
   readonly type: CommandBody["type"];
+  /** Set if the job may run only after a recent recount of the file tables (see file-recount.ts). */
+  readonly needsFileRecount?: true;
   /** Returns when the job must run. An idle cluster wakes up at that time. */
   dueAt(state: StateMachine, configuration: Configuration): number;
   /** Whether the job may run before it is due. Checked only when the cluster is writing entries anyway. */
@@ -93,14 +95,23 @@ export const TIMED_JOBS: readonly TimedJob[] = [
   },
   {
     type: "sweep-files",
+    needsFileRecount: true,
     dueAt: ({ files: { nextDue = NEVER } }) => nextDue,
     run: ({ files }, configuration, time) =>
       sweep(fileStoreOf(configuration), files.due(time, SWEPT_FILES_MAX), time),
   },
 ];
 
-/** Returns when the next job is due, or undefined if none is scheduled. */
-export function nextJobAt(state: StateMachine, configuration: Configuration): number | undefined {
-  const at = Math.min(...TIMED_JOBS.map((job) => job.dueAt(state, configuration)));
+/**
+ * Returns when the next job is due, or undefined if none is scheduled.
+ *
+ * @param resumesAt Returns the end of a job's pause. Only the leader knows of pauses.
+ */
+export function nextJobAt(
+  state: StateMachine,
+  configuration: Configuration,
+  resumesAt: (job: TimedJob) => number = () => 0,
+): number | undefined {
+  const at = Math.min(...TIMED_JOBS.map((job) => Math.max(job.dueAt(state, configuration), resumesAt(job))));
   return at === NEVER ? undefined : at;
 }

@@ -208,6 +208,17 @@ export const damagedStorage: readonly Mutation[] = [
     killer: damaged("stops after %s, and checks again after a restart"),
   },
   {
+    id: "sweep-not-recounted",
+    fault: "a leader that has lost a write deletes a file that a task needs",
+    file: "src/replica/leader/timed-jobs.ts",
+    before: "    needsFileRecount: true,\n",
+    after: "",
+    killer: test(
+      "test/replica/file-recount.test.ts",
+      "keeps a file that a task still needs, and sweeps again after its repair",
+    ),
+  },
+  {
     id: "log-grows-while-repair-waits",
     fault: "a diverged replica that is short of disk space fills the rest with its log",
     file: "src/replica/snapshot/checkpoints.ts",

@@ -18,6 +18,7 @@ const SMALL_VALUES: Readonly<Record<string, Readonly<Record<string, readonly num
     STORAGE_SHARE: [],
   },
   "replica/streamed-responses": { CHUNK_CHARACTERS: [] },
+  "replica/leader/file-recount": { RESULT_MS: [] },
   "replica/leader/timed-jobs": { SLICE_TASKS: [2, 5] },
   "replica/snapshot/checkpoints": {
     POSTPONED_CHANGES_MAX: [30],
