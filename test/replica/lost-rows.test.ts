@@ -5,6 +5,7 @@
 import { afterEach, describe, expect, test } from "vitest";
 import { CAPACITY_FILE } from "../../src/config/storage-capacity.ts";
 import { Store } from "../../src/replica/storage/store.ts";
+import { Tallies } from "../../src/replica/storage/totals.ts";
 import { RULE } from "../../src/state-machine/rules.ts";
 import { taskOf } from "../state-machine/machine.ts";
 import { alterProof, checkpoint, exportOf, observe, PROOF, prove, readTask, tamper } from "./damage.ts";
@@ -267,7 +268,12 @@ describe("there is no false alarm", () => {
     expect(isCounting(leader)).toBe(true);
     await group.fault(behind, "start");
     await untilLogged(`replica=${behind} snapshot: installed`);
-    await untilLogged("all tables have totals", 3);
+    // A replica that receives its totals with a snapshot doesn't log them, so look at what each has stored.
+    const hasTotals = (name: string) => {
+      const [row] = query(name, "SELECT body FROM state WHERE key = 'checkpoint'");
+      return new Tallies(JSON.parse(row?.body ?? "").totals).isComplete;
+    };
+    await group.time.until("all replicas have totals", 60_000, () => NAMES.every(hasTotals));
     for (const name of NAMES) expect(await exportOf(group, name)).toContain('"type":"end"');
   });
 });
