@@ -3,7 +3,7 @@
  * missing or outdated. An export looks its records up by key, so it would take a lost row for a deleted one.
  */
 import { EXPORTED_TABLES, type Export } from "../state-machine/queries/export.ts";
-import { isKnown } from "./storage/record-kinds.ts";
+import { isKnown, OPERATION_TABLES } from "./storage/record-kinds.ts";
 import type { Recount } from "./storage/recount.ts";
 import type { Store } from "./storage/store.ts";
 
@@ -13,9 +13,9 @@ import type { Store } from "./storage/store.ts";
  */
 const KEEP_ALIVE_STEPS = 64;
 
-/** Tables that don't belong to one kind of record can hold any kind. */
-function isExported(table: string): boolean {
-  return !isKnown(table) || EXPORTED_TABLES.includes(table);
+/** Whether an export relies on a table. Those that don't belong to one kind of record can hold any kind. */
+export function isExported(table: string): boolean {
+  return !isKnown(table) || [...EXPORTED_TABLES, ...OPERATION_TABLES].includes(table);
 }
 
 export class RecountedExport implements Export {

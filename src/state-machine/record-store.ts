@@ -168,7 +168,11 @@ export type FoundTask<Ref> = readonly [place: Ref, task: OpenTask | undefined];
 
 /** Synchronous access to every record, in memory or on disk. */
 export interface Records {
-  get<T extends Table>(table: T, key: string): RecordTypes[T] | undefined;
+  /**
+   * @param position For an operation, the log index that it probably has. This never changes the result, but can
+   *   save the store a search.
+   */
+  get<T extends Table>(table: T, key: string, position?: number): RecordTypes[T] | undefined;
   /** Preloads records that will be read soon, in a single query. The keys don't have to exist. */
   prefetch(table: Table, keys: readonly string[]): void;
   put<T extends Table>(table: T, key: string, record: RecordTypes[T]): void;

@@ -1,5 +1,5 @@
 /** Helpers for transferring a snapshot directly from one replica's storage to another's. */
-import { expect } from "vitest";
+import { deepStrictEqual } from "node:assert";
 import { type DownloadOutcome, SnapshotDownload } from "../../src/replica/snapshot/snapshot-download.ts";
 import {
   SnapshotSender,
@@ -98,5 +98,5 @@ export function stagedRecords(into: ReplicaStorage, number = 1): readonly string
 }
 
 export function expectSameRecords(from: ReplicaStorage, into: ReplicaStorage): void {
-  expect(stagedRecords(into)).toEqual(stagedRecords(from, 0));
+  deepStrictEqual(stagedRecords(into), stagedRecords(from, 0));
 }

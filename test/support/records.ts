@@ -58,7 +58,13 @@ export function recordsOf(read: Read): ReadonlyMap<string, string> {
   if (state === undefined) throw new Error("there is no checkpoint");
   const { generation } = JSON.parse(String(state.body)) as { readonly generation: number };
   const records = new Map<string, string>();
-  for (const [table, key, body] of storedRecords(read, generation)) records.set(`${table} ${key}`, body);
+  for (const [table, key, body] of storedRecords(read, generation)) {
+    if (table === "operation_index" || table === "operation_journal") continue;
+    const id =
+      table === "numbered_operations" ? `operations ${JSON.parse(body).operation_id}` : `${table} ${key}`;
+    if (records.has(id)) throw new Error(`${id} is stored twice`);
+    records.set(id, body);
+  }
   const living = new Map<string, string>();
   const whole = longBodies(read, generation);
   for (const { number, body } of rows(`SELECT number, body FROM live_${generation} ORDER BY number`)) {

@@ -12,7 +12,7 @@ const REMEMBERED_MAX = 10_000;
 /** For each kind of exported record, finds the field that identifies it, in both its row and its line. */
 const IDENTIFIERS: readonly (readonly [table: RegExp, field: RegExp])[] = [
   [/\(table (tasks|sharing)_/, /"task_id":"[^"]*"/],
-  [/\(table operations_/, /"operation_id":"[^"]*"/],
+  [/\(table (numbered_)?operations_/, /"operation_id":"[^"]*"/],
   [/\(table events_/, /"seq":\d+,/],
 ];
 

@@ -29,12 +29,23 @@ function tablesOf(database: Database): readonly Table<object>[] {
 }
 
 /**
+ * Adds the checksum columns to the tables that don't have them. After a rollback, these can also be empty tables
+ * that the older release skipped, because it doesn't know them.
+ */
+export function addMissingColumns(database: Database): void {
+  const query = "SELECT name FROM sqlite_master WHERE type = 'table' AND NOT instr(sql, '_checksum')";
+  for (const { name } of database.read<{ name: string }>(query)) {
+    if (layoutOf(name) === undefined) continue;
+    for (const column of CHECKSUM_COLUMNS) database.write(`ALTER TABLE ${name} ADD COLUMN ${column} INTEGER`);
+  }
+}
+
+/**
  * Adds the checksum columns to all tables, and fills them in for `state`, which holds the position of the
  * remaining work. Must be called inside a transaction. Returns the number of rows written.
  */
 export function addChecksumColumns(database: Database): number {
-  for (const { name } of tablesOf(database))
-    for (const column of CHECKSUM_COLUMNS) database.write(`ALTER TABLE ${name} ADD COLUMN ${column} INTEGER`);
+  addMissingColumns(database);
   database.checksums = "some";
   const state = new Table(database, "state");
   return state.rows("").reduce((written, row) => written + state.put(row), 0);

@@ -12,8 +12,8 @@ export interface RowAddress {
 const CORRUPTION = /SQLITE_(CORRUPT|NOTADB)|^database disk image is malformed$|^file is not a database$/;
 
 /**
- * A wrong checksum or total, a row that is out of place, or SQLite's own report of corruption. No other error
- * counts as damage.
+ * A wrong checksum or total, a row that is out of place or contradicts the index of operations, or SQLite's own
+ * report of corruption. No other error counts as damage.
  */
 export class Damage extends Error {
   override readonly name = "Damage";

@@ -76,6 +76,10 @@ export class Database {
     return tables.map(({ name }) => name).sort();
   }
 
+  get ignoresDamage(): boolean {
+    return this.#ignoreDamage !== undefined;
+  }
+
   /** Handles a wrong checksum, position or total. It throws, unless the operator has chosen to ignore checksums. */
   mismatch(damage: Damage, body: unknown): void {
     if (this.#ignoreDamage === undefined) this.errors.raise(damage);

@@ -14,6 +14,11 @@ import type { Table } from "../../state-machine/record-store.ts";
  */
 type Layout = "pages" | "number" | "text" | "time";
 
+/** The tables in which we store and index operations (see operation-tables.ts). The state machine never sees them. */
+export const OPERATION_TABLES = ["numbered_operations", "operation_index", "operation_journal"] as const;
+
+type Kind = Table | (typeof OPERATION_TABLES)[number];
+
 export const RECORD_KINDS = {
   tasks: "time",
   inputs: "time",
@@ -24,6 +29,9 @@ export const RECORD_KINDS = {
   key_order: "number",
   ended: "number",
   operations: "text",
+  numbered_operations: "number",
+  operation_index: "number",
+  operation_journal: "number",
   operation_order: "number",
   system_events: "number",
   history: "number",
@@ -40,14 +48,14 @@ export const RECORD_KINDS = {
   locations: "text",
   tokens: "pages",
   meta: "pages",
-} as const satisfies Readonly<Record<Table, Layout>>;
+} as const satisfies Readonly<Record<Kind, Layout>>;
 
 /** A record kind that has its own table. */
 export type StoredTable = {
-  [Name in Table]: (typeof RECORD_KINDS)[Name] extends "pages" ? never : Name;
-}[Table];
+  [Name in Kind]: (typeof RECORD_KINDS)[Name] extends "pages" ? never : Name;
+}[Kind];
 
-export function isKnown(kind: string): kind is Table {
+export function isKnown(kind: string): kind is Kind {
   return Object.hasOwn(RECORD_KINDS, kind);
 }
 

@@ -28,7 +28,12 @@ import type { Command } from "../../state-machine/commands.ts";
 import type { RecordKey } from "../../state-machine/record-store.ts";
 import type { Series } from "../../telemetry/totals.ts";
 import type { Founding } from "../bootstrap.ts";
-import { addChecksumColumns, addChecksums, type ChecksumPosition } from "./add-checksums.ts";
+import {
+  addChecksumColumns,
+  addChecksums,
+  addMissingColumns,
+  type ChecksumPosition,
+} from "./add-checksums.ts";
 import type { Damage } from "./damage.ts";
 import { DamageRecord, type StoredDamage } from "./damage-record.ts";
 import { Database, type DatabaseOptions } from "./database.ts";
@@ -215,6 +220,7 @@ export class Store {
       .rows("")
       .map(({ key }) => key);
     if (keys.includes("adding_checksums")) database.checksums = "some";
+    if (database.checksums !== "none") database.transaction(() => addMissingColumns(database));
     dropOverflows(database);
     this.#checkpoint = this.state("checkpoint");
     this.#storesTotals = (this.state("identity")?.v ?? 0) >= TABLES_WITH_TOTALS;

@@ -31,8 +31,8 @@ export class TrackedRecords extends RecordStore {
     return this.#tracked(() => super.write(changed, beforeWrite));
   }
 
-  override get<T extends Table>(table: T, key: string): RecordTypes[T] | undefined {
-    return this.#tracked(() => super.get(table, key));
+  override get<T extends Table>(table: T, key: string, position?: number): RecordTypes[T] | undefined {
+    return this.#tracked(() => super.get(table, key, position));
   }
 
   override prefetch(table: Table, keys: readonly string[]): void {

@@ -268,7 +268,7 @@ export class Feed {
     if (name !== "operation.committed" || typeof operation_id !== "string") return text;
     // Add the payload from the operation's record. Events don't store a copy, so it disappears when the
     // operation is deleted.
-    const operation = this.#operations.record(operation_id);
+    const operation = this.#operations.record(operation_id, Number(log_index));
     if (operation?.payload === undefined || operation.log_index !== log_index) return text;
     return `${text.slice(0, -3)},"payload":${operation.payload}}}}`;
   }

@@ -29,7 +29,7 @@ export interface Export {
 
 type Exported = "tasks" | "events" | "operations";
 const TABLES = ["tasks", "inputs", "events", "operations", "circuit_definitions", "files"] as const;
-/** Every table on disk that an export reads. */
+/** Every kind of record on disk that an export reads. */
 export const EXPORTED_TABLES: readonly Table[] = [...TABLES, "operation_order", "history", "graph_steps"];
 /** The number of keys that are read at a time. */
 const KEY_BATCH_SIZE = 256;
@@ -222,7 +222,7 @@ function* inOrder<T extends Exported>(
     const ordered = Array.from(found).sort(([a], [b]) => a - b);
     for (const [at, key] of ordered) {
       if (at > end) break;
-      const record = snapshot.get(table, key);
+      const record = snapshot.get(table, key, at);
       if (record !== undefined && positionOf(table, record) === at) yield record;
     }
     after = end;

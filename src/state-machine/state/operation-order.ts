@@ -30,7 +30,7 @@ export function operationOf(
   state: State,
   { operation_id, log_index }: OperationEntry,
 ): OperationRecord | undefined {
-  const record = state.get("operations", operation_id);
+  const record = state.get("operations", operation_id, log_index);
   return record?.log_index === log_index ? record : undefined;
 }
 

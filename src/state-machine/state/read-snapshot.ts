@@ -79,11 +79,11 @@ export class ReadSnapshot {
     return text;
   }
 
-  get<T extends Table>(table: T, key: string): RecordTypes[T] | undefined {
+  get<T extends Table>(table: T, key: string, position?: number): RecordTypes[T] | undefined {
     const before = this.#before.get(table);
     if (before === undefined) throw new Error(`${table} are not part of this snapshot`);
     const old = before.get(key);
-    if (old === undefined) return this.#records.get(table, key);
+    if (old === undefined) return this.#records.get(table, key, position);
     const text = typeof old.value === "number" ? this.overflow?.read(old.value) : old.value;
     return text === undefined ? undefined : (JSON.parse(text) as RecordTypes[T]);
   }

@@ -197,8 +197,8 @@ export class State {
       this.outcome_digest = digestWith(this.outcome_digest ?? 0, index, outcome);
   }
 
-  get<T extends Table>(table: T, key: string): RecordTypes[T] | undefined {
-    return this.#records.get(table, key);
+  get<T extends Table>(table: T, key: string, position?: number): RecordTypes[T] | undefined {
+    return this.#records.get(table, key, position);
   }
 
   keys(table: OrderedTable, after: string, limit: number): readonly string[] {

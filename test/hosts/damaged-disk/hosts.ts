@@ -97,7 +97,7 @@ export class SupervisedHost {
     try {
       const query = "SELECT body ->> 'generation' AS generation FROM state WHERE key = 'checkpoint'";
       const { generation } = database.prepare(query).get() ?? {};
-      return ["tasks", "content", "ended", "operations", "operation_order"].flatMap((kind) =>
+      return ["tasks", "content", "ended", "numbered_operations", "operation_order"].flatMap((kind) =>
         database
           .prepare(`SELECT body FROM ${kind}_${generation}`)
           .all()

@@ -6,10 +6,10 @@
 
 import { nameOf } from "../../../src/protocol/replica-id.ts";
 import type { Engine } from "../../../src/replica/engine.ts";
+import { isExported } from "../../../src/replica/recounted-export.ts";
 import { isRecordDamage } from "../../../src/replica/storage/damage.ts";
-import { isKnown, isStored } from "../../../src/replica/storage/record-kinds.ts";
+import { isStored } from "../../../src/replica/storage/record-kinds.ts";
 import { layoutOf, recordTables } from "../../../src/replica/storage/schema.ts";
-import { EXPORTED_TABLES } from "../../../src/state-machine/queries/export.ts";
 import type { Random } from "../../raft/simulation/random.ts";
 import type { Disk } from "../platform.ts";
 import { rowsOf, storedState, tablesOf } from "./checks.ts";
@@ -81,8 +81,7 @@ export class LostRows {
 
   /** Whether an export recounts the table that has lost a row. */
   get isExported(): boolean {
-    const kind = this.#loss?.kind ?? "";
-    return !isKnown(kind) || EXPORTED_TABLES.includes(kind);
+    return isExported(this.#loss?.kind ?? "");
   }
 
   /** Loses a row on this disk. A second loss has to wait for the repair, because it could undo the first. */
