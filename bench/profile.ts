@@ -1,11 +1,11 @@
 /**
  * Records a CPU profile of workerd under load. In this setup, the router and replicas share one thread.
  *
- *     npx node bench/profile.ts [verified|single|latency|batch|life] [--seconds 8] [--save
- *     profile.cpuprofile]
+ *     npx node bench/profile.ts [verified|single|latency|batch|life|operations] [--seconds 8] [--save FILE]
  *
  * Prints the throughput and each function's share of all samples, including idle ones.
  */
+import { randomUUID } from "node:crypto";
 import { writeFile } from "node:fs/promises";
 import { parseArgs } from "node:util";
 import { drive, type Http, httpTo, type Send } from "../test/support/generator.ts";
@@ -15,7 +15,7 @@ import { startWorkerd } from "../test/support/workerd.ts";
 import { Inspector } from "./inspector.ts";
 import { fetchVkHash } from "./sections/task-lifecycle.ts";
 import { TASKS_PER_SECOND, verifiedLoad, WORKERS } from "./verified.ts";
-import { runLifecycles, submitBatch, submitNoop } from "./workloads.ts";
+import { putOperation, runLifecycles, submitBatch, submitNoop } from "./workloads.ts";
 
 const { values: flags, positionals } = parseArgs({
   allowPositionals: true,
@@ -46,6 +46,7 @@ const WORKLOADS: Readonly<Record<string, Workload>> = {
   single: driven(32, submitNoop),
   latency: driven(1, submitNoop),
   batch: driven(16, (http) => submitBatch(http, 100)),
+  operations: driven(128, (http) => putOperation(http, randomUUID)),
   verified: {
     connections: 2 * WORKERS,
     async run(http, seconds) {

@@ -18,13 +18,14 @@ import { ROWS } from "./against/rows.ts";
 import { figuresOf, jsonOf, lineOf, type Section } from "./figure.ts";
 import { batch } from "./sections/batch.ts";
 import { fleet } from "./sections/fleet.ts";
+import { operationStorage } from "./sections/operation-storage.ts";
 import { operations } from "./sections/operations.ts";
 import { latency, single } from "./sections/single-writes.ts";
 import { life } from "./sections/task-lifecycle.ts";
 import { verified } from "./sections/verified.ts";
 import { wrangler } from "./sections/wrangler.ts";
 
-const SECTIONS: readonly Section[] = [verified, fleet, single, latency, operations, batch, life, wrangler];
+const SECTIONS: readonly Section[] = [verified, fleet, single, latency, operations, operationStorage, batch, life, wrangler];
 
 const { values: flags } = parseArgs({
   options: {

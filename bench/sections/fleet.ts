@@ -11,11 +11,9 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { pathToFileURL } from "node:url";
 import { eventually, ready, startCluster } from "../../test/cluster/harness.ts";
 import { longRunningScript, openPoolHarness, script } from "../../test/real-fleet/pool-harness.ts";
-import { checkOut } from "../../test/support/checkout.ts";
 import type { Figure, Section } from "../figure.ts";
+import { checkOutRelease } from "../last-release.ts";
 import { measureUrgent, URGENT_TITLE } from "./fleet-urgent.ts";
-
-const RELEASE = "0d9956b5";
 
 interface Case {
   readonly name: string;
@@ -143,8 +141,8 @@ export const fleet: Section = {
     if (!bench.quick) {
       const entry = directory
         ? pathToFileURL(`${directory}/src/worker.ts`)
-        : (await checkOut(RELEASE, bench.note)).entry;
-      const label = `: ${directory || RELEASE}`;
+        : (await checkOutRelease(bench.note)).entry;
+      const label = `: ${directory || "last release"}`;
       versions.push({ label, url: await start(entry), checkout: new URL("..", entry) });
     }
     const figures: Figure[] = [];

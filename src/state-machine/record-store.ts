@@ -169,8 +169,8 @@ export type FoundTask<Ref> = readonly [place: Ref, task: OpenTask | undefined];
 /** Synchronous access to every record, in memory or on disk. */
 export interface Records {
   /**
-   * @param position For an operation, the log index that it probably has. This never changes the result, but can
-   *   save the store a search.
+   * @param position For an operation, the log index that it probably has. This can save the store a search. A
+   *   wrong guess is harmless.
    */
   get<T extends Table>(table: T, key: string, position?: number): RecordTypes[T] | undefined;
   /** Preloads records that will be read soon, in a single query. The keys don't have to exist. */

@@ -90,6 +90,20 @@ test("100,000 IDs that share a bucket leave every row and lookup bounded", () =>
   }
 }, 120_000);
 
+test.each([
+  ["is lower than an earlier one", 1],
+  ["isn't a safe integer", 2 ** 57 + 32 * 12_345],
+])("an imported operation is found if its log index %s", (_, logIndex) => {
+  const storage = new OperationStorage();
+  storage.write(["earlier"]);
+  storage.store.records.put("operations", "imported", operationOf("imported", logIndex));
+  storage.write();
+  const records = storage.store.openRecords();
+  expect(records.get("operations", "imported")).toEqual(operationOf("imported", logIndex));
+  expect(records.get("operations", "earlier")).toEqual(operationOf("earlier", 1));
+  expect(storage.count("operations")).toBe(1);
+});
+
 test("nothing is appended until the totals that a rollback has discarded are counted again", () => {
   const storage = new OperationStorage();
   const { operation_journal: _, ...totals } = storage.store.records.tableSet.tallies.stored;
@@ -111,14 +125,26 @@ test("the new tables receive checksum columns if an older release has added them
   expect(new Store(storageOn(disk)).openRecords().get("operations", "unused")).toBeUndefined();
 });
 
-describe("a lost write never makes a used ID look unused", () => {
+describe("a used ID never looks unused", () => {
   const id = inFirstBucket("used-");
 
+  test("despite a failed attempt whose row wasn't deleted", () => {
+    const storage = new OperationStorage();
+    const { records } = storage.store;
+    records.put("operations", id, { ...operationOf(id, 1), state: "FAILED" });
+    storage.write();
+    storage.disk.exec("CREATE TABLE saved AS SELECT * FROM numbered_operations_0", []);
+    records.put("operations", id, operationOf(id, 2));
+    storage.write();
+    storage.disk.exec("INSERT INTO numbered_operations_0 SELECT * FROM saved", []);
+    expect(records.get("operations", id, 1)).toEqual(operationOf(id, 2));
+  });
+
   test.each([
-    ["a missing bucket", "operation_index"],
-    ["a missing operation", "numbered_operations"],
-    ["a missing journal", "operation_journal"],
-  ])("%s", (_, table) => {
+    ["bucket", "operation_index"],
+    ["operation", "numbered_operations"],
+    ["journal", "operation_journal"],
+  ])("despite a missing %s", (_, table) => {
     const storage = new OperationStorage();
     storage.write([id, ...idsOf("other", 512)]);
     storage.disk.exec(`DELETE FROM ${table}_0`, []);
@@ -127,9 +153,9 @@ describe("a lost write never makes a used ID look unused", () => {
   });
 
   test.each([
-    ["an outdated journal row", "operation_journal", 0],
-    ["an outdated bucket", "operation_index", 128 * 512],
-  ])("%s", (_, table, later) => {
+    ["journal row", "operation_journal", 0],
+    ["bucket", "operation_index", 128 * 512],
+  ])("despite an outdated %s", (_, table, later) => {
     const storage = new OperationStorage();
     storage.write(idsOf("earlier", 513));
     storage.disk.exec(`CREATE TABLE saved AS SELECT * FROM ${table}_0`, []);
@@ -185,7 +211,9 @@ describe("a replica", () => {
 
   test.each([
     ["an altered bucket", "UPDATE operation_index_0 SET body = '{' WHERE place = 0"],
+    ["a bucket with an altered hash", `UPDATE operation_index_0 SET body = replace(body, '" ', '" z')`],
     ["a missing bucket", "DELETE FROM operation_index_0 WHERE place = 0"],
+    ["an altered operation", "UPDATE numbered_operations_0 SET body = replace(body, 'noted', 'voted') WHERE instr(body, 'other-7')"],
     ["an altered journal row", "UPDATE operation_journal_0 SET body = '{'"],
   ])("on a single server can be salvaged with all operations despite %s", async (_, statement) => {
     const variables: Record<string, string> = { REPLICAS: "1" };
@@ -197,7 +225,7 @@ describe("a replica", () => {
       group.time.outcome(Promise.all(ids.map((id) => group.propose(putOperation(id)))));
     const [stored, added] = [inFirstBucket("stored-"), inFirstBucket("added-")];
     const ids = [stored, ...idsOf("other", 512)];
-    await put(ids);
+    const [first] = await put(ids);
     await checkpoint(group, [SERVER]);
     // Only the log has these, so salvaging must find out that the first one is a duplicate.
     await put([stored, added]);
@@ -205,6 +233,7 @@ describe("a replica", () => {
     group.platform.instance(SERVER).destroy();
     await observe(group, SERVER, "leadership");
     await group.time.pass(5_000);
+    await exportOf(group, SERVER);
     expect(await observe(group, SERVER)).toMatchObject({ reason: expect.stringContaining("damaged") });
 
     variables.IGNORE_CHECKSUMS = "on";
@@ -214,6 +243,8 @@ describe("a replica", () => {
       .split("\n")
       .map((line) => JSON.parse(line));
     expect(lines.flatMap(({ record }) => record?.operation_id ?? [])).toEqual([...ids, added]);
+    const { log_index } = lines.find(({ record }) => record?.operation_id === stored).record;
+    expect(first).toMatchObject({ outcome: { log_index } });
     expect(lines.at(-1)).toMatchObject({ type: "end" });
   });
 });

@@ -27,6 +27,8 @@ export class Database {
   readonly errors: StorageErrors;
   checksums: Checksums;
   isReadOnly = false;
+  /** How many times {@link mismatch} has ignored damage. */
+  ignored = 0;
   readonly #storage: DurableObjectStorage;
   readonly #sql: SqlStorage;
   readonly #ignoreDamage: DatabaseOptions["ignoreDamage"];
@@ -76,13 +78,10 @@ export class Database {
     return tables.map(({ name }) => name).sort();
   }
 
-  get ignoresDamage(): boolean {
-    return this.#ignoreDamage !== undefined;
-  }
-
   /** Handles a wrong checksum, position or total. It throws, unless the operator has chosen to ignore checksums. */
   mismatch(damage: Damage, body: unknown): void {
     if (this.#ignoreDamage === undefined) this.errors.raise(damage);
-    else this.#ignoreDamage(damage, body);
+    this.ignored++;
+    this.#ignoreDamage?.(damage, body);
   }
 }

@@ -11,7 +11,7 @@
  *
  * The index proves that an ID is unused, so a lost write must never go unnoticed. We compare the journal with its
  * totals when we load it. Its position then tells us when each bucket last had its turn, which the bucket records
- * too. A bucket is stored even if it is empty.
+ * too. From its first turn onward, a bucket is stored even if it is empty.
  */
 import type { OperationEntry } from "../../state-machine/records.ts";
 import { murmur3 } from "./checksum.ts";
@@ -107,7 +107,7 @@ export class OperationIndex {
     });
   }
 
-  /** Adds an entry, and returns whether that was possible. Its bucket must not be full. */
+  /** Adds an entry, unless its bucket has too many pending changes. The caller must first check {@link Matches.isFull}. */
   add(id: string, logIndex: number): boolean {
     const hash = hashOf(id);
     const pending = this.#pendingFor(hash);

@@ -13,6 +13,7 @@
  */
 import { checkVersion } from "../../protocol/versions.ts";
 import type { OperationRecord } from "../../state-machine/records.ts";
+import type { Database } from "./database.ts";
 import { type Matches, OperationIndex } from "./operation-index.ts";
 import { OPERATION_TABLES, type StoredTable } from "./record-kinds.ts";
 import type { RecordTable } from "./record-table.ts";
@@ -45,36 +46,22 @@ interface Change {
 export type RowChanges = readonly (readonly [table: StoredTable, rows: ReadonlyMap<string, unknown>])[];
 
 export class OperationTables {
+  readonly #database: Pick<Database, "ignored">;
   readonly #tableSet: TableSet;
   readonly #byId: RecordTable;
   readonly #numbered: RecordTable;
-  readonly #isSalvaging: boolean;
+  readonly #buckets: RecordTable;
   #loaded: OperationIndex | undefined;
+  #rebuilt: OperationIndex | undefined;
   readonly #unwritten = new Map<string, Change>();
   readonly #locations = new Map<string, Location>();
 
-  /** @param isSalvaging Whether damaged rows are being ignored, in which case we can't trust the stored index. */
-  constructor(tableSet: TableSet, isSalvaging: boolean) {
+  constructor(database: Pick<Database, "ignored">, tableSet: TableSet) {
+    this.#database = database;
     this.#tableSet = tableSet;
     this.#byId = tableSet.of("operations");
     this.#numbered = tableSet.of("numbered_operations");
-    this.#isSalvaging = isSalvaging;
-  }
-
-  get #index(): OperationIndex {
-    const buckets = this.#tableSet.of("operation_index");
-    this.#loaded ??= this.#isSalvaging
-      ? OperationIndex.rebuild(buckets, this.#allNumbered())
-      : OperationIndex.load(buckets, this.#tableSet.of("operation_journal"));
-    return this.#loaded;
-  }
-
-  *#allNumbered(): Iterable<OperationRecord> {
-    for (const { key, body } of this.#numbered.all()) {
-      const record = parse(body);
-      // A damaged key could make the scan skip other rows.
-      yield record.log_index === Number(key) ? record : this.#numbered.throwLost();
-    }
+    this.#buckets = tableSet.of("operation_index");
   }
 
   /** @param logIndex The log index that the operation probably has. If it does, we don't need the index. */
@@ -94,7 +81,7 @@ export class OperationTables {
     for (let at = 0; at < Math.min(ids.length, REMEMBERED_MAX / 2); at += BATCH_IDS) {
       const batch = ids.slice(at, at + BATCH_IDS);
       const used = this.#byId.isEmpty ? undefined : this.#byId.shortBodies(batch, 0);
-      for (const [nth, { logIndexes, isFull }] of this.#index.find(batch).entries()) {
+      for (const [nth, { logIndexes, isFull }] of this.#search((index) => index.find(batch)).entries()) {
         const id = batch[nth] as string;
         if (logIndexes.length === 0 && !used?.has(id)) this.#remember(id, { fitsIndex: !isFull });
       }
@@ -109,7 +96,7 @@ export class OperationTables {
       before = location;
     }
     if (record !== null && before.fitsIndex === undefined)
-      before = { ...before, fitsIndex: this.#index.find([id])[0]?.isFull === false };
+      before = { ...before, fitsIndex: this.#search((index) => index.find([id]))[0]?.isFull === false };
     this.#unwritten.set(id, { before, record });
   }
 
@@ -138,8 +125,9 @@ export class OperationTables {
     const mayAppend = isFinalized && OPERATION_TABLES.every((table) => this.#tableSet.of(table).hasTotals);
     let last = mayAppend ? Number(this.#numbered.lastRowKey) : Number.POSITIVE_INFINITY;
     for (const [id, record, fitsIndex] of added.sort(([, a], [, b]) => a.log_index - b.log_index)) {
-      // Log indexes only ever increase, but we must not overwrite a row even if that should change.
-      if (fitsIndex && record.log_index > last && this.#index.add(id, record.log_index)) {
+      // An import can bring any log indexes. We must neither overwrite a row, nor index an imprecise number.
+      const isNext = record.log_index > last && Number.isSafeInteger(record.log_index);
+      if (isNext && fitsIndex && this.#index.add(id, record.log_index)) {
         last = record.log_index;
         numbered.set(String(last), record);
       } else byId.set(id, record);
@@ -156,16 +144,51 @@ export class OperationTables {
 
   #find(id: string, likely?: number): Found {
     const guessed = likely === undefined || this.#numbered.isEmpty ? undefined : this.#numberedAt(likely);
-    if (guessed?.operation_id === id) return { record: guessed, row: guessed.log_index };
+    // A failed operation's ID is usually retried. If the disk has kept its row, only the index would know.
+    if (guessed?.operation_id === id && guessed.state === "COMMITTED")
+      return { record: guessed, row: guessed.log_index };
     const body = this.#byId.isEmpty ? undefined : this.#byId.record(id);
     if (body !== undefined) return { record: parse(body), row: "by ID" };
-    const [{ logIndexes, isFull }] = this.#index.find([id]) as readonly [Matches];
-    for (const row of logIndexes) {
-      // The index changes in the same transaction as the rows, and has proved that it is up to date.
-      const record = this.#numberedAt(row) ?? this.#numbered.throwLost();
-      if (record.operation_id === id) return { record, row, fitsIndex: !isFull };
+    return this.#search((index) => {
+      const [{ logIndexes, isFull }] = index.find([id]) as readonly [Matches];
+      for (const row of logIndexes) {
+        // The index changes in the same transaction as the rows, and has proved that it is up to date.
+        const record = this.#numberedAt(row) ?? this.#numbered.throwLost();
+        if (record.operation_id === id) return { record, row, fitsIndex: !isFull };
+      }
+      return { fitsIndex: !isFull };
+    });
+  }
+
+  get #index(): OperationIndex {
+    this.#loaded ??= OperationIndex.load(this.#buckets, this.#tableSet.of("operation_journal"));
+    return this.#loaded;
+  }
+
+  /**
+   * Runs a search. While we salvage data, damage is ignored, and a damaged bucket would hide healthy operations. So
+   * the first search that meets any damage is repeated, with an index that we rebuild from the operations' rows.
+   */
+  #search<Result>(search: (index: OperationIndex) => Result): Result {
+    if (this.#rebuilt !== undefined) return search(this.#rebuilt);
+    const { ignored } = this.#database;
+    try {
+      const result = search(this.#index);
+      if (this.#database.ignored === ignored) return result;
+    } catch (error) {
+      if (this.#database.ignored === ignored) throw error;
     }
-    return { fitsIndex: !isFull };
+    this.#rebuilt = OperationIndex.rebuild(this.#buckets, this.#allNumbered());
+    return search(this.#rebuilt);
+  }
+
+  *#allNumbered(): Iterable<OperationRecord> {
+    for (const { key, body } of this.#numbered.all()) {
+      const record = parse(body);
+      // A damaged key could make the scan skip other rows.
+      if (record.log_index !== Number(key)) throw new Error("an operation's row has the wrong key");
+      yield record;
+    }
   }
 
   #numberedAt(logIndex: number): OperationRecord | undefined {

@@ -22,6 +22,7 @@ import { learnedAddresses } from "./learned-addresses.ts";
 import { links } from "./links.ts";
 import { membership } from "./membership.ts";
 import { memory } from "./memory.ts";
+import { operations } from "./operations.ts";
 import { pool } from "./pool.ts";
 import { proofs } from "./proofs.ts";
 import { prover } from "./prover.ts";
@@ -45,6 +46,7 @@ export const mutations: readonly Mutation[] = [
   ...replication,
   ...durability,
   ...damagedStorage,
+  ...operations,
   ...elections,
   ...reads,
   ...membership,
