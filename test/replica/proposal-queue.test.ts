@@ -1,5 +1,5 @@
 /** Tests the queue in which commands wait on the leader until they are batched into the log. */
-import { expect, test } from "vitest";
+import { afterEach, expect, test, vi } from "vitest";
 import { ProposalQueue } from "../../src/replica/consensus/proposal-queue.ts";
 import { QUEUE_BYTES_MAX } from "../../src/replica/limits.ts";
 import type { Command } from "../../src/state-machine/commands.ts";
@@ -9,18 +9,39 @@ function fail(error?: unknown): never {
   throw new Error("the queue is not to ask for this", { cause: error });
 }
 
-test("the proposal queue rejects commands above its byte limit, and accepts more as it drains", async () => {
-  const proposals = new ProposalQueue({
+afterEach(() => void vi.useRealTimers());
+
+function createQueue(): ProposalQueue {
+  return new ProposalQueue({
     ...createLeaderCore(),
     max_batch_entries: 1,
     awaitsTime: () => false,
     versioned: (command) => command,
     event: (input) => input(),
     sync: fail,
-    now: Date.now,
+    now: () => Date.now(),
     notLeader: fail,
     fail,
   });
+}
+
+test("commands share a timer, and each is reported as appended at its own deadline", async () => {
+  vi.useFakeTimers();
+  const [proposals, began] = [createQueue(), Date.now()];
+  const waits = [4_500, 0, 700, 4_600, 3_000, ...new Array(50).fill(4_500)];
+  const responses = waits.map(async (wait_ms, nth) => {
+    const command: Command = { v: 1, id: `${nth}`, type: "append-event", kind: "noted", body: "1" };
+    const response = proposals.enqueue(command, { wait_ms });
+    proposals.append();
+    return [(await response).type, Date.now() - began];
+  });
+  expect(vi.getTimerCount()).toBeLessThan(3);
+  await vi.runAllTimersAsync();
+  expect(await Promise.all(responses)).toEqual(waits.map((ms) => ["appended", ms]));
+});
+
+test("the proposal queue rejects commands above its byte limit, and accepts more as it drains", async () => {
+  const proposals = createQueue();
   const body = "x".repeat(QUEUE_BYTES_MAX / 8);
   const enqueue = (id: string) => {
     const command: Command = { v: 1, id, type: "append-event", kind: "noted", body };

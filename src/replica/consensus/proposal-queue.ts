@@ -12,6 +12,7 @@ import { bytesOf } from "../../protocol/codec.ts";
 import type { Appended, Applied, Declined, Propose } from "../../protocol/rpc.ts";
 import { sleep } from "../../protocol/sleep.ts";
 import type { Raft } from "../../raft/index.ts";
+import { LazyTimer } from "../../runtime/lazy-timer.ts";
 import type { Command } from "../../state-machine/commands.ts";
 import { Histogram } from "../../telemetry/histogram.ts";
 import { BATCH_BYTES_MAX, COMMAND_BYTES_MAX, QUEUE_BYTES_MAX } from "../limits.ts";
@@ -48,11 +49,10 @@ interface QueuedCommand {
   readonly answer: (response: ProposeResponse) => void;
 }
 
-interface AppendedCommand {
+interface AppendedCommand extends Pick<QueuedCommand, "answerBy" | "answer"> {
   readonly index: number;
   readonly term: number;
   readonly appendedAt: number;
-  readonly answer: (response: ProposeResponse) => void;
 }
 
 export interface ProposalQueueOptions {
@@ -86,6 +86,12 @@ export class ProposalQueue {
   /** The appended commands in order of index. The first `#answered` of them are done. */
   #appended: AppendedCommand[] = [];
   #answered = 0;
+  /**
+   * Fires at the earliest `answerBy`. A timer for each command would keep its response in memory for seconds after
+   * it was sent, which makes garbage collection pauses longer.
+   */
+  readonly #deadlineTimer = new LazyTimer(() => this.#answerOverdue());
+  #nextDeadline = Number.POSITIVE_INFINITY;
   #flush: Promise<void> | undefined;
   /** Whether an append is already scheduled for after the flush, or for the next turn of the event loop. */
   #appendScheduled = false;
@@ -174,13 +180,26 @@ export class ProposalQueue {
     const appendedAt = now();
     let index = last - batch.length;
     for (const { answer, answerBy } of batch) {
-      index++;
-      this.#appended.push({ index, term, appendedAt, answer });
-      if (answerBy === undefined) continue;
-      const appended: Appended = { type: "appended", index, term };
-      if (answerBy <= appendedAt) answer(appended);
-      else setTimeout(() => answer(appended), answerBy - appendedAt);
+      const appended = { index: ++index, term, appendedAt, answerBy, answer };
+      this.#appended.push(appended);
+      this.#watchDeadline(appended, appendedAt);
     }
+  }
+
+  /** Responds that a command has been appended if its deadline has passed, and otherwise waits for that. */
+  #watchDeadline({ index, term, answerBy, answer }: AppendedCommand, now: number): void {
+    if (answerBy === undefined) return;
+    if (answerBy <= now) answer({ type: "appended", index, term });
+    else if (answerBy < this.#nextDeadline) {
+      this.#nextDeadline = answerBy;
+      this.#deadlineTimer.set(answerBy - now);
+    }
+  }
+
+  #answerOverdue(): void {
+    this.#nextDeadline = Number.POSITIVE_INFINITY;
+    const now = this.#options.now();
+    for (const appended of this.#appended.slice(this.#answered)) this.#watchDeadline(appended, now);
   }
 
   /**
