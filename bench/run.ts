@@ -25,7 +25,17 @@ import { life } from "./sections/task-lifecycle.ts";
 import { verified } from "./sections/verified.ts";
 import { wrangler } from "./sections/wrangler.ts";
 
-const SECTIONS: readonly Section[] = [verified, fleet, single, latency, operations, operationStorage, batch, life, wrangler];
+const SECTIONS: readonly Section[] = [
+  verified,
+  fleet,
+  single,
+  latency,
+  operations,
+  operationStorage,
+  batch,
+  life,
+  wrangler,
+];
 
 const { values: flags } = parseArgs({
   options: {

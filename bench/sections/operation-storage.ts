@@ -20,7 +20,9 @@ export const operationStorage: Section = {
   async run({ rounds, quick, note, keep }) {
     const stored = quick ? STORED / 9 : STORED;
     const write = async ({ url }: Workerd, checkpoints: number, size: number): Promise<number> => {
-      const response = await fetch(`${url}/${checkpoints}/${size}/${stored}`, { headers: { connection: "close" } });
+      const response = await fetch(`${url}/${checkpoints}/${size}/${stored}`, {
+        headers: { connection: "close" },
+      });
       if (!response.ok) throw new Error(`the checkpoints failed: ${await response.text()}`);
       return Number(await response.text());
     };
@@ -32,7 +34,11 @@ export const operationStorage: Section = {
     async function* measure(workerd: Workerd): AsyncIterable<Sample> {
       // The runtime may have evicted the object during the other version's turn.
       await write(workerd, 2, PER_CHECKPOINT);
-      const [began, bytes, count] = [performance.now(), writtenBytes(workerd.pid), CHECKPOINTS * PER_CHECKPOINT];
+      const [began, bytes, count] = [
+        performance.now(),
+        writtenBytes(workerd.pid),
+        CHECKPOINTS * PER_CHECKPOINT,
+      ];
       const rows = await write(workerd, CHECKPOINTS, PER_CHECKPOINT);
       yield ["time", "µs each", (1e3 * (performance.now() - began)) / count];
       yield ["written", "kB each", (writtenBytes(workerd.pid) - bytes) / count / 1e3];

@@ -46,11 +46,11 @@ async function* measure(entry: URL | undefined, seconds: number, prefilled: numb
       while (sent < prefilled) await send(0);
     };
     await Promise.all(Array.from({ length: CONNECTIONS }, fill));
-    for (const per_second of STEADY_RATES) {
-      const steady = await paced(send, { connections: CONNECTIONS, seconds, per_second });
+    for (const rate of STEADY_RATES) {
+      const steady = await paced(send, { connections: CONNECTIONS, seconds, per_second: rate });
       // If this is well below the offered rate, the queue kept growing, and the p99 depends on the round's length.
-      yield [`${per_second}/s offered, committed`, "/s", steady.per_second];
-      yield [`${per_second}/s offered, p99`, "ms", steady.p99_ms];
+      yield [`${rate}/s offered, committed`, "/s", steady.per_second];
+      yield [`${rate}/s offered, p99`, "ms", steady.p99_ms];
     }
 
     await checkpoint(cluster.url);
@@ -60,7 +60,11 @@ async function* measure(entry: URL | undefined, seconds: number, prefilled: numb
     const count = sent - before.sent;
     yield ["peak", "/s", peak.per_second];
     yield ["peak, p99", "ms", peak.p99_ms];
-    yield ["peak, written by all replicas", "kB each", (writtenBytes(cluster.pid) - before.bytes) / count / 1e3];
+    yield [
+      "peak, written by all replicas",
+      "kB each",
+      (writtenBytes(cluster.pid) - before.bytes) / count / 1e3,
+    ];
     yield ["peak, billed", "rows each", ((await rowsWritten(cluster.url)) - before.rows) / count];
 
     for (const [name, read] of Object.entries({ listing: list, exporting: exportAll })) {

@@ -17,13 +17,23 @@ const CONFIGURATION = { type: "stable", voters: ["a"], learners: [] } as const;
 
 /** Returns a random-looking ID that is as long as a UUID. */
 function idOf(number: number): string {
-  return [1, 2, 3, 4].map((seed) => (murmur3(`${number}`, seed) >>> 0).toString(16).padStart(9, "0")).join("");
+  return [1, 2, 3, 4]
+    .map((seed) => (murmur3(`${number}`, seed) >>> 0).toString(16).padStart(9, "0"))
+    .join("");
 }
 
 function recordOf(id: string, number: number): OperationRecord {
   const position = { log_index: number, term: 1, time: 18e11 + number, expires_at: 19e11 + number };
   const payload = { payload: JSON.stringify("x".repeat(80)), payload_bytes: 82, digest: "d".repeat(64) };
-  return { v: 1, operation_id: id, type: "bench", state: "COMMITTED", schema_version: 1, ...position, ...payload };
+  return {
+    v: 1,
+    operation_id: id,
+    type: "bench",
+    state: "COMMITTED",
+    schema_version: 1,
+    ...position,
+    ...payload,
+  };
 }
 
 export class Replica extends DurableObject {
@@ -50,7 +60,9 @@ export class Replica extends DurableObject {
       store.rowsWritten += store.log.restart(last);
       store.setState("log_start", last);
       store.records.put("meta", META, { ...FRESH, rules: RULES_VERSION });
-      store.writeCheckpoint({ last, configuration: CONFIGURATION, handle: "" }, [{ table: "meta", key: META }]);
+      store.writeCheckpoint({ last, configuration: CONFIGURATION, handle: "" }, [
+        { table: "meta", key: META },
+      ]);
       await this.ctx.storage.sync();
     }
     return store.rowsWritten - before;

@@ -213,7 +213,10 @@ describe("a replica", () => {
     ["an altered bucket", "UPDATE operation_index_0 SET body = '{' WHERE place = 0"],
     ["a bucket with an altered hash", `UPDATE operation_index_0 SET body = replace(body, '" ', '" z')`],
     ["a missing bucket", "DELETE FROM operation_index_0 WHERE place = 0"],
-    ["an altered operation", "UPDATE numbered_operations_0 SET body = replace(body, 'noted', 'voted') WHERE instr(body, 'other-7')"],
+    [
+      "an altered operation",
+      "UPDATE numbered_operations_0 SET body = replace(body, 'noted', 'voted') WHERE instr(body, 'other-7')",
+    ],
     ["an altered journal row", "UPDATE operation_journal_0 SET body = '{'"],
   ])("on a single server can be salvaged with all operations despite %s", async (_, statement) => {
     const variables: Record<string, string> = { REPLICAS: "1" };

@@ -29,9 +29,9 @@ test("commands share a timer, and each is reported as appended at its own deadli
   vi.useFakeTimers();
   const [proposals, began] = [createQueue(), Date.now()];
   const waits = [4_500, 0, 700, 4_600, 3_000, ...new Array(50).fill(4_500)];
-  const responses = waits.map(async (wait_ms, nth) => {
+  const responses = waits.map(async (ms, nth) => {
     const command: Command = { v: 1, id: `${nth}`, type: "append-event", kind: "noted", body: "1" };
-    const response = proposals.enqueue(command, { wait_ms });
+    const response = proposals.enqueue(command, { wait_ms: ms });
     proposals.append();
     return [(await response).type, Date.now() - began];
   });

@@ -66,6 +66,8 @@ const EVENTS = [
   "deleted rows",
   "moved rows",
   "outdated rows",
+  "writes to operation_index",
+  "lost rows of operations",
 ];
 
 test.each([`1 to ${SEEDS}`])(

@@ -129,6 +129,8 @@ export const operations: readonly Mutation[] = [
     file: "src/replica/storage/store.ts",
     before: "database.transaction(() => addMissingColumns(database))",
     after: "void 0",
-    killer: killer("the new tables receive checksum columns if an older release has added them to the others"),
+    killer: killer(
+      "the new tables receive checksum columns if an older release has added them to the others",
+    ),
   },
 ];

@@ -1,7 +1,7 @@
 /** The simulation's invariants. Each check yields a description of every violation that it finds. */
 import { exportLine } from "../../../src/api/exports.ts";
 import type { Engine } from "../../../src/replica/engine.ts";
-import { RECORD_KINDS } from "../../../src/replica/storage/record-kinds.ts";
+import { OPERATION_TABLES, RECORD_KINDS } from "../../../src/replica/storage/record-kinds.ts";
 import { layoutOf } from "../../../src/replica/storage/schema.ts";
 import type { StoredTotals } from "../../../src/replica/storage/totals.ts";
 import {
@@ -79,7 +79,8 @@ export function* sameRecords(model: Model, disk: Disk): Violations {
   model.machine.takeChanges();
   const stored = new Map(recordsOf((query) => rowsOf(disk, query)));
   stored.delete("arrivals");
-  for (const table of Object.keys(RECORD_KINDS) as Table[])
+  const indexing: readonly string[] = OPERATION_TABLES;
+  for (const table of Object.keys(RECORD_KINDS).filter((kind) => !indexing.includes(kind)) as Table[])
     for (const [key, record] of model.records.live(table)) {
       const text = stored.get(`${table} ${key}`);
       if (text !== JSON.stringify(record))

@@ -76,6 +76,8 @@ const SMALL_VALUES: Readonly<Record<string, Readonly<Record<string, readonly num
   "state-machine/graphs/retrying": { SLICE_TASKS: [2, 3] },
   "state-machine/queries/event-feed": { SYSTEM_EVENTS_MAX: [] },
   "state-machine/queries/export": { KEY_BATCH_SIZE: [1, 3] },
+  // An upgrade can skip a release, and then also has to count the first totals of full tables.
+  "state-machine/rules": { AUTOMATIC_RULES: [15] },
   "state-machine/scheduling/deadlines": { STALE_MAX: [0, 4] },
   "state-machine/scheduling/task-queue": { STALE_MAX: [0, 4], PRIORITY_STEP_MS: [500] },
   "state-machine/state/erasures": { PERIOD_MS: [], PERIODS_MAX: [2] },

@@ -125,6 +125,8 @@ export class LostRows {
     this.#loss = { disk, tables: tablesInUse(disk), kind: table.replace(/_\d+$/, "") };
     this.count++;
     this.#report.count(what);
+    if (/^(numbered_operations|operation_index|operation_journal)_/.test(table))
+      this.#report.count("lost rows of operations");
     this.#report.note(`${what}: ${statement.slice(0, 300)}`);
   }
 

@@ -6,7 +6,7 @@ import type { CommandBody, SubmitTask } from "../../../src/state-machine/command
 import { hasEnded } from "../../../src/state-machine/task-status.ts";
 import type { Random } from "../../raft/simulation/random.ts";
 import { fleetHistories, LABELS, type Step, take, WORKERS } from "../../state-machine/histories.ts";
-import { type Machine, taskOf } from "../../state-machine/machine.ts";
+import { type Machine, putOperation, taskOf } from "../../state-machine/machine.ts";
 import fc from "../../support/properties.ts";
 import type { Model } from "./model.ts";
 import type { Features } from "./plan.ts";
@@ -52,6 +52,7 @@ export class Workload {
     const random = this.#random;
     if (this.#has.files && random.chance(0.2)) return [this.#fileCommand()];
     if (this.#has.reusedIds && random.chance(0.15)) return [this.#recycle()];
+    if (this.#has.manyOperations && random.chance(0.25)) return [this.#operation()];
     if (random.chance(0.03)) return [this.#rareCommand()];
     return random.chance(0.25) ? [this.#usefulCommand()] : this.#fromHistory();
   }
@@ -74,6 +75,16 @@ export class Workload {
     const chosen = { ...step, pause: 0, ...(this.#has.owners && { by }) } as Step;
     const [body, id] = take(machine as unknown as Machine, chosen) as unknown as Proposal;
     return id === undefined ? [this.#realistic(body)] : [body, id];
+  }
+
+  /** Writes one of a few IDs, so that some are duplicates, and some are reused after they fail or expire. */
+  #operation(): CommandBody {
+    const random = this.#random;
+    return putOperation(`many-${random.between(1, 60)}`, {
+      payload: `${random.between(1, 2)}`,
+      ttl_ms: random.pick([300, 3_000, 40_000]) ?? 0,
+      ...(random.chance(0.1) && { not_after: 0 }),
+    });
   }
 
   #uuid(): string {
