@@ -326,7 +326,8 @@ export class Run {
       cluster.check(() => checks.erased(model, disk, checks.tablesOf(disk), Number.MAX_SAFE_INTEGER));
     }
     // Each entry deletes only a few expired keys and operations.
-    for (let entries = 0; entries < 5; entries++) await cluster.write(NOTHING);
+    const entries = 5 + model.machine.operationSpace.count / 2;
+    for (let count = 0; count < entries; count++) await cluster.write(NOTHING);
     await this.#recover();
     for (const name of cluster.objects)
       cluster.check(() => checks.nothingLeft(model, platform.instance(name).disk));
