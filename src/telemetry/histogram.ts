@@ -30,8 +30,8 @@ export class Histogram {
   observe(ms: number): void {
     this.#count++;
     this.#sumMs += ms;
-    for (const [at, bound] of this.#boundsMs.entries())
-      if (ms <= bound) this.#counts[at] = (this.#counts[at] ?? 0) + 1;
+    for (let at = 0; at < this.#boundsMs.length; at++)
+      if (ms <= (this.#boundsMs[at] as number)) this.#counts[at] = (this.#counts[at] ?? 0) + 1;
   }
 
   /** Cumulative counts by upper bound in seconds, the last one `+Inf`. */

@@ -82,11 +82,7 @@ export class Applier {
    */
   get hasSkipped(): boolean {
     const last = this.#skipped.at(-1);
-    return last !== undefined && last > this.#checkpointIndex;
-  }
-
-  get #checkpointIndex(): number {
-    return this.#store.checkpoint?.last.index ?? 0;
+    return last !== undefined && last > this.#store.checkpointIndex;
   }
 
   /** Resets the state to the store's checkpoint, which may have come from another replica's snapshot. */
@@ -95,7 +91,7 @@ export class Applier {
     this.#stateMachine = undefined;
     this.#stateMachine = createStateMachine({ records: this.#store.openRecords() });
     this.#stateMachine.configure(rolesOf(this.#founded), 0);
-    this.#advanceTo(this.#checkpointIndex);
+    this.#advanceTo(this.#store.checkpointIndex);
   }
 
   /**
@@ -139,7 +135,7 @@ export class Applier {
       const error = this.#stateMachineError(thrown);
       this.#rebuild(entry.index - 1);
       const result = this.stateMachine.skip(entry);
-      this.#skipped = [...this.#skipped.filter((index) => index > this.#checkpointIndex), entry.index];
+      this.#skipped = [...this.#skipped.filter((index) => index > this.#store.checkpointIndex), entry.index];
       return { result: entry.type === "command" ? result : undefined, error };
     }
   }

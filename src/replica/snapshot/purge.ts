@@ -53,7 +53,7 @@ export class Purge {
     if (index <= store.purgedThrough) return false;
     if (this.#progress.get(store.records)?.index !== index) {
       const through = store.log.endOfRow(index);
-      const covered = through <= (store.checkpoint?.last.index ?? 0);
+      const covered = through <= store.checkpointIndex;
       if (!covered && (through > this.#applier.index || !this.#checkpoint())) return false;
       store.purgeLog(through);
       this.#progress.set(store.records, { index, segments: [...store.records.segments.unpurged] });

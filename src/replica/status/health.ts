@@ -169,7 +169,7 @@ export function statusOf(view: ReplicaView): Status {
     applied_index: engine?.appliedIndex ?? 0,
     first_log_index: firstIndex,
     last_log_index: lastIndex,
-    checkpoint_index: store?.checkpoint?.last.index ?? 0,
+    checkpoint_index: store?.checkpointIndex ?? 0,
     log_size: lastIndex - firstIndex + 1,
     voted_for: status?.vote === undefined ? null : nameOf(status.vote),
     database_bytes: store?.databaseBytes ?? 0,

@@ -83,7 +83,7 @@ function replicaOf(view: ReplicaView, engine: Engine): ReplicaReport["replica"] 
     follows: follows === undefined ? undefined : nameOf(follows),
     heard_ms_ago: heardAt === 0 ? undefined : now - heardAt,
     first: store.log.firstIndex,
-    checkpoint: store.checkpoint?.last.index ?? 0,
+    checkpoint: store.checkpointIndex,
     commit: raft.status.commit,
     applied: engine.appliedIndex,
     last: store.log.lastIndex,

@@ -232,11 +232,7 @@ export class Store {
     this.#differsAt = this.state("differs")?.index;
     this.#failure = this.state("failure");
     this.#purged = this.state("purged");
-    this.log = new LogStore(
-      database,
-      this.state("log_start") ?? { index: 0, term: 0 },
-      this.#checkpoint?.index ?? 0,
-    );
+    this.log = new LogStore(database, this.state("log_start") ?? { index: 0, term: 0 }, this.checkpointIndex);
     // If checksums are ignored, a damaged row would look as if it had been repaired.
     const damage = ignoreDamage === undefined ? this.state("damage") : undefined;
     this.damage = new DamageRecord(database, damage, (value) => this.setState("damage", value));
@@ -510,6 +506,11 @@ export class Store {
     if (this.#checkpoint === undefined) return undefined;
     const { generation, index, term, time, configuration } = this.#checkpoint;
     return { last: { index, term, time }, configuration, handle: handleOf(generation, index) };
+  }
+
+  /** The last log index that the checkpoint covers, or 0 if there is none. */
+  get checkpointIndex(): LogIndex {
+    return this.#checkpoint?.index ?? 0;
   }
 
   /** Returns the snapshot handle that identifies a checkpoint at `index` to the Raft core. */

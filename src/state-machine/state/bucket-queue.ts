@@ -27,7 +27,7 @@ export class BucketQueue<Entry> {
   append(entry: Entry, time: Instant): void {
     const key = bucketOf(this.#next);
     const entries = this.#store.get(key)?.entries ?? [];
-    this.#store.put(key, { v: 1, time, entries: [...entries, entry] });
+    this.#store.put(key, { v: 1, time, entries: entries.concat([entry]) });
     if (key === bucketOf(this.#oldest)) this.#firstBucket = undefined;
     this.#next++;
   }

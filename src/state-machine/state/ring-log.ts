@@ -61,7 +61,8 @@ export class Ring<Entry> {
     this.#store.put(key, {
       v: 1,
       time: Math.max(time, open?.time ?? time),
-      entries: [...(open?.entries ?? []), entry],
+      // A spread would allocate spare capacity, which makes each copy several times as large.
+      entries: (open?.entries ?? []).concat([entry]),
     });
     this.#next++;
     if (alone) this.#closeBucket();
