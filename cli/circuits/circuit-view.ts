@@ -1,4 +1,4 @@
-/** Renders `circuits show`, which says what was registered under a name. */
+/** Renders `circuits show` for a terminal. It says what was registered under a name. */
 import { proofSystemOf } from "../../src/api/circuit-text.ts";
 import type { BuiltInCircuit, CircuitResponse, RegisteredCircuit } from "../../src/api/circuits.ts";
 import { duration } from "../../src/api/quantities.ts";

@@ -15,6 +15,7 @@ import { factsOf, isVerified } from "../../src/proofs/systems/catalog.ts";
 import { COMMITMENT_HASHES } from "../../src/proofs/systems/circom/protocol.ts";
 import { FORGERY_RISK, NO_SETUP } from "../../src/proofs/systems/circom/setup-warning.ts";
 import { TARGET_NAMES } from "../../src/proofs/systems/noir/format.ts";
+import { fieldTable, sourceOf } from "../circuits/circuit-fields.ts";
 import { printCircuit, signalOrigin, submitExample } from "../circuits/circuit-view.ts";
 import type { AddOptions, Defined } from "../circuits/define.ts";
 import type { NoirAddOptions } from "../circuits/define-noir.ts";
@@ -58,11 +59,6 @@ interface AddFlags
 
 const SETUP_ADVICE = `${FORGERY_RISK}. Record their origin with --setup TEXT.`;
 
-function sourceOf(circuit: CircuitView): string {
-  const retired = circuit.source === "registered" && circuit.retired;
-  return (retired ? "retired" : circuit.source) + (circuit.paused ? ", paused" : "");
-}
-
 function workOf({ waiting = 0, leased = 0, finish_ms, repair }: Partial<CircuitOverview> = {}): string {
   if (waiting + leased === 0) return "-";
   if (repair !== undefined) return `${waiting + leased} open, ${repairText({})}`;
@@ -72,7 +68,8 @@ function workOf({ waiting = 0, leased = 0, finish_ms, repair }: Partial<CircuitO
 async function show(name: string, flags: TargetFlags): Promise<void> {
   const circuit = await clientFor(flags).circuits.get(name, { inputs: true });
   if (flags.json) return printJson(circuit);
-  printCircuit(circuit, flags);
+  if (process.stdout.isTTY) printCircuit(circuit, flags);
+  else console.log(fieldTable(circuit));
 }
 
 /**

@@ -42,7 +42,7 @@ export function blockerText({ kind, circuit, tasks, repair }: Blocker): {
   const wait = plural(tasks, `${circuit} task is waiting`, `${circuit} tasks are waiting`);
   switch (kind) {
     case "no-worker":
-      return { text: wait, detail: "No worker supports this circuit." };
+      return { text: wait, detail: "No available worker supports this circuit." };
     case "unmatched":
       return {
         text: `${plural(tasks, `${circuit} task matches`, `${circuit} tasks match`)} no worker`,

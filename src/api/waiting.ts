@@ -58,7 +58,7 @@ const REASONS: { readonly [For in Wait["for"]]: (task: Task, wait: Wait, url?: s
   worker: ({ circuit }, { unable, no_workers }, url) => {
     if (no_workers) return `No pool is connected. Start one with ${command("pool", url)}.`;
     return unable === undefined
-      ? `No worker can prove ${circuit}. If it was just registered, pools may still be downloading its files. Otherwise, check that a pool has a prover for it, and that its token and settings allow it.`
+      ? `No worker can prove ${circuit}. If it was just registered, pools may still be downloading its files. Otherwise, check that a pool has a prover for it and isn't draining, and that its token and settings allow it.`
       : `No worker can prove ${circuit}. ${unable} has reported a problem: run ${command("workers", url)} to see it.`;
   },
   "matching-worker": ({ circuit, requires, sealed_to }) => {

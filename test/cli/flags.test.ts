@@ -124,11 +124,11 @@ test("a dry run of circuits add reports mistakes without reserving the circuit's
   expect(binds).toEqual(["p"]);
   expect(await output("circuits", "show", "mul")).toMatch(
     new RegExp(
-      `^mul is .* p \\(from the input\\)\nKey hash +${vk_hash}\n.*File zkey, [\\d.]+ kB\n +sha256 `,
+      `^name +mul\n.*vk_hash +${vk_hash}\n.* p \\(from the input\\)\n.*zkey: [\\d.]+ kB, sha256 `,
       "s",
     ),
   );
-  expect(await output("circuits", "show", "preimage")).toMatch(/ submit preimage '\{"preimage":/);
+  expect(await output("circuits", "show", "preimage")).toMatch(/^example +\{"preimage":/m);
 });
 
 test("adding an external circuit lists its files, and a dry run checks that the name is available", async () => {

@@ -163,8 +163,9 @@ test("circuits add accepts --try @FILE, and the views name the protocol and curv
   const added = await piped("circuits", "add", "mul", "--wasm", wasm, "--zkey", zkey, "--try", `@${input}`);
   expect(added).toContain(`${input} was proved and verified`);
   expect(added).toContain("Groth16 on BLS12-381");
-  expect(await piped("circuits", "show", "mul")).toMatch(/^mul is .* Groth16 on BLS12-381\.\n/);
-  expect(await piped("circuits", "show", "merkle")).toMatch(/^merkle is .* Groth16 on BN254\.\n/);
+  expect(await shown(80, "circuits", "show", "mul")).toMatch(/^mul is .* Groth16 on BLS12-381\.\n/);
+  expect(await shown(80, "circuits", "show", "merkle")).toMatch(/^merkle is .* Groth16 on BN254\.\n/);
+  expect(await piped("circuits", "show", "mul")).toMatch(/^name +mul\n.*^protocol +Groth16 on BLS12-381$/ms);
 
   const listed = await shown(80, "circuits");
   expect(listed).toMatch(/^mul +Groth16 +active .*^merkle +Built in /ms);

@@ -55,7 +55,7 @@ afterAll(async () => {
 });
 
 test("a circuit's input signals are listed only on request, and survive a backup and import", async () => {
-  expect((await troika("circuits", "show", "shapes")).output).toMatch(/^Inputs .*m\[4\].*hidden/ms);
+  expect((await troika("circuits", "show", "shapes")).output).toMatch(/^inputs .*m\[4\].*hidden/ms);
   const { circuits } = cluster.client;
   expect(JSON.stringify([await circuits.get("mul"), await circuits.list()])).not.toContain('"inputs"');
   const copy = await startCluster({ variables: { REPLICAS: "1" } });
