@@ -162,6 +162,22 @@ describe("a leader whose disk has lost a write", () => {
     expect(await apply(EVENT)).toMatchObject({ index: index + 1 });
     expect(isStored("a")).toBe(true);
   });
+
+  test("falls asleep even if a damaged key has prevented the first count", async () => {
+    await start(1);
+    await upload("a", 20_000);
+    await upload("b");
+    await checkpoint(group, names);
+    const { tableSet } = engines.get(SERVER)?.store.records ?? {};
+    tamper(group, SERVER, "UPDATE files_0 SET head_checksum = 0 WHERE place = 'b'");
+    const { files: _, ...others } = tableSet?.tallies.stored ?? {};
+    tableSet?.tallies.restore(others);
+    await apply(EVENT);
+    await group.time.pass(MINUTE);
+    expect(logged("storage: damaged")).toHaveLength(1);
+    expect(engines.get(SERVER)?.quiescence.quiesced).toBe(true);
+    expect(isStored("a")).toBe(true);
+  });
 });
 
 describe("a healthy cluster sweeps its files, and then falls asleep", () => {

@@ -63,6 +63,8 @@ export class FileRecount {
       try {
         if (!store.errors.tolerated(() => recount.step())) return;
         this.#passedAt = now();
+        // The recount skips a table without totals, which may have none because it is damaged.
+        if (!this.hasPassed) this.#failedAt = now();
       } catch (error) {
         if (!(error instanceof Error && store.errors.includes(error))) throw error;
         // The store reports damage itself. A read also fails if a repair has just replaced the tables.
