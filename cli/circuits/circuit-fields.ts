@@ -37,7 +37,12 @@ function fieldsOf(circuit: CircuitResponse): Readonly<Record<string, unknown>> {
 export function fieldTable(circuit: CircuitResponse): string {
   const fields = { name: circuit.name, ...fieldsOf(circuit), protocol: proofSystemOf(circuit) };
   const rows = Object.entries(fields).flatMap(([field, values]) =>
-    [values ?? []].flat().map((value, nth) => [nth === 0 ? field : "", typeof value === "string" ? value : JSON.stringify(value)]),
+    [values ?? []]
+      .flat()
+      .map((value, nth) => [
+        nth === 0 ? field : "",
+        typeof value === "string" ? value : JSON.stringify(value),
+      ]),
   );
   return table(rows);
 }

@@ -51,6 +51,7 @@ function registeredFacts(circuit: RegisteredCircuit): readonly Fact[] {
   return [
     ["Inputs", inputs.map(declarationOf).join(", ")],
     ["Signals", signals.map(signalOrigin).join(", ")],
+    ["Binds", circuit.binds?.join(", ")],
     ["Time limit", max_runtime_ms !== undefined && duration(max_runtime_ms)],
     ["Key hash", isVerified(circuit.system) && circuit.vk_hash],
     ["Setup", circuit.setup !== "unknown" && circuit.setup],
