@@ -4,7 +4,7 @@
  */
 import { afterEach, describe, expect, test } from "vitest";
 import type { Engine } from "../../src/replica/engine.ts";
-import { RULE, RULES_VERSION } from "../../src/state-machine/rules.ts";
+import { AUTOMATIC_RULES, RULES_VERSION } from "../../src/state-machine/rules.ts";
 import { taskOf } from "../state-machine/machine.ts";
 import { checkpoint, exportOf, observe, tamper } from "./damage.ts";
 import { type Body, EVENT, Group, NAMES } from "./harness.ts";
@@ -168,11 +168,13 @@ describe("a leader whose disk has lost a write", () => {
     await upload("a", 20_000);
     await upload("b");
     await checkpoint(group, names);
-    const { tableSet } = engines.get(SERVER)?.store.records ?? {};
+    const { store } = engines.get(SERVER) as Engine;
+    const stored = store.state("checkpoint");
+    const { files: _, ...totals } = stored?.totals ?? {};
+    if (stored !== undefined) store.setState("checkpoint", { ...stored, totals });
     tamper(group, SERVER, "UPDATE files_0 SET head_checksum = 0 WHERE place = 'b'");
-    const { files: _, ...others } = tableSet?.tallies.stored ?? {};
-    tableSet?.tallies.restore(others);
-    await apply(EVENT);
+    group.platform.instance(SERVER).destroy();
+    await observe(group, SERVER);
     await group.time.pass(MINUTE);
     expect(logged("storage: damaged")).toHaveLength(1);
     expect(engines.get(SERVER)?.quiescence.quiesced).toBe(true);
@@ -188,15 +190,15 @@ describe("a healthy cluster sweeps its files, and then falls asleep", () => {
   }
 
   test.each([
-    ["without checksums", RULE.checksums - 1, false],
-    ["with totals", RULES_VERSION, true],
-  ])("%s", async (_, version, hasTotals) => {
+    ["before it is finalized", AUTOMATIC_RULES],
+    ["after it is finalized", RULES_VERSION],
+  ])("%s", async (_, version) => {
     await start(3, version);
     await upload("a", HOUR);
     await expectIdleAndHealthy();
     await untilSwept("a", HOUR);
     await expectIdleAndHealthy();
-    expect(engines.get(group.leader)?.store.hasTotals).toBe(hasTotals);
+    expect(engines.get(group.leader)?.stateMachine.rules).toBe(version);
   });
 
   test("if its recount takes many steps, between which the files change", async () => {

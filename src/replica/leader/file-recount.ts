@@ -54,7 +54,7 @@ export class FileRecount {
     );
   }
 
-  /** Starts a recount. Tables have no totals before the upgrade is finalized, in which case it passes. */
+  /** Starts a recount. Tables have no totals before state machine version 16, in which case it passes. */
   start(): void {
     const { store, now } = this.#options;
     const recount = store.records.tableSet.recount((kind) => TABLES.includes(kind));
