@@ -178,6 +178,7 @@ describe("a leader whose disk has lost a write", () => {
     await group.time.pass(MINUTE);
     expect(logged("storage: damaged")).toHaveLength(1);
     expect(engines.get(SERVER)?.quiescence.quiesced).toBe(true);
+    expect(logged("raft: woken").length).toBeLessThan(5);
     expect(isStored("a")).toBe(true);
   });
 });
