@@ -91,7 +91,7 @@ test.each([...histories])(
 test("the recorded histories catch an off-by-one change to any released version number in RULE", () => {
   const table = RULE as Record<string, number>;
   // No history can depend on these, because the state machine never reads them. test/release records them.
-  const unread = ["defersMismatches", "checksums"];
+  const unread = ["defersMismatches", "checksums", "totals"];
   const released = Object.entries(RULE).filter(
     ([name, since]) => since >= OLDEST && since <= RELEASED_RULES && !unread.includes(name),
   );
