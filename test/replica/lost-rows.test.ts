@@ -2,8 +2,9 @@
  * Tests what a replica does about a row that is missing or outdated, and that counting rows raises no false
  * alarm. totals.unit.test.ts tests the storage layer on its own.
  */
-import { afterEach, describe, expect, test } from "vitest";
+import { afterEach, describe, expect, test, vi } from "vitest";
 import { CAPACITY_FILE } from "../../src/config/storage-capacity.ts";
+import { Peers } from "../../src/replica/peers/peers.ts";
 import { Store } from "../../src/replica/storage/store.ts";
 import { Tallies } from "../../src/replica/storage/totals.ts";
 import { RULE } from "../../src/state-machine/rules.ts";
@@ -237,6 +238,8 @@ describe("there is no false alarm", () => {
   });
 
   test("after finalizing from version 14, with a restart and a snapshot while the first totals are counted", async () => {
+    // The cluster would advance to version 16 by itself, unless a member still ran 0.11.0.
+    const older = vi.spyOn(Peers.prototype, "rulesOf").mockReturnValue(RULE.checksums);
     group = await Group.founded({ variables: { ...SHORT_LOG, SLEEP_AFTER_MS: "0" } });
     for (const name of NAMES) {
       query(
@@ -254,6 +257,7 @@ describe("there is no false alarm", () => {
     const [behind, restarted] = group.followers;
     expect(query(leader, "SELECT 1 FROM state WHERE instr(body, 'totals')")).toEqual([]);
 
+    older.mockRestore();
     await group.time.outcome(group.call(leader, "/membership", { change: "finalize" }));
     const isCounting = (name: string) =>
       query(name, `SELECT 1 FROM state WHERE instr(body, '"through"')`).length > 0;
