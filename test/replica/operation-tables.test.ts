@@ -205,6 +205,7 @@ describe("a replica", () => {
     await group.apply(EVENT);
     await group.time.until("a repair", 60_000, () => logged("storage: repaired").length > 0);
     await group.apply(EVENT);
+    await group.time.pass(1_000);
     expect(await observe(group, name)).toMatchObject({ status: "healthy" });
     expect(logged("stopping this instance")).toEqual([]);
   }, 120_000);
