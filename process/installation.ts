@@ -3,7 +3,7 @@
  * must be treated as read-only.
  */
 import { existsSync } from "node:fs";
-import { resolve } from "node:path";
+import { resolve, sep } from "node:path";
 
 /** True in the npm package and the release archive, where this file has been compiled to JavaScript. */
 export const PACKAGED: boolean = import.meta.url.endsWith(".js");
@@ -29,7 +29,9 @@ const SCRIPTS: ReadonlyMap<string, string> = new Map([
  */
 export function commandLine(words: string): string {
   const script = SCRIPTS.get(words);
-  if (!PACKAGED) return script ?? `npm run troika -- ${words}`;
+  // npm finds its scripts only inside the checkout. Elsewhere, the manual tells users to define an alias.
+  const isInside = `${process.cwd()}${sep}`.startsWith(INSTALLATION + sep);
+  if (!PACKAGED) return script ?? (isInside ? `npm run troika -- ${words}` : `troika ${words}`);
   // On an installed server, commands need sudo to read the operator's token.
   const hasSudo = process.env.SUDO_USER !== undefined && process.getuid?.() === 0;
   if (ARCHIVED && words !== "start")

@@ -13,7 +13,9 @@ function startMatchingPool({ requires = {}, sealed_to }: TaskView): readonly Nex
     ...(labels.length === 0 ? [] : [`--labels ${shellWord(labels.join(","))}`]),
     ...(sealed_to === undefined ? [] : ["--identity KEY_FILE"]),
   ];
-  return flags.length === 0 ? [] : [["start a pool that matches", `pool ${flags.join(" ")}`]];
+  return flags.length === 0
+    ? []
+    : [["start a matching pool (add your usual flags)", `pool ${flags.join(" ")}`]];
 }
 
 function remediesForWait(task: TaskView): readonly NextStep[] {
