@@ -196,7 +196,8 @@ export class DamageTrial {
     } finally {
       peer.start();
     }
-    await eventually("the peer catches up", () => healthOf(peer));
+    // The peer looks healthy until it is offered the snapshot, but it can't export until it has installed it.
+    await eventually("the peer catches up", () => exportOf(peer));
   }
 
   async #replaceIfLost(victim: SupervisedHost, peer: SupervisedHost): Promise<boolean> {
