@@ -168,7 +168,8 @@ export class LostRows {
     const cluster = this.#cluster;
     const victim = this.engine;
     // Both then need a repair, so a third replica must have an up-to-date copy.
-    if (cluster.reliable.length < 2) return;
+    // It could fall behind while the repairs wait for space.
+    if (cluster.reliable.length < 2 || cluster.lacksSpace) return;
     const peer = this.#random.pick(
       cluster.engines.filter((one) => one !== victim && one.role === "follower"),
     );

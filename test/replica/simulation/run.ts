@@ -259,7 +259,9 @@ export class Run {
       const reply = await cluster.wait(cluster.propose(probe));
       detail = reply?.code === "overloaded" ? (reply.detail ?? "") : "";
       if (detail === "") break;
-      await cluster.time.pass(300);
+      // A snapshot that its receiver has abandoned postpones the checkpoint that would free memory, for ten seconds.
+      const isSending = cluster.engines.some(({ checkpoints }) => checkpoints.sender.active);
+      await cluster.time.pass(isSending ? 10_300 : 300);
     }
     const leader = cluster.engines.find(({ role }) => role === "leader");
     const checkpoints = cluster.objects.map((name) => cluster.group.call(name, "/checkpoint", {}));
