@@ -76,7 +76,7 @@ export const damagedStorage: readonly Mutation[] = [
     file: "src/replica/snapshot/snapshot-sender.ts",
     before: "return transfer.recount.step();",
     after: "return true;",
-    killer: SIMULATION,
+    killer: lost("doesn't reach a peer in a snapshot: %s"),
   },
   {
     id: "segments-not-recounted",
