@@ -63,14 +63,13 @@ export function createClientWith(options: ClientOptions, fallback: Fallback | un
   const channel = createChannel(options, fallback);
   const { onWarning = logWarning } = options;
 
-  async function get<Body>(
+  function get<Body>(
     path: string,
     expects: Expected,
-    options: CallOptions = {},
-    more: Partial<Call> = {},
+    options?: CallOptions,
+    more?: Partial<Call>,
   ): Promise<Body> {
-    const { signal, retry_for_ms } = options;
-    return json(await channel({ method: "GET", path, expects, signal, retry_for_ms, ...more }));
+    return postJson(path, undefined, expects, options, { method: "GET", ...more });
   }
 
   /** Sends a GET request to a route that accepts the `consistency` option. */
@@ -100,6 +99,12 @@ export function createClientWith(options: ClientOptions, fallback: Fallback | un
 
   async function postJson<Body>(...request: Parameters<typeof post>): Promise<Body> {
     return json(await post(...request));
+  }
+
+  /** Returns a method that performs an action without a body, such as `POST /api/v1/tasks/{id}/cancel`. */
+  function action<Body>(collection: string, name: string, expects: Expected) {
+    return async (id: string, options?: CallOptions): Promise<Body> =>
+      postJson(`/api/v1/${collection}${at`/${id}/`}${name}`, undefined, expects, options);
   }
 
   function reportWarnings<Body>(body: Body): Body {
@@ -220,10 +225,8 @@ export function createClientWith(options: ClientOptions, fallback: Fallback | un
         ),
       bulk: async (request, options) =>
         postJson("/api/v1/tasks/bulk", request, "matched", options, { wait_ms: BULK_MS }),
-      cancel: async (taskId, options) =>
-        postJson(at`/api/v1/tasks/${taskId}/cancel`, undefined, "task_id", options),
-      retry: async (taskId, options) =>
-        postJson(at`/api/v1/tasks/${taskId}/retry`, undefined, "task_id", options),
+      cancel: action("tasks", "cancel", "task_id"),
+      retry: action("tasks", "retry", "task_id"),
       delete: (taskId, { signal, retry_for_ms } = {}) =>
         sendDelete(channel, { path: at`/api/v1/tasks/${taskId}`, signal, retry_for_ms }, "task-not-found"),
       wait: ((taskId: string, options: Parameters<typeof waitForTask>[2]) => {
@@ -304,10 +307,8 @@ export function createClientWith(options: ClientOptions, fallback: Fallback | un
         return json(await settleHoldsAfter(idsOf(Object(body).artifacts), sent));
       },
       retire: async (circuit, options) => remove(at`/api/v1/circuits/${circuit}`, options),
-      pause: async (circuit, options) =>
-        postJson(at`/api/v1/circuits/${circuit}/pause`, undefined, "paused", options),
-      resume: async (circuit, options) =>
-        postJson(at`/api/v1/circuits/${circuit}/resume`, undefined, "paused", options),
+      pause: action("circuits", "pause", "paused"),
+      resume: action("circuits", "resume", "paused"),
       verify: async (check, options) =>
         reportWarnings(
           await postJson("/api/v1/proofs/verify", check, "valid", options, verificationTimeout(check)),
@@ -317,8 +318,7 @@ export function createClientWith(options: ClientOptions, fallback: Fallback | un
       ...backupCalls(channel),
       get: (options) => get("/api/v1/cluster", "members", options),
       add: async (member, options) => postJson("/api/v1/cluster/members", member, "request_id", options),
-      promote: async (nodeId, options) =>
-        postJson(at`/api/v1/cluster/members/${nodeId}/promote`, undefined, "request_id", options),
+      promote: action("cluster/members", "promote", "request_id"),
       remove: async (nodeId, options) =>
         postJson(at`/api/v1/cluster/members/${nodeId}`, undefined, "request_id", options, {
           method: "DELETE",

@@ -102,7 +102,7 @@ const PROXY_LIMIT =
  */
 const WORKER_TO_WORKER = /^error code: 1042\s*$/;
 const EXPLANATION_OF_1042 =
-  "Cloudflare error 1042. A new workers.dev address can return this for about a minute. From a Worker in the same account, pass a service binding to createClient as `binding`";
+  "Cloudflare error 1042. A new address can return this for about a minute. From a Worker in the same account, pass a service binding to createClient as `binding`";
 
 /**
  * Summarizes an unexpected response in one line. We redact the token and drop a redirect's query string,
