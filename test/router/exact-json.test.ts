@@ -1,7 +1,4 @@
-/**
- * Checks that numbers in events and operations keep their exact original text, at a cost comparable to
- * parsing the JSON.
- */
+/** Checks that numbers in events and operations keep their exact original text. bench/exact-json.ts measures the cost. */
 import { describe, expect, it } from "vitest";
 import { canonicalJson } from "../../src/router/util/digest.ts";
 import { exactJson } from "../../src/router/util/exact-json.ts";
@@ -68,32 +65,11 @@ it("rejects a value nested more than 1,000 levels deep", () => {
   }
 });
 
-/**
- * Returns each function's minimum CPU time. The runs are interleaved, so that a busy machine slows them
- * equally.
- */
-function cheapest(times: number, ...runs: readonly (() => unknown)[]): readonly number[] {
-  const least = runs.map(() => Number.POSITIVE_INFINITY);
-  for (let turn = 0; turn < times; turn++) {
-    for (const [nth, run] of runs.entries()) {
-      const before = process.threadCpuUsage();
-      run();
-      const { user, system } = process.threadCpuUsage(before);
-      least[nth] = Math.min(least[nth] ?? 0, user + system);
-    }
-  }
-  return least;
-}
-
 describe("an operation containing 1 MB of numbers", () => {
-  it("takes less than 20 times as long to process as to parse", () => {
+  it("keeps its exact text", () => {
     const text = `[1.0,${"0,".repeat(500_000)}0]`;
-    const body = bodyOf(text);
-    const keep = () => {
-      const exact = exactJson(body);
-      return [exact.text(exact.value), exact.text(exact.value, canonicalJson)];
-    };
-    const [parsing = 0, keeping = 0] = cheapest(10, () => JSON.parse(text), keep);
-    expect(keeping / parsing).toBeLessThan(20);
+    const exact = exactJson(bodyOf(text));
+    for (const write of [undefined, canonicalJson])
+      expect(exact.text(exact.value, write) === text).toBe(true);
   });
 });
