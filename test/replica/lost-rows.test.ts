@@ -238,7 +238,7 @@ describe("there is no false alarm", () => {
   });
 
   test("after finalizing from version 14, with a restart and a snapshot while the first totals are counted", async () => {
-    // The cluster would advance to version 16 by itself, unless a member still ran 0.11.0.
+    // The cluster would advance to version 16 automatically, unless a member still ran 0.11.0.
     const older = vi.spyOn(Peers.prototype, "rulesOf").mockReturnValue(RULE.checksums);
     group = await Group.founded({ variables: { ...SHORT_LOG, SLEEP_AFTER_MS: "0" } });
     for (const name of NAMES) {
