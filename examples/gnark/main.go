@@ -13,6 +13,7 @@ import (
 	"math/big"
 	"os"
 	"regexp"
+	"strings"
 
 	"github.com/consensys/gnark-crypto/ecc"
 	"github.com/consensys/gnark/backend"
@@ -71,29 +72,43 @@ var (
 	// These errors mean that the prover, the constraint system and the key don't belong together.
 	mismatched = regexp.MustCompile(`^(invalid witness size|can't set fr.Element|solver missing hint|` +
 		`len\(points\) != len\(scalars\)|must have as many values|solver didn't assign)`)
+	// gnark's hints fail only on a wrong input, but yours can also depend on the machine.
+	errCustomHint = errors.New("a custom hint failed; the reason is withheld, because it may quote a private value")
 )
 
 // redact classifies an error from gnark. Clients can read a task's error, and gnark and its hints quote private values,
 // so only known phrases are kept.
 func redact(err error) error {
+	if errors.Is(err, errCustomHint) {
+		for _, cause := range []error{troika.ErrNoProof, troika.ErrMachine, troika.ErrTransient} {
+			if errors.Is(err, cause) {
+				return fmt.Errorf("%w: %w", cause, errCustomHint)
+			}
+		}
+		return errCustomHint
+	}
 	if phrase := mismatched.FindString(err.Error()); phrase != "" {
 		return errors.New(phrase)
 	}
 	if phrase := unsatisfied.FindString(err.Error()); phrase != "" {
 		return fmt.Errorf("%w: %s", troika.ErrNoProof, phrase)
 	}
-	return fmt.Errorf("%w: gnark or a hint rejected one of its values", troika.ErrNoProof)
+	return fmt.Errorf("%w: gnark rejected one of its values", troika.ErrNoProof)
 }
 
-// recoveringHints turns a hint's panic into an error. gnark runs hints on its own goroutines, where a panic would end
-// the process and print its message.
+// recoveringHints marks the errors of custom hints, and turns a hint's panic into an error. gnark runs hints on its own
+// goroutines, where a panic would end the process and print its message.
 func recoveringHints() backend.ProverOption {
 	var options []solver.Option
 	for _, hint := range solver.GetRegisteredHints() {
+		isCustom := !strings.HasPrefix(solver.GetHintName(hint), "github.com/consensys/gnark/")
 		options = append(options, solver.OverrideHint(solver.GetHintID(hint), func(field *big.Int, in, out []*big.Int) (err error) {
 			defer func() {
 				if recover() != nil {
 					err = errors.New("a hint panicked")
+				}
+				if err != nil && isCustom {
+					err = errors.Join(errCustomHint, err)
 				}
 			}()
 			return hint(field, in, out)

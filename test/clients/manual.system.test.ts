@@ -49,7 +49,12 @@ import (
 	"math/big"
 
 	"github.com/consensys/gnark/constraint/solver"
+	"github.com/consensys/gnark/std/math/emulated"
+
+	"prover/troika"
 )
+
+var gnarksOwn = emulated.InverseHint
 
 func init() { solver.RegisterHint(quoting) }
 
@@ -59,6 +64,12 @@ func quoting(_ *big.Int, in, _ []*big.Int) error {
 		return fmt.Errorf("%s is not a byte", in[0])
 	case 3:
 		panic(in[0].String())
+	case 5:
+		return fmt.Errorf("%w: %s", troika.ErrNoProof, in[0])
+	case 6:
+		return fmt.Errorf("%w: %s", troika.ErrMachine, in[0])
+	case 7:
+		return fmt.Errorf("%w: %s", troika.ErrTransient, in[0])
 	}
 	return nil
 }
@@ -207,29 +218,39 @@ describe.skipIf(!hasToolchains)("the manual's programs in other languages", { ti
     const directory = join(root, `repository/examples/gnark-${curve}`);
     const source = readFileSync(inCheckout("examples/gnark/main.go"), "utf8")
       .replace("ecc.BN254", `ecc.${curve}`)
-      // gnark solves this many independent hints on other goroutines.
+      // gnark solves this many independent hints on other goroutines. Its own hint inverts B modulo 11.
       .replace(
         /Define\(api frontend.API\) error \{/,
-        "$&\nfor range 200 { api.NewHint(quoting, 1, c.A, c.B) }",
+        "$&\nfor range 200 { api.NewHint(quoting, 1, c.A, c.B) }\napi.NewHint(gnarksOwn, 1, 8, 1, 11, c.B)",
       )
       .replace("A: a,", "A: unparsable(a, b),");
     mkdirSync(directory);
     writeFileSync(join(directory, "main.go"), source);
     writeFileSync(join(directory, "faults.go"), GNARK_FAULTS);
     await run(directory, gnarkSteps[0] ?? "");
-    async function prove(B: number): Promise<unknown> {
-      writeFileSync(join(directory, "input.json"), JSON.stringify({ Product: 1, A: SECRET, B }));
+    async function prove(B: number, Product = String(BigInt(SECRET) * BigInt(B))): Promise<unknown> {
+      writeFileSync(join(directory, "input.json"), JSON.stringify({ Product, A: SECRET, B }));
       const job = JSON.stringify({ input: "input.json", proof: "proof", public: "public" });
       const printed = await run(directory, `echo '${job}' | ./prover serve circuit.r1cs circuit.pk 2>&1`);
       expect(printed).not.toContain(SECRET);
       return JSON.parse(printed.trim().split("\n").at(-1) ?? "");
     }
-    expect(await prove(1)).toEqual({ exit: 65, error: expect.stringMatching(/constraint #?\d+ is not/) });
-    expect([await prove(2), await prove(3), await prove(4)]).toMatchObject([
-      { exit: 65 },
-      { exit: 65 },
-      { exit: 65 },
-    ]);
+    expect(await prove(1)).toEqual({});
+    expect(await prove(1, "1")).toEqual({
+      exit: 65,
+      error: expect.stringMatching(/constraint #?\d+ is not/),
+    });
+    for (const [fault, B, exit] of [
+      ["an error in the user's hint", 2, 1],
+      ["a panic in the user's hint", 3, 1],
+      ["a value that gnark can't parse", 4, 65],
+      ["a hint that blames the input", 5, 65],
+      ["a hint that blames the machine", 6, 71],
+      ["a hint that reports a temporary problem", 7, 75],
+      ["an error in gnark's own hint", 11, 65],
+    ] as const) {
+      expect.soft(await prove(B), fault).toMatchObject({ exit });
+    }
     // An outdated constraint system isn't the input's fault.
     writeFileSync(join(directory, "main.go"), source.replace("A, B ", "A, B, C "));
     await run(directory, "go build -o other . && ./other setup");
