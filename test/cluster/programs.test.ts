@@ -5,7 +5,7 @@
 import { afterAll, beforeAll, expect, test } from "vitest";
 import type { LeaseOffer } from "../../src/api/workers.ts";
 import { risc0Versions } from "../../src/proofs/systems/risc0/system.ts";
-import { sp1Versions } from "../../src/proofs/systems/sp1/wraps.ts";
+import { plonkWrap, sp1Versions } from "../../src/proofs/systems/sp1/wraps.ts";
 import {
   flipped,
   refusedSp1Proofs,
@@ -122,6 +122,26 @@ test.each([
     }
   },
 );
+
+test.for([
+  ["an unknown SP1 version", sp1("6.1"), "proof", "0x01020304"],
+  ["SP1's other wrap", sp1("6.1"), "proof", `0x${plonkWrap.versions[0]?.selector}`],
+  ["SP1's mock mode", sp1("6.1"), "proof", "0x"],
+  ["an unknown RISC Zero version", risc0("3.1"), "seal", "0x01020304"],
+  ["RISC Zero's development mode", risc0("3.1"), "seal", "0xffffffff"],
+] as const)("a prover that uses %s can't fail a task", async ([, { definition, proof }, field, selector]) => {
+  const name = `wrong-${field}-${selector}`;
+  await register({ name, definition });
+  const complete = async (delivered: object) => {
+    const { lease_id } = await take(name);
+    return cluster.post(`/api/v1/leases/${lease_id}/complete`, { worker_id: name, proof: delivered });
+  };
+  const { task_id } = (await cluster.post(`/api/v1/tasks/${name}`, { input: {}, max_attempts: 1 })).body;
+  expect((await complete({ ...proof, [field]: selector })).body.code).toBe("proof-invalid");
+  const { body } = await cluster.json(`/api/v1/tasks/${task_id}`);
+  expect(body).toMatchObject({ status: "pending", attempts_spent: 0 });
+  expect((await complete(proof)).body).toMatchObject({ task_id, status: "completed" });
+});
 
 test("a large input can be passed by URL and hash, and is deduplicated across URLs", async () => {
   const { definition } = sp1("6.1");

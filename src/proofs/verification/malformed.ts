@@ -15,8 +15,8 @@ export class Malformed extends Error {
 export class StatementMismatch extends Malformed {}
 
 /**
- * Thrown when a proof comes from another program or zkVM version than its circuit accepts. That is a machine
- * fault, because another prover could still complete the task.
+ * Thrown when a zkVM proof comes from a program, version or proving mode that its circuit doesn't accept.
+ * That is a machine fault, because another prover could still complete the task.
  */
 export class WrongProver extends Malformed {}
 

@@ -83,6 +83,13 @@ describe("SP1 6", () => {
     expect(reasonOf(verdict)).toBe(expected);
   });
 
+  test("another vk root blames the prover, but a failed program doesn't", () => {
+    const changedAt = (byte: number) =>
+      verify(UNPINNED, { proof: { proof: flipped(proof, byte), public_values } });
+    expect(changedAt(4 + 32 + 31)).toHaveProperty("wrong_prover", true);
+    expect(changedAt(4 + 31)).not.toHaveProperty("wrong_prover");
+  });
+
   test("every forged proof is rejected for the expected reason", () => {
     for (const { proof, reason } of refusedSp1Proofs()) {
       expect(reasonOf(verify(UNPINNED, { proof: { proof, public_values } }))).toContain(reason);

@@ -32,6 +32,7 @@ function verdict(
 }
 
 const refused = (words: string) => ({ valid: false, reason: expect.stringContaining(words) });
+const blamesProver = (words: string) => ({ ...refused(words), wrong_prover: true });
 
 /** Returns a copy of the file with `change` applied to the 32-bit word at offset `at`. */
 function changed(at: number, change: (word: number) => number, file = valid): Buffer {
@@ -55,10 +56,7 @@ test("a real proof is accepted only if its public values match the task's expect
 
 test("a proof is rejected for a different program, even if the file is edited to claim that program", () => {
   const programVkey = `0x${(BigInt(definition.program_vkey) ^ 1n).toString(16).padStart(64, "0")}`;
-  expect(verdict(valid, { program_vkey: programVkey })).toEqual({
-    ...refused("another program"),
-    wrong_prover: true,
-  });
+  expect(verdict(valid, { program_vkey: programVkey })).toEqual(blamesProver("another program"));
   const claiming = changed(STATED + 4 * 143, (word) => word ^ 1);
   expect(verdict(claiming, { program_vkey: programVkey })).toEqual(refused("verifier rejected"));
 });
@@ -107,13 +105,17 @@ test("a flipped bit is detected in every part of the file", () => {
 
 test("a file that is truncated or has trailing bytes is rejected", () => {
   for (const length of [0, 3, STATED, 600_000, PROOF_END, valid.length - 1])
-    expect(verdict(valid.subarray(0, length))).toEqual(refused("is truncated"));
-  expect(verdict(Buffer.concat([valid, Buffer.of(0)]))).toEqual(refused("1 trailing byte"));
+    expect(verdict(valid.subarray(0, length))).toEqual(blamesProver("is truncated"));
+  expect(verdict(Buffer.concat([valid, Buffer.of(0)]))).toEqual(blamesProver("1 trailing byte"));
   const tee = Buffer.concat([valid.subarray(0, -1), Buffer.of(1), Buffer.alloc(8)]);
-  expect(verdict(tee)).toEqual(refused("tee_proof"));
+  expect(verdict(tee)).toEqual(blamesProver("tee_proof"));
   expect(verdict(Buffer.from(valid).fill("v6.0.0", valid.length - 7, valid.length - 1))).toEqual(
-    refused("it is for v6.0.0"),
+    blamesProver("it is for v6.0.0"),
   );
+});
+
+test("a proof from another proving mode blames the prover", () => {
+  expect(verdict(changed(0, () => 0))).toEqual(blamesProver("it looks like a core proof"));
 });
 
 test.each([
@@ -122,13 +124,13 @@ test.each([
 ])("rejects %s, although SP1's verifier accepts it", (_, at, added, reason) => {
   const file = changed(at, (word) => word + added);
   expect(verifyCompressedProof(file.subarray(0, PROOF_END), readProofFile(valid).program)).toBe(true);
-  expect(verdict(file)).toEqual(refused(reason));
+  expect(verdict(file)).toEqual(blamesProver(reason));
 });
 
 test("a tensor with fewer items than its dimensions require is rejected before verification", () => {
   const fewer = changed(FIRST_TENSOR, (length) => length - 1);
   const file = Buffer.concat([fewer.subarray(0, FIRST_TENSOR + 8), fewer.subarray(FIRST_TENSOR + 8 + 16)]);
-  expect(verdict(file)).toEqual(refused("does not match its dimensions"));
+  expect(verdict(file)).toEqual(blamesProver("does not match its dimensions"));
 });
 
 test("a forged column count can't exhaust memory, and the next proof gets a fresh WebAssembly instance", async () => {
@@ -145,7 +147,7 @@ test("a forged column count can't exhaust memory, and the next proof gets a fres
   });
   installSp1Verifier(compileModule(await sp1Wasm()));
   const forged = changed(LAST_COLUMN_COUNT, () => 2 ** 25);
-  expect(verdict(forged)).toEqual(refused("too many columns"));
+  expect(verdict(forged)).toEqual(blamesProver("too many columns"));
   expect(verifyCompressedProof(forged.subarray(0, PROOF_END), readProofFile(valid).program)).toBe(false);
   expect([verdict(valid).valid, verdict(valid).valid]).toEqual([true, true]);
   expect(memories).toHaveLength(2);

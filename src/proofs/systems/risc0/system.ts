@@ -9,7 +9,7 @@ import { sha256 } from "@noble/hashes/sha2.js";
 import { bytesToHex, concatBytes, hexToBytes, utf8ToBytes } from "@noble/hashes/utils.js";
 import * as z from "zod";
 import { bytesToField } from "../../encoding/field.ts";
-import { Malformed } from "../../verification/malformed.ts";
+import { WrongProver } from "../../verification/malformed.ts";
 import type { Steps } from "../../verification/steps.ts";
 import { commonFields } from "../fields.ts";
 import type { Accepted, PublicValuesCondition, UnsoundVersions } from "../system.ts";
@@ -106,7 +106,7 @@ function* verifyRisc0(
 ): Steps<Accepted> {
   const { proof, values } = readProof(submitted, ["seal", "journal"], PUBLIC_VALUES_BYTES_MAX);
   if (`0x${bytesToHex(proof.subarray(0, 4))}` === FAKE_SELECTOR) {
-    throw new Malformed(
+    throw new WrongProver(
       "the receipt is a fake from development mode, and proves nothing: unset RISC0_DEV_MODE",
     );
   }

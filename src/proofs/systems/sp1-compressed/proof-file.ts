@@ -6,7 +6,7 @@
 // canonical encodings: no unreduced field elements, duplicate map keys or trailing bytes. We also run the
 // shape checks that SP1 added after 6.3.1, the version of the verifier that we use.
 
-import { Malformed } from "../../verification/malformed.ts";
+import { Malformed, WrongProver } from "../../verification/malformed.ts";
 import { PUBLIC_VALUES_BYTES_MAX } from "../zkvm/public-values.ts";
 
 export const PROOF_BYTES_MAX = 4_000_000;
@@ -26,8 +26,9 @@ const COLUMNS_MAX = 10_000;
 /** The offsets of fields within `RecursionPublicValues`. */
 const PUBLIC_VALUE_OFFSETS = { values_digest: 32, program: 136, is_complete: 168, exit_code: 170, end: 187 };
 
+/** The prover's SDK version and proving mode determine the file's format, and the task's input doesn't. */
 const malformed = (detail: string): Malformed =>
-  new Malformed(`the file is not a compressed proof in the SP1 SDK's format for ${VERSION}: ${detail}`);
+  new WrongProver(`the file is not a compressed proof in the SP1 SDK's format for ${VERSION}: ${detail}`);
 
 class Reader {
   readonly #bytes: Uint8Array;

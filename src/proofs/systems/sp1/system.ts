@@ -9,7 +9,7 @@ import { sha256 } from "@noble/hashes/sha2.js";
 import { bytesToHex } from "@noble/hashes/utils.js";
 import * as z from "zod";
 import { bytesToField, FIELD_ORDER } from "../../encoding/field.ts";
-import { Malformed } from "../../verification/malformed.ts";
+import { Malformed, WrongProver } from "../../verification/malformed.ts";
 import type { Steps } from "../../verification/steps.ts";
 import { commonFields } from "../fields.ts";
 import type { Accepted, PublicValuesCondition } from "../system.ts";
@@ -64,7 +64,7 @@ export function* verifySp1<Key>(
 ): Steps<Accepted> {
   const { proof, values } = readProof(submitted, ["proof", "public_values"], PUBLIC_VALUES_BYTES_MAX);
   if (proof.length === 0) {
-    throw new Malformed(
+    throw new WrongProver(
       "the proof is empty, and proves nothing: check that the prover isn't running with SP1_PROVER=mock",
     );
   }
@@ -80,7 +80,8 @@ export function* verifySp1<Key>(
     if (BigInt(`0x${exitCode}`) !== 0n) {
       throw new Malformed(`the program failed with exit code ${BigInt(`0x${exitCode}`)}`);
     }
-    if (vkRoot !== version.vk_root) throw new Malformed(`the vk root does not match SP1 ${version.version}`);
+    if (vkRoot !== version.vk_root)
+      throw new WrongProver(`the vk root does not match SP1 ${version.version}`);
     signals.push(0n, BigInt(`0x${vkRoot}`), BigInt(`0x${nonce}`));
   }
   requireCondition(condition, values, digest, "public_values");
@@ -114,7 +115,7 @@ function refuseOtherWrap(accepted: string, selector: string): void {
     [groth16Wrap, plonkWrap].find(({ versions }) => versions.some((entry) => entry.selector === selector)) ??
     {};
   if (title === accepted) return;
-  throw new Malformed(
+  throw new WrongProver(
     `the proof is a ${title} wrap, but the circuit accepts ${accepted}: prove with ${accepted}, or register a new name with "wrap":"${title.toLowerCase()}"`,
   );
 }

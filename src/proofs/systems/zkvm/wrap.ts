@@ -86,7 +86,7 @@ export function selectVersion<Version extends WrapVersion<unknown>>(
   const version = versions.find((entry) => entry.selector === selector);
   if (version === undefined) {
     const known = versions.map((entry) => `0x${entry.selector} (${entry.version})`).join(", ");
-    throw new Malformed(
+    throw new WrongProver(
       `unknown selector 0x${selector}: the supported versions of ${system} use ${known} for a ${wrap} wrap`,
     );
   }
