@@ -72,20 +72,16 @@ var (
 	// These errors mean that the prover, the constraint system and the key don't belong together.
 	mismatched = regexp.MustCompile(`^(invalid witness size|can't set fr.Element|solver missing hint|` +
 		`len\(points\) != len\(scalars\)|must have as many values|solver didn't assign)`)
-	// gnark's hints fail only on a wrong input, but yours can also depend on the machine.
-	errCustomHint = errors.New("a custom hint failed; the reason is withheld, because it may quote a private value")
 )
+
+// hintError is the redacted error of a custom hint.
+type hintError struct{ error }
 
 // redact classifies an error from gnark. Clients can read a task's error, and gnark and its hints quote private values,
 // so only known phrases are kept.
 func redact(err error) error {
-	if errors.Is(err, errCustomHint) {
-		for _, cause := range []error{troika.ErrNoProof, troika.ErrMachine, troika.ErrTransient} {
-			if errors.Is(err, cause) {
-				return fmt.Errorf("%w: %w", cause, errCustomHint)
-			}
-		}
-		return errCustomHint
+	if custom := (hintError{}); errors.As(err, &custom) {
+		return custom.error
 	}
 	if phrase := mismatched.FindString(err.Error()); phrase != "" {
 		return errors.New(phrase)
@@ -96,25 +92,37 @@ func redact(err error) error {
 	return fmt.Errorf("%w: gnark rejected one of its values", troika.ErrNoProof)
 }
 
-// recoveringHints marks the errors of custom hints, and turns a hint's panic into an error. gnark runs hints on its own
-// goroutines, where a panic would end the process and print its message.
-func recoveringHints() backend.ProverOption {
-	var options []solver.Option
-	for _, hint := range solver.GetRegisteredHints() {
-		isCustom := !strings.HasPrefix(solver.GetHintName(hint), "github.com/consensys/gnark/")
-		options = append(options, solver.OverrideHint(solver.GetHintID(hint), func(field *big.Int, in, out []*big.Int) (err error) {
+// redactHint keeps only the cause of a custom hint's error. gnark's own hints fail only on a wrong input, but yours can
+// also depend on the machine.
+func redactHint(name string, err error) error {
+	if err == nil || strings.HasPrefix(name, "github.com/consensys/gnark/") {
+		return err
+	}
+	failure := fmt.Errorf("the hint %s failed; the reason is withheld, because it may quote a private value", name)
+	for _, cause := range []error{troika.ErrNoProof, troika.ErrMachine, troika.ErrTransient} {
+		if errors.Is(err, cause) {
+			return hintError{fmt.Errorf("%w: %w", cause, failure)}
+		}
+	}
+	return hintError{failure}
+}
+
+// guardHints is a solver option that redacts each hint's errors and recovers from its panics. gnark runs hints on its
+// own goroutines, where a panic would end the process and print its message.
+func guardHints(config *solver.Config) error {
+	for id, hint := range config.HintFunctions {
+		name := solver.GetHintName(hint)
+		config.HintFunctions[id] = func(field *big.Int, in, out []*big.Int) (err error) {
 			defer func() {
 				if recover() != nil {
 					err = errors.New("a hint panicked")
 				}
-				if err != nil && isCustom {
-					err = errors.Join(errCustomHint, err)
-				}
+				err = redactHint(name, err)
 			}()
 			return hint(field, in, out)
-		}))
+		}
 	}
-	return backend.WithSolverOptions(options...)
+	return nil
 }
 
 func (p prover) prove(job troika.Job[input]) (err error) {
@@ -131,7 +139,8 @@ func (p prover) prove(job troika.Job[input]) (err error) {
 	if err != nil {
 		return redact(err)
 	}
-	proof, err := groth16.Prove(p.system, p.key, witness, recoveringHints())
+	// Add any other solver options before guardHints. A second WithSolverOptions would replace this one.
+	proof, err := groth16.Prove(p.system, p.key, witness, backend.WithSolverOptions(guardHints))
 	if err != nil {
 		return redact(err)
 	}

@@ -49,14 +49,31 @@ import (
 	"math/big"
 
 	"github.com/consensys/gnark/constraint/solver"
+	"github.com/consensys/gnark/frontend"
 	"github.com/consensys/gnark/std/math/emulated"
 
 	"prover/troika"
 )
 
+type hinter interface {
+	NewHintForId(solver.HintID, int, ...frontend.Variable) ([]frontend.Variable, error)
+}
+
 var gnarksOwn = emulated.InverseHint
 
-func init() { solver.RegisterHint(quoting) }
+const namedID = 7
+
+func init() {
+	solver.RegisterHint(quoting)
+	solver.RegisterNamedHint(named, namedID)
+}
+
+func named(_ *big.Int, in, _ []*big.Int) error {
+	if in[1].Int64() == 8 {
+		panic(in[0].String())
+	}
+	return nil
+}
 
 func quoting(_ *big.Int, in, _ []*big.Int) error {
 	switch in[1].Int64() {
@@ -221,7 +238,8 @@ describe.skipIf(!hasToolchains)("the manual's programs in other languages", { ti
       // gnark solves this many independent hints on other goroutines. Its own hint inverts B modulo 11.
       .replace(
         /Define\(api frontend.API\) error \{/,
-        "$&\nfor range 200 { api.NewHint(quoting, 1, c.A, c.B) }\napi.NewHint(gnarksOwn, 1, 8, 1, 11, c.B)",
+        "$&\nfor range 200 { api.NewHint(quoting, 1, c.A, c.B) }\napi.NewHint(gnarksOwn, 1, 8, 1, 11, c.B)" +
+          "\napi.Compiler().(hinter).NewHintForId(namedID, 1, c.A, c.B)",
       )
       .replace("A: a,", "A: unparsable(a, b),");
     mkdirSync(directory);
@@ -247,10 +265,12 @@ describe.skipIf(!hasToolchains)("the manual's programs in other languages", { ti
       ["a hint that blames the input", 5, 65],
       ["a hint that blames the machine", 6, 71],
       ["a hint that reports a temporary problem", 7, 75],
+      ["a panic in a hint that has an explicit ID", 8, 1],
       ["an error in gnark's own hint", 11, 65],
     ] as const) {
       expect.soft(await prove(B), fault).toMatchObject({ exit });
     }
+    expect(await prove(2)).toHaveProperty("error", expect.stringContaining("the hint main.quoting failed"));
     // An outdated constraint system isn't the input's fault.
     writeFileSync(join(directory, "main.go"), source.replace("A, B ", "A, B, C "));
     await run(directory, "go build -o other . && ./other setup");
