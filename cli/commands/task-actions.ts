@@ -41,7 +41,9 @@ async function change(action: Action, id: string | undefined, flags: ChangeFlags
     const before = action === "retry" && !json ? await client.tasks.get(taskId) : undefined;
     const changed = await client.tasks[action](taskId);
     if (before?.status === "pending")
-      return print(`Task ${taskId} is already in the queue, waiting for a worker.`);
+      return print(
+        `Task ${taskId} is already in the queue. Any delay before its next attempt has been cleared.`,
+      );
     return json
       ? printJson(changed ?? { task_id: taskId, deleted: true })
       : print(`Task ${taskId} was ${DONE[action]}.`);
