@@ -129,8 +129,9 @@ test.for([
   ["SP1's mock mode", sp1("6.1"), "proof", "0x"],
   ["an unknown RISC Zero version", risc0("3.1"), "seal", "0x01020304"],
   ["RISC Zero's development mode", risc0("3.1"), "seal", "0xffffffff"],
+  ["an unwrapped seal", risc0("3.1"), "seal", `0x${"ab".repeat(2_000)}`],
 ] as const)("a prover that uses %s can't fail a task", async ([, { definition, proof }, field, selector]) => {
-  const name = `wrong-${field}-${selector}`;
+  const name = `wrong-${field}-${selector.slice(0, 10)}`;
   await register({ name, definition });
   const complete = async (delivered: object) => {
     const { lease_id } = await take(name);

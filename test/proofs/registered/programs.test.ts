@@ -257,6 +257,14 @@ describe("expected public values", () => {
   });
 });
 
+test("the error for an unknown selector lists only the versions that the circuit accepts", () => {
+  const { image_id, journal } = risc0Fixture("3.1");
+  const verify = registeredVerifier(define({ system: "risc0", image_id, versions: ["3.1"] }));
+  expect(reasonOf(verify(UNPINNED, { proof: { seal: "0x01020304", journal } }))).toBe(
+    "unknown selector 0x01020304: check the prover's version and mode. The circuit accepts a Groth16 wrap from RISC Zero 3.1 (0xe71e6620)",
+  );
+});
+
 test("a malformed or oversized submission is rejected with a specific reason", () => {
   const { program_vkey, proof } = sp1Fixture("6.1");
   const verify = registeredVerifier(define({ system: "sp1", program_vkey }));

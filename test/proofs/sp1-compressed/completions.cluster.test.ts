@@ -90,6 +90,13 @@ test.each([
   expect((await task()).error).toContain(reason);
 });
 
+test("a file that is too large to be a compressed proof doesn't use up an attempt", async () => {
+  const { complete, task } = await leased("core-proof");
+  const file = await as("gpu").files.upload(new Uint8Array(4_000_002));
+  await expect(complete(file)).rejects.toThrow("check the prover's mode");
+  expect(await task()).toMatchObject({ status: "pending", attempts_spent: 0 });
+});
+
 test("another token's file is rejected as a proof without using up an attempt", async () => {
   const { complete, task } = await leased("foreign");
   await expect(complete(await as("bob").files.upload(seededBytes("bob", 9)))).rejects.toMatchObject({

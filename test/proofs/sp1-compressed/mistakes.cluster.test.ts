@@ -25,12 +25,12 @@ const PATIENT = { timeout: 60_000 };
 const PROVER = `
 import { appendFileSync, copyFileSync } from "node:fs";
 import { createInterface } from "node:readline";
-const [log, proof] = process.argv.slice(2);
+const [log, proof, path] = process.argv.slice(2);
 for await (const line of createInterface({ input: process.stdin })) {
   const job = JSON.parse(line);
   appendFileSync(log, JSON.stringify({ ...job, pid: process.pid }) + "\\n");
   const is_other = job.program_vkey !== undefined && job.program_vkey !== "${OWN_KEY}";
-  if (!is_other) copyFileSync(proof, job.output);
+  if (!is_other) copyFileSync(proof, job[path]);
   console.log(JSON.stringify(is_other ? { error: "another program", exit: 75, program_vkey: "${OWN_KEY}" } : {}));
 }`;
 
@@ -60,9 +60,9 @@ function cli(...argv: readonly string[]) {
   return troika(...argv);
 }
 
-function entryFor(circuit: string, proof: Uint8Array = recorded("valid")) {
+function entryFor(circuit: string, proof: Uint8Array = recorded("valid"), path = "output") {
   const log = written(`${circuit}.log`, "");
-  const run = [process.execPath, written("prover.mjs", PROVER), log, written(`${circuit}.bin`, proof)];
+  const run = [process.execPath, written("prover.mjs", PROVER), log, written(`${circuit}.bin`, proof), path];
   return {
     file: written(`${circuit}.json`, JSON.stringify({ circuits: { [circuit]: { run, job: "{job}" } } })),
     jobs: (): { pid: number; task_id: string }[] =>
@@ -172,6 +172,20 @@ test("a proof of the wrong program pauses the circuit and cancels the next proof
     expect.stringMatching(`^proof-invalid: .*${OWN_KEY}.*${STALE_KEY}`),
   );
   expect(begun).toBeLessThanOrEqual(2);
+});
+
+test.for([
+  ["sp1", "output", "wrapped"],
+  ["sp1-compressed", "proof", "compressed"],
+] as const)("a prover in the other mode can't fail a task of an %s circuit", async ([system, path, mode]) => {
+  const circuit = `${system}-mode`;
+  await client.circuits.put(circuit, { system, program_vkey: OWN_KEY });
+  await startPool(circuit, entryFor(circuit, recorded("valid"), path).file);
+  const { task_id } = await client.tasks.submit(circuit, { input: {}, max_attempts: 1 });
+  await expect.poll(async () => (await client.tasks.get(task_id)).error, PATIENT).toBeTruthy();
+  const { status, attempts_spent, error } = await client.tasks.get(task_id);
+  expect([status === "failed", attempts_spent]).toEqual([false, 0]);
+  expect(error).toContain(`requires a ${mode} proof`);
 });
 
 test("pool --try verifies a compressed proof as the cluster does", async () => {

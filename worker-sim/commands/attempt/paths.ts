@@ -1,7 +1,9 @@
 /** The files through which the pool and an attempt's commands communicate. */
+import { existsSync } from "node:fs";
 import { join } from "node:path";
-import { hasResultFile } from "../../../src/proofs/systems/catalog.ts";
+import { factsOf, hasResultFile } from "../../../src/proofs/systems/catalog.ts";
 import type { Proved } from "../../contract/prover.ts";
+import { ProverError } from "../../failures/prover-error.ts";
 import { INPUTS_DIRECTORY, OUTPUT_FILE } from "../../prover/downloads/task-files.ts";
 import { externalResult } from "../../results/external-result.ts";
 import type { ExpectedResult } from "../../results/result-completeness.ts";
@@ -68,8 +70,24 @@ export function expectedProof({ circuit, command }: PreparedAttempt, paths: Atte
     paths: output === undefined ? [paths.proof, paths.public] : [output],
     strict: command.strict,
     read: (stdout: string) =>
-      output === undefined
+      (output === undefined
         ? readResult(circuit.system, paths, stdout)
-        : externalResult(output, command.empty_output === true),
+        : externalResult(output, command.empty_output === true)
+      ).catch((error: unknown) => {
+        throw otherModeError(circuit.system, paths) ?? error;
+      }),
   };
+}
+
+/**
+ * Detects a zkVM prover that wrote a compressed proof instead of a wrapped one, or the reverse. Another
+ * prover could still complete the task, so this is a machine fault.
+ */
+function otherModeError(system: string, { proof, output, directory }: AttemptPaths): ProverError | undefined {
+  if (factsOf(system)?.states !== "public-values") return undefined;
+  const [kind, required, other] =
+    output === undefined ? ["wrapped", proof, join(directory, OUTPUT_FILE)] : ["compressed", output, proof];
+  if (existsSync(required) || !existsSync(other)) return undefined;
+  const message = `The circuit requires a ${kind} proof, but the prover wrote another kind. Check the prover's mode.`;
+  return new ProverError("no-proof", message, { fault: "machine" });
 }

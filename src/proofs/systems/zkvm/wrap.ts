@@ -84,13 +84,15 @@ export function selectVersion<Version extends WrapVersion<unknown>>(
 ): { readonly version: Version; readonly body: Uint8Array } {
   const selector = selectorOf(proof);
   const version = versions.find((entry) => entry.selector === selector);
+  const usable = accepted ?? defaultVersions(versions);
   if (version === undefined) {
-    const known = versions.map((entry) => `0x${entry.selector} (${entry.version})`).join(", ");
+    const choices = versions
+      .filter((entry) => usable.includes(entry.version))
+      .map((entry) => `${entry.version} (0x${entry.selector})`);
     throw new WrongProver(
-      `unknown selector 0x${selector}: the supported versions of ${system} use ${known} for a ${wrap} wrap`,
+      `unknown selector 0x${selector}: check the prover's version and mode. The circuit accepts a ${wrap} wrap from ${system} ${choices.join(" or ")}`,
     );
   }
-  const usable = accepted ?? defaultVersions(versions);
   if (!usable.includes(version.version)) {
     const flaw = version.advisory?.defect ?? version.caution;
     const why = flaw === undefined ? "" : ` (${flaw})`;
@@ -151,6 +153,11 @@ export function readProof(
     throw new Malformed(`the proof must be an object with the fields ${proofField} and ${valuesField}`);
   }
   const { [proofField]: bytes, [valuesField]: values } = fields as Record<string, unknown>;
+  if (typeof bytes === "string" && bytes.length > 2 + 2 * ANY_WRAP_BYTES_MAX) {
+    throw new WrongProver(
+      `${proofField} is longer than ${ANY_WRAP_BYTES_MAX} bytes, so it isn't a wrapped proof: check the prover's mode`,
+    );
+  }
   return {
     proof: readBytes(bytes, proofField, ANY_WRAP_BYTES_MAX),
     values: readBytes(values, valuesField, valuesBytesMax),
