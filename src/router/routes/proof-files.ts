@@ -57,20 +57,20 @@ export async function verifyProofFile(
   statement: Pick<TaskStatement, "public_inputs" | "expected_values">,
 ): Promise<Result<ProofVerdict>> {
   const { file_id } = Object(proof);
-  if (typeof file_id !== "string" || file_id.length > 128) {
-    const reason = "the proof must be a reference to an uploaded file: {file_id}";
-    return { ok: true, value: { valid: false, reason } };
-  }
+  // Both rejections suggest a prover in another mode, and another prover could still complete the task.
+  const refused = (reason: string) =>
+    ({ ok: true, value: { valid: false, reason, wrong_prover: true } }) as const;
+  if (typeof file_id !== "string" || file_id.length > 128)
+    return refused("the proof must be a reference to an uploaded file: {file_id}");
   const found = await findFile(context, file_id, "upload");
   if (!found.ok) return found;
   const { state, bytes } = found.value.file;
   if (state !== "complete")
     return { ok: false, problem: problem("file-not-found", `the upload of file ${file_id} is not complete`) };
-  if (bytes > PROOF_BYTES_MAX) {
-    // A compressed proof has a fixed size, so this is another kind of proof.
-    const reason = `the file is ${bytes} bytes, but the limit for a proof is ${PROOF_BYTES_MAX}: check the prover's mode`;
-    return { ok: true, value: { valid: false, reason, wrong_prover: true } };
-  }
+  if (bytes > PROOF_BYTES_MAX)
+    return refused(
+      `the file is ${bytes} bytes, but the limit for a proof is ${PROOF_BYTES_MAX}: check the prover's mode and the size of the public values`,
+    );
 
   const verifying = semaphore.run<Result<ProofVerdict>>(async () => {
     const read = await awaitStore(context, bytesOf(context, found.value));

@@ -265,6 +265,11 @@ test("the error for an unknown selector lists only the versions that the circuit
   );
 });
 
+test("a compressed proof's file blames the prover if the circuit requires a wrap", () => {
+  const verify = registeredVerifier(define({ system: "sp1", program_vkey: sp1Fixture("6.1").program_vkey }));
+  expect(verify(UNPINNED, { proof: { file_id: "compressed" } })).toHaveProperty("wrong_prover", true);
+});
+
 test("a malformed or oversized submission is rejected with a specific reason", () => {
   const { program_vkey, proof } = sp1Fixture("6.1");
   const verify = registeredVerifier(define({ system: "sp1", program_vkey }));

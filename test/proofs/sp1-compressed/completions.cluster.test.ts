@@ -90,10 +90,12 @@ test.each([
   expect((await task()).error).toContain(reason);
 });
 
-test("a file that is too large to be a compressed proof doesn't use up an attempt", async () => {
-  const { complete, task } = await leased("core-proof");
-  const file = await as("gpu").files.upload(new Uint8Array(4_000_002));
-  await expect(complete(file)).rejects.toThrow("check the prover's mode");
+test.each([
+  ["a core proof", () => as("gpu").files.upload(new Uint8Array(4_000_002))],
+  ["a wrapped proof", async () => ({ proof: "0x00", public_values: "0x" })],
+])("%s doesn't use up an attempt", async (name, proof) => {
+  const { complete, task } = await leased(name.replaceAll(" ", "-"));
+  await expect(complete(await proof())).rejects.toMatchObject({ code: "proof-invalid" });
   expect(await task()).toMatchObject({ status: "pending", attempts_spent: 0 });
 });
 

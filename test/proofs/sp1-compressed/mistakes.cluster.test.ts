@@ -25,12 +25,12 @@ const PATIENT = { timeout: 60_000 };
 const PROVER = `
 import { appendFileSync, copyFileSync } from "node:fs";
 import { createInterface } from "node:readline";
-const [log, proof, path] = process.argv.slice(2);
+const [log, proof] = process.argv.slice(2);
 for await (const line of createInterface({ input: process.stdin })) {
   const job = JSON.parse(line);
   appendFileSync(log, JSON.stringify({ ...job, pid: process.pid }) + "\\n");
   const is_other = job.program_vkey !== undefined && job.program_vkey !== "${OWN_KEY}";
-  if (!is_other) copyFileSync(proof, job[path]);
+  if (!is_other) copyFileSync(proof, job.output);
   console.log(JSON.stringify(is_other ? { error: "another program", exit: 75, program_vkey: "${OWN_KEY}" } : {}));
 }`;
 
@@ -60,9 +60,9 @@ function cli(...argv: readonly string[]) {
   return troika(...argv);
 }
 
-function entryFor(circuit: string, proof: Uint8Array = recorded("valid"), path = "output") {
+function entryFor(circuit: string, proof: Uint8Array = recorded("valid")) {
   const log = written(`${circuit}.log`, "");
-  const run = [process.execPath, written("prover.mjs", PROVER), log, written(`${circuit}.bin`, proof), path];
+  const run = [process.execPath, written("prover.mjs", PROVER), log, written(`${circuit}.bin`, proof)];
   return {
     file: written(`${circuit}.json`, JSON.stringify({ circuits: { [circuit]: { run, job: "{job}" } } })),
     jobs: (): { pid: number; task_id: string }[] =>
@@ -174,18 +174,36 @@ test("a proof of the wrong program pauses the circuit and cancels the next proof
   expect(begun).toBeLessThanOrEqual(2);
 });
 
-test.for([
-  ["sp1", "output", "wrapped"],
-  ["sp1-compressed", "proof", "compressed"],
-] as const)("a prover in the other mode can't fail a task of an %s circuit", async ([system, path, mode]) => {
-  const circuit = `${system}-mode`;
+/** Proves a task that has one attempt with a shell script, and returns the task after its first failure. */
+async function failWith(circuit: string, system: "sp1" | "sp1-compressed", script: string) {
   await client.circuits.put(circuit, { system, program_vkey: OWN_KEY });
-  await startPool(circuit, entryFor(circuit, recorded("valid"), path).file);
+  const circuits = { [circuit]: { run: ["sh", written(`${circuit}.sh`, script)] } };
+  await startPool(circuit, written(`${circuit}.json`, JSON.stringify({ circuits })));
   const { task_id } = await client.tasks.submit(circuit, { input: {}, max_attempts: 1 });
-  await expect.poll(async () => (await client.tasks.get(task_id)).error, PATIENT).toBeTruthy();
-  const { status, attempts_spent, error } = await client.tasks.get(task_id);
-  expect([status === "failed", attempts_spent]).toEqual([false, 0]);
-  expect(error).toContain(`requires a ${mode} proof`);
+  return vi.waitUntil(() => client.tasks.get(task_id).then((task) => task.error && task), PATIENT);
+}
+
+const PRINT_WRAP = `echo '{"proof":"0x00","public_values":"0x"}'`;
+
+test.for([
+  ["compressed-file", "sp1", "echo compressed > output", "wrapped"],
+  ["wrap-in-file", "sp1-compressed", `${PRINT_WRAP} > proof.json`, "compressed"],
+  ["printed-wrap", "sp1-compressed", PRINT_WRAP, "compressed"],
+] as const)(
+  "a prover in the other mode can't fail a task: %s",
+  async ([circuit, system, script, required]) => {
+    expect(await failWith(circuit, system, script)).toMatchObject({
+      attempts_spent: 0,
+      error: expect.stringContaining(`requires a ${required} proof`),
+    });
+  },
+);
+
+test("a prover's scratch directory isn't mistaken for a compressed proof", async () => {
+  expect(await failWith("scratch", "sp1", "mkdir output")).toMatchObject({
+    status: "failed",
+    error: expect.stringContaining("there is no proof.json"),
+  });
 });
 
 test("pool --try verifies a compressed proof as the cluster does", async () => {

@@ -1,5 +1,5 @@
 /** The files through which the pool and an attempt's commands communicate. */
-import { existsSync } from "node:fs";
+import { existsSync, lstatSync } from "node:fs";
 import { join } from "node:path";
 import { factsOf, hasResultFile } from "../../../src/proofs/systems/catalog.ts";
 import type { Proved } from "../../contract/prover.ts";
@@ -7,7 +7,8 @@ import { ProverError } from "../../failures/prover-error.ts";
 import { INPUTS_DIRECTORY, OUTPUT_FILE } from "../../prover/downloads/task-files.ts";
 import { externalResult } from "../../results/external-result.ts";
 import type { ExpectedResult } from "../../results/result-completeness.ts";
-import { readResult } from "../../subprocess/read-result.ts";
+import { objectsIn } from "../../subprocess/json-in-log.ts";
+import { isPrintedResult, readResult } from "../../subprocess/read-result.ts";
 import { taskFileValues } from "../placeholders.ts";
 import { statementFields } from "../statement-fields.ts";
 import { WITNESS_FILE } from "../witness-command.ts";
@@ -74,7 +75,7 @@ export function expectedProof({ circuit, command }: PreparedAttempt, paths: Atte
         ? readResult(circuit.system, paths, stdout)
         : externalResult(output, command.empty_output === true)
       ).catch((error: unknown) => {
-        throw otherModeError(circuit.system, paths) ?? error;
+        throw otherModeError(circuit.system, paths, stdout) ?? error;
       }),
   };
 }
@@ -83,11 +84,15 @@ export function expectedProof({ circuit, command }: PreparedAttempt, paths: Atte
  * Detects a zkVM prover that wrote a compressed proof instead of a wrapped one, or the reverse. Another
  * prover could still complete the task, so this is a machine fault.
  */
-function otherModeError(system: string, { proof, output, directory }: AttemptPaths): ProverError | undefined {
+function otherModeError(system: string, paths: AttemptPaths, stdout: string): ProverError | undefined {
   if (factsOf(system)?.states !== "public-values") return undefined;
-  const [kind, required, other] =
-    output === undefined ? ["wrapped", proof, join(directory, OUTPUT_FILE)] : ["compressed", output, proof];
-  if (existsSync(required) || !existsSync(other)) return undefined;
-  const message = `The circuit requires a ${kind} proof, but the prover wrote another kind. Check the prover's mode.`;
+  const isCompressed =
+    lstatSync(join(paths.directory, OUTPUT_FILE), { throwIfNoEntry: false })?.isFile() === true;
+  const isWrapped =
+    existsSync(paths.proof) || [...objectsIn(stdout)].some((object) => isPrintedResult("sp1", object));
+  const needsWrap = paths.output === undefined;
+  if (isCompressed === isWrapped || isWrapped === needsWrap) return undefined;
+  const [required, made] = needsWrap ? ["wrapped", "compressed"] : ["compressed", "wrapped"];
+  const message = `The circuit requires a ${required} proof, but the prover's result looks like a ${made} one. Check the prover's mode.`;
   return new ProverError("no-proof", message, { fault: "machine" });
 }

@@ -150,7 +150,7 @@ export function readProof(
 ): { readonly proof: Uint8Array; readonly values: Uint8Array } {
   const fields = typeof proof === "object" && proof !== null ? proof : {};
   if (Object.keys(fields).sort().join() !== [proofField, valuesField].sort().join()) {
-    throw new Malformed(`the proof must be an object with the fields ${proofField} and ${valuesField}`);
+    throw new WrongProver(`the proof must be an object with the fields ${proofField} and ${valuesField}`);
   }
   const { [proofField]: bytes, [valuesField]: values } = fields as Record<string, unknown>;
   if (typeof bytes === "string" && bytes.length > 2 + 2 * ANY_WRAP_BYTES_MAX) {
