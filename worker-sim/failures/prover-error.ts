@@ -91,6 +91,12 @@ export function unsatisfiedKeyError(circuit: string): ProverError {
   );
 }
 
+/** Describes a zkVM prover that made a wrapped proof instead of a compressed one, or the reverse. */
+export function otherModeMessage(required: "wrapped" | "compressed"): string {
+  const made = required === "wrapped" ? "compressed" : "wrapped";
+  return `The circuit requires a ${required} proof, but the prover's result looks like a ${made} one. Check the prover's mode.`;
+}
+
 export function isUnsatisfiedKey(error: unknown): boolean {
   return error instanceof ProverError && error.unsatisfiedKey;
 }

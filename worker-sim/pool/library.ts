@@ -4,6 +4,7 @@
  */
 
 import { randomBytes } from "node:crypto";
+import { existsSync } from "node:fs";
 import { join } from "node:path";
 import type { CircuitResponse } from "../../src/api/circuits.ts";
 import { addresses } from "../../src/client/channel.ts";
@@ -13,7 +14,7 @@ import { hasResultFile } from "../../src/proofs/systems/catalog.ts";
 import type { Abi } from "../../src/proofs/systems/noir/abi.ts";
 import type { ProofJob } from "../contract/proof-job.ts";
 import type { Proved } from "../contract/prover.ts";
-import { ProverError } from "../failures/prover-error.ts";
+import { otherModeMessage, ProverError } from "../failures/prover-error.ts";
 import { createPoolLog, type PoolLog } from "../log.ts";
 import { fetchTaskFiles, OUTPUT_FILE } from "../prover/downloads/task-files.ts";
 import { externalResult } from "../results/external-result.ts";
@@ -222,11 +223,13 @@ async function work(
   const { cache, limits } = assembly;
   const announced: { readonly name: string; readonly vk_hash: string }[] = [];
   const external = new Set<string>();
+  const systems = new Map<string, string | undefined>();
   for (const name of Object.keys(circuits)) {
     const circuit = await fetchCircuit(name, client, log, signal);
     if (circuit === undefined) return;
     announced.push({ name, vk_hash: circuit.vk_hash });
     if (circuit.source !== "registered") continue;
+    systems.set(name, circuit.system);
     if (hasResultFile(circuit.system)) external.add(name);
     assembly.circuits.set(name, { isExternal: external.has(name), abi: circuit.abi as Abi | undefined });
   }
@@ -239,7 +242,14 @@ async function work(
         const input = functionInput(job, options.exact_numbers === true, log);
         async function prove(paths: Paths): Promise<Proved> {
           await turn?.begin();
-          return callProveFunction(options, { ...job, input }, paths, signal, onProgress);
+          return callProveFunction(
+            options,
+            { ...job, input },
+            systems.get(job.circuit),
+            paths,
+            signal,
+            onProgress,
+          );
         }
         // Skip the working directory if the task has no input files and writes no result file.
         if (job.files === undefined && !external.has(job.circuit)) return prove({});
@@ -311,6 +321,7 @@ async function whenWritten(output: string, mayBeEmpty: boolean): ReturnType<type
 async function callProveFunction(
   { circuits, empty_output = false }: PoolOptions,
   { circuit, task_id, input, input_json, context, public_inputs: expected = [] }: ProofJob,
+  system: string | undefined,
   paths: Paths,
   signal: AbortSignal,
   progress: (share: number) => void,
@@ -333,8 +344,11 @@ async function callProveFunction(
     const returned = await withFilesRead(prove, request);
     signal.throwIfAborted();
     const durationMs = Math.round(performance.now() - beganMs);
-    if (paths.output !== undefined)
+    if (paths.output !== undefined) {
+      if (system === "sp1-compressed" && returned?.proof && !existsSync(paths.output))
+        throw new MachineError(otherModeMessage("compressed"));
       return { ...(await whenWritten(paths.output, empty_output)), duration_ms: durationMs };
+    }
     if (!returned) throw new Error("the function returned no proof");
     const { proof, public_inputs = expected } = returned;
     const values = public_inputs.filter((value) => value !== null);

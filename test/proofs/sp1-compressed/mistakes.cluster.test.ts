@@ -174,13 +174,17 @@ test("a proof of the wrong program pauses the circuit and cancels the next proof
   expect(begun).toBeLessThanOrEqual(2);
 });
 
-/** Proves a task that has one attempt with a shell script, and returns the task after its first failure. */
+/** Submits a task that has one attempt, and returns it after its first failure. */
+async function firstFailure(circuit: string) {
+  const { task_id } = await client.tasks.submit(circuit, { input: {}, max_attempts: 1 });
+  return vi.waitUntil(() => client.tasks.get(task_id).then((task) => task.error && task), PATIENT);
+}
+
 async function failWith(circuit: string, system: "sp1" | "sp1-compressed", script: string) {
   await client.circuits.put(circuit, { system, program_vkey: OWN_KEY });
   const circuits = { [circuit]: { run: ["sh", written(`${circuit}.sh`, script)] } };
   await startPool(circuit, written(`${circuit}.json`, JSON.stringify({ circuits })));
-  const { task_id } = await client.tasks.submit(circuit, { input: {}, max_attempts: 1 });
-  return vi.waitUntil(() => client.tasks.get(task_id).then((task) => task.error && task), PATIENT);
+  return firstFailure(circuit);
 }
 
 const PRINT_WRAP = `echo '{"proof":"0x00","public_values":"0x"}'`;
@@ -198,6 +202,27 @@ test.for([
     });
   },
 );
+
+test("a function that returns a wrap can't fail a task that requires a compressed proof", async () => {
+  await client.circuits.put("returned", definition);
+  const over = new AbortController();
+  const running = runPool({
+    url: cluster.url,
+    circuits: { returned: async () => ({ proof: { proof: "0x00", public_values: "0x" } }) },
+    artifacts_dir: join(directory, "returned-pool"),
+    drain_ms: 0,
+    log() {},
+    signal: over.signal,
+  });
+  onTestFinished(() => {
+    over.abort();
+    return running;
+  });
+  expect(await firstFailure("returned")).toMatchObject({
+    attempts_spent: 0,
+    error: expect.stringContaining("requires a compressed proof"),
+  });
+});
 
 test("a prover's scratch directory isn't mistaken for a compressed proof", async () => {
   expect(await failWith("scratch", "sp1", "mkdir output")).toMatchObject({

@@ -3,7 +3,7 @@ import { existsSync, lstatSync } from "node:fs";
 import { join } from "node:path";
 import { factsOf, hasResultFile } from "../../../src/proofs/systems/catalog.ts";
 import type { Proved } from "../../contract/prover.ts";
-import { ProverError } from "../../failures/prover-error.ts";
+import { otherModeMessage, ProverError } from "../../failures/prover-error.ts";
 import { INPUTS_DIRECTORY, OUTPUT_FILE } from "../../prover/downloads/task-files.ts";
 import { externalResult } from "../../results/external-result.ts";
 import type { ExpectedResult } from "../../results/result-completeness.ts";
@@ -90,9 +90,9 @@ function otherModeError(system: string, paths: AttemptPaths, stdout: string): Pr
     lstatSync(join(paths.directory, OUTPUT_FILE), { throwIfNoEntry: false })?.isFile() === true;
   const isWrapped =
     existsSync(paths.proof) || [...objectsIn(stdout)].some((object) => isPrintedResult("sp1", object));
-  const needsWrap = paths.output === undefined;
-  if (isCompressed === isWrapped || isWrapped === needsWrap) return undefined;
-  const [required, made] = needsWrap ? ["wrapped", "compressed"] : ["compressed", "wrapped"];
-  const message = `The circuit requires a ${required} proof, but the prover's result looks like a ${made} one. Check the prover's mode.`;
-  return new ProverError("no-proof", message, { fault: "machine" });
+  const required = paths.output === undefined ? "wrapped" : "compressed";
+  const isOtherMode = required === "wrapped" ? isCompressed && !isWrapped : isWrapped && !isCompressed;
+  return isOtherMode
+    ? new ProverError("no-proof", otherModeMessage(required), { fault: "machine" })
+    : undefined;
 }
