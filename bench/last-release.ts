@@ -1,5 +1,5 @@
 /** Measures this checkout and the last release in turns, so that a change in the machine's speed affects both. */
-import { COMMITS } from "../test/release/releases.ts";
+import { commitOf, LAST_RELEASE } from "../test/release/releases.ts";
 import { checkOut, type Version } from "../test/support/checkout.ts";
 import type { Figure } from "./figure.ts";
 
@@ -7,7 +7,7 @@ import type { Figure } from "./figure.ts";
 export type Sample = readonly [name: string, unit: string, value: number];
 
 export function checkOutRelease(note: (text: string) => void): Promise<Version> {
-  return checkOut(COMMITS.at(-1) ?? "", note);
+  return checkOut(commitOf(LAST_RELEASE), note);
 }
 
 /** Returns three figures for each kind of sample: one for each version, and their ratio within each round. */

@@ -9,7 +9,7 @@ import { requireCopied } from "../../cli/backup/file-copy.ts";
 import { withHash } from "../../cli/backup/server-file.ts";
 import { troika } from "../cli/in-process.ts";
 import { hashOfStored, sha256Of, TROIKA_TOKENS } from "../files/support.ts";
-import releases from "../release/releases.json" with { type: "json" };
+import { VERSIONS } from "../release/releases.ts";
 import { recorded } from "../upgrade/recorded.ts";
 import {
   addWork,
@@ -165,11 +165,11 @@ test("--verify detects a corrupted or missing server.json", async () => {
 });
 
 test("backups from every release can be imported", async () => {
-  for (const { commit } of releases) {
+  for (const version of VERSIONS) {
     const [directory, { cli }] = [newDirectory(), await newCluster()];
     mkdirSync(join(directory, "files"), { recursive: true });
-    writeFileSync(join(directory, "backup.jsonl"), await recorded(commit, "export.jsonl"));
-    expect((await cli("import", directory)).output, commit).toContain("Imported all");
+    writeFileSync(join(directory, "backup.jsonl"), await recorded(version, "export.jsonl"));
+    expect((await cli("import", directory)).output, version).toContain("Imported all");
   }
 }, 120_000);
 

@@ -97,7 +97,7 @@ describe("a state directory", () => {
     });
 
     test("is reused if its tables are readable, and marked so that older releases reject it", async () => {
-      await unpackStorage("30744aa", layout.persistDirectory);
+      await unpackStorage("0.1.0-early", layout.persistDirectory);
       describeCluster({ ...VALID, v: 1 });
       expect(openState(layout)).toEqual({ created: false, createdAt: VALID.founded_at });
       expect(JSON.parse(readFileSync(join(layout.directory, "cluster.json"), "utf8"))).toEqual(VALID);

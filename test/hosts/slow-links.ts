@@ -14,7 +14,7 @@ import { fileURLToPath } from "node:url";
 import { parseArgs, promisify } from "node:util";
 import { buildWorker, HOST_WORKER } from "../../cli/worker/build-worker.ts";
 import { type Client, createClient } from "../../src/client/index.ts";
-import { COMMITS } from "../release/releases.ts";
+import { commitOf, LAST_RELEASE } from "../release/releases.ts";
 import { checkOut } from "../support/checkout.ts";
 import { removeOnExit } from "../support/children.ts";
 import { REPLICAS } from "../support/cluster-controller.ts";
@@ -44,7 +44,7 @@ const worker = await buildHostWorker(temporary());
 const releasedWorker = released.length > 0 ? await buildRelease() : worker;
 
 async function buildRelease(): Promise<BuiltWorker> {
-  const { entry } = await checkOut(COMMITS.at(-1) ?? "", console.log);
+  const { entry } = await checkOut(commitOf(LAST_RELEASE), console.log);
   const directory = temporary();
   return {
     directory,

@@ -18,7 +18,7 @@ import { createClient } from "../../src/client/index.ts";
 import { RULES_VERSION } from "../../src/state-machine/index.ts";
 import { eventually, ready, startCluster } from "../cluster/harness.ts";
 import { sp1Fixture, ZKVM_WORKER } from "../proofs/registered/fixtures.ts";
-import { COMMITS } from "../release/releases.ts";
+import { commitOf, LAST_RELEASE, VERSIONS } from "../release/releases.ts";
 import { checkOut } from "../support/checkout.ts";
 import { killOnExit, removeOnExit } from "../support/children.ts";
 import { startWorkerd } from "../support/workerd.ts";
@@ -140,12 +140,12 @@ async function finishesAfterUpgrade(checkouts: readonly URL[], worker: URL): Pro
 }
 
 const checkouts: URL[] = [];
-for (const release of COMMITS) {
-  const checkout = new URL("..", (await checkOut(release, console.log)).entry);
+for (const release of VERSIONS) {
+  const checkout = new URL("..", (await checkOut(commitOf(release), console.log)).entry);
   checkouts.push(checkout);
   await proves(checkout, ZKVM_WORKER);
   console.log(`ok: the pool of ${release} with this cluster`);
-  if (release !== COMMITS.at(-1)) continue;
+  if (release !== LAST_RELEASE) continue;
   const [ours, worker] = [
     new URL("../..", import.meta.url),
     new URL("test/support/zkvm-worker.ts", checkout),

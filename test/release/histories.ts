@@ -23,9 +23,9 @@ const STEPS_MAX = 200;
 /**
  * Records the histories for a release.
  *
- * @param source The path to a checkout of `commit`.
+ * @param source The path to a checkout of that release.
  */
-export async function recordHistories(commit: string, source: string): Promise<void> {
+export async function recordHistories(version: string, source: string): Promise<void> {
   const load = (file: string) => import(pathToFileURL(join(source, "test/state-machine", file)).href);
   const { Machine, TABLES }: typeof import("../state-machine/machine.ts") = await load("machine.ts");
   const { histories, take }: typeof import("../state-machine/histories.ts") = await load("histories.ts");
@@ -62,5 +62,5 @@ export async function recordHistories(commit: string, source: string): Promise<v
     const log = JSON.parse(JSON.stringify(given));
     return { name, log, digests: replay(new Machine(), log, TABLES), versions: versionsOf(log, commandOf) };
   });
-  writeFileSync(fileOf(commit), brotliCompressSync(JSON.stringify(recorded)));
+  writeFileSync(fileOf(version), brotliCompressSync(JSON.stringify(recorded)));
 }

@@ -4,18 +4,21 @@
  */
 import { fileURLToPath } from "node:url";
 import { expect, test } from "vitest";
-import { COMMITS, LISTED, recordedSurface } from "./releases.ts";
+import { LAST_RELEASE, LISTED, recordedSurface } from "./releases.ts";
 import { breakingChanges, surfaceOf } from "./surface.ts";
 
 const today = await surfaceOf(fileURLToPath(new URL("../..", import.meta.url)));
 
 test("the last release is recorded", () => {
-  expect(LISTED).toContain(COMMITS.at(-1));
+  expect(LISTED).toContain(LAST_RELEASE);
 });
 
-test.each(LISTED)("the public API and state machine versions remain compatible with release %s", (commit) => {
-  expect(breakingChanges(recordedSurface(commit), today)).toEqual([]);
-});
+test.each(LISTED)(
+  "the public API and state machine versions remain compatible with release %s",
+  (version) => {
+    expect(breakingChanges(recordedSurface(version), today)).toEqual([]);
+  },
+);
 
 test("the comparison detects a removed name, a changed rule version, and a new command with a released version", () => {
   const released = { rules: 10, since: { "rule old": 10 }, names: { flags: ["--a", "--b"] } };

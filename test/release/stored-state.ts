@@ -1,6 +1,6 @@
 /**
  * Records fixtures for the upgrade tests by populating a release's cluster and then killing it. The replicas'
- * databases, an export, and the replica's code are stored compressed in `test/upgrade/COMMIT`.
+ * databases, an export, and the replica's code are stored compressed in `test/upgrade/VERSION`.
  */
 import { readdir, readFile, rm } from "node:fs/promises";
 import { join } from "node:path";
@@ -17,9 +17,9 @@ import { EVENTS, type HeldLease, OPERATIONS, saveFixture, VARIABLES } from "../u
 /**
  * Records the upgrade fixtures for a release.
  *
- * @param source The path to a checkout of `commit`.
+ * @param source The path to a checkout of that release.
  */
-export async function recordStoredState(commit: string, source: string): Promise<void> {
+export async function recordStoredState(version: string, source: string): Promise<void> {
   const workerd = await startWorkerd(VARIABLES, [], pathToFileURL(join(source, "src/worker.ts")));
   try {
     const held = await fill(workerd.url);
@@ -31,15 +31,15 @@ export async function recordStoredState(commit: string, source: string): Promise
       return !exported.includes('"repeat_at"');
     });
     await workerd.kill();
-    await rm(new URL(`../upgrade/${commit}`, import.meta.url), { recursive: true, force: true });
+    await rm(new URL(`../upgrade/${version}`, import.meta.url), { recursive: true, force: true });
     const storage = join(workerd.directory, "storage");
     for (const file of await readdir(storage, { recursive: true })) {
       if (/\.sqlite(-wal)?$/.test(file))
-        await saveFixture(commit, join("storage", file), await readFile(join(storage, file)));
+        await saveFixture(version, join("storage", file), await readFile(join(storage, file)));
     }
-    await saveFixture(commit, "export.jsonl", Buffer.from(exported));
-    await saveFixture(commit, "held.json", Buffer.from(JSON.stringify(held)));
-    await saveFixture(commit, "replica.js", await replicaOf(source));
+    await saveFixture(version, "export.jsonl", Buffer.from(exported));
+    await saveFixture(version, "held.json", Buffer.from(JSON.stringify(held)));
+    await saveFixture(version, "replica.js", await replicaOf(source));
   } finally {
     await workerd.close();
   }

@@ -44,8 +44,8 @@ test("no route, field, status or value of the earliest API has been removed or c
   expect(found.filter((line) => !FOR_REGISTERED_CIRCUITS.test(line))).toEqual([]);
 });
 
-test.each(LISTED)("the API is backward compatible with release %s", (commit) => {
-  expect(incompatibilities(corrected(documentOf(commit)), JSON.parse(current))).toEqual([]);
+test.each(LISTED)("the API is backward compatible with release %s", (version) => {
+  expect(incompatibilities(corrected(documentOf(version)), JSON.parse(current))).toEqual([]);
 });
 
 describe("the compatibility check", () => {

@@ -13,7 +13,7 @@ test("a circuit-limited token is rejected while replicas run the old release, an
     tokenEntryOf("root", "operator"),
     tokenEntryOf("ann", "submitter", ["noop"]),
   ]);
-  const workerd = await startOlder("5eeb8dfa", { TROIKA_TOKENS });
+  const workerd = await startOlder("0.3.0", { TROIKA_TOKENS });
   onTestFinished(() => workerd.close());
   const { url } = workerd;
   const ask = (token: string, path: string, body?: object) =>

@@ -9,7 +9,7 @@ import { startOlder, switchCode } from "../upgrade/older-replicas.ts";
 
 test("troika token explains how to finalize the upgrade, and works once it is finalized", async () => {
   const TROIKA_TOKENS = JSON.stringify([tokenEntryOf("ops", "operator")]);
-  const { url, close } = await startOlder(BEFORE_STORED_TOKENS, { TROIKA_TOKENS }, "8025ed9a");
+  const { url, close } = await startOlder(BEFORE_STORED_TOKENS, { TROIKA_TOKENS }, "0.9.0");
   onTestFinished(async () => {
     vi.unstubAllEnvs();
     await close();

@@ -15,7 +15,7 @@ import { startOlder, switchCode } from "./older-replicas.ts";
 
 async function upgraded() {
   const bucket = await startMemoryBucket();
-  const workerd = await startOlder(BEFORE_STORED_TOKENS, bucket.variables, "8025ed9a");
+  const workerd = await startOlder(BEFORE_STORED_TOKENS, bucket.variables, "0.9.0");
   onTestFinished(() => workerd.close().finally(() => bucket.close()));
   const group = new ClusterController(workerd.url);
   await group.ready();

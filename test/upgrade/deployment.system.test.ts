@@ -1,6 +1,6 @@
 /**
  * Tests a deployment from the clients' point of view. The router is upgraded first, and each replica runs an
- * older commit until it is reset. The load generator checks that every acknowledged write is present exactly
+ * older release until it is reset. The load generator checks that every acknowledged write is present exactly
  * once.
  */
 import { expect, test } from "vitest";
@@ -8,7 +8,7 @@ import { checkRunning } from "../../cli/deploy/running-versions.ts";
 import { RULES_VERSION } from "../../src/state-machine/index.ts";
 import { AUTOMATIC_RULES, RULE } from "../../src/state-machine/rules.ts";
 import { recordsIn } from "../cluster/storage.ts";
-import { COMMITS, RELEASES } from "../release/releases.ts";
+import { RELEASES, VERSIONS } from "../release/releases.ts";
 import { ClusterController, REPLICAS } from "../support/cluster-controller.ts";
 import { pause } from "../support/load/clients.ts";
 import { startLoad } from "../support/load/load.ts";
@@ -27,13 +27,13 @@ async function checkpointsAt(url: string): Promise<readonly number[]> {
   return [...new Set(checkpoints.map(({ checkpoint_index }) => checkpoint_index))];
 }
 
-test.each(COMMITS)("replicas of commit %s are upgraded one by one while clients write", async (commit) => {
-  const workerd = await startOlder(commit);
+test.each(VERSIONS)("replicas of release %s are upgraded one by one while clients write", async (version) => {
+  const workerd = await startOlder(version);
   try {
     const group = new ClusterController(workerd.url);
     await group.ready();
     const { url } = workerd;
-    if (commit === "30744aa")
+    if (version === "0.1.0-early")
       await expect(checkRunning(url)).rejects.toThrow("too old to report its version");
     else expect(await checkRunning(url)).toContain("3 of 3 replicas were checked");
     const load = await startLoad({
@@ -58,11 +58,11 @@ test.each(COMMITS)("replicas of commit %s are upgraded one by one while clients 
       const { task_id } = await group.client.tasks.submit("noop", { data: name, name });
       return (await group.client.tasks.get(task_id)).name;
     };
-    const knowsNames = RELEASES.some((one) => one.commit === commit && one.rules >= RULE.namesTasks);
+    const knowsNames = RELEASES.some((one) => one.version === version && one.rules >= RULE.namesTasks);
     for (const name of REPLICAS) {
       // Until all replicas support task names, the task is accepted but its name is dropped.
       expect(await named(name)).toBe(knowsNames ? name : undefined);
-      if (commit === "b79d78a") {
+      if (version === "0.1.0") {
         // The requests normally fail with `version-unknown`, but after a reset, an election or a stall, the
         // router reports an unknown outcome instead. The same submission returns 202 at the end of the test,
         // which confirms that it didn't create a task here.
@@ -79,7 +79,7 @@ test.each(COMMITS)("replicas of commit %s are upgraded one by one while clients 
       await group.ready();
     }
     await pause(BETWEEN_MS);
-    const rules = Math.max(AUTOMATIC_RULES, RELEASES.find((one) => one.commit === commit)?.rules ?? 0);
+    const rules = Math.max(AUTOMATIC_RULES, RELEASES.find((one) => one.version === version)?.rules ?? 0);
     await expect.poll(() => group.client.status()).toMatchObject({ versions: { rules } });
     await group.client.cluster.finalize();
     await expect.poll(() => group.client.status()).toMatchObject({ versions: { rules: RULES_VERSION } });

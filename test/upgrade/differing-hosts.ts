@@ -13,14 +13,15 @@ import { readTokens, tokenEntry, writeTokens } from "../../cli/tokens/secrets-fi
 import { buildWorker, HOST_WORKER } from "../../cli/worker/build-worker.ts";
 import { eventually } from "../cluster/harness.ts";
 import { buildForOperator, ONE, Operator, statusAt, THREE, TWO } from "../hosts/operator.ts";
+import { commitOf } from "../release/releases.ts";
 import { checkOut } from "../support/checkout.ts";
 import type { BuiltWorker } from "../support/hosts.ts";
 import { startMemoryBucket } from "../support/memory-bucket.ts";
 
 const ALL = [ONE, TWO, THREE];
 
-async function buildRelease(commit: string): Promise<BuiltWorker> {
-  const { entry } = await checkOut(commit, () => {});
+async function buildRelease(version: string): Promise<BuiltWorker> {
+  const { entry } = await checkOut(commitOf(version), () => {});
   const directory = mkdtempSync(join(tmpdir(), "troika-worker-"));
   return {
     directory,
@@ -32,7 +33,7 @@ test("an upgraded host works alongside 0.7.0 hosts without false warnings", {
   timeout: 240_000,
 }, async (context) => {
   const { expect, onTestFinished } = context;
-  const [released, current] = [await buildRelease("62c52322"), await buildForOperator()];
+  const [released, current] = [await buildRelease("0.7.0"), await buildForOperator()];
   const bucket = await startMemoryBucket();
   onTestFinished(() => {
     bucket.close();
@@ -70,7 +71,7 @@ test("revoking a token reports unchecked 0.8.0 hosts, and a completed revocation
   timeout: 240_000,
 }, async (context) => {
   const { expect, onTestFinished } = context;
-  const [released, current] = [await buildRelease("e76545b2"), await buildForOperator()];
+  const [released, current] = [await buildRelease("0.8.0"), await buildForOperator()];
   onTestFinished(() => {
     for (const worker of [released, current]) rmSync(worker.directory, { recursive: true });
   });

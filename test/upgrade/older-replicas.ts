@@ -1,4 +1,4 @@
-/** Runs the current router with replicas from an older commit, which a test can upgrade one by one. */
+/** Runs the current router with replicas from an older release, which a test can upgrade one by one. */
 import { mkdtemp, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -11,19 +11,19 @@ import { recorded } from "./recorded.ts";
 const UPGRADING = fileURLToPath(new URL("../support/upgrading-worker.ts", import.meta.url));
 
 /**
- * Starts a cluster whose replicas run `commit`.
+ * Starts a cluster whose replicas run the release `version`, such as `0.3.0`.
  *
- * @param newer An intermediate commit for the replicas' first upgrade. A second upgrade then switches them to
+ * @param newer An intermediate release for the replicas' first upgrade. A second upgrade then switches them to
  *   the current code.
  */
 export async function startOlder(
-  commit: string,
+  version: string,
   variables: Record<string, string> = {},
   newer?: string,
 ): Promise<Workerd> {
   const scratch = await mkdtemp(join(tmpdir(), "troika-upgrade-"));
   try {
-    await writeFile(join(scratch, "older.js"), await recorded(commit, "replica.js"));
+    await writeFile(join(scratch, "older.js"), await recorded(version, "replica.js"));
     if (newer) await writeFile(join(scratch, "newer.js"), await recorded(newer, "replica.js"));
     const entry = join(scratch, "worker.ts");
     const lines = [

@@ -15,7 +15,7 @@ let group: ClusterController;
 const committed = new Map<string, number>();
 
 beforeAll(async () => {
-  workerd = await startOlder("24d9273d", { LOG_TAIL_ENTRIES: "0" });
+  workerd = await startOlder("0.12.0", { LOG_TAIL_ENTRIES: "0" });
   group = new ClusterController(workerd.url);
   await group.ready();
 });

@@ -1,5 +1,6 @@
 /**
- * Reads and writes the fixtures that `npm run record-release` and record-hosts.ts record from older commits.
+ * Reads and writes the fixtures that `npm run record-release` and record-hosts.ts record from older code. Each
+ * directory is named after a release's version, except for `f673a3f`, a commit that was never released.
  */
 import { mkdir, readdir, readFile, writeFile } from "node:fs/promises";
 import { dirname, join } from "node:path";
@@ -22,32 +23,32 @@ export interface HeldLease extends CompletionRequest {
   readonly lease_id: string;
 }
 
-const directoryOf = (commit: string) => fileURLToPath(new URL(commit, import.meta.url));
+const directoryOf = (version: string) => fileURLToPath(new URL(version, import.meta.url));
 
-export async function saveFixture(commit: string, file: string, contents: Uint8Array): Promise<void> {
-  const path = join(directoryOf(commit), `${file}.br`);
+export async function saveFixture(version: string, file: string, contents: Uint8Array): Promise<void> {
+  const path = join(directoryOf(version), `${file}.br`);
   await mkdir(dirname(path), { recursive: true });
   const params = { [constants.BROTLI_PARAM_LGWIN]: constants.BROTLI_MAX_WINDOW_BITS };
   await writeFile(path, brotliCompressSync(contents, { params }));
 }
 
-export async function recorded(commit: string, file: string): Promise<Buffer> {
-  return brotliDecompressSync(await readFile(join(directoryOf(commit), `${file}.br`)));
+export async function recorded(version: string, file: string): Promise<Buffer> {
+  return brotliDecompressSync(await readFile(join(directoryOf(version), `${file}.br`)));
 }
 
 /** Puts the databases of all replicas where workerd expects them. */
-export function unpackStorage(commit: string, target: string): Promise<void> {
-  return unpack(commit, "storage", target);
+export function unpackStorage(version: string, target: string): Promise<void> {
+  return unpack(version, "storage", target);
 }
 
-/** Unpacks a commit's self-hosted Worker, which was recorded without its web pages. */
-export async function unpackHostWorker(commit: string, target: string): Promise<BuiltWorker> {
-  await unpack(commit, "host-worker", target);
+/** Unpacks an older self-hosted Worker, which was recorded without its web pages. */
+export async function unpackHostWorker(version: string, target: string): Promise<BuiltWorker> {
+  await unpack(version, "host-worker", target);
   return { directory: target, wasm: (await readdir(target)).filter((name) => name.endsWith(".wasm")) };
 }
 
-async function unpack(commit: string, directory: string, target: string): Promise<void> {
-  const source = join(directoryOf(commit), directory);
+async function unpack(version: string, directory: string, target: string): Promise<void> {
+  const source = join(directoryOf(version), directory);
   for (const file of await readdir(source, { recursive: true })) {
     if (!file.endsWith(".br")) continue;
     const path = join(target, file.slice(0, -".br".length));

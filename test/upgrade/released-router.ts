@@ -11,6 +11,7 @@ import { join } from "node:path";
 import { fileURLToPath, pathToFileURL } from "node:url";
 import type { Route } from "../../src/router/route.ts";
 import { ready, startCluster } from "../cluster/harness.ts";
+import { commitOf } from "../release/releases.ts";
 import { checkOut } from "../support/checkout.ts";
 import { removeOnExit } from "../support/children.ts";
 import { tokenEntryOf } from "../support/tokens.ts";
@@ -18,7 +19,7 @@ import { tokenEntryOf } from "../support/tokens.ts";
 const [, , given] = process.argv;
 const released = given
   ? pathToFileURL(join(given, "src/worker.ts"))
-  : (await checkOut("5eeb8dfa", console.log)).entry;
+  : (await checkOut(commitOf("0.3.0"), console.log)).entry;
 const current = new URL("../../src/worker.ts", import.meta.url);
 const file = join(removeOnExit(mkdtempSync(join(tmpdir(), "troika-tokens-"))), "tokens.json");
 

@@ -19,7 +19,7 @@ import { createClient, type StoredFile } from "../../src/client/index.ts";
 import { eventually } from "../cluster/harness.ts";
 import { commandsOf, examplesOf } from "../docs/examples.ts";
 import { hashOfStored, seededBytes, TROIKA_TOKENS } from "../files/support.ts";
-import { COMMITS } from "../release/releases.ts";
+import { commitOf, LAST_RELEASE } from "../release/releases.ts";
 import { checkOut } from "../support/checkout.ts";
 import { killOnExit, removeOnExit } from "../support/children.ts";
 import { REPLICAS } from "../support/cluster-controller.ts";
@@ -64,7 +64,7 @@ function commandsWith(fragment: string): readonly string[] {
 
 const upgradePool = commandsWith("troika-pool --install");
 const rollBack = commandsWith("# the previous release");
-const released = await checkOut(COMMITS.at(-1) ?? "", console.log, true);
+const released = await checkOut(commitOf(LAST_RELEASE), console.log, true);
 const older: Release = {
   ...(await build(fileURLToPath(new URL("..", released.entry)))),
   forHost: rollBack,

@@ -15,7 +15,7 @@ import { startFileServer } from "../worker-sim/artifacts/file-server.ts";
 import { startOlder, switchCode } from "./older-replicas.ts";
 
 const REMINDER = "troika cluster finalize";
-const startRelease = (commit = BEFORE_FINALIZING) => startOlder(commit, { LEASE_MS: "3600000" });
+const startRelease = (version = BEFORE_FINALIZING) => startOlder(version, { LEASE_MS: "3600000" });
 
 /** Starts the older release and upgrades each replica. The caller closes the cluster. */
 async function startUpgraded(): Promise<Workerd> {
@@ -94,7 +94,7 @@ test("`cluster finalize` warns that rollback is no longer possible, is idempoten
 });
 
 test("a circuit that is registered with 0.9.0 has no input list, and gains one after an upgrade", async () => {
-  const [{ url, close }, server] = await Promise.all([startRelease("8025ed9a"), startFileServer()]);
+  const [{ url, close }, server] = await Promise.all([startRelease("0.9.0"), startFileServer()]);
   onTestFinished(() => close().finally(server.close));
   const group = new ClusterController(url);
   const { client } = group;

@@ -13,6 +13,7 @@ import { type Client, createClient } from "../../src/client/index.ts";
 import { risc0Versions } from "../../src/proofs/systems/risc0/system.ts";
 import { ready, startCluster } from "../cluster/harness.ts";
 import { vectorsIn } from "../conformance/vectors.ts";
+import { commitOf } from "../release/releases.ts";
 import { checkOut } from "../support/checkout.ts";
 import { removeOnExit } from "../support/children.ts";
 
@@ -74,7 +75,7 @@ async function register(client: Client): Promise<void> {
   }
 }
 
-await withCluster({}, register, (await checkOut("24d9273d", console.log)).entry);
+await withCluster({}, register, (await checkOut(commitOf("0.12.0"), console.log)).entry);
 
 await withCluster({}, async (client) => {
   for (const { circuit, proof } of [sound, ...unsound]) {

@@ -117,8 +117,8 @@ test("a result directory is spooled without copying, and can be read back as a t
   expect(readdirSync(directory)).toEqual(["unpacked"]);
 });
 
-test("a spool written by release ffbbf97 is still fully readable", async () => {
-  cpSync(new URL("spools/ffbbf97", import.meta.url), directory, { recursive: true });
+test("a spool written by release 0.2.0 is still fully readable", async () => {
+  cpSync(new URL("spools/0.2.0", import.meta.url), directory, { recursive: true });
   const found: object[] = [];
   for await (const { output, ...left } of openSpool(directory, ["https://troika.example"], log).left())
     found.push({ ...left, output: output && readFileSync(output, "utf8") });

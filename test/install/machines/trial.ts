@@ -6,7 +6,7 @@
  * is killed. `--cache FOLDER` keeps Debian and the packages between runs.
  */
 import { parseArgs } from "node:util";
-import { BEFORE_STORED_TOKENS, COMMITS } from "../../release/releases.ts";
+import { BEFORE_STORED_TOKENS, commitOf, LAST_RELEASE } from "../../release/releases.ts";
 import { createMachines } from "./containers.ts";
 import { Layers, run } from "./layers.ts";
 import { names } from "./names.ts";
@@ -97,11 +97,13 @@ const STORIES: Readonly<Record<string, Story>> = {
 const chosen = Object.entries(STORIES).filter(([name]) => name === (values.only ?? name));
 if (chosen.length === 0) throw new Error(`--only takes one of ${Object.keys(STORIES).join(", ")}.`);
 const layers = new Layers(values.cache);
-const packages = { released: await layers.packages(COMMITS.at(-1)), current: await layers.archive() };
+const packages = { released: await layers.packages(commitOf(LAST_RELEASE)), current: await layers.archive() };
 if (values.machines === undefined) {
   for (const [name, story] of chosen) {
     const npm = name === "unusual" && { npm: await layers.packages() };
-    const older = [equal, access].includes(story) && { older: await layers.packages(BEFORE_STORED_TOKENS) };
+    const older = [equal, access].includes(story) && {
+      older: await layers.packages(commitOf(BEFORE_STORED_TOKENS)),
+    };
     const servers = story === production && {
       servers: await layers.unpacked("servers", "nginx", "prometheus"),
     };

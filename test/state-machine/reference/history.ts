@@ -19,7 +19,7 @@ export interface History {
   readonly log: readonly HistoryEntry[];
   /** One digest of the outcomes, and one of each table. */
   readonly digests: Readonly<Record<string, string>>;
-  /** The digest from {@link versionsOf}. Missing for releases before 5eeb8dfa. */
+  /** The digest from {@link versionsOf}. Missing for releases before 0.3.0. */
   readonly versions?: string;
 }
 
@@ -58,8 +58,8 @@ export function versionsOf(
   return digestOf(versions.join());
 }
 
-export const fileOf = (commit: string): URL => new URL(`${commit}.json.br`, import.meta.url);
+export const fileOf = (version: string): URL => new URL(`${version}.json.br`, import.meta.url);
 
-export function historiesOf(commit: string): readonly History[] {
-  return JSON.parse(brotliDecompressSync(readFileSync(fileOf(commit))).toString());
+export function historiesOf(version: string): readonly History[] {
+  return JSON.parse(brotliDecompressSync(readFileSync(fileOf(version))).toString());
 }
