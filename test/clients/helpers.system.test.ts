@@ -139,9 +139,10 @@ describe.skipIf(!hasToolchains)("the job helpers", () => {
   test("the manual's wrapper examples run a child prover and forward its errors", {
     timeout: BUILD_MS,
   }, async () => {
-    const page = readFileSync(inCheckout("docs/provers.md"), "utf8").split("## Wrap a binary")[1] ?? "";
     const [source, child] = [join(root, "wrapper"), join(root, "child")];
     for (const language of LANGUAGES) {
+      const path = language === "python" ? "docs/provers.md" : `clients/${language}/README.md`;
+      const page = readFileSync(inCheckout(path), "utf8").split("## Wrap a binary")[1] ?? "";
       const [, program = ""] = new RegExp(`^\`\`\`${language}\n(.*?)^\`\`\``, "ms").exec(page) ?? [];
       writeFileSync(source + EXTENSIONS[language], program);
     }

@@ -177,7 +177,9 @@ describe.skipIf(!hasToolchains)("the manual's programs in other languages", { ti
         /(?<="|add )join(?="| )/g,
         circuit,
       );
-      const [prover, pipeline, ...others] = blocksOf(readme, language);
+      // helpers.system.test.ts runs the wrapper.
+      const withoutWrapper = readme.replace(/^### Wrap a binary$.*?^(?=#+ )/ms, "");
+      const [prover, pipeline, ...others] = blocksOf(withoutWrapper, language);
       await build("prover", prover);
       await build("program", pipeline);
       writeFileSync(join(directory, "provers.json"), blocksOf(readme, "json").join(""));

@@ -54,7 +54,7 @@ const found = process.argv
 const [vectors, unused] = [found.flatMap((one) => one.vectors), found.flatMap((one) => one.unused)];
 if (found.length === 0 || found.some((one) => one.vectors.length === 0)) {
   console.error(
-    "Usage: npm run trial -- conformance DIR…, where each DIR has keys and proofs as docs/design/verifiers.md describes.",
+    "Usage: npm run trial -- conformance DIR…, where each DIR has keys and proofs as test/conformance/README.md describes.",
   );
   process.exit(2);
 }

@@ -14,7 +14,6 @@ import manifest from "../../package.json" with { type: "json" };
 import { INSTALLATION as ROOT } from "../../process/installation.ts";
 import { type Client, createClient } from "../../src/client/index.ts";
 import { addCircuit, type CircuitFiles } from "../../testing/add-circuit.ts";
-import { pythonPath } from "../clients/python-path.ts";
 import { freeClusterPort } from "../support/cluster-port.ts";
 import { freePort } from "../support/ports.ts";
 import { checkOf, commandsOf, type Example, examplesOf, isScript, PAGES } from "./examples.ts";
@@ -77,9 +76,6 @@ const VARIABLES = {
   ARTIFACTS_DIR: join(scratch, "cache"),
   CONCURRENCY: "1",
   TMPDIR: scratch,
-  // This replaces the guide's `pip install`, which test/clients covers.
-  PYTHONPATH: pythonPath(),
-  PYTHONDONTWRITEBYTECODE: "1",
 };
 
 const MUL = "test/circuits/made/bn128/mul";
@@ -109,12 +105,6 @@ const addMul = (name: string) => (directory: string) =>
  * last.
  */
 const STAGES: Readonly<Record<string, Stage>> = {
-  "reference/tasks": {
-    // The log hasn't reached this position, as after a reload, so the consumer has to recover.
-    files: { position: "900000.0" },
-    prepare: () => client.tasks.submit("preimage", { input: { preimage: ["5", "8"] } }),
-    endless: { "events.stream": (program) => program.prints(/^preimage \{/m) },
-  },
   "your-circuit": {},
   testing: { folder: "your-circuit/factors" },
   README: {
@@ -226,7 +216,6 @@ class Reader {
   async begin(): Promise<void> {
     await this.#shell.run(`${checkoutCommands()}
 troika() { case $1 in token | key) ${TROIKA} "$@" ;; *) $LAUNCHER ${TROIKA} "$@" --state "${STATE}" ;; esac; }
-python3() { TROIKA_URL=${url} command python3 "$@"; }
 curl() { command curl --silent --show-error "$@"; }
 set -a`);
   }

@@ -1,21 +1,14 @@
 /** Runs the examples in proving-server.md as written, against a real cluster and pool. */
-import { execFile } from "node:child_process";
-import { once } from "node:events";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
-import { createServer } from "node:http";
-import type { AddressInfo } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { json } from "node:stream/consumers";
-import { promisify } from "node:util";
-import { afterAll, beforeAll, expect, onTestFinished, test, vi } from "vitest";
+import { afterAll, beforeAll, expect, test, vi } from "vitest";
 import { type Client, ClientError, createClient } from "../../src/client/index.ts";
 import { readPoolConfiguration } from "../../worker-sim/pool/configuration.ts";
 import { PoolMetrics } from "../../worker-sim/pool/metrics.ts";
 import { createPool, type Pool } from "../../worker-sim/pool/pool.ts";
 import { circuitFiles } from "../circuits/index.ts";
 import { troika } from "../cli/in-process.ts";
-import { pythonPath } from "../clients/python-path.ts";
 import { type Cluster, eventually, ready, startCluster } from "../cluster/harness.ts";
 import { examplesOf } from "./examples.ts";
 
@@ -110,29 +103,6 @@ test("the example handler logs a final failure and returns 500", async () => {
     expect((await handlerFor(circuit, logged)({ p: 2, s: 3 }, 100_000)).status).toBe(500);
     expect(logged.join()).toContain(cause);
   }
-});
-
-test("the callback example notifies each task's URL, and keeps a task pending if its callback fails", async () => {
-  const received: Record<string, unknown> = {};
-  const server = createServer(async (request, response) => {
-    received[request.url ?? ""] = await json(request);
-    response.writeHead(request.url === "/6" ? 500 : 204).end();
-  }).listen(0, "127.0.0.1");
-  onTestFinished(() => void server.close());
-  await once(server, "listening");
-  const pending: Record<string, string> = {};
-  for (const s of [6, 7, 13]) {
-    const { task_id } = await client.tasks.submit("email", { input: { p: 3, s } });
-    pending[task_id] = `http://127.0.0.1:${(server.address() as AddressInfo).port}/${s}`;
-  }
-  const program = `${example("python")}\npending = ${JSON.stringify(pending)}\nsend_callbacks(pending)\nprint(*pending)`;
-  const env = { ...process.env, PYTHONPATH: pythonPath(), PYTHONDONTWRITEBYTECODE: "1", no_proxy: "*" };
-  const { stdout } = await promisify(execFile)("python3", ["-c", program], { env });
-  expect(received).toMatchObject({
-    "/7": { status: "completed", public_inputs: ["21", "3"] },
-    "/13": { status: "failed" },
-  });
-  expect(stdout.trim()).toBe(Object.keys(pending)[0]);
 });
 
 test("provers that share a fake GPU name are never loaded at the same time", async () => {

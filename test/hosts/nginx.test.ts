@@ -1,6 +1,6 @@
 /**
- * Tests three real hosts and an S3 store behind nginx, both with the configuration from
- * docs/reference/hosts.md and with nginx's defaults.
+ * Tests three real hosts and an S3 store behind nginx, both with the configuration in
+ * deploy/nginx.conf and with nginx's defaults.
  */
 
 import { type ChildProcess, execFile, spawn, spawnSync } from "node:child_process";
@@ -18,7 +18,6 @@ import { processIds, readProcList } from "../../process/proc.ts";
 import { type Client, createClient } from "../../src/client/index.ts";
 import { troika } from "../cli/in-process.ts";
 import { event, eventually } from "../cluster/harness.ts";
-import { examplesOf } from "../docs/examples.ts";
 import { hashOfStored, sha256Of } from "../files/support.ts";
 import { killGroup, killGroupOnExit, removeOnExit, runOnExit } from "../support/children.ts";
 import { machineOf } from "../support/machines.ts";
@@ -84,7 +83,7 @@ const smoke = (url: string) =>
   promisify(execFile)(process.execPath, [...LAUNCHER, "smoke", url, "--no-proof"], { env });
 
 async function nginxConfiguration(hostsPort: number): Promise<string> {
-  const block = examplesOf("reference/hosts").find(({ language }) => language === "nginx")?.text ?? "";
+  const block = readFileSync(new URL("../../deploy/nginx.conf", import.meta.url), "utf8");
   const [upstream, guide = ""] = block
     .replaceAll(":8443", `:${hostsPort}`)
     .replace("# 127.0.0.2", "127.0.0.2")

@@ -3,10 +3,14 @@
  * Prometheus, separate tenants, a pool for sealed tasks, backups and nginx. The machines use the same IP
  * addresses as the manual's examples.
  */
+import { readFileSync } from "node:fs";
 import { commandsOf, examplesOf } from "../../docs/examples.ts";
 import { PATIENT_TIMING } from "../../support/timing.ts";
 import type { Container } from "./containers.ts";
 import { on, type Story } from "./story.ts";
+
+const deployFile = (name: string): string =>
+  readFileSync(new URL(`../../../deploy/${name}`, import.meta.url), "utf8");
 
 function findIn(texts: readonly string[], fragment: string): string {
   const found = texts.find((text) => text.includes(fragment));
@@ -36,7 +40,7 @@ export const production: Story = async (fresh) => {
     fresh(),
     fresh(),
   ]);
-  const hook = block("security", "RENEWED_LINEAGE");
+  const hook = deployFile("troika-certificate.sh");
 
   /**
    * Checks the tenants, each host's commands, and monitoring. `down` lists the replicas that must be reported
@@ -77,7 +81,7 @@ export const production: Story = async (fresh) => {
   }
   await on(second, "monitoring_token", "viewer");
   await on(office, "start_prometheus");
-  await on(office, "start_nginx", block("reference/hosts", "upstream troika"));
+  await on(office, "start_nginx", deployFile("nginx.conf"));
   await check([first, second, third]);
 
   await on(second, "botch_renewal", hook);
