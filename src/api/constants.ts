@@ -40,6 +40,8 @@ export const KEY_CHECK_MS_MAX = 30_000;
 
 /** The response header in which an event stream reports its heartbeat interval. */
 export const HEARTBEAT_HEADER = "x-heartbeat-ms";
+/** The response header that contains the `seq` of the newest event. Stale reads omit it. */
+export const LATEST_SEQ_HEADER = "x-latest-seq";
 
 /** The number of hexadecimal digits in the fingerprint of a witness calculator. */
 export const CALCULATOR_DIGITS = 16;

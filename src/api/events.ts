@@ -127,7 +127,9 @@ export const eventList = z
     last: z
       .string()
       .optional()
-      .describe("With `include=system` or `after=latest`: the value to pass as `after` in the next request."),
+      .describe(
+        "The value to pass as `after` in the next request. Present with `include=system` or `after=latest`, and if the list ended early.",
+      ),
     ids: z
       .array(z.string())
       .optional()
@@ -146,7 +148,10 @@ export const eventList = z
 export interface EventList {
   readonly events: readonly unknown[];
   readonly count: number;
-  /** The value to pass as `after` in the next request. Present with `include=system` or `after=latest`. */
+  /**
+   * The value to pass as `after` in the next request. Present with `include=system` or `after=latest`, and if
+   * the list ended early because the next events were deleted.
+   */
   readonly last?: string;
   /** The position of each event. Present only if the request has a `limit` of at most 1,000. */
   readonly ids?: readonly string[];

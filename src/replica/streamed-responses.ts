@@ -1,6 +1,6 @@
 /** Streams responses that may be too large to buffer, keeping only one chunk in memory at a time. */
 
-import { HEARTBEAT_HEADER } from "../api/constants.ts";
+import { HEARTBEAT_HEADER, LATEST_SEQ_HEADER } from "../api/constants.ts";
 import { renderOperation, renderTime } from "../api/render.ts";
 import { yieldToEventLoop } from "../protocol/event-loop.ts";
 import type { Compacted, Declined, QueryResults, ReadEvents } from "../protocol/rpc.ts";
@@ -70,7 +70,10 @@ export async function eventsOf(
   const feed = (): FeedReader => engine.stateMachine.feed;
   const after = request.after === "latest" ? feed().latest(system) : request.after;
   // After a stale read, this replica may merely be behind the one that the position came from.
-  if (request.consistency !== "stale" && feed().isAhead(after, engine.appliedIndex))
+  const isCurrent = request.consistency !== "stale";
+  const latestSeq = (): Record<string, string> =>
+    isCurrent ? { [LATEST_SEQ_HEADER]: feed().latest(false) } : {};
+  if (isCurrent && feed().isAhead(after, engine.appliedIndex))
     return {
       type: "compacted",
       detail: "the log hasn't reached this position, so the cluster has been reset or restored since",
@@ -84,22 +87,31 @@ export async function eventsOf(
     return new Response(body, {
       headers: {
         ...headers,
+        ...latestSeq(),
         [HEARTBEAT_HEADER]: String(HEARTBEAT_MS),
         "x-raft-applied-index": String(engine.appliedIndex),
       },
     });
   }
   const until = Date.now() + wait_ms;
-  for (let leftMs = wait_ms; leftMs > 0; ) {
+  for (let leftMs = wait_ms; wait_ms > 0; ) {
     const chunk = feed().read(cursor, 1, CHUNK_CHARACTERS);
-    if (chunk === undefined || chunk.items.length > 0) break;
+    if (chunk === undefined) {
+      // Events were deleted while we waited. That is an error unless the reader asked for the oldest ones.
+      cursor = feed().open(after, system, by);
+      if (cursor === undefined) return { type: "compacted", detail: feed().oldest };
+      break;
+    }
+    if (chunk.items.length > 0 || leftMs <= 0) break;
     cursor = chunk.cursor;
     const end = chunk.more ? await yieldToEventLoop() : await engine.eventStreams.more(leftMs, by?.owner);
     if (end === "no-slot") return engine.closed ? { type: "stopped" } : noFreeSlot;
     leftMs = end === "timeout" ? 0 : until - Date.now();
   }
   const last = system || request.after === "latest" ? (after ?? "0") : undefined;
-  return streamEvents(feed, engine.appliedIndex, cursor, limit, last);
+  const page = streamEvents(feed, engine.appliedIndex, cursor, limit, last);
+  for (const [name, value] of Object.entries(latestSeq())) page.headers.set(name, value);
+  return page;
 }
 
 /**
@@ -107,7 +119,7 @@ export async function eventsOf(
  *
  * @param limit The maximum number of events. Unlimited by default.
  * @param last If set, the body includes a `last` field from which the client can resume. This value is used
- *   if there are no events.
+ *   if there are no events. A page that ends early always includes the field.
  */
 export function streamEvents(
   feed: () => FeedReader,
@@ -123,14 +135,10 @@ export function streamEvents(
   const times: (string | null)[] = [];
   let opening = '{"events":[';
   return streamingResponse("application/json", appliedIndex, () => {
-    // If the next event has been deleted in the meantime, continue from the oldest remaining one.
-    const from = (): FeedCursor | undefined =>
-      feed().open(undefined, cursor.ordinal !== undefined, cursor.by);
-    const read = (where = from()) =>
-      where && feed().read(where, Math.min(CHUNK_EVENTS, limit - count), CHUNK_CHARACTERS);
-    const chunk = read(at) ?? read();
-    if (chunk === undefined)
-      throw new Error(`the feed cannot be read from its oldest item on: ${feed().oldest}`);
+    const read = feed().read(at, Math.min(CHUNK_EVENTS, limit - count), CHUNK_CHARACTERS);
+    // If the next event has been deleted in the meantime, end the page. The reader's next request then fails,
+    // which tells it that it has missed events.
+    const chunk = read ?? { items: [], cursor: at, more: false };
     const items = chunk.items.filter(({ index }) => index <= appliedIndex);
     at = chunk.cursor;
     let text = opening;
@@ -144,7 +152,8 @@ export function streamEvents(
       times.push(item.time === undefined ? null : renderTime(item.time));
     }
     const done = items.length < chunk.items.length || !chunk.more || count >= limit;
-    const where = last === undefined ? "" : `,"last":"${newest}"`;
+    const hasLast = last !== undefined || read === undefined;
+    const where = hasLast ? `,"last":"${newest ?? cursor.seq}"` : "";
     const positions =
       limit <= IDS_MAX ? `,"ids":${JSON.stringify(ids)},"times":${JSON.stringify(times)}` : "";
     if (done) text += `],"count":${count}${where}${positions}}`;

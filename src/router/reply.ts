@@ -1,5 +1,5 @@
 /** Helpers that route handlers use to build successful responses. */
-import { HEARTBEAT_HEADER } from "../api/constants.ts";
+import { HEARTBEAT_HEADER, LATEST_SEQ_HEADER } from "../api/constants.ts";
 import type { Reply } from "../api/problem.ts";
 import { writeExactJson } from "../proofs/text/exact-numbers.ts";
 import type { RequestContext } from "./route.ts";
@@ -50,6 +50,7 @@ export function forwardStream({ body, headers }: Response): Response {
     "x-imported-export",
     "x-reported-backups",
     HEARTBEAT_HEADER,
+    LATEST_SEQ_HEADER,
   ]) {
     const value = headers.get(name);
     if (value !== null) shown.set(name, value);

@@ -2,8 +2,10 @@
  * Tests how the client resumes interrupted event and operation streams, using a scripted server and a real
  * cluster.
  */
+import { setTimeout as sleep } from "node:timers/promises";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
-import { createClient } from "../../src/client/index.ts";
+import type { OperationResponse } from "../../src/api/operations.ts";
+import { createClient, type EventsOptions } from "../../src/client/index.ts";
 import { serverSentEvents } from "../../src/client/server-sent-events.ts";
 import { allHealthy, type Cluster, leaderOf, ready, startCluster } from "../cluster/harness.ts";
 import { errorOf, hangUp, respondWith, respondWithError, scriptedServer } from "./scripted-server.ts";
@@ -17,6 +19,11 @@ function streaming(text: string, cut = true) {
     response.writeHead(200, { "content-type": "text/event-stream" });
     response.write(text, () => (cut ? response.socket?.destroy() : response.end()));
   };
+}
+
+async function firstOf<Item>(items: AsyncIterable<Item>): Promise<Item | undefined> {
+  for await (const item of items) return item;
+  return undefined;
 }
 
 const compacted = respondWithError(410, "events-compacted", false);
@@ -215,5 +222,91 @@ describe("on a cluster", () => {
       }
       expect(seen).toEqual(due.map(({ log_index }) => log_index));
     }
+  });
+
+  const EXACT = '{"wei":1000000000000000001,"rates":[1.50,-0,1e400],"note":"\\"9007199254740993\\""}';
+
+  it("every call that returns an operation offers its exact payload", async () => {
+    const body = `{"type":"pay","daemon_id":"go","schema_version":3,"payload":${EXACT}}`;
+    const put = await cluster.json<OperationResponse>("/api/v1/operations/exact", { method: "PUT", body });
+    const after = put.body.log_index - 1;
+    const { operations } = createClient({ url: cluster.url });
+    // Without the feed, `committed` has to read the list.
+    const behind = createClient({
+      url: cluster.url,
+      fetch: (url, init) => fetch(String(url).replace(/\/events\?after=/, "$&99999"), init),
+    });
+    const exported: unknown[] = [];
+    for await (const operation of operations.export()) exported.push(operation);
+    const found = [
+      await operations.get("exact"),
+      (await operations.list({ after })).items[0],
+      exported.at(-1),
+      await firstOf(operations.committed({ after })),
+      await firstOf(behind.operations.committed({ after })),
+    ];
+    const fields = { payload_json: EXACT, payload: JSON.parse(EXACT), schema_version: 3, daemon_id: "go" };
+    for (const operation of found) expect(structuredClone(operation)).toMatchObject(fields);
+  });
+
+  it("a list of events offers their exact text", async () => {
+    const { events } = createClient({ url: cluster.url });
+    const { seq = 0 } = await events.append({ Critical: { N: { n: 1 } } });
+    const text = `{"Critical":{"Paid":${EXACT}}}`;
+    await cluster.json("/events", { method: "POST", body: `{"event":${text}}` });
+    expect(await events.list({ after: seq - 1 })).toEqual({
+      events: [JSON.parse(numbered(1)), JSON.parse(text)],
+      texts: [numbered(1), text],
+      count: 2,
+    });
+  });
+
+  it("a stream warns once if its seq is in the future, unless the read is stale", async () => {
+    const { events } = createClient({ url: cluster.url });
+    /** Connects three times, and returns the warnings. */
+    async function warningsOf(options: EventsOptions): Promise<string[]> {
+      const warnings: string[] = [];
+      const stop = new AbortController();
+      let connections = 0;
+      const client = createClient({
+        url: cluster.url,
+        onWarning: (warning) => warnings.push(warning),
+        async fetch(url, init) {
+          if (++connections > 3) stop.abort(new Error("enough"));
+          const response = await fetch(url, init);
+          await response.body?.cancel();
+          return new Response(`id: ${options.after}\n\n`, response);
+        },
+      });
+      await expect(client.events.stream({ ...options, signal: stop.signal }).next()).rejects.toThrow(
+        "enough",
+      );
+      return warnings;
+    }
+    const { seq = 0, log_index } = await events.append({ Critical: { N: { n: 1 } } });
+    expect(await warningsOf({ after: seq + 1 })).toEqual([expect.stringContaining(`has seq ${seq},`)]);
+    expect(await warningsOf({ after: seq })).toEqual([]);
+    expect(await warningsOf({ after: `${log_index}.0` })).toEqual([]);
+    expect(await warningsOf({ after: seq + 1, consistency: "stale" })).toEqual([]);
+    expect((await errorOf(events.stream({ after: "99999.0" }).next())).code).toBe("events-compacted");
+  });
+
+  it("a consumer is told if an operation has expired, or if its position is beyond the log", async () => {
+    const { operations } = createClient({ url: cluster.url });
+    const put = async (id: string, ttlMs: number) =>
+      (await operations.put(id, { type: "note", payload: id, ttl_ms: ttlMs })).log_index;
+    const [first, brief] = [await put("first", 60_000), await put("brief", 1)];
+    await sleep(10);
+    const last = await put("last", 60_000);
+    const heard: unknown[] = [];
+    for await (const operation of operations.committed({ after: first, onGap: (gap) => heard.push(gap) }))
+      if (heard.push(operation) === 3) break;
+    expect(heard).toMatchObject([
+      { reason: "removed", after: first, through: brief },
+      { log_index: brief, expired: true },
+      { log_index: last, payload: "last" },
+    ]);
+    const ahead = operations.committed({ after: last + 500, onGap: (gap) => Promise.reject(gap) });
+    await expect(ahead.next()).rejects.toEqual({ reason: "ahead", after: last, through: last + 500 });
   });
 });

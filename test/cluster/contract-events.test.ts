@@ -224,6 +224,7 @@ describe("?include=system", () => {
           type: "note",
           log_index: operation.log_index,
           term: operation.term,
+          schema_version: 1,
           payload: { n: 1 },
           at: operation.committed_at,
         },

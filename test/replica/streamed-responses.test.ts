@@ -1,13 +1,17 @@
 /** Tests how a replica streams the body of `GET /events` in chunks. */
 import { expect, test } from "vitest";
-import { streamEvents } from "../../src/replica/streamed-responses.ts";
+import type { EventList } from "../../src/api/events.ts";
+import type { Engine } from "../../src/replica/engine.ts";
+import { eventsOf, streamEvents } from "../../src/replica/streamed-responses.ts";
 import type { Caller } from "../../src/state-machine/index.ts";
 import { Machine, START } from "../state-machine/machine.ts";
+
+const APPEND = { type: "append-event", kind: "Kind" } as const;
 
 /** Creates a state machine with one event for each body. */
 function holding(bodies: readonly string[]): Machine {
   const machine = new Machine();
-  for (const body of bodies) machine.apply({ type: "append-event", kind: "Kind", body });
+  for (const body of bodies) machine.apply({ ...APPEND, body });
   return machine;
 }
 
@@ -43,6 +47,37 @@ test("small events are combined into one chunk, which respects the cursor and li
   ]);
   expect(await piecesOf(listed(machine, 4))).toEqual(['{"events":[],"count":0}']);
   expect(await piecesOf(listed(machine, 9))).toEqual(['{"events":[],"count":0}']);
+});
+
+test("a page ends where the next events were deleted while it was being sent", async () => {
+  const machine = holding(Array.from({ length: 3_000 }, (_, at) => String(at + 1)));
+  let text = "";
+  for await (const piece of listed(machine, 0).body ?? []) {
+    if (text === "") for (let n = 0; n < 100; n++) machine.apply({ ...APPEND, body: "0", retain: 500 });
+    text += new TextDecoder().decode(piece);
+  }
+  const { events, count, last } = JSON.parse(text) as EventList;
+  expect(count).toBeLessThan(3_000);
+  expect(events).toEqual(Array.from({ length: count }, (_, at) => at + 1));
+  expect(last).toBe(String(count));
+  expect(machine.coordinator.feed.open(last, false)).toBeUndefined();
+});
+
+test("a long poll reports events that were deleted while it waited", async () => {
+  const poll = (position: { readonly after?: string }) => {
+    const machine = holding([]);
+    const more = async () => {
+      for (const body of ["1", "2", "3"]) machine.apply({ ...APPEND, body, retain: 1 });
+    };
+    const engine = { stateMachine: machine.coordinator, appliedIndex: 3, eventStreams: { more } };
+    return eventsOf(engine as unknown as Engine, {
+      consistency: "linearizable",
+      wait_ms: 60_000,
+      ...position,
+    });
+  };
+  expect(await poll({ after: "0" })).toMatchObject({ type: "compacted" });
+  expect(await ((await poll({})) as Response).json()).toEqual({ events: [3], count: 1 });
 });
 
 test("a token that may read only its own events finds them among thousands of others", async () => {

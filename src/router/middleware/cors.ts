@@ -8,7 +8,7 @@ import { type Problem, problem } from "../../api/problem.ts";
 import type { Configuration } from "../../config/configuration.ts";
 
 const EXPOSED =
-  "x-request-id, x-cache, location, retry-after, idempotency-replayed, x-raft-applied-index, etag, content-range, x-heartbeat-ms";
+  "x-request-id, x-cache, location, retry-after, idempotency-replayed, x-raft-applied-index, etag, content-range, x-heartbeat-ms, x-latest-seq";
 
 const PREFLIGHT: Readonly<Record<string, string>> = {
   "access-control-allow-methods": "GET, HEAD, POST, PUT, DELETE, OPTIONS",

@@ -109,10 +109,9 @@ export const client: readonly Mutation[] = [
   {
     id: "operation-missed",
     fault: "an executor of operations misses those whose events were deleted",
-    file: "src/client/operations.ts",
-    before: "after = yield* listCommitted(after, options);",
-    after:
-      'after = Number((await page({ ...options, after, limit: 1 })).headers.get("x-raft-applied-index"));',
+    file: "src/client/committed-operations.ts",
+    before: "yield* items.map(committedFields);",
+    after: "",
     killer: test(
       "test/client/events.test.ts",
       "fetches compacted operations from the list endpoint, without gaps or duplicates",
@@ -121,9 +120,9 @@ export const client: readonly Mutation[] = [
   {
     id: "operation-carried-out-twice",
     fault: "an operation is executed twice after a disconnect",
-    file: "src/client/operations.ts",
-    before: "if (operation === undefined || operation.log_index <= after) continue;",
-    after: "if (operation === undefined) continue;",
+    file: "src/client/committed-operations.ts",
+    before: "if (body === undefined || body.log_index <= this.#position) continue;",
+    after: "if (body === undefined) continue;",
     killer: test(
       "test/client/events.test.ts",
       "fetches compacted operations from the list endpoint, without gaps or duplicates",
