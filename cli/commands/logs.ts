@@ -61,11 +61,6 @@ function show(text: string): void {
   process.stdout.write(text.split("\n").map(printable).join("\n"));
 }
 
-function exitOnClosedPipe(error: NodeJS.ErrnoException): void {
-  if (error.code !== "EPIPE") throw error;
-  process.exit(0);
-}
-
 async function showLogs(name: string, flags: LogsFlags): Promise<void> {
   const { follow, lines, replicas } = flags;
   const stateRoot = stateRootOf(flags);
@@ -86,7 +81,6 @@ async function showLogs(name: string, flags: LogsFlags): Promise<void> {
     );
   }
   const { text, end } = tail(path, lines);
-  process.stdout.on("error", exitOnClosedPipe);
   show(text);
   if (follow) await followFile(path, end);
 }

@@ -6,6 +6,7 @@ import { Argument, type Command, Option } from "commander";
 import { UsageProblem } from "../../process/problem.ts";
 import { CIRCUIT_PATTERN, PATTERNS_MAX, ROLES, type Role } from "../../src/config/tokens.ts";
 import { DAY_MS } from "../../src/config/variables.ts";
+import { makeToken } from "../cluster/make-token.ts";
 import { moveTokens } from "../cluster/move-tokens.ts";
 import * as inCluster from "../cluster/tokens.ts";
 import { required, type TargetFlags, withTarget } from "../connection/flags.ts";
@@ -57,7 +58,7 @@ function token(name: string | undefined, role: Role | undefined, flags: Flags): 
   if (move !== undefined) return moveTokens(move, flags);
   if (list) return file === undefined ? inCluster.listTokens(flags) : inFile.listTokens({ ...flags, file });
   const options = { ...flags, name: required(name, "name"), role };
-  if (file === undefined) return revoke ? inCluster.revokeToken(options) : inCluster.makeToken(options);
+  if (file === undefined) return revoke ? inCluster.revokeToken(options) : makeToken(options);
   return revoke ? inFile.revokeToken({ ...options, file }) : inFile.makeToken({ ...options, file });
 }
 

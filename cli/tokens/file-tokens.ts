@@ -6,14 +6,23 @@ import { existsSync } from "node:fs";
 import { basename, dirname, join, resolve } from "node:path";
 import { commandLine } from "../../process/installation.ts";
 import { Problem } from "../../process/problem.ts";
+import { sentence } from "../../process/sentence.ts";
+import { describeError } from "../../process/system-error.ts";
 import { roleOf, type TokenEntry } from "../../src/config/tokens.ts";
 import { DAY_MS } from "../../src/config/variables.ts";
 import { CONFIGURATION, isConfigured, rollingScripts } from "../project/wrangler.ts";
 import { ROOT } from "../system/directories.ts";
 import { asOwnerOf } from "../system/ownership.ts";
-import { print, printJson, protectOutput, shellWord, table, warn } from "../terminal/output.ts";
+import { print, printJson, shellWord, table, warn } from "../terminal/output.ts";
 import { randomToken, readTokens, tokenEntry, withTokensLocked, writeTokens } from "./secrets-file.ts";
-import { describeToken, printDirectory, requireName, rightsOf, type TokenOptions } from "./token-options.ts";
+import {
+  describeToken,
+  printDirectory,
+  printSecret,
+  requireName,
+  rightsOf,
+  type TokenOptions,
+} from "./token-options.ts";
 import { writeTokenDirectory } from "./token-out.ts";
 
 export interface FileOptions extends TokenOptions {
@@ -80,27 +89,23 @@ async function addToken(options: FileOptions): Promise<void> {
   const token = randomToken();
   const activate = () =>
     asOwnerOf(file, () => writeTokens(file, [...kept, tokenEntry(name, role, token, circuits)]));
+  const saved = out === undefined ? { token } : { out };
+  const result = { name, role, circuits, ...saved, file, ...(rotate && { old_expires: expires }) };
   if (out === undefined) {
-    await activate();
-    protectOutput();
-  } else await writeTokenDirectory({ file, out, url }, token, activate);
-  if (json)
-    printJson({
-      name,
-      role,
-      circuits,
-      ...(out === undefined ? { token } : { out }),
-      file,
-      ...(rotate && { old_expires: expires }),
+    await printSecret(json ? JSON.stringify(result) : token);
+    await activate().catch((error: unknown) => {
+      const reason = error instanceof Problem ? error.message : describeError(error);
+      throw new Problem(`${sentence(reason)}\nThe printed token is not valid.`);
     });
-  else if (out !== undefined) {
-    printDirectory(out, name, role);
-    if (!rotate) console.error(stepsFor(file));
+    if (!json)
+      console.error(
+        `This is the token for ${describeToken(name, { role, circuits })}. Save it now: it is not shown again, and ${file} contains only its hash.`,
+      );
   } else {
-    print(token);
-    console.error(
-      `This is the token for ${describeToken(name, { role, circuits })}. Save it now: it is not shown again, and ${file} contains only its hash.`,
-    );
+    await writeTokenDirectory({ file, out, url }, token, activate);
+    if (json) printJson(result);
+    else printDirectory(out, name, role);
+    if (!json && !rotate) console.error(stepsFor(file));
   }
   if (entries.length === 0)
     warn(

@@ -2,7 +2,8 @@
 import { basename } from "node:path";
 import { Problem, UsageProblem } from "../../process/problem.ts";
 import { LIMITED_ROLES, ROLES, type Role, TOKEN_NAME } from "../../src/config/tokens.ts";
-import { print, shellWord } from "../terminal/output.ts";
+import { describeLoss, unsavedOutput } from "../terminal/lost-output.ts";
+import { print, protectOutput, shellWord } from "../terminal/output.ts";
 
 export interface TokenOptions {
   readonly name: string;
@@ -60,6 +61,19 @@ export function rightsOf(options: TokenOptions, old: Rights | undefined, holder:
 
 export const describeToken = (name: string, { role, circuits }: Rights): string =>
   `${name} (${role}${circuits ? `, limited to ${circuits.join(", ")}` : ""})`;
+
+/**
+ * Prints a line that contains a new secret. Call this before activating the token, so that the only copy of a
+ * valid secret can't be lost.
+ * @throws {Problem} If the line wasn't written.
+ */
+export async function printSecret(line: string): Promise<void> {
+  protectOutput();
+  print(line);
+  const loss = await unsavedOutput();
+  if (loss !== undefined)
+    throw new Problem(`The new token couldn't be written: ${describeLoss(loss)}. Nothing was changed.`);
+}
 
 export function printDirectory(out: string, name: string, role: Role): void {
   print(`${out} contains the cluster's address and the token for ${name} (${role}).`);
