@@ -28,7 +28,7 @@ interface Schema {
 interface Operation {
   readonly parameters?: readonly { readonly name: string; readonly in: string; readonly schema: Schema }[];
   readonly requestBody?: { readonly content: Readonly<Record<string, { readonly schema: Schema }>> };
-  readonly responses: Readonly<Record<string, unknown>>;
+  readonly responses: Readonly<Record<string, { readonly content?: object }>>;
 }
 
 interface Document {
@@ -41,8 +41,8 @@ export interface HostileRequest {
   readonly path: string;
   readonly headers: Readonly<Record<string, string>>;
   readonly body?: string | Uint8Array<ArrayBuffer>;
-  /** The status codes that the route documents. Omitted for requests to random paths. */
-  readonly declared?: ReadonlySet<number>;
+  /** The responses that the route documents, by status. Omitted for requests to random paths. */
+  readonly declared?: Operation["responses"];
 }
 
 const document = openApi(routes) as unknown as Document;
@@ -226,7 +226,7 @@ function encoded(text: string): string {
 function fromRoute(path: string, method: string, operation: Operation): fc.Arbitrary<HostileRequest> {
   const given = operation.parameters ?? [];
   const query = given.filter((each) => each.in === "query");
-  const declared = new Set(Object.keys(operation.responses).map(Number));
+  const declared = operation.responses;
   const pairs = query.map(({ name, schema }) =>
     fc.option(
       fc
@@ -361,13 +361,16 @@ export async function sendAll(cluster: Cluster, requests: readonly HostileReques
     const text = await response.text();
     const { status } = response;
     statuses[status] = (statuses[status] ?? 0) + 1;
-    const problem = response.headers.get("content-type") === "application/problem+json";
+    const type = response.headers.get("content-type");
+    const problem = type === "application/problem+json";
     const code = problem ? (JSON.parse(text) as { code?: unknown }).code : undefined;
     if (status >= 500 && !EXPECTED_SERVER_ERRORS.has(code))
       findings.push(`${shown}: ${status} ${text.slice(0, 300)}`);
     if (status >= 400 && !problem) findings.push(`${shown}: ${status} is no problem: ${text.slice(0, 300)}`);
-    if (declared !== undefined && !declared.has(status))
+    if (declared !== undefined && !(status in declared))
       findings.push(`${shown}: ${status} ${String(code)} is not declared`);
+    else if (declared !== undefined && type !== null && !(type in (declared[status]?.content ?? {})))
+      findings.push(`${shown}: ${status} has the undeclared type ${type}`);
     // Skip the state comparison after a successful read. If the read did change the state, the comparison for
     // the next rejected request reveals it.
     if (method === "GET" && status < 400) continue;

@@ -186,7 +186,10 @@ export function pageRoutes(routes: () => readonly Route[]): readonly Route[] {
       operationId: "getDashboardFile",
       tag: "Cluster",
       summary: "Get a dashboard asset",
-      responses: { 200: { description: "A script or a style sheet.", headers: ["ETag"] }, 304: UNCHANGED },
+      responses: {
+        200: { description: "A script or a style sheet.", textTypes: [...TYPES.values()], headers: ["ETag"] },
+        304: UNCHANGED,
+      },
       problems: ["not-found"],
       handle: (context, { params: { file } }) => {
         if (["health", "status", "readyz"].includes(file))
