@@ -13,7 +13,7 @@ import { short } from "../terminal/output.ts";
 import type { Terminal } from "../terminal/terminal.ts";
 import { type Layout, routerUrl } from "./layout.ts";
 
-export const SAMPLE_LEAVES: readonly string[] = [
+const SAMPLE_LEAVES: readonly string[] = [
   "0x1234567890abcdef1234567890abcdef1234567890abcdef1234567890abcdef",
   "0xfedcba0987654321fedcba0987654321fedcba0987654321fedcba0987654321",
 ];
