@@ -6,17 +6,19 @@ import { Problem } from "../../process/problem.ts";
 import { sentence } from "../../process/sentence.ts";
 import { endedStatuses } from "../../src/api/constants.ts";
 import { headline } from "../../src/api/headline.ts";
+import { shownStatus } from "../../src/api/task-times.ts";
 import type { TaskResponse } from "../../src/api/tasks.ts";
 import { pause, RETRY_FOR_MS } from "../../src/client/channel.ts";
 import { ClientError, isUntrusted } from "../../src/client/errors.ts";
 import type { Client, StoredFile } from "../../src/client/index.ts";
 import { explainError } from "../connection/errors.ts";
 import { type TargetFlags, withTarget, withTimeout } from "../connection/flags.ts";
+import { suggestedCommand } from "../connection/suggested-command.ts";
 import { clientFor, type Target } from "../connection/target.ts";
 import { commandFor, type ResultFlags, saveOrExplain, warnIfOutIsFile } from "../submit/result.ts";
 import { withIdentity } from "../submit/sealing.ts";
 import { missingWorker, WORKER_MISSING_MS } from "../tasks/missing-worker.ts";
-import { errorWithCause, reproduceHint } from "../tasks/task-error.ts";
+import { awaitsWorkingMachine, errorWithCause, reproduceHint } from "../tasks/task-error.ts";
 import { resolveTaskId, TASK_ARGUMENT, titleOf } from "../tasks/task-id.ts";
 import { linesOf, print, printJson, short } from "../terminal/output.ts";
 import { fileSize } from "../terminal/progress.ts";
@@ -89,6 +91,7 @@ export async function follow(client: Client, options: WatchOptions): Promise<voi
   const deadline = began + timeout_ms;
   let lookForWorkerAt = Math.min(began + WORKER_MISSING_MS, deadline);
   let seen = "";
+  let hasExplainedFault = false;
   function show(word: string, text: string, attempt = 0): void {
     if (seen !== `${word} ${attempt} ${text}`) say(word, text);
     seen = `${word} ${attempt} ${text}`;
@@ -108,8 +111,16 @@ export async function follow(client: Client, options: WatchOptions): Promise<voi
       continue;
     }
     if (seen === "") await warnIfOutIsFile(task, options.out);
-    show(task.status, describe(task), task.attempt);
+    show(shownStatus(task), describe(task), task.attempt);
     if (endedStatuses.has(task.status)) return conclude(client, task, options);
+    if (awaitsWorkingMachine(task) && !hasExplainedFault) {
+      hasExplainedFault = true;
+      const cancel = suggestedCommand(`cancel ${task_id}`, options);
+      say(
+        task.status,
+        `The task keeps waiting for a working machine, even if you stop this command. To cancel it, run \`${cancel}\`.`,
+      );
+    }
     if (task.status === "pending" && Date.now() >= lookForWorkerAt) {
       lookForWorkerAt = Number.POSITIVE_INFINITY;
       const advice = await missingWorker(client, task.circuit, options, task.waiting?.for === "worker");

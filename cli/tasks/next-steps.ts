@@ -1,4 +1,8 @@
 /** Chooses the commands that `tasks ID` suggests, starting with the one that is most likely to help. */
+
+import { isRetired } from "../../src/api/circuit-text.ts";
+import type { CircuitView } from "../../src/api/circuits.ts";
+import { needsProversFile, reproduceArguments } from "../../src/api/reproduce.ts";
 import type { TaskView } from "../../src/api/tasks.ts";
 import { allows, hasEnded } from "../../src/state-machine/task-status.ts";
 import { type ChosenCluster, suggestedCommand } from "../connection/suggested-command.ts";
@@ -7,19 +11,22 @@ import type { NextStep } from "../terminal/view.ts";
 
 const CHECK_WORKERS: NextStep = ["check the workers", "workers"];
 
-function startMatchingPool({ requires = {}, sealed_to }: TaskView): readonly NextStep[] {
+function startMatchingPool(
+  { requires = {}, sealed_to }: TaskView,
+  circuit: CircuitView | undefined,
+): readonly NextStep[] {
   const labels = Object.entries(requires).map((pair) => pair.join("="));
   const flags = [
     ...(labels.length === 0 ? [] : [`--labels ${shellWord(labels.join(","))}`]),
     ...(sealed_to === undefined ? [] : ["--identity KEY_FILE"]),
   ];
-  return flags.length === 0
-    ? []
-    : [["start a matching pool (add your usual flags)", `pool ${flags.join(" ")}`]];
+  if (flags.length === 0) return [];
+  if (needsProversFile(circuit)) flags.unshift("--provers-file FILE");
+  return [["start a matching pool (add your usual flags)", `pool ${flags.join(" ")}`]];
 }
 
-function remediesForWait(task: TaskView): readonly NextStep[] {
-  const { task_id, circuit, waiting, after = {} } = task;
+function remediesForWait(task: TaskView, circuit: CircuitView | undefined): readonly NextStep[] {
+  const { task_id, waiting, after = {} } = task;
   switch (waiting?.for) {
     case "parents": {
       const [name = ""] = waiting.parents ?? [];
@@ -28,9 +35,9 @@ function remediesForWait(task: TaskView): readonly NextStep[] {
     case "start-time":
       return [["run it now", `retry ${task_id}`]];
     case "resume":
-      return [["resume the circuit", `circuits resume ${shellWord(circuit)}`]];
+      return [["resume the circuit", `circuits resume ${shellWord(task.circuit)}`]];
     case "matching-worker":
-      return [...startMatchingPool(task), CHECK_WORKERS];
+      return [...startMatchingPool(task, circuit), CHECK_WORKERS];
     case "worker":
     case "paused-worker":
     case "other-worker":
@@ -41,28 +48,30 @@ function remediesForWait(task: TaskView): readonly NextStep[] {
   }
 }
 
-function stepsWithoutCluster(task: TaskView, reproduce: string | undefined): readonly NextStep[] {
+function stepsWithoutCluster(task: TaskView, circuit: CircuitView | undefined): readonly NextStep[] {
   const { task_id, status, failed_parent, verified, sealed_to } = task;
   if (status === "completed") {
     const isEncrypted = verified === false && sealed_to !== undefined;
     const flags = `--out ${verified === undefined ? "DIR" : "FILE"}${isEncrypted ? " --identity KEY_FILE" : ""}`;
     return [[`save the ${verified === false ? "result" : "proof"}`, `proof ${task_id} ${flags}`]];
   }
-  const steps: NextStep[] = [...remediesForWait(task)];
+  const steps: NextStep[] = [...remediesForWait(task, circuit)];
+  const reproduce = reproduceArguments(task, circuit);
   if (failed_parent !== undefined) steps.push(["see where the pipeline failed", `tasks ${failed_parent}`]);
   if (reproduce !== undefined) steps.push(["reproduce the failure here (as an operator)", reproduce]);
   if (!hasEnded(status)) steps.push(["follow it", `watch ${task_id}`]);
-  else if (allows(status, "retry")) steps.push(["retry it with the same input", `retry ${task_id}`]);
+  else if (allows(status, "retry") && !isRetired(circuit))
+    steps.push(["retry it with the same input", `retry ${task_id}`]);
   return steps;
 }
 
-/** @param reproduce The arguments of the command that reproduces the task's failure, if there is one. */
+/** @param circuit The task's circuit, if it could be read. */
 export function stepsFor(
   task: TaskView,
-  reproduce: string | undefined,
+  circuit: CircuitView | undefined,
   cluster: ChosenCluster,
 ): readonly NextStep[] {
-  return stepsWithoutCluster(task, reproduce).map(([purpose, words]) => [
+  return stepsWithoutCluster(task, circuit).map(([purpose, words]) => [
     purpose,
     suggestedCommand(words, cluster),
   ]);

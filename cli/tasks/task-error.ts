@@ -24,6 +24,14 @@ export async function errorWithCause(
   return `${error}\n${cause.name === undefined ? "Its error" : `The error of ${cause.name}`}: ${cause.error}`;
 }
 
+/** Errors that are labeled as machine faults only to keep the attempt from counting. */
+const NOT_THE_MACHINE = /^(mismatch-deferred|input-unconfirmed):/;
+
+/** Whether the task is queued again because its last attempt ran on a broken machine. */
+export function awaitsWorkingMachine({ waiting, error = "" }: TaskView): boolean {
+  return waiting?.fault?.cause === "machine" && !NOT_THE_MACHINE.test(error);
+}
+
 /** Fetches a task's circuit for extra details. The task matters more, so a failed lookup is ignored. */
 export function circuitIfAvailable(client: Client, { circuit }: TaskView): Promise<CircuitView | undefined> {
   return client.circuits.get(circuit, { retry_for_ms: 0 }).catch(() => undefined);

@@ -20,16 +20,19 @@ export interface Blocker {
  * circuits aren't blocked, because they don't need a worker yet.
  */
 export function blockersOf({ circuits = {}, tasks: counts }: Overview): readonly Blocker[] {
-  const areDue = counts?.pending !== 0;
   return Object.entries(circuits)
-    .flatMap(([circuit, { waiting, leased, unmatched = 0, slots, paused, repair }]): Blocker[] => {
-      if (paused) return [];
-      if (slots === 0) return areDue ? [{ kind: "no-worker", circuit, tasks: waiting }] : [];
-      return [
-        { kind: "repair", circuit, tasks: repair ? waiting + leased - unmatched : 0, repair },
-        { kind: "unmatched", circuit, tasks: areDue ? unmatched : 0 },
-      ];
-    })
+    .flatMap(
+      ([circuit, { waiting, delayed = 0, leased, unmatched = 0, slots, paused, repair }]): Blocker[] => {
+        if (paused) return [];
+        // Clusters before 0.14.0 don't count delayed tasks by circuit.
+        const due = counts?.pending === 0 ? 0 : waiting - delayed;
+        if (slots === 0) return [{ kind: "no-worker", circuit, tasks: due }];
+        return [
+          { kind: "repair", circuit, tasks: repair ? waiting + leased - unmatched : 0, repair },
+          { kind: "unmatched", circuit, tasks: Math.min(unmatched, due) },
+        ];
+      },
+    )
     .filter(({ tasks }) => tasks > 0)
     .sort((one, other) => other.tasks - one.tasks);
 }

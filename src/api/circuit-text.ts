@@ -60,3 +60,8 @@ export function ownCircuitsFirst<Circuit extends Pick<CircuitView, "source">>(
 export function ownNamesFirst(names: readonly string[]): readonly string[] {
   return builtInLast(names, (name) => BUILT_IN_NAMES.includes(name));
 }
+
+/** Whether the circuit is known to reject new tasks, and retries of finished ones. */
+export function isRetired(circuit: CircuitView | undefined): boolean {
+  return circuit?.source === "registered" && circuit.retired === true;
+}

@@ -82,9 +82,10 @@ export type ReplicaOverview = z.output<typeof replicaOverview>;
 
 const circuitOverview = z.object({
   waiting: count.describe("Tasks waiting for a worker, including delayed tasks."),
+  delayed: count.optional().describe("How many of these tasks aren't due yet. Absent if there are none."),
   waiting_since: time
     .optional()
-    .describe("When the oldest of these tasks started waiting, excluding any delay."),
+    .describe("When the oldest waiting task started waiting, excluding any delay."),
   unmatched: count
     .optional()
     .describe(

@@ -56,6 +56,7 @@ export function renderTask(task: shown.TaskView | shown.TaskSummary, url?: strin
     attempt: task.grants === 0 ? undefined : task.grants,
     created_at: renderTime(task.created_at),
     started_at: timeOf(task.started_at),
+    proving_at: timeOf(task.proving_at),
     completed_at: timeOf(task.completed_at),
     not_before: timeOf(task.not_before),
     deadline: timeOf(task.deadline),

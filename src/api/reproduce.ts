@@ -7,6 +7,13 @@ export const REPRODUCE_ROLE = "If the cluster uses tokens, this needs the operat
 
 type Task = Pick<TaskView, "task_id" | "status" | "attempt" | "error" | "sealed_to">;
 
+/** Whether a pool can prove the circuit only with a command from a provers file. */
+export function needsProversFile(circuit: CircuitView | undefined): boolean {
+  if (circuit?.source !== "registered") return false;
+  const { system = "", artifacts = {}, witness_only } = circuit;
+  return !isProvedByPool(system, artifacts, witness_only);
+}
+
 export function hasFailedAttempt({ status, attempt = 0, error }: Task): boolean {
   return (status === "failed" || status === "pending") && attempt > 0 && error !== undefined;
 }
@@ -14,10 +21,9 @@ export function hasFailedAttempt({ status, attempt = 0, error }: Task): boolean 
 /** Returns the arguments for `troika`, or undefined if `pool --try` has nothing to reproduce. */
 export function reproduceArguments(task: Task, circuit: CircuitView | undefined): string | undefined {
   if (!hasFailedAttempt(task) || circuit?.source !== "registered") return undefined;
-  const { system = "", artifacts = {}, witness_only } = circuit;
   return [
     `pool --try ${task.task_id}`,
-    ...(isProvedByPool(system, artifacts, witness_only) ? [] : ["--provers-file provers.json"]),
+    ...(needsProversFile(circuit) ? ["--provers-file provers.json"] : []),
     ...(task.sealed_to === undefined ? [] : ["--identity KEY_FILE"]),
   ].join(" ");
 }

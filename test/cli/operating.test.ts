@@ -156,6 +156,14 @@ test("a long operation shows its progress on a terminal, and then clears the lin
   expect([written[0], written.at(-1)]).toEqual([expect.stringContaining("Importing: line 7"), "\r\x1b[K"]);
 });
 
+test("a progress line with wide characters fits the terminal", async () => {
+  const written: string[] = [];
+  const terminal = { isTTY: true, columns: 20, write: (text: string) => written.push(text) > 0 };
+  const shown = () => eventually("it is shown", async () => written.length > 0);
+  await withProgress(`Uploading ${"证明".repeat(10)}`, shown, terminal);
+  expect(written[0]).toBe("\r\x1b[KUploading 证明证明…");
+});
+
 test("workers finds a pool by ID, even if it has only command workers", async () => {
   const { vk_hash } = await client.circuits.get("noop");
   await client.workers.register({

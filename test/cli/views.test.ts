@@ -59,7 +59,9 @@ test("tasks ID starts with why a task is waiting, omits internal fields, and end
   const text = await piped("tasks", task_id);
   expect(text).toMatch(new RegExp(`^Task ${task_id} is waiting\\.\\n  No worker for small meets`));
   expect(text).not.toMatch(/created_index|losses|circuit_type|Priority|\{"for"|(?!\n)\p{Cc}/u);
-  expect(text).toContain(String.raw`pool --labels 'gpu=a'\''; reboot\u001b[2J' --url ${cluster.url}`);
+  expect(text).toContain(
+    String.raw`pool --provers-file FILE --labels 'gpu=a'\''; reboot\u001b[2J' --url ${cluster.url}`,
+  );
   expect(await shown(100, "status")).toMatch(/^1 small task matches no worker\.$/m);
   await client.tasks.cancel(task_id);
 });

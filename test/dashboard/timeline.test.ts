@@ -25,6 +25,23 @@ const proved: AttemptView = {
 };
 
 describe("the timeline of a task", () => {
+  test("counts a prefetched task's time as waiting until proving begins", () => {
+    const task = { status: "in_progress", created_at: at(0), started_at: at(100) } as const;
+    const attempt = { attempt: 1, worker_id: "pool-a", granted_at: at(100) };
+    const rowsWith = (start: Pick<AttemptView, "prefetched" | "proving_at">) =>
+      timelineOf({ ...task, ...start }, [{ ...attempt, ...start }], START + 900)
+        .rows.slice(1)
+        .map(({ text, bars, open }) => [text, bars, open]);
+    expect(rowsWith({ prefetched: true })).toEqual([
+      ["900 ms", [{ from_ms: 0, to_ms: 900 }], true],
+      ["hasn't started yet", [{ from_ms: 900, to_ms: 900 }], false],
+    ]);
+    expect(rowsWith({ proving_at: at(700) })).toEqual([
+      ["700 ms", [{ from_ms: 0, to_ms: 700 }], false],
+      ["proving for 200 ms", [{ from_ms: 700, to_ms: 900 }], true],
+    ]);
+  });
+
   test("shows both attempts of a task that completed on its second try", () => {
     const task = {
       status: "completed",

@@ -1,6 +1,7 @@
 /** The detail page for a worker, with its current activity and recent tasks. */
 
 import { ownNamesFirst } from "../../api/circuit-text.ts";
+import { shownStatus } from "../../api/task-times.ts";
 import type { TaskView } from "../../api/tasks.ts";
 import { stateOf } from "../../api/worker-state.ts";
 import type { WorkerView } from "../../api/workers.ts";
@@ -115,7 +116,7 @@ function Tasks({ id, tasks }: { readonly id: string; readonly tasks: readonly Ta
             {tasks.map((task) => (
               <tr key={task.task_id}>
                 <td>
-                  <Status of={task.worker_outcome ?? "in_progress"} />
+                  <Status of={task.worker_outcome ?? shownStatus(task)} />
                 </td>
                 <td>
                   <TaskLink of={task} />

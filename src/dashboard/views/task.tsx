@@ -1,7 +1,9 @@
 /** The detail page for a task, with its timeline, public inputs and proof. */
 
 import { useEffect } from "preact/hooks";
+import { isRetired } from "../../api/circuit-text.ts";
 import { REPRODUCE_ROLE, reproduceArguments } from "../../api/reproduce.ts";
+import { shownStatus } from "../../api/task-times.ts";
 import type { AttemptView, TaskView as Task } from "../../api/tasks.ts";
 import { allows, hasEnded, isLeased } from "../../state-machine/task-status.ts";
 import { follow, systemEvent } from "../live/events.ts";
@@ -31,8 +33,8 @@ interface Found {
 }
 
 /** Returns a fingerprint that changes whenever the task's attempts change. */
-function stageOf({ status, attempt, attempts_spent, losses }: Task): string {
-  return [status, attempt, attempts_spent, losses].join();
+function stageOf({ status, attempt, attempts_spent, losses, prefetched, proving_at }: Task): string {
+  return [status, attempt, attempts_spent, losses, prefetched, proving_at].join();
 }
 
 /** Fetches a task, and refetches its attempts only if they may have changed since `before`. */
@@ -62,7 +64,15 @@ function useFollowing(id: string, query: Query<Found>): void {
   }, [open]);
 }
 
-function Header({ task, changed }: { readonly task: Task; readonly changed: () => Promise<void> }) {
+function Header({
+  task,
+  retired,
+  changed,
+}: {
+  readonly task: Task;
+  readonly retired: boolean;
+  readonly changed: () => Promise<void>;
+}) {
   const { task_id, status, circuit, created_at, completed_at, priority, tags = [] } = task;
   const tookMs = completed_at === undefined ? undefined : Date.parse(completed_at) - Date.parse(created_at);
   return (
@@ -77,12 +87,13 @@ function Header({ task, changed }: { readonly task: Task; readonly changed: () =
           <code>{task_id}</code> <Copy text={task_id} what="the task ID" />
         </h1>
         <p>
-          <Status of={status} />
+          <Status of={shownStatus(task)} />
           {task.verified === false && status === "completed" && <strong>not verified</strong>}
           {task.verified === true && status === "completed" && <span>verified</span>}
           {task.sealed_to !== undefined && <span title={`to ${task.sealed_to}`}>sealed</span>}
           {tookMs !== undefined && <span>after {duration(tookMs)}</span>}
           <a href={href("circuits", circuit)}>{circuit}</a>
+          {retired && <span class="muted">circuit retired</span>}
           {task.owner !== undefined && <span>owner {task.owner}</span>}
           {priority !== 0 && <span>priority {priority}</span>}
           {task.requires !== undefined && (
@@ -99,7 +110,7 @@ function Header({ task, changed }: { readonly task: Task; readonly changed: () =
           )}
         </p>
       </div>
-      <TaskActions task={task} changed={changed} />
+      <TaskActions task={task} retired={retired} changed={changed} />
     </header>
   );
 }
@@ -114,7 +125,7 @@ function Loaded({ found: { task, attempts }, changed }: { found: Found; changed:
   const reproduce = reproduceArguments(task, circuit);
   return (
     <>
-      <Header task={task} changed={changed} />
+      <Header task={task} retired={isRetired(circuit)} changed={changed} />
       {!hasEnded(task.status) && <Waiting task={task} />}
       {hasEnded(task.status) && task.status !== "completed" && task.error !== undefined && (
         <p class={`note ${endings[task.status].tone}`}>

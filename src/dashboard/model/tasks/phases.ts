@@ -2,6 +2,7 @@
  * Groups task statuses into phases. The groups are derived from the state machine's status table, so they
  * pick up new statuses automatically.
  */
+import { isPrefetched } from "../../../api/task-times.ts";
 import type { TaskView } from "../../../api/tasks.ts";
 import {
   type EndedStatus,
@@ -31,9 +32,7 @@ export function countIn(phase: TaskPhase, tasks: Partial<Readonly<Record<TaskSta
     .reduce((sum, status) => sum + (tasks[status] ?? 0), 0);
 }
 
-type Leased = Pick<TaskView, "waiting" | "progress" | "started_at">;
-
-export const hasBegun = ({ waiting }: Leased): boolean => waiting?.for !== "slot" && waiting?.for !== "files";
+type Leased = Pick<TaskView, "waiting" | "progress" | "started_at" | "prefetched">;
 
 /**
  * Guesses which leased tasks are actually occupying the slots. A worker doesn't report that a task is waiting
@@ -41,7 +40,7 @@ export const hasBegun = ({ waiting }: Leased): boolean => waiting?.for !== "slot
  */
 export function inSlots<Task extends Leased>(leased: readonly Task[], slots: number): readonly Task[] {
   const rank = (task: Leased): number =>
-    !hasBegun(task) || task.waiting?.for === "delivery" ? 2 : Number(task.progress === undefined);
+    isPrefetched(task) || task.waiting?.for === "delivery" ? 2 : Number(task.progress === undefined);
   const since = ({ started_at = "" }: Leased): number => Date.parse(started_at) || 0;
   return leased.toSorted((a, b) => rank(a) - rank(b) || since(a) - since(b)).slice(0, slots);
 }

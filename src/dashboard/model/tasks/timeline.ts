@@ -49,7 +49,8 @@ export function timelineOf(task: Task, recorded: readonly AttemptView[], nowMs: 
   // Sort by attempt number, because a resumed attempt is recorded after ones that started later.
   const attempts = recorded.toSorted((one, other) => one.attempt - other.attempt);
   const ended = task.completed_at === undefined ? undefined : since(task.completed_at);
-  const waits = ended === undefined && attempts.every(({ outcome }) => outcome !== undefined);
+  const waits =
+    ended === undefined && attempts.every(({ outcome, prefetched }) => outcome !== undefined || prefetched);
   const seen = attempts.map(({ granted_at, ended_at }) => since(ended_at ?? granted_at));
   const end = ended ?? Math.max(0, nowMs - start, ...seen);
 
@@ -67,6 +68,12 @@ function moment(atMs: number): Bar {
   return { from_ms: atMs, to_ms: atMs };
 }
 
+/** Places an attempt's start on the axis. All of a prefetched attempt's time counts as waiting. */
+function beginMsOf(attempt: AttemptView, since: (time: string) => number, endMs: number): number {
+  if (!attempt.prefetched) return since(beginOf(attempt));
+  return attempt.ended_at === undefined ? endMs : since(attempt.ended_at);
+}
+
 /**
  * Builds the "Waited" row, with bars for the time before the first attempt, between attempts, and since the
  * last one.
@@ -82,10 +89,11 @@ function waitingRow(
   let fromMs = 0;
   for (const attempt of attempts) {
     const { ended_at } = attempt;
-    bars.push({ from_ms: fromMs, to_ms: Math.max(fromMs, since(beginOf(attempt))) });
+    bars.push({ from_ms: fromMs, to_ms: Math.max(fromMs, beginMsOf(attempt, since, endMs)) });
     fromMs = ended_at === undefined ? endMs : Math.max(fromMs, since(ended_at));
   }
-  if (open || attempts.length === 0) bars.push({ from_ms: fromMs, to_ms: Math.max(fromMs, endMs) });
+  if (attempts.length === 0 || (open && attempts.every(({ outcome }) => outcome !== undefined)))
+    bars.push({ from_ms: fromMs, to_ms: Math.max(fromMs, endMs) });
   const triedMs = bars.reduce((rest, bar) => rest - (bar.to_ms - bar.from_ms), waitedMs);
   const text =
     duration(waitedMs) + (triedMs > 0 ? `, of which ${duration(triedMs)} in earlier attempts` : "");
@@ -103,7 +111,7 @@ function rowsOf(attempt: AttemptView, since: (time: string) => number, end: numb
   const { outcome, worker_id, error, verified_ms = 0, peak_memory_bytes, load_allowance_ms } = attempt;
   const load = load_allowance_ms === undefined ? "" : "; this includes loading the key";
   const memory = peak_memory_bytes === undefined ? "" : `; peak memory ${bytes(peak_memory_bytes)}`;
-  const fromMs = since(beginOf(attempt));
+  const fromMs = beginMsOf(attempt, since, end);
   const endedMs = attempt.ended_at === undefined ? Math.max(fromMs, end) : since(attempt.ended_at);
   const toMs = Math.max(fromMs, endedMs - verified_ms);
   const row: TimelineRow = {
@@ -114,7 +122,7 @@ function rowsOf(attempt: AttemptView, since: (time: string) => number, end: numb
     worker_id,
     // Strip the outcome prefix, which the row's text already shows.
     error: error?.replace(`${outcome}: `, ""),
-    open: outcome === undefined,
+    open: outcome === undefined && !attempt.prefetched,
   };
   if (attempt.verified_ms === undefined) return [row];
   const text = `${duration(verified_ms)}, against the key and the statement of this task`;

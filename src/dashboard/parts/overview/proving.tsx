@@ -1,9 +1,10 @@
 /** Lists the tasks that occupy workers' slots, consistent with the overview's "Proving" count. */
+import { provingSince } from "../../../api/task-times.ts";
 import type { TaskView } from "../../../api/tasks.ts";
 import { useEveryRefresh, useQuery } from "../../live/query.ts";
 import { client } from "../../live/session.ts";
 import { count, runningTime } from "../../model/format.ts";
-import { hasBegun, inSlots, PROVING } from "../../model/tasks/phases.ts";
+import { inSlots, PROVING } from "../../model/tasks/phases.ts";
 import { href } from "../../routes.ts";
 import { Age, Panel, TaskLink } from "../basics.tsx";
 
@@ -15,12 +16,13 @@ const TASKS_SHOWN = 5;
 const TASKS_READ = 100;
 
 function Task({ task }: { readonly task: TaskView }) {
-  const { task_id, circuit, worker_id, started_at, progress } = task;
+  const { task_id, circuit, worker_id, progress } = task;
+  const since = provingSince(task);
   return (
     <li>
       <strong title={`Circuit ${circuit}`}>{circuit}</strong> <TaskLink of={task} />
       <span class="muted">
-        {hasBegun(task) ? <Age of={started_at} words={runningTime} /> : "not started"}
+        {since === undefined ? "not started" : <Age of={since} words={runningTime} />}
       </span>
       {worker_id !== undefined && (
         <small>

@@ -17,6 +17,9 @@ export function Connect() {
         With the npm package, use <code>npx troika pool</code>. In a clone, use{" "}
         <code>npm run troika -- pool</code>.
       </p>
+      <p>
+        For circuits that need your own prover, add <code>--provers-file FILE</code>.
+      </p>
       {needsToken && <p>Replace … with a token that has the prover role.</p>}
       {hasPrivateCa && (
         <p>

@@ -10,9 +10,12 @@ import { confirm } from "../dialog.tsx";
 /** Shows the retry, cancel and delete buttons that apply to the task's current status. */
 export function TaskActions({
   task: { task_id, status, waiting },
+  retired,
   changed,
 }: {
   readonly task: TaskView;
+  /** Whether the task's circuit is retired, so that a finished task can't run again. */
+  readonly retired: boolean;
   readonly changed: () => Promise<void>;
 }) {
   const retry = async (): Promise<void> => {
@@ -44,11 +47,11 @@ export function TaskActions({
     };
     await act("Delete", run, "The task was deleted");
   };
+  const isDelayed = waiting?.for === "retry" || waiting?.for === "other-worker";
+  const mayRetry = (allows(status, "retry") || isDelayed) && (isWaiting(status) || !retired);
   return (
     <Actions needs="submitter">
-      {(allows(status, "retry") || waiting?.for === "retry" || waiting?.for === "other-worker") && (
-        <Button onClick={retry}>{isWaiting(status) ? "Start now" : "Retry"}</Button>
-      )}
+      {mayRetry && <Button onClick={retry}>{isWaiting(status) ? "Start now" : "Retry"}</Button>}
       {allows(status, "cancel") && <Button onClick={cancel}>Cancel</Button>}
       {allows(status, "delete") && <Button onClick={remove}>Delete</Button>}
     </Actions>

@@ -1,5 +1,6 @@
+import { attemptsUsed } from "../../../api/attempt-text.ts";
 import { headline } from "../../../api/headline.ts";
-import { provingTimeMs, waitingTimeMs } from "../../../api/task-times.ts";
+import { isPrefetched, provingTimeMs, shownStatus, waitingTimeMs } from "../../../api/task-times.ts";
 import type { TaskView } from "../../../api/tasks.ts";
 import { isLeased } from "../../../state-machine/task-status.ts";
 import { overview } from "../../live/overview.ts";
@@ -26,15 +27,6 @@ function proved(task: TaskView): string {
   return provedMs === undefined ? "–" : duration(provedMs);
 }
 
-/**
- * Formats how many attempts a task has used. This can be lower than the last attempt's number, because losing
- * a worker doesn't count.
- */
-function attempts({ status, attempts_spent, max_attempts }: TaskView): string {
-  const current = isLeased(status) || status === "completed" ? 1 : 0;
-  return `${attempts_spent + current} of ${max_attempts}`;
-}
-
 function Row({
   task,
   failed,
@@ -58,7 +50,8 @@ function Row({
         />
       </td>
       <td>
-        <Status of={status} />
+        <Status of={shownStatus(task)} />
+        {isLeased(status) && isPrefetched(task) && <small>not started</small>}
         {task.verified === false && status === "completed" && <small>not verified</small>}
         {task.paused && <small>circuit paused</small>}
         {task.waiting?.fault && <small>after a fault on {task.waiting.fault.worker_id}</small>}
@@ -86,7 +79,7 @@ function Row({
         </td>
       ) : (
         <>
-          <td class="number">{attempts(task)}</td>
+          <td class="number">{attemptsUsed(task)}</td>
           <td class="number">{waited(task)}</td>
           <td class="number">{proved(task)}</td>
         </>
