@@ -4,7 +4,11 @@
 export type FileArgument =
   | string
   | Uint8Array
-  | { readonly type: string; readonly data?: Uint8Array | readonly Uint8Array[]; readonly fileName?: string };
+  | {
+      readonly type: string;
+      readonly data?: Uint8Array | readonly Uint8Array[] | undefined;
+      readonly fileName?: string | undefined;
+    };
 
 export interface ProofResult {
   // biome-ignore lint/suspicious/noExplicitAny: programs pass the proof to functions with the types of snarkjs

@@ -10,35 +10,35 @@ import type { RegisteredCircuit } from "../src/api/circuits.ts";
 
 /** The flags of `troika circuits add`. Paths are relative to the current directory. */
 export interface CircuitFiles {
-  readonly wasm?: string;
+  readonly wasm?: string | undefined;
   /** Calculate witnesses with the command in the pool's provers file, instead of with `wasm`. */
-  readonly "native-witness"?: boolean;
-  readonly zkey?: string;
+  readonly "native-witness"?: boolean | undefined;
+  readonly zkey?: string | undefined;
   /** The circuit's symbol file. Defaults to a `NAME.sym` near the other files. */
-  readonly sym?: string;
-  readonly key?: string;
+  readonly sym?: string | undefined;
+  readonly key?: string | undefined;
   /** The public inputs in declaration order, such as `a,b[3]`. Use this instead of `sym`. */
-  readonly public?: string;
-  readonly unchecked?: boolean;
-  readonly context?: string;
-  readonly setup?: string;
-  readonly "sealed-only"?: boolean;
+  readonly public?: string | undefined;
+  readonly unchecked?: boolean | undefined;
+  readonly context?: string | undefined;
+  readonly setup?: string | undefined;
+  readonly "sealed-only"?: boolean | undefined;
   /** A gnark verifying key. Use this instead of `wasm` and `zkey`. */
-  readonly gnark?: string;
-  readonly outputs?: string;
-  readonly "commitment-hash"?: string;
+  readonly gnark?: string | undefined;
+  readonly outputs?: string | undefined;
+  readonly "commitment-hash"?: string | undefined;
   /**
    * A compiled Noir program. Use this instead of `wasm` and `zkey`. `target` sets bb's verifier target, and
    * `crs` is the directory that contains the CRS.
    */
-  readonly noir?: string;
-  readonly target?: string;
-  readonly crs?: string;
-  readonly external?: boolean;
+  readonly noir?: string | undefined;
+  readonly target?: string | undefined;
+  readonly crs?: string | undefined;
+  readonly external?: boolean | undefined;
   /** The path of a JSON circuit definition. Use this instead of the fields above. */
-  readonly definition?: string;
+  readonly definition?: string | undefined;
   /** Additional files for prover commands, as a map from name to path. */
-  readonly artifacts?: Readonly<Record<string, string>>;
+  readonly artifacts?: Readonly<Record<string, string>> | undefined;
 }
 
 /**

@@ -48,7 +48,7 @@ export function checkDestination(path: string): void {
  */
 export function warnOfNonFinite(
   body: unknown,
-  { onWarning = logWarning }: { readonly onWarning?: (warning: string) => void },
+  { onWarning = logWarning }: { readonly onWarning?: ((warning: string) => void) | undefined },
 ): void {
   for (const fields of [body, Object(body).items].flat())
     for (const [name, value] of Object.entries(Object(fields)))

@@ -10,8 +10,9 @@ import { INSTALLATION as ROOT } from "../../process/installation.ts";
 import { startCluster, type TestCluster } from "../../testing/index.ts";
 import { circuitFiles, SCHEMES } from "../circuits/index.ts";
 import { applications } from "../clients/applications.ts";
-import { examplesOf } from "../docs/examples.ts";
+import { examplesOf, PAGES } from "../docs/examples.ts";
 import { type Call, hookPrograms, STYLES } from "./hook-programs.ts";
+import { checkAsNewProject } from "./new-project-types.ts";
 import { User, type Variables } from "./user.ts";
 
 vi.setConfig({ testTimeout: 200_000, hookTimeout: 400_000 });
@@ -101,6 +102,19 @@ test("troika-client's types accept the reference examples, and reject invalid ar
   project.write("tsconfig.json", JSON.stringify({ compilerOptions, include: ["*.ts"] }));
   const tsc = [join(ROOT, "node_modules/typescript/bin/tsc"), "-p", project.path];
   expect(spawnSync(process.execPath, tsc, { encoding: "utf8" })).toMatchObject({ status: 0, stdout: "" });
+});
+
+test("the manual's examples for troika-client compile with the settings of `tsc --init`", () => {
+  const directory = user.folder("my application/examples");
+  const examples = PAGES.flatMap((page) => examplesOf(page)).filter(
+    ({ language, text }) => language === "ts" && text.includes('from "troika-client"'),
+  );
+  expect(examples.length).toBeGreaterThan(0);
+  const first = `import { createClient } from "troika-client";
+    createClient({ url: process.env.TROIKA_URL, token: process.env.TROIKA_TOKEN });`;
+  for (const [at, code] of [first, ...examples.map(({ text }) => text)].entries())
+    directory.write(`${at}.mts`, code);
+  expect(checkAsNewProject(directory.path)).toEqual({ status: 0, stdout: "" });
 });
 
 test.for(applications("ts"))("the application $name compiles and works", async ({ name, path, output }) => {
