@@ -46,6 +46,7 @@ export const SLOWEST: readonly string[] = [
   "test/worker-sim/calculators.test.ts",
   // These take less than a minute, but are the slowest files of `npm test`.
   "test/worker-sim/worker.test.ts",
+  "test/upgrade/upgrade.test.ts",
   "test/proofs/batch.test.ts",
   "test/state-machine/old-logs.test.ts",
 ];
