@@ -13,7 +13,7 @@ import { ClusterController, REPLICAS } from "../test/support/cluster-controller.
 import { freePort } from "../test/support/ports.ts";
 import { PRODUCT_TIMING } from "../test/support/timing.ts";
 import { startWorkerd } from "../test/support/workerd.ts";
-import { cpuMs, vitalsOf } from "./vitals.ts";
+import { cpuMs, liveHeapBytes } from "./vitals.ts";
 
 const { values: flags } = parseArgs({
   options: { tasks: { type: "string", default: "20000" }, bytes: { type: "string", default: "60000" } },
@@ -106,7 +106,7 @@ async function measure(tasks: number): Promise<ReadonlyMap<string, number>> {
     await run();
     const ms = cpuMs(workerd.pid) - (workerd.pid === pid ? before : 0);
     await group.client.cluster.checkpoint();
-    const heapMb = ((await vitalsOf(workerd, port, true)).live_heap_bytes ?? Number.NaN) / 1e6;
+    const heapMb = (await liveHeapBytes(port)) / 1e6;
     figures.set(`${name}, ms per task`, ms / tasks).set(`${name}, live heap in MB`, heapMb);
     console.error(`${tasks} tasks, ${name}: ${ms} ms, ${heapMb.toFixed(1)} MB`);
   };

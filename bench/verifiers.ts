@@ -24,7 +24,7 @@ import { freePort } from "../test/support/ports.ts";
 import { startTroika } from "../test/support/troika.ts";
 import { median, rounded } from "./figure.ts";
 import { termOf } from "./verified.ts";
-import { cpuMs, vitalsOf } from "./vitals.ts";
+import { cpuMs, liveHeapBytes, rssBytes } from "./vitals.ts";
 
 const ROUNDS = 15;
 const KEYS = 1_000;
@@ -116,9 +116,9 @@ try {
     await client.circuits.retire(`key-${keys}`);
     if (keys % 200 !== 0) continue;
     await fetch(`${troika.url}/api/v1/cluster/checkpoint`, { method: "POST" });
-    const { live_heap_bytes, rss_bytes } = await vitalsOf(troika, inspector, true);
+    const heap = await liveHeapBytes(inspector);
     console.log(
-      `${keys} keys: heap ${rounded(Number(live_heap_bytes) / 1e6)} MB, process ${rounded(Number(rss_bytes) / 1e6)} MB`,
+      `${keys} keys: heap ${rounded(heap / 1e6)} MB, process ${rounded(rssBytes(troika.pid) / 1e6)} MB`,
     );
   }
   for (const curve of [noble, bls12_381]) {

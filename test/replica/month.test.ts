@@ -183,8 +183,6 @@ test(`${DAYS * 24} hours of normal use stay within the limits of memory, log and
       panel("Database, MB (limit 90)", "#2ca02c", ({ database }) => database),
       panel("Log, MB (limit 48)", "#d62728", ({ log }) => log),
     ],
-    marks: [],
-    marked: "",
   });
   mkdirSync(dirname(PLOT), { recursive: true });
   writeFileSync(PLOT, svg);

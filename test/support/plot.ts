@@ -18,9 +18,6 @@ export interface Plot {
   readonly unit: string;
   readonly ends: number;
   readonly panels: readonly Panel[];
-  /** Vertical lines through all panels. */
-  readonly marks: readonly number[];
-  readonly marked: string;
 }
 
 const WIDTH = 900;
@@ -75,26 +72,18 @@ function panelOf({ title, curves }: Panel, top: number, x: (at: number) => numbe
   return [head, ...legend, ...lines, ...drawn].join("\n");
 }
 
-export function svgOf({ title, unit, ends, panels, marks, marked }: Plot): string {
+export function svgOf({ title, unit, ends, panels }: Plot): string {
   const height = TOP + panels.length * (PANEL + GAP) + 10;
   const x = (at: number): number => LEFT + ((WIDTH - LEFT - RIGHT) * at) / ends;
   const bottom = TOP + panels.length * (PANEL + GAP) - GAP;
   const ticks = Array.from({ length: 7 }, (_, nth) => (nth * ends) / 6).map((at) => {
     return `<text x="${x(at).toFixed(1)}" y="${bottom + 18}" text-anchor="middle">${Number(at.toFixed(1))}</text>`;
   });
-  const lines = marks.map((at) => {
-    const place = x(at).toFixed(1);
-    return `<line x1="${place}" x2="${place}" y1="${TOP}" y2="${bottom}" stroke="#c00" stroke-dasharray="2 4"/>`;
-  });
   return `${[
     `<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 ${WIDTH} ${height}" font-family="sans-serif" font-size="12">`,
     `<title>${escaped(title)}</title>`,
     '<rect width="100%" height="100%" fill="#fff"/>',
     `<text x="${LEFT}" y="22" font-size="15">${escaped(title)}</text>`,
-    marks.length === 0
-      ? ""
-      : `<text x="${WIDTH - RIGHT}" y="22" text-anchor="end" fill="#c00">${escaped(marked)}</text>`,
-    ...lines,
     ...panels.map((panel, nth) => panelOf(panel, TOP + nth * (PANEL + GAP), x)),
     ...ticks,
     `<text x="${WIDTH - RIGHT}" y="${bottom + 34}" text-anchor="end">${escaped(unit)}</text>`,

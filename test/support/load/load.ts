@@ -43,8 +43,6 @@ export interface LoadOptions {
   readonly readers: number;
   /** How long each client waits between writes. */
   readonly pause_ms: number;
-  /** The number of tasks per batch. Defaults to 5. */
-  readonly batch_items?: number;
 }
 
 /** Running totals for a load that is in progress. */
@@ -52,11 +50,6 @@ export interface Progress {
   readonly events: number;
   readonly operations: number;
   readonly tasks: number;
-  /** The number of tasks with an accepted proof. */
-  readonly completions: number;
-  readonly reads: number;
-  readonly raced: number;
-  readonly broken: number;
 }
 
 export interface Findings {
@@ -105,7 +98,7 @@ export async function startLoad(options: LoadOptions): Promise<Load> {
     ...each(readers, (nth) => readBack(work, nth)),
     putOperations(work, `${name}-o`),
     submitTasks(work, `${name}-t`),
-    ...each(1, () => submitBatches(work, `${name}-b`, options.batch_items ?? BATCH_ITEMS)),
+    ...each(1, () => submitBatches(work, `${name}-b`, BATCH_ITEMS)),
     ...each(1, () => raceForRegisters(work, `${name}-r`)),
   ];
   const provers = { ...work, stopping: () => proversStopping };
@@ -128,10 +121,6 @@ export async function startLoad(options: LoadOptions): Promise<Load> {
       events: ledger.events.length,
       operations: ledger.operations.size,
       tasks: ledger.tasks.size,
-      completions: ledger.accepted.size,
-      reads: ledger.readsChecked,
-      raced: ledger.raced,
-      broken: ledger.broken.length,
     }),
     async stop() {
       stopping = true;
