@@ -7,7 +7,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterEach, beforeEach, expect, test, vi } from "vitest";
 import { experimental_readRawConfig } from "wrangler";
-import { deploy } from "../../cli/commands/deploy.ts";
+import { deploy } from "../../cli/deploy/deploy.ts";
 import type { Deployed } from "../../cli/deploy/deployed.ts";
 import { startApi } from "../support/cloudflare-api.ts";
 import { deployedAs } from "../support/deployed.ts";

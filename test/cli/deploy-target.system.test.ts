@@ -8,7 +8,7 @@ import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { promisify } from "node:util";
 import { afterEach, beforeEach, expect, test, vi } from "vitest";
-import { deploy } from "../../cli/commands/deploy.ts";
+import { deploy } from "../../cli/deploy/deploy.ts";
 import { wranglerProgram } from "../../cli/project/wrangler.ts";
 import { startApi } from "../support/cloudflare-api.ts";
 import { troika } from "./in-process.ts";

@@ -9,13 +9,10 @@ import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { afterAll, afterEach, describe, expect, test, vi } from "vitest";
-import { deploy, validateConfiguration } from "../../cli/commands/deploy.ts";
-import {
-  addressOf,
-  findIncompatibility,
-  type RunningVersions,
-  SKIP_FLAG,
-} from "../../cli/deploy/running-versions.ts";
+import { deploy } from "../../cli/deploy/deploy.ts";
+import { SKIP_FLAG } from "../../cli/deploy/flags.ts";
+import { addressOf, findIncompatibility, type RunningVersions } from "../../cli/deploy/running-versions.ts";
+import { validateConfiguration } from "../../cli/deploy/settings.ts";
 import { parseConfiguration } from "../../src/config/configuration.ts";
 import { VERSIONS } from "../../src/protocol/versions.ts";
 import { RULES_VERSION } from "../../src/state-machine/rules.ts";

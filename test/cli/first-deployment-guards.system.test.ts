@@ -4,7 +4,7 @@
 import { appendFileSync, existsSync } from "node:fs";
 import { join } from "node:path";
 import { expect, test, vi } from "vitest";
-import { deploy } from "../../cli/commands/deploy.ts";
+import { deploy } from "../../cli/deploy/deploy.ts";
 import { type Deployed, deployedOf } from "../../cli/deploy/deployed.ts";
 import { openProject } from "../support/cloudflare-project.ts";
 import { troika } from "./in-process.ts";

@@ -3,7 +3,7 @@
  * at a time while clients write.
  */
 import { afterEach, beforeEach, expect, test, vi } from "vitest";
-import { deploy } from "../../cli/commands/deploy.ts";
+import { deploy } from "../../cli/deploy/deploy.ts";
 import { createClient } from "../../src/client/index.ts";
 import { eventually } from "../cluster/harness.ts";
 import { REPLICAS } from "../support/cluster-controller.ts";

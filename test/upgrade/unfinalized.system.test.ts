@@ -2,7 +2,7 @@
 import { appendFileSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, onTestFinished, test, vi } from "vitest";
-import { deploy } from "../../cli/commands/deploy.ts";
+import { deploy } from "../../cli/deploy/deploy.ts";
 import { newDirectory } from "../backup/support.ts";
 import { browserMissing, launchBrowser } from "../browser/browser.ts";
 import { circuitFiles } from "../circuits/index.ts";

@@ -93,7 +93,7 @@ export const finalizing: readonly Mutation[] = [
   {
     id: "deploy-does-not-remind",
     fault: "`deploy` does not remind the operator to finalize",
-    file: "cli/commands/deploy.ts",
+    file: "cli/deploy/deploy.ts",
     before: "await remindToFinalize(",
     after: "await (",
     killer: unfinalized("`deploy` reminds the operator to finalize"),
