@@ -53,6 +53,7 @@ const LIMITS: Readonly<Record<string, (before: number, after: number) => boolean
 
 /** Returns one message for each change in `after` that could break a client of `before`. */
 export function incompatibilities(before: Document, after: Document): readonly string[] {
+  // biome-ignore lint/complexity/noExcessiveCognitiveComplexity: One recursive comparison, with an independent check for each JSON Schema keyword.
   function schemas(was: Json | undefined, is: Json | undefined, side: Side, at: string): readonly string[] {
     const [a, b] = [resolved(before, was), resolved(after, is)];
     const union = listOf(b.anyOf ?? b.oneOf);

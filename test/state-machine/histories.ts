@@ -253,6 +253,7 @@ export function take(machine: Machine, one: Step): ReturnType<Machine["apply"]> 
   return machine.apply(body as CommandBody, id);
 }
 
+// biome-ignore lint/complexity/noExcessiveCognitiveComplexity: A flat switch with one case per step, in which each optional field counts as a branch.
 function bodyOf(machine: Machine, one: Exclude<Step, { readonly do: "repeat" }>): CommandBody {
   switch (one.do) {
     case "submit": {

@@ -252,6 +252,7 @@ function inTurn(
 test("no worker ever exceeds its capacity, attempt counts add up, and finished tasks don't change", () => {
   const met = new Set<string | undefined>();
   fc.assert(
+    // biome-ignore lint/complexity/noExcessiveCognitiveComplexity: The checks share what earlier steps saw, and nested callbacks inflate the score.
     fc.property(histories(120), (steps) => {
       const machine = new Machine();
       const seen = new Map<string, TaskRecord>();

@@ -123,6 +123,7 @@ export function createSession(options: SessionOptions): Session {
   let sending: Promise<boolean> | undefined;
   let following: Promise<boolean> | undefined;
 
+  // biome-ignore lint/complexity/noExcessiveCognitiveComplexity: One retry loop. Its flat guards score high because they sit inside a closure and a loop.
   async function registerOnce(): Promise<Registered | undefined> {
     for (let failures = 0; !signal.aborted; failures++) {
       try {
