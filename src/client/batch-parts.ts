@@ -1,5 +1,4 @@
 /** Splits a batch that is too large for one request. */
-import type { BatchSubmitted } from "../api/tasks.ts";
 import { encodeBody } from "./encode.ts";
 
 const ITEMS_MAX = 500;
@@ -8,6 +7,18 @@ const ITEMS_MAX = 500;
  * one byte for the last.
  */
 const BYTES_MAX = 5 * 2 ** 20 - 11;
+
+interface Submitted {
+  readonly items: readonly { readonly index: number }[];
+  readonly warnings?: readonly string[];
+}
+
+/** Merges the response for some items with the one for the items after them. */
+export function mergeParts<Response extends Submitted>(first: Submitted, next: Response): Response {
+  const moved = next.items.map((item) => ({ ...item, index: first.items.length + item.index }));
+  const warnings = [...new Set([...(first.warnings ?? []), ...(next.warnings ?? [])])];
+  return { ...next, items: [...first.items, ...moved], ...(warnings.length > 0 && { warnings }) };
+}
 
 function splitBatch<Item>(items: readonly Item[]): readonly (readonly Item[])[] {
   let part: Item[] = [];
@@ -29,19 +40,14 @@ function splitBatch<Item>(items: readonly Item[]): readonly (readonly Item[])[] 
  * Submits a batch in as many requests as necessary, and merges the responses. If a request fails, the tasks
  * from earlier requests still exist, and resubmitting the batch returns their IDs.
  */
-export async function submitInParts<Item>(
+export async function submitInParts<Item, Response extends Submitted>(
   items: readonly Item[],
   key: string = crypto.randomUUID(),
-  send: (part: readonly Item[], key: string, isFirst: boolean) => Promise<BatchSubmitted>,
-): Promise<BatchSubmitted> {
+  send: (part: readonly Item[], key: string, isFirst: boolean) => Promise<Response>,
+): Promise<Response> {
   const [first = items, ...others] = Array.isArray(items) ? splitBatch<Item>(items) : [];
   let merged = await send(first, key, true);
-  for (const part of others) {
-    const offset = merged.items.length;
-    const response = await send(part, `${key}/${offset}`, false);
-    const moved = response.items.map((item) => ({ ...item, index: offset + item.index }));
-    const warnings = [...new Set([...(merged.warnings ?? []), ...(response.warnings ?? [])])];
-    merged = { ...response, items: [...merged.items, ...moved], ...(warnings.length > 0 && { warnings }) };
-  }
+  for (const part of others)
+    merged = mergeParts(merged, await send(part, `${key}/${merged.items.length}`, false));
   return merged;
 }

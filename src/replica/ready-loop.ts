@@ -53,7 +53,10 @@ export class ReadyLoop {
     this.#options = options;
     this.#events = {
       onOutcome: (applied) => proposals.applied(applied),
-      onApplied,
+      onApplied: (entry) => {
+        checkpoints.takeIfManyChanges();
+        onApplied(entry);
+      },
       onSkipped: (entry, error) => {
         checkpoints.takeIfLarge();
         onSkipped(entry, error);

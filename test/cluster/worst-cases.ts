@@ -206,6 +206,15 @@ function putToken(client: Client, nth: number, more = {}): Promise<Reply> {
   });
 }
 
+/** Sends the largest batch of operations, with payloads that double in size when they are escaped. */
+function putOperations(client: Client, ttlMs: number): Promise<Reply> {
+  const payload = '"'.repeat(4_900);
+  const items = Array.from({ length: 500 }, () => {
+    return { operation_id: name("operation", unique++), type: name("type", 1), ttl_ms: ttlMs, payload };
+  });
+  return client.send("POST", "/api/v1/operations", { items });
+}
+
 /** For each command type, the requests that make the router or the leader propose it at its maximum size. */
 export const WORST_CASES: Readonly<Record<Command["type"], Send>> = {
   "submit-task": async (client, nth) => {
@@ -309,6 +318,11 @@ export const WORST_CASES: Readonly<Record<Command["type"], Send>> = {
       `{${fields},"payload":${payload}}`,
     );
   },
+  "delete-operations": async (client) => {
+    const { items } = (await putOperations(client, 600_000)).body as { items?: { log_index?: number }[] };
+    await client.send("DELETE", `/api/v1/operations?through=${items?.at(-1)?.log_index ?? 0}`);
+  },
+  "forget-expired": (client) => putOperations(client, 1_000),
   "put-circuit": async (client) => {
     await registeredCircuit(client);
     // Past the limit of 1,000 circuits, the state machine stores rejections instead.

@@ -37,6 +37,8 @@ const COMMANDS: Readonly<Record<Command["type"], true>> = {
   "append-event": true,
   "forget-events": true,
   "put-operation": true,
+  "delete-operations": true,
+  "forget-expired": true,
   "put-circuit": true,
   "retire-circuit": true,
   "open-file": true,
@@ -53,6 +55,8 @@ const COMMANDS: Readonly<Record<Command["type"], true>> = {
   "import-line": true,
 };
 const EVENTS = [
+  "batches",
+  "partial batches",
   "SQL errors",
   "snapshots",
   "restores",

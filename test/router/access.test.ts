@@ -77,7 +77,11 @@ const ROWS: Readonly<Record<string, readonly string[]>> = {
     "POST /api/v1/tasks/:task_id/retry",
     "DELETE /api/v1/tasks/:task_id",
   ],
-  "write events and operations": ["POST /events", "PUT /api/v1/operations/:operation_id"],
+  "write events and operations": [
+    "POST /events",
+    "PUT /api/v1/operations/:operation_id",
+    "POST /api/v1/operations",
+  ],
   "register, run, drain and remove workers": [
     "POST /api/v1/workers",
     "DELETE /api/v1/workers/:worker_id",
@@ -103,7 +107,8 @@ const ROWS: Readonly<Record<string, readonly string[]>> = {
     "PUT /api/v1/tokens/:token",
     "DELETE /api/v1/tokens/:token",
   ],
-  "import, and change the cluster": [
+  "import, delete operations, and change the cluster": [
+    "DELETE /api/v1/operations",
     "POST /api/v1/cluster/import",
     "PUT /api/v1/cluster/import/files/:file_id/:part",
     "POST /api/v1/cluster/import/files",

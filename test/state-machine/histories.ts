@@ -5,6 +5,7 @@
  */
 import type { Caller, CommandBody, FailureCause, TaskAction } from "../../src/state-machine/index.ts";
 import { FAILURE_CAUSES, LEASE_PHASES } from "../../src/state-machine/records.ts";
+import { RULE } from "../../src/state-machine/rules.ts";
 import { INLINE_INPUT_BYTES_MAX } from "../../src/state-machine/state/state.ts";
 import fc from "../support/properties.ts";
 import { type Machine, putCircuit, putOperation, taskOf } from "./machine.ts";
@@ -16,6 +17,8 @@ const CIRCUITS = [["merkle"], ["range"], ["merkle", "range", "r0", "r1"], []] as
  * after a leader change.
  */
 const PAUSES_MS = [0, 0, 0, 1, 20, 900, 1_100, 5_000, 12_000, 61_000, 25 * 3_600_000, -2_000];
+
+const NOTHING = { type: "advance-tasks", limit: 0 } as const;
 
 const TTLS_MS = [500, 30_000, 24 * 3_600_000];
 const DELAYS_MS = [0, 1, 1_000, 10_000];
@@ -79,6 +82,8 @@ export type Step = { readonly pause: number; readonly by?: number; readonly flee
   | { readonly do: "drain" | "remove"; worker: number }
   | { readonly do: "event"; body: number; key?: number }
   | { readonly do: "operate"; operation: number; payload: number; ttl: number; late: boolean }
+  | { readonly do: "erase"; back: number }
+  | { readonly do: "clean" }
   | { readonly do: "circuit"; circuit: number; key: number; url: number }
   | { readonly do: "retire"; circuit: number }
   | { readonly do: "repeat"; back: number }
@@ -177,6 +182,8 @@ const step = fc.oneof(
       late: fc.boolean(),
     }),
   },
+  { weight: 1, arbitrary: make("erase", { back: fc.nat(30) }) },
+  { weight: 1, arbitrary: make("clean", {}) },
   { weight: 3, arbitrary: make("circuit", { circuit, key: fc.nat(1), url: fc.nat(1) }) },
   { weight: 1, arbitrary: make("retire", { circuit }) },
   { weight: 2, arbitrary: make("repeat", { back: fc.nat(12) }) },
@@ -425,6 +432,13 @@ function bodyOf(machine: Machine, one: Exclude<Step, { readonly do: "repeat" }>)
       };
     case "retire":
       return { type: "retire-circuit", name: `r${one.circuit}` };
+    case "erase": {
+      // With `back` at 0, the index is beyond the log.
+      const through = Math.max(0, machine.log.length + 1 - one.back);
+      return machine.v < RULE.operationGaps ? NOTHING : { type: "delete-operations", through };
+    }
+    case "clean":
+      return machine.v < RULE.backgroundExpiry ? NOTHING : { type: "forget-expired" };
     case "operate": {
       const ttlMs = TTLS_MS[one.ttl] ?? 0;
       const late = one.late ? { not_after: machine.time - one.payload } : {};

@@ -174,8 +174,9 @@ describe("an operation with a ten-year TTL", () => {
   });
 });
 
-test("after a long idle period, expired operations are deleted over several writes", () => {
+test("in state machine version 17, each write deletes 500 expired operations", () => {
   const machine = new Machine();
+  machine.v = 17;
   for (let at = 0; at < 2_000; at++) put(machine, `o${at}`, { ttl_ms: 1_000 + at });
   machine.time += 86_400_000;
   for (let writes = 1; writes <= 4; writes++) {
@@ -238,6 +239,13 @@ class Model {
     this.commits.push({ operation_id, log_index: place.index });
     return { state: "COMMITTED", log_index: place.index };
   }
+
+  delete(through: number, index: number) {
+    if (through >= index) return { type: "refused", code: "invalid-request" };
+    for (const [operationId, { log_index }] of this.committed)
+      if (log_index <= through) this.committed.delete(operationId);
+    return { type: "done" };
+  }
 }
 
 /** Reads the event feed in chunks, as a client would, and returns the `operation.committed` events. */
@@ -272,6 +280,8 @@ test("operation results, events and listings match a reference model in random h
         const entry = machine.log.at(-1);
         if (step.do === "operate" && entry !== undefined)
           expect(outcome).toMatchObject(model.put(step, entry, now));
+        if (entry?.command.type === "delete-operations")
+          expect(outcome).toMatchObject(model.delete(entry.command.through, entry.place.index));
       }
       expect(reported(machine)).toEqual(model.commits.map((commit) => expect.objectContaining(commit)));
       const due = Array.from(model.committed)

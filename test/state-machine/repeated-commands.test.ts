@@ -137,7 +137,7 @@ describe("an idempotency key", () => {
     machine.time += KEY_MS;
     expect(machine.apply(event("two", "key"))).toMatchObject({ outcome: { seq: 3 }, replayed: true });
     machine.time += 2 * KEY_MS;
-    machine.apply(event("three"));
+    machine.apply({ type: "forget-expired" });
     expect(Array.from(machine.records.live("keys"))).toEqual([]);
     expect(Array.from(machine.records.live("key_order"))).toEqual([]);
   });
@@ -152,6 +152,7 @@ test("an idempotency key reused after expiry isn't evicted along with its first 
   const again = machine.apply(event("two", "key"));
   expect(again.replayed).toBe(false);
   machine.time += KEY_MS / 2;
+  machine.apply({ type: "forget-expired" });
   expect(machine.apply(event("two", "key"))).toEqual({ outcome: again.outcome, replayed: true });
   expect(Array.from(machine.records.live("keys"))).toHaveLength(1);
 });

@@ -11,6 +11,7 @@ import { graphRoutes } from "./graphs.ts";
 import { historyRoutes } from "./history.ts";
 import { leaseRoutes } from "./leases.ts";
 import { memberRoutes } from "./members.ts";
+import { operationBatchRoutes } from "./operation-batches.ts";
 import { operationRoutes } from "./operations.ts";
 import { pageRoutes } from "./pages.ts";
 import { restoredFileRoutes } from "./restored-files.ts";
@@ -32,6 +33,7 @@ export const routes: readonly Route[] = [
   ...leaseRoutes,
   ...eventRoutes,
   ...operationRoutes,
+  ...operationBatchRoutes,
   ...circuitRoutes,
   ...clusterRoutes,
   ...historyRoutes,

@@ -6,7 +6,7 @@ import { withExactNumbers, writeExactJson } from "../../proofs/text/exact-number
 /** Maximum depth of objects and lists. Many parsers fail at a few thousand levels. */
 export const NESTING_MAX = 1_000;
 
-interface ExactJson {
+export interface ExactJson {
   readonly value: unknown;
   /**
    * Serializes part of the value. Returns undefined if it is nested more than {@link NESTING_MAX} levels

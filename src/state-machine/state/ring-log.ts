@@ -109,15 +109,17 @@ export class Ring<Entry> {
     return firstMatch(...this.kept, (ordinal) => matches(this.entry(ordinal)));
   }
 
-  /**
-   * Deletes up to `bucketsMax` buckets, oldest first, while they are older than `horizon` or the ring
-   * exceeds its entry limit.
-   */
+  /** Whether the oldest bucket is older than `horizon`, or the ring exceeds its entry limit. */
+  hasExpired(horizon: Instant): boolean {
+    if (this.#oldest * BUCKET_ENTRIES >= this.#next) return false;
+    const kept = this.#next - this.#oldest * BUCKET_ENTRIES - this.#unused;
+    return this.#bucket(this.#oldest, "oldest").time < horizon || kept > this.#entriesMax;
+  }
+
+  /** Deletes up to `bucketsMax` buckets, oldest first, for as long as {@link hasExpired} holds. */
   expire(horizon: Instant, dropped: (entry: Entry) => void, bucketsMax = Number.POSITIVE_INFINITY): void {
-    for (let buckets = 0; buckets < bucketsMax && this.#oldest * BUCKET_ENTRIES < this.#next; buckets++) {
+    for (let buckets = 0; buckets < bucketsMax && this.hasExpired(horizon); buckets++) {
       const bucket = this.#bucket(this.#oldest, "oldest");
-      const kept = this.#next - this.#oldest * BUCKET_ENTRIES - this.#unused;
-      if (bucket.time >= horizon && kept <= this.#entriesMax) return;
       for (const entry of bucket.entries) dropped(entry);
       this.#store.delete(String(this.#oldest));
       this.#oldest++;

@@ -147,8 +147,8 @@ export const stateMachine: readonly Mutation[] = [
     id: "operation-expired-visible",
     fault: "an operation is answered after its time to live",
     file: "src/state-machine/apply/operations.ts",
-    before: "record.expires_at <= this.#state.now ? undefined : record;",
-    after: "record.expires_at + 60_000 <= this.#state.now ? undefined : record;",
+    before: "expires_at <= time ||",
+    after: "expires_at + 60_000 <= time ||",
     killer: test(
       "test/state-machine/operations.test.ts",
       "operation results, events and listings match a reference model in random histories",

@@ -18,6 +18,7 @@ const SMALL_VALUES: Readonly<Record<string, Readonly<Record<string, readonly num
     STORAGE_SHARE: [],
   },
   "replica/streamed-responses": { CHUNK_CHARACTERS: [] },
+  "replica/consensus/proposal-queue": { QUEUE_COMMANDS_MAX: [12] },
   "replica/leader/file-recount": { RESULT_MS: [] },
   "replica/leader/timed-jobs": { SLICE_TASKS: [2, 5] },
   "replica/snapshot/checkpoints": {
@@ -64,9 +65,11 @@ const SMALL_VALUES: Readonly<Record<string, Readonly<Record<string, readonly num
   "replica/storage/row-keys": { HASH_BITS: [1, 3] },
   "replica/storage/table": { PARAMETERS_MAX: [10, 25] },
   "replica/storage/table-set": { DOUBT_STEPS_MAX: [1] },
+  "state-machine/apply/expiry": { FEW_RECORDS: [1] },
   "state-machine/apply/files": { SETTLED_AFTER_MS: [] },
   "state-machine/apply/idempotency": {
     KEY_MS: [],
+    COMMAND_MS: [20_000],
     COMMANDS_MAX: [200],
     KEYS_MAX: [4],
     EXPIRED_BUCKETS_MAX: [2],

@@ -7,6 +7,7 @@
  */
 import type { Engine } from "../../../src/replica/engine.ts";
 import { streamExport } from "../../../src/replica/streamed-responses.ts";
+import { RULE } from "../../../src/state-machine/rules.ts";
 import { hasEnded } from "../../../src/state-machine/task-status.ts";
 import { Random, streamOf } from "../../raft/simulation/random.ts";
 import { flushPromises } from "../time.ts";
@@ -113,6 +114,11 @@ export class Run {
         this.#clients--;
         if (fullness === "never full" && reply?.detail?.includes("_MB")) fullness = "full";
       });
+      const batch = workload.batch();
+      if (batch.length > 0) {
+        this.#clients++;
+        void cluster.proposeBatch(batch).then(() => this.#clients--);
+      }
       // The first time that a storm fills the cluster, see whether it recovers.
       if ((fullness as string) === "full") {
         fullness = "checked";
@@ -327,9 +333,11 @@ export class Run {
       const { disk } = platform.instance(name);
       cluster.check(() => checks.erased(model, disk, checks.tablesOf(disk), Number.MAX_SAFE_INTEGER));
     }
-    // Each entry deletes only a few expired keys and operations.
-    const entries = 5 + model.machine.operationSpace.count / 2;
+    // After one entry, the leader's job removes all expired records. Before version 18, each entry removes some.
+    const entries =
+      model.machine.rules >= RULE.backgroundExpiry ? 1 : 5 + model.machine.operationSpace.count / 2;
     for (let count = 0; count < entries; count++) await cluster.write(NOTHING);
+    await time.until("expired records are removed", 60_000, () => !model.machine.hasExpiredRecords);
     await this.#recover();
     for (const name of cluster.objects)
       cluster.check(() => checks.nothingLeft(model, platform.instance(name).disk));

@@ -53,6 +53,7 @@ export class Workload {
     if (this.#has.files && random.chance(0.2)) return [this.#fileCommand()];
     if (this.#has.reusedIds && random.chance(0.15)) return [this.#recycle()];
     if (this.#has.manyOperations && random.chance(0.25)) return [this.#operation()];
+    if (random.chance(0.015)) return [this.#deletion()];
     if (random.chance(0.03)) return [this.#rareCommand()];
     return random.chance(0.25) ? [this.#usefulCommand()] : this.#fromHistory();
   }
@@ -61,8 +62,11 @@ export class Workload {
     const seed = this.#random.between(1, 2 ** 30);
     if (this.#steps.length === 0) this.#steps = fc.sample(fleetHistories(150), { seed, numRuns: 1 }).flat();
     const { by, ...step } = this.#steps.shift() as Step;
-    // The leader proposes purges and retention itself.
-    if (step.do === "purge" || step.do === "forget" || (step.do === "repeat" && this.#sent.length === 0))
+    // The leader proposes purges, retention and expiry itself, and a deletion needs one of its log indexes.
+    if (
+      ["purge", "forget", "clean", "erase"].includes(step.do) ||
+      (step.do === "repeat" && this.#sent.length === 0)
+    )
       return this.next();
     // `take` would apply the command, so give it a machine that returns its arguments instead.
     const machine = {
@@ -75,6 +79,18 @@ export class Workload {
     const chosen = { ...step, pause: 0, ...(this.#has.owners && { by }) } as Step;
     const [body, id] = take(machine as unknown as Machine, chosen) as unknown as Proposal;
     return id === undefined ? [this.#realistic(body)] : [body, id];
+  }
+
+  /** Returns a batch of operations, in which an ID can appear twice. Most steps have none. */
+  batch(): readonly CommandBody[] {
+    if (!this.#has.manyOperations || !this.#random.chance(0.08)) return [];
+    return Array.from({ length: this.#random.between(2, 16) }, () => this.#operation());
+  }
+
+  /** Deletes operations through a recent log index, which is occasionally beyond the log. */
+  #deletion(): CommandBody {
+    const last = this.#model.index + this.#model.machine.feed.offset;
+    return { type: "delete-operations", through: Math.max(0, last + 10 - this.#random.between(0, 60)) };
   }
 
   /** Writes one of a few IDs, so that some are duplicates, and some are reused after they fail or expire. */
