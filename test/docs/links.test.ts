@@ -1,6 +1,8 @@
 /** Checks that the docs and Troika's messages refer only to files, directories and headings that exist. */
 import { existsSync, readdirSync, readFileSync } from "node:fs";
+import { matchesGlob, posix } from "node:path";
 import { describe, expect, test } from "vitest";
+import manifest from "../../package.json" with { type: "json" };
 
 const ROOT = new URL("../../", import.meta.url);
 
@@ -10,7 +12,15 @@ const pages = [
   ...["clients", "examples"].flatMap((directory) =>
     readdirSync(new URL(directory, ROOT)).map((name) => `${directory}/${name}/README.md`),
   ),
-  "test/raft/README.md",
+  ...[
+    "bench",
+    "deploy/garage",
+    "src/state-machine",
+    "test",
+    "test/conformance",
+    "test/raft",
+    "worker-sim/circuits",
+  ].map((directory) => `${directory}/README.md`),
 ].filter((path) => path.endsWith(".md") && existsSync(new URL(path, ROOT)));
 const textOf = (path: string): string => readFileSync(new URL(path, ROOT), "utf8");
 
@@ -54,6 +64,22 @@ describe.each(pages)("%s", (page) => {
   test("refers only to files that exist", () => {
     expect(missingPaths(textOf(page))).toEqual([]);
   });
+});
+
+test("the npm package includes every page that its pages link to", () => {
+  // npm always includes the README.
+  const patterns = ["README.md", ...manifest.files.filter((pattern) => !pattern.startsWith("!"))];
+  const isShipped = (page: string): boolean =>
+    patterns.some((pattern) => matchesGlob(page, pattern) || page.startsWith(`${pattern}/`));
+  const linked = pages
+    .filter(isShipped)
+    .flatMap((page) =>
+      Array.from(textOf(page).matchAll(/\]\(([\w./-]+\.md)[#)]/g), ([, link = ""]) =>
+        posix.join(posix.dirname(page), link),
+      ),
+    );
+  expect(linked).toContain("test/README.md");
+  expect(linked.filter((page) => !isShipped(page))).toEqual([]);
 });
 
 test("docs/design/architecture.md lists all calls to a replica", () => {

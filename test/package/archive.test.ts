@@ -51,6 +51,10 @@ test("the archive and the npm package include the top-level pages that the manua
   const pages = globSync("*.md", { cwd: join(import.meta.dirname, "../..") }).sort();
   expect(pages).toContain("SECURITY.md");
   expect(globSync("*.md", { cwd: installation }).sort()).toEqual(pages);
+  // These pages continue CONTRIBUTING.md.
+  const continued = manifest.files.filter((file) => file.endsWith("/README.md"));
+  expect(continued).toContain("test/README.md");
+  expect(globSync(continued, { cwd: installation }).sort()).toEqual(continued.toSorted());
   // npm always includes the README.
   expect([...manifest.files, "README.md"]).toEqual(expect.arrayContaining(pages));
 });
