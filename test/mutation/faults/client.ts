@@ -1,6 +1,11 @@
 /** Faults in the client library. */
 import { type Mutation, test } from "../mutation.ts";
 
+const gapsModel = test(
+  "test/client/gaps-model.unit.test.ts",
+  "a reader gets every operation, or is told what it missed, with seed %i",
+);
+
 export const client: readonly Mutation[] = [
   {
     id: "event-without-key",
@@ -135,5 +140,45 @@ export const client: readonly Mutation[] = [
     before: "if (reply.committed || wait !== undefined || Date.now() >= deadline) return reply;",
     after: 'if (reply.operation_id !== "") return reply;',
     killer: test("test/client/events.test.ts", "is retried with the same ID until it is committed"),
+  },
+  {
+    id: "later-gap-unreported",
+    fault: "a consumer is told of its first gap, but misses later operations in silence",
+    file: "src/client/committed-operations.ts",
+    before: "if (gap.through <= (this.#reported.get(kind) ?? 0)) continue;",
+    after: "if (this.#reported.has(kind)) continue;",
+    killer: gapsModel,
+  },
+  {
+    id: "gap-hidden-by-another-lifetime",
+    fault: "the report of an expired claim hides a lost ledger entry",
+    file: "src/client/committed-operations.ts",
+    before: "gap.ttl_ms}`;",
+    after: "0}`;",
+    killer: gapsModel,
+  },
+  {
+    id: "expired-operation-unreported",
+    fault: "a consumer gets an operation without its payload, and no report",
+    file: "src/client/committed-operations.ts",
+    before: 'yield { reason: "removed", after, through: this.#position, ...(ttl_ms && { ttl_ms }) };',
+    after: "",
+    killer: gapsModel,
+  },
+  {
+    id: "ahead-polls-quickly",
+    fault: "a consumer beyond the log polls many times a second",
+    file: "src/client/committed-operations.ts",
+    before: "const AHEAD_POLL_MS = 5_000;",
+    after: "const AHEAD_POLL_MS = 250;",
+    killer: test("test/client/readers.unit.test.ts", "beyond the log of %s, is told once and polls slowly"),
+  },
+  {
+    id: "reader-dies-in-outage",
+    fault: "a stream fails after 15 seconds without the cluster",
+    file: "src/client/event-stream.ts",
+    before: "channel(waits ? { ...call, repeat_until: Infinity } : call)",
+    after: "channel(call)",
+    killer: test("test/client/readers.unit.test.ts", "waits through an outage once it has had a response"),
   },
 ];
