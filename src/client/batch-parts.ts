@@ -37,8 +37,8 @@ function splitBatch<Item>(items: readonly Item[]): readonly (readonly Item[])[] 
 }
 
 /**
- * Submits a batch in as many requests as necessary, and merges the responses. If a request fails, the tasks
- * from earlier requests still exist, and resubmitting the batch returns their IDs.
+ * Submits a batch in as many requests as necessary, and merges the responses. If a request fails, the items
+ * of earlier requests still exist, and resubmitting the batch returns their results.
  */
 export async function submitInParts<Item, Response extends Submitted>(
   items: readonly Item[],

@@ -15,5 +15,16 @@ export function withoutRepeats(log: (warning: string) => void): (warning: string
   };
 }
 
+/** Passes each of a response's `warnings` to `onWarning`, and returns the response. */
+export function withWarningsReported<Body>(body: Body, onWarning = logWarning): Body {
+  for (const warning of [Object(body).warnings ?? []].flat()) onWarning(String(warning));
+  return body;
+}
+
+/** The warning for a reader whose position is beyond `newest`, such as "event has seq 7". */
+export function beyondWarning(newest: string, position: unknown): string {
+  return `the newest ${newest}, so anything up to your position ${position} will be skipped. Check whether the cluster was reset or restored`;
+}
+
 /** Logs each distinct warning once per process. */
 export const logWarning = withoutRepeats((warning) => console.warn(`troika: ${printable(warning)}`));
