@@ -105,6 +105,10 @@ const addMul = (name: string) => (directory: string) =>
  * last.
  */
 const STAGES: Readonly<Record<string, Stage>> = {
+  events: {
+    changed: ["process.env.TROIKA_URL", '"http://localhost:8080"'],
+    endless: { "operations.committed": (program) => program.prints(/^Processed pay-1$/m) },
+  },
   "your-circuit": {},
   testing: { folder: "your-circuit/factors" },
   README: {

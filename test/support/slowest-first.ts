@@ -22,6 +22,7 @@ export const SLOWEST: readonly string[] = [
   "test/upgrade/deployment.system.test.ts",
   "test/worker-sim/groth16/agreement.system.test.ts",
   "test/docs/guides.system.test.ts",
+  "test/docs/ledger.system.test.ts",
   "test/clients/manual.system.test.ts",
   "test/cli/launcher.system.test.ts",
   "test/package/pool.test.ts",
