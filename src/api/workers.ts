@@ -356,6 +356,12 @@ export const failure = z.object({
     .describe(
       "Send this with the cause `machine` if the machine has too little memory for the task. The task then waits for a worker on which it hasn't failed.",
     ),
+  wrong_prover: z
+    .boolean()
+    .optional()
+    .describe(
+      "Set this if a zkVM prover has the wrong program, version or mode. It affects only `troika_wrong_prover_proofs_total`.",
+    ),
   peak_memory_bytes: peakMemory,
 });
 export type FailureRequest = z.input<typeof failure>;
@@ -386,6 +392,7 @@ export const reportRepairs: Repairs = {
   message: dropped,
   cause: dropped,
   lacks: dropped,
+  wrong_prover: dropped,
 };
 
 export const release = z.object({ worker_id: identifier });

@@ -26,6 +26,8 @@ export class ClientError extends Error {
   readonly founding_id: string | undefined;
   /** For `lease-unknown`, how long ago the cluster finished importing a backup, if it has imported one. */
   readonly import_age_ms: number | undefined;
+  /** For `proof-invalid`, set if a zkVM proof has the wrong program, version or mode. */
+  readonly wrong_prover: true | undefined;
 
   constructor(fields: {
     readonly code: ClientError["code"];
@@ -37,6 +39,7 @@ export class ClientError extends Error {
     readonly retry_after_ms?: number | undefined;
     readonly founding_id?: string | undefined;
     readonly import_age_ms?: number | undefined;
+    readonly wrong_prover?: true | undefined;
     readonly cause?: unknown;
   }) {
     super(fields.message, { cause: fields.cause });
@@ -48,6 +51,7 @@ export class ClientError extends Error {
     this.retry_after_ms = fields.retry_after_ms;
     this.founding_id = fields.founding_id;
     this.import_age_ms = fields.import_age_ms;
+    this.wrong_prover = fields.wrong_prover;
   }
 }
 

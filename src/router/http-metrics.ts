@@ -48,6 +48,11 @@ export function countVerification(circuit: string, valid: boolean, durationMs: n
   count("verifications", { circuit, valid: String(valid) }, durationMs);
 }
 
+/** Records a zkVM proof of the wrong program, version or mode. */
+export function countWrongProver(circuit: string): void {
+  for (const totals of [isolateTotals, unreported]) totals.addAll([["wrong_provers", { circuit }, [1]]]);
+}
+
 /**
  * Whether a route is a metrics scrape. We don't flush those counts, because every scrape would make an idle
  * group write a row.
@@ -110,6 +115,12 @@ function textOf(totals: Totals): string {
       "troika_verification_seconds",
       "Time to verify a proof, including waiting for other verifications. Underreported on Cloudflare, where the clock doesn't advance during computation.",
       totals.histograms("verifications"),
+    ),
+    family(
+      "troika_wrong_prover_proofs_total",
+      "counter",
+      "Proofs for tasks whose zkVM prover had the wrong program, version or mode, whether the cluster or the pool noticed.",
+      totals.counts("wrong_provers"),
     ),
   ].join("");
 }

@@ -25,20 +25,21 @@ const FOREIGN: ReadonlySet<string> = new Set([
 ]);
 
 /**
- * Metrics that are always declared, but that have samples only when self-hosted or after damage.
- * `test/hosts/joins.test.ts`, `test/install/certificates.system.test.ts` and
- * `test/replica/damaged-storage.test.ts` check their values.
+ * Metrics that are always declared, but that have samples only when self-hosted or after a fault.
+ * `test/hosts/joins.test.ts`, `test/install/certificates.system.test.ts`,
+ * `test/replica/damaged-storage.test.ts` and `test/proofs/registered/wrong-prover.cluster.test.ts` check their values.
  */
 const WITHOUT_SAMPLES: readonly string[] = [
   "troika_file_store_up",
   "troika_old_hosts_serving",
   "troika_storage_damaged",
   "troika_storage_repaired_seconds",
+  "troika_wrong_prover_proofs_total",
 ];
 
 /** Keywords and functions of PromQL. */
 const LANGUAGE: ReadonlySet<string> = new Set(
-  "absent and by count histogram_quantile increase le max max_over_time min on or rate scalar sum time unless node peer status circuit route job name value replica part".split(
+  "absent and by count histogram_quantile increase last_over_time le max max_over_time min on or rate scalar sum time unless node peer status circuit route job name value replica part".split(
     " ",
   ),
 );
@@ -80,7 +81,7 @@ function families(text: string): ReadonlyMap<string, Family> {
 }
 
 function metricNames(expression: string): readonly string[] {
-  const bare = expression.replaceAll(/\{[^}]*\}|"[^"]*"|\[[^\]]*\]/g, " ");
+  const bare = expression.replaceAll(/\{[^}]*\}|"[^"]*"|\[[^\]]*\]|offset \w+/g, " ");
   const words = bare.match(/[a-z_][a-z0-9_]*/gi) ?? [];
   return words.filter((word) => !LANGUAGE.has(word));
 }

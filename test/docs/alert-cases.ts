@@ -6,8 +6,8 @@ export const INTERVAL_S = 10;
 const DAY_S = 86_400;
 const MIB = 1024 * 1024;
 
-/** A series that starts at `from` and increases by `by` in every interval. */
-type Values = readonly [from: number, by?: number];
+/** A series that starts at `from` and increases by `by` in every interval, or one in promtool's notation. */
+type Values = readonly [from: number, by?: number] | string;
 
 export interface Case {
   readonly alert: string;
@@ -15,6 +15,8 @@ export interface Case {
   readonly series: Readonly<Record<string, Values>>;
   /** When the alert starts firing, in seconds from the start of the series. Omitted if it must never fire. */
   readonly after_s?: number;
+  /** When the case is last evaluated, if it needs longer than the others. */
+  readonly last_s?: number;
   /** How many alerts fire. The default is one. */
   readonly alerts?: number;
   /**
@@ -68,6 +70,12 @@ const requests = (failed: number): Record<string, Values> => ({
   'http_requests_total{status="200"}': [0, 1_000 - failed],
   'http_requests_total{status="503"}': [0, failed],
 });
+
+/** Builds one circuit's count of wrong proofs at each replica. */
+const wrongProofs = (...values: readonly string[]): Record<string, Values> =>
+  Object.fromEntries(
+    values.map((value, at) => [`troika_wrong_prover_proofs_total{circuit="own",instance="${at}"}`, value]),
+  );
 
 const work = (pending: number, slots: number): Record<string, Values> => ({
   'troika_tasks{status="pending"}': [pending],
@@ -543,6 +551,42 @@ export const cases: readonly Case[] = [
     alert: "TroikaRestartNeeded",
     when: "no file has changed",
     series: replicas("troika_restart_needed", 0, 0, 0),
+  },
+  {
+    alert: "TroikaWrongProver",
+    when: "a series first appears at 1, and reaches 3",
+    series: wrongProofs("_x10 1x9 2x9 3x100"),
+    after_s: 300,
+  },
+  {
+    alert: "TroikaWrongProver",
+    when: "each of three replicas counts one proof, and the first then goes down",
+    series: wrongProofs("_x10 1x4 stale", "_x20 1x110", "_x30 1x100"),
+    after_s: 300,
+  },
+  {
+    alert: "TroikaWrongProver",
+    when: "a replaced replica counts three proofs from zero",
+    series: wrongProofs("9x399 _x400 1x9 2x9 3x20"),
+    after_s: 8_200,
+    last_s: 8_300,
+  },
+  {
+    alert: "TroikaWrongProver",
+    when: "two circuits have two proofs each",
+    series: { ...wrongProofs("_x10 1x9 2x110"), 'troika_wrong_prover_proofs_total{circuit="other"}': [2] },
+  },
+  {
+    alert: "TroikaWrongProver",
+    when: "three proofs are spread over more than an hour",
+    series: wrongProofs("1x189 2x189 3x20"),
+    last_s: 3_800,
+  },
+  {
+    alert: "TroikaWrongProver",
+    when: "an old count returns after its replica was down for two hours",
+    series: wrongProofs("9x9 stale _x720 9x20"),
+    last_s: 7_400,
   },
   {
     alert: "TroikaOldClusterServes",

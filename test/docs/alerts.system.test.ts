@@ -36,15 +36,15 @@ function together(all: readonly Case[]): readonly (readonly Case[])[] {
 }
 
 /** Builds the promtool assertions for how many alerts are firing at each point in time. */
-function expectations({ alert, after_s, alerts = 1 }: Case): readonly object[] {
+function expectations({ alert, after_s, alerts = 1, last_s = LAST_S }: Case): readonly object[] {
   const at = (seconds: number, firing: number) => ({
     expr: `count(ALERTS{alertname="${alert}",alertstate="firing"}) or vector(0)`,
     eval_time: `${seconds}s`,
     exp_samples: [{ labels: "{}", value: firing }],
   });
-  if (after_s === undefined) return [at(LAST_S, 0)];
+  if (after_s === undefined) return [at(last_s, 0)];
   const before = after_s === 0 ? [] : [at(after_s - INTERVAL_S, 0)];
-  return [...before, at(after_s, alerts), at(LAST_S, alerts)];
+  return [...before, at(after_s, alerts), at(last_s, alerts)];
 }
 
 /** Converts a group of cases to promtool's test format. We can write it as JSON, which is valid YAML. */
@@ -53,9 +53,9 @@ function ruleTest(group: readonly Case[]): object {
   return {
     name: group.map(({ alert, when }) => `${alert}: ${when}`).join("; "),
     interval: `${INTERVAL_S}s`,
-    input_series: all.map(([series, [from, by = 0]]) => ({
+    input_series: all.map(([series, values]) => ({
       series,
-      values: `${from}+${by}x${LAST_S / INTERVAL_S}`,
+      values: typeof values === "string" ? values : `${values[0]}+${values[1] ?? 0}x${LAST_S / INTERVAL_S}`,
     })),
     promql_expr_test: group.flatMap(expectations),
   };

@@ -15,3 +15,16 @@ test("a circuit's pause doubles from a minute up to an hour, and isn't extended 
     expect(paused()).toEqual([]);
   }
 });
+
+test("after an accepted proof, the next pause lasts a minute again", () => {
+  vi.useFakeTimers({ toFake: ["performance"] });
+  onTestFinished(() => void vi.useRealTimers());
+  const pauses = new CircuitPauses();
+  for (const _ of [1, 2]) {
+    pauses.begin("stale", "another version");
+    expect(pauses.has("stale")).toBe(true);
+    vi.advanceTimersByTime(60_000);
+    expect(pauses.has("stale")).toBe(false);
+    pauses.reset("stale");
+  }
+});

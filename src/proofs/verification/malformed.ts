@@ -20,6 +20,12 @@ export class StatementMismatch extends Malformed {}
  */
 export class WrongProver extends Malformed {}
 
+/**
+ * Thrown when a proof's file is truncated, corrupt or too large. That is a machine fault too, but the
+ * prover's next proof may be fine.
+ */
+export class DamagedFile extends Malformed {}
+
 export interface Rejection {
   readonly valid: false;
   readonly reason: string;
@@ -27,6 +33,8 @@ export interface Rejection {
   readonly mismatch?: true;
   /** Set if the cause is a {@link WrongProver}. */
   readonly wrong_prover?: true;
+  /** Set if the cause is a {@link DamagedFile}. */
+  readonly damaged_file?: true;
 }
 
 export type Verdict = { readonly valid: true } | Rejection;
@@ -39,6 +47,7 @@ export function rejectionOf(error: Malformed): Rejection {
     reason: error.message,
     ...(error instanceof StatementMismatch && { mismatch: true }),
     ...(error instanceof WrongProver && { wrong_prover: true }),
+    ...(error instanceof DamagedFile && { damaged_file: true }),
   };
 }
 

@@ -8,6 +8,7 @@ import { problem, type Result } from "../../api/problem.ts";
 import { markDamaged } from "../../files/damage.ts";
 import { chunksOf } from "../../files/read-chunks.ts";
 import { PROOF_BYTES_MAX } from "../../proofs/systems/sp1-compressed/proof-file.ts";
+import type { Rejection } from "../../proofs/verification/malformed.ts";
 import { runToCompletion } from "../../proofs/verification/steps.ts";
 import { sleep } from "../../protocol/sleep.ts";
 import type { ProofVerdict, TaskCircuit, TaskStatement } from "../circuits/lookup.ts";
@@ -57,11 +58,11 @@ export async function verifyProofFile(
   statement: Pick<TaskStatement, "public_inputs" | "expected_values">,
 ): Promise<Result<ProofVerdict>> {
   const { file_id } = Object(proof);
-  // Both rejections suggest a prover in another mode, and another prover could still complete the task.
-  const refused = (reason: string) =>
-    ({ ok: true, value: { valid: false, reason, wrong_prover: true } }) as const;
+  // Both rejections blame the machine, because another prover could still complete the task.
+  const refused = (reason: string, fault: Pick<Rejection, "wrong_prover" | "damaged_file">) =>
+    ({ ok: true, value: { valid: false, reason, ...fault } }) as const;
   if (typeof file_id !== "string" || file_id.length > 128)
-    return refused("the proof must be a reference to an uploaded file: {file_id}");
+    return refused("the proof must be a reference to an uploaded file: {file_id}", { wrong_prover: true });
   const found = await findFile(context, file_id, "upload");
   if (!found.ok) return found;
   const { state, bytes } = found.value.file;
@@ -70,6 +71,7 @@ export async function verifyProofFile(
   if (bytes > PROOF_BYTES_MAX)
     return refused(
       `the file is ${bytes} bytes, but the limit for a proof is ${PROOF_BYTES_MAX}: check the prover's mode and the size of the public values`,
+      { damaged_file: true },
     );
 
   const verifying = semaphore.run<Result<ProofVerdict>>(async () => {

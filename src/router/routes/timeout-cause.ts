@@ -6,7 +6,7 @@
 import type { z } from "zod";
 import type { failure } from "../../api/workers.ts";
 
-type Report = z.output<typeof failure>;
+type Report = Omit<z.output<typeof failure>, "wrong_prover">;
 
 const TIMEOUT = /^The time limit was reached\./;
 const WITHHELD = /^(?:The task is sealed, so the|The) reason is withheld/;

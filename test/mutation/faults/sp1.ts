@@ -11,6 +11,11 @@ const REFUSED = test(
   MISTAKES,
   "a proof of the wrong program pauses the circuit and cancels the next proof, without using up an attempt",
 );
+const WRONG = "test/proofs/registered/wrong-prover.cluster.test.ts";
+const WRONG_VERSION = test(
+  WRONG,
+  "a wrong version pauses its circuit but not a running proof, whose acceptance resets the backoff",
+);
 
 export const sp1: readonly Mutation[] = [
   {
@@ -37,7 +42,7 @@ export const sp1: readonly Mutation[] = [
     fault: "a pool goes on proving with another program than its circuit's",
     file: OUTCOMES,
     before: "if (other !== undefined) await pauseCircuit(lease.circuit, other, true);",
-    after: "",
+    after: "if (other !== undefined) void other;",
     killer: REFUSED,
   },
   {
@@ -60,6 +65,60 @@ export const sp1: readonly Mutation[] = [
     killer: test(
       "test/worker-sim/circuit-pauses.unit.test.ts",
       "a circuit's pause doubles from a minute up to an hour, and isn't extended by reports during the pause",
+    ),
+  },
+  {
+    id: "zkvm-wrong-version-without-pause",
+    fault: "a pool keeps proving with a version that its circuit rejects",
+    file: OUTCOMES,
+    before: "else if (wrongProver) await pauseCircuit(lease.circuit, message, false);",
+    after: "",
+    killer: WRONG_VERSION,
+  },
+  {
+    id: "zkvm-pause-stops-proofs",
+    fault: "a wrong version on one GPU stops a valid proof on another",
+    file: OUTCOMES,
+    before: "pauseCircuit(lease.circuit, message, false)",
+    after: "pauseCircuit(lease.circuit, message, true)",
+    killer: WRONG_VERSION,
+  },
+  {
+    id: "zkvm-pause-not-reset",
+    fault: "a repaired prover keeps its long pauses",
+    file: OUTCOMES,
+    before: "options.pauses.reset(lease.circuit);",
+    after: "",
+    killer: WRONG_VERSION,
+  },
+  {
+    id: "zkvm-wrong-mode-forgotten",
+    fault: "a prover in the wrong mode neither pauses its circuit nor is counted",
+    file: "worker-sim/failures/prover-error.ts",
+    before: "{ fault, unsatisfiedKey, wrongProver }",
+    after: "{ fault, unsatisfiedKey }",
+    killer: test(
+      WRONG,
+      "a prover in the wrong mode pauses its circuit and is counted, under the same error code",
+    ),
+  },
+  {
+    id: "zkvm-every-rejection-counted",
+    fault: "a task's wrong expect fires the alert for wrong provers",
+    file: "src/router/routes/leases.ts",
+    before: "if (wrong_prover) countWrongProver",
+    after: "countWrongProver",
+    killer: test(WRONG, "neither a wrong expect nor a verification outside a task is counted"),
+  },
+  {
+    id: "sp1-damage-pauses",
+    fault: "one damaged file pauses its circuit",
+    file: "src/proofs/systems/sp1-compressed/proof-file.ts",
+    before: "new DamagedFile(",
+    after: "new WrongProver(",
+    killer: test(
+      "test/proofs/sp1-compressed/verifier.test.ts",
+      "a file that is truncated or has trailing bytes is rejected",
     ),
   },
 ];

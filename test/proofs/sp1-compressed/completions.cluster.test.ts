@@ -91,11 +91,15 @@ test.each([
 });
 
 test.each([
-  ["a core proof", () => as("gpu").files.upload(new Uint8Array(4_000_002))],
-  ["a wrapped proof", async () => ({ proof: "0x00", public_values: "0x" })],
-])("%s doesn't use up an attempt", async (name, proof) => {
+  ["an oversized file", () => as("gpu").files.upload(new Uint8Array(4_000_002)), undefined],
+  ["a truncated file", () => as("gpu").files.upload(recorded("valid").subarray(0, 9_000)), undefined],
+  ["a wrapped proof", async () => ({ proof: "0x00", public_values: "0x" }), true],
+])("%s doesn't use up an attempt, and only a wrong mode pauses a pool", async (name, proof, wrongProver) => {
   const { complete, task } = await leased(name.replaceAll(" ", "-"));
-  await expect(complete(await proof())).rejects.toMatchObject({ code: "proof-invalid" });
+  await expect(complete(await proof())).rejects.toMatchObject({
+    code: "proof-invalid",
+    wrong_prover: wrongProver,
+  });
   expect(await task()).toMatchObject({ status: "pending", attempts_spent: 0 });
 });
 

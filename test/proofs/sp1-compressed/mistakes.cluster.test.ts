@@ -220,8 +220,9 @@ test("a function that returns a wrap can't fail a task that requires a compresse
   });
   expect(await firstFailure("returned")).toMatchObject({
     attempts_spent: 0,
-    error: expect.stringContaining("requires a compressed proof"),
+    error: expect.stringMatching(/^no-proof: .*requires a compressed proof/),
   });
+  expect((await cli("workers")).output).toContain("isn't accepting tasks for returned");
 });
 
 test("a prover's scratch directory isn't mistaken for a compressed proof", async () => {

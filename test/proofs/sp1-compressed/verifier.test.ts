@@ -33,6 +33,7 @@ function verdict(
 
 const refused = (words: string) => ({ valid: false, reason: expect.stringContaining(words) });
 const blamesProver = (words: string) => ({ ...refused(words), wrong_prover: true });
+const isDamaged = (words: string) => ({ ...refused(words), damaged_file: true });
 
 /** Returns a copy of the file with `change` applied to the 32-bit word at offset `at`. */
 function changed(at: number, change: (word: number) => number, file = valid): Buffer {
@@ -105,13 +106,23 @@ test("a flipped bit is detected in every part of the file", () => {
 
 test("a file that is truncated or has trailing bytes is rejected", () => {
   for (const length of [0, 3, STATED, 600_000, PROOF_END, valid.length - 1])
-    expect(verdict(valid.subarray(0, length))).toEqual(blamesProver("is truncated"));
-  expect(verdict(Buffer.concat([valid, Buffer.of(0)]))).toEqual(blamesProver("1 trailing byte"));
+    expect(verdict(valid.subarray(0, length))).toEqual(isDamaged("is truncated"));
+  expect(verdict(Buffer.concat([valid, Buffer.of(0)]))).toEqual(isDamaged("1 trailing byte"));
   const tee = Buffer.concat([valid.subarray(0, -1), Buffer.of(1), Buffer.alloc(8)]);
   expect(verdict(tee)).toEqual(blamesProver("tee_proof"));
   expect(verdict(Buffer.from(valid).fill("v6.0.0", valid.length - 7, valid.length - 1))).toEqual(
     blamesProver("it is for v6.0.0"),
   );
+});
+
+test("a file from another version blames the prover, even if its layout can't be parsed", () => {
+  const otherLayout = changed(STATED, () => KOALA_BEAR).fill("v5.0.0", valid.length - 7, valid.length - 1);
+  for (const file of [otherLayout, otherLayout.subarray(0, -1)])
+    expect(verdict(file)).toEqual(blamesProver("it is for v5.0.0"));
+});
+
+test("a file of zeros is damaged, although it begins like a core proof", () => {
+  expect(verdict(Buffer.alloc(valid.length))).toEqual(isDamaged("core proof"));
 });
 
 test("a proof from another proving mode blames the prover", () => {
@@ -124,13 +135,13 @@ test.each([
 ])("rejects %s, although SP1's verifier accepts it", (_, at, added, reason) => {
   const file = changed(at, (word) => word + added);
   expect(verifyCompressedProof(file.subarray(0, PROOF_END), readProofFile(valid).program)).toBe(true);
-  expect(verdict(file)).toEqual(blamesProver(reason));
+  expect(verdict(file)).toEqual(isDamaged(reason));
 });
 
 test("a tensor with fewer items than its dimensions require is rejected before verification", () => {
   const fewer = changed(FIRST_TENSOR, (length) => length - 1);
   const file = Buffer.concat([fewer.subarray(0, FIRST_TENSOR + 8), fewer.subarray(FIRST_TENSOR + 8 + 16)]);
-  expect(verdict(file)).toEqual(blamesProver("does not match its dimensions"));
+  expect(verdict(file)).toEqual(isDamaged("does not match its dimensions"));
 });
 
 test("a forged column count can't exhaust memory, and the next proof gets a fresh WebAssembly instance", async () => {
@@ -147,7 +158,7 @@ test("a forged column count can't exhaust memory, and the next proof gets a fres
   });
   installSp1Verifier(compileModule(await sp1Wasm()));
   const forged = changed(LAST_COLUMN_COUNT, () => 2 ** 25);
-  expect(verdict(forged)).toEqual(blamesProver("too many columns"));
+  expect(verdict(forged)).toEqual(isDamaged("too many columns"));
   expect(verifyCompressedProof(forged.subarray(0, PROOF_END), readProofFile(valid).program)).toBe(false);
   expect([verdict(valid).valid, verdict(valid).valid]).toEqual([true, true]);
   expect(memories).toHaveLength(2);

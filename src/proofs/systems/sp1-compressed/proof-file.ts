@@ -6,7 +6,7 @@
 // canonical encodings: no unreduced field elements, duplicate map keys or trailing bytes. We also run the
 // shape checks that SP1 added after 6.3.1, the version of the verifier that we use.
 
-import { Malformed, WrongProver } from "../../verification/malformed.ts";
+import { DamagedFile, Malformed, WrongProver } from "../../verification/malformed.ts";
 import { PUBLIC_VALUES_BYTES_MAX } from "../zkvm/public-values.ts";
 
 export const PROOF_BYTES_MAX = 4_000_000;
@@ -26,9 +26,22 @@ const COLUMNS_MAX = 10_000;
 /** The offsets of fields within `RecursionPublicValues`. */
 const PUBLIC_VALUE_OFFSETS = { values_digest: 32, program: 136, is_complete: 168, exit_code: 170, end: 187 };
 
-/** The prover's SDK version and proving mode determine the file's format, and the task's input doesn't. */
-const malformed = (detail: string): Malformed =>
-  new WrongProver(`the file is not a compressed proof in the SP1 SDK's format for ${VERSION}: ${detail}`);
+const NOT_A_PROOF = `the file is not a compressed proof in the SP1 SDK's format for ${VERSION}`;
+/** How many bytes at the end of a file can hold its version. */
+const TRAILER_BYTES = 80;
+
+const malformed = (detail: string): Malformed => new DamagedFile(`${NOT_A_PROOF}: ${detail}`);
+const fromWrongProver = (detail: string): Malformed => new WrongProver(`${NOT_A_PROOF}: ${detail}`);
+
+/**
+ * Reads the version from the end of a file. Each version and mode has its own layout, so we can't get there by
+ * parsing, but all of them end with the length-prefixed version and, in newer SDKs, an empty `tee_proof`.
+ */
+function trailingVersion(file: Uint8Array): string | undefined {
+  const trailer = String.fromCharCode(...file.subarray(-TRAILER_BYTES));
+  const [, length = "", version] = /(.)\0{7}(v\d+\.\d+\.\d+[\w.-]*)\0?$/s.exec(trailer) ?? [];
+  return length.charCodeAt(0) === version?.length ? version : undefined;
+}
 
 class Reader {
   readonly #bytes: Uint8Array;
@@ -235,8 +248,11 @@ export interface ProofFile {
 export function readProofFile(file: Uint8Array): ProofFile {
   const reader = new Reader(file);
   const kind = KINDS[reader.u32()];
-  if (kind !== "compressed")
-    throw malformed(kind ? `it looks like a ${kind} proof` : "its header is not recognized");
+  if (kind === undefined) throw malformed("its header is not recognized");
+  const writtenBy = trailingVersion(file);
+  // A file of zeros has the header of a core proof, but no version.
+  if (kind !== "compressed") throw (writtenBy ? fromWrongProver : malformed)(`it looks like a ${kind} proof`);
+  if (writtenBy !== undefined && writtenBy !== VERSION) throw fromWrongProver(`it is for ${writtenBy}`);
   machineVerifyingKey(reader);
   reader.require(
     reader.usize() === PUBLIC_VALUE_OFFSETS.end,
@@ -251,7 +267,7 @@ export function readProofFile(file: Uint8Array): ProofFile {
   const publicValues = reader.bytes();
   const version = reader.name();
   if (version !== VERSION) throw malformed(`it is for ${version}`);
-  if (reader.isSome()) throw malformed("it has a tee_proof");
+  if (reader.isSome()) throw fromWrongProver("it has a tee_proof");
   const extra = file.length - reader.at;
   if (extra > 0) throw malformed(`it has ${extra} trailing ${extra === 1 ? "byte" : "bytes"}`);
   if (publicValues.length > PUBLIC_VALUES_BYTES_MAX)

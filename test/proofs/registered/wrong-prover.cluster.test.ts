@@ -1,0 +1,111 @@
+/** Tests that a zkVM prover of the wrong version or mode pauses its circuit, and is counted. */
+import { existsSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
+import { type Client, createClient } from "../../../src/client/index.ts";
+import { type Cluster, ready, startCluster } from "../../cluster/harness.ts";
+import { ZKVM_WORKER } from "./fixtures.ts";
+import { accepting, printing, proofFrom, startStandIn } from "./wrong-prover.ts";
+
+const PATIENT = { timeout: 20_000 };
+let cluster: Cluster;
+let client: Client;
+
+beforeAll(async () => {
+  cluster = await startCluster({ variables: { REPLICAS: "1" } }, ZKVM_WORKER);
+  await ready(cluster);
+  client = createClient({ url: cluster.url });
+});
+afterAll(() => cluster.stop());
+
+async function counted(circuit: string): Promise<number> {
+  const metrics = await (await cluster.fetch("/metrics")).text();
+  return Number(
+    metrics.split(`troika_wrong_prover_proofs_total{circuit="${circuit}"} `)[1]?.split("\n")[0] ?? 0,
+  );
+}
+
+/** Registers a circuit for SP1 6.1, and leases one of its tasks. */
+async function leased(name: string, task: object = {}) {
+  const { vk_hash } = await client.circuits.put(name, accepting("6.1"));
+  await client.tasks.submit(name, { input: {}, ...task });
+  const worker = { worker_id: name, boot_id: "boot" };
+  await cluster.post("/api/v1/workers", {
+    ...worker,
+    max_concurrent_tasks: 1,
+    circuits: [{ name, vk_hash }],
+  });
+  const leases = await client.workers.pull(name, { boot_id: "boot", max: 1 });
+  return (verb: "complete" | "fail", body: object) =>
+    cluster.post(`/api/v1/leases/${leases[0]?.lease_id}/${verb}`, { worker_id: name, ...body });
+}
+
+test("a proof from another version is marked and counted once", async () => {
+  const send = await leased("marked");
+  const proof = proofFrom("5.0");
+  expect((await send("complete", { proof })).body).toMatchObject({
+    code: "proof-invalid",
+    wrong_prover: true,
+  });
+  await send("complete", { proof });
+  expect(await counted("marked")).toBe(1);
+});
+
+test("neither a wrong expect nor a verification outside a task is counted", async () => {
+  const send = await leased("innocent", { expect: { sha256: "0".repeat(64) } });
+  const { body } = await send("complete", { proof: proofFrom("6.1") });
+  expect(body).toMatchObject({ code: "proof-invalid" });
+  expect(body).not.toHaveProperty("wrong_prover");
+  const verdict = await client.circuits.verify({ circuit: "innocent", proof: proofFrom("5.0") });
+  expect(verdict).toMatchObject({ valid: false, reason: expect.stringContaining("comes from SP1 5.0") });
+  expect(await counted("innocent")).toBe(0);
+});
+
+test.for([
+  ["reported", { error_code: "no-proof", wrong_prover: true }, 1],
+  ["released-pool", { error_code: "other-program" }, 1],
+  ["crashed", { error_code: "prover-crashed" }, 0],
+] as const)(
+  "a failure report counts only a wrong prover, and only once: %s",
+  async ([name, report, count]) => {
+    const send = await leased(name);
+    for (const _ of [1, 2]) expect((await send("fail", { ...report, cause: "machine" })).status).toBe(200);
+    expect(await counted(name)).toBe(count);
+  },
+);
+
+test("a prover in the wrong mode pauses its circuit and is counted, under the same error code", async () => {
+  await client.circuits.put("mode", accepting("6.1"));
+  const { task_id } = await client.tasks.submit("mode", { input: {} });
+  const pool = await startStandIn(client, cluster.url, { mode: "echo compressed > output" });
+  await expect.poll(() => pool.lines("not accepting tasks"), PATIENT).toMatchObject([{ circuit: "mode" }]);
+  await expect.poll(() => counted("mode"), PATIENT).toBe(1);
+  expect((await client.tasks.get(task_id)).error).toMatch(/^no-proof: The circuit requires a wrapped proof/);
+});
+
+test("a wrong version pauses its circuit but not a running proof, whose acceptance resets the backoff", async () => {
+  const directory = mkdtempSync(join(tmpdir(), "troika-turns-"));
+  onTestFinished(() => rmSync(directory, { recursive: true }));
+  await client.circuits.put("mixed", accepting("6.1"));
+  const { task_id } = await client.tasks.submit("mixed", { input: { n: 1 } });
+  // The first proof is valid, but finishes only when we let it. All others come from the wrong version.
+  const script = `cd '${directory}'
+    if mkdir first; then until [ -e finish ]; do sleep 0.05; done; ${printing("6.1")}; else ${printing("5.0")}; fi`;
+  const pool = await startStandIn(client, cluster.url, { mixed: script });
+  onTestFinished(() => writeFileSync(join(directory, "finish"), ""));
+  await expect.poll(() => existsSync(join(directory, "first")), PATIENT).toBe(true);
+  await client.tasks.submit("mixed", { input: { n: 2 } });
+
+  await expect
+    .poll(() => pool.lines("not accepting tasks"), PATIENT)
+    .toMatchObject([{ circuit: "mixed", reason: expect.stringContaining("comes from SP1 5.0") }]);
+  await expect
+    .poll(() => pool.lines("proof not accepted"), PATIENT)
+    .toMatchObject([{ code: "proof-invalid", output: expect.any(String) }]);
+  writeFileSync(join(directory, "finish"), "");
+  await expect
+    .poll(() => client.tasks.get(task_id), PATIENT)
+    .toMatchObject({ status: "completed", attempt: 1 });
+  await expect.poll(() => pool.lines("accepting tasks again"), PATIENT).not.toEqual([]);
+});
