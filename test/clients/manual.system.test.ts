@@ -243,6 +243,10 @@ describe.skipIf(!hasToolchains)("the manual's programs in other languages", { ti
         "$&\nfor range 200 { api.NewHint(quoting, 1, c.A, c.B) }\napi.NewHint(gnarksOwn, 1, 8, 1, 11, c.B)" +
           "\napi.Compiler().(hinter).NewHintForId(namedID, 1, c.A, c.B)",
       )
+      .replace(
+        /groth16\.Prove\(.*/,
+        '$&\nif job.Input.B == "9" { err = fmt.Errorf("out of memory at %s", job.Input.A) }',
+      )
       .replace("A: a,", "A: unparsable(a, b),");
     mkdirSync(directory);
     writeFileSync(join(directory, "main.go"), source);
@@ -268,6 +272,7 @@ describe.skipIf(!hasToolchains)("the manual's programs in other languages", { ti
       ["a hint that blames the machine", 6, 71],
       ["a hint that reports a temporary problem", 7, 75],
       ["a panic in a hint that has an explicit ID", 8, 1],
+      ["an unknown error, such as a GPU's", 9, 1],
       ["an error in gnark's own hint", 11, 65],
     ] as const) {
       expect.soft(await prove(B), fault).toMatchObject({ exit });
