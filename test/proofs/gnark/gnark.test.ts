@@ -229,6 +229,24 @@ describe("a Groth16 key with commitments", () => {
   });
 });
 
+test.for([
+  [(total: number) => [{ name: "Path", count: total }], /^the public signal Path\[\d+\] isn't used/],
+  [
+    (total: number) => [{ name: "Path", count: total - 1 }, { name: "Recipient" }],
+    /signal Recipient isn't used/,
+  ],
+] as const)(
+  "a key with an unused public input is rejected, with its name and the remedy: %#",
+  ([signalsOf, words]) => {
+    const made = gnarkVector("0.16-groth16-plain");
+    const g1 = made.vk.G1 as { readonly K: readonly object[] };
+    const verifyingKey = { ...made.vk, G1: { ...g1, K: [...g1.K, { X: 0, Y: 0 }] } };
+    const verdict = keyVerdict(made, { verifying_key: verifyingKey, signals: signalsOf(g1.K.length) });
+    expect(verdict).toMatch(words);
+    expect(verdict).toContain("Constrain it, and generate new keys");
+  },
+);
+
 test("a gnark 0.8 key with a commitment is rejected, because its challenge would become a public signal", () => {
   const made = gnarkVector("0.10-groth16-plain");
   const withInfo = (Committed: readonly number[] | null) =>

@@ -84,6 +84,16 @@ const keyedDefinition = z.strictObject({
 export type KeyedDefinition = z.output<typeof keyedDefinition>;
 export type SignalDefinition = z.output<typeof signal>;
 
+/** Returns the name of the public signal at this index, such as `Path[2]`. */
+export function signalName(signals: readonly SignalDefinition[], index: number): string | undefined {
+  let first = 0;
+  for (const { name, count } of signals) {
+    if (index < first + count) return count === 1 ? name : `${name}[${index - first}]`;
+    first += count;
+  }
+  return undefined;
+}
+
 export type KeyedSchema<Name extends string> = z.ZodObject<
   Omit<typeof keyedDefinition.shape, "verifying_key"> & {
     system: z.ZodLiteral<Name>;
