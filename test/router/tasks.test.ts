@@ -1,4 +1,4 @@
-/** Tests how the router handles long polls of `GET /api/v1/tasks/{id}?wait=`. */
+/** Tests how the router handles long polls of `GET /api/v1/tasks/{id}?wait=`, and failed lookups. */
 import { afterEach, beforeEach, expect, it, vi } from "vitest";
 import type { Read } from "../../src/protocol/rpc.ts";
 import { type Behavior, fakeGroup, NAMES, notLeader, timed } from "./fake-group.ts";
@@ -63,3 +63,23 @@ it("a long poll moves to another replica if the first replica loses its leader",
   expect(waits.at(-1)).toBeGreaterThan(21_000);
   expect(waits.at(-1)).toBeLessThan(22_000);
 });
+
+it.for([
+  ["fails", { type: "unavailable", code: "overloaded", detail: "busy", retry_after_ms: 500 }, "overloaded"],
+  ["finds no circuit", { type: "answer", applied_index: 1, result: null }, "not-available"],
+  ["finds a deleted key", { type: "answer", applied_index: 1, result: { name: "own" } }, "not-available"],
+] as const)(
+  "a verifying key is reported as missing only if it is: the lookup %s",
+  async ([, lookup, code]) => {
+    const fake = fakeGroup();
+    const task = taskThat("completed");
+    const proved = { ...task, result: { ...task.result, circuit: "own", proof: {} } };
+    for (const name of NAMES) {
+      fake.behave(name, ({ body }) => ((body as Read).query.type === "circuit" ? lookup : proved));
+      fake.observed(name, { term: 1, leader: NAMES[0], leads: name === NAMES[0], ready: name === NAMES[0] });
+    }
+    const path = `/api/v1/tasks/${TASK}/proof?file=verification_key`;
+    const { result } = await timed(sendRequest(fake, path, {}, { CLUSTER_ID: `key-${++groups}` }));
+    expect(result.body).toMatchObject({ code });
+  },
+);
