@@ -6,6 +6,7 @@ import { checkArgument } from "./bare-input.ts";
 import { examineInputFile } from "./input-file.ts";
 import { requestBody, type TaskFlags } from "./request.ts";
 import { type SealFlags, sealingOf, uploadSealed } from "./sealing.ts";
+import { advisingFile } from "./too-large.ts";
 
 export interface InputOptions extends Target, TaskFlags, SealFlags {
   readonly circuit: string;
@@ -30,5 +31,5 @@ export async function submitInput(client: Client, given: object, options: InputO
     client: clientFor(options),
     upload: (paths) => (sealing ? uploadSealed : uploadAll)(clientFor(options), paths),
   });
-  return client.tasks.submit(circuit.name, body);
+  return client.tasks.submit(circuit.name, body).catch(advisingFile(circuit));
 }

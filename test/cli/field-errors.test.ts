@@ -2,7 +2,14 @@
  * Checks that the CLI rewrites the cluster's validation errors to use the flag or field name that the user
  * typed.
  */
-import { afterAll, beforeAll, expect, test } from "vitest";
+import { execFile } from "node:child_process";
+import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { promisify } from "node:util";
+import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
+import { INSTALLATION } from "../../process/installation.ts";
+import { createClient } from "../../src/client/index.ts";
 import { type Cluster, ready, startCluster } from "../cluster/harness.ts";
 import { troika } from "./in-process.ts";
 
@@ -25,4 +32,17 @@ test.each([
   ['submit merkle {"leaf_index":0,"color":1}', /^leaves is missing[^"]*$/],
 ])("the error for `troika %s` identifies the flag or field at fault", async (line, message) => {
   await expect(troika(...line.split(" "), "--url", cluster.url)).rejects.toThrow(message);
+});
+
+test("the error for an input above 1 MiB suggests --file", async () => {
+  const directory = mkdtempSync(join(tmpdir(), "troika-large-"));
+  onTestFinished(() => rmSync(directory, { recursive: true }));
+  const file = join(directory, "large.jsonl");
+  writeFileSync(file, JSON.stringify({ block: "x".repeat(2 ** 20) }));
+  await createClient({ url: cluster.url }).circuits.put("blocks", { system: "external" });
+  const submit = [join(INSTALLATION, "cli/troika.js"), "submit", "blocks", "--url", cluster.url];
+  for (const input of [[`@${file}`], ["--each", file, "--out", join(directory, "out")]]) {
+    const ended = await promisify(execFile)(process.execPath, [...submit, ...input]).catch((error) => error);
+    expect(ended.stdout + ended.stderr).toMatch(/1 MiB.*--file/);
+  }
 });
