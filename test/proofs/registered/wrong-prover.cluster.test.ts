@@ -92,7 +92,7 @@ test("a wrong version pauses its circuit but not a running proof, whose acceptan
   // The first proof is valid, but finishes only when we let it. All others come from the wrong version.
   const script = `cd '${directory}'
     if mkdir first; then until [ -e finish ]; do sleep 0.05; done; ${printing("6.1")}; else ${printing("5.0")}; fi`;
-  const pool = await startStandIn(client, cluster.url, { mixed: script });
+  const pool = await startStandIn(client, cluster.url, { mixed: script }, 2);
   onTestFinished(() => writeFileSync(join(directory, "finish"), ""));
   await expect.poll(() => existsSync(join(directory, "first")), PATIENT).toBe(true);
   await client.tasks.submit("mixed", { input: { n: 2 } });

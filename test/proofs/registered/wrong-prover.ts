@@ -23,13 +23,18 @@ export function proofFrom(version: string): { readonly proof: string; readonly p
 export const printing = (version: string): string => `echo '${JSON.stringify(proofFrom(version))}'`;
 
 /** Starts a pool that runs a shell script for each circuit, until the test ends. */
-export async function startStandIn(client: Client, url: string, scripts: Readonly<Record<string, string>>) {
+export async function startStandIn(
+  client: Client,
+  url: string,
+  scripts: Readonly<Record<string, string>>,
+  slots = 1,
+) {
   const directory = mkdtempSync(join(tmpdir(), "troika-stand-in-"));
   const runs = (circuit: string): string => join(directory, `${circuit}.runs`);
   const circuits = Object.entries(scripts).map(([circuit, script]) => {
     writeFileSync(runs(circuit), "");
     writeFileSync(join(directory, circuit), `printf x >> '${runs(circuit)}'\n${script}`);
-    return [circuit, { run: ["sh", join(directory, circuit)], slots: 2 }];
+    return [circuit, { run: ["sh", join(directory, circuit)], slots }];
   });
   const env = {
     TROIKA_URL: url,
