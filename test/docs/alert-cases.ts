@@ -15,7 +15,7 @@ export interface Case {
   readonly series: Readonly<Record<string, Values>>;
   /** When the alert starts firing, in seconds from the start of the series. Omitted if it must never fire. */
   readonly after_s?: number;
-  /** When the case is last evaluated, if it needs longer than the others. */
+  /** When the case is last evaluated, if it spans hours. Such a case's times must be multiples of 100 s. */
   readonly last_s?: number;
   /** How many alerts fire. The default is one. */
   readonly alerts?: number;

@@ -81,21 +81,28 @@ describe.skipIf(!promtool)(
       expect(stdout).toMatch(/SUCCESS: \d+ rules found/);
     });
 
-    test("each alert fires at the expected time, and only in the cases where it should", async () => {
-      const directory = await mkdtemp(join(tmpdir(), "troika-alerts-"));
-      try {
-        const file = join(directory, "cases.json");
-        const content = {
-          rule_files: [RULES],
-          evaluation_interval: `${INTERVAL_S}s`,
-          tests: together(cases).map(ruleTest),
-        };
-        await writeFile(file, JSON.stringify(content));
-        const { stdout } = await promisify(execFile)("promtool", ["test", "rules", file]);
-        expect(stdout).toContain("SUCCESS");
-      } finally {
-        await rm(directory, { recursive: true, force: true });
-      }
-    });
+    // Cases that span hours are evaluated less often, because each evaluation runs every rule.
+    test.for([
+      ["minutes", INTERVAL_S, cases.filter(({ last_s }) => last_s === undefined)],
+      ["hours", 10 * INTERVAL_S, cases.filter(({ last_s }) => last_s !== undefined)],
+    ] as const)(
+      "each alert fires at the expected time, and only in the cases where it should: %s",
+      async ([, everyS, chosen]) => {
+        const directory = await mkdtemp(join(tmpdir(), "troika-alerts-"));
+        try {
+          const file = join(directory, "cases.json");
+          const content = {
+            rule_files: [RULES],
+            evaluation_interval: `${everyS}s`,
+            tests: together(chosen).map(ruleTest),
+          };
+          await writeFile(file, JSON.stringify(content));
+          const { stdout } = await promisify(execFile)("promtool", ["test", "rules", file]);
+          expect(stdout).toContain("SUCCESS");
+        } finally {
+          await rm(directory, { recursive: true, force: true });
+        }
+      },
+    );
   },
 );
