@@ -369,7 +369,7 @@ export async function sendAll(cluster: Cluster, requests: readonly HostileReques
     if (status >= 400 && !problem) findings.push(`${shown}: ${status} is no problem: ${text.slice(0, 300)}`);
     if (declared !== undefined && !(status in declared))
       findings.push(`${shown}: ${status} ${String(code)} is not declared`);
-    else if (declared !== undefined && type !== null && !(type in (declared[status]?.content ?? {})))
+    else if (declared !== undefined && text !== "" && !(String(type) in (declared[status]?.content ?? {})))
       findings.push(`${shown}: ${status} has the undeclared type ${type}`);
     // Skip the state comparison after a successful read. If the read did change the state, the comparison for
     // the next rejected request reveals it.
