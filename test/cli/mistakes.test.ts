@@ -47,7 +47,7 @@ test.each([
   ["retry --all", 2, /use a filter/],
   ["circuits add age age.wasm age.zkey", 2, /--wasm FILE --zkey FILE/],
   ["submit join --after left=019b,right=019c", 2, /Repeat it/],
-  ["events --after x", 2, /whole number, 0 or greater/],
+  ["events --after x", 2, /a position that this command printed/],
   [`pool --identity age1${"q".repeat(58)}`, 2, /not its recipient/],
   ["events --after latest", 2, /requires -f/],
   ["submit merkle a=1 salt=hunter2", 2, /one JSON object/],

@@ -25,6 +25,7 @@ export const SLOWEST: readonly string[] = [
   "test/docs/ledger.system.test.ts",
   "test/clients/manual.system.test.ts",
   "test/cli/launcher.system.test.ts",
+  "test/cli/events.system.test.ts",
   "test/package/pool.test.ts",
   "test/hosts/histories.test.ts",
   "test/real-fleet/machine-faults.system.test.ts",

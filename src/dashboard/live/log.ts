@@ -1,4 +1,5 @@
 /** Reads the newest events and operations. */
+import { asWritten, operationAsWritten } from "../../api/as-written.ts";
 import type { OperationView } from "../../api/operations.ts";
 import { ClientError } from "../../client/index.ts";
 import { type LogLine, logLine, type Newest, newest } from "../model/log.ts";
@@ -42,10 +43,13 @@ export async function newestEvents(
     });
     let lines: readonly LogLine[] = [];
     for (;;) {
-      const { events, ids = [], times = [] } = response;
+      const { events, texts = [], ids = [], times = [] } = response;
       const read = events
         .map((event, at) =>
-          logLine(event as Readonly<Record<string, unknown>>, { id: ids[at], at: times[at] ?? undefined }),
+          logLine(asWritten(event, texts[at]) as Readonly<Record<string, unknown>>, {
+            id: ids[at],
+            at: times[at] ?? undefined,
+          }),
         )
         .filter(({ json }) => !system || "System" in json);
       // Cap the buffer, because one log entry can contain hundreds of events and we show only the newest.
@@ -63,7 +67,7 @@ export async function newestOperations(wanted: number, signal: AbortSignal): Pro
     for (let after: number | undefined = index; after !== undefined; ) {
       const filter = { consistency: "stale", limit: PAGE, after, signal } as const;
       const page = await client.peek().operations.list(filter);
-      items = [...items, ...page.items].slice(-PAGE);
+      items = [...items, ...page.items.map(operationAsWritten)].slice(-PAGE);
       after = page.next_cursor === undefined ? undefined : Number(page.next_cursor);
     }
     return { items, whole: index === 0 };

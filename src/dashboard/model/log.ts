@@ -1,6 +1,7 @@
 /** Turns cluster events into readable log lines. */
 
 import { endingOf } from "../../api/attempt-text.ts";
+import { writeExactJson } from "../../proofs/text/exact-numbers.ts";
 import { statusesIn, type TaskStatus } from "../../state-machine/task-status.ts";
 import { abbreviate } from "./format.ts";
 
@@ -137,7 +138,7 @@ export function logLine(
   const [[type, content] = ["", {}]] = Object.entries(event);
   const [[name, body] = [type, {}]] = Object.entries(content as Readonly<Record<string, Body>>);
   const words = type === "System" ? formatters[name]?.(body) : undefined;
-  const brief = JSON.stringify(body);
+  const brief = writeExactJson(body);
   return {
     id,
     at,

@@ -181,7 +181,7 @@ function OperationLines() {
       answer={answer.value}
       reload={reload}
       wanted={wanted}
-      oldest="Older operations have expired, or there were none."
+      oldest="Older operations have expired or been deleted, or there were none."
       empty={
         <Empty title="No operations">
           <p>

@@ -1,6 +1,7 @@
 /** A log row with a position, time and description. It expands to show the raw JSON. */
 import { useSignal } from "@preact/signals";
 import type { ComponentChildren } from "preact";
+import { writeExactJson } from "../../../proofs/text/exact-numbers.ts";
 import { curl } from "../../model/curl.ts";
 import { exactTime, moment } from "../../model/format.ts";
 import type { Segment } from "../../model/log.ts";
@@ -69,7 +70,7 @@ export function Line({
       {open.value && (
         <tr class="json">
           <td colSpan={4}>
-            <pre>{JSON.stringify(json, undefined, 2)}</pre>
+            <pre>{writeExactJson(json, 2)}</pre>
             {request !== undefined && <Command text={curl(request)} what="the command" />}
           </td>
         </tr>
