@@ -104,7 +104,7 @@ function statusOf({ status, reason }: Health): string {
  * replicas, which an operator needs to know during a rolling restart.
  */
 function summaryOf({ health, group, replicas }: SuccessfulSurvey): string {
-  const { degraded, warnings, file_store_error } = group;
+  const { degraded, warnings, file_store_error, operation_store_error } = group;
   const refusals = otherRefusals(group);
   if (statusOf(health) !== "healthy") return statusOf(health);
   if (replicas.length === 0)
@@ -114,6 +114,7 @@ function summaryOf({ health, group, replicas }: SuccessfulSurvey): string {
   const failures = [
     ...(refusals.length > 0 ? [`new tasks are rejected, because ${refusals.join("; and because ")}`] : []),
     ...(file_store_error ? [`files cannot be stored or read, because ${file_store_error}`] : []),
+    ...(operation_store_error ? [operation_store_error] : []),
   ];
   if (failures.length > 0)
     return `degraded: ${[...(others.length > 0 ? [unhealthy] : []), ...failures].join(", and ")}`;

@@ -142,7 +142,10 @@ function printCluster(
 
 export function clusterCommand(command: Command): void {
   withTarget(command)
-    .option("--check", "exit with code 1 unless all addresses lead to one healthy cluster that accepts tasks")
+    .option(
+      "--check",
+      "exit with code 1 unless all addresses lead to one healthy cluster that accepts tasks and operations",
+    )
     .action(showCluster);
   addMemberCommands(command);
 }

@@ -12,6 +12,7 @@ export const EXAMPLES: Readonly<Record<string, readonly string[]>> = {
   circuits: ["add factors --wasm factors.wasm --zkey factors.zkey", "add blocks --external"],
   files: ["--json"],
   events: ["-f --system"],
+  operations: ["--after 615", "settle-7", "delete --through 615 --dry-run"],
   pool: [
     "--url https://queue.example.com:8443 --token-file token",
     "--provers-file provers.json --try blocks",

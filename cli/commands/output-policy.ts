@@ -34,6 +34,8 @@ export function outputPolicyOf(command: Command): OutputPolicy {
     case "circuits show":
     case "cluster":
     case "files":
+    case "operations":
+    case "operations show":
     case "status":
     case "tasks":
     case "workers":

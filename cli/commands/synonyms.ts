@@ -14,6 +14,7 @@ const COMMANDS: ReadonlyMap<string, string> = new Map([
   ["task", "tasks"],
   ["circuit", "circuits"],
   ["file", "files"],
+  ["operation", "operations"],
   ["worker", "workers"],
   ["pools", "workers"],
   ["tokens", "token"],
@@ -40,14 +41,16 @@ const VERBS: readonly Synonym[] = [
   ["files", LIST, "files"],
   ["files", REMOVE, "files delete"],
   ["events", LIST, "events"],
+  ["operations", LIST, "operations"],
   ["cluster", [...LIST, ...SHOW, "health", "members"], "cluster"],
   ["hosts", [...LIST, "status"], "cluster"],
   ["pool", ["start", "run"], "pool"],
   ["pool", [...LIST, "status"], "workers"],
 ];
 
-/** Synonyms that apply only when followed by an ID, because the verb alone could be a worker's name. */
+/** Synonyms that apply only when followed by an ID, because the verb alone could be a name. */
 const VERBS_WITH_ID: readonly Synonym[] = [
+  ["operations", SHOW, "operations show"],
   ["workers", SHOW, "workers"],
   ["workers", ["drain"], "drain"],
 ];
@@ -85,7 +88,10 @@ export async function resolveSynonyms(argv: readonly string[]): Promise<readonly
   const [first, ...words] = argv;
   if (first === undefined) return argv;
   const [verb = "", ...rest] = words;
-  if (LIST.includes(first) && /^(tasks|circuits|files|workers|pools|events|tokens|hosts)$/.test(verb))
+  if (
+    LIST.includes(first) &&
+    /^(tasks|circuits|files|workers|pools|events|operations|tokens|hosts)$/.test(verb)
+  )
     return resolveSynonyms([verb, first, ...rest]);
   const command = COMMANDS.get(first) ?? first;
   if (command === "status" && /^[\da-f]{4}/.test(verb)) return ["tasks", ...words];

@@ -2,6 +2,7 @@
  * The parts of a view such as `tasks ID`, which answers the reader's question, gives the details, and ends
  * with the commands to run next. Each function sanitizes its text. On a terminal, it also wraps it.
  */
+import { roughDuration } from "../../src/api/quantities.ts";
 import { printable } from "../../src/telemetry/printable.ts";
 import { linesOf } from "./output.ts";
 import { padTo, terminalWidth, widthOf } from "./width.ts";
@@ -72,6 +73,13 @@ export function nextSteps(steps: readonly NextStep[]): string {
 export function fewOf(names: readonly string[], max: number = NAMES_MAX): string {
   const more = names.length - max;
   return names.slice(0, max).join(", ") + (more > 0 ? ` and ${more} more` : "");
+}
+
+/** Formats a time, such as "3 min ago (2027-01-31T12:00:00Z)" or "in 5 s (…)". */
+export function when(time: string, now: number): string {
+  const ms = now - Date.parse(time);
+  const relative = ms < 0 ? `in ${roughDuration(-ms)}` : `${roughDuration(ms)} ago`;
+  return `${relative} (${time.replace(/\.\d+Z$/, "Z")})`;
 }
 
 /** Prints the sections that aren't empty, with blank lines between them. */

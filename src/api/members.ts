@@ -1,7 +1,7 @@
 /** Schemas for the members of the cluster and for changes of membership. */
 import * as z from "zod";
 import { ADDRESS, LOCATION_HINTS } from "../config/variables.ts";
-import { degraded, fileStoreError, refusals } from "./overview.ts";
+import { degraded, fileStoreError, operationStoreError, refusals } from "./overview.ts";
 
 export const NODE_ID = /^coordinator-[1-9]\d{0,3}$/;
 export const NOT_FINALIZED =
@@ -77,6 +77,7 @@ export const clusterView = z
     degraded,
     refusals,
     file_store_error: fileStoreError,
+    operation_store_error: operationStoreError,
     partition_state: z.enum(["healthy", "recovering", "partitioned"]).optional(),
     asleep: z.boolean().optional().describe("The cluster is idle. The next request wakes it."),
     members: z.array(

@@ -132,6 +132,13 @@ export const fileStoreError = z
     "Which hosts cannot use their bucket, and why. Tasks without files are not affected. Absent on Cloudflare.",
   );
 
+export const operationStoreError = z
+  .string()
+  .optional()
+  .describe(
+    "Present if new operations fail because their store is full. `warnings` has the same text. Until an upgrade is finalized, only `warnings` reports this.",
+  );
+
 export const overview = z
   .object({
     now: time.describe("The router's clock."),
@@ -160,6 +167,7 @@ export const overview = z
     degraded,
     refusals,
     file_store_error: fileStoreError,
+    operation_store_error: operationStoreError,
     last_backup_at: time.optional().describe("When the last known backup succeeded."),
     warnings: z.array(z.string()),
     unresponsive: z
@@ -179,6 +187,12 @@ export const overview = z
       .object({ tasks: count, bytes: z.int().describe("Size of the inputs of these tasks.") })
       .optional()
       .describe("Tasks that haven't finished."),
+    operations: z
+      .object({ count, count_max: count, bytes: z.int(), bytes_max: z.int() })
+      .optional()
+      .describe(
+        "The number of stored operations, the size of their payloads, and the limits for both. Expired and deleted operations count until they are removed. Visible to those who see `tasks`.",
+      ),
     circuits: z
       .record(z.string(), circuitOverview)
       .optional()

@@ -118,6 +118,16 @@ function refusing(overview: Overview): Verdict | undefined {
   };
 }
 
+function withoutOperations(overview: Overview): Verdict | undefined {
+  const { operation_store_error, degraded } = overview;
+  if (operation_store_error === undefined || !canWrite(overview)) return undefined;
+  return {
+    mood: "bad",
+    headline: "New operations are rejected",
+    detail: `Their store is full. Tasks are not affected.${degraded === undefined ? "" : ` Also, ${degraded}.`}`,
+  };
+}
+
 function withoutFiles(overview: Overview): Verdict | undefined {
   const { file_store_error, degraded } = overview;
   if (file_store_error === undefined || !canWrite(overview)) return undefined;
@@ -333,6 +343,7 @@ export function verdictOf(
     storageDamaged(overview) ??
     withoutFiles(overview) ??
     refusing(overview) ??
+    withoutOperations(overview) ??
     idle(overview) ??
     ownView(overview) ??
     leaderless(overview, leaderless_ms) ??

@@ -14,6 +14,7 @@ import type { Engine } from "../engine.ts";
 import { describeLostEntries } from "../membership/lost-entries.ts";
 import { capacityWarnings, fileWarnings } from "./files.ts";
 import { partitionState, type ReplicaView } from "./health.ts";
+import { operationWarning } from "./operations.ts";
 import { refusalsOf } from "./refusals.ts";
 import { tokenPositionOf } from "./tokens.ts";
 
@@ -44,6 +45,10 @@ export function clusterOf(view: ReplicaView): ClusterView {
     ).length;
   const leads = status.role === "leader";
   const refusals = refusalsOf(view, engine);
+  const operations = operationWarning(engine.stateMachine.operationSpace, () =>
+    engine.stateMachine.operationSpaceAt(engine.logClock.estimate()),
+  );
+  const isFinalized = engine.allowedRules >= RULES_VERSION;
   return {
     node_id: name,
     cluster_id,
@@ -66,6 +71,9 @@ export function clusterOf(view: ReplicaView): ClusterView {
     ...(leads && status.successor !== undefined ? { transferring_to: nameOf(status.successor) } : {}),
     members: [...views],
     ...(refusals.length > 0 && { refusals }),
+    // A full store mustn't fail the checks between the steps of an upgrade, because deleting operations may
+    // require that upgrade.
+    ...(operations?.isFull && isFinalized && { operation_store_error: operations.text }),
     warnings: [
       ...warningsOf(views, voters.length, now.type === "joint", configuration.partition_detection_ms),
       ...stallsOf(views, engine, configuration.partition_detection_ms),
@@ -73,8 +81,8 @@ export function clusterOf(view: ReplicaView): ClusterView {
       ...differencesOf(engine),
       ...fileWarnings(engine.stateMachine.files.usage),
       ...capacityWarnings(engine.stateMachine.files.usage, configuration),
-      ...[engine.stateMachine.unfinishedImport].filter((warning) => warning !== undefined),
-      ...(engine.allowedRules < RULES_VERSION ? [NOT_FINALIZED] : []),
+      ...[operations?.text, engine.stateMachine.unfinishedImport].filter((warning) => warning !== undefined),
+      ...(isFinalized ? [] : [NOT_FINALIZED]),
     ],
   };
 }

@@ -86,7 +86,7 @@ export const finalizing: readonly Mutation[] = [
     id: "cluster-does-not-remind",
     fault: "`troika cluster` does not remind the operator to finalize",
     file: "src/replica/status/cluster-view.ts",
-    before: "? [NOT_FINALIZED] : []",
+    before: "? [] : [NOT_FINALIZED]",
     after: "? [] : []",
     killer: unfinalized("`cluster --check` passes, but reminds the operator to finalize"),
   },
