@@ -133,4 +133,20 @@ export const operations: readonly Mutation[] = [
       "the new tables receive checksum columns if an older release has added them to the others",
     ),
   },
+  {
+    id: "filter-misses-absorbed",
+    fault: "an ID commits again once its bucket has absorbed it",
+    file: INDEX,
+    before: "      this.#setFilter(number, entries);\n",
+    after: "",
+    killer: MODEL,
+  },
+  {
+    id: "filter-misreads-tag",
+    fault: "an ID commits again if its hash has a letter",
+    file: INDEX,
+    before: "code - 87",
+    after: "code - 86",
+    killer: MODEL,
+  },
 ];

@@ -46,6 +46,7 @@ const SMALL_VALUES: Readonly<Record<string, Readonly<Record<string, readonly num
     TAG_BITS: [1, 3],
     LIST_CHARACTERS_MAX: [20, 60],
     MATCHES_MAX: [1, 2],
+    FILTER_BITS: [8],
   },
   "replica/storage/operation-tables": { BATCH_IDS: [2], REMEMBERED_MAX: [1, 6] },
   "replica/storage/record-cache": {
