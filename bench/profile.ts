@@ -1,7 +1,7 @@
 /**
  * Records a CPU profile of workerd under load. In this setup, the router and replicas share one thread.
  *
- *     npx node bench/profile.ts [verified|single|latency|batch|life|operations] [--seconds 8] [--save FILE]
+ *     npx node bench/profile.ts [WORKLOAD] [--seconds 8] [--replicas 3] [--save FILE]
  *
  * Prints the throughput and each function's share of all samples, including idle ones.
  */
@@ -15,7 +15,7 @@ import { startWorkerd } from "../test/support/workerd.ts";
 import { Inspector } from "./inspector.ts";
 import { fetchVkHash } from "./sections/task-lifecycle.ts";
 import { TASKS_PER_SECOND, verifiedLoad, WORKERS } from "./verified.ts";
-import { putOperation, runLifecycles, submitBatch, submitNoop } from "./workloads.ts";
+import { putOperation, putOperations, runLifecycles, submitBatch, submitNoop } from "./workloads.ts";
 
 const { values: flags, positionals } = parseArgs({
   allowPositionals: true,
@@ -47,6 +47,8 @@ const WORKLOADS: Readonly<Record<string, Workload>> = {
   latency: driven(1, submitNoop),
   batch: driven(16, (http) => submitBatch(http, 100)),
   operations: driven(128, (http) => putOperation(http, randomUUID)),
+  "operation-batches": driven(2, (http) => putOperations(http, 50)),
+  "expiring-batches": driven(2, (http) => putOperations(http, 50, () => 1_000)),
   verified: {
     connections: 2 * WORKERS,
     async run(http, seconds) {

@@ -1,5 +1,6 @@
 /** The workloads used to benchmark each system. Every request uses a unique key or task. */
 
+import type { OperationsSubmitted } from "../src/api/operations.ts";
 import { type Http, HttpError, httpTo, type Send } from "../test/support/generator.ts";
 import type { EtcdClient, JetStreamClient } from "./peers/clients.ts";
 import { put, putAll } from "./peers/etcd.ts";
@@ -39,6 +40,18 @@ export const putOperation =
   (http: Http, nextId = (): string => name().replaceAll("/", "-")): Send =>
   async () => {
     await http.put(`/api/v1/operations/${nextId()}`, { type: "bench", payload: VALUE });
+  };
+
+/** Writes a batch of the same operations, with random IDs. */
+export const putOperations =
+  (http: Http, size: number, ttlMs?: () => number): Send =>
+  async () => {
+    const operation = { type: "bench", payload: VALUE, ttl_ms: ttlMs?.() };
+    const items = Array.from({ length: size }, () => ({ operation_id: crypto.randomUUID(), ...operation }));
+    const response = await http.post<OperationsSubmitted>("/api/v1/operations", { items });
+    const committed = response.items.filter((item) => "committed" in item && item.committed);
+    if (committed.length < size)
+      throw new Error(`an operation wasn't committed: ${JSON.stringify(response.items.at(-1))}`);
   };
 
 export const appendEvent =

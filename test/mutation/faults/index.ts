@@ -22,6 +22,7 @@ import { learnedAddresses } from "./learned-addresses.ts";
 import { links } from "./links.ts";
 import { membership } from "./membership.ts";
 import { memory } from "./memory.ts";
+import { operationLoad } from "./operation-load.ts";
 import { operations } from "./operations.ts";
 import { pool } from "./pool.ts";
 import { proofs } from "./proofs.ts";
@@ -47,6 +48,7 @@ export const mutations: readonly Mutation[] = [
   ...durability,
   ...damagedStorage,
   ...operations,
+  ...operationLoad,
   ...elections,
   ...reads,
   ...membership,
