@@ -89,3 +89,17 @@ test("a follower that catches up with a large deletion never holds all of its ch
   expect(group.logs.join()).not.toContain("snapshot: installed");
   expect(most).toBeLessThan(21_000);
 });
+
+test("a cluster whose storage is full accepts writes soon after a few large operations are deleted", async () => {
+  await found({ variables: { STORAGE_MB: "100" } });
+  const large = () => operations(1, { ttl_ms: 86_400_000, payload: `"${"x".repeat(200_000)}"` });
+  let index = 0;
+  for (let [answer] = await batch(large()); answer?.type === "applied"; [answer] = await batch(large()))
+    index = answer.index;
+  expect(await batch([EVENT])).toMatchObject([{ detail: expect.stringContaining("STORAGE_MB") }]);
+  await group.apply({ type: "delete-operations", through: index });
+  await group.time.pass(5_000);
+  await batch([EVENT]);
+  await group.time.pass(5_000);
+  expect(await batch([EVENT])).toMatchObject([{ type: "applied" }]);
+});

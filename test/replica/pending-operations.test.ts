@@ -58,6 +58,8 @@ describe("on the leader, an unapplied operation is", () => {
     const { list, get } = holding(leading({ b: 3, c: 0, d: 4 }));
     expect(states(list())).toEqual(["1 o1 COMMITTED", "2 o2 REPLICATED", "3 o3 REPLICATED", "4 o2 PENDING"]);
     expect(states(list("PENDING"))).toEqual(["4 o2 PENDING"]);
+    // A cursor among them isn't beyond the log.
+    expect([list().appended_to, list("COMMITTED").appended_to]).toEqual([4, undefined]);
     expect(states(list("REPLICATED"))).toEqual(["2 o2 REPLICATED", "3 o3 REPLICATED"]);
     expect(states(list("COMMITTED"))).toEqual(["1 o1 COMMITTED"]);
     expect(get("o2")).toMatchObject({ log_index: 4, state: "PENDING", payload: "[3]" });

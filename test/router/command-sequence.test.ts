@@ -1,9 +1,10 @@
 /** Tests how the router continues a batch after a leader has accepted only part of it. */
 import { expect, test } from "vitest";
 import { CommandSequence } from "../../src/router/cluster-client/command-sequence.ts";
+import { commitInOrder } from "../../src/router/routes/operation-batches.ts";
 import { committedStatus } from "../../src/router/routes/operation-commands.ts";
 import { OPERATION_BYTES_MAX } from "../../src/state-machine/apply/operations.ts";
-import { commandOf } from "../../src/state-machine/index.ts";
+import { type Command, commandOf } from "../../src/state-machine/index.ts";
 import { Machine, putOperation } from "../state-machine/machine.ts";
 
 const OVERLOADED = { type: "unavailable", code: "overloaded", detail: "", retry_after_ms: 0 };
@@ -59,4 +60,26 @@ test("the error for a full store says what to do", () => {
       detail: expect.stringContaining("troika operations delete --through"),
     },
   });
+});
+
+test("once an import has rejected an item, the router doesn't send the rest, which could overtake it", async () => {
+  const machine = new Machine();
+  const exported = new Machine().coordinator.export({ export_id: "e", cluster_id: "c", applied_index: 0 });
+  const lines = (exported.next(Number.POSITIVE_INFINITY)?.text ?? "").trimEnd().split("\n");
+  const importLine = (line: number) =>
+    machine.apply({ type: "import-line", export_id: "e", line, item: JSON.parse(lines[line - 1] ?? "") });
+  importLine(1);
+  async function proposeSequence(commands: readonly Command[]) {
+    const results = commands.map((command) => machine.apply(command));
+    importLine(2);
+    return { applied: results };
+  }
+  const items = ["a", "b"].map((id, index) => ({
+    index,
+    command: commandOf(putOperation(id), id),
+    bytes: 400_000,
+  }));
+  const results = await commitInOrder({ deadline: 0, extend() {}, proposeSequence } as never, items);
+  expect(results).toMatchObject(items.map(() => ({ problem: { code: "import-in-progress" } })));
+  expect(machine.coordinator.operationSpace.count).toBe(0);
 });
