@@ -9,15 +9,15 @@
 import assert from "node:assert/strict";
 import { setTimeout as sleep } from "node:timers/promises";
 import { parseArgs } from "node:util";
-import { metric } from "../../bench/vitals.ts";
-import { putOperations, submitNoop } from "../../bench/workloads.ts";
-import { createClient } from "../../src/client/index.ts";
-import { eventually } from "../support/eventually.ts";
-import { drive, type Http, httpTo, paced } from "../support/generator.ts";
-import { startHosts } from "../support/hosts.ts";
-import { PRODUCT_TIMING } from "../support/timing.ts";
-import { untilReady } from "../support/troika.ts";
-import { startWorkerd } from "../support/workerd.ts";
+import { createClient } from "../src/client/index.ts";
+import { eventually } from "../test/support/eventually.ts";
+import { drive, type Http, httpTo, paced } from "../test/support/generator.ts";
+import { startHosts } from "../test/support/hosts.ts";
+import { PRODUCT_TIMING } from "../test/support/timing.ts";
+import { untilReady } from "../test/support/troika.ts";
+import { startWorkerd } from "../test/support/workerd.ts";
+import { metric } from "./vitals.ts";
+import { putOperations, submitNoop } from "./workloads.ts";
 
 const STORED_MAX = 1_000_000;
 const PREFILLED = 100_000;
@@ -133,7 +133,9 @@ async function replacement(): Promise<void> {
     }
     const elapsedS = (performance.now() - began) / 1_000;
     const rate = Math.round(((await storedAt(group.url, leader)) - PREFILLED) / elapsedS);
-    console.log(`the replacement was a voter after ${Math.round(elapsedS)} s, at ${rate} operations a second`);
+    console.log(
+      `the replacement was a voter after ${Math.round(elapsedS)} s, at ${rate} operations a second`,
+    );
     await sleep(500);
     assert.equal(await storedAt(group.url, name), await storedAt(group.url, leader));
     assert.deepEqual(
