@@ -2,13 +2,15 @@
  * Estimates what a cluster costs on Cloudflare. It runs the production Worker on plain workerd, counts every
  * billed resource (bench/counting) and applies the price list.
  *
- *     node bench/cost.ts [--seconds 60] [--idle 5] [--only steady,provers,bursts,idle,retention,profiles]
+ *     node bench/cost.ts [--seconds 60] [--idle 5] [--count 200] [--only steady,provers,…]
  *
  * - `steady`: single no-op tasks, at rates of 1, 10 and 100 million a month.
  * - `provers`: ten provers that are always busy, with proofs that take `--seconds` each.
  * - `bursts`: batches of 100 at full speed, followed by no requests.
  * - `idle`: `--idle` minutes with a pool connected, after one minute to settle.
  * - `retention`: includes the cost of deleting expired records.
+ * - `lifetimes`: `--count` tasks with and without files, and as many operations, at the rate of a million a
+ *   month. Counts everything until the cluster has deleted them, which it does in bulk.
  * - `profiles`: ten million tasks a month under each PROFILE.
  *
  * Each load ends with a checkpoint, so that deferred writes are counted. All traffic stays on loopback.
@@ -26,6 +28,7 @@ import { type Http, HttpError, httpTo } from "../test/support/generator.ts";
 import { startTroika } from "../test/support/troika.ts";
 import type { Workerd } from "../test/support/workerd.ts";
 import type { Counts } from "./counting/counts.ts";
+import { deleteEverything, runWork, STEPPED_TIMING, WORK } from "./lifetimes.ts";
 import { startPool } from "./pool.ts";
 import { bill, type Meter, MONTH_S, OBJECT_GB, PRICES, type Used } from "./prices.ts";
 import { checkpoint, fetchVkHash } from "./sections/task-lifecycle.ts";
@@ -43,6 +46,8 @@ const RETENTION_MS = 5_000;
 const PROVERS = 10;
 /** Rows deleted per task, as measured by the `retention` scenario. */
 const ROWS_DELETED = 6.1;
+/** Rows deleted per idempotency key. The clients send one with each submission, or one for a whole batch. */
+const KEY_ROWS_DELETED = 3;
 /**
  * Assumed values for the size of a finished task with a Groth16 proof, the CPU time to verify it, the
  * router's CPU time per request, and the size of a log record with its metadata. The task's size leaves out
@@ -57,13 +62,15 @@ const WEEK_OF_MONTH = (7 * 86_400) / MONTH_S;
 const DATABASE_BYTES_MAX = recordLimits(parseConfiguration({})).database_bytes;
 
 const deployed = unstable_readConfig({ config: fileURLToPath(new URL("../wrangler.toml", import.meta.url)) });
+const HEARTBEAT_MS = parseConfiguration(deployed.vars).heartbeat_ms;
 const logsInvocations = deployed.observability?.logs?.invocation_logs !== false;
 
 const { values: flags } = parseArgs({
   options: {
     seconds: { type: "string", default: "60" },
     idle: { type: "string", default: "5" },
-    only: { type: "string", default: "steady,provers,bursts,idle,retention,profiles" },
+    count: { type: "string", default: "200" },
+    only: { type: "string", default: "steady,provers,bursts,idle,retention,lifetimes,profiles" },
   },
 });
 const seconds = Number(flags.seconds);
@@ -126,12 +133,14 @@ interface Spent extends Omit<Counts, "rows" | "object_requests" | "peer_bytes"> 
 
 /** Returns the resources consumed between two samples. */
 function spent(before: Sample, after: Sample): Spent {
-  const plain = (name: "worker_requests" | "alarms" | "messages" | "awake_ms") =>
+  const plain = (name: Exclude<keyof Counts, "rows" | "object_requests">) =>
     after.counts[name] - before.counts[name];
   return {
     worker_requests: plain("worker_requests"),
     alarms: plain("alarms"),
     messages: plain("messages"),
+    bucket_writes: plain("bucket_writes"),
+    bucket_reads: plain("bucket_reads"),
     awake_ms: plain("awake_ms"),
     rows: subtractCounts(after.counts.rows, before.counts.rows),
     object_requests: subtractCounts(after.counts.object_requests, before.counts.object_requests),
@@ -153,6 +162,8 @@ function used(one: Spent): Used {
     worker_requests: one.worker_requests,
     worker_cpu_ms: one.worker_requests * REQUEST_MS,
     stored_bytes: 0,
+    bucket_writes: one.bucket_writes,
+    bucket_reads: one.bucket_reads,
     log_bytes: logBytes,
     stored_log_bytes: logBytes * WEEK_OF_MONTH,
   };
@@ -161,12 +172,14 @@ function used(one: Spent): Used {
 /**
  * Extrapolates to a month by scaling the counts by `factor`. Adds the costs that a short `noop` run doesn't
  * incur: deletions, verification and storage.
+ *
+ * @param keys How many idempotency keys the month's submissions send.
  */
-function monthOf(one: Spent, factor: number, tasks: number): Used {
+function monthOf(one: Spent, factor: number, tasks: number, keys = tasks): Used {
   const counted = times(used(one), factor);
   return {
     ...counted,
-    rows: counted.rows + tasks * ROWS_DELETED,
+    rows: counted.rows + tasks * ROWS_DELETED + keys * KEY_ROWS_DELETED,
     worker_cpu_ms: counted.worker_cpu_ms + tasks * VERIFICATION_MS,
     stored_bytes: REPLICAS.length * Math.min(tasks * TASK_BYTES * WEEK_OF_MONTH, DATABASE_BYTES_MAX),
   };
@@ -366,7 +379,7 @@ if (wanted.has("bursts")) {
     const columns = [...METERS, "with the plan's $5"];
     heading("Dollars a month", "tasks a month, in bursts", ...columns);
     for (const millions of MILLIONS)
-      perMonth(`${millions} million`, monthOf(one, (millions * 1e6) / lives, millions * 1e6));
+      perMonth(`${millions} million`, monthOf(one, (millions * 1e6) / lives, millions * 1e6, 0));
     heading("Rows per task by statement, in bursts", "statement", "rows");
     for (const [kind, count] of Object.entries(one.rows)) row(kind, formatNumber(count / lives));
     console.log(
@@ -429,6 +442,45 @@ if (wanted.has("retention")) {
   } finally {
     await troika.close();
   }
+}
+
+/**
+ * Extrapolates the `lifetimes` scenario to a million of its tasks or operations. The run skips the time between
+ * them, so we add a month of duration and heartbeats.
+ */
+function millionOf(one: Spent, count: number): Used {
+  const counted = times(used(one), 1e6 / count);
+  const heartbeats = ((REPLICAS.length - 1) * MONTH_S * 1_000) / HEARTBEAT_MS;
+  return {
+    ...counted,
+    object_requests: counted.object_requests + heartbeats,
+    gigabyte_seconds: REPLICAS.length * OBJECT_GB * MONTH_S,
+  };
+}
+
+if (wanted.has("lifetimes")) {
+  const count = Number(flags.count);
+  const each = (total: number): string => formatNumber(total / count);
+  const found = new Map<string, Spent>();
+  heading("From submission until deletion", "", "rows written", "writes to the bucket", "rows by statement");
+  for (const [name, work] of Object.entries(WORK)) {
+    const troika = await startCountingCluster(STEPPED_TIMING);
+    try {
+      const before = await sample(troika);
+      await runWork(troika.url, work, count, Math.round((MONTH_S * 1_000) / 1e6));
+      await deleteEverything(troika.url);
+      const one = spent(before, await sample(troika));
+      found.set(name, one);
+      const statements = Object.entries(one.rows)
+        .filter(([, total]) => total >= count / 2)
+        .map(([kind, total]) => `${kind} ${each(total)}`);
+      row(name, each(sum(one.rows)), each(one.bucket_writes), statements.join(", "));
+    } finally {
+      await troika.close();
+    }
+  }
+  heading("Dollars a month", "a million, evenly", ...METERS, "with the plan's $5");
+  for (const [name, one] of found) perMonth(name, millionOf(one, count));
 }
 
 if (wanted.has("profiles")) {

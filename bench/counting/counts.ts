@@ -16,6 +16,9 @@ export interface Counts {
   readonly messages: number;
   /** Rows written, by SQL verb and table. Alarms are counted under `setAlarm`. */
   readonly rows: Readonly<Record<string, number>>;
+  /** R2's class A operations, which are puts and listings. */
+  readonly bucket_writes: number;
+  readonly bucket_reads: number;
   /** How long the cluster was active. Cloudflare bills this duration for each replica. */
   readonly awake_ms: number;
 }

@@ -1,12 +1,13 @@
 /**
  * Wraps the production Worker with counters for what Cloudflare bills: Worker requests, Durable Object
- * requests, alarms, WebSocket messages, SQLite rows written, and the time during which an object can't
- * hibernate.
+ * requests, alarms, WebSocket messages, SQLite rows written, calls to the bucket, and the time during which
+ * an object can't hibernate.
  *
  * Locally, the router and replicas share an isolate, so one set of counters covers them all. Read them with
- * `GET /bench/counts`.
+ * `GET /bench/counts`. `GET /bench/skip?ms=N` advances their clock.
  */
 import worker, { Replica as Deployed } from "../../src/worker.ts";
+import { countingBucket } from "./bucket.ts";
 import type { Counts } from "./counts.ts";
 
 /**
@@ -22,10 +23,25 @@ const counts = {
   messages: 0,
   peer_bytes: 0,
   rows: {} as Record<string, number>,
+  bucket_writes: 0,
+  bucket_reads: 0,
   awake_ms: 0,
 } satisfies Counts;
 let lastActivityAt = Number.NEGATIVE_INFINITY;
 let counting = false;
+
+const FILES = countingBucket((meter) => counts[meter]++);
+let environment: object | undefined;
+
+/** Adds the bucket to the bindings. Always returns the same object, by which the Worker caches its state. */
+function withBucket<Env extends object>(env: Env): Env {
+  environment ??= { ...env, FILES };
+  return environment as Env;
+}
+
+const realNow = Date.now;
+let skippedMs = 0;
+Date.now = () => realNow() + skippedMs;
 
 function add(to: Record<string, number>, name: string, count: number): void {
   to[name] = (to[name] ?? 0) + count;
@@ -36,7 +52,7 @@ function add(to: Record<string, number>, name: string, count: number): void {
  * for all of them.
  */
 function recordActivity(): void {
-  const now = Date.now();
+  const now = realNow();
   if (now - lastActivityAt < AWAKE_GAP_MS) counts.awake_ms += now - lastActivityAt;
   lastActivityAt = now;
 }
@@ -84,16 +100,16 @@ function countStorage(storage: DurableObjectStorage): void {
   };
   const all: DurableObjectStorage = Object.getPrototypeOf(storage);
   const { setAlarm } = all;
-  all.setAlarm = function (this: DurableObjectStorage, ...given: Parameters<typeof setAlarm>) {
+  all.setAlarm = function (this: DurableObjectStorage, ...[time, options]: Parameters<typeof setAlarm>) {
     add(counts.rows, "setAlarm", 1);
-    return setAlarm.apply(this, given);
+    return setAlarm.call(this, Number(time) - skippedMs, options);
   };
 }
 
 export class Replica extends Deployed {
   constructor(...[context, env]: ConstructorParameters<typeof Deployed>) {
     countStorage(context.storage);
-    super(context, env);
+    super(context, withBucket(env));
   }
 
   override ask(path: string, text: string, requestId?: string): Promise<string | undefined> {
@@ -122,8 +138,13 @@ export class Replica extends Deployed {
 
 export default {
   fetch(request, env, context) {
-    if (new URL(request.url).pathname === "/bench/counts") return Response.json(counts);
+    const { pathname, searchParams } = new URL(request.url);
+    if (pathname === "/bench/counts") return Response.json(counts);
+    if (pathname === "/bench/skip") {
+      skippedMs += Number(searchParams.get("ms"));
+      return new Response();
+    }
     counts.worker_requests++;
-    return worker.fetch(request, env, context);
+    return worker.fetch(request, withBucket(env), context);
   },
 } satisfies ExportedHandler<Parameters<typeof worker.fetch>[1]>;
