@@ -224,7 +224,7 @@ test("a task's waiting reason shows whether no pool is connected or no worker su
 
 test("on a local address, the advice to start a pool includes that address, unless a proxy hides it", async () => {
   const { task_id } = await client.tasks.submit("solvent", { input: { local: 1 } });
-  const command = `\`troika pool --url ${new URL(cluster.url).origin}\``;
+  const command = `\`troika pool --provers-file FILE --url ${new URL(cluster.url).origin}\``;
   expect((await client.tasks.get(task_id)).waiting?.reason).toContain(command);
   expect((await client.tasks.list({ id: task_id })).items[0]?.waiting?.reason).toContain(command);
   const proxied = createClient({
@@ -233,7 +233,7 @@ test("on a local address, the advice to start a pool includes that address, unle
     fetch: (url, init) =>
       fetch(url, { ...init, headers: [...new Headers(init?.headers), ["x-forwarded-proto", "https"]] }),
   });
-  expect((await proxied.tasks.get(task_id)).waiting?.reason).toContain("`troika pool`");
+  expect((await proxied.tasks.get(task_id)).waiting?.reason).toContain("`troika pool --provers-file FILE`");
   await client.tasks.cancel(task_id);
 });
 
