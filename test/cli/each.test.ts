@@ -274,7 +274,7 @@ test("Ctrl-C explains that the tasks keep running, and how to resume or cancel",
   child.kill("SIGINT");
   expect(await printed).toEqual([
     expect.stringContaining("0 of 1 results"),
-    expect.stringMatching(/same command to resume\.\n.* cancel --circuit echo --tag 'a run'\n$/),
+    expect.stringMatching(/same command to resume\.\n.* cancel --circuit echo --tag 'a run' --url \S+\n$/),
     [null, "SIGINT"],
   ]);
   await troika("cancel", "--circuit", "echo", "--tag", "a run", "--url", cluster.url);

@@ -219,4 +219,6 @@ test("after a machine fault, submit --each says that its tasks keep waiting, and
       await client.tasks.bulk({ action: "cancel", filter: { circuit: "many" } });
       await each.ended;
     });
+  // Without the address, the command would cancel this circuit's tasks on another cluster.
+  expect(each.printed()).toContain(`cancel --circuit many --url ${cluster.url}`);
 });
