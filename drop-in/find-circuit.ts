@@ -5,6 +5,7 @@ import { type Client, ClientError } from "../src/client/index.ts";
 import { pagesOf } from "../src/client/pages.ts";
 import { mayUseCircuit } from "../src/state-machine/owners.ts";
 import { printable } from "../src/telemetry/printable.ts";
+import { shellWord } from "../src/util/shell.ts";
 import type { Settings } from "./settings.ts";
 
 export interface CircuitQuery {
@@ -76,8 +77,6 @@ function nameFor({ zkey, wasm }: CircuitQuery, all: readonly RegisteredCircuit[]
  * doesn't need a `.sym` file.
  */
 async function addCommand(wanted: CircuitQuery, all: readonly RegisteredCircuit[]): Promise<string> {
-  const quoted = (word: string) =>
-    /^[\w@%+=:,./-]+$/.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`;
   const files = (["wasm", "zkey"] as const).flatMap((kind) => {
     const file = wanted[kind];
     return file === undefined
@@ -86,7 +85,7 @@ async function addCommand(wanted: CircuitQuery, all: readonly RegisteredCircuit[
   });
   const names = (await wanted.publicInputs?.()) ?? [];
   const signals = names.length === 0 ? ["--unchecked"] : ["--public", names.join()];
-  return ["troika", "circuits", "add", nameFor(wanted, all), ...files, ...signals].map(quoted).join(" ");
+  return ["troika", "circuits", "add", nameFor(wanted, all), ...files, ...signals].map(shellWord).join(" ");
 }
 
 function choose(

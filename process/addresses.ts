@@ -32,3 +32,8 @@ export function addresses(name: string, text: string): readonly string[] {
     );
   return urls;
 }
+
+/** Returns the host without the brackets of an IPv6 address. */
+export function bareHost({ hostname }: URL): string {
+  return hostname.replace(/^\[|\]$/g, "");
+}

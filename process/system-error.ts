@@ -18,6 +18,17 @@ export function isSystemError(error: unknown): error is NodeJS.ErrnoException {
   return error instanceof Error && "syscall" in error;
 }
 
+export function isDiskFull(error: unknown): boolean {
+  const { code, errno } = Object(error) as NodeJS.ErrnoException;
+  // Node doesn't map the quota error to a code, so also check its Linux errno, 122.
+  return code === "ENOSPC" || code === "EDQUOT" || errno === -122;
+}
+
+/** Rethrows any error except "no such file". */
+export function ignoreMissing(error: NodeJS.ErrnoException): undefined {
+  if (error.code !== "ENOENT") throw error;
+}
+
 /**
  * Describes an error in a clause without a final period, such as "input.json doesn't exist". An error that
  * we don't recognize keeps its own message.

@@ -1,6 +1,7 @@
 /** Estimates how much disk space a backup needs, and how much a deletion frees. */
 import { existsSync, linkSync, lstatSync, readdirSync, rmSync, statfsSync } from "node:fs";
 import { join } from "node:path";
+import { isDiskFull } from "../../process/system-error.ts";
 import { partLength } from "../../src/state-machine/file-records.ts";
 import type { Contents } from "./export-file.ts";
 import { NotCopied, partPath, sizeOf } from "./file-copy.ts";
@@ -10,12 +11,6 @@ import { TRASH } from "./scratch.ts";
 
 /** Extra blocks for the manifest, the settings file and directory growth. */
 const OVERHEAD_BLOCKS = 16;
-
-export function isDiskFull(error: unknown): boolean {
-  const { code, errno } = error as NodeJS.ErrnoException;
-  // Node doesn't map the quota error to a code, so also check its Linux errno, 122.
-  return code === "ENOSPC" || code === "EDQUOT" || errno === -122;
-}
 
 export function mayBeOutOfSpace(error: unknown): boolean {
   return error instanceof HostNeedsSpace || error instanceof NotCopied || isDiskFull(error);

@@ -8,11 +8,12 @@ import { Problem, UsageProblem } from "../../process/problem.ts";
 import { sentence } from "../../process/sentence.ts";
 import { describeWriteError, isSystemError } from "../../process/system-error.ts";
 import { ClientError } from "../../src/client/index.ts";
+import { megabytes } from "../../src/util/bytes.ts";
 import { orProblem } from "../connection/errors.ts";
 import type { TargetFlags } from "../connection/flags.ts";
 import { clientFor } from "../connection/target.ts";
 import { print, printJson, protectOutput } from "../terminal/output.ts";
-import { megabytes, withProgress } from "../terminal/progress.ts";
+import { withProgress } from "../terminal/progress.ts";
 import { isPipe } from "./export-file.ts";
 import type { RequireSpace } from "./host-reserve.ts";
 

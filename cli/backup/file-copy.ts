@@ -15,7 +15,8 @@ import { Problem } from "../../process/problem.ts";
 import { describeError } from "../../process/system-error.ts";
 import { type Client, ClientError } from "../../src/client/index.ts";
 import { type FileRecord, partLength } from "../../src/state-machine/file-records.ts";
-import { megabytes, reportingTo, withProgress } from "../terminal/progress.ts";
+import { megabytes } from "../../src/util/bytes.ts";
+import { reportingTo, withProgress } from "../terminal/progress.ts";
 import type { RequireSpace } from "./host-reserve.ts";
 
 const SPACE_CHECK_MS = 200;

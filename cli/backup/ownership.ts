@@ -5,7 +5,8 @@
 import { accessSync, constants, existsSync, readdirSync, statSync } from "node:fs";
 import { join, resolve } from "node:path";
 import { Problem } from "../../process/problem.ts";
-import { shellWord, warn } from "../terminal/output.ts";
+import { shellWord } from "../../src/util/shell.ts";
+import { warn } from "../terminal/output.ts";
 import { parseSettings, SETTINGS } from "./directory-settings.ts";
 import { EXPORT, headOf } from "./export-file.ts";
 import { UUID } from "./file-copy.ts";

@@ -3,7 +3,8 @@ import { existsSync } from "node:fs";
 import { mkdir } from "node:fs/promises";
 import { join } from "node:path";
 import { commandLine } from "../../process/installation.ts";
-import { shellWord, warn } from "../terminal/output.ts";
+import { shellWord } from "../../src/util/shell.ts";
+import { warn } from "../terminal/output.ts";
 import {
   type DirectorySettings,
   readDirectorySettings,

@@ -2,8 +2,8 @@
 import { proofSystemOf } from "../../src/api/circuit-text.ts";
 import type { CircuitResponse, CircuitView, RegisteredCircuit } from "../../src/api/circuits.ts";
 import { declarationOf } from "../../src/proofs/inputs/input-list.ts";
+import { fileSize } from "../../src/util/bytes.ts";
 import { table } from "../terminal/output.ts";
-import { fileSize } from "../terminal/progress.ts";
 import { signalOrigin } from "./circuit-view.ts";
 
 export function sourceOf(circuit: CircuitView): string {

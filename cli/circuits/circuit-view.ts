@@ -4,9 +4,9 @@ import type { BuiltInCircuit, CircuitResponse, RegisteredCircuit } from "../../s
 import { duration } from "../../src/api/quantities.ts";
 import { declarationOf } from "../../src/proofs/inputs/input-list.ts";
 import { isVerified } from "../../src/proofs/systems/catalog.ts";
+import { fileSize } from "../../src/util/bytes.ts";
+import { shellWord } from "../../src/util/shell.ts";
 import { type ChosenCluster, suggestedCommand } from "../connection/suggested-command.ts";
-import { shellWord } from "../terminal/output.ts";
-import { fileSize } from "../terminal/progress.ts";
 import { type Fact, facts, type NextStep, nextSteps, note, printView } from "../terminal/view.ts";
 
 export function signalOrigin({

@@ -2,12 +2,12 @@
 import { readFileSync } from "node:fs";
 import { Problem, UsageProblem } from "../../process/problem.ts";
 import { parseJson } from "../../src/api/json-file.ts";
-import type { COMMITMENT_HASHES } from "../../src/proofs/systems/circom/protocol.ts";
-import { type Fields, isObject } from "../../src/proofs/systems/circom/protocol.ts";
+import type { COMMITMENT_HASHES, Fields } from "../../src/proofs/systems/circom/protocol.ts";
 import { Decoder } from "../../src/proofs/systems/gnark/decoder.ts";
 import { groth16Key, isPlonkKey, plonkKey } from "../../src/proofs/systems/gnark/files.ts";
 import { protocols } from "../../src/proofs/systems/protocols.ts";
 import { Malformed } from "../../src/proofs/verification/malformed.ts";
+import { isObject } from "../../src/util/objects.ts";
 import { didYouMean } from "../terminal/did-you-mean.ts";
 import { type Defined, validateDefinition, withContext } from "./define.ts";
 import { listedSignals, type Signal, sizeOf, unnamedSignals } from "./signals.ts";

@@ -1,4 +1,4 @@
-import { ExactNumber } from "../../src/proofs/text/exact-numbers.ts";
+import { ExactNumber } from "../../src/util/exact-numbers.ts";
 
 /** Checks whether `files` contains file references, as opposed to being a circuit signal with that name. */
 export function hasFileReferences({ files }: { readonly files?: unknown }): boolean {

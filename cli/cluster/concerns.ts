@@ -3,9 +3,9 @@ import { blockersOf, blockerText } from "../../src/api/blockers.ts";
 import type { Overview } from "../../src/api/overview.ts";
 import { plural } from "../../src/api/quantities.ts";
 import { type Client, ClientError } from "../../src/client/index.ts";
+import { shellWord } from "../../src/util/shell.ts";
 import { explainError } from "../connection/errors.ts";
 import { type ChosenCluster, suggestedCommand } from "../connection/suggested-command.ts";
-import { shellWord } from "../terminal/output.ts";
 import { type NextStep, nextSteps, note, printView } from "../terminal/view.ts";
 
 export interface Concern {

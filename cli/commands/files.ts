@@ -6,11 +6,11 @@ import { sentence } from "../../process/sentence.ts";
 import { fileIdSchema, type ListedFile } from "../../src/api/files.ts";
 import { ClientError } from "../../src/client/index.ts";
 import { pagesOf } from "../../src/client/pages.ts";
+import { megabytes } from "../../src/util/bytes.ts";
 import { explainError } from "../connection/errors.ts";
 import { type TargetFlags, withTarget } from "../connection/flags.ts";
 import { clientFor } from "../connection/target.ts";
 import { print, printJson, table } from "../terminal/output.ts";
-import { megabytes } from "../terminal/progress.ts";
 
 function keptBy({ task_count, tasks, circuits, holds, kept_until }: ListedFile): string {
   const [newest] = tasks.slice(-1);

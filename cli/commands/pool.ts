@@ -6,11 +6,11 @@ import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { type Command, Option } from "commander";
 import { SettingProblem, UsageProblem } from "../../process/problem.ts";
+import { shellWord } from "../../src/util/shell.ts";
 import { type ClusterChoice, useInstalledHost, withChoice } from "../connection/flags.ts";
 import { localClusters, requireRunning, trustCluster } from "../connection/running.ts";
 import { type NamedPaths, namedPath } from "../connection/transfers.ts";
 import { stateRootOf } from "../system/directories.ts";
-import { shellWord } from "../terminal/output.ts";
 
 /**
  * The pool's environment variables and their flags. There is no flag for the token itself, because arguments

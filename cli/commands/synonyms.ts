@@ -3,7 +3,8 @@
  * A synonym must never change the meaning of a command line that is already valid.
  */
 import { commandLine } from "../../process/installation.ts";
-import { shellWord, warn } from "../terminal/output.ts";
+import { shellWord } from "../../src/util/shell.ts";
+import { warn } from "../terminal/output.ts";
 
 export const LIST: readonly string[] = ["list", "ls"];
 const SHOW = ["show", "get", "view", "info", "describe", "inspect", "status"];

@@ -1,7 +1,7 @@
 /** Explains a command line that Commander has rejected. */
 import type { Command, CommanderError } from "commander";
 import { sentence } from "../../process/sentence.ts";
-import { closestMatch } from "../../src/proofs/text/closest-match.ts";
+import { closestMatch } from "../../src/util/closest-match.ts";
 import { tokenVerbAdvice } from "./synonyms.ts";
 
 const USE_FILTER = "To select several tasks, use a filter such as --tag or --status.";

@@ -11,6 +11,7 @@ import type { TaskResponse } from "../../src/api/tasks.ts";
 import { pause, RETRY_FOR_MS } from "../../src/client/channel.ts";
 import { ClientError, isUntrusted } from "../../src/client/errors.ts";
 import type { Client, StoredFile } from "../../src/client/index.ts";
+import { fileSize } from "../../src/util/bytes.ts";
 import { explainError } from "../connection/errors.ts";
 import { type TargetFlags, withTarget, withTimeout } from "../connection/flags.ts";
 import { suggestedCommand } from "../connection/suggested-command.ts";
@@ -21,7 +22,6 @@ import { missingWorker, WORKER_MISSING_MS } from "../tasks/missing-worker.ts";
 import { awaitsWorkingMachine, errorWithCause, reproduceHint } from "../tasks/task-error.ts";
 import { resolveTaskId, TASK_ARGUMENT, titleOf } from "../tasks/task-id.ts";
 import { linesOf, print, printJson, short } from "../terminal/output.ts";
-import { fileSize } from "../terminal/progress.ts";
 
 /** The long-poll duration. It is short because we see status changes only between polls. */
 const POLL_S = 0.5;

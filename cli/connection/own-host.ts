@@ -12,9 +12,9 @@ import { closeSync, constants, existsSync, openSync, readSync } from "node:fs";
 import { isIP } from "node:net";
 import { join } from "node:path";
 import { connect, type TLSSocket } from "node:tls";
+import { bareHost } from "../../process/addresses.ts";
 import { readText } from "../../process/files/read-json.ts";
 import { setConnector } from "../../src/client/node-fetch.ts";
-import { bareHost } from "../../worker-sim/artifacts/proxy.ts";
 import { type Paths, SERVED_CERTIFICATE } from "../system/paths.ts";
 
 const HANDSHAKE_MS = 10_000;

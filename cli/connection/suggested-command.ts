@@ -1,5 +1,5 @@
 import { commandLine } from "../../process/installation.ts";
-import { shellWord } from "../terminal/output.ts";
+import { shellWord } from "../../src/util/shell.ts";
 import type { Target } from "./target.ts";
 
 export type ChosenCluster = Partial<Pick<Target, "url" | "state" | "replicas">>;

@@ -1,7 +1,7 @@
 /** Keeps uploads from taking the space that the Raft log needs on the same disk. */
 import { statfsSync } from "node:fs";
 import { StoreFull } from "../../src/files/store.ts";
-import { megabytes } from "../terminal/progress.ts";
+import { megabytes } from "../../src/util/bytes.ts";
 
 /** Caps the reserve at this fraction of the disk, for the sake of small disks. */
 const RESERVE_SHARE_MAX = 0.1;

@@ -6,6 +6,7 @@
 import { randomBytes } from "node:crypto";
 import { copyFileSync, existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join, resolve } from "node:path";
+import { bareHost } from "../../process/addresses.ts";
 import { writeAtomically } from "../../process/files/atomic-write.ts";
 import { ignoreInGit } from "../../process/files/git-ignore.ts";
 import { commandLine } from "../../process/installation.ts";
@@ -13,7 +14,6 @@ import { Problem, UsageProblem } from "../../process/problem.ts";
 import { isLoopback } from "../../src/api/loopback.ts";
 import { parseConfiguration } from "../../src/config/configuration.ts";
 import { sharedKey } from "../../src/config/shared-key.ts";
-import { bareHost } from "../../worker-sim/artifacts/proxy.ts";
 import { storeDirectory } from "../disk-store/objects.ts";
 import { listeningHost, urlHost } from "../host-settings/public-names.ts";
 import {

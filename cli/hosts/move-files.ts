@@ -14,6 +14,7 @@ import type { S3Settings } from "../../src/config/file-store.ts";
 import { s3Store } from "../../src/files/s3.ts";
 import type { FileStore } from "../../src/files/store.ts";
 import { PART_MS_MAX } from "../../src/state-machine/file-records.ts";
+import { megabytes } from "../../src/util/bytes.ts";
 import {
   keysIn,
   objectPath,
@@ -26,7 +27,7 @@ import { type HostSettings, readSettings, readVariables } from "../host-settings
 import { listeningAt } from "../server/host-process.ts";
 import { NO_GROUP, serviceEntryTo } from "../system/ownership.ts";
 import { portState } from "../system/ports.ts";
-import { megabytes, withProgress } from "../terminal/progress.ts";
+import { withProgress } from "../terminal/progress.ts";
 import { configurationIn } from "../tokens/secrets-file.ts";
 
 /** The number of parts to copy concurrently. Each is buffered in memory. */

@@ -3,7 +3,7 @@ import { existsSync } from "node:fs";
 import { resolve } from "node:path";
 import { commandLine } from "../../process/installation.ts";
 import { Problem } from "../../process/problem.ts";
-import { shellWord } from "../terminal/output.ts";
+import { shellWord } from "../../src/util/shell.ts";
 import { credentialVariables } from "../tokens/credentials.ts";
 
 /**

@@ -3,7 +3,7 @@
  * new cluster, so only these addresses can reveal that the old one is still serving.
  */
 import { networkInterfaces } from "node:os";
-import { bareHost } from "../../worker-sim/artifacts/proxy.ts";
+import { bareHost } from "../../process/addresses.ts";
 import { localUrl, urlAt, urlHost } from "../host-settings/public-names.ts";
 import type { HostSettings } from "../host-settings/settings.ts";
 import { listeningAt } from "../server/host-process.ts";

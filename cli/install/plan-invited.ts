@@ -1,6 +1,7 @@
 /** Checks an invitation against this machine and the running cluster, before anything changes. */
+
+import { bareHost } from "../../process/addresses.ts";
 import { Problem, UsageProblem } from "../../process/problem.ts";
-import { bareHost } from "../../worker-sim/artifacts/proxy.ts";
 import { hostCertificate } from "../hosts/certificates.ts";
 import { keysOf } from "../hosts/init.ts";
 import { listeningAt } from "../server/host-process.ts";

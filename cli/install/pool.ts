@@ -9,11 +9,12 @@ import { parseEnv } from "node:util";
 import { readText } from "../../process/files/read-json.ts";
 import { writePrivate } from "../../process/files/write-private.ts";
 import { Problem } from "../../process/problem.ts";
+import { shellWord } from "../../src/util/shell.ts";
 import { readPoolConfiguration } from "../../worker-sim/pool/configuration.ts";
 import { asOwnerOf, requireProtected } from "../system/ownership.ts";
 import { pathsIn } from "../system/paths.ts";
 import { poolUnit } from "../system/units.ts";
-import { print, shellWord, warn } from "../terminal/output.ts";
+import { print, warn } from "../terminal/output.ts";
 import {
   type Credentials,
   credentialFiles,

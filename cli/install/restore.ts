@@ -1,9 +1,10 @@
 /**
  * Helpers for `hosts install --restore`: safety checks that protect the old cluster, and the import itself.
  */
+
+import { bareHost } from "../../process/addresses.ts";
 import { Problem } from "../../process/problem.ts";
 import { endsWithHost } from "../../src/config/tokens.ts";
-import { bareHost } from "../../worker-sim/artifacts/proxy.ts";
 import { localUrl } from "../host-settings/public-names.ts";
 import { findOldHosts, type OldCluster } from "../server/old-hosts.ts";
 import { portState } from "../system/ports.ts";

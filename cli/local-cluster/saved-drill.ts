@@ -3,8 +3,8 @@
  * their injected faults, so waiting or restarting wouldn't help.
  */
 import type { Overview, ReplicaOverview } from "../../src/api/overview.ts";
+import { shellWord } from "../../src/util/shell.ts";
 import { suggestedCommand } from "../connection/suggested-command.ts";
-import { shellWord } from "../terminal/output.ts";
 import { type Layout, routerUrl } from "./layout.ts";
 
 /** How long a cluster may take to elect a leader over slow or lossy links before we blame them. */

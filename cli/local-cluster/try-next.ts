@@ -1,6 +1,6 @@
 /** Example commands that are shown when the cluster is ready. */
 import { commandLine } from "../../process/installation.ts";
-import { shellWord } from "../terminal/output.ts";
+import { shellWord } from "../../src/util/shell.ts";
 import { type Layout, memberUrl, routerUrl } from "./layout.ts";
 
 const COLUMNS = 80;

@@ -5,7 +5,7 @@
 import { statfsSync } from "node:fs";
 import type { IncomingMessage, ServerResponse } from "node:http";
 import { type Problem, problem } from "../../src/api/problem.ts";
-import { megabytes } from "../terminal/progress.ts";
+import { megabytes } from "../../src/util/bytes.ts";
 
 const OPEN_PATH = /\/api\/v1\/files(?:\?|$)/;
 const PART_PATH = /\/api\/v1\/(?:files\/[^/]+\/parts\/\d+(?:\?|$)|cluster\/import\/files\/)/;

@@ -3,10 +3,10 @@ import { asWritten } from "../../src/api/as-written.ts";
 import type { Overview } from "../../src/api/overview.ts";
 import { count, roughDuration } from "../../src/api/quantities.ts";
 import type { Operation, OperationGap } from "../../src/client/client.ts";
-import { writeExactJson } from "../../src/proofs/text/exact-numbers.ts";
+import { fileSize } from "../../src/util/bytes.ts";
+import { writeExactJson } from "../../src/util/exact-numbers.ts";
 import { fittedTable } from "../terminal/fitted-table.ts";
 import { linesOf, short, table } from "../terminal/output.ts";
-import { fileSize } from "../terminal/progress.ts";
 import { facts, note, printView, when } from "../terminal/view.ts";
 
 /** The length of a UUID, which is the most common kind of ID. */

@@ -1,7 +1,8 @@
 /** Warns if wrangler would pick up a different configuration from Troika's when run without `--config`. */
 import { existsSync } from "node:fs";
 import { dirname, join } from "node:path";
-import { shellWord, warn } from "../terminal/output.ts";
+import { shellWord } from "../../src/util/shell.ts";
+import { warn } from "../terminal/output.ts";
 
 /**
  * The files that wrangler looks for, in order. It searches all parent directories for each before trying the

@@ -9,8 +9,8 @@ import type { CircuitResponse } from "../../src/api/circuits.ts";
 import { OPTION_NAMES } from "../../src/api/task-options.ts";
 import { blankWarnings, rootOf } from "../../src/proofs/inputs/signal-input.ts";
 import { factsOf } from "../../src/proofs/systems/catalog.ts";
-import { closestMatch, lettersOf } from "../../src/proofs/text/closest-match.ts";
-import { ExactNumber } from "../../src/proofs/text/exact-numbers.ts";
+import { closestMatch, lettersOf } from "../../src/util/closest-match.ts";
+import { ExactNumber } from "../../src/util/exact-numbers.ts";
 import { hasFileReferences, hasParentIds, isSealed, registeredSubmission } from "../circuits/submission.ts";
 import { warnOnce } from "../connection/target.ts";
 

@@ -9,13 +9,12 @@ import { dirname, join } from "node:path";
 import * as z from "zod";
 import { Problem } from "../../process/problem.ts";
 import { sentence } from "../../process/sentence.ts";
-import { describeError } from "../../process/system-error.ts";
+import { describeError, ignoreMissing } from "../../process/system-error.ts";
 import { parseExactJson } from "../../src/api/json-file.ts";
 import { encodeBody } from "../../src/client/encode.ts";
 import { ClientError } from "../../src/client/index.ts";
 import type { Sealing } from "../../src/client/sealed.ts";
 import { canonicalJson, sha256Hex } from "../../src/router/util/digest.ts";
-import { ignoreMissing } from "../../worker-sim/artifacts/eviction.ts";
 
 /** Error codes that are specific to one input. Any other rejection would affect the remaining inputs too. */
 export const INPUT_REFUSALS: readonly string[] = ["invalid-request", "too-large", "file-not-found"];

@@ -5,8 +5,8 @@ import type { CircuitView } from "../../src/api/circuits.ts";
 import { needsProversFile, reproduceArguments } from "../../src/api/reproduce.ts";
 import type { TaskView } from "../../src/api/tasks.ts";
 import { allows, hasEnded } from "../../src/state-machine/task-status.ts";
+import { shellWord } from "../../src/util/shell.ts";
 import { type ChosenCluster, suggestedCommand } from "../connection/suggested-command.ts";
-import { shellWord } from "../terminal/output.ts";
 import type { NextStep } from "../terminal/view.ts";
 
 const CHECK_WORKERS: NextStep = ["check the workers", "workers"];

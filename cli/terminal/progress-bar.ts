@@ -1,6 +1,6 @@
 /** Renders a one-line progress bar for a batch of tasks. */
 import { repairText } from "../../src/api/failing-worker.ts";
-import { fileSize } from "./progress.ts";
+import { fileSize } from "../../src/util/bytes.ts";
 
 export interface RunProgress {
   readonly total: number;

@@ -10,10 +10,11 @@ import { sentence } from "../../process/sentence.ts";
 import { describeError } from "../../process/system-error.ts";
 import { roleOf, type TokenEntry } from "../../src/config/tokens.ts";
 import { DAY_MS } from "../../src/config/variables.ts";
+import { shellWord } from "../../src/util/shell.ts";
 import { CONFIGURATION, isConfigured, rollingScripts } from "../project/wrangler.ts";
 import { ROOT } from "../system/directories.ts";
 import { asOwnerOf } from "../system/ownership.ts";
-import { print, printJson, shellWord, table, warn } from "../terminal/output.ts";
+import { print, printJson, table, warn } from "../terminal/output.ts";
 import { randomToken, readTokens, tokenEntry, withTokensLocked, writeTokens } from "./secrets-file.ts";
 import {
   describeToken,

@@ -22,6 +22,7 @@ import {
   storedRole,
   type TokenEntry,
 } from "../../src/config/tokens.ts";
+import { isObject } from "../../src/util/objects.ts";
 import { withDirectoryLock } from "../system/directory-lock.ts";
 
 type Secrets = Readonly<Record<string, unknown>>;
@@ -72,7 +73,7 @@ function secretsIn(file: string): Secrets {
       `${file} appears to contain a single token. Specify the JSON file that contains ${FIRST}, such as variables.json or tokens.json.`,
     );
   const value: unknown = text === "" ? {} : readJson(file);
-  if (typeof value === "object" && value !== null && !Array.isArray(value)) return value as Secrets;
+  if (isObject(value)) return value as Secrets;
   throw new Problem(`${file} is not a secrets file: it must contain a JSON object like {"${FIRST}": "…"}.`);
 }
 

@@ -2,8 +2,9 @@
 import { basename } from "node:path";
 import { Problem, UsageProblem } from "../../process/problem.ts";
 import { LIMITED_ROLES, ROLES, type Role, TOKEN_NAME } from "../../src/config/tokens.ts";
+import { shellWord } from "../../src/util/shell.ts";
 import { describeLoss, unsavedOutput } from "../terminal/lost-output.ts";
-import { print, protectOutput, shellWord } from "../terminal/output.ts";
+import { print, protectOutput } from "../terminal/output.ts";
 
 export interface TokenOptions {
   readonly name: string;

@@ -1,5 +1,5 @@
 /** Restores the numbers in events and operations, which the client rounds, so that views can show them. */
-import { withExactNumbers } from "../proofs/text/exact-numbers.ts";
+import { withExactNumbers } from "../util/exact-numbers.ts";
 import type { OperationView } from "./operations.ts";
 
 /**

@@ -1,5 +1,6 @@
 /** Schemas that several resources share. */
 import * as z from "zod";
+import { isObject } from "../util/objects.ts";
 import { WAIT_S_MAX } from "./constants.ts";
 
 /**
@@ -150,7 +151,7 @@ export type SchemasOf<Record, Hidden extends keyof Record = never> = {
  * `[object Promise]`, which mean that JavaScript code passed the wrong thing.
  */
 function taskIdMessage(given: unknown): string {
-  if (typeof given === "object" && given !== null && !Array.isArray(given))
+  if (isObject(given))
     return "must be a UUID, not an object; await the submission, and pass the task_id field of its response";
   const wrong = /^(undefined|null|\[object (Object|Promise)\])$/.exec(typeof given === "string" ? given : "");
   if (wrong === null) return "must be a UUID";

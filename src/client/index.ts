@@ -3,7 +3,7 @@
 export type { ListedFile, StoredFile } from "../api/files.ts";
 export { parseExactJson } from "../api/json-file.ts";
 export type { OperationBatchItem, OperationBatchResult, OperationsSubmitted } from "../api/operations.ts";
-export { ExactNumber, writeExactJson } from "../proofs/text/exact-numbers.ts";
+export { ExactNumber, writeExactJson } from "../util/exact-numbers.ts";
 export type { ContractArgument } from "./calldata.ts";
 export type {
   CallOptions,

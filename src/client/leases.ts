@@ -3,12 +3,7 @@
  * provide it as JSON text.
  */
 import type { LeaseOffer } from "../api/workers.ts";
-import {
-  hasExactNumbers,
-  losesDigits,
-  withExactNumbers,
-  writeExactJson,
-} from "../proofs/text/exact-numbers.ts";
+import { hasExactNumbers, losesDigits, withExactNumbers, writeExactJson } from "../util/exact-numbers.ts";
 import { readContent } from "./responses.ts";
 
 export interface Lease extends LeaseOffer {

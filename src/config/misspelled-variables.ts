@@ -1,4 +1,4 @@
-import { closestMatch } from "../proofs/text/closest-match.ts";
+import { closestMatch } from "../util/closest-match.ts";
 
 /**
  * Returns a warning for each name that looks like a misspelling of an unset setting. We ignore other unknown

@@ -3,8 +3,9 @@
  * tag, and only takes effect once that tag is committed to the log. This keeps a late upload from overwriting
  * bytes that have already been verified.
  */
-import { byteCount } from "../proofs/text/byte-count.ts";
+
 import { type FileRecord, PART_MS_MAX, partLength } from "../state-machine/file-records.ts";
+import { byteCount } from "../util/bytes.ts";
 import { type ByteRange, type Bytes, type FileStore, type FillingReader, KEYS_MAX } from "./store.ts";
 
 /** workerd's stream with a declared length. It errors if it receives too many or too few bytes. */

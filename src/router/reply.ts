@@ -1,7 +1,7 @@
 /** Helpers that route handlers use to build successful responses. */
 import { HEARTBEAT_HEADER, LATEST_SEQ_HEADER } from "../api/constants.ts";
 import type { Reply } from "../api/problem.ts";
-import { writeExactJson } from "../proofs/text/exact-numbers.ts";
+import { writeExactJson } from "../util/exact-numbers.ts";
 import type { RequestContext } from "./route.ts";
 
 type HeaderFields = Readonly<Record<string, string>>;

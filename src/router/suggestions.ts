@@ -2,8 +2,8 @@
 import { LIST_LIMIT_MAX } from "../api/fields.ts";
 import type { Problem } from "../api/problem.ts";
 import { circuitsOf } from "../proofs/built-in/index.ts";
-import { closestMatch } from "../proofs/text/closest-match.ts";
 import { mayUseCircuit } from "../state-machine/owners.ts";
+import { closestMatch } from "../util/closest-match.ts";
 import type { RequestContext, Route } from "./route.ts";
 
 const API_PREFIX = /^(?:\/+(?:api|v\d+)(?=\/))*/i;

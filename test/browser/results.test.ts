@@ -179,11 +179,11 @@ describe.skipIf(browserMissing() !== undefined)("results on the dashboard", () =
         await page.locator(".statement div", { hasText }).getByTitle(id).waitFor();
     };
     await page.goto(`/dashboard#/tasks/${task_id}`);
-    await listed(/block.*3 kB/, input);
+    await listed(/block.*3\.0 kB/, input);
     await page.getByText("It needs one for stark that supports files").waitFor();
     expect(await page.locator(".task-header").textContent()).not.toContain("verified");
     await completeAndOpen("stark", { proof: { file_id: result.file_id } });
-    await listed(/Result.*15 kB/, result);
+    await listed(/Result.*15\.0 kB/, result);
     await page.locator(".task-header").getByText("not verified").waitFor();
     expect(await page.locator("main").textContent()).not.toMatch(/Verif/);
     for (const view of ["tasks", "log"]) {

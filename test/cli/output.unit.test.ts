@@ -1,6 +1,6 @@
 import { execFileSync } from "node:child_process";
 import { expect, test } from "vitest";
-import { shellWord } from "../../cli/terminal/output.ts";
+import { shellWord } from "../../src/util/shell.ts";
 
 test.each(["plain", "two words", "it's", "\\'; echo injected; #", "$(echo injected)\\"])(
   "a shell reads %j as one word, and no backslash is inside its quotes",

@@ -11,7 +11,7 @@ import { type OptionName, optionsWith } from "../../src/api/task-options.ts";
 import { decryptText } from "../../src/client/age.ts";
 import { type Client, ClientError, createClient } from "../../src/client/index.ts";
 import { newIdentity, seal } from "../../src/client/sealed.ts";
-import { ExactNumber, writeExactJson } from "../../src/proofs/text/exact-numbers.ts";
+import { ExactNumber, writeExactJson } from "../../src/util/exact-numbers.ts";
 import { troika } from "../cli/in-process.ts";
 import { gnarkVector } from "../proofs/gnark/vectors.ts";
 import { recorded } from "../proofs/noir/recorded.ts";

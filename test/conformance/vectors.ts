@@ -5,7 +5,7 @@
 import { globSync, readFileSync } from "node:fs";
 import { basename, dirname, join } from "node:path";
 import { circuitDefinition, registeredVerifier } from "../../src/proofs/registered/index.ts";
-import { COMMITMENT_HASHES, type Fields, isObject } from "../../src/proofs/systems/circom/protocol.ts";
+import { COMMITMENT_HASHES, type Fields } from "../../src/proofs/systems/circom/protocol.ts";
 import { isPlonkKey } from "../../src/proofs/systems/gnark/files.ts";
 import { systemNamed } from "../../src/proofs/systems/index.ts";
 import { BB_FORMAT } from "../../src/proofs/systems/noir/format.ts";
@@ -13,6 +13,7 @@ import { protocolNamed } from "../../src/proofs/systems/protocols.ts";
 import { risc0Versions } from "../../src/proofs/systems/risc0/system.ts";
 import { groth16Wrap, plonkWrap } from "../../src/proofs/systems/sp1/wraps.ts";
 import type { ProverOutput } from "../../src/proofs/systems/system.ts";
+import { isObject } from "../../src/util/objects.ts";
 
 export type Outcome = "verified" | "registered" | "proof refused" | "key refused";
 

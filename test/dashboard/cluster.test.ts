@@ -94,6 +94,10 @@ test("a curl command is shell-quoted and never includes the token", () => {
   );
 });
 
+test("a curl command keeps backslashes outside its quotes, where fish would treat them as escapes", () => {
+  expect(curl({ url: "http://x/\\'; echo", token: false })).toBe(String.raw`curl 'http://x/'\\''\''; echo'`);
+});
+
 test("membership commands use the next replica name, and ask for an address if the cluster is self-hosted", () => {
   expect(memberCommands("https://x", [replica(1), replica(4)])).toEqual({
     add: "troika cluster add coordinator-5 --url 'https://x'",

@@ -18,13 +18,13 @@ import {
   exampleOf,
   type Field,
   fieldOf,
-  isObject,
   type Json,
   type RecordField,
 } from "../../src/dashboard/model/schema.ts";
 import { bodyFieldOf, isOption } from "../../src/dashboard/model/submission.ts";
 import { circuits } from "../../src/proofs/built-in/index.ts";
-import { ExactNumber } from "../../src/proofs/text/exact-numbers.ts";
+import { ExactNumber } from "../../src/util/exact-numbers.ts";
+import { isObject } from "../../src/util/objects.ts";
 import { sampleOf } from "../proofs/samples.ts";
 
 /** Converts a Zod type to the JSON Schema that the API returns. */

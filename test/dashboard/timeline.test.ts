@@ -117,7 +117,7 @@ describe("the timeline of a task", () => {
   test("an attempt shows that it included loading the key, and its peak memory", () => {
     const task = { status: "completed", created_at: at(0), completed_at: at(1_855) } as const;
     const attempt = { ...proved, load_allowance_ms: 600_000, peak_memory_bytes: 3.2e9 };
-    expect(timelineOf(task, [attempt], START).rows[2]?.text).toMatch(/loading the key; peak memory 3.20 GB$/);
+    expect(timelineOf(task, [attempt], START).rows[2]?.text).toMatch(/loading the key; peak memory 3.2 GB$/);
   });
 
   test.each([1_255, 1_254, 1_300])(

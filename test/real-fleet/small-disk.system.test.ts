@@ -5,7 +5,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { describe, expect, type TestContext, test } from "vitest";
 import { newIdentity, seal } from "../../src/client/sealed.ts";
-import { bytesIn } from "../../worker-sim/artifacts/eviction.ts";
+import { bytesIn } from "../../worker-sim/artifacts/file-system.ts";
 import { eventually } from "../support/eventually.ts";
 import { ownCluster } from "./own-cluster.ts";
 import { openPoolHarness, script } from "./pool-harness.ts";

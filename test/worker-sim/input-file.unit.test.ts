@@ -3,7 +3,7 @@ import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
-import { ExactNumber, writeExactJson } from "../../src/proofs/text/exact-numbers.ts";
+import { ExactNumber, writeExactJson } from "../../src/util/exact-numbers.ts";
 import { withInputFile } from "../../worker-sim/prover/files/input-file.ts";
 
 const LARGE = "340282366920938463463374607431768211457";

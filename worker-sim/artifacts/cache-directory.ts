@@ -14,7 +14,9 @@ import { join } from "node:path";
 import { ignoreInGit } from "../../process/files/git-ignore.ts";
 import { THIS_PROCESS } from "../../process/proc.ts";
 import { removeAfterExit } from "../../process/remove-after-exit.ts";
-import { evictToFit, isFull, privateDirectory, removeStale, TOUCH_MS } from "./eviction.ts";
+import { isDiskFull } from "../../process/system-error.ts";
+import { evictToFit, removeStale, TOUCH_MS } from "./eviction.ts";
+import { privateDirectory } from "./file-system.ts";
 
 /**
  * The size of the test file that `probe` writes. It takes a full block, because a smaller file could be
@@ -99,7 +101,7 @@ export class CacheDirectory {
       return undefined;
     } catch (error) {
       const { code } = error as NodeJS.ErrnoException;
-      const state = isFull(error)
+      const state = isDiskFull(error)
         ? "is full. Free up space"
         : `isn't writable (${code}). Check its permissions`;
       return `The disk that holds ${this.root} ${state}, or set ARTIFACTS_DIR to another disk.`;

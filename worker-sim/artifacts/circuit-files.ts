@@ -11,8 +11,9 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { hasExited } from "../../process/proc.ts";
 import { type CacheContext, POLL_MS } from "./cache-context.ts";
 import { type CacheDirectory, falseIfMissing, touch } from "./cache-directory.ts";
-import { type Entry, entries, isStale, statOf } from "./eviction.ts";
+import { isStale } from "./eviction.ts";
 import { type Artifact, fetchFile, hashOf } from "./fetch-file.ts";
+import { type Entry, entries, statOf } from "./file-system.ts";
 import { hardLink } from "./links.ts";
 
 /**

@@ -7,9 +7,10 @@
  */
 import { lookup } from "node:dns";
 import { BlockList, isIP, type LookupFunction } from "node:net";
+import { bareHost } from "../../process/addresses.ts";
 import { isLoopback } from "../../src/api/loopback.ts";
 import { ArtifactProblem } from "./problem.ts";
-import { bareHost, type ProxySettings, proxyFor } from "./proxy.ts";
+import { type ProxySettings, proxyFor } from "./proxy.ts";
 
 export interface S3Credentials {
   readonly access_key_id: string;

@@ -4,6 +4,7 @@ import * as https from "node:https";
 import { BlockList, isIP, type LookupFunction, type Socket } from "node:net";
 import { unescape as decoded } from "node:querystring";
 import { connect } from "node:tls";
+import { bareHost } from "../../process/addresses.ts";
 import { UsageProblem } from "../../process/problem.ts";
 import { isTransientStatus } from "../../src/client/backoff.ts";
 import { DISTANT_CONNECTION } from "../../src/client/node-fetch.ts";
@@ -25,11 +26,6 @@ export function readProxy(env: NodeJS.ProcessEnv): ProxySettings | undefined {
   const except = (env.no_proxy || env.NO_PROXY || "").toLowerCase().match(/[^\s,]+/g) ?? [];
   // Other schemes are ignored, because other programs on the machine may use a SOCKS proxy.
   return /^https?:/i.test(text) ? { url: new URL(text), except } : undefined;
-}
-
-/** Returns the host without the brackets of an IPv6 address. */
-export function bareHost({ hostname }: URL): string {
-  return hostname.replace(/^\[|\]$/g, "");
 }
 
 export function proxyFor(url: URL, proxy: ProxySettings | undefined): URL | undefined {

@@ -6,7 +6,8 @@
  */
 import { sep } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
-import { bytesIn, evictToFit, freeBytes } from "./eviction.ts";
+import { evictToFit } from "./eviction.ts";
+import { bytesIn, freeBytes } from "./file-system.ts";
 
 const RECENT_PROOFS = 10;
 /**

@@ -2,7 +2,7 @@
  * Converts a task's input for a proving function that was passed to `troika/pool`. Large integers become
  * `BigInt` if `exact_numbers` is set.
  */
-import { losesDigits, replaceExactNumbers, withExactNumbers } from "../../src/proofs/text/exact-numbers.ts";
+import { losesDigits, replaceExactNumbers, withExactNumbers } from "../../src/util/exact-numbers.ts";
 import type { ProofJob } from "../contract/proof-job.ts";
 import type { PoolLog } from "../log.ts";
 

@@ -11,7 +11,7 @@ import { parseExactJson } from "../../src/api/json-file.ts";
 import { recipient, type Sealed } from "../../src/api/sealed.ts";
 import { decryptText, type Identities, isRecipient } from "../../src/client/age.ts";
 import { fileExtension, inputObject, shallowJson } from "../../src/proofs/systems/fields.ts";
-import { losesDigits, withExactNumbers, writeExactJson } from "../../src/proofs/text/exact-numbers.ts";
+import { losesDigits, withExactNumbers, writeExactJson } from "../../src/util/exact-numbers.ts";
 import type { ProofJob } from "../contract/proof-job.ts";
 import { sealedError } from "./failures.ts";
 

@@ -4,7 +4,7 @@ import { useSignal } from "@preact/signals";
 import { useEffect, useRef } from "preact/hooks";
 import type { FieldError } from "../../api/problem.ts";
 import type { ClientError } from "../../client/index.ts";
-import { writeExactJson } from "../../proofs/text/exact-numbers.ts";
+import { writeExactJson } from "../../util/exact-numbers.ts";
 import { dayAndClock, duration } from "../model/format.ts";
 import type { JsonObject } from "../model/schema.ts";
 import { isSelfHosted } from "../model/verdict.ts";

@@ -1,7 +1,8 @@
 /**
  * Formats a request as a curl command. It refers to `$TROIKA_TOKEN` instead of including the actual token.
  */
-import { writeExactJson } from "../../proofs/text/exact-numbers.ts";
+import { writeExactJson } from "../../util/exact-numbers.ts";
+import { shellQuoted } from "../../util/shell.ts";
 
 export interface ShownRequest {
   readonly method?: "GET" | "POST" | "PUT";
@@ -11,18 +12,14 @@ export interface ShownRequest {
   readonly token: boolean;
 }
 
-export function quoted(text: string): string {
-  return `'${text.replaceAll("'", "'\\''")}'`;
-}
-
 export function curl({ method = "GET", url, body, token }: ShownRequest): string {
   return [
     "curl",
     ...(method === "GET" ? [] : ["-X", method]),
-    quoted(url),
+    shellQuoted(url),
     ...(token ? ['-H "Authorization: Bearer $TROIKA_TOKEN"'] : []),
     ...(body === undefined
       ? []
-      : ["-H 'Content-Type: application/json'", "-d", quoted(writeExactJson(body))]),
+      : ["-H 'Content-Type: application/json'", "-d", shellQuoted(writeExactJson(body))]),
   ].join(" ");
 }

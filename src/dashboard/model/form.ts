@@ -2,11 +2,11 @@
 import { parseExactJson } from "../../api/json-file.ts";
 import type { FieldError } from "../../api/problem.ts";
 import { rootOf } from "../../proofs/inputs/signal-input.ts";
-import { changesValue } from "../../proofs/text/exact-numbers.ts";
+import { changesValue } from "../../util/exact-numbers.ts";
+import { isObject } from "../../util/objects.ts";
 import {
   type Field,
   type InputField,
-  isObject,
   type Json,
   type ListField,
   list,

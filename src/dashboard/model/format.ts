@@ -54,13 +54,6 @@ export function moment(time: number, now: number, seconds = false): string {
   return isToday ? shown : `${shortDay(time)}, ${shown}`;
 }
 
-export function bytes(value: number): string {
-  if (value < 1_000) return `${value} B`;
-  if (value < 1_000_000) return `${(value / 1_000).toFixed(0)} kB`;
-  if (value < 1_000_000_000) return `${(value / 1_000_000).toFixed(1)} MB`;
-  return `${(value / 1_000_000_000).toFixed(2)} GB`;
-}
-
 /** Abbreviates an ID or hash by replacing its middle with an ellipsis. */
 export function abbreviate(text: string): string {
   return text.length <= 14 ? text : `${text.slice(0, 8)}…${text.slice(-4)}`;

@@ -1,8 +1,8 @@
 /** Turns cluster events into readable log lines. */
 
 import { endingOf } from "../../api/attempt-text.ts";
-import { writeExactJson } from "../../proofs/text/exact-numbers.ts";
 import { statusesIn, type TaskStatus } from "../../state-machine/task-status.ts";
+import { writeExactJson } from "../../util/exact-numbers.ts";
 import { abbreviate } from "./format.ts";
 
 /** A segment of a log line: either plain text, or a link to a task or worker. */

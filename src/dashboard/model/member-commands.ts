@@ -1,6 +1,6 @@
 /** Builds the CLI commands for adding, promoting and removing a replica. */
 import type { ReplicaOverview } from "../../api/overview.ts";
-import { quoted } from "./curl.ts";
+import { shellQuoted } from "../../util/shell.ts";
 import { isSelfHosted } from "./verdict.ts";
 
 /** Returns example commands for the cluster at the URL `cluster`. */
@@ -11,7 +11,7 @@ export function memberCommands(
   const numbers = replicas.map(({ node_id }) => Number(node_id.split("-").at(-1)));
   const added = `coordinator-${Math.max(0, ...numbers) + 1}`;
   const onHosts = isSelfHosted({ replicas });
-  const command = (words: string): string => `troika cluster ${words} --url ${quoted(cluster)}`;
+  const command = (words: string): string => `troika cluster ${words} --url ${shellQuoted(cluster)}`;
   return {
     ...(onHosts && { invite: `sudo troika hosts invite ${added}=https://ADDRESS:9443 --out ${added}` }),
     add: command(`add ${added}${onHosts ? " --address URL_OF_ITS_HOST" : ""}`),

@@ -4,11 +4,12 @@ import { proofSystemOf } from "../../api/circuit-text.ts";
 import type { CircuitResponse } from "../../api/circuits.ts";
 import { declarationOf } from "../../proofs/inputs/input-list.ts";
 import { isVerified } from "../../proofs/systems/catalog.ts";
+import { fileSize } from "../../util/bytes.ts";
 import { overview } from "../live/overview.ts";
 import { useQuery } from "../live/query.ts";
 import { client } from "../live/session.ts";
 import { circuitRows } from "../model/circuits.ts";
-import { bytes, count, duration } from "../model/format.ts";
+import { count, duration } from "../model/format.ts";
 import { signalsOf } from "../model/tasks/statement.ts";
 import { Copy, Fact, Failure, Id, Loading, Panel } from "../parts/basics.tsx";
 import { CircuitTable } from "../parts/circuits/table.tsx";
@@ -37,7 +38,7 @@ function Facts({ circuit }: { readonly circuit: CircuitResponse }) {
       </Fact>
       {max_runtime_ms !== undefined && <Fact name="Time limit">{duration(max_runtime_ms)}</Fact>}
       {Object.entries(artifacts).map(([name, file]) => (
-        <Fact key={name} name={`File ${name}, ${bytes(file.bytes)}`}>
+        <Fact key={name} name={`File ${name}, ${fileSize(file.bytes)}`}>
           <Id of={file.sha256} /> <Copy text={file.sha256} what={`the SHA-256 of ${name}`} />
         </Fact>
       ))}

@@ -1,11 +1,12 @@
 /** Lists all circuits with their backlogs and workers. */
 import { useRef } from "preact/hooks";
+import { fileSize } from "../../util/bytes.ts";
 import { readCircuits } from "../live/circuits.ts";
 import { overview } from "../live/overview.ts";
 import { mayAct } from "../live/permission.ts";
 import { useQuery } from "../live/query.ts";
 import { circuitRows } from "../model/circuits.ts";
-import { bytes, plural } from "../model/format.ts";
+import { plural } from "../model/format.ts";
 import { Failure, Loading } from "../parts/basics.tsx";
 import { CircuitTable } from "../parts/circuits/table.tsx";
 
@@ -30,7 +31,7 @@ export function CircuitsView() {
         <h1>Circuits</h1>
         {backlog !== undefined && (
           <p class="muted">
-            Backlog: {plural(backlog.tasks, "task")}, {bytes(backlog.bytes)} of inputs
+            Backlog: {plural(backlog.tasks, "task")}, {fileSize(backlog.bytes)} of inputs
           </p>
         )}
       </header>

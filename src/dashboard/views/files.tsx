@@ -2,11 +2,12 @@
  * Lists stored files and what references them. Operators see all files, and other tokens see only their own.
  */
 import type { ListedFile } from "../../api/files.ts";
+import { fileSize } from "../../util/bytes.ts";
 import { act } from "../live/actions.ts";
 import { mayAct } from "../live/permission.ts";
 import { useQuery } from "../live/query.ts";
 import { client } from "../live/session.ts";
-import { bytes, count, dayAndClock, moment, plural } from "../model/format.ts";
+import { count, dayAndClock, moment, plural } from "../model/format.ts";
 import { Actions } from "../parts/actions.tsx";
 import { Button, Copy, Empty, Failure, Id, Loading } from "../parts/basics.tsx";
 import { confirm } from "../parts/dialog.tsx";
@@ -70,7 +71,7 @@ export function FilesView() {
         {value !== undefined && value.items.length > 0 && (
           <span class="muted">
             {plural(value.items.length, "file")},{" "}
-            {bytes(value.items.reduce((sum, file) => sum + storedBytes(file), 0))}{" "}
+            {fileSize(value.items.reduce((sum, file) => sum + storedBytes(file), 0))}{" "}
             {cursor === undefined && value.next_cursor === undefined ? "in all" : "on this page"}
           </span>
         )}
@@ -104,8 +105,8 @@ export function FilesView() {
                   {file.owner !== undefined && <small>uploaded by {file.owner}</small>}
                 </td>
                 <td>
-                  {bytes(file.bytes)}
-                  {!file.complete && <small>unfinished, {bytes(file.uploaded_bytes)} sent</small>}
+                  {fileSize(file.bytes)}
+                  {!file.complete && <small>unfinished, {fileSize(file.uploaded_bytes)} sent</small>}
                 </td>
                 <UsedBy file={file} />
                 <td class="row-actions">

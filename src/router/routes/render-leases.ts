@@ -8,10 +8,10 @@ import type { SealedInput } from "../../api/sealed.ts";
 import type { LeaseOffer } from "../../api/workers.ts";
 import { circuitsOf } from "../../proofs/built-in/index.ts";
 import { taskContext } from "../../proofs/encoding/context.ts";
-import { verbatim } from "../../proofs/text/exact-numbers.ts";
 import type { LeaseGrant } from "../../state-machine/outcomes.ts";
 import { mayUseCircuit } from "../../state-machine/owners.ts";
 import { LEASE_PERIODS_UNTIL_DEAD } from "../../state-machine/records.ts";
+import { verbatim } from "../../util/exact-numbers.ts";
 import { knownLeases } from "../cluster-client/known-leases.ts";
 import type { RequestContext } from "../route.ts";
 

@@ -4,8 +4,8 @@
  */
 import type { FieldError } from "../../api/problem.ts";
 import { TASK_OPTIONS } from "../../api/task-options.ts";
-import { isObject } from "../../proofs/systems/circom/protocol.ts";
-import { closestMatch, lettersOf } from "../../proofs/text/closest-match.ts";
+import { closestMatch, lettersOf } from "../../util/closest-match.ts";
+import { isObject } from "../../util/objects.ts";
 
 /**
  * How many leading letters two names must share for a hint, as in `leafs` and `leaves`. A loose match is

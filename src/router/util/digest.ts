@@ -1,7 +1,7 @@
 /** SHA-256 and canonical JSON. */
 import { sha256 } from "@noble/hashes/sha2.js";
 import { bytesToHex } from "@noble/hashes/utils.js";
-import { ExactNumber, writeExactJson } from "../../proofs/text/exact-numbers.ts";
+import { ExactNumber, writeExactJson } from "../../util/exact-numbers.ts";
 
 const encoder = new TextEncoder();
 /** Up to this size, hashing in JavaScript is cheaper than calling `crypto.subtle`. */

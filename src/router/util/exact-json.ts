@@ -1,7 +1,7 @@
 /** Preserves how numbers were written in events and operations, so that `1.50` is returned as `1.50`. */
 
 import { isNestedUpTo } from "../../proofs/systems/fields.ts";
-import { withExactNumbers, writeExactJson } from "../../proofs/text/exact-numbers.ts";
+import { withExactNumbers, writeExactJson } from "../../util/exact-numbers.ts";
 
 /** Maximum depth of objects and lists. Many parsers fail at a few thousand levels. */
 export const NESTING_MAX = 1_000;

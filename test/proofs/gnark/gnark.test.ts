@@ -12,7 +12,7 @@ import {
   registeredVerifier,
   vkHashOf,
 } from "../../../src/proofs/registered/index.ts";
-import { type Fields, isObject, keyVerifier } from "../../../src/proofs/systems/circom/protocol.ts";
+import { type Fields, keyVerifier } from "../../../src/proofs/systems/circom/protocol.ts";
 import { publicWitness } from "../../../src/proofs/systems/gnark/files.ts";
 import { storedKey } from "../../../src/proofs/systems/gnark-plonk/key.ts";
 import { systemOf } from "../../../src/proofs/systems/index.ts";
@@ -21,6 +21,7 @@ import { verifySp1 } from "../../../src/proofs/systems/sp1/system.ts";
 import { plonkWrap } from "../../../src/proofs/systems/sp1/wraps.ts";
 import { catchMalformed } from "../../../src/proofs/verification/malformed.ts";
 import { runToCompletion } from "../../../src/proofs/verification/steps.ts";
+import { isObject } from "../../../src/util/objects.ts";
 import { withOneWordChanged } from "../../conformance/changes.ts";
 import { BN254 } from "../agreement.ts";
 import { define, sp1Fixture } from "../registered/fixtures.ts";

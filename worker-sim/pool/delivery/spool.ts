@@ -30,7 +30,7 @@ import * as z from "zod";
 import { flush } from "../../../process/files/flush.ts";
 import { backoff } from "../../../src/client/backoff.ts";
 import { encodeBody } from "../../../src/client/encode.ts";
-import { type Entry, entries } from "../../artifacts/eviction.ts";
+import { type Entry, entries } from "../../artifacts/file-system.ts";
 import type { PoolLog } from "../../log.ts";
 import { namesIn } from "../../results/tar.ts";
 import { contentOf, DAMAGED_LOG } from "./result-content.ts";

@@ -8,7 +8,8 @@ import type { ReplicaOverview } from "../../../api/overview.ts";
 import { type Timed, waitingTimeMs } from "../../../api/task-times.ts";
 import type { AttemptView, TaskView } from "../../../api/tasks.ts";
 import { hasEnded } from "../../../state-machine/task-status.ts";
-import { bytes, duration, plural } from "../format.ts";
+import { fileSize } from "../../../util/bytes.ts";
+import { duration, plural } from "../format.ts";
 import { endings } from "./phases.ts";
 
 interface Bar {
@@ -110,7 +111,7 @@ function toneOf(outcome: string | undefined): TimelineRow["tone"] {
 function rowsOf(attempt: AttemptView, since: (time: string) => number, end: number): readonly TimelineRow[] {
   const { outcome, worker_id, error, verified_ms = 0, peak_memory_bytes, load_allowance_ms } = attempt;
   const load = load_allowance_ms === undefined ? "" : "; this includes loading the key";
-  const memory = peak_memory_bytes === undefined ? "" : `; peak memory ${bytes(peak_memory_bytes)}`;
+  const memory = peak_memory_bytes === undefined ? "" : `; peak memory ${fileSize(peak_memory_bytes)}`;
   const fromMs = beginMsOf(attempt, since, end);
   const endedMs = attempt.ended_at === undefined ? Math.max(fromMs, end) : since(attempt.ended_at);
   const toMs = Math.max(fromMs, endedMs - verified_ms);

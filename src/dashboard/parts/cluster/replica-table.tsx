@@ -1,9 +1,10 @@
 /** A table of the replicas, which is the text counterpart of the ring diagram. */
 import { useSignal } from "@preact/signals";
 import type { Overview, ReplicaOverview } from "../../../api/overview.ts";
+import { fileSize } from "../../../util/bytes.ts";
 import { injectFault } from "../../live/faults.ts";
 import { mayAct, session } from "../../live/permission.ts";
-import { bytes, count, day, duration } from "../../model/format.ts";
+import { count, day, duration } from "../../model/format.ts";
 import {
   hasResponded,
   lagOf,
@@ -100,7 +101,7 @@ function Row({
           : duration(responding.heard_ms_ago)}
       </td>
       <td data-label="Database" class="number">
-        {responding ? bytes(responding.database_bytes) : "–"}
+        {responding ? fileSize(responding.database_bytes) : "–"}
       </td>
       <td data-label="Version">{responding?.version ?? "–"}</td>
       {onHosts && (

@@ -1,7 +1,7 @@
 /** A log row with a position, time and description. It expands to show the raw JSON. */
 import { useSignal } from "@preact/signals";
 import type { ComponentChildren } from "preact";
-import { writeExactJson } from "../../../proofs/text/exact-numbers.ts";
+import { writeExactJson } from "../../../util/exact-numbers.ts";
 import { curl } from "../../model/curl.ts";
 import { exactTime, moment } from "../../model/format.ts";
 import type { Segment } from "../../model/log.ts";

@@ -1,5 +1,5 @@
 import type { TaskView } from "../../../api/tasks.ts";
-import { bytes } from "../../model/format.ts";
+import { fileSize } from "../../../util/bytes.ts";
 import { Copy, Id, Panel } from "../basics.tsx";
 import { Command } from "../command.tsx";
 
@@ -17,7 +17,7 @@ export function Files({ task }: { readonly task: TaskView }) {
         {files.map(([name, file]) => (
           <div key={name}>
             <dt>{name}</dt>
-            <dd>{bytes(file.bytes)}</dd>
+            <dd>{fileSize(file.bytes)}</dd>
             <dd class="muted">
               {(["file_id", "sha256"] as const).map((field) => {
                 const value = file[field];

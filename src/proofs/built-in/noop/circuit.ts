@@ -2,9 +2,10 @@
 // of proving. It is available only if BENCH is set, because any worker can complete its tasks.
 
 import * as z from "zod";
+import { isObject } from "../../../util/objects.ts";
+import { utf8Length } from "../../../util/utf8.ts";
 import { taskContext } from "../../encoding/context.ts";
 import { verifyingKeyHash } from "../../encoding/verifying-key.ts";
-import { utf8Length } from "../../text/utf8.ts";
 import { difference } from "../../verification/expected.ts";
 import { rejectionOf } from "../../verification/malformed.ts";
 import { inOneStep } from "../../verification/steps.ts";
@@ -48,7 +49,5 @@ export const noop: Circuit = {
 };
 
 function isEmpty(proof: unknown): boolean {
-  return (
-    typeof proof === "object" && proof !== null && !Array.isArray(proof) && Object.keys(proof).length === 0
-  );
+  return isObject(proof) && Object.keys(proof).length === 0;
 }

@@ -1,10 +1,10 @@
 // What an operator registers for a circuit: its verifying key, and where each public signal comes from.
 
 import * as z from "zod";
+import { utf8Length } from "../../../util/utf8.ts";
 import { curveNamed } from "../../curves/index.ts";
 import { SIGNALS_MAX } from "../../inputs/bounds.ts";
 import { decimalBelow } from "../../inputs/elements.ts";
-import { utf8Length } from "../../text/utf8.ts";
 import { Malformed } from "../../verification/malformed.ts";
 import { commonFields, isNestedUpTo } from "../fields.ts";
 import type { Dialect, Fields, Protocol } from "./protocol.ts";

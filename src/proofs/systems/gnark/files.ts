@@ -2,11 +2,12 @@
 // `backend/groth16/bn254` and `backend/plonk/bn254`, and `backend/witness`. All functions throw `Malformed`
 // on invalid input.
 
+import { isObject } from "../../../util/objects.ts";
 import { readBytes } from "../../encoding/bytes.ts";
 import { SIGNALS_MAX } from "../../inputs/bounds.ts";
 import { Malformed } from "../../verification/malformed.ts";
 import { afterYield, type Steps } from "../../verification/steps.ts";
-import { type Fields, isObject, strictFields } from "../circom/protocol.ts";
+import { type Fields, strictFields } from "../circom/protocol.ts";
 import { Decoder, WORD_BYTES } from "./decoder.ts";
 import { COMMITMENTS_MAX } from "./hashes.ts";
 

@@ -1,11 +1,12 @@
 // Reads numbers and points in gnark's JSON format, as written by Go's encoding/json. A point is `{X, Y}`, and
 // the point at infinity is (0, 0).
 
+import { isObject } from "../../../util/objects.ts";
 import { bn254 } from "../../curves/bn254.ts";
 import type { Curve, G1, G2 } from "../../curves/curve.ts";
 import { parseG1, parseG2 } from "../../curves/points.ts";
 import { Malformed } from "../../verification/malformed.ts";
-import { type Fields, isObject, strictFields } from "../circom/protocol.ts";
+import { type Fields, strictFields } from "../circom/protocol.ts";
 
 const LEVELS_MAX = 32;
 

@@ -2,11 +2,12 @@
 // apply. Proofs with commitments stay in gnark's JSON format, because snarkjs couldn't verify them anyway,
 // and gnark can read that format.
 
+import { isObject } from "../../../util/objects.ts";
 import type { Curve } from "../../curves/curve.ts";
 import { curves } from "../../curves/index.ts";
 import { parseDecimal } from "../../encoding/field.ts";
 import { Malformed } from "../../verification/malformed.ts";
-import { type Dialect, type Fields, isEmpty, isObject, strictFields } from "../circom/protocol.ts";
+import { type Dialect, type Fields, isEmpty, strictFields } from "../circom/protocol.ts";
 import { decodedProof, groth16Key, groth16Proof, keyDecoder, publicWitness } from "../gnark/files.ts";
 import {
   fieldsOf,

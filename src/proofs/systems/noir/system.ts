@@ -3,9 +3,9 @@
 // verify proofs with bb's own WebAssembly build.
 
 import * as z from "zod";
+import { byteCount } from "../../../util/bytes.ts";
 import { FIELD_ORDER, parseDecimal } from "../../encoding/field.ts";
 import { SIGNALS_MAX } from "../../inputs/bounds.ts";
-import { byteCount } from "../../text/byte-count.ts";
 import { Malformed } from "../../verification/malformed.ts";
 import { inOneStep } from "../../verification/steps.ts";
 import { circuitInput, signalDifference } from "../circom/statement.ts";

@@ -3,10 +3,11 @@
 // itself.
 
 import { utf8ToBytes } from "@noble/hashes/utils.js";
+import { byteCount } from "../../../util/bytes.ts";
+import { closestMatch, suggestion } from "../../../util/closest-match.ts";
+import { isObject } from "../../../util/objects.ts";
 import { FIELD_ORDER } from "../../encoding/field.ts";
 import { InvalidField } from "../../inputs/invalid-field.ts";
-import { byteCount } from "../../text/byte-count.ts";
-import { closestMatch, suggestion } from "../../text/closest-match.ts";
 import { type Abi, type AbiType, RETURN, wordCount } from "./abi.ts";
 
 /** Noir allows `_` after the first digit, and a minus only for signed integers. */
@@ -14,11 +15,8 @@ const NUMBER = /^(?:(-)|\+(?!0x))?(?:(0x)([0-9a-fA-F][0-9a-fA-F_]*)|([0-9][0-9_]
 /** Longer numbers are out of range for every type, and would be slow to convert. */
 const DIGITS_MAX = 80;
 
-const isTable = (value: unknown): value is Readonly<Record<string, unknown>> =>
-  typeof value === "object" && value !== null && !Array.isArray(value);
-
 export const fieldOf = (table: unknown, name: string): unknown =>
-  isTable(table) && Object.hasOwn(table, name) ? table[name] : undefined;
+  isObject(table) && Object.hasOwn(table, name) ? table[name] : undefined;
 
 function numberIn(value: unknown, signed: boolean): bigint | undefined {
   if (typeof value === "number") return Number.isSafeInteger(value) ? BigInt(value) : undefined;
@@ -87,7 +85,7 @@ function* wordsOf<Gap>(
       return;
     }
     case "struct":
-      if (!isTable(value))
+      if (!isObject(value))
         throw new InvalidField(
           path,
           `must be an object with ${type.fields.map(({ name }) => name).join(", ")}`,
@@ -108,7 +106,7 @@ export function valueWords(type: AbiType, value: unknown, path: string): bigint[
 
 /** Throws `InvalidField` if a parameter is missing, and the input has an unknown field with a similar name. */
 export function refuseMisspelled({ parameters }: Abi, input: unknown, name: string): void {
-  if (!isTable(input) || Object.hasOwn(input, name)) return;
+  if (!isObject(input) || Object.hasOwn(input, name)) return;
   const typo = Object.keys(input).find(
     (key) => closestMatch(key, [name]) && !parameters.some((known) => known.name === key),
   );
@@ -117,7 +115,7 @@ export function refuseMisspelled({ parameters }: Abi, input: unknown, name: stri
 }
 
 function refuseUnknownFields(type: AbiType, value: unknown, path: string, detail: string): void {
-  if (type.kind === "struct" && isTable(value)) {
+  if (type.kind === "struct" && isObject(value)) {
     for (const [name, part] of Object.entries(value)) {
       const field = type.fields.find((known) => known.name === name);
       if (field === undefined) {
@@ -166,7 +164,7 @@ export function publicInputs(abi: Abi, input: unknown, expect: unknown = {}): (s
       refuseMisspelled(abi, input, name);
       return valueWords(type, fieldOf(input, name), `input.${name}`);
     });
-  if (!isTable(expect)) throw new InvalidField("expect", `must be an object with the field ${RETURN}`);
+  if (!isObject(expect)) throw new InvalidField("expect", `must be an object with the field ${RETURN}`);
   // Noir would ignore a misspelled field, but here that would let the prover choose a value that the client
   // meant to pin.
   refuseUnknownFields(
