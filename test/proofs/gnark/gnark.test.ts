@@ -231,10 +231,10 @@ describe("a Groth16 key with commitments", () => {
 });
 
 test.for([
-  [(total: number) => [{ name: "Path", count: total }], /^the public signal Path\[\d+\] isn't used/],
+  [(total: number) => [{ name: "Path", count: total }], /^no constraint uses public signal Path\[\d+\] /],
   [
     (total: number) => [{ name: "Path", count: total - 1 }, { name: "Recipient" }],
-    /signal Recipient isn't used/,
+    /no constraint uses public signal Recipient /,
   ],
 ] as const)(
   "a key with an unused public input is rejected, with its name and the remedy: %#",
