@@ -249,6 +249,13 @@ describe("on a cluster", () => {
     for (const operation of found) expect(structuredClone(operation)).toMatchObject(fields);
   });
 
+  it("a large operation that was read can be put again as it is", async () => {
+    const { operations } = createClient({ url: cluster.url, onWarning: () => {} });
+    await operations.put("original", { type: "note", payload: "x".repeat(600_000) });
+    const { payload, ...read } = await operations.get("original");
+    expect(await operations.put("mirrored", { ...read, payload })).toMatchObject({ state: "COMMITTED" });
+  });
+
   it("a list of events offers their exact text", async () => {
     const { events } = createClient({ url: cluster.url });
     const { seq = 0 } = await events.append({ Critical: { N: { n: 1 } } });
