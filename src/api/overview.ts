@@ -188,7 +188,7 @@ export const overview = z
       .optional()
       .describe("Tasks that haven't finished."),
     operations: z
-      .object({ count, count_max: count, bytes: z.int(), bytes_max: z.int() })
+      .object({ count: z.int(), count_max: z.int(), bytes: z.int(), bytes_max: z.int() })
       .optional()
       .describe(
         "The number of stored operations, the size of their payloads, and the limits for both. Expired and deleted operations count until they are removed. Visible to those who see `tasks`.",
