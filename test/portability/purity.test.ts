@@ -55,9 +55,9 @@ describe.each(["raft", "state-machine"])("src/%s", (directory) => {
   const files = entries.filter((entry) => entry.endsWith(".ts"));
   const sources = files.map((file) => readFileSync(new URL(`${directory}/${file}`, SOURCE), "utf8"));
 
-  test("contains several files, all TypeScript", () => {
+  test("contains several files, all TypeScript except for its README", () => {
     expect(files.length).toBeGreaterThan(1);
-    for (const entry of entries) expect(entry).toMatch(/^(?:[a-z-]+\/)*[a-z-]+(?:\.ts)?$/);
+    for (const entry of entries) expect(entry).toMatch(/^(?:[a-z-]+\/)*[a-z-]+(?:\.ts)?$|^README\.md$/);
   });
 
   test("imports nothing from outside its directory", () => {
