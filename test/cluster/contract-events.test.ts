@@ -225,6 +225,7 @@ describe("?include=system", () => {
           log_index: operation.log_index,
           term: operation.term,
           schema_version: 1,
+          ttl_ms: 604_800_000,
           payload: { n: 1 },
           at: operation.committed_at,
         },

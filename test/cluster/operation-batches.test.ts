@@ -154,7 +154,7 @@ describe("DELETE /api/v1/operations", () => {
     });
     expect((await page(`after=${deleted}`)).gaps).toEqual([]);
     const stored = async () =>
-      /\ntroika_operations\{.*\} (\d+)/.exec(
+      /\ntroika_operations(?:\{.*\})? (\d+)/.exec(
         await (await cluster.fetch("/replicas/coordinator-1/metrics")).text(),
       )?.[1];
     await expect.poll(stored).toBe("1");

@@ -138,9 +138,11 @@ test("deleted records leave no rows", () => {
   const kept = new Kept();
   fill(kept, 50);
   expect(kept.machine.coordinator.eventCount).toBe(50);
-  // Each entry deletes only some of the expired records, so apply several.
   for (let day = 0; day < 2; day++) {
     kept.machine.time += 25 * 3_600_000;
+    do kept.machine.apply({ type: "forget-expired" });
+    while (kept.machine.coordinator.hasExpiredRecords);
+    // Each entry deletes only some of the old events and outcomes, so apply several.
     for (let entry = 0; entry < 20; entry++) append(kept.machine, 0, 1);
     kept.checkpoint();
   }
