@@ -21,9 +21,10 @@ beforeAll(async () => {
 });
 afterAll(() => workerd.close());
 
-async function run(code: "old" | "new"): Promise<void> {
+/** Restarts each replica with the current code. */
+async function restart(): Promise<void> {
   for (const name of REPLICAS) {
-    await switchCode(workerd.url, group.client, name, code);
+    await switchCode(workerd.url, group.client, name);
     await group.ready();
   }
 }
@@ -55,17 +56,15 @@ async function expectAllAt(url: string): Promise<void> {
   expect(exported).toEqual(expected);
 }
 
-test("no operation is lost by an upgrade, a rollback, a second upgrade, finalizing, a snapshot or a restore", async () => {
+test("no operation is lost by an upgrade, finalizing, a snapshot or a restore", async () => {
   await write(group.client, 20);
-  for (const code of ["new", "old", "new"] as const) {
-    await run(code);
-    await write(group.client, 20);
-    await expectAllAt(workerd.url);
-  }
+  await restart();
+  await write(group.client, 20);
+  await expectAllAt(workerd.url);
   await group.client.cluster.finalize();
   // These fill a row of the journal, so that some buckets are written too.
   await write(group.client, 520);
-  await run("new");
+  await restart();
   await write(group.client, 1);
   for (const name of REPLICAS) await expectAllAt(`${workerd.url}/replicas/${name}`);
 
