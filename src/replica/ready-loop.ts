@@ -54,8 +54,9 @@ export class ReadyLoop {
     this.#events = {
       onOutcome: (applied) => proposals.applied(applied),
       onApplied: (entry) => {
-        checkpoints.takeIfManyChanges();
+        // The entry's outcome is already on its way, so finish the entry before a checkpoint that can fail.
         onApplied(entry);
+        checkpoints.takeIfManyChanges();
       },
       onSkipped: (entry, error) => {
         checkpoints.takeIfLarge();

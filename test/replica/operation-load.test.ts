@@ -90,6 +90,21 @@ test("a follower that catches up with a large deletion never holds all of its ch
   expect(most).toBeLessThan(21_000);
 });
 
+test("an applied entry is completed even if the checkpoint after it fails", async () => {
+  const applied = new Set<string>();
+  await found({ applied: ({ index }, _, { name }) => applied.add(`${name} ${index}`) });
+  const { leader } = group;
+  const checkpoints = engines.get(leader)?.checkpoints;
+  if (checkpoints === undefined) throw new Error("the leader has no engine");
+  vi.spyOn(checkpoints, "takeIfManyChanges").mockImplementationOnce(() => {
+    throw new Error("the checkpoint failed");
+  });
+  const index = group.seen.commit + 1;
+  group.propose(EVENT).catch(() => {});
+  await group.time.until("the checkpoint has failed", 1_000, () => engines.get(leader)?.closed === true);
+  expect(applied).toContain(`${leader} ${index}`);
+});
+
 test("a cluster whose storage is full accepts writes soon after a few large operations are deleted", async () => {
   await found({ variables: { STORAGE_MB: "100" } });
   const large = () => operations(1, { ttl_ms: 86_400_000, payload: `"${"x".repeat(200_000)}"` });
