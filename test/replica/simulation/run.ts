@@ -6,6 +6,7 @@
  * There is no router, pool or older release here. Other tests cover those.
  */
 import type { Engine } from "../../../src/replica/engine.ts";
+import { isRecordDamage } from "../../../src/replica/storage/damage.ts";
 import { streamExport } from "../../../src/replica/streamed-responses.ts";
 import { RULE } from "../../../src/state-machine/rules.ts";
 import { hasEnded } from "../../../src/state-machine/task-status.ts";
@@ -51,6 +52,8 @@ export class Run {
     | {
         readonly engine: Engine;
         readonly expected: string;
+        /** How many lost rows can't affect this export, because they were repaired or are on another replica. */
+        readonly harmlessLosses: number;
         readonly reader: ReadableStreamDefaultReader;
         text: string;
       }
@@ -161,7 +164,8 @@ export class Run {
     try {
       if (engine) {
         const reader = (streamExport(engine, "troika", EXPORT_ID).body as ReadableStream).getReader();
-        this.#export = { engine, expected: cluster.model.export(), reader, text: "" };
+        const harmlessLosses = lostRows.count - (engine === victim ? 1 : 0);
+        this.#export = { engine, expected: cluster.model.export(), harmlessLosses, reader, text: "" };
       }
       if (this.#export === undefined) return;
       const { value, done } = await cluster.wait(this.#export.reader.read());
@@ -173,7 +177,11 @@ export class Run {
       cluster.check(() => checks.same("an export", checks.linesOf(expected), checks.linesOf(text)));
       this.#report.count("exports");
     } catch (error) {
-      if (!/interrupted|too slowly/.test(String(error))) this.#report.unexpected("an export threw", error);
+      // An export must fail if it meets a lost row. We may read that error only after the repair.
+      const metLoss =
+        isRecordDamage(error) && lostRows.count > (this.#export?.harmlessLosses ?? lostRows.count);
+      if (!metLoss && !/interrupted|too slowly/.test(String(error)))
+        this.#report.unexpected("an export threw", error);
     }
     await flushPromises();
     const disk = this.#export && cluster.diskOf(this.#export.engine);
