@@ -140,7 +140,7 @@ export const damagedStorage: readonly Mutation[] = [
     file: "src/replica/membership/state-agreement.ts",
     before: "store.differsAt !== undefined || store.damage.current !== undefined;",
     after: "store.differsAt !== undefined;",
-    killer: SIMULATION,
+    killer: damaged("declines the read as the %s, and repairs itself"),
   },
   {
     id: "no-offline-repair",
@@ -181,7 +181,10 @@ export const damagedStorage: readonly Mutation[] = [
     file: "src/state-machine/queries/export.ts",
     before: "    state.release(snapshot);\n    throw error;",
     after: "    throw error;",
-    killer: SIMULATION,
+    killer: test(
+      "test/state-machine/failed-export.test.ts",
+      "an export that fails to start releases its snapshot, which would keep erased inputs",
+    ),
   },
   {
     id: "repair-discards-log",
