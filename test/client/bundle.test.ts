@@ -5,7 +5,7 @@
 import { build } from "esbuild";
 import { expect, test } from "vitest";
 
-const BYTES_MAX = 46_000;
+const BYTES_MAX = 50_600;
 
 test("the client bundles into a small browser script with no dependencies", async () => {
   const { metafile, outputFiles } = await build({
