@@ -17,6 +17,7 @@ import { User } from "./user.ts";
 vi.setConfig({ testTimeout: 200_000, hookTimeout: 400_000 });
 
 const CIRCUIT = join(ROOT, "test/circuits/made/bn128/mul");
+const REQUIRED_MODULES = join(ROOT, "test/worker-sim/required-modules.cjs");
 const NODE_20 = `node-${process.platform}-${process.arch}@20.19.0`;
 const POOL = 'PATH="$HOME/old node/node_modules/.bin:$PATH" exec node_modules/.bin/troika-pool';
 
@@ -69,7 +70,9 @@ test("troika-pool proves tasks for a built-in circuit, a circom circuit and a co
     zkey: `${CIRCUIT}.groth16.zkey`,
     sym: `${CIRCUIT}.sym`,
   });
-  const pool = machine.start(`${POOL} --url ${cluster.url} --provers-file provers.json --concurrency 1`);
+  const pool = machine.start(
+    `NODE_OPTIONS='-r "${REQUIRED_MODULES}"' ${POOL} --url ${cluster.url} --provers-file provers.json --concurrency 1`,
+  );
   await pool.prints(/ registered /);
   const prove = async (circuit: string, input: Record<string, unknown>) => {
     const task = await tasks.wait((await tasks.submit(circuit, { input })).task_id, { timeout_ms: 120_000 });
@@ -83,6 +86,10 @@ test("troika-pool proves tasks for a built-in circuit, a circom circuit and a co
   pool.child.kill("SIGTERM");
   expect(await pool.ended).toMatch(/ ended\n$/);
   expect(pool.output()).not.toMatch(/level=error|Cannot find/);
+  // A default export here would abort the pool if its thread were terminated while loading it.
+  expect(new Set(pool.output().match(/^required .*/gm))).toEqual(
+    new Set(["required thread/main.js: handleJob"]),
+  );
 });
 
 test("the bundled systemd unit starts the pool", async () => {

@@ -125,7 +125,7 @@ test.runIf(process.platform === "linux")(
   },
 );
 
-// The next two tests guard against crashes caused by rare races. The crashes are hard to reproduce, so the
+// The next three tests guard against crashes caused by rare races. The crashes are hard to reproduce, so the
 // tests check for their preconditions instead. For the first one, see nodejs/node#53238.
 test("thread modules don't use top-level await, which can crash the pool when a thread is terminated", async () => {
   const directory = fileURLToPath(new URL("../../worker-sim/prover", import.meta.url));
@@ -140,6 +140,27 @@ test("thread modules don't use top-level await, which can crash the pool when a 
     logLevel: "silent",
   }).catch((failure) => failure);
   expect(errors).toEqual([]);
+});
+
+test("threads require no ES module with a default export, which aborts the pool if the thread is terminated", () => {
+  // The last thread imports the modules that the pool's threads load only on demand.
+  const script = `(async () => {
+    const [prover, job] = process.argv.slice(1);
+    const threads = (await import(prover + "dispatch/threads.ts")).startThreads(1, 2);
+    console.log((await threads.run(JSON.parse(job))).type);
+    await threads.close();
+    new worker_threads.Worker(\`(async () => {
+      await (await import("\${prover}thread/snarkjs.ts")).loadSnarkjs();
+      await import("\${prover}thread/noir-witness.ts");
+      await import("\${prover}recompiler/recompile.ts");
+      console.log("imported");
+    })()\`, { eval: true });
+  })()`;
+  const preload = fileURLToPath(new URL("required-modules.cjs", import.meta.url));
+  const prover = new URL("../../worker-sim/prover/", import.meta.url).href;
+  const { job } = builtIn("preimage", { preimage: ["1", "2"] });
+  const output = execFileSync(process.execPath, ["-r", preload, "-e", script, prover, JSON.stringify(job)]);
+  expect(`${output}`).toBe("required thread/main.ts: handleJob\nproved\nimported\n");
 });
 
 test("V8 doesn't garbage-collect WebAssembly code during proofs, which can crash the pool on Node 24", () => {

@@ -9,7 +9,7 @@ import { join } from "node:path";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { FIELD_ORDER } from "../../../src/proofs/encoding/field.ts";
 import { calculateWitness } from "../../../worker-sim/commands/witness-command.ts";
-import response from "../../../worker-sim/prover/thread/main.ts";
+import { handleJob } from "../../../worker-sim/prover/thread/main.ts";
 import type { ThreadJob } from "../../../worker-sim/prover/thread-job.ts";
 import { circuitFiles } from "../../circuits/index.ts";
 
@@ -19,7 +19,7 @@ const at = (name: string) => join(directory, name);
  * Runs a proving thread's code in the current thread, because `npm run mutate` can't inject faults into other
  * threads.
  */
-const run = (job: ThreadJob) => response({ ...job, cores: 1, built_in: undefined });
+const run = (job: ThreadJob) => handleJob({ ...job, cores: 1, built_in: undefined });
 const { zkey, wasm } = circuitFiles("mul");
 const JOB = { circuit: "mul", task_id: "a", input: { p: 2, s: 3 }, files: { zkey, wasm } };
 

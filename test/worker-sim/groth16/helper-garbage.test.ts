@@ -16,7 +16,7 @@ import { isFinished } from "../../../worker-sim/prover/common/stages.ts";
 import { readProvingKey } from "../../../worker-sim/prover/files/binary-files.ts";
 import { loadKey } from "../../../worker-sim/prover/groth16/key.ts";
 import { createWork, msmSizesOf } from "../../../worker-sim/prover/groth16/proof.ts";
-import handleJob from "../../../worker-sim/prover/thread/main.ts";
+import { handleJob } from "../../../worker-sim/prover/thread/main.ts";
 import { circuitFiles } from "../../circuits/index.ts";
 import { seeded } from "../../proofs/random.ts";
 import { eventually } from "../../support/eventually.ts";

@@ -7,7 +7,7 @@ import { loadWitness } from "../../../worker-sim/prover/common/reading.ts";
 import { PLONK_SECTION, readProvingKey } from "../../../worker-sim/prover/files/binary-files.ts";
 import { estimateOf } from "../../../worker-sim/prover/memory-estimate.ts";
 import { loadPlonkKey } from "../../../worker-sim/prover/plonk/key.ts";
-import response from "../../../worker-sim/prover/thread/main.ts";
+import { handleJob } from "../../../worker-sim/prover/thread/main.ts";
 import type { ThreadJob } from "../../../worker-sim/prover/thread-job.ts";
 import { changedSections, directory } from "../groth16/changed-keys.ts";
 import { startSnarkjs } from "../snarkjs.ts";
@@ -28,7 +28,7 @@ export const jobWith = (zkey: string): ThreadJob => ({ ...small.job, task_id: zk
  * Runs a proving thread's code in the current thread, because `npm run mutate` can't inject faults into other
  * threads. This always proves with snarkjs.
  */
-export const inThisThread = (job: ThreadJob) => response({ ...job, cores: 1 });
+export const inThisThread = (job: ThreadJob) => handleJob({ ...job, cores: 1 });
 export const flip = (bytes: Buffer, at: number) => bytes.writeUInt8(bytes.readUInt8(at) ^ 1, at);
 
 export function swap(bytes: Buffer, at: number, length: number): void {

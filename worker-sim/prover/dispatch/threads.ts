@@ -34,6 +34,7 @@ export interface BuiltInOptions extends DispatchOptions {
 function startGroup(size: number) {
   const pool = new Piscina<ThreadRequest, ThreadResponse>({
     filename: fileURLToPath(import.meta.url.replace(/dispatch\/threads(?=\.[jt]s$)/, "thread/main")),
+    name: "handleJob",
     ...compileCacheOptions(),
     minThreads: size,
     maxThreads: size,
