@@ -3,15 +3,17 @@ import { connectionFailure } from "./connection-errors.ts";
 import { nodeModule } from "./node-files.ts";
 import { logWarning } from "./warnings.ts";
 
+/** Unlike `instanceof`, this recognizes a promise from another realm, such as Node's own under Jest. */
+function isPromise(value: unknown): boolean {
+  return Object(value)[Symbol.toStringTag] === "Promise";
+}
+
 /**
  * Throws if a task or its input is a promise that the caller forgot to await. It would be serialized as `{}`,
  * which an external circuit would accept as its input.
  */
 export function checkAwaited(tasks: readonly unknown[], errorOf: (message: string) => Error): void {
-  if (
-    Array.isArray(tasks) &&
-    tasks.some((task) => task instanceof Promise || Object(task).input instanceof Promise)
-  )
+  if (Array.isArray(tasks) && tasks.some((task) => isPromise(task) || isPromise(Object(task).input)))
     throw errorOf("the task or its input is a promise; await it first");
 }
 
