@@ -28,6 +28,8 @@ export class ClientError extends Error {
   readonly import_age_ms: number | undefined;
   /** For `proof-invalid`, set if a zkVM proof has the wrong program, version or mode. */
   readonly wrong_prover: true | undefined;
+  /** For `proof-invalid`, set if a zkVM proof fails the pairing check, as a proof of another program does. */
+  readonly pairing_failed: true | undefined;
 
   constructor(fields: {
     readonly code: ClientError["code"];
@@ -40,6 +42,7 @@ export class ClientError extends Error {
     readonly founding_id?: string | undefined;
     readonly import_age_ms?: number | undefined;
     readonly wrong_prover?: true | undefined;
+    readonly pairing_failed?: true | undefined;
     readonly cause?: unknown;
   }) {
     super(fields.message, { cause: fields.cause });
@@ -52,6 +55,7 @@ export class ClientError extends Error {
     this.founding_id = fields.founding_id;
     this.import_age_ms = fields.import_age_ms;
     this.wrong_prover = fields.wrong_prover;
+    this.pairing_failed = fields.pairing_failed;
   }
 }
 

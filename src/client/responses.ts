@@ -177,6 +177,7 @@ export function errorFrom(
     founding_id: typeof body.founding_id === "string" ? body.founding_id : undefined,
     import_age_ms: typeof body.import_age_ms === "number" ? body.import_age_ms : undefined,
     wrong_prover: body.wrong_prover === true || undefined,
+    pairing_failed: body.pairing_failed === true || undefined,
     errors: Array.isArray(body.errors) ? (body.errors as readonly FieldError[]) : undefined,
     retry_after_ms: retryAfterMs,
   });
