@@ -1,6 +1,7 @@
 /**
  * Records fixtures for the upgrade tests by populating a release's cluster and then killing it. The replicas'
- * databases, an export, and the replica's code are stored compressed in `test/upgrade/VERSION`.
+ * databases, the bucket, an export, the requests and the replica's code are stored compressed in
+ * `test/upgrade/VERSION`.
  */
 import { readdir, readFile, rm } from "node:fs/promises";
 import { join } from "node:path";
@@ -11,8 +12,29 @@ import { newIdentity, seal } from "../../src/client/sealed.ts";
 import { circuits } from "../../src/proofs/built-in/index.ts";
 import { createProver } from "../../worker-sim/prover/thread-prover.ts";
 import { eventually } from "../cluster/harness.ts";
+import { sha256Of } from "../files/support.ts";
+import { startMemoryBucket } from "../support/memory-bucket.ts";
 import { startWorkerd } from "../support/workerd.ts";
-import { EVENTS, type HeldLease, OPERATIONS, saveFixture, VARIABLES } from "../upgrade/recorded.ts";
+import {
+  DELETED_OPERATION,
+  EVENTS,
+  FILE_CONTENT,
+  type HeldLease,
+  OPERATIONS,
+  ROOT_TOKEN,
+  STORED_TOKEN,
+  saveFixture,
+  TOKENS,
+  VARIABLES,
+} from "../upgrade/recorded.ts";
+import {
+  type RecordedWrite,
+  type RecordedWrites,
+  recordingFetch,
+  repeatWrites,
+} from "../upgrade/repeated-writes.ts";
+
+const AS_ROOT = { headers: { authorization: `Bearer ${ROOT_TOKEN}` } };
 
 /**
  * Records the upgrade fixtures for a release.
@@ -20,17 +42,23 @@ import { EVENTS, type HeldLease, OPERATIONS, saveFixture, VARIABLES } from "../u
  * @param source The path to a checkout of that release.
  */
 export async function recordStoredState(version: string, source: string): Promise<void> {
-  const workerd = await startWorkerd(VARIABLES, [], pathToFileURL(join(source, "src/worker.ts")));
+  const bucket = await startMemoryBucket();
+  const variables = { ...VARIABLES, ...TOKENS, ...bucket.variables };
+  const workerd = await startWorkerd(variables, [], pathToFileURL(join(source, "src/worker.ts")));
+  const saveJson = (file: string, value: unknown) =>
+    saveFixture(version, file, Buffer.from(JSON.stringify(value)));
   try {
-    const held = await fill(workerd.url);
+    const writes: RecordedWrite[] = [];
+    const held = await fill(workerd.url, recordingFetch(writes));
     let exported = "";
     // Wait for all retry backoffs to expire. Otherwise one would expire as soon as a test loaded the fixture,
     // and change its state.
     await eventually("all backoffs have ended", async () => {
-      exported = await (await fetch(`${workerd.url}/api/v1/cluster/export`)).text();
+      exported = await (await fetch(`${workerd.url}/api/v1/cluster/export`, AS_ROOT)).text();
       return !exported.includes('"repeat_at"');
     });
     await workerd.kill();
+    const time = Date.now();
     await rm(new URL(`../upgrade/${version}`, import.meta.url), { recursive: true, force: true });
     const storage = join(workerd.directory, "storage");
     for (const file of await readdir(storage, { recursive: true })) {
@@ -38,9 +66,19 @@ export async function recordStoredState(version: string, source: string): Promis
         await saveFixture(version, join("storage", file), await readFile(join(storage, file)));
     }
     await saveFixture(version, "export.jsonl", Buffer.from(exported));
-    await saveFixture(version, "held.json", Buffer.from(JSON.stringify(held)));
+    await saveJson("held.json", held);
+    await saveJson(
+      "bucket.json",
+      Array.from(bucket.objects, ([key, bytes]) => [key, bytes.toString("base64")]),
+    );
     await saveFixture(version, "replica.js", await replicaOf(source));
+
+    await workerd.start();
+    await eventually("the cluster is ready", () => createClient({ url: workerd.url }).ready());
+    const recognitions = await repeatWrites(workerd.url, writes);
+    await saveJson("writes.json", { time, writes, recognitions } satisfies RecordedWrites);
   } finally {
+    bucket.close();
     await workerd.close();
   }
 }
@@ -64,10 +102,11 @@ async function replicaOf(tree: string): Promise<Uint8Array> {
  * Populates the cluster with every kind of record, some checkpointed and the rest only in the log. Returns a
  * lease that is still held, with its proof.
  */
-async function fill(url: string): Promise<HeldLease> {
-  const client = createClient({ url });
+async function fill(url: string, send: typeof fetch): Promise<HeldLease> {
+  const clientOf = (token: string): Client => createClient({ url, token, fetch: send });
+  const client = clientOf(ROOT_TOKEN);
   const prover = createProver({ threads: 1 });
-  const checkpoint = () => fetch(`${url}/api/v1/cluster/checkpoint`, { method: "POST" });
+  const checkpoint = () => fetch(`${url}/api/v1/cluster/checkpoint`, { ...AS_ROOT, method: "POST" });
   const merkle = { name: "merkle", vk_hash: circuits.get("merkle")?.vk_hash ?? "" };
   const [bootId, workerId] = ["boot", "prover"];
   const take = async () => {
@@ -84,6 +123,9 @@ async function fill(url: string): Promise<HeldLease> {
       labels: { zone: "a" },
     };
     await client.workers.register(worker);
+    await fillByRules18(client, clientOf(STORED_TOKEN), (path, method) =>
+      send(url + path, { ...AS_ROOT, method }),
+    );
     for (let nth = 0; nth < EVENTS; nth++) {
       if (nth === EVENTS / 2) await checkpoint();
       await client.events.append({ Critical: { Noted: { nth } } }, { idempotency_key: `event-${nth}` });
@@ -211,4 +253,24 @@ async function fillByRules10(client: Client): Promise<void> {
     await client.workers.fail(lease?.lease_id ?? "", { worker_id: workerId, error_code: "prover-failed" });
   }
   await client.circuits.pause(name);
+}
+
+/**
+ * Adds a deleted operation, a stored token, and that token's task with a file. Call it before writing the
+ * operations that should remain.
+ */
+async function fillByRules18(
+  client: Client,
+  tenant: Client,
+  send: (path: string, method: string) => Promise<Response>,
+): Promise<void> {
+  if (((await client.status()).versions?.rules ?? 1) < 18) return;
+  const { log_index } = await client.operations.put(DELETED_OPERATION, { type: "note", payload: "deleted" });
+  const deleted = await send(`/api/v1/operations?through=${log_index}`, "DELETE");
+  if (!deleted.ok) throw new Error(`the operation wasn't deleted: ${await deleted.text()}`);
+  await client.tokens.put(STORED_TOKEN, { sha256: sha256Of(STORED_TOKEN), role: "submitter" });
+  const name = "with-file";
+  await client.circuits.put(name, { system: "sp1", program_vkey: `0x${"0".repeat(63)}4` });
+  const data = await tenant.files.upload(new Blob([FILE_CONTENT]));
+  await tenant.tasks.submit(name, { input: { n: 1 }, files: { data }, tags: ["with a file"] });
 }

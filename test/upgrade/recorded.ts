@@ -2,12 +2,14 @@
  * Reads and writes the fixtures that `npm run record-release` and record-hosts.ts record from older code. Each
  * directory is named after a release's version, except for `f673a3f`, a commit that was never released.
  */
+import { existsSync } from "node:fs";
 import { mkdir, readdir, readFile, writeFile } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { brotliCompressSync, brotliDecompressSync, constants } from "node:zlib";
 import type { CompletionRequest } from "../../src/api/workers.ts";
 import type { BuiltWorker } from "../support/hosts.ts";
+import { tokenEntryOf } from "../support/tokens.ts";
 
 export const VARIABLES = {
   CLUSTER_ID: "recorded",
@@ -17,6 +19,13 @@ export const VARIABLES = {
 };
 export const EVENTS = 40;
 export const OPERATIONS = 10;
+export const DELETED_OPERATION = "deleted-operation";
+export const FILE_CONTENT = "a recorded file\n";
+
+/** The tokens of recordings since 0.14.0. A token's secret is the same as its name. */
+export const ROOT_TOKEN = "root";
+export const STORED_TOKEN = "stored";
+export const TOKENS = { TROIKA_TOKENS: JSON.stringify([tokenEntryOf(ROOT_TOKEN, "operator")]) };
 
 /** A lease that was still active when the fixture was recorded, with a proof that completes it. */
 export interface HeldLease extends CompletionRequest {
@@ -34,6 +43,10 @@ export async function saveFixture(version: string, file: string, contents: Uint8
 
 export async function recorded(version: string, file: string): Promise<Buffer> {
   return brotliDecompressSync(await readFile(join(directoryOf(version), `${file}.br`)));
+}
+
+export function isRecorded(version: string, file: string): boolean {
+  return existsSync(join(directoryOf(version), `${file}.br`));
 }
 
 /** Puts the databases of all replicas where workerd expects them. */

@@ -38,6 +38,7 @@ import { scheduling } from "./scheduling.ts";
 import { snapshots } from "./snapshots.ts";
 import { sp1 } from "./sp1.ts";
 import { stateMachine } from "./state-machine.ts";
+import { storedData } from "./stored-data.ts";
 import { strict } from "./strict.ts";
 import { tasks } from "./tasks.ts";
 import { tokens } from "./tokens.ts";
@@ -47,6 +48,7 @@ export const mutations: readonly Mutation[] = [
   ...replication,
   ...durability,
   ...damagedStorage,
+  ...storedData,
   ...operations,
   ...operationLoad,
   ...elections,
