@@ -57,6 +57,7 @@ const COMMANDS: Readonly<Record<Command["type"], true>> = {
 const EVENTS = [
   "batches",
   "partial batches",
+  "duplicates without their files",
   "SQL errors",
   "snapshots",
   "restores",

@@ -16,7 +16,7 @@ import type {
   SubmitTask,
   TaskAction,
 } from "../commands.ts";
-import { fileReferenceRefusal } from "../file-access.ts";
+import { fileReferenceRefusal, referenceableBy } from "../file-access.ts";
 import { storedIds } from "../file-records.ts";
 import { addChild, deletionRefusal, parentRefusal } from "../graphs/blocking.ts";
 import { raisePriority } from "../graphs/priority-inheritance.ts";
@@ -98,19 +98,12 @@ function submitOne(
   if (same !== undefined)
     return { type: "submitted", task_id: same.task_id, cached: false, status: same.status };
   const fileRefusal = fileReferenceRefusal(state, task.files, by);
-  if (fileRefusal !== undefined) return fileRefusal;
+  if (fileRefusal !== undefined && state.rules < RULE.duplicatesOutliveFiles) return fileRefusal;
   const first = duplicateOf(state, task, by);
-  if (first !== undefined) {
-    if (state.rules >= RULE.renewsUrls && !hasEnded(first.status) && mayChange(first, by))
-      renewUrls(state, first, task);
-    if (state.rules >= RULE.duplicatesAddTags && mayChange(first, by))
-      addTags(state, first.task_id, task.tags);
-    if (state.rules >= RULE.pipelinesActAsOne && mayChange(first, by) && task.priority > first.priority)
-      raisePriority(state, state.task(first.task_id), task.priority);
-    if (task.files !== undefined) state.files.endHold(storedIds(task.files));
-    const warning = first.deadline !== undefined && earlierDeadline(state, [first.task_id], task.deadline);
-    return { type: "submitted", task_id: first.task_id, cached: true, status: first.status, ...warning };
-  }
+  // Only a completed task needs no files. An open one would adopt the unchecked reference in `renewUrls`, which
+  // could expose another owner's file.
+  if (fileRefusal !== undefined && first?.status !== "completed") return fileRefusal;
+  if (first !== undefined) return submitDuplicate(state, first, task, by);
   const refusal = circuitRefusal(state, task) ?? (task.after && parentRefusal(state, task.after, by));
   if (refusal !== undefined) return refusal;
   if (task.files !== undefined) state.files.endHold(storedIds(task.files));
@@ -143,6 +136,27 @@ function submitOne(
   const added = task.after === undefined ? record : addChild(state, record);
   const warning = added.awaits && earlierDeadline(state, added.awaits, task.deadline);
   return { type: "submitted", task_id: task.task_id, cached: false, status: added.status, ...warning };
+}
+
+/** Merges a submission into `first`, the existing task with the same content. */
+function submitDuplicate(
+  state: State,
+  first: TaskRecord,
+  task: SubmitTask["task"],
+  by: Caller | undefined,
+): { readonly type: "submitted" } & Submitted {
+  // A hold on a file that the caller can't use belongs to someone else. Check that before `renewUrls` changes
+  // the file's references.
+  const usable = storedIds(task.files).filter((fileId) => referenceableBy(state, fileId, by) !== undefined);
+  if (mayChange(first, by)) {
+    if (state.rules >= RULE.renewsUrls && !hasEnded(first.status)) renewUrls(state, first, task);
+    if (state.rules >= RULE.duplicatesAddTags) addTags(state, first.task_id, task.tags);
+    if (state.rules >= RULE.pipelinesActAsOne && task.priority > first.priority)
+      raisePriority(state, state.task(first.task_id), task.priority);
+  }
+  state.files.endHold(usable);
+  const warning = first.deadline !== undefined && earlierDeadline(state, [first.task_id], task.deadline);
+  return { type: "submitted", task_id: first.task_id, cached: true, status: first.status, ...warning };
 }
 
 /**

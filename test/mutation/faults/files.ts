@@ -1,6 +1,11 @@
 /** Faults in the handling of files. */
 import { type Mutation, test } from "../mutation.ts";
 
+const FOREIGN_FILE = test(
+  "test/state-machine/resent-tasks.test.ts",
+  "a duplicate neither adopts nor releases another owner's file",
+);
+
 export const files: readonly Mutation[] = [
   {
     id: "file-changed-during-check",
@@ -34,5 +39,21 @@ export const files: readonly Mutation[] = [
       "test/files/pools.test.ts",
       "a prover function that ignores a task's files can neither complete it nor report its input as invalid",
     ),
+  },
+  {
+    id: "open-duplicate-adopts-file",
+    fault: "resending an open task attaches another owner's file to it",
+    file: "src/state-machine/apply/tasks.ts",
+    before: 'first?.status !== "completed") return fileRefusal;',
+    after: "first === undefined) return fileRefusal;",
+    killer: FOREIGN_FILE,
+  },
+  {
+    id: "duplicate-ends-foreign-hold",
+    fault: "resending a proved task deletes another owner's upload",
+    file: "src/state-machine/apply/tasks.ts",
+    before: "state.files.endHold(usable);",
+    after: "state.files.endHold(storedIds(task.files));",
+    killer: FOREIGN_FILE,
   },
 ];

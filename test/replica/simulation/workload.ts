@@ -239,10 +239,26 @@ export class Workload {
     return this.#realistic({ type: hasEnded(task.status) ? "delete-task" : "cancel-task", task_id: name });
   }
 
+  /** Resends a task with a file that is gone, and often with one that may belong to another owner. */
+  #resentTask(): CommandBody {
+    const tasks = this.#model.all("tasks");
+    const onlyProved = this.#random.chance(0.7);
+    const first = this.#random.pick(tasks.filter(({ status }) => status === "completed" || !onlyProved));
+    const [contentHash = "none", owner] = first?.content_hash.split(" ") ?? [];
+    const other = this.#uploadedFile();
+    const files = {
+      data: { file_id: this.#uuid(), sha256: hex(1, 64), bytes: 200 },
+      ...(other && { other }),
+    };
+    const task = taskOf({ task_id: this.#uuid(), content_hash: contentHash, files });
+    return { type: "submit-task", task, ...(owner !== undefined && { by: { owner } }) };
+  }
+
   #fileCommand(): CommandBody {
     const random = this.#random;
     const files = this.#model.all("files");
     const any = random.pick(files);
+    if (random.chance(0.1)) return this.#resentTask();
     if (any && random.chance(0.05)) return { type: "delete-file", file_id: any.file_id };
     if (any && random.chance(0.05))
       return { type: "release-file", file_id: any.file_id, keep_ms: random.pick([0, 500]) };
