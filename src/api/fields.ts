@@ -6,7 +6,8 @@ import { WAIT_S_MAX } from "./constants.ts";
 /**
  * A name that the client chooses, for example for a worker. Its characters are safe in paths and log lines.
  */
-export const identifier = z.string().regex(/^[A-Za-z0-9][A-Za-z0-9._:-]{0,127}$/, {
+export const IDENTIFIER = /^[A-Za-z0-9][A-Za-z0-9._:-]{0,127}$/;
+export const identifier = z.string().regex(IDENTIFIER, {
   error:
     "must be 1 to 128 letters, digits, dots, dashes, colons or underscores, beginning with a letter or digit",
 });

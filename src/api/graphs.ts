@@ -3,6 +3,7 @@ import * as z from "zod";
 import { byFileName } from "../proofs/systems/fields.ts";
 import { PARENTS_MAX, type Parents, PIPELINE_TASKS_MAX } from "../state-machine/graph-records.ts";
 import { taskStatuses } from "./constants.ts";
+import { errorCode } from "./error-codes.ts";
 import { consistencyParameter, limitParameter, taskId } from "./fields.ts";
 import { storedFile } from "./files.ts";
 
@@ -60,7 +61,7 @@ export const pipeline = z
         `The pipeline is too large to list in full. \`steps\` contains the ancestors and the nearest other tasks, up to ${PIPELINE_TASKS_MAX} in total.`,
       ),
     first_cause: z
-      .object({ task_id: z.uuid(), error: z.string().optional() })
+      .object({ task_id: z.uuid(), error: z.string().optional(), error_code: errorCode })
       .optional()
       .describe(
         "The step that caused the task to fail, or otherwise the first step that finished without a result.",

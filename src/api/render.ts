@@ -2,6 +2,8 @@
 
 import type { z } from "zod";
 import type * as shown from "../state-machine/views.ts";
+import { errorCodeOf } from "./error-codes.ts";
+import type { pipeline } from "./graphs.ts";
 import { type OperationStanding, operationView } from "./operations.ts";
 import { type AttemptView, attemptView, type TaskView, taskView } from "./tasks.ts";
 import { validText } from "./valid-text.ts";
@@ -49,7 +51,7 @@ export function renderTask(task: shown.TaskView | shown.TaskSummary, url?: strin
     ...task,
     proof: (task as Pick<TaskView, "proof">).proof,
     name: task.name && validText(task.name),
-    error: task.error && validText(task.error),
+    ...renderError(task),
     public_inputs: [...task.public_inputs],
     ...renderCondition(task),
     tags: task.tags && [...task.tags],
@@ -74,7 +76,7 @@ export function renderCondition({
 export function renderAttempt(attempt: shown.AttemptView): AttemptView {
   return pickDeclaredFields(attemptView, {
     ...attempt,
-    error: attempt.error && validText(attempt.error),
+    ...renderError(attempt),
     granted_at: renderTime(attempt.granted_at),
     started_at: timeOf(attempt.started_at),
     proving_at: timeOf(attempt.proving_at),
@@ -82,15 +84,19 @@ export function renderAttempt(attempt: shown.AttemptView): AttemptView {
   });
 }
 
-function withValidError<Failure extends { readonly error?: string }>(failure: Failure): Failure {
-  return failure.error === undefined ? failure : { ...failure, error: validText(failure.error) };
+function renderError({ error }: { readonly error?: string }): Pick<TaskView, "error" | "error_code"> {
+  return error === undefined ? {} : { error: validText(error), error_code: errorCodeOf(error) };
 }
 
-export function renderPipeline({ steps, truncated, first_cause }: shown.Pipeline): shown.Pipeline {
+export function renderPipeline({
+  steps,
+  truncated,
+  first_cause,
+}: shown.Pipeline): Omit<z.output<typeof pipeline>, "request_id"> {
   return {
     steps: steps.map((step) => (step.name === undefined ? step : { ...step, name: validText(step.name) })),
     truncated,
-    ...(first_cause && { first_cause: withValidError(first_cause) }),
+    ...(first_cause && { first_cause: { ...first_cause, ...renderError(first_cause) } }),
   };
 }
 
@@ -100,7 +106,7 @@ export function renderWorker(worker: shown.WorkerView): WorkerView {
     circuits: [...worker.circuits],
     capabilities: worker.capabilities && [...worker.capabilities],
     problems: worker.problems?.map((problem) => ({ ...problem, reason: validText(problem.reason) })),
-    failing: worker.failing && withValidError(worker.failing),
+    failing: worker.failing && { ...worker.failing, ...renderError(worker.failing) },
     leases: [...worker.leases],
     granted: worker.leases_granted ?? 0,
     completed: worker.leases_completed ?? 0,
