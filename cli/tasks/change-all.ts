@@ -6,6 +6,13 @@ import { ignoring } from "../../src/client/errors.ts";
 import type { Client } from "../../src/client/index.ts";
 
 type Report = (state: string) => void;
+type Warned = Pick<BulkDone, "warnings">;
+
+/** Merges the warnings of several responses, so that `--json` includes them all. */
+function warningsOf(...parts: readonly Warned[]): Warned {
+  const warnings = [...new Set(parts.flatMap((part) => part.warnings ?? []))];
+  return warnings.length === 0 ? {} : { warnings };
+}
 
 /**
  * Counts the matching tasks page by page. The result looks like a single bulk response in which nothing has
@@ -14,14 +21,16 @@ type Report = (state: string) => void;
 async function countInParts(client: Client, request: BulkRequest, report: Report): Promise<BulkDone> {
   const { expected_count, dry_run = false, ...selection } = request;
   let [matched, skipped] = [0, 0];
+  let warned: Warned = {};
   for (let cursor = FIRST_CURSOR; ; ) {
     const part = await client.tasks.bulk({ ...selection, dry_run: true, cursor });
     matched += part.matched;
     skipped += part.skipped;
+    warned = warningsOf(warned, part);
     report(`${matched} found`);
     if (part.next_cursor !== undefined) cursor = part.next_cursor;
     else if (matched === (expected_count ?? matched))
-      return { ...part, dry_run, matched, skipped, remaining: matched, next_cursor: FIRST_CURSOR };
+      return { ...part, ...warned, dry_run, matched, skipped, remaining: matched, next_cursor: FIRST_CURSOR };
     else
       throw new Problem(`The filter matches ${matched} tasks, not ${expected_count}. No task was changed.`);
   }
@@ -46,7 +55,7 @@ export async function changeAll(client: Client, request: BulkRequest, report: Re
     const remaining = isLast
       ? part.remaining
       : Math.max(0, total.remaining - (part.matched - part.remaining));
-    total = { ...total, changed: total.changed + part.changed, remaining };
+    total = { ...total, ...warningsOf(total, part), changed: total.changed + part.changed, remaining };
     if (isLast) break;
   }
   return total;

@@ -275,8 +275,15 @@ describe.skipIf(browserMissing() !== undefined)("dashboard controls", () => {
     await page.getByLabel(`Select task ${open}`).check();
     await click("Select all that match");
     await click("Delete");
+    const warning = "1 matching task can't be deleted while still open";
+    await page.getByRole("dialog").getByText(warning).waitFor();
     await click("Delete 2 tasks");
     await page.getByText("2 tasks were deleted").waitFor();
+    await page.getByRole("toolbar").waitFor({ state: "detached" });
+    await page.getByLabel(`Select task ${open}`).check();
+    await click("Select all that match");
+    await click("Delete");
+    await page.getByText(`None of the matching tasks can be deleted. ${warning}`).waitFor();
     expect((await client.tasks.list({ tag: "old" })).items).toMatchObject([{ task_id: open }]);
     await page.goto("/dashboard#/log");
     await page

@@ -18,15 +18,27 @@ const PAGE = 1_000;
 const CANCEL = { action: "cancel", filter: { tag: "a" } } as const;
 
 interface Call {
-  readonly query?: { readonly type: string; readonly cursor?: string; readonly limit: number };
+  readonly query?: {
+    readonly type: string;
+    readonly action?: string;
+    readonly cursor?: string;
+    readonly limit: number;
+  };
   readonly command?: { readonly task_ids: readonly string[] };
 }
 
 /**
  * Fakes a leader with `length` tasks, of which every `step`th matches the filter. Each page read and each
  * write takes `callMs`.
+ *
+ * @param leftovers Responds to the search for tasks that `action` leaves behind. By default, there are none.
  */
-function history(length: number, step: number, callMs: number) {
+function history(
+  length: number,
+  step: number,
+  callMs: number,
+  { action = "cancel", leftovers = (): object => ({ type: "answer", result: { items: [] } }) } = {},
+) {
   const left = new Set(Array.from({ length: length / step }, (_, at) => String(at * step)));
   const fake = fakeGroup();
   const respond = ({ query, command }: Call): object => {
@@ -39,6 +51,7 @@ function history(length: number, step: number, callMs: number) {
       };
     }
     if (query.type === "dependents") return { type: "answer", result: { found: [], rest: [] } };
+    if (query.action !== action) return leftovers();
     const items: string[] = [];
     let at = Number(query.cursor ?? length);
     for (const end = Math.max(0, at - PAGE); at > end && items.length < query.limit; )
@@ -74,7 +87,7 @@ function history(length: number, step: number, callMs: number) {
 it("yields to the event loop between pages and between writes, even if the leader responds immediately", async () => {
   const { fake, send } = history(2_000, 100, 0);
   const done = send(CANCEL);
-  for (const calls of [1, 4, 5]) {
+  for (const calls of [1, 4, 6]) {
     await new Promise((resolve) => setImmediate(resolve));
     expect(fake.calls).toHaveLength(calls);
     vi.advanceTimersByTime(1);
@@ -140,6 +153,42 @@ it("with slow writes, a request returns in time with the remaining count, and th
   expect([changed > 0, remaining, next_cursor]).toEqual([true, left.size, "start"]);
   const done = await all({ ...CANCEL, expected_count: remaining });
   expect([done, left.size]).toMatchObject([{ changed: remaining, remaining: 0 }, 0]);
+});
+
+it("the search for parent-failed tasks gives up on a long history, and reports a lower bound", async () => {
+  let pages = 0;
+  const leftovers = (): object => {
+    const items = [`task-${++pages}`];
+    return { type: "answer", result: { items, parent_failed: items, next_cursor: "e1" } };
+  };
+  const { warnings, ...done } = await history(1_000, 100, 100, { leftovers }).bulk(CANCEL);
+  expect(done).toMatchObject({ matched: 10, changed: 10, skipped: 0, remaining: 0 });
+  expect(pages).toBeLessThanOrEqual(10);
+  expect(warnings).toEqual([expect.stringMatching(`^at least ${pages} matching tasks already failed`)]);
+});
+
+it.each([
+  ["cancel", undefined],
+  ["delete", [expect.stringContaining("couldn't check whether any matching tasks are still open")]],
+] as const)("%s succeeds even if the search for leftover tasks fails", async (action, expected) => {
+  const leftovers = (): object => {
+    throw new Error("the replica is overloaded");
+  };
+  const { warnings, ...done } = await history(1_000, 100, 1, { action, leftovers }).bulk({
+    ...CANCEL,
+    action,
+  });
+  expect(done).toMatchObject({ matched: 10, changed: 10, skipped: 0, remaining: 0 });
+  expect(warnings).toEqual(expected);
+});
+
+it("the CLI's result keeps a warning that only the first chunk returned", async () => {
+  const result = { items: ["child"], parent_failed: ["child"] };
+  const { all } = history(100_000, 5_000, 300, { leftovers: () => ({ type: "answer", result }) });
+  for (const dryRun of [true, false])
+    expect((await all({ ...CANCEL, dry_run: dryRun })).warnings).toEqual([
+      expect.stringContaining("parent-failed"),
+    ]);
 });
 
 it("rejects a malformed cursor", async () => {

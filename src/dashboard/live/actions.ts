@@ -11,6 +11,8 @@ export interface Notice {
 }
 
 const NOTICE_MS = 6_000;
+/** Keeps a long notice on the screen for long enough to read it. */
+const READING_MS_PER_CHARACTER = 60;
 const NOTICES_MAX = 4;
 
 export const notices = signal<readonly Notice[]>([]);
@@ -27,7 +29,8 @@ export function notify(text: string, error?: ClientError): void {
     ...notices.peek().slice(1 - NOTICES_MAX),
     { id, text, ...(error === undefined ? {} : { error }) },
   ];
-  if (error === undefined) setTimeout(() => dismiss(id), NOTICE_MS);
+  if (error === undefined)
+    setTimeout(() => dismiss(id), Math.max(NOTICE_MS, text.length * READING_MS_PER_CHARACTER));
 }
 
 /**

@@ -15,6 +15,7 @@ import { json } from "../reply.ts";
 import { createRoute, type RequestContext, type Route, WRITE_PROBLEMS } from "../route.ts";
 import { BulkPace } from "./bulk-pace.ts";
 import { warnOfDependents } from "./cancel-warning.ts";
+import { warnOfLeftovers } from "./leftover-warning.ts";
 import { propose } from "./requests.ts";
 import { requireFilter } from "./task-filter.ts";
 
@@ -137,7 +138,7 @@ export const bulkRoutes: readonly Route[] = [
     tag: "Tasks",
     summary: "Cancel, retry or delete all tasks that match a filter",
     description:
-      "`cancel` applies to open tasks, `retry` to failed, canceled, expired and scheduled tasks, and `delete` to finished tasks. Tasks that belong to other tokens are skipped unless you have the operator role. For `cancel`, `warnings` reports how many dependent tasks fail as a result.\n\n" +
+      "`cancel` applies to open tasks, `retry` to failed, canceled, expired and scheduled tasks, and `delete` to finished tasks. Tasks that belong to other tokens are skipped unless you have the operator role. For `cancel`, `warnings` reports how many dependent tasks fail as a result. Unless the filter has a `status`, the first response also warns about matching open tasks for `delete`, and `parent-failed` ones for `cancel`.\n\n" +
       `One request changes at most ${BULK_TASKS_MAX} tasks, so repeat it until \`remaining\` is 0. Each request first counts all matches, and returns 413 if that takes more than ${SEARCH_MS.whole / 1_000} seconds. To process one batch at a time instead, send \`cursor\`, and continue with each \`next_cursor\` until there is none.`,
     body: bulkRequest,
     // Treating an accidental null as absent would drop a condition or safeguard, and affect more tasks than
@@ -151,6 +152,9 @@ export const bulkRoutes: readonly Route[] = [
       context.cluster.extend(BULK_MS);
       const tooOld = await requireFilter(context, conditionsOf(body), action === "delete" ? 8 : 1);
       if (tooOld !== undefined) return tooOld;
+      const isFirst = (cursor ?? FIRST_CURSOR) === FIRST_CURSOR;
+      // Look for open tasks before finished ones, so that a task that finishes in between isn't missed twice.
+      if (action === "delete" && isFirst) await warnOfLeftovers(context, action, conditionsOf(body));
       const found = await findTasks(context, body);
       if (!found.ok) return found.problem;
       const { matched, others, task_ids } = found.value;
@@ -163,6 +167,7 @@ export const bulkRoutes: readonly Route[] = [
         await warnOfDependents(context, { task_ids, filter: conditionsOf(body) }, dry_run);
       const done = await changeTasks(context, action, dry_run ? [] : task_ids);
       if (!done.ok) return done.problem;
+      if (action === "cancel" && isFirst) await warnOfLeftovers(context, action, conditionsOf(body));
       const { changed, skipped } = done.value;
       const isCutShort = !dry_run && changed + skipped < task_ids.length;
       const nextCursor = isCutShort ? (cursor ?? FIRST_CURSOR) : found.value.next_cursor;

@@ -76,18 +76,18 @@ export async function changeAll(action: TaskAction, filter: Filter): Promise<voi
     const total = await act(actions[action].verb, () =>
       countMatches(async (request) => {
         const part = await client.peek().tasks.bulk(request);
-        warnings.push(...(part.warnings ?? []).map((warning) => `${warning}. `));
+        warnings.push(...(part.warnings ?? []));
         return part;
       }, selection),
     );
     if (total === undefined) return;
     if (total === 0) {
-      notify(
-        changed === 0 ? `None of the matching tasks can be ${actions[action].done}` : result(action, changed),
-      );
+      const outcome =
+        changed === 0 ? `None of the matching tasks can be ${actions[action].done}` : result(action, changed);
+      notify([outcome, ...warnings].join(". "));
       return;
     }
-    if (!(await confirmAction(action, total, before + warnings.join("")))) return;
+    if (!(await confirmAction(action, total, before + [...warnings, ""].join(". ")))) return;
     const stopping = new AbortController();
     const onChanged = (done: number): void => {
       progress.value = { action, changed: done, total, stop: () => stopping.abort() };
