@@ -1,5 +1,5 @@
 /** Restores the numbers in events and operations, which the client rounds, so that views can show them. */
-import { withExactNumbers } from "../util/exact-numbers.ts";
+import { changesSpelling, withExactNumbers } from "../util/exact-numbers.ts";
 import type { OperationView } from "./operations.ts";
 
 /**
@@ -8,7 +8,7 @@ import type { OperationView } from "./operations.ts";
  */
 export function asWritten<Value>(value: Value, text: string | undefined): Value {
   if (text === undefined) return value;
-  return withExactNumbers({ value, text }, (number) => String(Number(number)) !== number) as Value;
+  return withExactNumbers({ value, text }, changesSpelling) as Value;
 }
 
 /** Like {@link asWritten}, for an operation from the client. The result has only the API's fields. */

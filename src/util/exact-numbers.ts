@@ -106,6 +106,11 @@ export function losesDigits(number: string): boolean {
   return !Number.isSafeInteger(Number(number)) || number === "-0";
 }
 
+/** Like `changesValue`, but also true if only the spelling would change, as from `1.10` to `1.1`. */
+export function changesSpelling(number: string): boolean {
+  return String(Number(number)) !== number;
+}
+
 /**
  * Returns the index just past the string literal that begins at `start`. We scan manually, because a regular
  * expression would overflow the stack on a string with many escapes.

@@ -1,7 +1,7 @@
 /** Preserves how numbers were written in events and operations, so that `1.50` is returned as `1.50`. */
 
 import { isNestedUpTo } from "../../proofs/systems/fields.ts";
-import { withExactNumbers, writeExactJson } from "../../util/exact-numbers.ts";
+import { changesSpelling, withExactNumbers, writeExactJson } from "../../util/exact-numbers.ts";
 
 /** Maximum depth of objects and lists. Many parsers fail at a few thousand levels. */
 export const NESTING_MAX = 1_000;
@@ -17,7 +17,7 @@ export interface ExactJson {
 
 export function exactJson(body: { readonly value: unknown; readonly text: string }): ExactJson {
   return {
-    value: withExactNumbers(body, (number) => String(Number(number)) !== number),
+    value: withExactNumbers(body, changesSpelling),
     text: (part, write = writeExactJson) => (isNestedUpTo(NESTING_MAX, part) ? write(part) : undefined),
   };
 }
