@@ -3,7 +3,7 @@
  * covers the ways that a write can fail.
  */
 import { describe, expect, test } from "vitest";
-import { FAILURE_MS, OPERATION_BYTES_MAX } from "../../src/state-machine/apply/operations.ts";
+import { FAILURE_MS, isStoreFull, OPERATION_BYTES_MAX } from "../../src/state-machine/apply/operations.ts";
 import { type Outcome, type QueryResults, RULES_VERSION } from "../../src/state-machine/index.ts";
 import { PAGE_BYTES_MAX } from "../../src/state-machine/page-builder.ts";
 import fc from "../support/properties.ts";
@@ -294,4 +294,13 @@ test("operation results, events and listings match a reference model in random h
     }),
     { numRuns: seedCount(200) },
   );
+});
+
+test.each([
+  ["1000000 operations are kept already", true],
+  ["the payloads kept have 536870912 bytes, and 536870912 are allowed", true],
+  ["it was committed 5 ms after its time was over (timestamp + ttl_ms)", false],
+  ["a cause that a later release has added", false],
+])("whether the error %j means that the store is full is %s", (error, isFull) => {
+  expect(isStoreFull(error)).toBe(isFull);
 });
