@@ -206,8 +206,19 @@ describe("versions", () => {
       reason: "SP1 7.0 is not a supported proof version: choose from 4.0, 5.0, 6.0, 6.1",
     });
     const tooLarge = define({ system: "sp1", program_vkey: `0x${"f".repeat(64)}` });
-    expect(checkDefinition(tooLarge)).toMatchObject({ ok: false, reason: expect.stringContaining("order") });
+    expect(checkDefinition(tooLarge)).toMatchObject({ ok: false, reason: expect.stringContaining("0x00") });
   });
+
+  test.each(["sp1", "sp1-compressed"])(
+    "%s rejects a key from hash_bytes(), and names bytes32()",
+    (system) => {
+      const definition = define({ system, program_vkey: `0x${"1b2c3d4e".repeat(8)}` });
+      expect(checkDefinition(definition)).toMatchObject({
+        ok: false,
+        reason: expect.stringContaining("bytes32()"),
+      });
+    },
+  );
 });
 
 describe("expected public values", () => {

@@ -8,7 +8,7 @@ import { blake3 } from "@noble/hashes/blake3.js";
 import { sha256 } from "@noble/hashes/sha2.js";
 import { bytesToHex } from "@noble/hashes/utils.js";
 import * as z from "zod";
-import { bytesToField, FIELD_ORDER } from "../../encoding/field.ts";
+import { bytesToField } from "../../encoding/field.ts";
 import { Malformed, WrongProver } from "../../verification/malformed.ts";
 import type { Steps } from "../../verification/steps.ts";
 import { commonFields } from "../fields.ts";
@@ -42,9 +42,10 @@ export const sp1 = programSystem({
   // Omit `wrap` for Groth16, so that the hashes of older definitions don't change.
   program: ({ program_vkey, wrap }) => ({ program_vkey, ...(wrap === "plonk" && { wrap }) }),
   check({ program_vkey }) {
-    if (BigInt(program_vkey) < FIELD_ORDER) return;
+    // The key packs eight numbers of 31 bits each.
+    if (BigInt(program_vkey) < 2n ** 248n) return;
     throw new Malformed(
-      "program_vkey is not a valid SP1 program key, because it isn't below the field order",
+      "program_vkey is not a valid SP1 program key, because it doesn't start with 0x00: use vk.bytes32(), not hash_bytes()",
     );
   },
   verify: (program, condition, proof) =>
