@@ -113,6 +113,14 @@ test("a failed constraint can be debugged with pool --try, which never saves a s
   expect(JSON.stringify([task, pool.log])).not.toContain("s is 13");
 });
 
+test("pool --try prefers a circuit whose name looks like a task ID", async () => {
+  const name = "0b5f3a52-6c1d-4e0f-9a77-2f1d3c4b5a69";
+  await add(name, mul.wasm, mul.zkey);
+  expect((await troika("pool", "--try", name, `@${at("input.json")}`)).output).toContain(
+    "The proof is valid",
+  );
+});
+
 test.each([
   ["pool --try", ["pool", "--try", "mul", `@${at("input.json")}`]],
   ["pool --try with a file", ["pool", "--try", "mul", '{"p":2}', "--file", `input=${at("input.json")}`]],
