@@ -2,6 +2,7 @@ import { readdirSync, readFileSync } from "node:fs";
 import { expect, test } from "vitest";
 import { errorCodeOf } from "../../src/api/error-codes.ts";
 import { renderAttempt, renderTask } from "../../src/api/render.ts";
+import type { TaskView } from "../../src/state-machine/views.ts";
 import { Machine } from "../state-machine/machine.ts";
 
 const textOf = (path: string) => readFileSync(new URL(`../../${path}`, import.meta.url), "utf8");
@@ -21,13 +22,15 @@ test.each([
 
 test("a task that lost too many workers has the code given-up, and its attempts worker-lost", () => {
   const m = new Machine();
-  m.submit({ task_id: "t", losses_max: 1 });
-  m.register("w");
-  m.grant("w", 1);
-  m.apply({ type: "set-worker-state", worker_id: "w", boot_id: "boot-1", state: "dead" });
-  const task = m.coordinator.query({ type: "task", task_id: "t" });
+  m.submit({ task_id: "t" });
+  for (let nth = 0; nth < 10; nth++) {
+    m.register(`w${nth}`);
+    m.grant(`w${nth}`, 1);
+    m.apply({ type: "set-worker-state", worker_id: `w${nth}`, boot_id: "boot-1", state: "dead" });
+  }
+  const task = m.coordinator.query({ type: "task", task_id: "t" }) as TaskView;
   expect(renderTask(task)).toMatchObject({ status: "failed", error_code: "given-up" });
-  expect(task.history.map(renderAttempt)).toMatchObject([{ error_code: "worker-lost" }]);
+  expect(task.history.map(renderAttempt).at(-1)).toMatchObject({ error_code: "worker-lost" });
 });
 
 test("the reference lists exactly the codes that Troika produces", () => {

@@ -58,6 +58,9 @@ test("NULs and lone surrogates in errors, notes and names are replaced in respon
     overview,
   };
   for (const [place, text] of Object.entries(texts)) expect.soft(text, place).toContain(SHOWN);
+  const [listed, attempt] = [(await tasks.list()).items[0], (await tasks.attempts(task_id)).items[0]];
+  for (const failed of [task, listed, attempt, pipeline.first_cause, worker.failing])
+    expect.soft(failed).toMatchObject({ error_code: "exit-71" });
   const exported = await (await fetch(`${url}/api/v1/cluster/export`)).text();
   expect(exported).toContain(`"name":${JSON.stringify(GIVEN)}`);
   expect(exported).not.toContain("\ufffd");
