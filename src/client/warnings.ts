@@ -21,6 +21,14 @@ export function withWarningsReported<Body>(body: Body, onWarning = logWarning): 
   return body;
 }
 
+/**
+ * Reports a warning, and ignores any error from `onWarning`. Use this for every new warning, because programs
+ * whose `onWarning` throws must keep working.
+ */
+export function warnSafely(warning: string, onWarning = logWarning): void {
+  (async () => onWarning(warning))().catch(() => {});
+}
+
 /** The warning for a reader whose position is beyond `newest`, such as "event has seq 7". */
 export function beyondWarning(newest: string, position: unknown): string {
   return `the newest ${newest}, so anything up to your position ${position} will be skipped. Check whether the cluster was reset or restored`;

@@ -8,6 +8,7 @@ import {
   createClient,
   type OperationGap,
 } from "../../src/client/index.ts";
+import { withoutRepeats } from "../../src/client/warnings.ts";
 
 const MINUTE = 60_000;
 
@@ -75,6 +76,26 @@ describe.each([
 
   test("waits through an outage once it has had a response", async () => {
     expect(await outcomeOf(read(scripted([stream(), recovers]).client))).toBe("resolved");
+  });
+
+  test("warns once of each outage that lasts 15 seconds, even if onWarning throws", async () => {
+    const warn = vi.fn((_: string) => expect.unreachable());
+    const noBackend: Reply = () => new Response("no backend", { status: 404 });
+    const outages = [
+      [1, 13_000],
+      [MINUTE, 3 * MINUTE],
+      [4 * MINUTE, 6 * MINUTE],
+    ] as const;
+    const reply: Reply = () => {
+      if (outages.some(([from, to]) => from <= Date.now() && Date.now() < to)) return noBackend();
+      return Date.now() < 7 * MINUTE ? stream()() : stream(commit(whole(1)))();
+    };
+    const { client } = scripted([reply], { onWarning: withoutRepeats(warn) });
+    expect(await outcomeOf(read(client))).toBe("resolved");
+    expect(warn.mock.calls).toEqual([
+      [expect.stringMatching(/since 1970-01-01T00:01:0.*HTTP 404.*no backend/)],
+      [expect.stringMatching(/since 1970-01-01T00:04:0/)],
+    ]);
   });
 
   test("gives up if it has never had a response", async () => {

@@ -137,7 +137,7 @@ export const client: readonly Mutation[] = [
     id: "pending-taken-for-done",
     fault: "an operation is reported as done before it is committed",
     file: "src/client/operations.ts",
-    before: "if (reply.committed || wait !== undefined || Date.now() >= deadline) return reply;",
+    before: "if (reply.committed || wait !== undefined) return reply;",
     after: 'if (reply.operation_id !== "") return reply;',
     killer: test("test/client/events.test.ts", "is retried with the same ID until it is committed"),
   },
