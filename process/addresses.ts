@@ -1,3 +1,4 @@
+import { withoutPassword } from "../src/util/passwords.ts";
 import { SettingProblem } from "./problem.ts";
 
 /**
@@ -19,9 +20,11 @@ export function addresses(name: string, text: string): readonly string[] {
         /^[\w.:[\]-]+\/?$/.test(url) && URL.canParse(`${scheme}://${url}`)
           ? ` Did you mean ${scheme}://${url}?`
           : "";
+      // A comma in a password splits the address, so redact the entire list.
+      const shown = text.includes("@") ? withoutPassword(text.trim()) : url;
       throw new SettingProblem(
         name,
-        `contains "${url}", which doesn't look like an http:// or https:// address.${hint}`,
+        `contains "${shown}", which doesn't look like an http:// or https:// address.${hint}`,
       );
     }
   }

@@ -1,6 +1,7 @@
 /** `ClientError`, and helpers for classifying errors. */
 import type { FieldError } from "../api/problem.ts";
 import type { ProblemCode } from "../api/problem-codes.ts";
+import { withoutPassword } from "../util/passwords.ts";
 import { connectionFailure, neverConnected, reasonOf } from "./node-fetch.ts";
 
 export { reasonOf };
@@ -69,8 +70,14 @@ export function isUntrusted(error: unknown): boolean {
 
 /** Creates the error for when `url` doesn't respond. `shown` is how the address appears in the message. */
 export function unreachable(url: string, cause: unknown, shown = url): ClientError {
-  const message = `cannot reach ${shown}: ${reasonOf(cause, url)}`;
-  return noResponse(message, cause);
+  const message = withoutPassword(url, `cannot reach ${shown}: ${reasonOf(cause, url)}`);
+  // Loggers print the cause too, so replace it if it quotes the password.
+  const redacted = withoutPassword(url, String(cause));
+  const { code } = Object(cause);
+  return noResponse(
+    message,
+    redacted === String(cause) ? cause : Object.assign(new Error(redacted), { code }),
+  );
 }
 
 export function noResponse(message: string, cause?: unknown): ClientError {
@@ -112,6 +119,11 @@ export function requestedDelayMs({ code, retry_after_ms }: ClientError): number 
 export function isUncertain({ code, status, cause }: ClientError): boolean {
   if (code === "unreachable") return !neverConnected(cause);
   return code === "commit-outcome-unknown" || (code === "unexpected-answer" && status >= 499);
+}
+
+/** Like {@link isUncertain}, but also true for an internal error, which can occur after the commit. */
+export function mayHaveCommitted(error: ClientError): boolean {
+  return isUncertain(error) || error.code === "internal";
 }
 
 export function hasCode(error: unknown, ...codes: readonly ClientError["code"][]): error is ClientError {

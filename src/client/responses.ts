@@ -5,6 +5,7 @@
  */
 import type { FieldError } from "../api/problem.ts";
 import { isProblemCode } from "../api/problem-codes.ts";
+import { withoutPassword } from "../util/passwords.ts";
 import { isTransientStatus, parseRetryAfterMs } from "./backoff.ts";
 import { ClientError } from "./errors.ts";
 
@@ -162,7 +163,10 @@ export function errorFrom(
     return new ClientError({
       code: "unexpected-answer",
       status,
-      message: `${url} returned HTTP ${status}, but not from Troika (check the address and any proxy): ${describeResponse(response, text, token)}${advice}`,
+      message: withoutPassword(
+        url,
+        `${url} returned HTTP ${status}, but not from Troika (check the address and any proxy): ${describeResponse(response, text, token)}${advice}`,
+      ),
       // Some proxies return 404 while they have no backend available.
       retryable: (status === 404 || isTransientStatus(status)) && !WORKER_TO_WORKER.test(text),
       retry_after_ms: retryAfterMs,

@@ -1,0 +1,44 @@
+import { inspect } from "node:util";
+import { expect, test } from "vitest";
+import { addresses } from "../../process/addresses.ts";
+import { type ClientOptions, createClient } from "../../src/client/index.ts";
+import { errorOf, respondWith, scriptedServer } from "./scripted-server.ts";
+
+const ADDRESS = "http://ann:hunter2@localhost:1";
+/** A custom `fetch`, whose errors quote the address. */
+const wrapped: typeof fetch = (...request) => fetch(...request);
+
+test.each<[string, ClientOptions]>([
+  ["Node's fetch", { url: ADDRESS }],
+  ["a custom fetch", { url: ADDRESS, fetch: wrapped }],
+  ["a password that fetch escapes", { url: "http://ann:hunter2 é@x@localhost:1", fetch: wrapped }],
+  ["a password with a slash", { url: "http://ann:a/hunter2@localhost:1" }],
+  ["such a password and a token", { url: "http://ann:a/hunter2@localhost:1", token: "t" }],
+  ["an address without a scheme", { url: "ann:hunter2@localhost:1" }],
+  ["another server's page", { url: ADDRESS, fetch: async () => new Response("", { status: 403 }) }],
+  ["a page that quotes it", { url: ADDRESS, fetch: async (url) => new Response(`${url}`, { status: 403 }) }],
+])("with %s, neither the error nor its cause contains the password", async (_, options) => {
+  const error = await errorOf(createClient({ ...options, retry_for_ms: 0 }).tasks.get("t"));
+  expect(inspect(error, { depth: 9 })).not.toContain("hunter2");
+});
+
+test("a custom fetch still receives the password", async () => {
+  const { url } = await scriptedServer(respondWith(200, { task_id: "t" }));
+  const asked: unknown[] = [];
+  const client = createClient({
+    url: ADDRESS,
+    fetch(address) {
+      asked.push(address);
+      return fetch(url);
+    },
+  });
+  await client.tasks.get("t");
+  expect(asked).toEqual([`${ADDRESS}/api/v1/tasks/t`]);
+});
+
+test.each(["ann:hunter2@host", "htps://ann:hunter2@host", "https://ann:hunter2,b@host"])(
+  "the CLI and the pool reject %s without printing the password",
+  (url) => {
+    expect(() => addresses("TROIKA_URL", url)).toThrow(/^(?!.*hunter2).*…@host/);
+  },
+);
