@@ -39,15 +39,20 @@ function splitBatch<Item>(items: readonly Item[]): readonly (readonly Item[])[] 
 /**
  * Submits a batch in as many requests as necessary, and merges the responses. If a request fails, the items
  * of earlier requests still exist, and resubmitting the batch returns their results.
+ *
+ * @param send Sends one part, whose first item has the index `start` in the batch.
  */
 export async function submitInParts<Item, Response extends Submitted>(
   items: readonly Item[],
   key: string = crypto.randomUUID(),
-  send: (part: readonly Item[], key: string, isFirst: boolean) => Promise<Response>,
+  send: (part: readonly Item[], key: string, start: number) => Promise<Response>,
 ): Promise<Response> {
   const [first = items, ...others] = Array.isArray(items) ? splitBatch<Item>(items) : [];
-  let merged = await send(first, key, true);
-  for (const part of others)
-    merged = mergeParts(merged, await send(part, `${key}/${merged.items.length}`, false));
+  let merged = await send(first, key, 0);
+  let start = first?.length;
+  for (const part of others) {
+    merged = mergeParts(merged, await send(part, `${key}/${merged.items.length}`, start));
+    start += part.length;
+  }
   return merged;
 }

@@ -25,7 +25,7 @@ interface CircuitDescription {
 }
 
 /** Checks the tasks of one request, and reads each of their circuits at most once. */
-type CleartextCheck<Options> = (
+export type CleartextCheck<Options> = (
   tasks: readonly { readonly circuit: string; readonly sealed?: unknown }[],
   options?: Options,
 ) => Promise<undefined>;

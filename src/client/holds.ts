@@ -5,7 +5,11 @@
  */
 import { ClientError } from "./errors.ts";
 
-type Release = (keepMs: number | undefined) => Promise<void>;
+interface Hold {
+  release(keepMs: number | undefined): Promise<void>;
+  /** Whether the upload had the caller's idempotency key, so that it may be a replay that added no hold. */
+  readonly has_key: boolean;
+}
 
 /**
  * Bounds the table, which would grow forever if this process uploads files that another one submits. Any
@@ -13,30 +17,29 @@ type Release = (keepMs: number | undefined) => Promise<void>;
  */
 const FILES_MAX = 10_000;
 const HOLDS_MAX = 1_000;
-const holds = new Map<string, Release[]>();
+const holds = new Map<string, Hold[]>();
 
-export function trackHold(fileId: string, release: Release): void {
-  holds.set(fileId, [...(holds.get(fileId) ?? []).slice(1 - HOLDS_MAX), release]);
+export function trackHold(fileId: string, hold: Hold): void {
+  holds.set(fileId, [...(holds.get(fileId) ?? []).slice(1 - HOLDS_MAX), hold]);
   const [oldest] = holds.keys();
   if (holds.size > FILES_MAX && oldest !== undefined) holds.delete(oldest);
 }
 
-function take(fileId: string): Release | undefined {
-  const release = holds.get(fileId)?.pop();
+function take(fileId: string): Hold | undefined {
+  const hold = holds.get(fileId)?.pop();
   if (holds.get(fileId)?.length === 0) holds.delete(fileId);
-  return release;
+  return hold;
 }
 
 /**
- * Releases one hold on each file. This never rejects, because the caller already has an error to report and
+ * Releases one hold on each file. This never rejects, because the caller already has an outcome to report and
  * holds eventually expire anyway.
  *
  * @param keepMs Overrides the upload's `keep_ms` option.
  */
 export async function releaseHolds(fileIds: Iterable<string>, keepMs?: number): Promise<void> {
-  const releases = Array.from(fileIds, take);
-  for (const release of releases) {
-    const failure = await release?.(keepMs).catch((error: unknown) => error);
+  for (const hold of Array.from(fileIds, take)) {
+    const failure = await hold?.release(keepMs).catch((error: unknown) => error);
     if (failure instanceof ClientError && failure.retryable) return;
   }
 }
@@ -59,17 +62,31 @@ export function forgetHolds(fileIds: readonly string[]): void {
   for (const fileId of fileIds) take(fileId);
 }
 
+/** Releases one hold on each file after a request that consumed none, if we are sure that we placed it. */
+function releaseUnused(fileIds: readonly string[]): Promise<void> {
+  const doubtful = new Set(fileIds.filter((fileId) => holds.get(fileId)?.some(({ has_key }) => has_key)));
+  forgetHolds(fileIds.filter((fileId) => doubtful.has(fileId)));
+  return releaseHolds(
+    fileIds.filter((fileId) => !doubtful.has(fileId)),
+    0,
+  );
+}
+
 /**
  * Awaits a request that refers to these files. Their holds are consumed if it succeeds, released if it is
  * rejected, and kept if it can be retried.
+ *
+ * @param isUnused Whether the request succeeded without consuming the holds.
  */
 export async function settleHoldsAfter<Result>(
   fileIds: readonly string[],
   request: Promise<Result>,
+  isUnused?: () => boolean,
 ): Promise<Result> {
   try {
     const response = await request;
-    forgetHolds(fileIds);
+    if (isUnused?.()) await releaseUnused(fileIds);
+    else forgetHolds(fileIds);
     return response;
   } catch (error) {
     await releaseIfRefused(fileIds, error);
@@ -95,7 +112,11 @@ export async function settleBatchHoldsAfter<
       readonly problem?: { readonly retryable?: boolean } | undefined;
     }[];
   },
->(items: readonly unknown[], request: Promise<Result>): Promise<Result> {
+>(
+  items: readonly unknown[],
+  request: Promise<Result>,
+  isUnused: (index: number) => boolean,
+): Promise<Result> {
   if (holds.size === 0 || !Array.isArray(items)) return request;
   const named = items.map((item) => idsOf(Object(item).files));
   const response = await request.catch(async (error: unknown) => {
@@ -104,7 +125,8 @@ export async function settleBatchHoldsAfter<
   });
   const of = (wanted: (item: Result["items"][number]) => boolean) =>
     response.items.filter(wanted).flatMap(({ index }) => named[index] ?? []);
-  forgetHolds(of(({ problem }) => problem === undefined));
+  forgetHolds(of(({ problem, index }) => problem === undefined && !isUnused(index)));
+  await releaseUnused(of(({ problem, index }) => problem === undefined && isUnused(index)));
   await releaseHolds(of(({ problem }) => problem !== undefined && !problem.retryable));
   return response;
 }

@@ -28,6 +28,13 @@ test("passes every warning to onWarning instead of logging it", async () => {
   expect(onWarning.mock.calls).toEqual([["prio"], ["prio"]]);
 });
 
+test("passes a bulk action's warnings to onWarning, which can't fail the action", async () => {
+  const onWarning = vi.fn(async () => expect.unreachable());
+  const { url } = await scriptedServer(respondWith(200, { matched: 1, warnings: ["open"] }));
+  const done = await createClient({ url, onWarning }).tasks.bulk({ action: "delete", filter: { tag: "a" } });
+  expect([done.matched, onWarning.mock.calls]).toEqual([1, [["open"]]]);
+});
+
 test("wait warns if it is passed timeout instead of timeout_ms", async () => {
   const onWarning = vi.fn();
   const { url } = await scriptedServer(respondWith(200, { task_id: "t", status: "completed" }));

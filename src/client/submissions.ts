@@ -1,0 +1,82 @@
+/** Submits tasks: converts their numbers, checks their unencrypted inputs, and settles their files' holds. */
+import type { BatchSubmitted, Submission } from "../api/tasks.ts";
+import { submitInParts } from "./batch-parts.ts";
+import type { Converter } from "./big-numbers.ts";
+import type { CleartextCheck } from "./cleartext-checks.ts";
+import type { CallOptions, TaskCalls, WriteOptions } from "./client.ts";
+import { idsOf, settleBatchHoldsAfter, settleHoldsAfter } from "./holds.ts";
+import { at } from "./paths.ts";
+import { mayReplayFiles } from "./replays.ts";
+import type { Expected } from "./responses.ts";
+import { submitStrictIfNeeded } from "./strict-submission.ts";
+import type { BatchTask } from "./task-types.ts";
+
+export interface CreateHooks {
+  /** Runs before the request and each retry, and throws to keep it from being sent. */
+  readonly check?: (options: CallOptions) => Promise<undefined>;
+  /** Called if the request succeeded without consuming the holds on its files. */
+  readonly onUnused?: (() => void) | undefined;
+}
+
+type Create = <Body>(
+  path: string,
+  body: unknown,
+  expects: Expected,
+  options?: WriteOptions,
+  hooks?: CreateHooks,
+) => Promise<Body>;
+
+export function submissionCalls(
+  create: Create,
+  convertNumbers: Converter<CallOptions>,
+  checkCleartext: CleartextCheck<CallOptions>,
+): Pick<TaskCalls, "submitMerkle" | "submit" | "batch"> {
+  function submitMerkle(task: object, options?: WriteOptions): Promise<Submission> {
+    const send = ([body]: readonly object[]) =>
+      create<Submission>("/api/v1/tasks/merkle", body, "task_id", options);
+    return convertNumbers([task], "merkle", options, send);
+  }
+
+  function submit(circuit: string, body: object, options?: WriteOptions): Promise<Submission> {
+    const { files, sealed } = Object(body);
+    let isUnused = false;
+    const hooks: CreateHooks = {
+      check: (each) => checkCleartext([{ circuit, sealed }], each),
+      onUnused: mayReplayFiles([body], options) ? () => (isUnused = true) : undefined,
+    };
+    const submitted = submitStrictIfNeeded(at`/api/v1/tasks/${circuit}`, [body], (path) =>
+      convertNumbers([body], circuit, options, ([task]) =>
+        create<Submission>(path, task, "task_id", options, hooks),
+      ),
+    );
+    return settleHoldsAfter(idsOf(files), submitted, () => isUnused);
+  }
+
+  function batch(items: readonly BatchTask[], options?: WriteOptions): Promise<BatchSubmitted> {
+    const unused = new Set<number>();
+    const sendParts = (path: string, tasks: readonly BatchTask[]) =>
+      submitInParts(tasks, options?.idempotency_key, (part, key, start) => {
+        const onUnused = (): void => {
+          for (const index of part.keys()) unused.add(start + index);
+        };
+        const hooks: CreateHooks = {
+          // Check the whole batch first, so that no part is sent if a later one would leak an input.
+          check: (each) => checkCleartext(start === 0 ? tasks : part, each),
+          onUnused: mayReplayFiles(part, options) ? onUnused : undefined,
+        };
+        return create<BatchSubmitted>(
+          path,
+          { items: part },
+          "items",
+          { ...options, idempotency_key: key },
+          hooks,
+        );
+      });
+    const submitted = submitStrictIfNeeded("/api/v1/tasks/batch", items, (path) =>
+      convertNumbers(items, undefined, options, (tasks) => sendParts(path, tasks)),
+    );
+    return settleBatchHoldsAfter(items, submitted, (index) => unused.has(index));
+  }
+
+  return { submitMerkle, submit, batch };
+}
