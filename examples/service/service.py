@@ -1,6 +1,7 @@
-"""A web service that accepts proof requests and stores the results, surviving restarts of itself and the cluster."""
+"""A web service that stores one proof for each order, surviving restarts of itself and the cluster."""
 
 import asyncio
+import hashlib
 import json
 import logging
 import os
@@ -8,22 +9,25 @@ import sqlite3
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from typing import Any
-from uuid import UUID
 
 import troika
 from fastapi import FastAPI, HTTPException
-from pydantic import BaseModel
+from pydantic import BaseModel, Field
 
 client = troika.AsyncClient.from_env(retry_for=10)
 waits = client.wait_many(forever=True)
 db = sqlite3.connect(os.environ.get("DATABASE", "proofs.db"), isolation_level=None)
-db.execute("CREATE TABLE IF NOT EXISTS proofs (id TEXT PRIMARY KEY, status TEXT NOT NULL, result BLOB)")
+# The key is the order's ID, because the same order can get another task, for example after a restore.
+db.executescript("""
+    CREATE TABLE IF NOT EXISTS orders (id TEXT PRIMARY KEY, input_hash TEXT, task_id TEXT, status TEXT, result BLOB);
+    CREATE INDEX IF NOT EXISTS orders_by_task ON orders (task_id);
+""")
 
 
 async def collect() -> None:
     while True:
         try:
-            waits.add(*(id for (id,) in db.execute("SELECT id FROM proofs WHERE status = 'open'")))
+            waits.add(*(id for (id,) in db.execute("SELECT DISTINCT task_id FROM orders WHERE status = 'open'")))
             async for ended in waits:
                 status, result = str(ended.status), None
                 try:
@@ -33,7 +37,10 @@ async def collect() -> None:
                     if error.code != "file-lost":
                         raise
                     status = "lost"
-                db.execute("UPDATE proofs SET status = ?, result = ? WHERE id = ?", (status, result, ended.id))
+                db.execute(
+                    "UPDATE orders SET status = ?, result = ? WHERE task_id = ? AND status != 'completed'",
+                    (status, result, ended.id),
+                )
         except Exception:
             # `wait_many` already retries through outages. This handles errors such as a revoked token or a full disk.
             logging.exception("collecting results failed; retrying")
@@ -51,28 +58,39 @@ app = FastAPI(lifespan=lifespan)
 
 
 class Order(BaseModel):
-    name: str
+    id: str = Field(pattern=r"^[\w-]{1,100}$")
     preimage: tuple[str, str]
+
+
+async def submit(order: Order, input_hash: str) -> None:
+    try:
+        task = await client.submit("preimage", {"preimage": order.preimage}, name=order.id)
+    except troika.Error as error:
+        raise HTTPException(422 if error.status in (400, 422) else 503, error.code) from error
+    # An order can be placed again until it has a proof, because its task may have failed or been lost.
+    db.execute(
+        "INSERT INTO orders VALUES (:id, :input_hash, :task_id, 'open', NULL) ON CONFLICT (id) DO UPDATE"
+        " SET input_hash = :input_hash, task_id = :task_id, status = 'open' WHERE status != 'completed'",
+        {"id": order.id, "input_hash": input_hash, "task_id": task.id},
+    )
+    waits.add(task)
 
 
 @app.post("/proofs", status_code=202)
 async def order_proof(order: Order) -> dict[str, str]:
-    """Submits a task. Callers can safely retry, because the cluster deduplicates identical tasks."""
-    try:
-        task = await client.submit("preimage", {"preimage": order.preimage}, name=order.name)
-    except troika.Error as error:
-        raise HTTPException(422 if error.status in (400, 422) else 503, error.code) from error
-    # Reopen an existing row, because a task that failed earlier may have been retried since.
-    reopen = "ON CONFLICT (id) DO UPDATE SET status = 'open' WHERE status != 'completed'"
-    db.execute(f"INSERT INTO proofs VALUES (?, 'open', NULL) {reopen}", (task.id,))
-    waits.add(task)
-    return {"id": task.id}
+    """Submits a task, unless the order already has a proof. Callers can safely retry."""
+    input_hash = hashlib.sha256(json.dumps(order.preimage).encode()).hexdigest()
+    if not db.execute("SELECT 1 FROM orders WHERE id = ? AND status = 'completed'", (order.id,)).fetchone():
+        await submit(order, input_hash)
+    if not db.execute("SELECT 1 FROM orders WHERE id = ? AND input_hash = ?", (order.id, input_hash)).fetchone():
+        raise HTTPException(409, "this order already has a proof of a different input")
+    return {"id": order.id}
 
 
 @app.get("/proofs/{id}")
-async def get_proof(id: UUID) -> dict[str, Any]:
-    row = db.execute("SELECT status, result FROM proofs WHERE id = ?", (str(id),)).fetchone()
+async def get_proof(id: str) -> dict[str, Any]:
+    row = db.execute("SELECT status, result FROM orders WHERE id = ?", (id,)).fetchone()
     if row is None:
-        raise HTTPException(404, "there is no such proof")
+        raise HTTPException(404, "there is no such order")
     status, result = row
     return {"status": status, "result": result and json.loads(result)}

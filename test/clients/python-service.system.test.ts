@@ -13,7 +13,7 @@ import { BUILD_MS, hasToolchains, inCheckout, shell } from "./programs.ts";
 const read = (name: string) => readFileSync(inCheckout(`examples/service/${name}`), "utf8");
 
 test.skipIf(!hasToolchains)(
-  "the example service loses no proofs across restarts",
+  "the example service books each proof once, across restarts",
   { timeout: BUILD_MS },
   async () => {
     const root = mkdtempSync(join(tmpdir(), "troika-service-"));
@@ -29,7 +29,7 @@ test.skipIf(!hasToolchains)(
     );
     const variables = { PATH: `${root}:${process.env.PATH}`, INIT_CWD: "" };
     expect(await shell(join(root, "examples/service"), `${script}cat report`, variables)).toContain(
-      "2 passed",
+      "4 passed",
     );
   },
 );
