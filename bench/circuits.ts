@@ -20,7 +20,6 @@
 //     node bench/circuits.ts memory 2
 //     node bench/circuits.ts cores 1040000   # a single proof on all cores of this machine
 //     node bench/circuits.ts plonk-cores 105 # the same for PLONK, with N Poseidon hashes
-//     node bench/circuits.ts saturated       # how much point derivation slows down when all cores are busy
 //     node bench/circuits.ts main-thread     # how many small tasks a pool's main thread can handle
 //
 // To estimate what happens on a large machine, optionally with AGAINST:
@@ -37,7 +36,6 @@
 //     node bench/circuits.ts against ZKEY WASM INPUT.json  # cold and warm tasks vs. the commit in AGAINST
 //     node bench/circuits.ts witness WASM INPUT.json [CALCULATOR]  # recompiled vs. original vs. C++
 //     node bench/circuits.ts lone 120        # one proof at a time vs. rapidsnark, with N Poseidon hashes
-//     node bench/circuits.ts hand-over 1040000
 //     node bench/circuits.ts systems 13      # PLONK and FFLONK vs. Groth16, with N Poseidon hashes
 //     node bench/circuits.ts plonk 26        # PLONK vs. snarkjs in real pools
 //
@@ -72,12 +70,10 @@ import { compareWithOtherCommit } from "./provers/other-commit.ts";
 import { comparePlonkTasks } from "./provers/plonk.ts";
 import { poseidonJob } from "./provers/poseidon-chain.ts";
 import { replayOnManyCores } from "./provers/replay.ts";
-import { measureSaturatedDerivation } from "./provers/saturated.ts";
 import { sha256Job, sha256Paths } from "./provers/sha256.ts";
 import { compareSystems } from "./provers/systems.ts";
 import { compareWholeTasks } from "./provers/whole-task.ts";
 import { compareWitnesses } from "./provers/witness.ts";
-import { measureWitnessOverhead } from "./provers/witness-overhead.ts";
 
 const PROOFS_OF_EACH = 7;
 
@@ -277,9 +273,7 @@ else if (what === "files") {
   const curve = CURVE_NAMES.find((name) => name === operands[0]);
   if (curve === undefined) throw new Error(`The curve must be ${CURVE_NAMES.join(" or ")}.`);
   await (what === "curve" ? compareOnCurve(curve, operands[1]) : compareArithmetic(curve));
-} else if (what === "hand-over") await measureWitnessOverhead(constraints);
-else if (what === "saturated") await measureSaturatedDerivation();
-else if (what === "systems") await compareSystems(hashes);
+} else if (what === "systems") await compareSystems(hashes);
 else if (what === "memory") await measureMemory(blocks);
 else if (what === "cores") await measureOnAllCores(`${constraints} constraints`, fittedJob(constraints));
 else if (what === "plonk") await comparePlonkTasks(hashes);

@@ -1,4 +1,4 @@
-/** Checks that numbers in events and operations keep their exact original text. bench/exact-json.ts measures the cost. */
+/** Checks that numbers in events and operations keep their exact original text. */
 import { describe, expect, it } from "vitest";
 import { canonicalJson } from "../../src/router/util/digest.ts";
 import { exactJson } from "../../src/router/util/exact-json.ts";
