@@ -70,7 +70,7 @@ export const eventSubmission = z.object({
     .meta({
       ...ONE_FIELD,
       description:
-        "One `Critical` or `Ephemeral` event of one kind. The listed kinds require the fields shown, and any other kind accepts any object.",
+        "One `Critical` or `Ephemeral` event of one kind. The listed kinds exist for game clients of the original design, and require the fields shown. Any other kind accepts any object.",
     }),
 });
 export type EventSubmission = z.output<typeof eventSubmission>;

@@ -1,4 +1,4 @@
-/** Upgrades three hosts one after the other, as docs/hosts.md describes, under a steady, mixed load. */
+/** Upgrades three hosts one after the other, as docs/upgrade.md describes, under a steady, mixed load. */
 
 import { longestGap, REPLICAS } from "./cluster-controller.ts";
 import { type BuiltWorker, ENTRY, type Hosts } from "./hosts.ts";

@@ -1,6 +1,6 @@
 /**
- * Upgrades three hosts one at a time while clients write, as docs/hosts.md describes. They start on the first
- * commit that supported self-hosting, whose storage format has since changed. `npm run trial -- host-upgrade`
+ * Upgrades three hosts one at a time while clients write, as docs/upgrade.md describes. They start on the
+ * first commit that supported self-hosting, whose storage format has since changed. `npm run trial -- host-upgrade`
  * benchmarks the same upgrade under heavier load.
  */
 import { mkdtemp, rm } from "node:fs/promises";
