@@ -87,10 +87,10 @@ export function createProofServer(
   }
 
   async function readTask(taskId: string): Promise<Progress> {
-    const { status, error, proof, public_inputs } = await client.tasks.get(taskId);
+    const { status, error, error_code, proof, public_inputs } = await client.tasks.get(taskId);
     if (status === "failed") console.error(`task ${taskId} failed: ${error}`);
     // Pass on only the error's code, because the rest is meant for the operator.
-    const code = status === "failed" ? error?.split(":")[0] : undefined;
+    const code = status === "failed" ? error_code : undefined;
     return {
       status,
       error: code,
