@@ -1,13 +1,14 @@
 /** Renders operations: a list for people on a terminal, one with stable columns for scripts, and a single one. */
 import { asWritten } from "../../src/api/as-written.ts";
 import type { Overview } from "../../src/api/overview.ts";
-import { count, roughDuration } from "../../src/api/quantities.ts";
+import { count, plural, roughDuration } from "../../src/api/quantities.ts";
 import type { Operation, OperationGap } from "../../src/client/client.ts";
 import { fileSize } from "../../src/util/bytes.ts";
 import { writeExactJson } from "../../src/util/exact-numbers.ts";
 import { fittedTable } from "../terminal/fitted-table.ts";
 import { linesOf, short, table } from "../terminal/output.ts";
 import { facts, note, printView, when } from "../terminal/view.ts";
+import type { Counted } from "./read-operations.ts";
 
 /** The length of a UUID, which is the most common kind of ID. */
 const ID_WIDTH_MIN = 36;
@@ -68,6 +69,21 @@ export function spaceNote(space: NonNullable<Overview["operations"]>): string {
   return note(
     `Space used: ${count(space.count)} of ${count(space.count_max)} operations, and ${fileSize(space.bytes)} of ${space.bytes_max / 2 ** 20} MiB for payloads.`,
     "This includes expired and deleted operations until they are removed.",
+  );
+}
+
+/** Shows what a deletion would remove. */
+export function printDryRun({ matched, truncated, types, other_types }: Counted, through: number): void {
+  const operations = `${truncated ? "at least " : ""}${plural(matched, "operation")}`;
+  const rows = types.map((row) => [row.type, count(row.count)]);
+  const others = types.reduce((left, row) => left - row.count, matched);
+  printView(
+    note(`This would delete ${operations}, through log index ${through}.`, "Nothing was deleted."),
+    rows.length === 0 ? "" : table([["TYPE", "OPERATIONS"], ...rows]),
+    other_types === 0
+      ? ""
+      : note(`Not shown: ${plural(others, "operation")} of ${plural(other_types, "other type")}.`),
+    truncated ? note("Only the oldest operations were counted. The rest may have other types.") : "",
   );
 }
 

@@ -112,6 +112,28 @@ test("delete removes the operations up to an index, and a dry run only counts th
   expect((await operations()).errors).toBe("");
 });
 
+test("a dry run shows the ten commonest types among the operations that it would delete", async () => {
+  const rare = Array.from({ length: 10 }, (_, nth) => `rare-${nth}`);
+  const types = [...rare, "payment", "test", "test", "payment", "test"];
+  const items = types.map((type, nth) => ({ operation_id: `typed-${nth}`, type, payload: {} }));
+  await client.operations.batch(items);
+  const through = String(Number(await put("kept")) - 1);
+  const shownTypes = [["test", 3], ["payment", 2], ...rare.slice(0, 8).map((type) => [type, 1])];
+  const [, table = "", rest] = (await piped("delete", "--through", through, "--dry-run"))
+    .trim()
+    .split("\n\n");
+  expect(table.split("\n").map((line) => line.split(/ +/))).toEqual([
+    ["TYPE", "OPERATIONS"],
+    ...shownTypes.map((row) => row.map(String)),
+  ]);
+  expect(rest).toBe("Not shown: 2 operations of 2 other types.");
+  expect(JSON.parse(await piped("delete", "--through", through, "--dry-run", "--json"))).toMatchObject({
+    matched: 15,
+    types: shownTypes.map(([type, count]) => ({ type, count })),
+    other_types: 2,
+  });
+});
+
 test("the list and the dry run read several pages if the payloads are large", async () => {
   const indexes: string[] = [];
   for (const id of ["a", "b", "c", "d"]) indexes.push(await put(id, JSON.stringify("x".repeat(400_000))));
