@@ -18,6 +18,7 @@ import { authenticate, seemsAuthenticated, WITHOUT_TOKEN } from "./middleware/au
 import { limitProblem, roleProblem } from "./middleware/authorization.ts";
 import { corsHeaders, originProblem } from "./middleware/cors.ts";
 import { clientNetwork, rateProblem } from "./middleware/rate-limit.ts";
+import { bodyShare } from "./request/body-budget.ts";
 import { discardBody } from "./request/request-body.ts";
 import { Warnings } from "./request/warnings.ts";
 import type { HandlerResult, Pages, RequestContext, Route } from "./route.ts";
@@ -228,6 +229,7 @@ async function dispatch(
   if (!isOpen) cluster.create();
   const context: RequestContext = {
     request,
+    share: bodyShare(configuration, route.access === "prover"),
     request_id: requestId,
     configuration,
     cluster,
@@ -252,6 +254,8 @@ async function dispatch(
     if ("code" in result) result = await withSimilarCircuit(result, context);
   } catch (error) {
     result = unexpected(error, requestId);
+  } finally {
+    context.share.release();
   }
   // Requests under a stopped replica's path must fail even if the router could serve them without that
   // replica, unless the route opts out with `worksWhileStopped`.

@@ -7,7 +7,8 @@
  * restart the process, and an ordinary write must commit within 2 s.
  *
  * `npm run trial -- worst-cases [TYPE,TYPE]` runs all the cases, and `worst-cases.system.test.ts` runs a
- * subset. Two more types use their own clusters: `history` (long-history.ts) and `waits` (parallel-waits.ts).
+ * subset. Three more types use their own clusters: `history` (long-history.ts), `waits` (parallel-waits.ts)
+ * and `bodies` (large-bodies.ts).
  */
 
 import { pathToFileURL } from "node:url";
@@ -19,6 +20,7 @@ import { startMemoryBucket } from "../support/memory-bucket.ts";
 import { tokenEntryOf } from "../support/tokens.ts";
 import { untilReady } from "../support/troika.ts";
 import { startWorkerd, type Workerd } from "../support/workerd.ts";
+import { largeBodies } from "./large-bodies.ts";
 import { longHistory } from "./long-history.ts";
 import { parallelWaits } from "./parallel-waits.ts";
 
@@ -530,7 +532,7 @@ export async function runWorstCases(
 
 if (import.meta.url === pathToFileURL(process.argv[1] ?? "").href) {
   const known = Object.keys(WORST_CASES) as (keyof typeof WORST_CASES)[];
-  const all = [...known, "history", "waits"];
+  const all = [...known, "history", "waits", "bodies"];
   const given = process.argv[2]?.split(",") ?? all;
   if (given.some((type) => !all.includes(type))) throw new Error(`there are ${all.join(", ")}`);
   const types = known.filter((type) => given.includes(type));
@@ -546,4 +548,6 @@ if (import.meta.url === pathToFileURL(process.argv[1] ?? "").href) {
     });
   if (given.includes("history")) await longHistory(Number(process.env.TASKS ?? 500_000), console.log);
   if (given.includes("waits")) console.log(`${"waits".padEnd(18)} ${await parallelWaits()}`);
+  if (given.includes("bodies"))
+    console.log(`${"bodies".padEnd(18)} ${await largeBodies(Number(process.env.LOAD_S ?? 120))}`);
 }

@@ -21,6 +21,31 @@ const submit = (leaf: string, key?: string) =>
     key === undefined ? {} : { "idempotency-key": key },
   );
 
+it("a batch that was cut short by a full backlog counts as replayed only once all of it is stored", async () => {
+  const cancelAll = () =>
+    cluster.post("/api/v1/tasks/bulk", { action: "cancel", filter: { circuit: "merkle" } });
+  // The unknown field makes each item so large that it needs its own log entry.
+  const padding = "x".repeat(400_000);
+  const items = ["a1", "a2", "a3", "a4"].map((leaf) => ({
+    circuit: "merkle",
+    input: { leaves: [leaf] },
+    padding,
+  }));
+  const send = async () => {
+    const { text, headers } = await cluster.post(
+      "/api/v1/tasks/batch",
+      { items },
+      { "idempotency-key": "cut" },
+    );
+    return { overloaded: text.includes("overloaded"), replayed: headers.has("idempotency-replayed") };
+  };
+  expect(await send()).toEqual({ overloaded: true, replayed: false });
+  await cancelAll();
+  expect(await send()).toEqual({ overloaded: false, replayed: false });
+  expect(await send()).toEqual({ overloaded: false, replayed: true });
+  await cancelAll();
+});
+
 it("a full backlog rejects new tasks with 503 and Retry-After until a task finishes", async () => {
   for (const leaf of ["01", "02"]) expect((await submit(leaf)).status).toBe(202);
   const third = await submit("03", "third");

@@ -1,6 +1,14 @@
-/** Tests how much of a request body the router reads when the response doesn't depend on it. */
-import { expect, it } from "vitest";
-import { fakeGroup } from "./fake-group.ts";
+/** Tests how the router reads request bodies that are large, or on which the response doesn't depend. */
+import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
+import { parseConfiguration } from "../../src/config/configuration.ts";
+import {
+  type BodyShare,
+  BUDGET_BYTES,
+  bodyShare,
+  FREE_BYTES_MAX,
+} from "../../src/router/request/body-budget.ts";
+import { routes } from "../../src/router/routes/index.ts";
+import { fakeGroup, timed } from "./fake-group.ts";
 import { sendRequest } from "./send-request.ts";
 
 const TOKENS = JSON.stringify([{ name: "o", role: "operator", sha256: "0".repeat(64) }]);
@@ -36,4 +44,63 @@ it("without authentication, the router reads a rejected upload to the end so tha
   const init = { method: "PUT", body, duplex: "half" } as RequestInit;
   expect((await sendRequest(fakeGroup(), "/api/v1/files/none/parts/0", init)).status).toBeGreaterThan(400);
   expect(left).toBe(-1);
+});
+
+describe("the budget for large bodies", () => {
+  const HOST = { HOST_REPLICA: "coordinator-1", PEER_SECRET: "a".repeat(64) };
+  let other: BodyShare;
+  beforeEach(() => {
+    vi.useFakeTimers({ toFake: ["Date", "setTimeout", "clearTimeout", "setInterval", "clearInterval"] });
+    vi.spyOn(console, "log").mockImplementation(() => {});
+    other = bodyShare(parseConfiguration({}), false);
+  });
+  afterEach(() => {
+    other.release();
+    vi.useRealTimers();
+    vi.restoreAllMocks();
+  });
+
+  /** Sends a body that isn't valid JSON, so that a handler which reads it needs no replica. */
+  async function send(method: string, path: string, bytes: number, chunked: boolean, env = {}) {
+    const headers = chunked ? {} : { "content-length": String(bytes) };
+    const init = { method, headers, body: "?".repeat(bytes) };
+    return (await sendRequest(fakeGroup(), path, init, { BENCH: "on", FAULTS: "on", ...env })).body;
+  }
+
+  it.each([false, true])("applies to every route that reads a body (chunked: %s)", async (chunked) => {
+    await other.reserve(BUDGET_BYTES);
+    // Parts of files are streamed to the store.
+    const reading = routes.filter(
+      ({ body, documentedBody, bodyType }) => (body ?? documentedBody) && bodyType !== "application/octet-stream",
+    );
+    const sending = reading.map(async ({ method, path }) => {
+      const url = path
+        .replace(":circuit", "noop")
+        .replace(":replica", "coordinator-1")
+        .replace(/:\w+/g, crypto.randomUUID());
+      const { code, detail, retryable } = await send(method, url, FREE_BYTES_MAX + 1, chunked);
+      return code === "overloaded" && retryable && /large requests/.test(`${detail}`)
+        ? []
+        : [`${path}: ${detail}`];
+    });
+    expect(reading.length).toBeGreaterThan(20);
+    expect((await timed(Promise.all(sending))).result.flat()).toEqual([]);
+  });
+
+  it.each([false, true])("doesn't delay a small body (chunked: %s)", async (chunked) => {
+    await other.reserve(BUDGET_BYTES);
+    expect((await send("POST", "/events", FREE_BYTES_MAX, chunked)).code).toBe("invalid-request");
+  });
+
+  it.each([false, true])("is returned after an error (chunked: %s)", async (chunked) => {
+    expect((await send("POST", "/events", MIB, chunked)).code).toBe("invalid-request");
+    expect((await send("POST", "/events", MIB + 1, chunked)).code).toBe("too-large");
+    expect((await timed(other.reserve(BUDGET_BYTES))).result).toBe(true);
+  });
+
+  it("is larger on a host", async () => {
+    other = bodyShare(parseConfiguration(HOST), false);
+    await other.reserve(10 * BUDGET_BYTES);
+    expect((await send("POST", "/events", MIB, false, HOST)).code).toBe("invalid-request");
+  });
 });

@@ -1,7 +1,12 @@
-/** Reads request bodies. Every body has a size limit. JSON is parsed regardless of the content type. */
+/**
+ * Reads request bodies. Every body has a size limit, and large ones share a budget. JSON is parsed regardless
+ * of the content type.
+ */
 
 import { decodeText, encodingOf, parseJsonText } from "../../api/json-file.ts";
 import { type Problem, problem, type Result } from "../../api/problem.ts";
+import { tooBusy } from "../util/concurrency-limiter.ts";
+import { type BodyShare, FREE_BYTES_MAX } from "./body-budget.ts";
 import { bodyMistake } from "./common-mistakes.ts";
 
 const MIB = 1_048_576;
@@ -13,6 +18,13 @@ const SMALL_BODY_BYTES_MAX = 256 * 1_024;
 const DISCARD_BYTES_MAX = 100 * MIB;
 /** How much of an unread body we drain for an unauthenticated client. */
 const ANONYMOUS_DISCARD_BYTES_MAX = MIB;
+const CHUNK_BYTES = 64 * 1_024;
+
+export interface Incoming {
+  readonly request: Request;
+  /** The request's share of the budget for large bodies. The router releases it when the handler returns. */
+  readonly share: BodyShare;
+}
 
 export interface JsonBody {
   readonly value: unknown;
@@ -31,17 +43,48 @@ function tooLarge(limit: number): Failure {
   return { ok: false, problem: problem("too-large", detail) };
 }
 
+const TOO_BUSY: Failure = { ok: false, problem: tooBusy("large requests") };
+
+interface ChunkReader {
+  /** Returns the next chunk, which the one after it may overwrite, or undefined at the end. */
+  read(): Promise<Uint8Array | undefined>;
+  cancel(): Promise<void>;
+}
+
+/** Reads through one reused buffer, because the runtime's own chunks are small, and each becomes garbage. */
+function chunkReader(body: ReadableStream<Uint8Array>): ChunkReader {
+  let reader: ReadableStreamBYOBReader;
+  try {
+    reader = body.getReader({ mode: "byob" });
+  } catch {
+    // The body wasn't received from the network, and isn't a byte stream.
+    const plain = body.getReader();
+    return { read: async () => (await plain.read()).value, cancel: () => plain.cancel() };
+  }
+  let buffer = new ArrayBuffer(CHUNK_BYTES);
+  let hasEnded = false;
+  return {
+    async read() {
+      // Each read takes the buffer away, and the last one needn't return it.
+      if (hasEnded) return undefined;
+      const { done, value } = await reader.read(new Uint8Array(buffer));
+      hasEnded = done;
+      if (done) return undefined;
+      buffer = value.buffer as ArrayBuffer;
+      return value;
+    },
+    cancel: () => reader.cancel(),
+  };
+}
+
 /**
  * Reads the rest of a body and drops it. If the server closed the connection while the client is still
  * sending, the client would see a broken pipe instead of the response.
  */
-async function discard(
-  reader: ReadableStreamDefaultReader<Uint8Array>,
-  bytesMax: number = DISCARD_BYTES_MAX,
-): Promise<void> {
+async function discard(reader: ChunkReader, bytesMax: number = DISCARD_BYTES_MAX): Promise<void> {
   let size = 0;
-  for (let part = await reader.read(); !part.done; part = await reader.read()) {
-    size += part.value.byteLength;
+  for (let chunk = await reader.read(); chunk !== undefined; chunk = await reader.read()) {
+    size += chunk.byteLength;
     if (size > bytesMax) {
       await reader.cancel();
       return;
@@ -53,36 +96,29 @@ async function discard(
 export async function discardBody(request: Request, hasAccess: () => Promise<boolean>): Promise<void> {
   if (request.body === null || request.body.locked) return;
   const bytesMax = (await hasAccess()) ? DISCARD_BYTES_MAX : ANONYMOUS_DISCARD_BYTES_MAX;
-  await discard((request.body as ReadableStream<Uint8Array>).getReader(), bytesMax);
+  await discard(chunkReader(request.body), bytesMax);
 }
 
-async function readBytes(request: Request, limit: number): Promise<Uint8Array | undefined> {
-  const announced = request.headers.get("content-length");
-  if (announced !== null) {
-    // We can trust Content-Length, because the runtime won't read past it.
-    if (Number(announced) <= limit) return new Uint8Array(await request.arrayBuffer());
-    await discardBody(request, async () => true);
-    return undefined;
-  }
-  if (request.body === null) return new Uint8Array();
-  const chunks: Uint8Array[] = [];
-  let size = 0;
-  const reader = (request.body as ReadableStream<Uint8Array>).getReader();
-  for (let part = await reader.read(); !part.done; part = await reader.read()) {
-    size += part.value.byteLength;
-    if (size > limit) {
-      await discard(reader);
-      return undefined;
-    }
-    chunks.push(part.value);
-  }
-  const bytes = new Uint8Array(size);
-  let at = 0;
-  for (const chunk of chunks) {
-    bytes.set(chunk, at);
-    at += chunk.byteLength;
-  }
-  return bytes;
+/** Returns the `Content-Length`. We can trust it, because the runtime won't read past it. */
+function announcedBytes({ headers }: Request): number | undefined {
+  const announced = headers.get("content-length");
+  return announced === null ? undefined : Number(announced);
+}
+
+async function readBytes({ request, share }: Incoming, limit: number): Promise<Result<Uint8Array>> {
+  const announced = announcedBytes(request);
+  if (announced !== undefined && !(announced <= limit)) return tooLarge(limit);
+  if (request.body === null || (announced !== undefined && announced <= FREE_BYTES_MAX))
+    return { ok: true, value: new Uint8Array(await request.arrayBuffer()) };
+  const reader = chunkReader(request.body);
+  // Without a length, reserve enough for any one item or proof. Only a batch has to grow beyond that.
+  const expected = announced ?? Math.min(limit, ITEM_BYTES_MAX);
+  const size = { expected, max: announced ?? limit, isKnown: announced !== undefined };
+  const received = await share.receive(reader.read, size);
+  if (typeof received !== "string") return { ok: true, value: received };
+  share.release();
+  await discard(reader);
+  return received === "too-large" ? tooLarge(limit) : TOO_BUSY;
 }
 
 export function invalidBody(detail: string): Failure {
@@ -102,21 +138,32 @@ function parse(received: Uint8Array, limit: number): Result<JsonBody> {
 }
 
 /**
- * Reads a JSON body. Fails with 413 if it exceeds `limit` bytes, or with 400 if it isn't valid JSON.
+ * Reads a JSON body. Fails with 413 if it exceeds `limit` bytes, with 503 if it doesn't fit in the budget, or
+ * with 400 if it isn't valid JSON.
  *
  * @param empty The value to use for an empty body. If omitted, an empty body is an error.
  */
 export async function readJson(
-  request: Request,
+  incoming: Incoming,
   limit: number = SMALL_BODY_BYTES_MAX,
   empty?: object,
 ): Promise<Result<JsonBody>> {
-  const bytes = await readBytes(request, limit);
-  if (bytes === undefined) return tooLarge(limit);
+  const read = await readBytes(incoming, limit);
+  if (!read.ok) return read;
+  const bytes = read.value;
   if (bytes.byteLength === 0 && empty !== undefined)
     return { ok: true, value: { value: empty, text: "", bytes } };
   if (bytes.byteLength === 0) return invalidBody("the body is empty; it must be a JSON object");
   return parse(bytes, limit);
+}
+
+/**
+ * Reserves the memory for reading a body with {@link linesOf}. However long the body is, only about as much as
+ * a batch is in memory at a time.
+ */
+export async function reserveForLines({ request, share }: Incoming): Promise<Problem | undefined> {
+  const bytes = Math.min(announcedBytes(request) ?? BODY_BYTES_MAX, BODY_BYTES_MAX);
+  return (await share.reserve(bytes)) ? undefined : TOO_BUSY.problem;
 }
 
 /**
@@ -126,7 +173,7 @@ export async function readJson(
  */
 export async function* linesOf(request: Request, charactersMax: number): AsyncGenerator<string> {
   if (request.body === null) return;
-  const reader = (request.body as ReadableStream<Uint8Array>).getReader();
+  const reader = chunkReader(request.body);
   const decoder = new TextDecoder("utf-8", { fatal: true, ignoreBOM: false });
   const decode = (bytes?: Uint8Array): string => {
     try {
@@ -137,8 +184,8 @@ export async function* linesOf(request: Request, charactersMax: number): AsyncGe
   };
   let rest = "";
   try {
-    for (let part = await reader.read(); !part.done; part = await reader.read()) {
-      const lines = (rest + decode(part.value)).split("\n");
+    for (let chunk = await reader.read(); chunk !== undefined; chunk = await reader.read()) {
+      const lines = (rest + decode(chunk)).split("\n");
       rest = lines.pop() ?? "";
       yield* lines;
       if (rest.length > charactersMax)

@@ -260,7 +260,7 @@ export const clusterRoutes: readonly Route[] = [
       if (!configuration.faults)
         return problem("not-found", "fault injection is off; set FAULTS=on in a local cluster to use it");
       if (!(await cluster.knows(replica))) return unknownReplica(cluster, replica);
-      const body = await readJson(context.request);
+      const body = await readJson(context);
       if (!body.ok) return body.problem;
       const request = validateBody(fault, body.value.value);
       if (!request.ok) return request.problem;
