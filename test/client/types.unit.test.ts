@@ -13,6 +13,16 @@ async function connect(response: object) {
   return { tasks: createClient({ url }).tasks, seen };
 }
 
+test("error_code is optional, because older clusters omit it", async () => {
+  const { tasks } = await connect({});
+  const task = await tasks.wait("t");
+  const [attempt] = (await tasks.attempts("t")).items;
+  type Optional = { error_code?: string | undefined };
+  expectTypeOf<Pick<typeof task, "error_code">>().toEqualTypeOf<Optional>();
+  expectTypeOf<Pick<NonNullable<typeof attempt>, "error_code">>().toEqualTypeOf<Optional>();
+  expect(task.error_code).toBeUndefined();
+});
+
 test("wrongly typed options and inputs fail to compile, but aren't blocked at runtime", async () => {
   const { tasks, seen } = await connect({});
   // @ts-expect-error
