@@ -60,9 +60,12 @@ export async function runTroika(
 ): Promise<boolean> {
   const child = spawn(process.execPath, [...LAUNCHER, ...args], {
     env,
-    stdio: ["ignore", "inherit", "inherit"],
+    stdio: ["ignore", "pipe", "inherit"],
   });
-  return (await once(child, "exit"))[0] === 0;
+  // Relay the output. If the child inherited ours and couldn't write to it, it would exit with an error after
+  // doing its work, and the installation would stop halfway. `pipe` would block the child in that case.
+  child.stdout.on("data", (chunk) => process.stdout.write(chunk));
+  return (await once(child, "close"))[0] === 0;
 }
 
 /** Returns the first component of `path` that a service can't access, if any. */

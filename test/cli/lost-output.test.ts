@@ -5,6 +5,7 @@ import { closeSync, existsSync, mkdtempSync, openSync, readFileSync, rmSync, wri
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { text } from "node:stream/consumers";
+import { pathToFileURL } from "node:url";
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from "vitest";
 import { INSTALLATION } from "../../process/installation.ts";
 import { type Client, createClient } from "../../src/client/index.ts";
@@ -49,6 +50,19 @@ const failure = (words: string) => ({ code: 1, errors: expect.stringContaining(w
 const FULL = "/dev/full";
 
 describe.skipIf(!existsSync(FULL))("lost output", () => {
+  test.for([FULL, "closed"] as const)("an installer's subcommand still succeeds: %s", async (output) => {
+    const url = (path: string) => JSON.stringify(pathToFileURL(join(INSTALLATION, path)));
+    const args = ["import", "--abandon"];
+    const installer = `
+      import { runTroika } from ${url("cli/install/machine.ts")};
+      import { lostOutput, watchOutput } from ${url("cli/terminal/lost-output.ts")};
+      watchOutput(() => {});
+      const succeeded = await runTroika(${JSON.stringify(args)}, process.env);
+      console.error(JSON.stringify({ succeeded, is_lost: (await lostOutput()) !== undefined }));`;
+    const { errors } = await start(output, [process.execPath, "--input-type=module", "-e", installer]).ended;
+    expect(errors).toBe('{"succeeded":true,"is_lost":true}\n');
+  });
+
   test.for([FULL, "closed"] as const)("a token isn't rotated if its secret is lost: %s", async (output) => {
     const before = await client.tokens.list();
     const ended = await run(output, "token", "ops", "--rotate", "--overlap", "0");
