@@ -29,6 +29,7 @@ const CRITICAL_SETTINGS = [
 
 const UPGRADE_ADVICE =
   "A host that runs version 0.7.0 can't do that: install this version there, and run `sudo troika hosts install --force`. If a host is missing, the cluster pauses during that restart. Then rerun the command.";
+const OUTAGE_ADVICE = "Check that it is running and that this host can reach it. Then rerun the command.";
 
 /**
  * Returns the voters that can vouch for a joining host's settings. Excludes learners, which may be just as
@@ -57,14 +58,19 @@ export async function findSettingsMismatch(
   const digest = digestOfTokens(configuration.tokens?.filter(({ name }) => !isInstallerToken(name)));
   const admins = configuration.tokens?.filter(({ name }) => isFirstAdmin(name)) ?? [];
   const own = sharedSettings(configuration);
+  let hasOldWitness = false;
   /**
    * Returns true if the member's settings match, an error message if they don't, or undefined if we can't
    * tell.
    */
   async function verdictOf(at: Addressee): Promise<true | string | undefined> {
     const report = await link.observe(at, "overview").catch(() => undefined);
+    if (report === undefined) return undefined;
     // Release 0.7.0 doesn't report its settings.
-    if (report?.settings === undefined) return undefined;
+    if (report.settings === undefined) {
+      hasOldWitness ||= witnesses.includes(at.name);
+      return undefined;
+    }
     const { pending, shared_tokens_digest, installer_tokens } = report;
     const settings = effectiveSettings(report.settings);
     if (shared_tokens_digest !== digest) return `${at.name} has different tokens. ${remedy}`;
@@ -92,6 +98,9 @@ export async function findSettingsMismatch(
     const difference = verdicts.find((verdict) => typeof verdict === "string");
     const isConfirmed = members.some(({ name }, nth) => verdicts[nth] === true && witnesses.includes(name));
     if (difference === undefined && isConfirmed) return undefined;
-    if (isLast) return difference ?? `${witnesses.join(" or ")} must confirm its settings. ${UPGRADE_ADVICE}`;
+    if (!isLast) continue;
+    const unconfirmed = `${witnesses.join(" or ")} must confirm its settings`;
+    if (hasOldWitness) return difference ?? `${unconfirmed}. ${UPGRADE_ADVICE}`;
+    return difference ?? `${unconfirmed}, but didn't respond. ${OUTAGE_ADVICE}`;
   }
 }

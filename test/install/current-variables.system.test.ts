@@ -41,7 +41,9 @@ test.concurrent("a host can't join if the only responding members run 0.7.0, whi
 });
 
 test.concurrent("a host can't join if only a learner responds", async () => {
-  expect(await differenceBeside([undefined], [undefined], [equal])).toContain("must confirm");
+  const mismatch = await differenceBeside([undefined], [undefined], [equal]);
+  expect(mismatch).toMatch(/must confirm its settings, but didn't respond/);
+  expect(mismatch).not.toContain("0.7.0");
 });
 
 test.concurrent("a host can't join until a member with different settings reports matching ones", async () => {
