@@ -17,6 +17,7 @@ const SMALL_VALUES: Readonly<Record<string, Readonly<Record<string, readonly num
     MEMORY_SHARE: [],
     STORAGE_SHARE: [],
   },
+  "replica/import-commands": { WHOLE_TASK_BYTES_MAX: [0] },
   "replica/streamed-responses": { CHUNK_CHARACTERS: [] },
   "replica/consensus/proposal-queue": { QUEUE_COMMANDS_MAX: [12] },
   "replica/leader/file-recount": { RESULT_MS: [] },

@@ -507,4 +507,24 @@ export const SCENES: Readonly<Record<string, (machine: Machine) => readonly Hist
     machine.grant("idle", 1);
     return undefined;
   },
+  "a proved task is resent with a file that is gone"(machine) {
+    join(machine, "a");
+    add(machine, "t", { content_hash: "same" });
+    for (const leaseId of machine.grant("a", 1)) machine.complete(leaseId, "a");
+    const data = { file_id: "gone", sha256: "0".repeat(64), bytes: 1 };
+    add(machine, "again", { content_hash: "same", files: { data } });
+    return undefined;
+  },
+  "a task is imported without an input, and then after its input"(machine) {
+    const line = (number: number, item: object) =>
+      machine.apply({ type: "import-line", export_id: "x", line: number, item: item as ExportLine });
+    const { input, ...task } = taskOf({ task_id: "large", input_bytes: 1_900_000 });
+    const progress = { status: "pending", attempts_spent: 0, losses: 0, grants: 0, attempts: [] };
+    const record = { ...task, ...progress, v: 1, sequence: 1, created_at: 1 };
+    imports(machine, { type: "task", record });
+    line(2, { type: "input", task_id: "large", input });
+    line(2, { type: "task", record });
+    line(3, { type: "end", lines: 3 });
+    return undefined;
+  },
 };
