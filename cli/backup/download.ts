@@ -5,6 +5,7 @@ import { lstatSync } from "node:fs";
 import { type FileHandle, mkdir, open, readdir, rename, rm } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import { flush, flushHandle } from "../../process/files/flush.ts";
+import { hasCode } from "../../src/client/errors.ts";
 import { type Client, ClientError } from "../../src/client/index.ts";
 import type { FileRecord } from "../../src/state-machine/file-records.ts";
 import { warn } from "../terminal/output.ts";
@@ -95,6 +96,16 @@ async function servesOthers(
     .finally(() => done.abort());
 }
 
+/** Whether the cluster confirms that it no longer has a record of the file. */
+async function isDeleted({ files }: Client, fileId: string, signal: AbortSignal): Promise<boolean> {
+  try {
+    for await (const _ of files.read(fileId, { signal, retry_for_ms: 0 })) break;
+    return false;
+  } catch (error) {
+    return hasCode(error, "file-not-found");
+  }
+}
+
 export interface Target {
   readonly folder: string;
   /** The directory for partial downloads. It must be on the same file system as the destination. */
@@ -133,7 +144,9 @@ async function download(
     return undefined;
   } catch (error) {
     if (!(error instanceof ClientError && ["file-not-found", "file-lost"].includes(error.code))) throw error;
-    return error.code === "file-lost" ? "lost" : "deleted";
+    // A file also appears lost if it is erased after the router has looked up its record, so ask again.
+    const isLost = error.code === "file-lost" && !(await isDeleted(client, file.file_id, options.signal));
+    return isLost ? "lost" : "deleted";
   } finally {
     await rm(partial, { recursive: true, force: true });
   }

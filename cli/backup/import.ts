@@ -9,7 +9,6 @@ import { hasCode } from "../../src/client/errors.ts";
 import { type Client, ClientError } from "../../src/client/index.ts";
 import type { ExportLine } from "../../src/state-machine/export-format.ts";
 import type { FileRecord } from "../../src/state-machine/file-records.ts";
-import { isValidAt } from "../../src/state-machine/token-records.ts";
 import { orProblem } from "../connection/errors.ts";
 import type { TargetFlags } from "../connection/flags.ts";
 import { clientFor, clientOptions } from "../connection/target.ts";
@@ -20,6 +19,7 @@ import { EXPORT, isPipe, linesIn } from "./export-file.ts";
 import { findDefect } from "./file-copy.ts";
 import { heldIn } from "./generations.ts";
 import { FOUNDING } from "./last-backup.ts";
+import { MissingFiles } from "./missing-files.ts";
 import {
   checkFiles,
   exportPathIn,
@@ -29,6 +29,7 @@ import {
   withExport,
 } from "./opened-backup.ts";
 import { cleanUp, type PartHashes, restoreFiles } from "./restore.ts";
+import { RestoreAdvice } from "./restore-advice.ts";
 import { unservedFiles } from "./unserved-files.ts";
 
 export type ImportFlags = TargetFlags & { readonly acceptLoss?: boolean; readonly filesOnly?: boolean };
@@ -50,8 +51,7 @@ interface Import {
  * Marks every part of an unfinished upload as missing. Those parts aren't restored, so the client has to
  * upload them again.
  */
-function withoutUnfinishedParts(text: string): string {
-  const line: ExportLine = JSON.parse(text);
+function withoutUnfinishedParts(text: string, line: ExportLine): string {
   if (line.type !== "file" || line.record.state !== "uploading") return text;
   const { checked: _, ...record } = line.record;
   return JSON.stringify({ ...line, record: { ...record, parts: record.parts.map(() => "") } });
@@ -74,17 +74,6 @@ async function hashFiles(
   return { ...findings, hashes };
 }
 
-function validTokenIn(text: string): string | undefined {
-  // Piped lines haven't been validated. Skip malformed ones here, and let the cluster report them.
-  if (!/^\s*\{\s*"type":\s*"token"/.test(text)) return undefined;
-  try {
-    const { record } = JSON.parse(text);
-    return isValidAt(record, Date.now()) ? record.name : undefined;
-  } catch {
-    return undefined;
-  }
-}
-
 function ignoresTokens({ tokens }: Client): Promise<boolean> {
   return tokens.list().then(
     () => false,
@@ -97,13 +86,12 @@ async function importLines(
   texts: AsyncIterable<string>,
   total?: number,
 ): Promise<void> {
-  const tokens = new Set<string>();
+  const advice = new RestoreAdvice();
   async function* lines(report: (state: string) => void): AsyncGenerator<string> {
     let count = 0;
     for await (const line of texts) {
       report(`line ${++count}${total === undefined ? "" : ` of ${total}`}`);
-      const token = validTokenIn(line);
-      if (token !== undefined) tokens.add(token);
+      advice.add(line);
       yield line;
     }
   }
@@ -115,8 +103,10 @@ async function importLines(
       );
     },
   );
-  if (flags.json) printJson(imported);
+  const { tokens, last_seq } = advice;
+  if (flags.json) printJson({ ...imported, last_seq });
   else print(`Imported all ${imported.lines} lines.`);
+  for (const step of advice.steps()) (flags.json ? console.error : print)(step);
   if (tokens.size > 0 && !(await ignoresTokens(client)))
     warn(
       `the import restored these tokens: ${[...tokens].sort().join(", ")}. If you revoked one of them after the backup was taken, revoke it again`,
@@ -156,13 +146,17 @@ async function importDirectory(run: Import, backup: OpenedExport): Promise<void>
   const restored = await restoreFiles(restore, findings.hashes).catch((error: unknown) => {
     if (!hasCode(error, "group-not-empty")) throw error;
   });
+  const damaged = isExportOnly ? [] : [...findings.flaws.keys()];
+  const missing = new MissingFiles([...findings.known, ...damaged].map(({ file_id }) => file_id));
   async function* lines(): AsyncGenerator<string> {
-    for await (const line of backup.read()) yield withoutUnfinishedParts(line);
+    for await (const text of backup.read()) {
+      const line: ExportLine = JSON.parse(text);
+      missing.add(line);
+      yield withoutUnfinishedParts(text, line);
+    }
   }
   await importLines(run, lines(), backup.lines);
-  const damaged = isExportOnly ? [] : [...findings.flaws.keys()];
-  for (const { file_id } of [...findings.known, ...damaged])
-    warn(`the backup is missing file ${file_id}, so a task or circuit that needs it may fail`);
+  for (const warning of missing.warnings()) warn(warning);
   if (damaged.length > 0)
     warn("if you find a better copy, rerun the import with it to add the missing files");
   await finish(run, backup.files.length > 0);

@@ -25,7 +25,7 @@ interface Verdict {
   readonly folder: string;
   readonly state: keyof typeof STATE_LABELS;
   readonly summary: string;
-  /** One message for each missing or damaged file. */
+  /** One message for each lost or damaged file. */
   readonly files: readonly string[];
 }
 
@@ -59,12 +59,16 @@ function sharedCheck(): typeof findDefect {
 async function verdictOf(directory: string, check: typeof findDefect): Promise<Verdict> {
   async function judge(backup: OpenedExport): Promise<Verdict> {
     const { known, flaws } = await checkFiles(directory, backup, check);
+    const { manifest, lines } = backup;
+    const erasedIds = new Set(manifest?.erased);
+    const lost = known.filter(({ file_id }) => !erasedIds.has(file_id));
     const files = [
       ...Array.from(flaws, ([{ file_id }, defect]) => `file ${file_id} is ${defect}`).sort(),
-      ...known.map(({ file_id }) => `file ${file_id} was already lost in the cluster`).sort(),
+      ...lost.map(({ file_id }) => `file ${file_id} was already lost in the cluster`).sort(),
     ];
-    const { manifest, lines } = backup;
-    const counts = `${lines} lines, ${backup.files.length - files.length} of ${backup.files.length} files`;
+    const [total, erased] = [backup.files.length, known.length - lost.length];
+    const note = erased === 0 ? "" : ` (${erased} erased during the backup)`;
+    const counts = `${lines} lines, ${total - files.length - erased} of ${total} files${note}`;
     const origin = manifest
       ? `from ${manifest.created_at}`
       : "but no manifest for its export, so damage could go unnoticed. It may come from an older release or from `troika export`, or be an incomplete copy";

@@ -92,7 +92,7 @@ test("a cursor from before the export resumes at the right operation, even if it
 
   writeFileSync(`${backup}.windows`, `\ufeff${text.replaceAll("\n", "\r\n")}\r\n`, "utf16le");
   const { output } = await troika("import", `${backup}.windows`, "--url", target.url);
-  expect(output).toBe(`Imported all ${text.split("\n").length - 1} lines.\n`);
+  expect(output.split("\n")[0]).toBe(`Imported all ${text.split("\n").length - 1} lines.`);
   await put(target, "d");
   expect(await Promise.all([waiting, during])).toEqual(["b c d", "b c d"]);
 
