@@ -190,8 +190,8 @@ export const backups: readonly Mutation[] = [
     id: "import-mixes-backups",
     fault: "an import sends the files of one backup and the lines of the next",
     file: "cli/backup/import.ts",
-    before: "of backup.read()) yield without",
-    after: "of linesIn(join(path, EXPORT))) yield without",
+    before: "const text of backup.read())",
+    after: "const text of linesIn(join(path, EXPORT)))",
     killer: test(
       "test/backup/integrity.test.ts",
       "an import never mixes two backups if the backup is replaced midway (before %s)",

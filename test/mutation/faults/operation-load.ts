@@ -63,8 +63,8 @@ export const operationLoad: readonly Mutation[] = [
   {
     id: "hidden-operation-unreported",
     fault: "a reader silently misses an operation that hasn't been removed yet",
-    file: OPERATIONS,
-    before: "      if (isHidden) missing.add(record);\n",
+    file: "src/state-machine/queries/operations.ts",
+    before: "    if (isHidden) missing.add(record);\n",
     after: "",
     killer: deletion("report an operation that is hidden but not removed yet, or whose ID was reused"),
   },

@@ -6,8 +6,36 @@ const OLD_DISK = test(
   "a host restored from an old disk image receives no forwarded tasks, and fails --check",
 );
 const killer = (title: string) => test("test/backup/restore.test.ts", title);
+const LARGEST = test(
+  "test/backup/largest-records.system.test.ts",
+  "the largest record of every kind can be restored",
+);
 
 export const restoring: readonly Mutation[] = [
+  {
+    id: "import-limited-like-commands",
+    fault: "the largest operation can't be imported",
+    file: "src/replica/limits.ts",
+    before: "COMMAND_BYTES_MAX + 50_000",
+    after: "COMMAND_BYTES_MAX",
+    killer: LARGEST,
+  },
+  {
+    id: "large-task-imported-whole",
+    fault: "a task that exceeds a row can't be imported",
+    file: "src/replica/import-commands.ts",
+    before: "bytesOf(whole) <= WHOLE_TASK_BYTES_MAX",
+    after: "true",
+    killer: LARGEST,
+  },
+  {
+    id: "staged-input-kept",
+    fault: "an aborted import keeps a private input that has no task",
+    file: "src/state-machine/apply/import.ts",
+    before: '  state.delete("inputs", staged);\n',
+    after: "",
+    killer: test("test/state-machine/export.test.ts", "is deleted if %s"),
+  },
   {
     id: "restore-replaces-object",
     fault: "a restore overwrites an object that has other bytes",
