@@ -77,5 +77,7 @@ test.for(reads)("GET $path responds with exactly the types that it declares", as
   }
   const declared = Object.keys(paths[documentedPath(route)]?.get.responses[200]?.content ?? {});
   expect(declared).not.toEqual([]);
-  expect(seen).toEqual(new Set(declared));
+  // The stream is described only in prose, so that generated clients don't request it.
+  const streams = route.operationId === "listEvents" ? ["text/event-stream"] : [];
+  expect(seen).toEqual(new Set([...declared, ...streams]));
 });

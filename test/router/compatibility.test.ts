@@ -14,10 +14,13 @@ import { type Document, incompatibilities } from "./compatibility.ts";
  * Corrects an earlier release's document to match what its router actually returned. Two optional fields were
  * marked as required: a circuit's `verifying_key` and an operation's `payload`. We recognize their schemas by
  * the sibling fields `vk_hash` and `state`.
+ *
+ * It also drops the event stream's content type, which only 0.14.0 declared. The router still serves the stream.
  */
 function corrected(document: Document): Document {
   const optional = { verifying_key: "vk_hash", payload: "state" };
   return JSON.parse(JSON.stringify(document), (key, value) => {
+    if (key === "text/event-stream") return undefined;
     if (key !== "required" || !Array.isArray(value)) return value;
     return value.filter((name) => !value.includes(optional[name as keyof typeof optional]));
   });

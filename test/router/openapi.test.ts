@@ -30,6 +30,10 @@ describe("the OpenAPI document", () => {
     expect(await lint(text)).toEqual([]);
   });
 
+  it("declares no event stream, because OpenAPI Generator's Java client would request it and hang", () => {
+    expect(text).not.toContain('"text/event-stream":');
+  });
+
   it("would be invalid with two paths that differ only in the name of a parameter", async () => {
     expect(
       await lint(text.replace('"/api/v1/tasks/{circuit}/":', '"/api/v1/tasks/{circuit}":')),
