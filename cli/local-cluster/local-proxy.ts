@@ -213,12 +213,12 @@ export async function openLocalProxy(options: LocalProxyOptions): Promise<LocalP
     return (incoming, ...rest) => {
       if (gate === undefined) return listener(incoming, ...rest, undefined);
       const { socket } = incoming;
-      // Track the socket ourselves, because the server stops doing so once it requests an upgrade.
+      // Handle the socket's errors ourselves, because the server stops doing so once it requests an upgrade.
       const drop = (): void => void socket.destroy();
-      sockets.add(socket.on("error", drop));
+      socket.on("error", drop);
       void gate(incoming).then((rejection) => {
-        if (socket.destroyed) return void sockets.delete(socket);
-        sockets.delete(socket.off("error", drop));
+        if (socket.destroyed) return;
+        socket.off("error", drop);
         listener(incoming, ...rest, rejection);
       });
     };
@@ -228,6 +228,8 @@ export async function openLocalProxy(options: LocalProxyOptions): Promise<LocalP
     tls === undefined
       ? createServer(gated<[ServerResponse]>(handle))
       : createTlsServer({ key: tls.key, cert: tls.certificate }, gated<[ServerResponse]>(handle));
+  // Track every connection, because `closeAllConnections` misses those in a TLS handshake or an upgrade.
+  server.on("connection", (socket: Duplex) => sockets.add(socket.on("close", () => sockets.delete(socket))));
   server.on("upgrade", gated<[Duplex, Buffer]>(upgrade));
   await new Promise<void>((resolve, reject) => {
     server.once("error", reject);
@@ -242,7 +244,6 @@ export async function openLocalProxy(options: LocalProxyOptions): Promise<LocalP
       new Promise((resolve) => {
         agent.destroy();
         server.close(() => resolve());
-        server.closeAllConnections();
         for (const socket of sockets) socket.destroy();
       }),
   };

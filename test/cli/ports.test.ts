@@ -1,14 +1,17 @@
 /** Tests port conflict detection, and the proxies in front of a local cluster. */
 import { once } from "node:events";
 import { createServer, type IncomingMessage, type request, type Server } from "node:http";
-import type { AddressInfo } from "node:net";
+import { type AddressInfo, connect } from "node:net";
 import { networkInterfaces } from "node:os";
-import { afterEach, describe, expect, test } from "vitest";
+import { Duplex } from "node:stream";
+import { connect as connectTls } from "node:tls";
+import { afterEach, describe, expect, onTestFinished, test } from "vitest";
 import { makeCertificate } from "../../cli/local-cluster/certificate.ts";
 import { requireFreePorts } from "../../cli/local-cluster/free-ports.ts";
 import { layoutOf } from "../../cli/local-cluster/layout.ts";
 import { type LocalProxy, openLocalProxy } from "../../cli/local-cluster/local-proxy.ts";
 import { freePort, portState } from "../../cli/system/ports.ts";
+import { eventually } from "../support/eventually.ts";
 
 const servers: Server[] = [];
 const ports: LocalProxy[] = [];
@@ -240,5 +243,19 @@ describe("a replica's local proxy", () => {
     let body = "";
     for await (const chunk of response) body += chunk;
     expect(body).toBe("/replicas/coordinator-2/health");
+  });
+
+  test("closing drops a connection whose TLS handshake hasn't finished", async () => {
+    const tls = await makeCertificate(Date.now());
+    const port = await proxyTo(await listening(createServer()), tls);
+    // Send the client's first message, but withhold the reply, so that the handshake stalls.
+    const socket = connect(port, "127.0.0.1").on("error", () => {});
+    onTestFinished(() => void socket.destroy());
+    const oneWay = new Duplex({ read() {}, write: (chunk, _, done) => socket.write(chunk, done) });
+    connectTls({ socket: oneWay, ca: tls.certificate });
+    await once(socket, "data");
+    const closing = ports.pop()?.close();
+    await eventually("the proxy drops the connection", () => socket.destroyed);
+    await closing;
   });
 });
