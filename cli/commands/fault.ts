@@ -5,9 +5,10 @@ import { setTimeout as sleep } from "node:timers/promises";
 import type { Command } from "commander";
 import { Problem, UsageProblem } from "../../process/problem.ts";
 import type { FaultAction } from "../../src/api/cluster.ts";
-import { type Client, ClientError, createClient } from "../../src/client/index.ts";
+import { type Client, ClientError } from "../../src/client/index.ts";
 import { type ClusterChoice, withChoice } from "../connection/flags.ts";
 import { requireRunning } from "../connection/running.ts";
+import { clientFor } from "../connection/target.ts";
 import { stateRootOf } from "../system/directories.ts";
 import { printJson } from "../terminal/output.ts";
 
@@ -56,7 +57,7 @@ export async function setFault(action: Action, replica: string, flags: FaultFlag
       `The running cluster has no replica ${replica}. Its replicas are ${running.members.map(({ name }) => name).join(", ")}.`,
     );
   }
-  const client = createClient({ url: running.router_url, retry_for_ms: CALL_MS });
+  const client = clientFor({ ...flags, url: running.router_url }, CALL_MS);
   try {
     for (const fault of actionsOf[action]) await client.fault(replica, fault);
   } catch (error) {

@@ -5,6 +5,8 @@
 import { randomBytes } from "node:crypto";
 import { join } from "node:path";
 import { sharedKey } from "../../src/config/shared-key.ts";
+import { MORE_TOKENS } from "../../src/config/tokens.ts";
+import { variables as schema } from "../../src/config/variables.ts";
 import { startHost } from "../server/host-process.ts";
 import { freePort } from "../system/ports.ts";
 import type { Supervisor } from "../system/supervisor.ts";
@@ -14,18 +16,27 @@ import { logOf } from "./logs.ts";
 import { localVariables, type RuntimeOptions } from "./runtime.ts";
 
 const GRACE_MS = 3_000;
+/** Matches the settings that don't apply, because the processes use the local file store, and find each other. */
+const IGNORED = /^(?:S3_|PEER|JURISDICTION$|LOCATION_HINTS$)/;
 
 export interface SeparateProcesses extends Omit<Supervisor, "ending" | "restart"> {
   /** Ports of the routers, in the order of the replicas. */
   readonly ports: readonly number[];
 }
 
-export async function startSeparateProcesses({
-  layout,
-  logs,
-  secrets,
-  say,
-}: Omit<RuntimeOptions, "port" | "config">): Promise<SeparateProcesses> {
+/** Selects the settings for each process from a project's variables, and converts them to text. */
+export function hostVariables(project: Readonly<Record<string, unknown>>): Readonly<Record<string, string>> {
+  const settings = Object.entries(project)
+    .filter(([name]) => (Object.hasOwn(schema.shape, name) || MORE_TOKENS.test(name)) && !IGNORED.test(name))
+    .map(([name, value]) => [name, typeof value === "string" ? value : JSON.stringify(value)]);
+  return Object.fromEntries(settings);
+}
+
+/** @param project The variables from `wrangler.toml` and `.dev.vars`. */
+export async function startSeparateProcesses(
+  { layout, logs, secrets, say }: Omit<RuntimeOptions, "port" | "config">,
+  project: Readonly<Record<string, unknown>>,
+): Promise<SeparateProcesses> {
   const names = layout.members.map(({ name }) => name);
   const url = async () => `http://${HOST}:${await freePort()}`;
   const peers = Object.fromEntries(await Promise.all(names.map(async (name) => [name, await url()])));
@@ -46,7 +57,7 @@ export async function startSeparateProcesses({
       },
       worker,
       wasm,
-      variables: { ...localVariables(layout), ...secrets },
+      variables: { ...hostVariables(project), ...localVariables(layout), ...secrets },
       grace_ms: GRACE_MS,
       attach({ stdout, stderr }) {
         const log = (line: string) => (logOf(line) === "wrangler" ? replica : logOf(line));

@@ -25,6 +25,10 @@ export interface LocalConfiguration {
   readonly bucketUrl: string | undefined;
   /** Whether `wrangler.toml` defines tokens, but the cluster runs without any. */
   readonly ignoresTokens: boolean;
+  /** Whether `.dev.vars` defines tokens. */
+  readonly requiresTokens: boolean;
+  /** The variables from both files, for a runtime that doesn't read them itself. */
+  readonly variables: Readonly<Record<string, unknown>>;
 }
 
 /**
@@ -118,7 +122,9 @@ function writeLocalCopy(original: string, config: RawConfig): LocalConfiguration
     );
   const path = join(dirname(original), ".local.wrangler.toml");
   replaceFile(path, stringify(local));
-  const url = devVars.S3_URL ?? (local.env?.[selected] ?? local).vars?.S3_URL;
-  const ignoresTokens = hasTokens((config.env?.[selected] ?? config).vars) && !hasTokens(devVars);
-  return { path, bucketUrl: url ? String(url) : undefined, ignoresTokens };
+  const variables = { ...(local.env?.[selected] ?? local).vars, ...devVars };
+  const bucketUrl = variables.S3_URL ? String(variables.S3_URL) : undefined;
+  const requiresTokens = hasTokens(devVars);
+  const ignoresTokens = hasTokens((config.env?.[selected] ?? config).vars) && !requiresTokens;
+  return { path, bucketUrl, ignoresTokens, requiresTokens, variables };
 }

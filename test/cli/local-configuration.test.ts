@@ -7,6 +7,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { parse } from "smol-toml";
 import { expect, onTestFinished, test } from "vitest";
+import { hostVariables } from "../../cli/local-cluster/separate-processes.ts";
 import { localConfiguration } from "../../cli/project/local-configuration.ts";
 
 const BASE = `build = { command = "node src/dashboard/build.ts" }
@@ -37,6 +38,8 @@ test.for([
     text: expect.not.stringContaining("production"),
     bucketUrl: undefined,
     ignoresTokens: settings.includes("TROIKA_TOKENS"),
+    requiresTokens: false,
+    variables: expect.toSatisfy((variables) => !JSON.stringify(variables).includes("production")),
   });
 });
 
@@ -54,7 +57,11 @@ test.for(["utf8", "utf16le"] as const)(
     const copy = await localCopy(`vars.S3_URL = "${BUCKET}"`, {
       ".dev.vars": Buffer.from(`\uFEFF${KEYS}`, encoding),
     });
-    expect(copy).toEqual({ text: expect.stringContaining(BUCKET), bucketUrl: BUCKET, ignoresTokens: false });
+    expect(copy).toMatchObject({
+      text: expect.stringContaining(BUCKET),
+      bucketUrl: BUCKET,
+      ignoresTokens: false,
+    });
   },
 );
 
@@ -71,4 +78,12 @@ test.for([
   [false, 'vars.TROIKA_TOKENS = "[]"', { ".dev.vars": "TROIKA_TOKENS=[]" }],
 ] as const)("reports ignored tokens (%s) for %s with the files %j", async ([expected, settings, files]) => {
   expect((await localCopy(settings, files)).ignoresTokens).toBe(expected);
+});
+
+test("--apart uses the settings of both files, except for the bucket and the replicas' placement", async () => {
+  const settings = `[vars]\nLEASE_MS = 900\nMAX_ATTEMPTS = 2\nJURISDICTION = "eu"\nS3_URL = "${BUCKET}"`;
+  const { variables } = await localCopy(settings, {
+    ".dev.vars": `${KEYS}MAX_ATTEMPTS=5\nTROIKA_TOKENS_2=[]\nPEER_SECRET=secret\nREPLICA=unrelated`,
+  });
+  expect(hostVariables(variables)).toEqual({ LEASE_MS: "900", MAX_ATTEMPTS: "5", TROIKA_TOKENS_2: "[]" });
 });
