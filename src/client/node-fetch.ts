@@ -33,6 +33,7 @@ const { process } = globalThis as {
   readonly process?: {
     readonly versions?: { readonly undici?: string };
     readonly env: Readonly<Record<string, string | undefined>>;
+    getBuiltinModule?(name: "vm"): { runInThisContext(code: string): object };
   };
 };
 const undici = Number.parseInt(process?.versions?.undici ?? "", 10);
@@ -49,7 +50,16 @@ const GLOBAL = Symbol.for(`undici.globalDispatcher.${undici >= 8 ? 2 : 1}`);
  */
 export const DISTANT_CONNECTION = { autoSelectFamilyAttemptTimeout: 2_000 } as const;
 
-const globalDispatcher = (): Dispatcher => Reflect.get(globalThis, GLOBAL);
+/**
+ * Reads one of undici's globals. A test runner's sandbox, such as Jest's, has its own global object, but uses
+ * the `fetch` of Node's main context, which keeps them there.
+ */
+function undiciGlobal(key: symbol): Dispatcher {
+  const main = () => process?.getBuiltinModule?.("vm").runInThisContext("globalThis");
+  return Reflect.get(globalThis, key) ?? Reflect.get(main() ?? {}, key);
+}
+
+const globalDispatcher = (): Dispatcher => undiciGlobal(GLOBAL);
 
 /**
  * Returns a dispatcher that bypasses the proxy, if a proxy is configured. Node doesn't export one, so we
@@ -99,7 +109,7 @@ export function setConnector(origin: string, open: () => Promise<unknown>): void
   function agentLike({ constructor: type }: Dispatcher): Dispatcher {
     // If a package has loaded undici 8, Node 24 reaches that version's agent through an adapter.
     const isAdapter = type.name === "Dispatcher1Wrapper";
-    const adapted = Reflect.get(globalThis, Symbol.for("undici.globalDispatcher.2"));
+    const adapted = undiciGlobal(Symbol.for("undici.globalDispatcher.2"));
     return Reflect.construct(type, [isAdapter ? agentLike(adapted) : { connect }]);
   }
   let agent: Dispatcher | undefined;
@@ -136,6 +146,9 @@ function proxyOf(url: string): string | undefined {
   return proxy?.replace(/^.*(@|\/\/)|\/$/g, "");
 }
 
+/** Next.js 14 replaces `fetch` with one that caches responses indefinitely, unless it is told not to. */
+const UNCACHED: object = undici > 0 ? { cache: "no-store" } : {};
+
 const native = new WeakSet<typeof fetch>();
 
 /** Wraps the runtime's `fetch` with our workarounds. `observe` sees each response before the caller does. */
@@ -144,7 +157,7 @@ export function clusterFetch(
 ): typeof fetch {
   const current = fetch;
   const send: typeof fetch = async (url, init) => {
-    const response = await current(url, { ...init, ...nodeOptions(String(url)) });
+    const response = await current(url, { ...UNCACHED, ...init, ...nodeOptions(String(url)) });
     await observe?.(String(url), response, init);
     return response;
   };
