@@ -119,7 +119,7 @@ function textOf(totals: Totals): string {
     family(
       "troika_wrong_prover_proofs_total",
       "counter",
-      "Proofs for tasks whose zkVM prover had the wrong program, version or mode, whether the cluster or the pool noticed.",
+      "Proofs for tasks whose zkVM prover had the wrong program, version or mode, whether the cluster or the pool noticed. A zkVM proof that fails the pairing check counts if it is its task's first rejected proof.",
       totals.counts("wrong_provers"),
     ),
   ].join("");

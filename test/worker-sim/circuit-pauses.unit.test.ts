@@ -28,3 +28,20 @@ test("after an accepted proof, the next pause lasts a minute again", () => {
     pauses.reset("stale");
   }
 });
+
+test("it takes wrong proofs for three tasks to blame a prover, with no accepted proof in between", () => {
+  const pauses = new CircuitPauses();
+  const blamed = (...tasks: readonly string[]) => tasks.filter((task) => pauses.countWrongProof("own", task));
+  expect(blamed("a", "a", "a", "b", "b", "a")).toEqual([]);
+  expect(pauses.countWrongProof("another", "x")).toBe(false);
+  pauses.reset("own");
+  expect(blamed("c", "d", "e", "f")).toEqual(["e", "f"]);
+});
+
+test("a task counts only once, even after a pause or an accepted proof", () => {
+  const pauses = new CircuitPauses();
+  const blamed = (...tasks: readonly string[]) => tasks.filter((task) => pauses.countWrongProof("own", task));
+  expect(blamed("a", "b", "c", "a", "b", "c")).toEqual(["c"]);
+  pauses.reset("own");
+  expect(blamed("a", "b", "c", "d", "e")).toEqual([]);
+});

@@ -20,6 +20,18 @@ export class StatementMismatch extends Malformed {}
  */
 export class WrongProver extends Malformed {}
 
+export const NO_PAIRING = "the pairing equation does not hold";
+
+/**
+ * Thrown when a wrapped zkVM proof is well formed, but fails the pairing check. It doesn't name its program, so
+ * this is the only sign that it comes from another one.
+ */
+export class PairingFailed extends Malformed {
+  constructor() {
+    super(NO_PAIRING);
+  }
+}
+
 /**
  * Thrown when a proof's file is truncated, corrupt or too large. That is a machine fault too, but the
  * prover's next proof may be fine.
@@ -33,6 +45,8 @@ export interface Rejection {
   readonly mismatch?: true;
   /** Set if the cause is a {@link WrongProver}. */
   readonly wrong_prover?: true;
+  /** Set if the cause is a {@link PairingFailed}. */
+  readonly pairing_failed?: true;
   /** Set if the cause is a {@link DamagedFile}. */
   readonly damaged_file?: true;
 }
@@ -47,8 +61,16 @@ export function rejectionOf(error: Malformed): Rejection {
     reason: error.message,
     ...(error instanceof StatementMismatch && { mismatch: true }),
     ...(error instanceof WrongProver && { wrong_prover: true }),
+    ...(error instanceof PairingFailed && { pairing_failed: true }),
     ...(error instanceof DamagedFile && { damaged_file: true }),
   };
+}
+
+/** Explains why a prover's proof for a task was rejected, and adds the likely cause of a pairing failure. */
+export function explainToProver({ reason, pairing_failed }: Rejection): string {
+  return pairing_failed
+    ? `${reason}, so the prover's program probably differs from the registered one`
+    : reason;
 }
 
 export function* catchMalformed<Output extends object>(steps: Steps<Output>): Steps<Checked<Output>> {

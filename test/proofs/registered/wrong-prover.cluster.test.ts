@@ -1,12 +1,19 @@
-/** Tests that a zkVM prover of the wrong version or mode pauses its circuit, and is counted. */
+/** Tests that a zkVM prover of the wrong program, version or mode pauses its circuit, and that a bad task doesn't. */
 import { existsSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
 import { type Client, createClient } from "../../../src/client/index.ts";
-import { type Cluster, ready, startCluster } from "../../cluster/harness.ts";
+import { type Cluster, eventually, ready, startCluster } from "../../cluster/harness.ts";
 import { ZKVM_WORKER } from "./fixtures.ts";
-import { accepting, printing, proofFrom, startStandIn } from "./wrong-prover.ts";
+import {
+  accepting,
+  printing,
+  printingUnpaired,
+  proofFrom,
+  startStandIn,
+  unpairedProof,
+} from "./wrong-prover.ts";
 
 const PATIENT = { timeout: 20_000 };
 let cluster: Cluster;
@@ -52,11 +59,42 @@ test("a proof from another version is marked and counted once", async () => {
   expect(await counted("marked")).toBe(1);
 });
 
+test("a pairing failure has its own field, and counts only once for each task", async () => {
+  const { vk_hash } = await client.circuits.put("unpaired", accepting("6.1"));
+  const { task_id } = await client.tasks.submit("unpaired", { input: {}, max_attempts: 3 });
+  const worker = { worker_id: "unpaired", boot_id: "boot" };
+  await client.workers.register({
+    ...worker,
+    max_concurrent_tasks: 1,
+    circuits: [{ name: "unpaired", vk_hash }],
+  });
+  const nextLease = () =>
+    eventually("the task is assigned", async () => {
+      const [lease] = await client.workers.pull("unpaired", { boot_id: "boot", max: 1 });
+      return lease?.lease_id;
+    });
+  // The first rejected proof counts even if it isn't the task's first attempt.
+  await client.workers.release(await nextLease(), { worker_id: "unpaired" });
+  for (const _ of [1, 2, 3]) {
+    const path = `/api/v1/leases/${await nextLease()}/complete`;
+    const { body } = await cluster.post(path, { worker_id: "unpaired", proof: unpairedProof() });
+    expect(body).toMatchObject({ code: "proof-invalid", pairing_failed: true });
+    // Pools of 0.14.0 would pause on the first proof with this field.
+    expect(body).not.toHaveProperty("wrong_prover");
+  }
+  expect(await client.tasks.get(task_id)).toMatchObject({
+    status: "failed",
+    error: expect.stringContaining("probably differs from the registered one"),
+  });
+  expect(await counted("unpaired")).toBe(1);
+});
+
 test("neither a wrong expect nor a verification outside a task is counted", async () => {
   const send = await leased("innocent", { expect: { sha256: "0".repeat(64) } });
   const { body } = await send("complete", { proof: proofFrom("6.1") });
   expect(body).toMatchObject({ code: "proof-invalid" });
   expect(body).not.toHaveProperty("wrong_prover");
+  expect(body).not.toHaveProperty("pairing_failed");
   const verdict = await client.circuits.verify({ circuit: "innocent", proof: proofFrom("5.0") });
   expect(verdict).toMatchObject({ valid: false, reason: expect.stringContaining("comes from SP1 5.0") });
   expect(await counted("innocent")).toBe(0);
@@ -108,4 +146,51 @@ test("a wrong version pauses its circuit but not a running proof, whose acceptan
     .poll(() => client.tasks.get(task_id), PATIENT)
     .toMatchObject({ status: "completed", attempt: 1 });
   await expect.poll(() => pool.lines("accepting tasks again"), PATIENT).not.toEqual([]);
+});
+
+test("a rebuilt guest pauses its circuit after three tasks, which is enough for the alert", async () => {
+  await client.circuits.put("rebuilt", accepting("6.1"));
+  for (const n of [1, 2, 3, 4, 5]) await client.tasks.submit("rebuilt", { input: { n } });
+  const pool = await startStandIn(client, cluster.url, { rebuilt: printingUnpaired() });
+  await expect
+    .poll(() => pool.lines("not accepting tasks"), PATIENT)
+    .toMatchObject([{ reason: expect.stringContaining("probably differs from the registered one") }]);
+  expect(await counted("rebuilt")).toBeGreaterThanOrEqual(3);
+});
+
+test("one or two bad tasks don't pause two healthy pools", { timeout: 120_000 }, async () => {
+  const onBadInput = {
+    empty: `echo '{"proof":"0x","public_values":"0x"}'`,
+    unpairing: printingUnpaired(),
+    "other-mode": "echo compressed > output",
+  };
+  const scripts: Record<string, string> = {};
+  for (const [circuit, command] of Object.entries(onBadInput)) {
+    await client.circuits.put(circuit, accepting("6.1"));
+    scripts[circuit] = `if grep -q bad input.json; then ${command}; else ${printing("6.1")}; fi`;
+  }
+  const pools = [
+    await startStandIn(client, cluster.url, scripts),
+    await startStandIn(client, cluster.url, scripts),
+  ];
+  const logged = (...messages: readonly string[]) => pools.flatMap((pool) => messages.flatMap(pool.lines));
+  let n = 0;
+  for (const circuit of Object.keys(scripts)) {
+    const proveValid = async () => {
+      const { task_id } = await client.tasks.submit(circuit, { input: { n: n++ } });
+      return client.tasks.wait(task_id, { timeout_ms: PATIENT.timeout });
+    };
+    const proved = new Set<unknown>();
+    await eventually("both pools have proved the circuit", async () => {
+      for (const { task_id } of await Promise.all([proveValid(), proveValid()])) proved.add(task_id);
+      return pools.every((pool) => pool.lines("completed").some(({ task_id }) => proved.has(task_id)));
+    });
+    for (const bad of [1, 2]) {
+      const { task_id } = await client.tasks.submit(circuit, { input: { bad } });
+      const failures = () => logged("proof not accepted", "failed").filter((line) => line.task_id === task_id);
+      await expect.poll(() => failures().length, PATIENT).toBeGreaterThanOrEqual(2);
+    }
+    expect(logged("not accepting tasks")).toEqual([]);
+    expect(await proveValid()).toMatchObject({ status: "completed" });
+  }
 });

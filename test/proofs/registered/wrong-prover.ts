@@ -7,7 +7,7 @@ import type { Client } from "../../../src/client/index.ts";
 import { readPoolConfiguration } from "../../../worker-sim/pool/configuration.ts";
 import { PoolMetrics } from "../../../worker-sim/pool/metrics.ts";
 import { createPool } from "../../../worker-sim/pool/pool.ts";
-import { sp1Fixture } from "./fixtures.ts";
+import { flipped, sp1Fixture } from "./fixtures.ts";
 
 /** Defines a circuit that accepts only proofs from this version of SP1. */
 export function accepting(version: string) {
@@ -21,6 +21,14 @@ export function proofFrom(version: string): { readonly proof: string; readonly p
 
 /** Returns a shell command that prints a valid proof from this version of SP1. */
 export const printing = (version: string): string => `echo '${JSON.stringify(proofFrom(version))}'`;
+
+/** Returns an SP1 6.1 proof that fails the pairing check, as a proof of a rebuilt guest does. */
+export function unpairedProof(): ReturnType<typeof proofFrom> {
+  const { proof, public_values } = proofFrom("6.1");
+  return { proof, public_values: flipped(public_values, 0) };
+}
+
+export const printingUnpaired = (): string => `echo '${JSON.stringify(unpairedProof())}'`;
 
 /** Starts a pool that runs a shell script for each circuit, until the test ends. */
 export async function startStandIn(

@@ -6,7 +6,7 @@ import type { Curve } from "../../curves/curve.ts";
 import { fastest } from "../../curves/index.ts";
 import { parseElement } from "../../curves/points.ts";
 import { bytesToField } from "../../encoding/field.ts";
-import { Malformed } from "../../verification/malformed.ts";
+import { PairingFailed } from "../../verification/malformed.ts";
 import type { Steps } from "../../verification/steps.ts";
 import type { Fields } from "../circom/protocol.ts";
 import { equationHolds } from "../gnark-plonk/equation.ts";
@@ -96,6 +96,6 @@ export const plonkWrap: Wrap<Fields> = {
     // Range-check the signals, because the prover chooses the nonce and it could exceed the field order.
     const inputs = signals.map((signal, i) => parseElement(curve.Fr, String(signal), `public signal ${i}`));
     if (yield* equationHolds(curve, prepared.key, proof, inputs)) return signals.map(String);
-    throw new Malformed("the pairing equation does not hold");
+    throw new PairingFailed();
   },
 };

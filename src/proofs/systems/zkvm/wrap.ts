@@ -4,7 +4,7 @@
 import { bytesToHex } from "@noble/hashes/utils.js";
 import { readBytes } from "../../encoding/bytes.ts";
 import { bytesToField } from "../../encoding/field.ts";
-import { Malformed, WrongProver } from "../../verification/malformed.ts";
+import { Malformed, NO_PAIRING, PairingFailed, WrongProver } from "../../verification/malformed.ts";
 import type { Steps } from "../../verification/steps.ts";
 import { type KeyVerifier, keyVerifier } from "../circom/protocol.ts";
 import type { VerifyingKey } from "../groth16/key.ts";
@@ -138,7 +138,8 @@ export function* requireProof(
   const verify = verifiers.get(key) ?? keyVerifier(groth16, replacement?.(key.nPublic) ?? key);
   verifiers.set(key, verify);
   const verdict = yield* verify(proof, publicInputs);
-  if (!verdict.valid) throw new Malformed(verdict.reason);
+  if (!verdict.valid)
+    throw verdict.reason === NO_PAIRING ? new PairingFailed() : new Malformed(verdict.reason);
   return publicInputs;
 }
 
