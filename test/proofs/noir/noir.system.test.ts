@@ -9,6 +9,7 @@ import { cp, mkdir, mkdtemp, readFile, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { promisify } from "node:util";
+import { gunzipSync, gzipSync } from "node:zlib";
 import { type InputMap, Noir } from "@noir-lang/noir_js";
 import { compile_program, createFileManager } from "@noir-lang/noir_wasm";
 import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from "vitest";
@@ -156,6 +157,62 @@ describe.skipIf(NOIR_CRS === "")("Noir with the real bb", () => {
     expect((await ended("ledger", { input: { limit: 449 } }, { witness })).error).toMatch(
       /limit differs from/,
     );
+  });
+
+  test("a file that isn't a witness of the registered build fails its task, and says why", async () => {
+    const older = await compile(
+      "older",
+      "fn main(balance: u32, limit: pub u32) { assert(balance > limit); }",
+    );
+    const stale = (await new Noir(older).execute({ balance: 900, limit: 500 })).witness;
+    const { witness } = await new Noir(ledger).execute(input as InputMap);
+    const cases = [
+      [stale, /another build/],
+      [witness.subarray(0, -20), /truncated or isn't compressed/],
+      [gunzipSync(witness), /truncated or isn't compressed/],
+      [blockOf("toml"), /truncated or isn't compressed/],
+      [gzipSync(gunzipSync(witness).subarray(0, 50)), /isn't a witness/],
+      [gzipSync(SECRET), /isn't a witness/],
+      [Buffer.from(ledger.bytecode, "base64"), /isn't a witness/],
+    ] as const;
+    for (const [file, reason] of cases) {
+      const task = await ended("ledger", { input: { limit: 500 } }, { witness: file });
+      expect(task).toMatchObject({ status: "failed", attempt: 1, error: expect.stringMatching(reason) });
+      expect(task.error).toMatch(/^invalid-input: /);
+    }
+  });
+
+  test.for([
+    [
+      "a bb that rejects every file",
+      '[ "$1" = gates ] || { echo Invalid gzip data >&2; exit 1; }',
+      { code: "exit-1" },
+    ],
+    ["a bb that fails only to prove", '[ "$1" != prove ] || exit 1', { code: "exit-1" }],
+    [
+      "a full disk",
+      '[ "$1" != prove ] || { echo Assertion failed: No space left on device >&2; exit 1; }',
+      { fault: "machine" },
+    ],
+  ] as const)("%s isn't blamed on a task's witness", async ([, failure, expected]) => {
+    await writeFile(at("failing-bb"), `#!/bin/sh\n${failure}\nexec "${await bbPath()}" "$@"\n`, {
+      mode: 0o700,
+    });
+    await writeFile(at("valid.gz"), (await new Noir(ledger).execute(input as InputMap)).witness);
+    vi.stubEnv("BB_BINARY_PATH", at("failing-bb"));
+    onTestFinished(() => void vi.unstubAllEnvs());
+    const { vk_hash } = await cluster.client.circuits.get("ledger");
+    const files = {
+      program: at("ledger.json"),
+      crs: at("crs", CRS_FILE),
+      task_files: { witness: at("valid.gz") },
+    };
+    const job = { circuit: "ledger", task_id: "t", input, target: "evm", vk_hash, ...files } as const;
+    const prove = createNoirProver(() => expect.unreachable("the task brings its witness"));
+    await expect(prove(job, await mkdtemp(at("bb-")), new AbortController().signal)).rejects.toMatchObject({
+      retryable: true,
+      ...expected,
+    });
   });
 
   test("a pool verifies a proof that has an accumulator, and blames the input if it is invalid", async () => {

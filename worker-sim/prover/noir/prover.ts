@@ -18,6 +18,7 @@ import { type RegisteredCircuit, threadJobOf } from "../downloads/registered-cir
 import type { TaskFiles, ThreadJob } from "../thread-job.ts";
 import { openBb } from "./bb.ts";
 import { requireNoirPackages } from "./packages.ts";
+import { witnessError } from "./witness-errors.ts";
 
 /** The bytes to reserve per circuit row. bb 5 uses 1.6 kB per row for a full circuit of 2^16 rows. */
 export const MEMORY_PER_ROW = 2_000;
@@ -83,6 +84,14 @@ export function noirJobOf(
   };
 }
 
+function assertRegistered({ circuit, target, vk_hash }: NoirJob, key: Uint8Array): void {
+  if (verifyingKeyHash({ system: "noir", bb: BB_FORMAT, target, verifying_key: hexOf(key) }) !== vk_hash)
+    throw new ProverError(
+      "key-mismatch",
+      `the key that bb computes for ${circuit} differs from the registered one. ${PROOF_FORMAT}`,
+    );
+}
+
 /** Creates a Noir prover that divides `cores` among its concurrent proofs. */
 export function createNoirProver(run: Threads["run"], cores: number = usableCores()): ProveNoir {
   /**
@@ -104,12 +113,14 @@ export function createNoirProver(run: Threads["run"], cores: number = usableCore
     const identity = [vk_hash, program, crs].join();
     const known = keys.get(identity);
     if (known === undefined && crs !== undefined) await bb.countPoints();
-    const { proof, public_inputs, key } = await bb.prove(witnessFile, known);
-    if (verifyingKeyHash({ system: "noir", bb: BB_FORMAT, target, verifying_key: hexOf(key) }) !== vk_hash)
-      throw new ProverError(
-        "key-mismatch",
-        `the key that bb computes for ${circuit} differs from the registered one. ${PROOF_FORMAT}`,
-      );
+    const { proof, public_inputs, key } = await bb.prove(witnessFile, known).catch(async (error: unknown) => {
+      const badWitness = task_files?.witness === undefined ? undefined : witnessError(circuit, error);
+      if (badWitness === undefined) throw error;
+      // Blame the witness only if bb, the program, the CRS and the disk all work without it.
+      assertRegistered(job, await bb.writeKey());
+      throw badWitness;
+    });
+    assertRegistered(job, key);
     keys.set(identity, key);
     const wrong = expected.find(({ value }, i) => value !== null && value !== public_inputs[i]);
     if (wrong !== undefined)
