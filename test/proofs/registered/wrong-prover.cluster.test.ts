@@ -187,7 +187,8 @@ test("one or two bad tasks don't pause two healthy pools", { timeout: 120_000 },
     });
     for (const bad of [1, 2]) {
       const { task_id } = await client.tasks.submit(circuit, { input: { bad } });
-      const failures = () => logged("proof not accepted", "failed").filter((line) => line.task_id === task_id);
+      const failures = () =>
+        logged("proof not accepted", "failed").filter((line) => line.task_id === task_id);
       await expect.poll(() => failures().length, PATIENT).toBeGreaterThanOrEqual(2);
     }
     expect(logged("not accepting tasks")).toEqual([]);
