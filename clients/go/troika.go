@@ -78,6 +78,7 @@ var (
 	// An empty, "." or ".." path segment would resolve to a different route.
 	emptySegmentPattern = regexp.MustCompile(`/\.{0,2}(/|\?|$)`)
 	hashPattern         = regexp.MustCompile(`[0-9a-f]{64}`)
+	userPattern         = regexp.MustCompile(`(?s)^(\w+://)?.*@`)
 	titlePattern        = regexp.MustCompile(`(?is)<title[^>]*>\s*([^<\s][^<]*)</title`)
 )
 
@@ -207,7 +208,22 @@ type File struct {
 	Extension string `json:"extension,omitempty"`
 }
 
-// Task contains the most commonly used fields of a task. Use [Client.Call] to read the rest.
+// The statuses of a task. Use these to avoid typos such as "canceled".
+const (
+	StatusBlocked    = "blocked"
+	StatusScheduled  = "scheduled"
+	StatusPending    = "pending"
+	StatusAssigned   = "assigned"
+	StatusInProgress = "in_progress"
+	StatusCompleted  = "completed"
+	StatusFailed     = "failed"
+	StatusCancelled  = "cancelled"
+	StatusExpired    = "expired"
+	// StatusNotFound is only reported by [Client.WaitMany], for a task that doesn't exist.
+	StatusNotFound = "not-found"
+)
+
+// Task contains the most commonly used fields of a task, including those of [TaskDetails]. Decode Raw to read the rest.
 type Task struct {
 	ID       string  `json:"task_id"`
 	Circuit  string  `json:"circuit"`
@@ -231,6 +247,76 @@ type Task struct {
 	CreatedAt string `json:"created_at,omitempty"`
 	// Waiting is nil once the task has finished.
 	Waiting *Waiting `json:"waiting,omitempty"`
+
+	TaskDetails `json:"-"`
+}
+
+// TaskDetails holds more fields of a [Task], which you can access directly, as in task.ErrorCode. The client fills them
+// in, and encoding/json ignores them when it encodes or decodes a Task. That way, they can't collide with the fields of
+// a struct that embeds Task.
+type TaskDetails struct {
+	// ErrorCode identifies the cause of Error, as in "invalid-input". Check Status first, because an unfinished task
+	// keeps its last attempt's error. Clusters before 0.15.0 don't report it.
+	ErrorCode string `json:"error_code"`
+	// Attempt is the number of the current or last attempt, or 0 before the first.
+	Attempt int `json:"attempt"`
+	// WorkerID is the worker that is running the task, or that completed it.
+	WorkerID string `json:"worker_id"`
+	// StartedAt is when the attempt started. Like the other times, it is in RFC 3339 format, or empty.
+	StartedAt string `json:"started_at"`
+	// ProvingAt is when the worker began proving, if it reported that.
+	ProvingAt string `json:"proving_at"`
+	// CompletedAt is when the task finished.
+	CompletedAt string `json:"completed_at"`
+	// NotBefore is the earliest time at which a worker may take the task.
+	NotBefore string `json:"not_before"`
+	// Deadline is when the task expires.
+	Deadline string `json:"deadline"`
+	// Raw is a JSON object with all the fields that the cluster returned for the task.
+	Raw json.RawMessage `json:"-"`
+}
+
+// fillDetails sets TaskDetails from the task's JSON. We avoid an UnmarshalJSON method, because a struct that embeds
+// Task would inherit it, and its own fields would no longer be decoded.
+func (task *Task) fillDetails(text []byte) {
+	var fields map[string]json.RawMessage
+	task.TaskDetails = TaskDetails{}
+	// Call can decode any response into a Task. One that doesn't fit has no details.
+	if json.Unmarshal(text, &fields) != nil || json.Unmarshal(text, &task.TaskDetails) != nil {
+		return
+	}
+	// These describe the response. Without them, two reads of an unchanged task are deeply equal.
+	delete(fields, "request_id")
+	delete(fields, "success")
+	task.Raw, _ = json.Marshal(fields)
+}
+
+// endedTasks is the response to a wait for many tasks.
+type endedTasks struct {
+	Ended    []*Task
+	NotFound []string `json:"not_found"`
+}
+
+// fillAllDetails calls fillDetails for each task in result, which was decoded from body.
+func fillAllDetails(body []byte, result any) {
+	var tasks []*Task
+	switch decoded := result.(type) {
+	case *Task:
+		decoded.fillDetails(body)
+	case *Page:
+		tasks = decoded.Tasks
+	case *endedTasks:
+		tasks = decoded.Ended
+	}
+	var lists struct{ Items, Ended []json.RawMessage }
+	if len(tasks) == 0 || json.Unmarshal(body, &lists) != nil {
+		return
+	}
+	for index, text := range append(lists.Items, lists.Ended...) {
+		if index < len(tasks) && tasks[index] != nil {
+			tasks[index].fillDetails(text)
+		}
+	}
 }
 
 // Waiting explains why a task hasn't finished yet.
@@ -241,7 +327,7 @@ type Waiting struct {
 }
 
 func (task *Task) hasEnded() bool {
-	return slices.Contains([]string{"completed", "failed", "cancelled", "expired", "not-found"}, task.Status)
+	return slices.Contains([]string{StatusCompleted, StatusFailed, StatusCancelled, StatusExpired, StatusNotFound}, task.Status)
 }
 
 // Filter selects the tasks that match all its fields. Fields left at their zero value are ignored.
@@ -322,16 +408,20 @@ func New(config Config) (*Client, error) {
 		return nil, errors.New("troika: the token contains an invalid character, such as a line break")
 	}
 	c.token.Store(token)
-	for _, address := range config.URLs {
+	for index, address := range config.URLs {
 		if address = strings.TrimRight(strings.TrimSpace(address), "/"); address == "" {
 			continue
 		}
 		parsed, err := url.Parse(address)
 		if err != nil || parsed.Host == "" || (parsed.Scheme != "http" && parsed.Scheme != "https") {
-			return nil, fmt.Errorf("troika: the address %q must start with http:// or https://", address)
+			// A comma in a password splits the address, and leaves the "@" in a later one.
+			if rest := strings.Join(config.URLs[index:], ","); !strings.Contains(address, "@") && strings.Contains(rest, "@") {
+				address = rest
+			}
+			return nil, fmt.Errorf("troika: the address %q must start with http:// or https://", redacted(address))
 		}
 		if token != "" && parsed.Scheme == "http" && !isThisMachine(parsed) {
-			slog.Warn("troika: the token is sent without encryption; use an https address", "url", address)
+			slog.Warn("troika: the token is sent without encryption; use an https address", "url", redacted(address))
 		}
 		c.urls = append(c.urls, address)
 	}
@@ -358,6 +448,10 @@ func New(config Config) (*Client, error) {
 	c.http = &http.Client{Transport: transport, CheckRedirect: stay}
 	return c, nil
 }
+
+// redacted hides an address's user name and password. It doesn't parse the address, because a malformed one can contain
+// them too.
+func redacted(address string) string { return userPattern.ReplaceAllString(address, "${1}***@") }
 
 // loadAuthorities returns the system's CAs plus any configured ones, or nil if none are configured.
 func loadAuthorities(caFile string) (*x509.CertPool, error) {
@@ -408,7 +502,9 @@ func (c *Client) SubmitDetailed(ctx context.Context, circuit string, request Req
 	var answer outcome
 	post := &call{method: "POST", path: "/api/v1/tasks/" + url.PathEscape(circuit) + "/strict", body: items[0].body, accepts: isTask}
 	if err = c.send(ctx, post, c.RetryFor, &answer); err != nil {
-		c.release(ctx, items[0].held, err)
+		items[0].isInDoubt = post.hadUnknownOutcome
+		items[0].err = err
+		c.release(ctx, items)
 	}
 	return answer.submission(), err
 }
@@ -455,13 +551,10 @@ func (c *Client) BatchDetailed(ctx context.Context, circuit string, requests []R
 		}
 	}
 	submissions, failures := make([]Submission, len(items)), &BatchError{Items: make([]error, len(items))}
-	isReachable := true
 	for index, item := range items {
 		submissions[index], failures.Items[index] = item.accepted, item.err
-		if item.err != nil && isReachable {
-			isReachable = c.release(ctx, item.held, item.err)
-		}
 	}
+	c.release(ctx, items)
 	if len(failures.Unwrap()) > 0 {
 		return submissions, failures
 	}
@@ -559,7 +652,7 @@ func (c *Client) Wait(ctx context.Context, id string) (*Task, error) {
 		switch {
 		case err != nil:
 			return nil, err
-		case task.Status == "completed":
+		case task.Status == StatusCompleted:
 			return task, nil
 		case task.hasEnded():
 			return nil, &TaskError{task}
@@ -634,7 +727,7 @@ func (c *Client) Result(ctx context.Context, task *Task) ([]byte, error) {
 }
 
 func (c *Client) writeResult(ctx context.Context, task *Task, target io.Writer) (err error) {
-	if task.Status != "completed" {
+	if task.Status != StatusCompleted {
 		return &Error{Code: "proof-not-found", Message: fmt.Sprintf("task %s is %s", task.ID, task.Status)}
 	}
 	// Tasks returned by List don't include the proof, so fetch it.
@@ -759,6 +852,8 @@ func (c *Client) Download(ctx context.Context, file File, path string) error {
 func (c *Client) DownloadBytes(ctx context.Context, file File) ([]byte, error) {
 	return collect(func(target io.Writer) error { return c.download(ctx, file, target) })
 }
+
+const waitManyPath = "/api/v1/tasks/batch/wait"
 
 func taskPath(id string) string { return "/api/v1/tasks/" + url.PathEscape(id) }
 func filePath(id string) string { return "/api/v1/files/" + url.PathEscape(id) }
@@ -945,11 +1040,8 @@ func (c *Client) pollMany(ctx context.Context, request *poll) ([]*Task, error) {
 	if err != nil {
 		return nil, err
 	}
-	var answer struct {
-		Ended    []*Task
-		NotFound []string `json:"not_found"`
-	}
-	post := &call{method: "POST", path: "/api/v1/tasks/batch/wait", body: body, wait: request.wait, accepts: isEndedTasks, fallbackCode: "version-unknown"}
+	var answer endedTasks
+	post := &call{method: "POST", path: waitManyPath, body: body, wait: request.wait, accepts: isEndedTasks, fallbackCode: "version-unknown"}
 	err = c.send(ctx, post, forever, &answer)
 	for _, id := range answer.NotFound {
 		answer.Ended = append(answer.Ended, notFound(id))
@@ -964,14 +1056,24 @@ func (c *Client) pollOne(ctx context.Context, id string, wait time.Duration) (*T
 	return &task, c.send(ctx, get, forever, &task)
 }
 
-func notFound(id string) *Task { return &Task{ID: id, Status: "not-found"} }
+func notFound(id string) *Task { return &Task{ID: id, Status: StatusNotFound} }
 
 // prepared is an encoded request whose files have been uploaded. It also records the result of submitting it.
 type prepared struct {
-	body     []byte
-	held     []string
-	accepted Submission
-	err      error
+	body  []byte
+	holds []hold
+	// isInDoubt is true if a submission with an unknown outcome may have consumed the holds.
+	isInDoubt bool
+	accepted  Submission
+	err       error
+}
+
+// hold is one upload's hold on a file. Each upload places one, and each accepted submission consumes one. The cluster
+// only counts them, so releasing one too many could delete a file that another call is about to submit.
+type hold struct {
+	opening *call
+	// fileID is empty unless opening has succeeded.
+	fileID string
 }
 
 // outcome is the cluster's response to a submission, or to one item in a batch.
@@ -989,7 +1091,6 @@ func (o outcome) submission() Submission {
 // the file stored until the task is submitted.
 func (c *Client) prepare(ctx context.Context, circuit string, requests []Request) ([]*prepared, error) {
 	var items []*prepared
-	var held []string
 	described := map[string]File{}
 	for _, request := range requests {
 		item := &prepared{}
@@ -997,9 +1098,11 @@ func (c *Client) prepare(ctx context.Context, circuit string, requests []Request
 		if err == nil {
 			item.body, err = encode(circuit, request)
 		}
-		items, held = append(items, item), append(held, item.held...)
-		if err != nil {
-			c.release(ctx, held, err)
+		if items = append(items, item); err != nil {
+			for _, unsent := range items {
+				unsent.err = err
+			}
+			c.release(ctx, items)
 			return nil, err
 		}
 	}
@@ -1025,17 +1128,17 @@ func (c *Client) uploadFiles(ctx context.Context, request *Request, item *prepar
 	for name, from := range sources {
 		content, isDescribed := described[from.path]
 		if from.isInMemory || !isDescribed {
-			if content, err = from.describe(); err != nil {
+			if content, err = from.describe(ctx); err != nil {
 				return err
 			}
 			described[from.path] = content
 		}
 		file, isUploaded := uploaded[content.SHA256]
 		if !isUploaded {
-			if file, err = c.upload(ctx, from, content); err != nil {
+			if file, err = c.upload(ctx, from, content, item); err != nil {
 				return err
 			}
-			uploaded[file.SHA256], item.held = file, append(item.held, file.ID)
+			uploaded[file.SHA256] = file
 		}
 		// Don't send a sealed file's extension, which belongs in the encrypted envelope.
 		if extension := filepath.Ext(from.path); request.Sealed == nil && extensionPattern.MatchString(extension) {
@@ -1229,6 +1332,9 @@ func (c *Client) submitChunk(ctx context.Context, items []*prepared) (again []*p
 	body := fmt.Appendf(nil, `{"items":[%s]}`, bytes.Join(bodies, []byte(",")))
 	post := &call{method: "POST", path: "/api/v1/tasks/batch/strict", body: body, wait: slowRouteTime, accepts: hasOutcomes(len(items))}
 	err = c.send(ctx, post, c.RetryFor, &answer)
+	for _, item := range items {
+		item.isInDoubt = item.isInDoubt || (err != nil && post.hadUnknownOutcome)
+	}
 	if failure, _ := err.(*Error); err != nil && (failure == nil || failure.Retryable) {
 		return slices.Clone(items), err
 	}
@@ -1240,6 +1346,7 @@ func (c *Client) submitChunk(ctx context.Context, items []*prepared) (again []*p
 		item.accepted = answer.Items[index].submission()
 		if problem := parseProblem(answer.Items[index].Problem); problem != nil {
 			item.err = problem
+			item.isInDoubt = item.isInDoubt || problem.Code == "commit-outcome-unknown"
 			if problem.Retryable {
 				again = append(again, item)
 			}
@@ -1258,7 +1365,7 @@ type source struct {
 }
 
 // describe computes the hash and the size.
-func (from source) describe() (File, error) {
+func (from source) describe(ctx context.Context) (File, error) {
 	var reader io.Reader = bytes.NewReader(from.content)
 	if !from.isInMemory {
 		info, err := os.Stat(from.path)
@@ -1278,8 +1385,15 @@ func (from source) describe() (File, error) {
 		reader = file
 	}
 	hash := sha256.New()
-	size, err := io.Copy(hash, reader)
-	return File{SHA256: hex.EncodeToString(hash.Sum(nil)), Bytes: size}, err
+	for size := int64(0); ctx.Err() == nil; {
+		count, err := io.CopyN(hash, reader, rangeBytes)
+		if size += count; err == io.EOF {
+			return File{SHA256: hex.EncodeToString(hash.Sum(nil)), Bytes: size}, nil
+		} else if err != nil {
+			return File{}, err
+		}
+	}
+	return File{}, ctx.Err()
 }
 
 func (from source) read(offset, length int64) ([]byte, error) {
@@ -1299,14 +1413,18 @@ func (from source) read(offset, length int64) ([]byte, error) {
 }
 
 func (c *Client) describeAndUpload(ctx context.Context, from source) (File, error) {
-	file, err := from.describe()
+	file, err := from.describe(ctx)
 	if err != nil {
 		return File{}, err
 	}
-	return c.upload(ctx, from, file)
+	item := &prepared{}
+	file, item.err = c.upload(ctx, from, file, item)
+	c.release(ctx, []*prepared{item})
+	return file, item.err
 }
 
-func (c *Client) upload(ctx context.Context, from source, file File) (File, error) {
+// upload uploads a file and adds its hold to item, even if the upload fails.
+func (c *Client) upload(ctx context.Context, from source, file File, item *prepared) (File, error) {
 	var state struct {
 		ID        string `json:"file_id"`
 		PartBytes int64  `json:"part_bytes"`
@@ -1314,11 +1432,16 @@ func (c *Client) upload(ctx context.Context, from source, file File) (File, erro
 		Complete  bool
 	}
 	body := fmt.Appendf(nil, `{"sha256":%q,"bytes":%d}`, file.SHA256, file.Bytes)
-	if err := c.send(ctx, &call{method: "POST", path: "/api/v1/files", body: body, accepts: isOpenedFile}, c.RetryFor, &state); err != nil {
+	opening := &call{method: "POST", path: "/api/v1/files", body: body, accepts: isOpenedFile}
+	err := c.send(ctx, opening, c.RetryFor, &state)
+	if err == nil || opening.hadUnknownOutcome {
+		item.holds = append(item.holds, hold{opening, state.ID})
+	}
+	if err != nil {
 		return File{}, err
 	}
 	file.ID = state.ID
-	err := c.sendParts(ctx, from, file, state.PartBytes, state.Missing)
+	err = c.sendParts(ctx, from, file, state.PartBytes, state.Missing)
 	// A concurrent upload of the same contents finished first, which counts as success.
 	if hasCode(err, "file-complete") {
 		err = nil
@@ -1328,7 +1451,6 @@ func (c *Client) upload(ctx context.Context, from source, file File) (File, erro
 		err = c.send(ctx, check, c.RetryFor, &state)
 	}
 	if err != nil {
-		c.release(ctx, []string{file.ID}, err)
 		return File{}, err
 	}
 	return file, nil
@@ -1368,27 +1490,87 @@ func (c *Client) sendParts(ctx context.Context, from source, file File, partByte
 	return nil
 }
 
-// release drops the holds on uploaded files that no task will use, so that private data doesn't linger. The cluster
-// keeps the contents for a while in case the caller retries. It returns false if the cluster doesn't respond, in which
-// case the holds eventually expire.
-func (c *Client) release(ctx context.Context, ids []string, cause error) bool {
-	keep, retryFor := 10*time.Minute, c.RetryFor
-	if failure, _ := cause.(*Error); ctx.Err() != nil || (failure != nil && !failure.isRefusal()) {
-		keep, retryFor = 24*time.Hour, 0
+// release drops the holds of the items that failed, so that private data doesn't linger. Once ctx is done, it waits for
+// at most another second, and then continues in the background.
+func (c *Client) release(ctx context.Context, items []*prepared) {
+	items = slices.DeleteFunc(slices.Clone(items), func(item *prepared) bool { return item.err == nil || len(item.holds) == 0 })
+	if len(items) == 0 {
+		return
 	}
-	if ctx.Err() != nil {
-		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeout(context.WithoutCancel(ctx), time.Second)
-		defer cancel()
+	grace, finish := context.WithCancel(context.Background())
+	go func() {
+		defer finish()
+		c.releaseAll(context.WithoutCancel(ctx), items)
+	}()
+	select {
+	case <-grace.Done():
+	case <-ctx.Done():
+		sleep(grace, time.Second)
 	}
-	body := fmt.Appendf(nil, `{"keep_ms":%d}`, keep.Milliseconds())
-	for _, id := range ids {
-		err := c.send(ctx, &call{method: "POST", path: filePath(id) + "/release", body: body, accepts: isNoContent}, retryFor, nil)
-		if failure, _ := err.(*Error); err != nil && (failure == nil || !failure.isRefusal()) {
-			return false
+}
+
+// releaseAll stops if the cluster doesn't respond, in which case the remaining holds eventually expire.
+func (c *Client) releaseAll(ctx context.Context, items []*prepared) {
+	own := map[string]int{}
+	for _, item := range items {
+		for _, held := range item.holds {
+			own[held.fileID]++
 		}
 	}
-	return true
+	for _, item := range items {
+		for _, held := range item.holds {
+			err := c.releaseOne(ctx, item, held, own)
+			if failure, _ := err.(*Error); err != nil && (failure == nil || !failure.isRefusal()) {
+				return
+			}
+		}
+	}
+}
+
+// releaseOne releases a hold, unless it may have been consumed. own counts our remaining holds by file ID. The cluster
+// keeps the contents for a while in case the caller retries.
+func (c *Client) releaseOne(ctx context.Context, item *prepared, held hold, own map[string]int) error {
+	keep, retryFor := 10*time.Minute, c.RetryFor
+	if failure, _ := item.err.(*Error); failure != nil && !failure.isRefusal() {
+		keep, retryFor = 24*time.Hour, 0
+	} else if item.err == context.Canceled || item.err == context.DeadlineExceeded {
+		keep = 24 * time.Hour
+	}
+	file := File{ID: held.fileID}
+	if file.ID == "" {
+		// Replay the request to learn the file's ID. Its idempotency key prevents a second hold.
+		if err := c.send(ctx, held.opening, retryFor, &file); err != nil {
+			return err
+		}
+	}
+	if item.isInDoubt {
+		if isUnshared, err := c.isUnshared(ctx, file.ID, own[file.ID], retryFor); !isUnshared {
+			return err
+		}
+	}
+	own[file.ID]--
+	body := fmt.Appendf(nil, `{"keep_ms":%d}`, keep.Milliseconds())
+	return c.send(ctx, &call{method: "POST", path: filePath(file.ID) + "/release", body: body, accepts: isNoContent}, retryFor, nil)
+}
+
+// isUnshared reports whether no task uses the file, and it has no more holds than our own, so that none can belong to
+// another call.
+func (c *Client) isUnshared(ctx context.Context, id string, own int, retryFor time.Duration) (bool, error) {
+	var page struct {
+		Items []struct {
+			ID        string `json:"file_id"`
+			Holds     int
+			TaskCount int `json:"task_count"`
+		}
+	}
+	// Files are listed in order of ID, so start just before this one.
+	path := fmt.Sprintf("/api/v1/files?limit=1&cursor=%.24s000000000000", id)
+	isList := func(a *answer) bool { return a.has("items", jsonList) }
+	if err := c.send(ctx, &call{method: "GET", path: path, accepts: isList}, retryFor, &page); err != nil || len(page.Items) == 0 {
+		return false, err
+	}
+	file := page.Items[0]
+	return file.ID == id && file.TaskCount == 0 && file.Holds <= own, nil
 }
 
 // download fetches a file in ranges and verifies its hash. A missing size or hash is taken from the first response.
@@ -1567,10 +1749,19 @@ type call struct {
 	// hasUsersPath is true for paths passed to Call, as opposed to those that we build from IDs and names.
 	hasUsersPath bool
 
-	key    string
+	// key is the idempotency key. Sending the same call again replays its response.
+	key string
+	// token is the token of the current attempt.
+	token  string
 	stalls int
 	// hadUnknownOutcome is true if a failed attempt may still have taken effect.
 	hadUnknownOutcome bool
+}
+
+// mayHaveCommitted reports whether this is a write, and an attempt may have taken effect without our knowledge.
+func (request *call) mayHaveCommitted() bool {
+	isRead := request.method == "GET" || request.method == "HEAD" || request.path == waitManyPath
+	return request.hadUnknownOutcome && !isRead
 }
 
 func (request *call) isPart() bool { return strings.Contains(request.path, "/parts/") }
@@ -1602,7 +1793,10 @@ func (c *Client) answerTo(ctx context.Context, request *call, retryFor time.Dura
 	if !request.hasUsersPath && emptySegmentPattern.MatchString(request.path) {
 		return nil, &Error{Code: "invalid-request", Message: `an ID or circuit name must not be empty, "." or ".."`}
 	}
-	if request.method == "POST" {
+	if err := ctx.Err(); err != nil {
+		return nil, err
+	}
+	if request.method == "POST" && request.key == "" {
 		var key [16]byte
 		if _, err := rand.Read(key[:]); err != nil {
 			return nil, err
@@ -1621,6 +1815,7 @@ func (c *Client) answerTo(ctx context.Context, request *call, retryFor time.Dura
 				c.preferred.Store(int32(index))
 				return got, nil
 			case ctx.Err() != nil:
+				request.hadUnknownOutcome = true
 				return nil, ctx.Err()
 			case failure.isRefusal() || failure.Code == request.fallbackCode:
 				c.preferred.Store(int32(index))
@@ -1628,7 +1823,7 @@ func (c *Client) answerTo(ctx context.Context, request *call, retryFor time.Dura
 			case shown == nil || failure.outranks(shown):
 				shown = failure
 			}
-			if hasCode(failure, "unreachable", "unexpected-answer", "commit-outcome-unknown") {
+			if hasCode(failure, "unreachable", "unexpected-answer", "commit-outcome-unknown", "internal") {
 				request.hadUnknownOutcome = true
 			}
 			// All addresses share the rate limit, so don't try the others.
@@ -1693,7 +1888,11 @@ func decode(body []byte, result any) error {
 	}
 	decoder := json.NewDecoder(bytes.NewReader(body))
 	decoder.UseNumber()
-	return decoder.Decode(result)
+	if err := decoder.Decode(result); err != nil {
+		return err
+	}
+	fillAllDetails(body, result)
+	return nil
 }
 
 // answer is a buffered HTTP response. It may have come from a proxy, gateway or login page instead of Troika.
@@ -1763,6 +1962,19 @@ func (a *answer) problem() *Error {
 	return parseProblem(a.body)
 }
 
+// unhealthy handles /health, whose 503 response is a health report instead of a problem document. It returns nil for
+// any other response.
+func (a *answer) unhealthy() *Error {
+	var report struct{ Status, Reason string }
+	id := a.Header.Get("X-Request-ID")
+	isReport := a.StatusCode == 503 && id != "" && strings.HasSuffix(a.Request.URL.Path, "/health")
+	if !isReport || json.Unmarshal(a.body, &report) != nil || report.Status != "unhealthy" || report.Reason == "" {
+		return nil
+	}
+	message := "the cluster is unhealthy: " + report.Reason
+	return &Error{Code: "no-leader", Message: message, Status: a.StatusCode, Retryable: true, RequestID: id, Body: a.body}
+}
+
 // sha256 returns the hash of the whole file, which is its ETag.
 func (a *answer) sha256() string { return hashPattern.FindString(a.Header.Get("ETag")) }
 
@@ -1799,15 +2011,30 @@ func (a *answer) summary() string {
 	} else if title := titlePattern.FindStringSubmatch(text); title != nil {
 		text = title[1]
 	}
-	// Redact the token, because an error page may echo the request's headers.
-	if token, hasToken := strings.CutPrefix(a.Request.Header.Get("Authorization"), "Bearer "); hasToken {
+	// Redact the token or the encoded password, because an error page may echo the request's headers.
+	if _, token, hasToken := strings.Cut(a.Request.Header.Get("Authorization"), " "); hasToken {
 		text = strings.ReplaceAll(text, token, "[token]")
 	}
 	words := strings.FieldsFunc(text, func(r rune) bool { return unicode.IsControl(r) || unicode.IsSpace(r) })
 	return fmt.Sprintf("%.200s", cmp.Or(strings.ToValidUTF8(strings.Join(words, " "), "?"), "an empty body"))
 }
 
+// attempt sends the request to one address, and repeats it once if its token was rotated in the meantime.
 func (c *Client) attempt(ctx context.Context, address string, request *call) (*answer, *Error) {
+	request.token = c.currentToken()
+	got, failure := c.attemptOnce(ctx, address, request)
+	// Idempotency keys are scoped to a token's name, so another token could apply a write twice.
+	if failure == nil || failure.Code != "unauthorized" || request.mayHaveCommitted() {
+		return got, failure
+	}
+	if rotated := c.currentToken(); rotated != request.token {
+		request.token = rotated
+		return c.attemptOnce(ctx, address, request)
+	}
+	return got, failure
+}
+
+func (c *Client) attemptOnce(ctx context.Context, address string, request *call) (*answer, *Error) {
 	ctx, abandon := context.WithCancelCause(ctx)
 	defer abandon(nil)
 	limit := request.idleLimit()
@@ -1841,7 +2068,7 @@ func (c *Client) attempt(ctx context.Context, address string, request *call) (*a
 
 // explain describes a failed connection in plain words.
 func explain(err error, address string) string {
-	scheme, host, _ := strings.Cut(address, "://")
+	scheme, host, _ := strings.Cut(redacted(address), "://")
 	tryHTTPS := ""
 	if scheme == "http" {
 		tryHTTPS = ". If it uses HTTPS, use https://" + host
@@ -1901,6 +2128,9 @@ func judge(address string, request *call, got *answer) *Error {
 		}
 		return problem
 	}
+	if failure := got.unhealthy(); failure != nil {
+		return failure
+	}
 	text := fmt.Sprintf("returned HTTP %d, but not from Troika (check the address and any proxy): %s", status, got.summary())
 	// Some proxies return 404 while they have no backend available.
 	isRetryable := status >= 499 || slices.Contains([]int{404, 408, 429}, status)
@@ -1924,10 +2154,10 @@ func originAdvice(address string) string {
 func describeFailure(address, text string) string {
 	if parsed, err := url.Parse(address); err == nil {
 		if proxy, _ := proxyOf(parsed); proxy != nil {
-			return fmt.Sprintf("%s %s (through the proxy %s)", address, text, proxy.Host)
+			return fmt.Sprintf("%s %s (through the proxy %s)", redacted(address), text, proxy.Host)
 		}
 	}
-	return address + " " + text
+	return redacted(address) + " " + text
 }
 
 // exchange performs one HTTP request, calling progress whenever bytes are sent or received. If the response is
@@ -1950,8 +2180,8 @@ func (c *Client) exchange(ctx context.Context, address string, request *call, pr
 	if request.isPart() {
 		sent.Header.Set("Content-Type", "application/octet-stream")
 	}
-	if token := c.currentToken(); token != "" {
-		sent.Header.Set("Authorization", "Bearer "+token)
+	if request.token != "" {
+		sent.Header.Set("Authorization", "Bearer "+request.token)
 	}
 	if request.key != "" {
 		sent.Header.Set("Idempotency-Key", request.key)
@@ -2019,7 +2249,7 @@ func (c *Client) lives(address string) bool {
 		shared = probe{time.Now(), sync.OnceValue(func() bool {
 			ctx, cancel := context.WithTimeout(context.Background(), probeTime)
 			defer cancel()
-			_, err := c.exchange(ctx, address, &call{method: "GET", path: "/livez"}, func() {})
+			_, err := c.exchange(ctx, address, &call{method: "GET", path: "/livez", token: c.currentToken()}, func() {})
 			return err == nil
 		})}
 		c.probes.latest[address] = shared

@@ -3,18 +3,19 @@ import { randomBytes, randomUUID } from "node:crypto";
 import { readdirSync, readFileSync, statSync, writeFileSync } from "node:fs";
 import { dirname } from "node:path";
 import { armor, Decrypter, Encrypter, generateX25519Identity, identityToRecipient } from "age-encryption";
-import { describe, expect, test } from "vitest";
+import { describe, expect, type TestContext, test } from "vitest";
 import { OPTION_NAMES } from "../../src/api/task-options.ts";
 import { ExactNumber, type StoredFile } from "../../src/client/index.ts";
 import { eventually } from "../cluster/harness.ts";
 import type { DriverResponse } from "./driver.ts";
-import { ALL, HELPERS, hasToolchains, OTHERS } from "./programs.ts";
-import { faultSequence } from "./relays.ts";
+import { ALL, HELPERS, hasToolchains, type Language, OTHERS } from "./programs.ts";
+import { type Fault, faultSequence } from "./relays.ts";
 import {
   cluster,
   connect,
   DOWNLOAD,
   each,
+  idleTask,
   newPath,
   PART,
   PART_BYTES,
@@ -142,6 +143,66 @@ describe.skipIf(!hasToolchains)("the clients", () => {
       },
     );
 
+    describe("after a 401", () => {
+      /** Connects with a token that the cluster rejects. `rotate` replaces it in the token file. */
+      async function connectWithOldToken(language: Language, context: TestContext) {
+        const path = writeTempFile("old");
+        const client = await connect(language, context, { TROIKA_TOKEN_FILE: path }, 0);
+        const tokens = () =>
+          client.relays.saw(/ \/api/).map(({ headers }) => headers.authorization?.slice(7));
+        return { ...client, tokens, rotate: (token: string) => void writeFileSync(path, token) };
+      }
+
+      test.concurrent.for(ALL)("%s: a call is repeated with a rotated token", async (language, context) => {
+        const { relays, rotate, submit, run, tokens } = await connectWithOldToken(language, context);
+        relays.fail(() => rotate("ann"));
+        const id = await submit();
+        rotate("old");
+        await run({ do: "cancel", id });
+        expect(tokens()).toEqual(["old", "ann", "old", "ann"]);
+      });
+
+      test.concurrent.for(ALL)(
+        "%s: a wait is repeated, even after a lost response",
+        async (language, context) => {
+          const { relays, rotate, run, ask } = await connectWithOldToken(language, context);
+          const { task_id: id } = await cluster.client.tasks.cancel(await idleTask());
+          const loseAndRotate = () => {
+            const faults: Fault[] = [BAD_GATEWAY];
+            rotate("old");
+            relays.fail(() => faults.shift() ?? rotate("ann"));
+          };
+          loseAndRotate();
+          expect((await ask({ do: "wait", id, timeout_ms: 60_000, path: "" })).error?.code).toBe("cancelled");
+          loseAndRotate();
+          expect(await run({ do: "wait_many", ids: [id], later: [] })).toEqual([{ id, status: "cancelled" }]);
+        },
+      );
+
+      test.concurrent.for(ALL)(
+        "%s: a call is repeated once, and only with a new token",
+        async (language, context) => {
+          const { relays, rotate, ask, tokens } = await connectWithOldToken(language, context);
+          expect((await ask({ do: "list", filter: {} })).error?.code).toBe("unauthorized");
+          relays.fail(() => rotate(`wrong-${tokens().length}`));
+          expect((await ask({ do: "list", filter: {} })).error?.code).toBe("unauthorized");
+          expect(tokens()).toEqual(["old", "old", "wrong-2"]);
+        },
+      );
+
+      test.concurrent.for(ALL)(
+        "%s: a write that may have committed isn't repeated",
+        async (language, context) => {
+          const { relays, rotate, ask, tokens } = await connectWithOldToken(language, context);
+          relays.fail(() => (tokens().length === 1 ? BAD_GATEWAY : rotate("ann")));
+          expect((await ask({ do: "submit", circuit: "idle", request: {} })).error?.code).toBe(
+            "unauthorized",
+          );
+          expect(tokens()).toEqual(["old", "old"]);
+        },
+      );
+    });
+
     test.concurrent.for(OTHERS)(
       "%s: an invalid environment variable is reported without revealing the token",
       async (language, context) => {
@@ -247,6 +308,29 @@ describe.skipIf(!hasToolchains)("the clients", () => {
           "echo",
         );
         expect(String(await result(whole))).toBe(`{}${inputs.join("")}end`);
+      },
+    );
+
+    each(
+      ALL,
+      "a failed task has an error code, unless the cluster is too old",
+      async ({ relays, submit, run, ask }) => {
+        const parent = await submit();
+        const wait = {
+          do: "wait",
+          id: await submit({ after: { parent } }),
+          timeout_ms: 60_000,
+          path: "",
+        } as const;
+        await run({ do: "cancel", id: parent });
+        expect((await ask(wait)).error).toMatchObject({ code: "failed", error_code: "parent-failed" });
+        relays.fail(() => ({ status, body }) => ({
+          status,
+          headers: { "content-type": "application/json" },
+          body: JSON.stringify({ ...JSON.parse(String(body)), error_code: undefined }),
+        }));
+        const { error } = await ask(wait);
+        expect([error?.code, error?.error_code || undefined]).toEqual(["failed", undefined]);
       },
     );
 
@@ -502,5 +586,20 @@ describe.skipIf(!hasToolchains)("the clients", () => {
       writeFileSync(until, "");
       expect(await outputOf(id)).toContain(id);
     });
+  });
+
+  // This test comes last, because it leaves the cluster without a quorum.
+  test("`call` says why the cluster is unhealthy", async (context) => {
+    const leader = await cluster.leader();
+    for (const replica of cluster.replicas.filter((each) => each !== leader)) await cluster.stop(replica);
+    for (const language of OTHERS) {
+      const { ask } = await connect(language, context, {}, 0);
+      const health = async () => (await ask({ do: "call", method: "GET", path: "/health" })).error;
+      expect.soft(await eventually("the quorum is lost", health), language).toMatchObject({
+        code: "no-leader",
+        retryable: true,
+        message: expect.stringMatching(/the cluster is unhealthy: .*quorum/),
+      });
+    }
   });
 });

@@ -17,7 +17,12 @@ export interface Request {
   readonly [option: string]: unknown;
 }
 
-export type Operation =
+export type Operation = Action & {
+  /** The driver cancels a submission, batch or upload once this file exists, and reports `interrupted`. */
+  readonly cancel_on?: string;
+};
+
+type Action =
   /** `submit_new` returns `{id, existed}`. */
   | { do: "submit" | "submit_new"; circuit: string; request: Request }
   | { do: "batch"; circuit: string; requests: readonly Request[] }
@@ -49,8 +54,8 @@ export type Operation =
   | { do: "call"; method: string; path: string; body?: unknown };
 
 /**
- * A driver's response. `error.code` is an API error code, `timeout`, `local`, or the status of a task that
- * finished without a result.
+ * A driver's response. `error.code` is an API error code, `timeout`, `interrupted`, `local`, or the status of
+ * a task that finished without a result.
  */
 export interface DriverResponse<Value = unknown> {
   readonly value?: Value;
@@ -58,6 +63,8 @@ export interface DriverResponse<Value = unknown> {
     readonly code: string;
     readonly message: string;
     readonly retryable: boolean;
+    /** The `error_code` of a task that finished without a result. */
+    readonly error_code?: string | undefined;
     readonly fields?: readonly FieldError[];
   };
 }

@@ -35,6 +35,39 @@ describe.skipIf(!hasToolchains)("the clients' messages", () => {
     },
   );
 
+  test.concurrent.for(ALL)("%s: an address's password appears in no message", async (language, context) => {
+    const relays = await startRelays(cluster.url, tls);
+    context.onTestFinished(() => relays.closeAll());
+    relays.fail(({ headers }) => ({ status: 400, body: `bad header: ${headers.authorization}` }));
+    relays.close(1);
+    const [echoing = "", stopped = ""] = relays.urls.map((url) => url.replace("//", "//ann:SECRET@"));
+    for (const url of [
+      `${echoing}/dashboard`,
+      echoing.replace("https:", "http:"),
+      stopped,
+      stopped.replace("https://", ""),
+      stopped.replace("SECRET", "SECRET/@SECRET"),
+      stopped.replace("SECRET", "SECRET,SECRET"),
+    ]) {
+      // Without a token, Go and Rust send the password as basic authentication.
+      const { ask, stderr } = await connect(language, context, { TROIKA_URL: url, TROIKA_TOKEN: "" }, 200);
+      const { error } = await ask({ do: "list", filter: {} }).catch((exit: Error) => ({ error: exit }));
+      expect(error, url).toBeDefined();
+      for (const secret of ["SECRET", btoa("ann:SECRET")])
+        expect(`${error?.message} ${stderr()}`, url).not.toContain(secret);
+    }
+  });
+
+  test.concurrent.for(OTHERS)("%s: an address with a password works", async (language, context) => {
+    const relays = await startRelays(cluster.url, tls);
+    context.onTestFinished(() => relays.closeAll());
+    const TROIKA_URL = relays.urls[0]?.replace("//", "//ann:SECRET@");
+    const basic = language === "go" || language === "rust" ? `Basic ${btoa("ann:SECRET")}` : undefined;
+    const { run } = await connect(language, context, { TROIKA_URL, TROIKA_TOKEN: "" });
+    expect(await run({ do: "call", method: "GET", path: "/livez" })).toMatchObject({ status: "alive" });
+    expect(relays.saw(/livez/)[0]?.headers.authorization).toBe(basic);
+  });
+
   each(ALL, "a repeated warning is logged once", async ({ run, submit, stderr }) => {
     await cluster.client.circuits.put("guest", { system: "risc0", image_id: `0x${"11".repeat(32)}` });
     await submit({ input: unique() }, "guest");

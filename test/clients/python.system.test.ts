@@ -101,6 +101,17 @@ client.submit("echo", after=[first], files={"rest": b"!"}).wait(60).save("result
     expect(saved()).toBe("{}{'x': [1, 18446744073709551615]}!");
   });
 
+  test("an iterator of parents applies to every batch item that shares it", async () => {
+    const printed = await python(`
+parent = client.submit("idle", {"parent": 1})
+shared = iter([parent])
+requests = [troika.Request({"request": n}, after=shared) for n in (1, 2)]
+tasks = client.batch("idle", [{"item": 1}, {"item": 2}, *requests], after=(each for each in [parent]))
+tasks += client.batch("idle", requests)
+print([task.get().get("after") == {"part-000": parent.id} for task in tasks])`);
+    expect(printed).toBe("[True, True, True, True, True, True]\n");
+  });
+
   test.each([
     [
       '{"salt": [1, b"secret"]}',

@@ -10,9 +10,10 @@ import { generateX25519Identity } from "age-encryption";
 import { afterAll, beforeAll, type TestContext, test } from "vitest";
 import { type CertificateFiles, ensureCertificate } from "../../cli/local-cluster/certificate.ts";
 import { startCluster, type TestCluster } from "../../testing/index.ts";
+import { eventually } from "../support/eventually.ts";
 import { PATIENT_TIMING } from "../support/timing.ts";
 import { tokenEntryOf } from "../support/tokens.ts";
-import { type Request, startDriver } from "./driver.ts";
+import { type Operation, type Request, startDriver } from "./driver.ts";
 import { BUILD_MS, buildDrivers, type Commands, HELPERS, type Language } from "./programs.ts";
 import { type Reply, startRelays } from "./relays.ts";
 
@@ -78,10 +79,17 @@ export async function connect(language: Language, context: TestContext, variable
     await driver.run({ do: "wait", id, timeout_ms: 100_000, path });
     return readFileSync(path);
   }
-  return { ...driver, relays, submit, result };
+  /** Starts an operation, and cancels it in the language's usual way once `condition` holds. Returns its error code. */
+  async function cancelWhen(operation: Operation, condition: () => unknown) {
+    const trigger = newPath();
+    const cancel = eventually("it is time to cancel", condition).then(() => writeFileSync(trigger, ""));
+    const [response] = await Promise.all([driver.ask({ ...operation, cancel_on: trigger }), cancel]);
+    return response.error?.code;
+  }
+  return { ...driver, relays, submit, result, cancelWhen };
 }
 
-type Connected = Awaited<ReturnType<typeof connect>>;
+export type Connected = Awaited<ReturnType<typeof connect>>;
 
 export function each(
   languages: readonly Language[],

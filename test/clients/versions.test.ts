@@ -2,6 +2,7 @@ import { readFileSync } from "node:fs";
 import { fileURLToPath } from "node:url";
 import { expect, test } from "vitest";
 import manifest from "../../package.json" with { type: "json" };
+import { TASK_STATUSES } from "../../src/state-machine/task-status.ts";
 import { clientNamesOf } from "../release/client-names.ts";
 
 const ROOT = new URL("../../", import.meta.url);
@@ -23,4 +24,16 @@ test.each([
   const names = clientNamesOf(fileURLToPath(ROOT))[`names of the client for ${language}`];
   expect(names).toEqual(expect.arrayContaining(some));
   expect(names).not.toContain(internal);
+});
+
+test.each([
+  ["python/troika/_status.py", /^ +(\w+): Final = "(.+)"/gm],
+  ["rust/src/status.rs", /^pub const (\w+): &str = "(.+)"/gm],
+  ["go/troika.go", /^\tStatus(\w+) += "(.+)"/gm],
+])("clients/%s has a constant for each status", (file, pattern) => {
+  const constants = [...readFileSync(new URL(`clients/${file}`, ROOT), "utf8").matchAll(pattern)];
+  const letters = (name = "") => name.toLowerCase().replaceAll(/[-_]/g, "");
+  expect(constants.map(([, name, value]) => [letters(name), value])).toEqual(
+    [...TASK_STATUSES, "not-found"].map((status) => [letters(status), status]),
+  );
 });

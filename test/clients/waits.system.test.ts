@@ -46,6 +46,15 @@ describe.skipIf(!hasToolchains)("a wait", () => {
     expect(await run({ do: "wait_many", ids: [id], later: [] })).toEqual([{ id, status: "cancelled" }]);
   });
 
+  each(ALL, "uses all of its time, despite a proxy's long Retry-After", async ({ relays, submit, ask }) => {
+    const id = await submit();
+    relays.fail(() => ({ status: 503, headers: { "retry-after": "3600" } }));
+    const started = performance.now();
+    const { error } = await ask({ do: "wait", id, timeout_ms: 2_000, path: "" });
+    expect(error).toBeDefined();
+    expect(performance.now() - started).toBeGreaterThanOrEqual(1_990);
+  });
+
   each(ALL, "reports the new outcome of a task that was retried and added again", async ({ relays, run }) => {
     const { tasks } = cluster.client;
     const { task_id: id } = await tasks.submit("echo", { input: { n: randomUUID() }, delay_ms: 3_600_000 });

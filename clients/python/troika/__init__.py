@@ -9,6 +9,7 @@ For details on any of these names, use `help`, as in `help(troika.Client)`:
     Options, Request         a task's options, and one item in a batch
     Filters                  the filters that `list` accepts
     Task, Result             a submitted task, and its result
+    Status                   constants for a task's statuses
     Waits, Ended             the iterable that `wait_many` returns, and its items
     Error                    the base class of Refused, Unavailable, TaskFailed and BatchError
     serve, Job, Expect       run a function as a prover in a pool
@@ -43,4 +44,5 @@ from ._job import TransientError as TransientError
 from ._job import serve as serve
 from ._requests import Options as Options
 from ._requests import Request as Request
+from ._status import Status as Status
 from ._tasks import Filters as Filters

@@ -14,9 +14,14 @@ from urllib.parse import SplitResult, urlsplit
 
 @dataclass(frozen=True)
 class Address:
-    url: str
-    # Hidden from repr, because a proxy URL can contain a password.
+    # Both are hidden from repr, because they can contain a password.
+    url: str = field(repr=False)
     proxy: str | None = field(repr=False)
+
+    @property
+    def shown(self) -> str:
+        """The address as it appears in messages."""
+        return _redacted(self.url)
 
     @property
     def is_exposed(self) -> bool:
@@ -41,8 +46,14 @@ def addresses_of(given: str | Sequence[str]) -> list[Address]:
     listed = given.split(",") if isinstance(given, str) else given
     urls = [url.strip().rstrip("/") for url in listed if url.strip()]
     if not urls or not all(_is_http_url(url) for url in urls):
-        raise ValueError(f"each address must start with http:// or https:// and include a host: {','.join(listed)!r}")
+        shown = _redacted(",".join(listed))
+        raise ValueError(f"each address must start with http:// or https:// and include a host: {shown!r}")
     return [Address(url, _proxy_for(urlsplit(url))) for url in urls]
+
+
+def _redacted(url: str) -> str:
+    """Hides a user name and password. It doesn't parse the address, because a malformed one can contain them too."""
+    return re.sub(r"(?s)^(\w+://)?.*@", r"\1***@", url)
 
 
 def _is_http_url(url: str) -> bool:

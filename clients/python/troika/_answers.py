@@ -26,24 +26,35 @@ class Foreign(Exception):
 Reader = Callable[[Answer], Any]
 
 
-def value_of(address: Address, answer: Answer, read: Reader, token: str | None) -> Any:
+def value_of(address: Address, path: str, answer: Answer, read: Reader, token: str | None) -> Any:
     """Parses a successful response with `read`. Otherwise, raises Troika's error or `unexpected-answer`."""
     try:
         if answer.status < 300:
             return read(answer)
+        if answer.status == 503 and path.partition("?")[0].endswith("/health"):
+            _raise_if_unhealthy(answer)
         problem = object_with(type=str, code=str, detail=str)(answer)
         if not problem["type"].startswith("urn:troika:problem:"):
             raise Foreign
     except Foreign as foreign:
         shown = str(foreign) or _summary_of(answer, token)
         message = (
-            f"{address.url} returned HTTP {answer.status}, but not from Troika (check the address and any proxy): "
+            f"{address.shown} returned HTTP {answer.status}, but not from Troika (check the address and any proxy): "
             f"{shown}{address.proxy_note}{address.origin_note}"
         )
         # Some proxies return 404 while they have no backend available.
         retryable = answer.status in (404, 408, 429) or answer.status >= 499
         raise Unavailable("unexpected-answer", message, answer.status, retryable) from None
     raise error_from(problem)
+
+
+def _raise_if_unhealthy(answer: Answer) -> None:
+    """Handles `/health`, whose 503 response is a health report instead of a problem document."""
+    report = _json_of(answer)
+    if has_fields(report, reason=str) and report.get("status") == "unhealthy" and "x-request-id" in answer.headers:
+        error = Unavailable("no-leader", f"the cluster is unhealthy: {report['reason']}", answer.status, retryable=True)
+        error.problem = report
+        raise error
 
 
 def asked_pause(error: Error, answer: Answer) -> float:

@@ -17,9 +17,10 @@ from ._credentials import TlsSource, tls_source, token_file
 from ._errors import BatchError, Error, Refused, TaskFailed
 from ._exchange import Http
 from ._files import Files
-from ._many import NOT_FOUND, ManyWaits
+from ._many import ManyWaits
 from ._requests import TaskLike, encode
 from ._runtime import Runtime
+from ._status import Status
 from ._submitting import Accepted, Submitter
 from ._tasks import Tasks
 
@@ -44,7 +45,7 @@ class BaseClient:
         addresses = addresses_of(url)
         for address in addresses:
             if token and address.is_exposed:
-                log.warning("troika: the token is sent to %s without encryption; use an https address", address.url)
+                log.warning("troika: the token is sent to %s without encryption; use an https address", address.shown)
         runtime, http = self._connect(addresses, tls_source(ca_file))
         current_token = token if callable(token) else lambda: token and token.strip()
         self._channel = Channel(runtime, http, addresses, current_token, retry_for)
@@ -127,7 +128,7 @@ class BaseTask:
             message = f"{type(self).__name__!r} object has no attribute {name!r}"
             if name in ("proof", "public_inputs", "public_values", "calldata", "read", "save"):
                 message += "; it belongs to the result that wait() returns"
-            elif name in ("status", "error", "progress"):
+            elif name in ("status", "error", "error_code", "progress"):
                 message += "; it is in the dict that get() returns"
             raise AttributeError(message)
 
@@ -178,10 +179,15 @@ class BaseEnded:
         """`completed`, `failed`, `cancelled`, `expired`, or `not-found` if the cluster has no such task."""
         return str(self.task["status"])
 
+    @property
+    def error_code(self) -> str | None:
+        """Why the task failed, as a code such as `invalid-input`. Clusters before 0.15.0 don't report it."""
+        return self.task.get("error_code")
+
     def _completed(self) -> Mapping[str, Any]:
-        if self.status == NOT_FOUND:
+        if self.status == Status.NOT_FOUND:
             raise Refused("task-not-found", f"task {self.id} does not exist", 404)
-        if self.status != "completed":
+        if self.status != Status.COMPLETED:
             raise TaskFailed(self.task)
         return self.task
 

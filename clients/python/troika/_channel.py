@@ -51,6 +51,7 @@ class Call:
         span: The byte range to download.
         is_transfer: Whether the request uploads or downloads file contents.
         abandon_at: The monotonic time at which to give up, even if an attempt is in flight.
+        key: The idempotency key. Sending the same call again replays its response.
     """
 
     method: str
@@ -63,6 +64,13 @@ class Call:
     abandon_at: float = math.inf
     may_have_had_effect: bool = field(default=False, init=False)
     stalls: int = field(default=0, init=False)
+    key: str = field(default_factory=lambda: str(uuid.uuid4()), init=False)
+
+    @property
+    def may_have_committed(self) -> bool:
+        """Whether this is a write, and an attempt may have taken effect without our knowledge."""
+        is_read = self.method in ("GET", "HEAD") or self.path == "/api/v1/tasks/batch/wait"
+        return self.may_have_had_effect and not is_read
 
     @property
     def patience(self) -> float:
@@ -83,12 +91,14 @@ class Backoff:
     Args:
         retry_for: How many seconds to keep retrying. This starts at the first failure, because an upload may run for a
             long time before failing.
-        until: A monotonic deadline that overrides `retry_for`.
+        until: A wait's monotonic deadline, which overrides `retry_for`. A wait uses all of its time, even if a
+            response asks for a longer delay.
         final_codes: Error codes not to retry, even if the cluster marks them as retryable.
     """
 
     def __init__(self, retry_for: float = 0, *, until: float | None = None, final_codes: Collection[str] = ()) -> None:
         self._retry_for, self._until, self._final_codes = retry_for, until, final_codes
+        self._is_wait = until is not None
         self._pause = PAUSE_S_MIN
         self._has_warned = False
 
@@ -97,7 +107,7 @@ class Backoff:
         if self._until is None:
             self._until = time.monotonic() + self._retry_for
         left = self._until - time.monotonic()
-        if not error.retryable or error.code in self._final_codes or left <= asked:
+        if not error.retryable or error.code in self._final_codes or left <= (0 if self._is_wait else asked):
             return None
         if not self._has_warned:
             log.warning("troika: %s; trying again", error)
@@ -136,7 +146,7 @@ class Channel:
         is_upload = call.is_transfer and call.body is not None
         headers = {"Content-Type": "application/octet-stream" if is_upload else "application/json"}
         if call.method == "POST":
-            headers["Idempotency-Key"] = str(uuid.uuid4())
+            headers["Idempotency-Key"] = call.key
         while True:
             outcome = await self._round(call, headers)
             if not isinstance(outcome, _Failure):
@@ -171,8 +181,21 @@ class Channel:
         return max(failures, key=_Failure.weight)
 
     async def _attempt(self, address: Address, call: Call, headers: dict[str, str]) -> Any:
-        path = call.path() if callable(call.path) else call.path
+        """Sends the request to one address, and repeats it once if its token was rotated in the meantime."""
         token = self._token()
+        try:
+            return await self._attempt_with(token, address, call, headers)
+        except Refused as error:
+            # Idempotency keys are scoped to a token's name, so another token could apply a write twice.
+            if error.code != "unauthorized" or call.may_have_committed:
+                raise
+            rotated = self._token()
+            if rotated == token:
+                raise
+        return await self._attempt_with(rotated, address, call, headers)
+
+    async def _attempt_with(self, token: str | None, address: Address, call: Call, headers: dict[str, str]) -> Any:
+        path = call.path() if callable(call.path) else call.path
         headers = {**headers, **authorization(token)}
         # A blocking request can't be interrupted, so make it time out soon after we abandon it.
         patience = min(call.patience, max(0, call.abandon_at - time.monotonic()) + 1)
@@ -185,8 +208,12 @@ class Channel:
             if not isinstance(cause, NotConnected):
                 call.may_have_had_effect = True
             return _Failure(_unreachable(address, cause))
+        except BaseException:
+            # The call was canceled with its request in flight.
+            call.may_have_had_effect = True
+            raise
         try:
-            value = value_of(address, answer, call.read, token)
+            value = value_of(address, path, answer, call.read, token)
         except Unavailable as error:
             # A 429 or 503 from Troika guarantees that the request had no effect.
             if error.code == "unexpected-answer" or error.status not in (429, 503):
@@ -223,8 +250,8 @@ def _unreachable(address: Address, cause: NoAnswer) -> Unavailable:
     if isinstance(cause, Untrusted):
         reason = f"is not trusted ({cause}): {certificate_advice(cause)}"
     else:
-        reason = f"is unreachable: {explain(cause, address.url)}"
+        reason = f"is unreachable: {explain(cause, address.shown)}"
     retryable = not isinstance(cause, Untrusted)
-    error = Unavailable("unreachable", f"{address.url} {reason}{address.proxy_note}", retryable=retryable)
+    error = Unavailable("unreachable", f"{address.shown} {reason}{address.proxy_note}", retryable=retryable)
     error.__cause__ = cause
     return error

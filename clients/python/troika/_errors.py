@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
+from functools import cached_property
 from typing import Any
 
 
@@ -58,6 +59,12 @@ class TaskFailed(Error):
         self.task: Mapping[str, Any] = {"status": task} if isinstance(task, str) else task
         reason = self.task.get("error", "it finished without a result")
         super().__init__(self.task["status"], message or f"task {self.task['task_id']}: {reason}")
+
+    # Unlike `property`, this still lets a program set an attribute with the same name.
+    @cached_property
+    def error_code(self) -> str | None:
+        """Why the task failed, as a code such as `invalid-input`. Clusters before 0.15.0 don't report it."""
+        return self.task.get("error_code")
 
 
 class BatchError(Error):

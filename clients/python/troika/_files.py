@@ -5,13 +5,13 @@ from __future__ import annotations
 import hashlib
 import io
 import os
-from collections.abc import Callable, Iterable, Mapping
-from contextlib import suppress
+from collections.abc import Callable, Mapping
 from typing import Any
 
-from ._answers import file_range, object_with, read_no_content
+from ._answers import file_range, object_with
 from ._channel import Backoff, Call, Channel
 from ._errors import Error, Refused, Unavailable
+from ._holds import Hold, release
 from ._requests import Source, encode, segment_of
 from ._saving import Destination
 
@@ -20,8 +20,6 @@ PARTS_AT_ONCE = 4
 RANGE_BYTES = 8 * 2**20
 # Each step of the cluster's hash verification can take about a minute.
 CHECK_S = 120
-CORRECTION_MS = 600_000
-RESUMPTION_MS = 86_400_000
 
 
 def _read_range(source: Source, start: int, count: int) -> bytes:
@@ -52,21 +50,27 @@ class Files:
             size += len(chunk)
         return {"sha256": digest.hexdigest(), "bytes": size}
 
-    async def upload(self, source: Source, content: Mapping[str, Any] | None = None) -> dict[str, Any]:
-        content = content or await self.content_of(source)
-        read_opened = object_with(file_id=str, missing=list, part_bytes=int, complete=bool)
-        opened = await self._channel.send(Call("POST", "/api/v1/files", read_opened, encode(content)))
-        path = f"/api/v1/files/{opened['file_id']}"
+    async def upload(self, source: Source) -> dict[str, Any]:
+        holds: list[Hold] = []
         try:
-            await self._send_parts(source, path, opened["part_bytes"], opened["missing"])
-            checked = opened
-            while not checked["complete"]:
-                check = Call("POST", f"{path}/complete", object_with(file_id=str, complete=bool), wait=CHECK_S)
-                checked = await self._channel.send(check)
-        except Exception as error:
-            await self.release([opened["file_id"]], error)
+            return await self.upload_holding(source, await self.content_of(source), holds)
+        except BaseException as error:
+            await release(self._channel, holds, error)
             raise
-        return {"file_id": opened["file_id"], **content}
+
+    async def upload_holding(self, source: Source, content: Mapping[str, Any], holds: list[Hold]) -> dict[str, Any]:
+        """Uploads a file, and adds its hold to `holds`, even if the upload fails."""
+        read_opened = object_with(file_id=str, missing=list, part_bytes=int, complete=bool)
+        hold = Hold(Call("POST", "/api/v1/files", read_opened, encode(content)))
+        holds.append(hold)
+        state = await self._channel.send(hold.opening)
+        hold.file_id = state["file_id"]
+        path = f"/api/v1/files/{hold.file_id}"
+        await self._send_parts(source, path, state["part_bytes"], state["missing"])
+        while not state["complete"]:
+            check = Call("POST", f"{path}/complete", object_with(file_id=str, complete=bool), wait=CHECK_S)
+            state = await self._channel.send(check)
+        return {"file_id": hold.file_id, **content}
 
     async def _send_parts(self, source: Source, path: str, part_bytes: int, missing: list[int]) -> None:
         try:
@@ -102,20 +106,6 @@ class Files:
             for each in running:
                 each.cancel()
         return [call for call, each in zip(calls, running, strict=True) if not each.result()]
-
-    async def release(self, file_ids: Iterable[str], cause: Exception) -> None:
-        """Releases the holds on uploaded files that no task will use, so that private data doesn't linger.
-
-        The cluster keeps the contents for a while in case the caller retries.
-        """
-        is_outage = isinstance(cause, Unavailable)
-        body = encode({"keep_ms": RESUMPTION_MS if is_outage else CORRECTION_MS})
-        # Ignore failures, because holds eventually expire anyway.
-        with suppress(Unavailable):
-            for file_id in file_ids:
-                with suppress(Refused):
-                    call = Call("POST", f"/api/v1/files/{file_id}/release", read_no_content, body)
-                    await self._channel.send(call, Backoff(0) if is_outage else None)
 
     async def read(self, file: Mapping[str, Any]) -> bytes:
         buffer = io.BytesIO()

@@ -20,6 +20,7 @@ from ._channel import Backoff, Call, Channel
 from ._errors import Error, Refused, Unavailable
 from ._requests import TaskLike, encode, id_of
 from ._runtime import Activity
+from ._status import Status
 from ._tasks import ENDED_STATUSES, WAIT_S_MAX, deadline_after, grace_of, path_of
 
 IDS_PER_REQUEST_MAX = 5_000
@@ -35,7 +36,6 @@ OLDER_CLUSTER_CODES = ("not-found", "version-unknown")
 OLDER_CLUSTER_S = 60
 # We validate IDs locally, because a single malformed one would make the cluster reject the entire request.
 TASK_ID = re.compile(r"[0-9a-f]{8}-[0-9a-f]{4}-[1-8][0-9a-f]{3}-[89ab][0-9a-f]{3}-[0-9a-f]{12}")
-NOT_FOUND = "not-found"
 
 TaskFields = dict[str, Any]
 
@@ -215,4 +215,4 @@ class ManyWaits:
 
 
 def _not_found(task_id: str) -> TaskFields:
-    return {"task_id": task_id, "status": NOT_FOUND}
+    return {"task_id": task_id, "status": Status.NOT_FOUND}

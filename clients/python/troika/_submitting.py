@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any, NamedTuple
@@ -13,6 +13,7 @@ from ._channel import SLOW_ROUTE_S, Backoff, Call, Channel
 from ._errors import Error, Refused, Unavailable, error_from
 from ._exchange import Answer
 from ._files import Files
+from ._holds import Hold, release
 from ._requests import Request, Source, encode, fields_of, segment_of
 
 BATCH_ITEMS_MAX = 500
@@ -28,7 +29,12 @@ class Accepted(NamedTuple):
 @dataclass
 class _Prepared:
     body: bytes = field(default=b"", repr=False)
-    held: list[str] = field(default_factory=list)
+    # Emptied when the task is accepted, which consumes them.
+    holds: list[Hold] = field(default_factory=list)
+
+    def doubt_holds(self) -> None:
+        for hold in self.holds:
+            hold.is_in_doubt = True
 
 
 class Submitter:
@@ -40,9 +46,9 @@ class Submitter:
         path = f"/api/v1/tasks/{segment_of(circuit)}/strict"
         (prepared,) = await self._prepare([fields_of(input, options)])
         try:
-            return _accepted(await self._channel.send(Call("POST", path, read_task, prepared.body)))
-        except Error as error:
-            await self._files.release(prepared.held, error)
+            return _accepted(await self._send(Call("POST", path, read_task, prepared.body), [prepared]))
+        except BaseException as error:
+            await release(self._channel, prepared.holds, error)
             raise
 
     async def batch(
@@ -52,16 +58,30 @@ class Submitter:
         if isinstance(inputs, Mapping | str) and inputs:
             raise TypeError(f"batch takes a list of inputs, not a {type(inputs).__name__}; for one input, use submit")
         requests = [item if isinstance(item, Request) else Request(item) for item in inputs]
+        options = _with_listed_parents(requests, options)
         items = await self._prepare(
             [{"circuit": circuit, **fields_of(each.input, {**options, **each.options})} for each in requests]
         )
-        results = await self._submit_items(items)
-        for kind in Refused, Unavailable:
-            failed = [(item, error) for item, error in zip(items, results, strict=True) if isinstance(error, kind)]
-            if failed:
-                _, cause = failed[0]
-                await self._files.release([file_id for item, _ in failed for file_id in item.held], cause)
+        try:
+            results = await self._submit_items(items)
+            for kind in Refused, Unavailable:
+                failed = [(item, each) for item, each in zip(items, results, strict=True) if isinstance(each, kind)]
+                if failed:
+                    _, cause = failed[0]
+                    await release(self._channel, _take_holds(item for item, _ in failed), cause)
+        except BaseException as error:
+            await release(self._channel, _take_holds(items), error)
+            raise
         return results
+
+    async def _send(self, call: Call, items: Sequence[_Prepared]) -> Any:
+        try:
+            return await self._channel.send(call)
+        except BaseException:
+            if call.may_have_had_effect:
+                for item in items:
+                    item.doubt_holds()
+            raise
 
     async def _submit_items(self, items: list[_Prepared]) -> list[Accepted | Error]:
         results: dict[int, Accepted | Error] = {}
@@ -69,7 +89,7 @@ class Submitter:
         while left:
             chunk = list(_first_chunk(left, items))
             try:
-                answers = await self._submit_chunk([items[index].body for index in chunk])
+                answers = await self._submit_chunk([items[index] for index in chunk])
             except Error as error:
                 # In an outage, fail all the remaining items instead of waiting out the retry period for each chunk.
                 failed = left if error.retryable else chunk
@@ -91,15 +111,20 @@ class Submitter:
                 await self._channel.runtime.sleep(pause)
         return [results[index] for index in range(len(items))]
 
-    async def _submit_chunk(self, bodies: list[bytes]) -> list[Accepted | Error]:
+    async def _submit_chunk(self, items: list[_Prepared]) -> list[Accepted | Error]:
         def read(answer: Answer) -> Any:
             value = object_with(items=list)(answer)
-            if len(value["items"]) != len(bodies) or not all(map(_is_outcome, value["items"])):
+            if len(value["items"]) != len(items) or not all(map(_is_outcome, value["items"])):
                 raise Foreign
             return value
 
-        body = b'{"items":[%b]}' % b",".join(bodies)
-        answer = await self._channel.send(Call("POST", "/api/v1/tasks/batch/strict", read, body, wait=SLOW_ROUTE_S))
+        body = b'{"items":[%b]}' % b",".join(item.body for item in items)
+        answer = await self._send(Call("POST", "/api/v1/tasks/batch/strict", read, body, wait=SLOW_ROUTE_S), items)
+        for item, outcome in zip(items, answer["items"], strict=True):
+            if "problem" not in outcome:
+                item.holds.clear()
+            elif outcome["problem"]["code"] == "commit-outcome-unknown":
+                item.doubt_holds()
         return [error_from(item["problem"]) if "problem" in item else _accepted(item) for item in answer["items"]]
 
     async def _prepare(self, requests: Sequence[dict[str, Any]]) -> list[_Prepared]:
@@ -110,19 +135,19 @@ class Submitter:
                 item = _Prepared()
                 prepared.append(item)
                 if "files" in fields:
-                    fields["files"] = await self._upload_files(fields, contents, item.held)
+                    fields["files"] = await self._upload_files(fields, contents, item.holds)
                 item.body = encode(fields)
-        except Exception as error:
-            await self._files.release([file_id for item in prepared for file_id in item.held], error)
+        except BaseException as error:
+            await release(self._channel, _take_holds(prepared), error)
             raise
         return prepared
 
     async def _upload_files(
-        self, fields: Mapping[str, Any], contents: dict[Source, dict[str, Any]], held: list[str]
+        self, fields: Mapping[str, Any], contents: dict[Source, dict[str, Any]], holds: list[Hold]
     ) -> dict[str, Any]:
         """Uploads a task's files, and returns their references by name.
 
-        Each task needs its own hold on each file, and we record those in `held`. `contents` caches the files' hashes
+        Each task needs its own hold on each file, and we record those in `holds`. `contents` caches the files' hashes
         across a batch.
         """
         references: dict[str, Any] = {}
@@ -135,14 +160,37 @@ class Submitter:
                 contents[source] = await self._files.content_of(source)
             sha256 = contents[source]["sha256"]
             if sha256 not in uploaded:
-                uploaded[sha256] = await self._files.upload(source, contents[source])
-                held.append(uploaded[sha256]["file_id"])
+                uploaded[sha256] = await self._files.upload_holding(source, contents[source], holds)
             references[name] = dict(uploaded[sha256])
             # Some provers detect the format from the extension. A sealed file's extension belongs in the envelope.
             extension = "" if isinstance(source, bytes) or "sealed" in fields else Path(source).suffix
             if EXTENSION.fullmatch(extension):
                 references[name]["extension"] = extension
         return references
+
+
+def _take_holds(items: Iterable[_Prepared]) -> list[Hold]:
+    """Removes the items' holds and returns them, so that none can be released twice."""
+    taken: list[Hold] = []
+    for item in items:
+        taken += item.holds
+        item.holds.clear()
+    return taken
+
+
+def _with_listed_parents(requests: Sequence[Request], options: Mapping[str, Any]) -> Mapping[str, Any]:
+    """Replaces each `after` that can only be read once with a list, because items may share it. Returns `options`."""
+    shared = dict(options)
+    # Each entry keeps its iterable alive, so that no other object can get the same `id`.
+    listed: dict[int, tuple[object, list[Any]]] = {}
+    everyone: list[Any] = [shared, *(request.options for request in requests)]
+    for each in everyone:
+        after = each.get("after")
+        if isinstance(after, Iterable) and not isinstance(after, Collection):
+            if id(after) not in listed:
+                listed[id(after)] = after, list(after)
+            _, each["after"] = listed[id(after)]
+    return shared
 
 
 def _check_circuit(circuit: object) -> None:

@@ -15,12 +15,13 @@ from ._channel import Backoff, Call, Channel
 from ._errors import Refused, TaskFailed, Unavailable
 from ._exchange import Answer
 from ._requests import instant_of, segment_of
+from ._status import Status
 
 WAIT_S_MAX = 25
 # Extra time after a wait's timeout for the final long poll's response to arrive.
 LAST_ANSWER_S = 2
-FAILED_STATUSES = ("failed", "cancelled", "expired")
-ENDED_STATUSES = ("completed", *FAILED_STATUSES)
+FAILED_STATUSES = (Status.FAILED, Status.CANCELLED, Status.EXPIRED)
+ENDED_STATUSES = (Status.COMPLETED, *FAILED_STATUSES)
 
 
 class Filters(TypedDict, total=False):
@@ -112,7 +113,7 @@ class Tasks:
                 if not error.retryable:
                     raise
                 raise TimeoutError(f"timed out while reading task {task_id}: {error}") from error
-            if task["status"] == "completed":
+            if task["status"] == Status.COMPLETED:
                 return task
             if task["status"] in FAILED_STATUSES:
                 raise TaskFailed(task)

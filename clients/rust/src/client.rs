@@ -8,11 +8,13 @@ mod config;
 mod connection_errors;
 mod error;
 mod files;
+mod holds;
 mod list;
 mod request;
 mod source;
 mod submit;
 mod target;
+mod task;
 mod waits;
 
 use std::fmt;
@@ -33,11 +35,13 @@ use channel::{segment, Channel};
 pub use config::Config;
 pub use error::{Error, FieldError, Problem};
 pub use files::File;
+use holds::Holds;
 pub use list::{Filter, Page, Tasks};
 pub use request::Request;
 use source::Source;
 pub use submit::Submission;
 use target::Target;
+pub use task::{Task, Waiting};
 pub use waits::{Adder, Ended, Waits};
 
 const LONG_POLL_TIME: Duration = Duration::from_secs(25);
@@ -61,45 +65,6 @@ pub struct Client {
     channel: Arc<Channel>,
 }
 
-/// The most commonly used fields of a task. Use [`Client::call`] to read the rest.
-#[derive(Clone, Debug, Deserialize)]
-#[non_exhaustive]
-pub struct Task {
-    /// The task's ID.
-    #[serde(rename = "task_id")]
-    pub id: String,
-    /// The name of the task's circuit.
-    pub circuit: String,
-    /// The task's status, such as `pending`, `in_progress` or `completed`.
-    pub status: String,
-    /// The name given when the task was first submitted.
-    pub name: Option<String>,
-    /// Labels for filtering tasks.
-    #[serde(default)]
-    pub tags: Vec<String>,
-    /// When the task was submitted, in RFC 3339 format.
-    #[serde(default)]
-    pub created_at: String,
-    /// The progress of the current attempt, from 0 to 1.
-    pub progress: Option<f64>,
-    /// Why the task or its last attempt failed.
-    pub error: Option<String>,
-    /// The proof, or a [`File`] for an external circuit. It is null until the task is completed.
-    #[serde(default)]
-    pub proof: Value,
-    /// The public signals, as decimal strings. Signals that the prover computes are empty until there is a proof.
-    #[serde(default, deserialize_with = "empty_if_null")]
-    pub public_inputs: Vec<String>,
-    /// A zkVM program's output, in hex.
-    pub public_values: Option<String>,
-    /// Whether the cluster verifies the result. Only set if the result is a file.
-    verified: Option<bool>,
-}
-
-fn empty_if_null<'de, D: serde::Deserializer<'de>>(source: D) -> Result<Vec<String>, D::Error> {
-    Ok(Vec::<Option<String>>::deserialize(source)?.into_iter().map(Option::unwrap_or_default).collect())
-}
-
 /// A [`Task`] that completed successfully, with methods for fetching its result.
 #[derive(Clone, Debug)]
 pub struct Completed {
@@ -120,6 +85,8 @@ impl Client {
 
     /// Uploads a task's files, submits the task, and returns its ID. If an identical task already exists, returns that
     /// task's ID instead.
+    ///
+    /// If you drop the future, a background task releases the files that it uploaded, as long as the runtime is running.
     pub async fn submit(&self, circuit: &str, request: Request) -> Result<String, Error> {
         Ok(self.submit_detailed(circuit, request).await?.id)
     }
@@ -153,7 +120,7 @@ impl Client {
 
     /// Returns a task's current state.
     pub async fn get(&self, task_id: &str) -> Result<Task, Error> {
-        self.channel.json(&Call::get(task_path(task_id, ""), Expected::Task)).await
+        Ok(Task::from_json(self.channel.json(&Call::get(task_path(task_id, ""), Expected::Task)).await?)?)
     }
 
     /// Lists the matching tasks, newest first, fetching pages on demand. Use [`Client::wait`] to get a listed task's
@@ -217,7 +184,8 @@ impl Client {
     /// Returns the task once it finishes, or its current state after `wait`.
     async fn poll(&self, task_id: &str, wait: Duration) -> Result<Task, Error> {
         let path = task_path(task_id, &format!("?wait={}", wait.as_secs()));
-        self.channel.json_within(&Call { wait, ..Call::get(path, Expected::Task) }, Duration::MAX).await
+        let call = Call { wait, ..Call::get(path, Expected::Task) };
+        Ok(Task::from_json(self.channel.json_within(&call, Duration::MAX).await?)?)
     }
 
     /// Cancels a task and stops its prover.
@@ -255,7 +223,9 @@ impl Client {
 
     async fn upload_source(&self, source: &Source) -> Result<File, Error> {
         let content = source.describe().await?;
-        Ok(File { id: Some(self.channel.upload(source, &content).await?), ..content })
+        let mut holds = Holds::new(&self.channel, 1);
+        let outcome = self.channel.upload(source, &content, &mut holds.items[0]).await;
+        Ok(File { id: Some(holds.settle(outcome).await?), ..content })
     }
 
     /// Saves a file from the cluster to `path`. Only the file's ID is required. Nothing is written to `path` until the

@@ -5,11 +5,12 @@
 
 #[cfg(unix)]
 pub mod job;
+pub mod status;
 
 #[cfg(feature = "client-no-provider")]
 mod client;
 #[cfg(feature = "client-no-provider")]
 pub use client::{
     Adder, Client, Completed, Config, Ended, Error, FieldError, File, Filter, Page, Problem, Request, Submission, Task,
-    Tasks, Waits, STALL_MS,
+    Tasks, Waiting, Waits, STALL_MS,
 };

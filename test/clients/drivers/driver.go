@@ -81,7 +81,8 @@ type operation struct {
 	Do, Circuit, ID, Method, Path string
 	Request                       request
 	Requests                      []request
-	TimeoutMs                     int64 `json:"timeout_ms"`
+	TimeoutMs                     int64  `json:"timeout_ms"`
+	CancelOn                      string `json:"cancel_on"`
 	File                          troika.File
 	Body                          any
 }
@@ -90,18 +91,20 @@ func answer(value any, err error) map[string]any {
 	var refusal *troika.Error
 	var failed *troika.TaskError
 	var fields []troika.FieldError
-	code, retryable := "local", false
+	code, errorCode, retryable := "local", "", false
 	switch {
 	case err == nil:
 		return map[string]any{"value": value}
 	case errors.As(err, &refusal):
 		code, retryable, fields = refusal.Code, refusal.Retryable, refusal.Fields
 	case errors.As(err, &failed):
-		code = failed.Task.Status
+		code, errorCode = failed.Task.Status, failed.Task.ErrorCode
 	case errors.Is(err, context.DeadlineExceeded):
 		code = "timeout"
+	case errors.Is(err, context.Canceled):
+		code = "interrupted"
 	}
-	return map[string]any{"error": map[string]any{"code": code, "message": err.Error(), "retryable": retryable, "fields": fields}}
+	return map[string]any{"error": map[string]any{"code": code, "message": err.Error(), "retryable": retryable, "fields": fields, "error_code": errorCode}}
 }
 
 // waitMany waits for several tasks. It sends the IDs in op.Later from inside the loop, on an unbuffered
@@ -162,7 +165,22 @@ func asTexts(value any) any {
 	return texts
 }
 
+// canceledBy returns a context that is canceled once the file at path exists.
+func canceledBy(ctx context.Context, path string) context.Context {
+	ctx, cancel := context.WithCancel(ctx)
+	go func() {
+		defer cancel()
+		for _, err := os.Stat(path); err != nil; _, err = os.Stat(path) {
+			time.Sleep(10 * time.Millisecond)
+		}
+	}()
+	return ctx
+}
+
 func run(ctx context.Context, client *troika.Client, op operation) (value any, err error) {
+	if op.CancelOn != "" {
+		ctx = canceledBy(ctx, op.CancelOn)
+	}
 	switch op.Do {
 	case "submit":
 		return client.Submit(ctx, op.Circuit, op.Request.native())
@@ -173,7 +191,7 @@ func run(ctx context.Context, client *troika.Client, op operation) (value any, e
 		}
 		ids, err := client.Batch(ctx, op.Circuit, requests)
 		failures := &troika.BatchError{Items: make([]error, len(ids))}
-		if err != nil && !errors.As(err, &failures) {
+		if errors.Is(err, context.Canceled) || (err != nil && !errors.As(err, &failures)) {
 			return nil, err
 		}
 		answers := []any{}

@@ -7,16 +7,30 @@ import asyncio
 import json
 import os
 import shutil
+import signal
 import subprocess
 import sys
+import threading
 import time
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from datetime import datetime
 from typing import Any
 
 import troika
 import troika._channel
+
+INTERRUPTED = {"error": {"code": "interrupted", "message": "canceled", "retryable": False}}
+
+
+def watch_for_cancellation(op: dict[str, Any], cancel: Callable[..., object], *arguments: object) -> None:
+    def watch() -> None:
+        while not os.path.exists(op["cancel_on"]):
+            time.sleep(0.01)
+        cancel(*arguments)
+
+    if "cancel_on" in op:
+        threading.Thread(target=watch, daemon=True).start()
 
 
 def request_of(given: dict[str, Any]) -> troika.Request:
@@ -28,7 +42,8 @@ def request_of(given: dict[str, Any]) -> troika.Request:
 def failure(error: Exception) -> dict[str, Any]:
     code = error.code if isinstance(error, troika.Error) else "timeout" if isinstance(error, TimeoutError) else "local"
     retryable, fields = getattr(error, "retryable", False), getattr(error, "fields", [])
-    return {"error": {"code": code, "message": str(error), "retryable": retryable, "fields": fields}}
+    more = {"error_code": error.error_code} if isinstance(error, troika.TaskFailed) else {}
+    return {"error": {"code": code, "message": str(error), "retryable": retryable, "fields": fields, **more}}
 
 
 def outcomes_of(results: Sequence[Any]) -> list[dict[str, Any]]:
@@ -202,7 +217,12 @@ async def main_async() -> None:
     while line := await asyncio.to_thread(sys.stdin.readline):
         try:
             client = client or troika.AsyncClient.from_env(retry_for=int(sys.argv[1]) / 1000)
-            answer = {"value": await run_async(client, json.loads(line))}
+            op = json.loads(line)
+            running = asyncio.create_task(run_async(client, op))
+            watch_for_cancellation(op, running.get_loop().call_soon_threadsafe, running.cancel)
+            answer = {"value": await running}
+        except asyncio.CancelledError:
+            answer = INTERRUPTED
         except Exception as error:
             answer = failure(error)
         print(json.dumps(answer), flush=True)
@@ -218,7 +238,11 @@ def main() -> None:
     for line in sys.stdin:
         try:
             client = client or troika.Client.from_env(retry_for=int(sys.argv[1]) / 1000)
-            answer = {"value": run(client, json.loads(line))}
+            op = json.loads(line)
+            watch_for_cancellation(op, signal.pthread_kill, threading.get_ident(), signal.SIGINT)
+            answer = {"value": run(client, op)}
+        except KeyboardInterrupt:
+            answer = INTERRUPTED
         except Exception as error:
             answer = failure(error)
         print(json.dumps(answer), flush=True)

@@ -74,7 +74,11 @@ fn failure(error: &Error) -> Value {
     let retryable = matches!(error, Error::Unavailable(problem) if problem.retryable);
     let invalid = error.problem().into_iter().flat_map(|problem| &problem.errors);
     let fields: Value = invalid.map(|field| json!({ "pointer": field.pointer, "detail": field.detail })).collect();
-    json!({ "error": { "code": code, "message": error.to_string(), "retryable": retryable, "fields": fields } })
+    let mut shown = json!({ "code": code, "message": error.to_string(), "retryable": retryable, "fields": fields });
+    if let Error::TaskFailed(task) = error {
+        shown["error_code"] = json!(task.error_code);
+    }
+    json!({ "error": shown })
 }
 
 fn answer(result: Result<impl serde::Serialize, Error>) -> Value {
@@ -145,6 +149,20 @@ async fn run(client: Client, op: Value) -> Result<Value, Error> {
     })
 }
 
+/// Runs an operation, and drops it if its `cancel_on` file appears.
+async fn respond(client: Client, op: Value) -> Value {
+    let Some(trigger) = op["cancel_on"].as_str().map(PathBuf::from) else { return answer(run(client, op).await) };
+    let cancellation = async {
+        while !trigger.exists() {
+            tokio::time::sleep(Duration::from_millis(10)).await;
+        }
+    };
+    tokio::select! {
+        result = run(client, op) => answer(result),
+        () = cancellation => json!({ "error": { "code": "interrupted", "message": "canceled", "retryable": false } }),
+    }
+}
+
 #[derive(serde::Deserialize)]
 struct Input {
     r#do: String,
@@ -205,7 +223,7 @@ fn main() -> io::Result<()> {
         let op = serde_json::from_str(&line?)?;
         // Spawning the future checks at compile time that it is `Send`.
         let result = match &client {
-            Ok(client) => answer(runtime.block_on(runtime.spawn(run(client.clone(), op)))?),
+            Ok(client) => runtime.block_on(runtime.spawn(respond(client.clone(), op)))?,
             Err(error) => failure(error),
         };
         println!("{result}");

@@ -1,7 +1,9 @@
 /** The test driver for the JavaScript client. It implements the operations defined in ../driver.ts. */
+import { existsSync } from "node:fs";
 import { writeFile } from "node:fs/promises";
 import { extname } from "node:path";
 import { createInterface } from "node:readline";
+import { setTimeout as sleep } from "node:timers/promises";
 import { ClientError, createClient, ExactNumber, type StoredFile } from "../../../src/client/index.ts";
 import { stall } from "../../../src/client/stalls.ts";
 import { tokenFile } from "../../../worker-sim/pool/connection/token-file.ts";
@@ -41,6 +43,15 @@ async function waitMany(ids: readonly string[], later: readonly string[]) {
 
 const asTexts = (value: unknown): unknown => (Array.isArray(value) ? value.map(asTexts) : String(value));
 
+function abortedBy(path: string): AbortSignal {
+  const controller = new AbortController();
+  void (async () => {
+    while (!existsSync(path)) await sleep(10);
+    controller.abort(Object.assign(new Error("canceled"), { status: "interrupted" }));
+  })();
+  return controller.signal;
+}
+
 async function run(op: Operation): Promise<unknown> {
   switch (op.do) {
     case "submit":
@@ -67,7 +78,10 @@ async function run(op: Operation): Promise<unknown> {
     case "wait": {
       const task = await tasks.wait(op.id, { timeout_ms: op.timeout_ms });
       if (task.status !== "completed")
-        throw Object.assign(new Error(task.error), { status: task.waiting ? "timeout" : task.status });
+        throw Object.assign(new Error(task.error), {
+          status: task.waiting ? "timeout" : task.status,
+          error_code: task.error_code,
+        });
       if (task.verified === undefined) await writeFile(op.path, JSON.stringify(task));
       else await files.download((task.proof as StoredFile).file_id, op.path);
       return task.public_inputs;
@@ -88,7 +102,7 @@ async function run(op: Operation): Promise<unknown> {
     case "delete":
       return tasks[op.do](op.id);
     case "upload":
-      return files.upload(op.path);
+      return files.upload(op.path, op.cancel_on ? { signal: abortedBy(op.cancel_on) } : {});
     case "download":
       return files.download(op.file.file_id, op.path);
     case "upload_bytes":
@@ -106,8 +120,9 @@ async function run(op: Operation): Promise<unknown> {
 }
 
 function failure(error: Error): DriverResponse {
-  const { message, status = "local" } = error as Error & { status?: string };
-  if (!(error instanceof ClientError)) return { error: { code: status, message, retryable: false } };
+  const { message, status = "local", error_code } = error as Error & { status?: string; error_code?: string };
+  if (!(error instanceof ClientError))
+    return { error: { code: status, message, retryable: false, error_code } };
   return { error: { code: error.code, message, retryable: error.retryable, fields: error.errors } };
 }
 

@@ -4,13 +4,13 @@ use std::convert::Infallible;
 use std::ops::Range;
 use std::pin::Pin;
 use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::task::{Context, Poll};
 use std::time::Duration;
 
 use bytes::Bytes;
 use http_body::{Frame, SizeHint};
-use reqwest::header::{ACCEPT_ENCODING, CONTENT_LENGTH, CONTENT_TYPE, RANGE};
+use reqwest::header::{ACCEPT_ENCODING, AUTHORIZATION, CONTENT_LENGTH, CONTENT_TYPE, RANGE};
 use reqwest::{Method, RequestBuilder};
 use tokio::sync::{watch, Notify};
 use tokio::time::{timeout, Instant};
@@ -22,6 +22,7 @@ use super::Problem;
 /// The base timeout. The router responds within five seconds, plus the duration of any long poll.
 const ANSWER_TIME: Duration = Duration::from_secs(10);
 pub(super) const PROBE_INTERVAL: Duration = Duration::from_secs(2);
+pub(super) const WAIT_MANY_PATH: &str = "/api/v1/tasks/batch/wait";
 const PROBE_TIME: Duration = Duration::from_secs(3);
 const STALL_TIME_MAX: Duration = Duration::from_secs(15 * 60);
 const SLOWEST_BYTES_PER_SECOND: u64 = 10_000;
@@ -49,6 +50,8 @@ pub(super) struct Call {
     pub stalls: AtomicU32,
     /// Whether a failed attempt may still have taken effect.
     pub had_unknown_outcome: AtomicBool,
+    /// The idempotency key. Sending the same call again replays its response.
+    pub key: OnceLock<String>,
 }
 
 impl Call {
@@ -68,6 +71,12 @@ impl Call {
             return Err(Problem::new("invalid-request", message, 0, false));
         }
         Ok(())
+    }
+
+    /// Whether this is a write, and an attempt may have taken effect without our knowledge.
+    pub fn may_have_committed(&self) -> bool {
+        let is_read = matches!(self.method, Method::GET | Method::HEAD) || self.path == WAIT_MANY_PATH;
+        self.had_unknown_outcome.load(Ordering::Relaxed) && !is_read
     }
 
     /// Returns how long an attempt may go without progress. Its total duration is unlimited.
@@ -139,9 +148,12 @@ impl Address {
             let counts = matches!(&*problem.code, "overloaded" | "rate-limited");
             return Err(Failure { problem, retry_after: if counts { answer.retry_after() } else { Duration::ZERO } });
         }
+        if let Some(problem) = answer.unhealthy(&call.path) {
+            return Err(Failure { problem, retry_after: Duration::ZERO });
+        }
         let text = format!(
             "returned HTTP {status}, but not from Troika (check the address and any proxy): {}{}",
-            answer.summary(token),
+            answer.summary(token.into_iter().chain(self.encoded_password().as_deref())),
             self.origin_advice()
         );
         // Some proxies return 404 while they have no backend available.
@@ -236,10 +248,16 @@ impl Address {
         let reason = std::iter::successors(Some(error), |cause| cause.source()).last().unwrap_or(error).to_string();
         // Match on the text, because the `io::Error` that wraps rustls's error doesn't expose it as its source.
         if !reason.starts_with("invalid peer certificate") {
-            return self.unreachable(&explain(error, &self.url).unwrap_or(reason));
+            return self.unreachable(&explain(error, &redacted(&self.url)).unwrap_or(reason));
         }
         let advice = certificate_advice(&reason);
         self.failure("unreachable", &format!("is not trusted ({reason}): {advice}"), 0, false)
+    }
+
+    /// Returns the basic authentication that reqwest derives from a user name and password in the address.
+    fn encoded_password(&self) -> Option<String> {
+        let request = self.http.get(&self.url).build().ok()?;
+        Some(request.headers().get(AUTHORIZATION)?.to_str().ok()?.strip_prefix("Basic ")?.into())
     }
 
     /// Suggests the origin of an address that has a path, because people often copy the dashboard's address.
@@ -253,8 +271,18 @@ impl Address {
 
     fn failure(&self, code: &str, text: &str, status: u16, retryable: bool) -> Failure {
         let route = self.proxy.as_ref().map(|proxy| format!(" (through the proxy {proxy})")).unwrap_or_default();
-        let problem = Problem::new(code, format!("{} {text}{route}", self.url), status, retryable);
+        let problem = Problem::new(code, format!("{} {text}{route}", redacted(&self.url)), status, retryable);
         Failure { problem, retry_after: Duration::ZERO }
+    }
+}
+
+/// Hides an address's user name and password. It doesn't parse the address, because a malformed one can contain them
+/// too.
+pub(super) fn redacted(url: &str) -> String {
+    let Some((secret, host)) = url.rsplit_once('@') else { return url.into() };
+    match secret.split_once("://") {
+        Some((scheme, _)) if scheme.chars().all(char::is_alphanumeric) => format!("{scheme}://***@{host}"),
+        _ => format!("***@{host}"),
     }
 }
 

@@ -112,6 +112,18 @@ impl Answer {
         is_own.then(|| serde_json::from_slice(&self.body).ok())?
     }
 
+    /// Handles `/health`, whose 503 response is a health report instead of a problem document.
+    pub fn unhealthy(&self, path: &str) -> Option<Problem> {
+        let (fields, id) = (Fields::of(&self.body), self.header("x-request-id"));
+        let is_report = self.status == 503 && !id.is_empty() && path.split('?').next()?.ends_with("/health");
+        if !is_report || fields.get::<String>("status")? != "unhealthy" {
+            return None;
+        }
+        let message = format!("the cluster is unhealthy: {}", fields.get::<String>("reason")?);
+        let extra = serde_json::from_slice(&self.body).ok()?;
+        Some(Problem { request_id: Some(id.into()), extra, ..Problem::new("no-leader", message, self.status, true) })
+    }
+
     /// Extracts the file's SHA-256 from its `ETag`, which a proxy may have marked as weak.
     pub fn sha256(&self) -> Option<&str> {
         let tag = self.header(ETAG).trim_start_matches("W/").trim_matches('"');
@@ -132,7 +144,7 @@ impl Answer {
     }
 
     /// Describes a non-Troika response in one line, with control characters removed.
-    pub fn summary(&self, token: Option<&str>) -> String {
+    pub fn summary<'a>(&self, credentials: impl Iterator<Item = &'a str>) -> String {
         let location = self.header(LOCATION);
         let body = String::from_utf8_lossy(&self.body);
         let text = if (300..400).contains(&self.status) && !location.is_empty() {
@@ -141,8 +153,8 @@ impl Answer {
         } else {
             title_of(&body).unwrap_or(&body)
         };
-        // Redact the token, because an error page may echo the request's headers.
-        let text = token.map_or(text.into(), |token| text.replace(token, "[token]"));
+        // Redact the credentials, because an error page may echo the request's headers.
+        let text = credentials.fold(text.to_owned(), |text, secret| text.replace(secret, "[token]"));
         let words = text.split(|character: char| character.is_control() || character.is_whitespace());
         let line = words.filter(|word| !word.is_empty()).collect::<Vec<_>>().join(" ");
         if line.is_empty() {

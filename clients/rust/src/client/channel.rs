@@ -67,10 +67,10 @@ impl Channel {
 
     pub async fn send(&self, call: &Call, retry_for: Duration) -> Result<Answer, Problem> {
         call.check_path()?;
-        let key = hex(&random::<16>());
+        let key = call.key.get_or_init(|| hex(&random::<16>()));
         let mut backoff = Backoff::new(retry_for);
         loop {
-            let Failure { problem, retry_after } = match self.try_each_address(call, &key).await {
+            let Failure { problem, retry_after } = match self.try_each_address(call, key).await {
                 Ok(answer) => return Ok(answer),
                 Err(failure) => failure,
             };
@@ -86,9 +86,9 @@ impl Channel {
         let mut failures = Vec::new();
         let first = self.preferred.load(Ordering::Relaxed);
         for index in (first..self.addresses.len()).chain(0..first) {
-            let (address, token) = (&self.addresses[index], self.token.current());
+            let address = &self.addresses[index];
             let outcome = tokio::select! {
-                outcome = address.attempt(call, token.as_deref(), key) => outcome,
+                outcome = self.attempt(address, call, key) => outcome,
                 () = self.silence(address) => Err(address.unreachable("the host isn't responding")),
             };
             let failure = match outcome {
@@ -111,6 +111,20 @@ impl Channel {
             (problem.retryable, *retry_after, problem.code != "unreachable")
         };
         Err(failures.into_iter().max_by_key(rank).expect("a client has an address"))
+    }
+
+    /// Sends the request to one address, and repeats it once if its token was rotated in the meantime.
+    async fn attempt(&self, address: &Address, call: &Call, key: &str) -> Result<Answer, Failure> {
+        let token = self.token.current();
+        let outcome = address.attempt(call, token.as_deref(), key).await;
+        // Idempotency keys are scoped to a token's name, so another token could apply a write twice.
+        if outcome.as_ref().is_err_and(|failure| failure.problem.code == "unauthorized") && !call.may_have_committed() {
+            let rotated = self.token.current();
+            if rotated != token {
+                return address.attempt(call, rotated.as_deref(), key).await;
+            }
+        }
+        outcome
     }
 
     /// Resolves if the host becomes unresponsive. We probe it periodically to tell a dead host from a slow response.

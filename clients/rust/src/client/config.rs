@@ -10,7 +10,7 @@ use hyper_util::client::proxy::matcher::Matcher;
 use rustls::crypto::CryptoProvider;
 use rustls::pki_types::{pem::PemObject, CertificateDer};
 
-use super::address::Address;
+use super::address::{redacted, Address};
 use super::Error;
 
 /// The connection timeout, including the TLS handshake. It is divided among a host's IP addresses.
@@ -68,11 +68,15 @@ impl Config {
 
     fn address(&self, url: &str, tls: &rustls::ClientConfig) -> Result<Address, Error> {
         let parsed = reqwest::Url::parse(url).ok().filter(|parsed| matches!(parsed.scheme(), "http" | "https"));
-        let parsed =
-            parsed.ok_or_else(|| Error::Config(format!("the address {url} must start with http:// or https://")))?;
+        let parsed = parsed.ok_or_else(|| {
+            // A comma in a password splits the address, and leaves the `@` in a later one.
+            let all = self.urls.join(",");
+            let shown = redacted(if !url.contains('@') && all.contains('@') { &all } else { url });
+            Error::Config(format!("the address {shown} must start with http:// or https://"))
+        })?;
         let is_local = is_this_machine(parsed.host_str().unwrap_or_default());
         if parsed.scheme() == "http" && !is_local && (self.token.is_some() || self.token_file.is_some()) {
-            log::warn!("the token is sent to {url} without encryption; use an https address");
+            log::warn!("the token is sent to {} without encryption; use an https address", redacted(url));
         }
         let builder = reqwest::Client::builder()
             .tls_backend_preconfigured(tls.clone())

@@ -78,7 +78,7 @@ impl Problem {
     }
 
     pub(super) fn leaves_outcome_unknown(&self) -> bool {
-        matches!(&*self.code, "unreachable" | "unexpected-answer" | "commit-outcome-unknown")
+        matches!(&*self.code, "unreachable" | "unexpected-answer" | "commit-outcome-unknown" | "internal")
     }
 }
 

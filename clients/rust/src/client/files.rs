@@ -1,17 +1,18 @@
 //! Uploads and downloads files, keeping only a few parts in memory at a time.
 
 use std::path::Path;
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::join_all;
 use reqwest::Method;
 use ring::digest::{Context, SHA256};
 use serde::{Deserialize, Serialize};
-use serde_json::json;
 
 use super::address::Call;
 use super::answer::Expected;
 use super::channel::{hex, segment, Channel};
+use super::holds::{Hold, Item};
 use super::source::Source;
 use super::target::Target;
 use super::{Error, Problem};
@@ -20,8 +21,6 @@ const PARTS_AT_ONCE: usize = 4;
 const RANGE_BYTES: u64 = 8 << 20;
 /// Each step of the cluster's hash verification can take about a minute.
 const CHECK_TIME: Duration = Duration::from_secs(120);
-const CORRECTION_MS: u64 = 600_000;
-const RESUMPTION_MS: u64 = 86_400_000;
 
 /// A file in the cluster, or one that provers download from a URL.
 #[derive(Clone, Debug, Default, Deserialize, Serialize)]
@@ -53,14 +52,18 @@ struct Upload {
 }
 
 impl Channel {
-    /// Uploads a file, and returns its ID.
-    pub(super) async fn upload(&self, source: &Source, content: &File) -> Result<String, Error> {
-        let open = Call::post("/api/v1/files".into(), serde_json::to_vec(content)?, Expected::OpenedFile);
-        let upload: Upload = self.json(&open).await?;
-        if let Err(error) = self.finish(source, content.bytes, &upload).await {
-            self.release(&[upload.file_id], &error).await;
-            return Err(error);
+    /// Uploads a file, and returns its ID. Adds its hold to `item`, even if the upload fails.
+    pub(super) async fn upload(&self, source: &Source, content: &File, item: &mut Item) -> Result<String, Error> {
+        let opening = Arc::new(Call::post("/api/v1/files".into(), serde_json::to_vec(content)?, Expected::OpenedFile));
+        // Record the hold first, because this future may be dropped while the request is in flight.
+        item.holds.push(Hold { opening: opening.clone(), file_id: None });
+        let opened = self.json::<Upload>(&opening).await;
+        item.holds.pop();
+        if opened.is_ok() || opening.may_have_committed() {
+            item.holds.push(Hold { opening, file_id: opened.as_ref().ok().map(|upload| upload.file_id.clone()) });
         }
+        let upload = opened?;
+        self.finish(source, content.bytes, &upload).await?;
         Ok(upload.file_id)
     }
 
@@ -98,25 +101,6 @@ impl Channel {
             }
         }
         Ok(())
-    }
-
-    /// Releases the holds on uploaded files that no task will use, so that private data doesn't linger. The cluster
-    /// keeps the contents for a while in case the caller retries.
-    ///
-    /// Returns false if the cluster doesn't respond, in which case the holds eventually expire.
-    pub(super) async fn release(&self, ids: &[String], cause: &Error) -> bool {
-        let (keep_ms, retry_for) = match cause {
-            Error::Unavailable(_) => (RESUMPTION_MS, Duration::ZERO),
-            _ => (CORRECTION_MS, self.retry_for),
-        };
-        for id in ids {
-            let body = json!({ "keep_ms": keep_ms }).to_string();
-            let call = Call::post(format!("/api/v1/files/{id}/release"), body, Expected::NoContent);
-            if self.send(&call, retry_for).await.is_err_and(|problem| !problem.is_refusal()) {
-                return false;
-            }
-        }
-        true
     }
 
     pub(super) async fn download(&self, file: &File, path: &Path) -> Result<(), Error> {

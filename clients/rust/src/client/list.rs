@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, VecDeque};
 
 use serde::Deserialize;
+use serde_json::Value;
 
 use super::address::Call;
 use super::answer::Expected;
@@ -111,8 +112,15 @@ impl Tasks {
 
 impl Channel {
     pub(super) async fn page(&self, Filter { parameters }: &Filter) -> Result<Page, Error> {
+        #[derive(Deserialize)]
+        struct RawPage {
+            items: Vec<Value>,
+            next_cursor: Option<String>,
+        }
         let query: Vec<String> = parameters.iter().map(|(name, value)| format!("{name}={}", segment(value))).collect();
-        let page: Page = self.json(&Call::get(format!("/api/v1/tasks?{}", query.join("&")), Expected::Page)).await?;
+        let call = Call::get(format!("/api/v1/tasks?{}", query.join("&")), Expected::Page);
+        let RawPage { items, next_cursor } = self.json(&call).await?;
+        let page = Page { tasks: Task::all_from_json(items)?, next_cursor };
         // Older routers ignore the name filter. Don't return unrelated tasks, because the caller might delete them.
         if parameters.get("name").is_some_and(|name| page.tasks.iter().any(|task| task.name.as_ref() != Some(name))) {
             let message = "filtering tasks by name requires Troika 0.6.0 or later on the cluster".into();

@@ -3,9 +3,10 @@
 use std::fs;
 use std::io::{self, Read, Seek, SeekFrom};
 use std::path::{Path, PathBuf};
+use std::sync::{Arc, Weak};
 
 use bytes::Bytes;
-use ring::digest::{digest, Context, SHA256};
+use ring::digest::{Context, SHA256};
 
 use super::channel::hex;
 use super::{Error, File, Problem};
@@ -21,11 +22,13 @@ pub(super) enum Source {
 impl Source {
     /// Computes the hash and the size.
     pub async fn describe(&self) -> Result<File, Error> {
-        let (hash, bytes) = match self.clone() {
+        // Dropping this future doesn't stop the blocking thread, so the thread watches for this value to be dropped.
+        let alive = Arc::new(());
+        let caller = Arc::downgrade(&alive);
+        match self.clone() {
             Self::Memory(content) => {
-                tokio::task::spawn_blocking(move || (digest(&SHA256, &content), content.len() as u64))
-                    .await
-                    .map_err(io::Error::from)?
+                let hashing = tokio::task::spawn_blocking(move || hash_all(&*content, &caller));
+                Ok(hashing.await.map_err(io::Error::from)??)
             }
             Self::Path(path) => {
                 // Fail early, instead of hashing for minutes only to have the cluster reject the file.
@@ -33,18 +36,9 @@ impl Source {
                     let message = format!("the file exceeds the limit of {FILE_BYTES_MAX} bytes");
                     return Err(Error::Refused(Problem::new("too-large", message, 413, false)));
                 }
-                let hash_all = |mut file: fs::File| {
-                    let (mut hash, mut buffer, mut bytes) = (Context::new(&SHA256), vec![0; 1 << 20], 0);
-                    while let length @ 1.. = file.read(&mut buffer)? {
-                        hash.update(&buffer[..length]);
-                        bytes += length as u64;
-                    }
-                    Ok((hash.finish(), bytes))
-                };
-                reading(&path, hash_all).await?
+                Ok(reading(&path, move |file| hash_all(file, &caller)).await?)
             }
-        };
-        Ok(File { sha256: hex(hash.as_ref()), bytes, ..File::default() })
+        }
     }
 
     pub async fn read(&self, offset: u64, length: usize) -> io::Result<Bytes> {
@@ -68,6 +62,18 @@ impl Source {
         let is_plain = extension.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_".contains(&byte));
         (is_plain && (1..=16).contains(&extension.len())).then(|| format!(".{extension}"))
     }
+}
+
+fn hash_all(mut content: impl Read, caller: &Weak<()>) -> io::Result<File> {
+    let (mut hash, mut buffer, mut bytes) = (Context::new(&SHA256), vec![0; 1 << 20], 0);
+    while let length @ 1.. = content.read(&mut buffer)? {
+        if caller.strong_count() == 0 {
+            return Err(io::ErrorKind::Interrupted.into());
+        }
+        hash.update(&buffer[..length]);
+        bytes += length as u64;
+    }
+    Ok(File { sha256: hex(hash.finish().as_ref()), bytes, ..File::default() })
 }
 
 /// Opens a file and runs `read` on the blocking thread pool. Adds the path to any error.

@@ -1,14 +1,18 @@
 //! Submits tasks individually or in batches, after uploading their files.
 
 use std::collections::hash_map::{Entry, HashMap};
+use std::mem;
 use std::path::PathBuf;
+use std::sync::Arc;
 use std::time::Duration;
 
+use serde::de::DeserializeOwned;
 use serde::Deserialize;
 
 use super::address::Call;
 use super::answer::Expected;
 use super::channel::{segment, Backoff, Channel};
+use super::holds::{Holds, Item};
 use super::source::Source;
 use super::{Error, File, Problem, Request, SLOW_ROUTE_TIME};
 
@@ -23,13 +27,6 @@ pub struct Submission {
     pub id: String,
     /// Whether an identical task already existed. If so, `id` refers to that task.
     pub existed: bool,
-}
-
-/// An encoded request whose files have been uploaded.
-#[derive(Default)]
-struct Prepared {
-    body: Vec<u8>,
-    held: Vec<String>,
 }
 
 #[derive(Deserialize)]
@@ -50,31 +47,61 @@ impl Answer {
 }
 
 impl Channel {
-    pub(super) async fn submit(&self, circuit: &str, request: Request) -> Result<Submission, Error> {
-        let Prepared { body, held } = self.prepare(vec![request]).await?.remove(0);
-        let call = Call::post(format!("/api/v1/tasks/{}/strict", segment(circuit)), body, Expected::Task);
-        let answer = self.json::<Answer>(&call).await;
-        if let Err(error) = &answer {
-            self.release(&held, error).await;
-        }
-        Ok(answer?.outcome()?)
+    pub(super) async fn submit(self: &Arc<Self>, circuit: &str, request: Request) -> Result<Submission, Error> {
+        let mut holds = Holds::new(self, 1);
+        let submitting = async {
+            let body = self.prepare(request, &mut holds.items[0], &mut HashMap::new()).await?;
+            let call = Call::post(format!("/api/v1/tasks/{}/strict", segment(circuit)), body, Expected::Task);
+            Ok(self.send_tasks::<Answer>(&call, &mut holds.items, &[0]).await?.outcome()?)
+        };
+        let outcome = submitting.await;
+        holds.settle(outcome).await
     }
 
-    pub(super) async fn batch(&self, requests: Vec<Request>) -> Result<Vec<Result<Submission, Error>>, Error> {
-        let items = self.prepare(requests).await?;
-        let mut results = Vec::new();
-        let mut is_reachable = true;
-        for (outcome, item) in self.submit_items(&items).await?.into_iter().zip(&items) {
-            let result = outcome.map_err(Error::from);
-            if let Err(error) = &result {
-                is_reachable = is_reachable && self.release(&item.held, error).await;
+    pub(super) async fn batch(
+        self: &Arc<Self>,
+        requests: Vec<Request>,
+    ) -> Result<Vec<Result<Submission, Error>>, Error> {
+        let mut holds = Holds::new(self, requests.len());
+        let submitting = async {
+            let (mut bodies, mut described) = (Vec::new(), HashMap::new());
+            for (request, item) in requests.into_iter().zip(&mut holds.items) {
+                bodies.push(self.prepare(request, item, &mut described).await?);
             }
-            results.push(result);
+            self.submit_items(&bodies, &mut holds.items).await
+        };
+        let results: Vec<_> = match submitting.await {
+            Ok(outcomes) => outcomes.into_iter().map(|outcome| outcome.map_err(Error::from)).collect(),
+            Err(error) => return holds.settle(Err(error)).await,
+        };
+        for (result, item) in results.iter().zip(&mut holds.items) {
+            if let Err(error) = result {
+                item.fail(error);
+            }
         }
+        holds.release().await;
         Ok(results)
     }
 
-    async fn submit_items(&self, items: &[Prepared]) -> Result<Vec<Outcome>, Error> {
+    /// Sends a request that submits the items at `indexes`, and records whether it may have consumed their holds.
+    async fn send_tasks<Body: DeserializeOwned>(
+        &self,
+        call: &Call,
+        items: &mut [Item],
+        indexes: &[usize],
+    ) -> Result<Body, Error> {
+        // Assume so until we know better, because this future may be dropped while the request is in flight.
+        let were_in_doubt: Vec<_> =
+            indexes.iter().map(|&index| mem::replace(&mut items[index].is_in_doubt, true)).collect();
+        let answer = self.json(call).await;
+        let is_unknown = answer.as_ref().is_err_and(|error| error.problem().is_none() || call.may_have_committed());
+        for (&index, was_in_doubt) in indexes.iter().zip(were_in_doubt) {
+            items[index].is_in_doubt = was_in_doubt || is_unknown;
+        }
+        answer
+    }
+
+    async fn submit_items(&self, bodies: &[Vec<u8>], items: &mut [Item]) -> Result<Vec<Outcome>, Error> {
         #[derive(Deserialize)]
         struct Answers {
             items: Vec<Answer>,
@@ -83,10 +110,10 @@ impl Channel {
         let mut left: Vec<usize> = (0..items.len()).collect();
         let mut backoff = Backoff::new(self.retry_for);
         while !left.is_empty() {
-            let (count, body) = first_chunk(&left, items);
+            let (count, body) = first_chunk(&left, bodies);
             let call = Call::post("/api/v1/tasks/batch/strict".into(), body, Expected::Outcomes(count));
             let call = Call { wait: SLOW_ROUTE_TIME, ..call };
-            let answers: Vec<Outcome> = match self.json::<Answers>(&call).await {
+            let answers: Vec<Outcome> = match self.send_tasks::<Answers>(&call, items, &left[..count]).await {
                 Ok(answers) => answers.items.into_iter().map(Answer::outcome).collect(),
                 Err(Error::Unavailable(problem)) if problem.retryable => return Ok(give_up(outcomes, &left, &problem)),
                 Err(Error::Refused(problem) | Error::Unavailable(problem)) => vec![Err(problem); count],
@@ -97,6 +124,10 @@ impl Channel {
                 if let Err(problem @ Problem { retryable: true, .. }) = &outcome {
                     again.push(index);
                     cause = Some(problem.clone());
+                }
+                match &outcome {
+                    Ok(_) => items[index].holds.clear(),
+                    Err(problem) => items[index].is_in_doubt |= problem.leaves_outcome_unknown(),
                 }
                 outcomes[index] = outcome;
             }
@@ -113,34 +144,19 @@ impl Channel {
         Ok(outcomes)
     }
 
-    async fn prepare(&self, requests: Vec<Request>) -> Result<Vec<Prepared>, Error> {
-        let (mut items, mut described) = (Vec::new(), HashMap::new());
-        for request in requests {
-            let mut item = Prepared::default();
-            let outcome = self.prepare_one(request, &mut item, &mut described).await;
-            items.push(item);
-            if let Err(error) = outcome {
-                let held: Vec<String> = items.into_iter().flat_map(|item| item.held).collect();
-                self.release(&held, &error).await;
-                return Err(error);
-            }
-        }
-        Ok(items)
-    }
-
     /// Uploads a request's files and encodes its body. Every task needs its own hold on each file, which keeps the file
     /// stored until the task is submitted.
-    async fn prepare_one(
+    async fn prepare(
         &self,
         mut request: Request,
-        item: &mut Prepared,
+        item: &mut Item,
         described: &mut HashMap<PathBuf, File>,
-    ) -> Result<(), Error> {
+    ) -> Result<Vec<u8>, Error> {
         if let Some(reason) = &request.error {
             return Err(Error::Json(serde::ser::Error::custom(reason)));
         }
         let mut ids = HashMap::new();
-        for (name, source) in std::mem::take(&mut request.sources) {
+        for (name, source) in mem::take(&mut request.sources) {
             let content = match &source {
                 Source::Memory(_) => &source.describe().await?,
                 Source::Path(path) => match described.entry(path.clone()) {
@@ -149,26 +165,25 @@ impl Channel {
                 },
             };
             if let Entry::Vacant(entry) = ids.entry(content.sha256.clone()) {
-                item.held.push(entry.insert(self.upload(&source, content).await?).clone());
+                entry.insert(self.upload(&source, content, item).await?);
             }
             // Don't send a sealed file's extension, which belongs in the encrypted envelope.
             let extension = source.extension().filter(|_| !request.fields.contains_key("sealed"));
             request.files.insert(name, File { id: ids.get(&content.sha256).cloned(), extension, ..content.clone() });
         }
-        item.body = request.encode()?;
-        Ok(())
+        Ok(request.encode()?)
     }
 }
 
 /// Builds a request body from as many items as fit, and always at least one. Returns their count and the body.
-fn first_chunk(indexes: &[usize], items: &[Prepared]) -> (usize, Vec<u8>) {
+fn first_chunk(indexes: &[usize], items: &[Vec<u8>]) -> (usize, Vec<u8>) {
     let (mut bodies, mut size) = (Vec::new(), 0);
     for &index in indexes.iter().take(BATCH_ITEMS_MAX) {
-        size += items[index].body.len();
+        size += items[index].len();
         if size > BATCH_BYTES_MAX && !bodies.is_empty() {
             break;
         }
-        bodies.push(items[index].body.as_slice());
+        bodies.push(items[index].as_slice());
     }
     (bodies.len(), [br#"{"items":["#, &*bodies.join(&b','), b"]}"].concat())
 }

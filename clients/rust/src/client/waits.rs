@@ -7,14 +7,15 @@ use std::panic;
 use std::time::Duration;
 
 use serde::Deserialize;
-use serde_json::json;
+use serde_json::{json, Value};
 use tokio::sync::mpsc::{unbounded_channel, UnboundedReceiver, UnboundedSender, WeakUnboundedSender};
 use tokio::task::JoinSet;
 use tokio::time::{sleep_until, Instant};
 
-use super::address::Call;
+use super::address::{Call, WAIT_MANY_PATH};
 use super::answer::Expected;
 use super::{Client, Completed, Error, Task, LONG_POLL_TIME};
+use crate::status;
 
 const IDS_PER_POLL_MAX: usize = 5_000;
 const LONG_POLLS_MAX: usize = 3;
@@ -54,15 +55,15 @@ impl Ended {
         match self {
             Self::Completed(task) => &task.status,
             Self::Failed(task) => &task.status,
-            Self::NotFound(_) => "not-found",
+            Self::NotFound(_) => status::NOT_FOUND,
         }
     }
 
     /// Classifies a finished task. Returns `None` if it hasn't finished.
     pub(super) fn of(task: Task, client: &Client) -> Option<Self> {
         match &*task.status {
-            "completed" => Some(Self::Completed(Completed { task, client: client.clone() })),
-            "failed" | "cancelled" | "expired" => Some(Self::Failed(task)),
+            status::COMPLETED => Some(Self::Completed(Completed { task, client: client.clone() })),
+            status::FAILED | status::CANCELLED | status::EXPIRED => Some(Self::Failed(task)),
             _ => None,
         }
     }
@@ -271,25 +272,24 @@ impl Poll {
     async fn send(&self, client: &Client) -> Result<Polled, Error> {
         #[derive(Deserialize)]
         struct EndedTasks {
-            ended: Vec<Task>,
+            ended: Vec<Value>,
             not_found: Vec<String>,
         }
-        let EndedTasks { ended, not_found } = if self.is_fallback {
+        let (ended, not_found) = if self.is_fallback {
             match client.poll(&self.ids[0], self.wait).await {
-                Err(error) if error.code() == Some("task-not-found") => {
-                    EndedTasks { ended: Vec::new(), not_found: self.ids.clone() }
-                }
-                task => EndedTasks { ended: vec![task?], not_found: Vec::new() },
+                Err(error) if error.code() == Some("task-not-found") => (Vec::new(), self.ids.clone()),
+                task => (vec![task?], Vec::new()),
             }
         } else {
             let body = json!({ "task_ids": self.ids, "wait": self.wait.as_secs() }).to_string();
-            let call = Call::post("/api/v1/tasks/batch/wait".into(), body, Expected::EndedTasks);
+            let call = Call::post(WAIT_MANY_PATH.into(), body, Expected::EndedTasks);
             let call = Call { wait: self.wait, fallback_code: Some("version-unknown"), ..call };
             match client.channel.json_within(&call, Duration::MAX).await {
                 Err(error) if matches!(error.code(), Some("not-found" | "version-unknown")) => {
                     return Ok(Polled::OlderCluster);
                 }
-                answer => answer?,
+                Err(error) => return Err(error),
+                Ok(EndedTasks { ended, not_found }) => (Task::all_from_json(ended)?, not_found),
             }
         };
         let ended = ended.into_iter().filter_map(|task| Ended::of(task, client));
