@@ -23,7 +23,8 @@ import { Workload } from "./workload.ts";
 const STORMS = 3;
 const STEPS = 80;
 const CLIENTS_MAX = 6;
-const IMPORTED_LINES = 8;
+/** A line can take two commands, and a call must fit in the smallest queue that a seed chooses. */
+const IMPORTED_LINES = 5;
 /** How many entries the cluster commits while a repair waits for disk space, once the other faults have stopped. */
 const WAITING_ENTRIES = 100;
 const NOTHING = { type: "advance-tasks", limit: 1 } as const;
