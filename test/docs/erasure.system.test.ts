@@ -126,6 +126,7 @@ describe.runIf(hasPrograms)("erasing a user's data", { timeout: 180_000 }, () =>
     );
     writeFileSync(join(convertToLegacyBackup(backup), "backup.jsonl"), aged);
     await restored.cli("import", backup);
+    expect((await restored.client.tasks.list()).items).toHaveLength(3);
     const cutoff = new Date(Date.now() - DAY_MS).toISOString();
     await restored.cli(...documented("delete --created-before TIME").with(-1, cutoff));
     expect((await restored.client.tasks.list()).items.map(({ tags }) => tags)).toEqual([["recent"]]);
