@@ -104,6 +104,27 @@ test("troika-client's types accept the reference examples, and reject invalid ar
   expect(spawnSync(process.execPath, tsc, { encoding: "utf8" })).toMatchObject({ status: 0, stdout: "" });
 });
 
+test("a CommonJS project can import troika-client's types, and share its classes with an ES module", () => {
+  const directory = user.folder("my application/commonjs");
+  directory.write(
+    "required.cts",
+    `import { ExactNumber } from "troika-client";
+    export { seal } from "troika-client/sealed";
+    export const number = new ExactNumber("5");`,
+  );
+  directory.write(
+    "imported.mts",
+    `import type { ExactNumber } from "troika-client";
+    import { number } from "./required.cjs";
+    export const same: ExactNumber = number;`,
+  );
+  // Unlike nodenext, node16 doesn't let CommonJS import an ES module.
+  const compilerOptions = { strict: true, noEmit: true, module: "node16", target: "es2022", types: [] };
+  directory.write("tsconfig.json", JSON.stringify({ compilerOptions }));
+  const tsc = [join(ROOT, "node_modules/typescript/bin/tsc"), "-p", directory.path];
+  expect(spawnSync(process.execPath, tsc, { encoding: "utf8" })).toMatchObject({ status: 0, stdout: "" });
+});
+
 test("the manual's examples for troika-client compile with the settings of `tsc --init`", () => {
   const directory = user.folder("my application/examples");
   const examples = PAGES.flatMap((page) => examplesOf(page)).filter(
