@@ -12,11 +12,17 @@ interface CircuitSignals {
   readonly is_noir: boolean;
 }
 
+const CHECKS = Symbol.for("troika.cleartextChecks");
+
 /**
  * The check to run for each sealed task. `seal` registers it here, which keeps its code out of the main
- * client bundle. The key is the body's `sealed` object, so shallow copies of the body are checked too.
+ * client bundle. The key is the body's `sealed` object, so shallow copies of the body are checked too. The map
+ * is global, because a second copy of the client would otherwise skip the checks silently. That copy may be
+ * from another release, so never change the meaning of `CircuitSignals`.
  */
-export const cleartextChecks = new WeakMap<object, (circuit: CircuitSignals) => void>();
+export const cleartextChecks: WeakMap<object, (circuit: CircuitSignals) => void> =
+  Reflect.get(globalThis, CHECKS) ?? new WeakMap();
+Reflect.set(globalThis, CHECKS, cleartextChecks);
 
 interface CircuitDescription {
   readonly signals?: PublicSignals;
