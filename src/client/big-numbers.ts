@@ -3,13 +3,26 @@
  * of bn.js is hexadecimal without `0x`, so such a circuit would read 10000 as 2710, and prove the wrong
  * statement. Other provers still receive each library's own JSON, because they may be written to read it.
  */
-import { factsOf } from "../proofs/systems/catalog.ts";
+import type { SystemName } from "../proofs/systems/catalog.ts";
 import { verbatim } from "../util/exact-numbers.ts";
 import { encodeBody } from "./encode.ts";
 import { hasCode } from "./errors.ts";
 
 export const HEX_WARNING =
   "a bn.js value was sent as hexadecimal without 0x, so a prover may read 10000 as 2710. Convert it with toString()";
+
+/** The systems whose inputs are integers. The type makes a new system decide, without bundling the catalog. */
+const READS_INTEGERS: Readonly<Record<SystemName, boolean>> = {
+  groth16: true,
+  plonk: true,
+  fflonk: true,
+  "gnark-plonk": true,
+  noir: true,
+  sp1: false,
+  "sp1-compressed": false,
+  risc0: false,
+  external: false,
+};
 
 /** Fields that never reach a prover. */
 const LABELS = ["name", "tags", "requires"];
@@ -77,7 +90,7 @@ export function createConverter<Options>(
   async function readsIntegers(circuit: string, options: Options | undefined): Promise<boolean> {
     try {
       const { source, system } = await read(circuit, options);
-      return source === "built-in" || factsOf(system)?.states === "signals";
+      return source === "built-in" || READS_INTEGERS[system as SystemName] === true;
     } catch (error) {
       // Let the submission report a wrong name, so that only the affected item fails in a batch.
       if (hasCode(error, "circuit-unknown", "circuit-not-allowed", "invalid-request")) return false;
