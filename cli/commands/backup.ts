@@ -9,6 +9,7 @@ import { orProblem } from "../connection/errors.ts";
 import { integerFlag, withTarget } from "../connection/flags.ts";
 import { readRecord } from "../hosts/record.ts";
 import { installationOf } from "../system/paths.ts";
+import { withOutputPolicy } from "./output-policy.ts";
 
 const KEEP_DAYS_MAX = 3_650;
 
@@ -25,6 +26,7 @@ function refuseRehearsal(): void {
 }
 
 export function backupCommand(command: Command): void {
+  withOutputPolicy(command, ({ verify }) => (verify ? "reads" : "changes"));
   withTarget(command)
     .argument(
       "<folder>",

@@ -18,6 +18,7 @@ import { asOwnerOf } from "../system/ownership.ts";
 import { installationOf } from "../system/paths.ts";
 import { print, printJson, table, warn } from "../terminal/output.ts";
 import { addMemberCommands } from "./members.ts";
+import { withOutputPolicy } from "./output-policy.ts";
 
 const isOnHosts = (members: ClusterView["members"]): boolean =>
   members.some(({ address }) => URL.canParse(address ?? ""));
@@ -141,6 +142,7 @@ function printCluster(
 }
 
 export function clusterCommand(command: Command): void {
+  withOutputPolicy(command, "reads");
   withTarget(command)
     .option(
       "--check",

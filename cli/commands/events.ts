@@ -6,6 +6,7 @@ import { asProblem } from "../connection/errors.ts";
 import { type TargetFlags, withTarget } from "../connection/flags.ts";
 import { clientFor } from "../connection/target.ts";
 import { print } from "../terminal/output.ts";
+import { withOutputPolicy } from "./output-policy.ts";
 
 /** The largest page for which the cluster returns each event's position. */
 const EVENTS_PAGE = 1_000;
@@ -56,6 +57,7 @@ function position(text: string): string {
 }
 
 export function eventsCommand(command: Command): void {
+  withOutputPolicy(command, "streams");
   withTarget(command)
     .option(
       "--after <n>",

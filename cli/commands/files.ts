@@ -11,6 +11,7 @@ import { explainError } from "../connection/errors.ts";
 import { type TargetFlags, withTarget } from "../connection/flags.ts";
 import { clientFor } from "../connection/target.ts";
 import { print, printJson, table } from "../terminal/output.ts";
+import { withOutputPolicy } from "./output-policy.ts";
 
 function keptBy({ task_count, tasks, circuits, holds, kept_until }: ListedFile): string {
   const [newest] = tasks.slice(-1);
@@ -68,6 +69,7 @@ async function deleteFiles(fileIds: readonly string[], flags: TargetFlags): Prom
 }
 
 export function filesCommand(command: Command): void {
+  withOutputPolicy(command, "reads");
   withTarget(command).action(listFiles);
   withTarget(command.command("delete"))
     .description("delete files that no task or circuit uses, including unfinished uploads")

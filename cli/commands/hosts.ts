@@ -10,6 +10,7 @@ import type { InitOptions } from "../hosts/init.ts";
 import type { InstallOptions } from "../install/options.ts";
 import type { Addressee } from "../server/call-host.ts";
 import { PATHS } from "../system/paths.ts";
+import { withOutputPolicy } from "./output-policy.ts";
 
 interface InitFlags extends Pick<InitOptions, "publicPort" | "variables" | "from"> {
   readonly name: InitOptions["peers"] | undefined;
@@ -172,6 +173,7 @@ export function hostsCommand(command: Command): void {
 }
 
 export function serveCommand(command: Command): void {
+  withOutputPolicy(command, "logs");
   command
     .argument("<dir>", "the directory that hosts init created for this host")
     .action(async (directory: string) => {

@@ -17,6 +17,7 @@ import type { ReplicaCount } from "../connection/running.ts";
 import { installedHostAdvice, runningAt } from "../connection/running.ts";
 import { stateRootOf } from "../system/directories.ts";
 import { warn } from "../terminal/output.ts";
+import { withOutputPolicy } from "./output-policy.ts";
 
 interface LogsFlags extends ClusterChoice {
   readonly follow: boolean;
@@ -102,6 +103,7 @@ async function followFile(path: string, from: number): Promise<void> {
 }
 
 export function logsCommand(command: Command): void {
+  withOutputPolicy(command, "streams");
   withChoice(command)
     .argument("<name>", "router, wrangler, pool, or a replica such as coordinator-2")
     .option("-f, --follow", "wait for new lines")

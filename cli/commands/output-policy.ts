@@ -1,5 +1,5 @@
 /** Decides what it means for a command if its output can't be written. */
-import type { Command } from "commander";
+import type { Command, OptionValues } from "commander";
 import { Problem } from "../../process/problem.ts";
 import { describeLoss } from "../terminal/lost-output.ts";
 
@@ -12,40 +12,22 @@ import { describeLoss } from "../terminal/lost-output.ts";
  */
 export type OutputPolicy = "logs" | "reads" | "streams" | "changes";
 
-function nameOf(command: Command): string {
-  return command.parent?.parent ? `${nameOf(command.parent)} ${command.name()}` : command.name();
+/** Chooses a policy once the command's arguments have been parsed. */
+type Chooser = (flags: OptionValues, args: readonly string[]) => OutputPolicy;
+
+const declared = new WeakMap<Command, OutputPolicy | Chooser>();
+
+/** Declares a command's policy. The default is `changes`, or `reads` for a dry run. */
+export function withOutputPolicy(command: Command, policy: OutputPolicy | Chooser): Command {
+  declared.set(command, policy);
+  return command;
 }
 
-/** Returns the policy for a command whose arguments have been parsed. Unlisted commands count as changes. */
+/** Returns the policy for a command whose arguments have been parsed. */
 export function outputPolicyOf(command: Command): OutputPolicy {
   const flags = command.opts();
-  switch (nameOf(command)) {
-    case "serve":
-      return "logs";
-    case "start":
-      return command.args.length === 0 ? "logs" : "changes";
-    case "pool":
-    case "troika-pool":
-      return flags.try === undefined && flags.install === undefined ? "logs" : "changes";
-    case "events":
-    case "logs":
-      return "streams";
-    case "circuits":
-    case "circuits show":
-    case "cluster":
-    case "files":
-    case "operations":
-    case "operations show":
-    case "status":
-    case "tasks":
-    case "workers":
-      return "reads";
-    case "proof":
-    case "watch":
-      return flags.out === undefined ? "reads" : "changes";
-    default:
-      return flags.list || flags.verify || flags.dryRun ? "reads" : "changes";
-  }
+  const policy = declared.get(command) ?? (flags.dryRun ? "reads" : "changes");
+  return typeof policy === "function" ? policy(flags, command.args) : policy;
 }
 
 /** Returns the error that a command reports for its lost output, if it should report one. */

@@ -11,6 +11,7 @@ import { type ClusterChoice, useInstalledHost, withChoice } from "../connection/
 import { localClusters, requireRunning, trustCluster } from "../connection/running.ts";
 import { type NamedPaths, namedPath } from "../connection/transfers.ts";
 import { stateRootOf } from "../system/directories.ts";
+import { withOutputPolicy } from "./output-policy.ts";
 
 /**
  * The pool's environment variables and their flags. There is no flag for the token itself, because arguments
@@ -154,6 +155,9 @@ async function pool(
 }
 
 export function poolCommand(command: Command): void {
+  withOutputPolicy(command, (flags) =>
+    flags.try === undefined && flags.install === undefined ? "logs" : "changes",
+  );
   for (const [variable, flag, meaning] of SETTINGS) command.option(flag, `${meaning} (${variable})`);
   withChoice(command)
     .addOption(

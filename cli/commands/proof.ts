@@ -10,6 +10,7 @@ import { commandFor, saveOrExplain } from "../submit/result.ts";
 import { type IdentityFlag, withIdentity } from "../submit/sealing.ts";
 import { resolveTaskId, TASK_ARGUMENT } from "../tasks/task-id.ts";
 import { print, printJson, warn } from "../terminal/output.ts";
+import { withOutputPolicy } from "./output-policy.ts";
 
 interface ProofFlags extends TargetFlags, IdentityFlag {
   readonly out?: string;
@@ -39,6 +40,7 @@ async function showProof(id: string, flags: ProofFlags): Promise<void> {
 }
 
 export function proofCommand(command: Command): void {
+  withOutputPolicy(command, ({ out }) => (out === undefined ? "reads" : "changes"));
   withIdentity(withTarget(command))
     .argument("<task>", TASK_ARGUMENT)
     .option(

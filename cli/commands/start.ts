@@ -8,6 +8,7 @@ import type { WasmFlag } from "../reload/watched-circuit.ts";
 import { ROOT, stateRootOf } from "../system/directories.ts";
 import { createTerminal, type Terminal } from "../terminal/terminal.ts";
 import { replicaName, setFault } from "./fault.ts";
+import { withOutputPolicy } from "./output-policy.ts";
 
 interface StartFlags
   extends ClusterChoice,
@@ -68,6 +69,7 @@ async function startCluster(flags: StartFlags, demo: boolean): Promise<void> {
 }
 
 export function startCommand(command: Command): void {
+  withOutputPolicy(command, (_, args) => (args.length === 0 ? "logs" : "changes"));
   withStartFlags(command)
     .argument("[replica]", "start only this replica, which was stopped in a running cluster", replicaName)
     .option(

@@ -21,6 +21,7 @@ import { requireRunning } from "../connection/running.ts";
 import { clientFor, urlOf } from "../connection/target.ts";
 import { stateRootOf } from "../system/directories.ts";
 import { print, printJson, table } from "../terminal/output.ts";
+import { withOutputPolicy } from "./output-policy.ts";
 
 async function fetchReplicaReport(client: Client, name: string, url: string): Promise<ReplicaReport> {
   try {
@@ -106,5 +107,6 @@ async function showStatus(target: TargetFlags): Promise<void> {
 }
 
 export function statusCommand(command: Command): void {
+  withOutputPolicy(command, "reads");
   withTarget(command).action(showStatus);
 }

@@ -11,6 +11,7 @@ import { pipedTasks, printTasks } from "../tasks/task-list.ts";
 import { relativesOf } from "../tasks/task-tree.ts";
 import { printTask } from "../tasks/task-view.ts";
 import { printJson, warn } from "../terminal/output.ts";
+import { withOutputPolicy } from "./output-policy.ts";
 
 const LIMIT = 20;
 const LIMIT_MAX = 500;
@@ -86,6 +87,7 @@ async function showTasks(flags: TasksFlags, command: Command): Promise<void> {
 }
 
 export function tasksCommand(command: Command): void {
+  withOutputPolicy(command, "reads");
   withTarget(command).argument("[task]", TASK_ARGUMENT);
   for (const option of filterOptions()) command.addOption(option);
   command

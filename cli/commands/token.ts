@@ -12,6 +12,7 @@ import * as inCluster from "../cluster/tokens.ts";
 import { required, type TargetFlags, withTarget } from "../connection/flags.ts";
 import * as inFile from "../tokens/file-tokens.ts";
 import type { TokenOptions } from "../tokens/token-options.ts";
+import { withOutputPolicy } from "./output-policy.ts";
 
 type Flags = Omit<TokenOptions, "name" | "role"> &
   TargetFlags & {
@@ -63,6 +64,7 @@ function token(name: string | undefined, role: Role | undefined, flags: Flags): 
 }
 
 export function tokenCommand(command: Command): void {
+  withOutputPolicy(command, ({ list }) => (list ? "reads" : "changes"));
   const changes = ["rotate", "revoke", "out", "circuits"];
   command
     .argument("[name]", "the token's name, which identifies its user")

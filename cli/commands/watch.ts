@@ -22,6 +22,7 @@ import { missingWorker, WORKER_MISSING_MS } from "../tasks/missing-worker.ts";
 import { awaitsWorkingMachine, errorWithCause, reproduceHint } from "../tasks/task-error.ts";
 import { resolveTaskId, TASK_ARGUMENT, titleOf } from "../tasks/task-id.ts";
 import { linesOf, print, printJson, short } from "../terminal/output.ts";
+import { withOutputPolicy } from "./output-policy.ts";
 
 /** The long-poll duration. It is short because we see status changes only between polls. */
 const POLL_S = 0.5;
@@ -189,6 +190,7 @@ export function waitingClient(options: Target & { readonly timeout_ms: number })
 }
 
 export function watchCommand(command: Command): void {
+  withOutputPolicy(command, ({ out }) => (out === undefined ? "reads" : "changes"));
   withIdentity(withTimeout(withTarget(command)))
     .argument("<task>", TASK_ARGUMENT)
     .option("--out <dir>", "save the result in this directory, like `proof --out`")

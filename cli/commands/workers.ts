@@ -9,6 +9,7 @@ import { workerConcerns, workerDetails, workersSection } from "../cluster/worker
 import { type TargetFlags, withTarget } from "../connection/flags.ts";
 import { clientFor } from "../connection/target.ts";
 import { print, printJson } from "../terminal/output.ts";
+import { withOutputPolicy } from "./output-policy.ts";
 import { LIST } from "./synonyms.ts";
 
 async function allWorkers(client: Client): Promise<readonly WorkerView[]> {
@@ -38,6 +39,7 @@ async function showWorkers(workerId: string | undefined, { json, ...target }: Ta
 }
 
 export function workersCommand(command: Command): void {
+  withOutputPolicy(command, "reads");
   withTarget(command).argument("[worker]", "ID of a pool or worker").action(showWorkers);
 }
 
