@@ -15,6 +15,8 @@ export interface ProofJob {
   readonly files?:
     | Readonly<Record<string, (FileReference & { readonly key?: string }) | ParentResult>>
     | undefined;
+  /** Receives the hash of each parent's result that the prover fetches, by the parent's task ID. */
+  readonly parent_hashes?: Map<string, string> | undefined;
   readonly sealed?: Sealed | undefined;
   /**
    * The expected public values of a zkVM proof or, for a sealed task, the expectations exactly as submitted.

@@ -64,6 +64,8 @@ const stored = z.object({
   output: z.string().optional(),
   /** The hash and size that `output` had when it was spooled. */
   content: z.object({ sha256: z.string(), bytes: z.number() }).optional(),
+  /** For a task with parents, the hash of each result that the proof used. Releases up to 0.14.0 ignore it. */
+  parents: z.record(z.string(), z.string()).optional(),
 });
 export type FinishedProof = Readonly<Omit<z.output<typeof stored>, "urls">>;
 

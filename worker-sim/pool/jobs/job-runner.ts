@@ -24,6 +24,7 @@ import { releaseLease } from "../delivery/delivery.ts";
 import { createJobAdmission, type JobAdmissionOptions } from "./job-admission.ts";
 import { createJobOutcomes, type JobOutcomesOptions } from "./job-outcomes.ts";
 import { hasEnded, isBeforeProof, isUnstarted, type Job } from "./jobs.ts";
+import { compareParents, PARENT_CHANGED_LOG } from "./parent-check.ts";
 import { type Listing, reportPhases } from "./phases.ts";
 import { Progress } from "./progress.ts";
 
@@ -88,7 +89,7 @@ export function createJobRunner(options: JobRunnerOptions): JobRunner {
       const { task_id, lease_id, attempt } = lease;
       if (jobs.knows(lease_id)) continue;
       fresh++;
-      if (jobs.continueUnder(lease)) continue;
+      if (continueUnder(lease)) continue;
       const job = closed || options.pauses.has(lease.circuit) ? undefined : jobs.add(lease);
       if (job === undefined) {
         track(releaseLease(delivery, lease));
@@ -105,6 +106,22 @@ export function createJobRunner(options: JobRunnerOptions): JobRunner {
       else track(proveAndDeliver(job));
     }
     return fresh;
+  }
+
+  /** Moves a job to a new lease of its task, and returns false if there is no such job. */
+  function continueUnder(lease: LeaseOffer): boolean {
+    const job = jobs.continueUnder(lease) ? jobs.get(lease.lease_id) : undefined;
+    if (job?.origin !== undefined && !hasEnded(job)) track(stopIfParentChanged(job));
+    return job !== undefined;
+  }
+
+  /** Stops a proof early if it is outdated. The check before its delivery is the one that decides. */
+  async function stopIfParentChanged(job: Job): Promise<void> {
+    const parents = await compareParents(delivery, Object.fromEntries(job.parents));
+    if (parents !== "changed" || hasEnded(job) || job.abort.signal.aborted) return;
+    const { task_id, lease_id } = job.lease;
+    log(PARENT_CHANGED_LOG, { task_id, lease_id }, "warn");
+    giveUp(job);
   }
 
   async function proveAndDeliver(job: Job): Promise<void> {
@@ -135,7 +152,7 @@ export function createJobRunner(options: JobRunnerOptions): JobRunner {
       job.share = share;
     };
     const turn = admission.turnOf(job);
-    const lease = withParentFiles(job.lease);
+    const lease = { ...withParentFiles(job.lease), parent_hashes: job.parents };
     try {
       if (!proving.takesTurn?.(lease)) await turn.begin();
       const options = { signal: job.abort.signal, onProgress, ...(job.state === "fetching" && { turn }) };
@@ -238,7 +255,7 @@ export function createJobRunner(options: JobRunnerOptions): JobRunner {
         // `missing` lists leases that this worker owns but didn't report, for example because a pull's
         // response was lost. If one is for the same task, the running proof continues under it.
         const newer = missing.find((id) => id.startsWith(`${task_id}.`) && !jobs.knows(id));
-        if (newer !== undefined && jobs.continueUnder({ ...job.lease, lease_id: newer })) continue;
+        if (newer !== undefined && continueUnder({ ...job.lease, lease_id: newer })) continue;
         log("told to stop", { task_id, lease_id, directive });
         if (job.state === "starting" && directive === "lost")
           jobs.refused(jobs.all.find(({ lease }) => !listed.has(lease.lease_id)));

@@ -40,6 +40,13 @@ export interface Job {
   readonly received_at: number;
   /** Identifies the cluster that last confirmed the lease. The ID changes when a cluster is restored. */
   founding_id: string | undefined;
+  /** The hash of each parent's result that the prover has fetched, by the parent's task ID. */
+  readonly parents: Map<string, string>;
+  /**
+   * The job's first lease, if its task has parents and it has moved to another one. The result is spooled under
+   * this lease, because a later run delivers a spooled result without checking its parents.
+   */
+  origin?: { readonly lease_id: string; readonly founding_id: string | undefined };
   /** Use {@link Jobs.move} to change the state. */
   readonly state: JobState;
   /** Set while a download is stalled: by a failing server (`server`), or by a lack of disk space (`room`). */
@@ -128,6 +135,7 @@ export class Jobs {
       lease,
       received_at: performance.now(),
       founding_id: this.founding_id,
+      parents: new Map(),
       state: "fetching",
       keeps_slot: this.#awaitsLease !== undefined,
       abort: new AbortController(),
@@ -204,7 +212,7 @@ export class Jobs {
   /**
    * Moves a job to a new lease of the same task, so that its work is not repeated. Returns false if the task
    * has no live job, if the lease is older than the job's, or if the proof has already exceeded the new
-   * lease's time limit.
+   * lease's time limit. The caller must check that the parents' results haven't changed.
    */
   continueUnder(lease: LeaseOffer): boolean {
     const job = this.all.find(
@@ -218,6 +226,8 @@ export class Jobs {
     const provingMs = job.state === "proving" ? performance.now() - (job.proving_since ?? 0) : -1;
     if (older || provingMs >= (lease.max_runtime_ms ?? Infinity) + (job.load_allowance_ms ?? 0)) return false;
     this.remove(job);
+    if (lease.after !== undefined)
+      job.origin ??= { lease_id: job.lease.lease_id, founding_id: job.founding_id };
     job.lease = lease;
     job.exemptFromLimit = false;
     delete job.reported;

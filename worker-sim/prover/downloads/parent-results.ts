@@ -1,7 +1,9 @@
 /** Fetches the results of a task's parents, which its prover receives as files. */
 
+import { createHash } from "node:crypto";
 import { writeFile } from "node:fs/promises";
 import type { StoredFile } from "../../../src/api/files.ts";
+import type { TaskResult } from "../../../src/api/graphs.ts";
 import { ClientError } from "../../../src/client/errors.ts";
 import type { Parents } from "../../../src/state-machine/graph-records.ts";
 import type { Store } from "../../artifacts/stored.ts";
@@ -15,15 +17,23 @@ export function withParentFiles(job: ProofJob & { readonly after?: Parents | und
   return { ...job, files: { ...job.files, ...Object.fromEntries(results) } };
 }
 
+/** Hashes what a prover receives for a parent. The hash survives a restore, unless the parent is proved again. */
+export function hashOfResult(result: TaskResult): string {
+  return result.file?.sha256 ?? createHash("sha256").update(JSON.stringify(result)).digest("hex");
+}
+
 /**
  * Fetches a parent task's result. A verified proof is written to `path`. For an external result, this returns
  * the stored file for the caller to download like any other. Throws `ProverError` on failure.
+ *
+ * @param hashes Receives the result's hash.
  */
 export async function fetchParentResult(
   store: Store | undefined,
   taskId: string,
   path: string,
   signal: AbortSignal,
+  hashes?: Map<string, string>,
 ): Promise<StoredFile | undefined> {
   if (store?.result === undefined)
     throw new ProverError("files-missing", "this pool cannot read the results of parents", {
@@ -35,6 +45,7 @@ export async function fetchParentResult(
     const message = `the result of the parent ${taskId} cannot be read: ${cause.message}`;
     throw new ProverError("files-missing", message, { cause, fault: "transient" });
   });
+  hashes?.set(taskId, hashOfResult(result));
   if (result.file !== undefined) return result.file;
   await writeFile(path, JSON.stringify(result), { mode: 0o600 }).catch((cause: Error) => {
     const message = `the result of the parent ${taskId} cannot be saved: ${cause.message}`;

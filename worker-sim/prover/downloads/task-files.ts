@@ -43,7 +43,7 @@ export function assertReadableFiles({ files }: ProofJob): void {
  */
 export async function fetchTaskFiles(
   cache: ArtifactCache,
-  { files = {} }: ProofJob,
+  { files = {}, parent_hashes }: ProofJob,
   directory: string,
   signal: AbortSignal,
   turn?: AdmissionHandle,
@@ -57,7 +57,10 @@ export async function fetchTaskFiles(
       throw new ProverError("invalid-input", "one of the task's files has an invalid name");
     await mkdir(join(directory, INPUTS_DIRECTORY), { recursive: true, mode: 0o700 });
     const path = join(directory, INPUTS_DIRECTORY, name);
-    const file = "parent" in named ? await fetchParentResult(cache.store, named.parent, path, signal) : named;
+    const file =
+      "parent" in named
+        ? await fetchParentResult(cache.store, named.parent, path, signal, parent_hashes)
+        : named;
     if (file !== undefined)
       await fetchInput(
         cache,
