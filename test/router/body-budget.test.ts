@@ -3,13 +3,13 @@ import { afterEach, beforeEach, expect, it, vi } from "vitest";
 import {
   ABANDONED_MS,
   BodyShare,
-  BUDGET_BYTES,
   createBudget,
   FREE_BYTES_MAX,
   WAIT_MS,
 } from "../../src/router/request/body-budget.ts";
 
 const MIB = 1_048_576;
+const BUDGET_BYTES = 8 * MIB;
 let budget = createBudget(BUDGET_BYTES);
 
 beforeEach(() => {

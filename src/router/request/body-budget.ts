@@ -14,8 +14,11 @@ import { sleep } from "../../protocol/sleep.ts";
 const MIB = 1_048_576;
 /** Bodies up to this size don't count toward the budget, and never wait. */
 export const FREE_BYTES_MAX = 64 * 1_024;
-/** Enough for one full batch and three full items. */
-export const BUDGET_BYTES = 8 * MIB;
+/**
+ * Enough for one full batch and one full item. With 8 MiB, three replicas that hold 65,000 waiting tasks run
+ * out of memory.
+ */
+export const BUDGET_BYTES = 6 * MIB;
 /** A host has no 128 MB limit. Its thread is saturated long before it uses this much. */
 export const HOST_BUDGET_BYTES = 128 * MIB;
 

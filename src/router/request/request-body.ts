@@ -125,12 +125,27 @@ export function invalidBody(detail: string): Failure {
   return { ok: false, problem: problem("invalid-request", detail, { errors: [{ pointer: "", detail }] }) };
 }
 
+/** Decodes the text again when it is needed, so that it doesn't take up memory for the rest of the request. */
+function withoutText(value: unknown, bytes: Uint8Array): JsonBody {
+  return {
+    value,
+    bytes,
+    get text() {
+      return decodeText(bytes);
+    },
+  };
+}
+
 function parse(received: Uint8Array, limit: number): Result<JsonBody> {
   try {
     const text = decodeText(received);
     const bytes = encodingOf(received) === "utf-8" ? received : new TextEncoder().encode(text);
     if (bytes.byteLength > limit) return tooLarge(limit);
-    return { ok: true, value: { value: parseJsonText(text), text, bytes } };
+    const value = parseJsonText(text);
+    return {
+      ok: true,
+      value: bytes.byteLength > FREE_BYTES_MAX ? withoutText(value, bytes) : { value, text, bytes },
+    };
   } catch (error) {
     const cause = error instanceof Error ? error.message : String(error);
     return invalidBody(`the body is not valid JSON: ${bodyMistake(received) ?? cause}`);
