@@ -54,6 +54,7 @@ const inSandbox = (body: string): string => `
     }
     return loaded.get(file);
   }
+  load.resetModules = () => loaded.clear();
   vm.runInContext(${JSON.stringify(`async (require) => { ${body} }`)}, context)(load)
     .then((result) => console.log(JSON.stringify(result)));`;
 
@@ -72,21 +73,27 @@ test("in a sandbox, a call reaches the cluster, and bypasses the proxy for a loo
   ]);
 });
 
-test("in a sandbox, a sealed task that would reveal a private input is never sent", async () => {
-  const circuit = { request_id: "r", name: "payment", signals: [{ name: "total" }] };
-  const { url, seen } = await scriptedServer(respondWith(200, circuit));
-  const program = inSandbox(`${CLIENT}
+test.for([
+  { name: "the same copy of the client", before: "" },
+  { name: "a second copy", before: "require.resetModules();" },
+])(
+  "in a sandbox, a task that would reveal a private input isn't sent if $name sealed it",
+  async ({ before }) => {
+    const circuit = { request_id: "r", name: "payment", signals: [{ name: "total" }] };
+    const { url, seen } = await scriptedServer(respondWith(200, circuit));
+    const program = inSandbox(`${CLIENT} ${before}
     const { newIdentity, seal } = require("troika-client/sealed");
     const { recipient } = await newIdentity();
     const body = await seal("payment", { input: { total: 1, salt: 2 } }, { recipient, public: ["total", "salt"] });
     return client.tasks.submit("payment", body).catch(describe);`);
-  expect(await run(program, { URL: url })).toEqual([
-    true,
-    "invalid-request",
-    expect.stringContaining("salt"),
-  ]);
-  expect(new Set(seen.map(({ method }) => method))).toEqual(new Set(["GET"]));
-});
+    expect(await run(program, { URL: url })).toEqual([
+      before === "",
+      "invalid-request",
+      expect.stringContaining("salt"),
+    ]);
+    expect(new Set(seen.map(({ method }) => method))).toEqual(new Set(["GET"]));
+  },
+);
 
 test("a fetch that caches by default, like that of Next.js 14, doesn't hide a task's new status", async () => {
   const { url } = await scriptedServer(
