@@ -43,7 +43,7 @@ export const fleet: readonly Mutation[] = [
     id: "proof-not-continued",
     fault: "a pool that gets its own task again after an outage proves it a second time",
     file: "worker-sim/pool/jobs/job-runner.ts",
-    before: "if (jobs.continueUnder(lease)) continue;",
+    before: "if (continueUnder(lease)) continue;",
     after: "",
     killer: test(INCIDENTS, "a restored cluster gives a pool the task that it is still proving"),
   },
