@@ -277,7 +277,7 @@ export class State {
   }
 
   /** Returns a task's input, whether it is stored inline or in a separate record. */
-  inputOf({ task_id, input }: TaskRecord): unknown {
+  inputOf({ task_id, input }: Pick<TaskRecord, "task_id" | "input">): unknown {
     if (input !== undefined) return input;
     const stored = this.get("inputs", task_id);
     if (stored === undefined) this.throwMissing("inputs", `task ${task_id} has lost its input`);
