@@ -1,6 +1,7 @@
 import { inspect } from "node:util";
 import { expect, test } from "vitest";
 import { addresses } from "../../process/addresses.ts";
+import { addresses as listed } from "../../src/client/channel.ts";
 import { type ClientOptions, createClient } from "../../src/client/index.ts";
 import { errorOf, respondWith, scriptedServer } from "./scripted-server.ts";
 
@@ -14,6 +15,7 @@ test.each<[string, ClientOptions]>([
   ["a password that fetch escapes", { url: "http://ann:hunter2 é@x@localhost:1", fetch: wrapped }],
   ["a password with a slash", { url: "http://ann:a/hunter2@localhost:1" }],
   ["such a password and a token", { url: "http://ann:a/hunter2@localhost:1", token: "t" }],
+  ["a password with a comma", { url: "http://ann:hunter2,b/c@localhost:1", token: "t" }],
   ["an address without a scheme", { url: "ann:hunter2@localhost:1" }],
   ["another server's page", { url: ADDRESS, fetch: async () => new Response("", { status: 403 }) }],
   ["a page that quotes it", { url: ADDRESS, fetch: async (url) => new Response(`${url}`, { status: 403 }) }],
@@ -34,6 +36,11 @@ test("a custom fetch still receives the password", async () => {
   });
   await client.tasks.get("t");
   expect(asked).toEqual([`${ADDRESS}/api/v1/tasks/t`]);
+});
+
+test("a list of addresses is split only at the commas between them", () => {
+  const urls = ["http://localhost:1", "http://ann:a,b@localhost:2", "http://bob:c@localhost:3", "/troika"];
+  expect(listed({ url: urls.join(", ") })).toEqual(urls);
 });
 
 test.each(["ann:hunter2@host", "htps://ann:hunter2@host", "https://ann:hunter2,b@host"])(
