@@ -5,11 +5,7 @@
  */
 import { ClientError } from "./errors.ts";
 
-interface Hold {
-  release(keepMs: number | undefined): Promise<void>;
-  /** Whether the upload had the caller's idempotency key, so that it may be a replay that added no hold. */
-  readonly has_key: boolean;
-}
+type Release = (keepMs: number | undefined) => Promise<void>;
 
 /**
  * Bounds the table, which would grow forever if this process uploads files that another one submits. Any
@@ -17,18 +13,24 @@ interface Hold {
  */
 const FILES_MAX = 10_000;
 const HOLDS_MAX = 1_000;
-const holds = new Map<string, Hold[]>();
+const holds = new Map<string, Release[]>();
 
-export function trackHold(fileId: string, hold: Hold): void {
-  holds.set(fileId, [...(holds.get(fileId) ?? []).slice(1 - HOLDS_MAX), hold]);
+/**
+ * The objects that `upload` returned after adding a hold, until a submission uses them. Any other reference to
+ * a file, such as one in a stored body, has no hold that we could tell from those of other tasks.
+ */
+export const freshUploads = new WeakSet<object>();
+
+export function trackHold(fileId: string, release: Release): void {
+  holds.set(fileId, [...(holds.get(fileId) ?? []).slice(1 - HOLDS_MAX), release]);
   const [oldest] = holds.keys();
   if (holds.size > FILES_MAX && oldest !== undefined) holds.delete(oldest);
 }
 
-function take(fileId: string): Hold | undefined {
-  const hold = holds.get(fileId)?.pop();
+function take(fileId: string): Release | undefined {
+  const release = holds.get(fileId)?.pop();
   if (holds.get(fileId)?.length === 0) holds.delete(fileId);
-  return hold;
+  return release;
 }
 
 /**
@@ -38,8 +40,8 @@ function take(fileId: string): Hold | undefined {
  * @param keepMs Overrides the upload's `keep_ms` option.
  */
 export async function releaseHolds(fileIds: Iterable<string>, keepMs?: number): Promise<void> {
-  for (const hold of Array.from(fileIds, take)) {
-    const failure = await hold?.release(keepMs).catch((error: unknown) => error);
+  for (const release of Array.from(fileIds, take)) {
+    const failure = await release?.(keepMs).catch((error: unknown) => error);
     if (failure instanceof ClientError && failure.retryable) return;
   }
 }
@@ -62,31 +64,27 @@ export function forgetHolds(fileIds: readonly string[]): void {
   for (const fileId of fileIds) take(fileId);
 }
 
-/** Releases one hold on each file after a request that consumed none, if we are sure that we placed it. */
-function releaseUnused(fileIds: readonly string[]): Promise<void> {
-  const doubtful = new Set(fileIds.filter((fileId) => holds.get(fileId)?.some(({ has_key }) => has_key)));
-  forgetHolds(fileIds.filter((fileId) => doubtful.has(fileId)));
-  return releaseHolds(
-    fileIds.filter((fileId) => !doubtful.has(fileId)),
-    0,
-  );
+/** Returns the IDs of the fresh uploads in a task's map of files, whose holds now belong to that task. */
+export function claimUploads(files: unknown): readonly string[] {
+  const fresh = Object.values(Object(files)).filter((file) => freshUploads.delete(Object(file)));
+  return [...new Set(fresh.map((file) => Object(file).file_id))];
 }
 
 /**
  * Awaits a request that refers to these files. Their holds are consumed if it succeeds, released if it is
  * rejected, and kept if it can be retried.
  *
- * @param isUnused Whether the request succeeded without consuming the holds.
+ * @param unused Returns the files whose holds the request left unused, although it succeeded.
  */
 export async function settleHoldsAfter<Result>(
   fileIds: readonly string[],
   request: Promise<Result>,
-  isUnused?: () => boolean,
+  unused: () => readonly string[] = () => [],
 ): Promise<Result> {
   try {
     const response = await request;
-    if (isUnused?.()) await releaseUnused(fileIds);
-    else forgetHolds(fileIds);
+    forgetHolds(fileIds.filter((fileId) => !unused().includes(fileId)));
+    await releaseHolds(unused(), 0);
     return response;
   } catch (error) {
     await releaseIfRefused(fileIds, error);
@@ -115,7 +113,7 @@ export async function settleBatchHoldsAfter<
 >(
   items: readonly unknown[],
   request: Promise<Result>,
-  isUnused: (index: number) => boolean,
+  unused: (index: number) => readonly string[],
 ): Promise<Result> {
   if (holds.size === 0 || !Array.isArray(items)) return request;
   const named = items.map((item) => idsOf(Object(item).files));
@@ -123,10 +121,15 @@ export async function settleBatchHoldsAfter<
     await releaseIfRefused(named.flat(), error);
     throw error;
   });
-  const of = (wanted: (item: Result["items"][number]) => boolean) =>
-    response.items.filter(wanted).flatMap(({ index }) => named[index] ?? []);
-  forgetHolds(of(({ problem, index }) => problem === undefined && !isUnused(index)));
-  await releaseUnused(of(({ problem, index }) => problem === undefined && isUnused(index)));
-  await releaseHolds(of(({ problem }) => problem !== undefined && !problem.retryable));
+  const accepted = response.items.filter(({ problem }) => problem === undefined);
+  const rejected = response.items.filter(({ problem }) => problem !== undefined && !problem.retryable);
+  forgetHolds(
+    accepted.flatMap(({ index }) => named[index]?.filter((id) => !unused(index).includes(id)) ?? []),
+  );
+  await releaseHolds(
+    accepted.flatMap(({ index }) => unused(index)),
+    0,
+  );
+  await releaseHolds(rejected.flatMap(({ index }) => named[index] ?? []));
   return response;
 }

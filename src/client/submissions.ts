@@ -4,7 +4,7 @@ import { submitInParts } from "./batch-parts.ts";
 import type { Converter } from "./big-numbers.ts";
 import type { CleartextCheck } from "./cleartext-checks.ts";
 import type { CallOptions, TaskCalls, WriteOptions } from "./client.ts";
-import { idsOf, settleBatchHoldsAfter, settleHoldsAfter } from "./holds.ts";
+import { claimUploads, idsOf, settleBatchHoldsAfter, settleHoldsAfter } from "./holds.ts";
 import { at } from "./paths.ts";
 import { mayReplayFiles } from "./replays.ts";
 import type { Expected } from "./responses.ts";
@@ -39,6 +39,7 @@ export function submissionCalls(
 
   function submit(circuit: string, body: object, options?: WriteOptions): Promise<Submission> {
     const { files, sealed } = Object(body);
+    const own = claimUploads(files);
     let isUnused = false;
     const hooks: CreateHooks = {
       check: (each) => checkCleartext([{ circuit, sealed }], each),
@@ -49,10 +50,11 @@ export function submissionCalls(
         create<Submission>(path, task, "task_id", options, hooks),
       ),
     );
-    return settleHoldsAfter(idsOf(files), submitted, () => isUnused);
+    return settleHoldsAfter(idsOf(files), submitted, () => (isUnused ? own : []));
   }
 
   function batch(items: readonly BatchTask[], options?: WriteOptions): Promise<BatchSubmitted> {
+    const own = Array.isArray(items) ? items.map((item) => claimUploads(Object(item).files)) : [];
     const unused = new Set<number>();
     const sendParts = (path: string, tasks: readonly BatchTask[]) =>
       submitInParts(tasks, options?.idempotency_key, (part, key, start) => {
@@ -75,7 +77,7 @@ export function submissionCalls(
     const submitted = submitStrictIfNeeded("/api/v1/tasks/batch", items, (path) =>
       convertNumbers(items, undefined, options, (tasks) => sendParts(path, tasks)),
     );
-    return settleBatchHoldsAfter(items, submitted, (index) => unused.has(index));
+    return settleBatchHoldsAfter(items, submitted, (index) => (unused.has(index) && own[index]) || []);
   }
 
   return { submitMerkle, submit, batch };

@@ -89,6 +89,25 @@ describe.each([
     expect(await isHeld(file)).toBe(true);
   });
 
+  test("keeps another task's hold if a restarted service resends a stored body", async () => {
+    const { key, upload, submitElsewhere } = scenario();
+    const stored: StoredFile = JSON.parse(JSON.stringify(await upload()));
+    await submitElsewhere(stored);
+    const file = await upload();
+    await submit(cluster.client, stored, key);
+    expect(await isHeld(file)).toBe(true);
+  });
+
+  test("keeps another task's hold if an earlier task has used the upload", async () => {
+    const { key, upload, submitElsewhere } = scenario();
+    await submitElsewhere(await upload());
+    const used = await upload();
+    await cluster.client.tasks.submit("job", { ...bodyOf(used), input: { other: true } });
+    const file = await upload();
+    await submit(cluster.client, used, key);
+    expect(await isHeld(file)).toBe(true);
+  });
+
   test.each<[string, (file: StoredFile, key: WriteOptions) => Promise<unknown>]>([
     ["an attempt whose response was lost", (file, key) => submit(disturbed(lose), file, key)],
     [
@@ -102,14 +121,16 @@ describe.each([
     [
       "an earlier call",
       async (file, key) => {
-        await submit(cluster.client, file, key);
+        await submit(cluster.client, { ...file }, key);
         await submit(cluster.client, file, key);
       },
     ],
     [
       "another client's failed call",
       async (file, key) => {
-        await expect(submit(disturbed(lose), file, { ...key, retry_for_ms: 0 })).rejects.toThrow("reach");
+        await expect(submit(disturbed(lose), { ...file }, { ...key, retry_for_ms: 0 })).rejects.toThrow(
+          "reach",
+        );
         await submit(cluster.client, file, key);
       },
     ],

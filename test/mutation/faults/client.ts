@@ -201,8 +201,8 @@ export const client: readonly Mutation[] = [
     id: "replayed-upload-releases-hold",
     fault: "an upload that added no hold releases another task's",
     file: "src/client/files.ts",
-    before: "has_key: options.idempotency_key !== undefined,",
-    after: "has_key: false,",
+    before: "if (options.idempotency_key === undefined) freshUploads.add(stored);",
+    after: "freshUploads.add(stored);",
     killer: test("test/client/holds.test.ts", "keeps another task's hold if the upload was replayed too"),
   },
   {
