@@ -12,7 +12,7 @@ import { cancelSubmission, cancelUpload, loseResponse, restartAndRepeat } from "
 import { backUp, changeCircuit, restore, rotateToken, setUp } from "./operating.ts";
 import { lookAround, searchExport } from "./privacy.ts";
 import { Site } from "./site.ts";
-import { letExpire, resend, submit } from "./submitting.ts";
+import { letExpire, resend, resendWithForeignFile, submit } from "./submitting.ts";
 import { changeByTag, changeOne } from "./task-actions.ts";
 import { endLease, pull, restartWorker } from "./workers.ts";
 import { type Move, World } from "./world.ts";
@@ -20,7 +20,8 @@ import { type Move, World } from "./world.ts";
 const WEIGHTS: readonly (readonly [Move, number])[] = [
   [submit, 40],
   [letExpire, 1],
-  [resend, 10],
+  [resend, 8],
+  [resendWithForeignFile, 6],
   [restartAndRepeat, 6],
   [loseResponse, 3],
   [cancelSubmission, 5],

@@ -1,8 +1,10 @@
 /** The moves in which a service submits a task, and nothing interrupts it. */
+import assert from "node:assert/strict";
 import { setTimeout as sleep } from "node:timers/promises";
-import { isOpen } from "./model.ts";
-import { randomSubmission, send, settle, submissionOf } from "./submission.ts";
-import type { Move } from "./world.ts";
+import { compare } from "./comparison.ts";
+import { isOpen, type Task } from "./model.ts";
+import { randomSubmission, send, settle, submissionOf, upload } from "./submission.ts";
+import type { Move, World } from "./world.ts";
 
 const DEADLINE_MS = 1_000;
 
@@ -30,22 +32,36 @@ export const letExpire: Move = async (world) => {
   if (isOpen(task)) world.model.finish(task, "expired");
 };
 
-/**
- * Sends a task again without uploading its file, which may have been erased. Sometimes the request refers to
- * the other tenant's copy of the file, which it must neither use nor release.
- */
-export const resend: Move = async (world) => {
-  const { random, model } = world;
+/** Picks a task that was submitted with a file. It is often a proved one, whose file may have been erased. */
+function taskWithFile({ random, model }: World): Task | undefined {
   const withFiles = model.tasks.filter(({ file }) => file !== undefined);
-  const task = random.pick(random.chance(0.6) ? withFiles.filter(({ result }) => result) : withFiles);
-  if (task === undefined) return;
-  const { owner, text } = task.content;
-  const foreign = withFiles.findLast(({ content }) => content.owner !== owner && content.text === text);
-  const { file } = foreign !== undefined && random.chance(0.3) ? foreign : task;
-  const submission = submissionOf(world, task.content, file);
+  return random.pick(random.chance(0.5) ? withFiles.filter(({ result }) => result) : withFiles);
+}
+
+/** Sends a task again without uploading its file. */
+export const resend: Move = async (world) => {
+  const task = taskWithFile(world);
+  if (task?.file === undefined) return;
+  const submission = submissionOf(world, task.content, task.file);
   const reply = await send(world, submission);
-  const isErased = !model.storedFiles().has(file?.file_id ?? "");
-  if (isErased || file !== task.file)
-    world.note(`resend with ${isErased ? "an erased" : "another tenant's"} file: ${reply.outcome}`);
+  if (!world.model.storedFiles().has(task.file.file_id))
+    world.note(`resend with an erased file: ${reply.outcome}`);
   settle(world, submission, reply, false);
+};
+
+/** Sends a task again with the other tenant's copy of its file, which it must neither use nor release. */
+export const resendWithForeignFile: Move = async (world) => {
+  const task = taskWithFile(world);
+  if (task === undefined) return;
+  const { content } = task;
+  const other = content.owner === "ann" ? "bob" : "ann";
+  const file = await upload(world, { ...content, owner: other });
+  assert(file);
+  const submission = submissionOf(world, content, file);
+  const reply = await send(world, submission);
+  world.note(`resend with another tenant's file: ${reply.outcome}`);
+  settle(world, submission, reply, false);
+  await compare(world);
+  await world.services[other].client.files.release(file.file_id);
+  world.model.endHold(file.file_id);
 };
