@@ -133,7 +133,7 @@ export function nodeOptions(url: string): object {
 
 /** Returns the host and port of the proxy that Node uses for `url`, if any. */
 function proxyOf(url: string): string | undefined {
-  if (directDispatcher() === undefined) return undefined;
+  if (directDispatcher() === undefined || !URL.canParse(url)) return undefined;
   const variable = (name: string) => process?.env[name] || process?.env[name.toUpperCase()];
   const { protocol, hostname, host } = new URL(url);
   const isExempt = (variable("no_proxy") ?? "")

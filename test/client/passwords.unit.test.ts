@@ -1,4 +1,5 @@
-import { inspect } from "node:util";
+import { execFile } from "node:child_process";
+import { inspect, promisify } from "node:util";
 import { expect, test } from "vitest";
 import { addresses } from "../../process/addresses.ts";
 import { addresses as listed } from "../../src/client/channel.ts";
@@ -22,6 +23,19 @@ test.each<[string, ClientOptions]>([
 ])("with %s, neither the error nor its cause contains the password", async (_, options) => {
   const error = await errorOf(createClient({ ...options, retry_for_ms: 0 }).tasks.get("t"));
   expect(inspect(error, { depth: 9 })).not.toContain("hunter2");
+});
+
+test("with a proxy, the error for an invalid address doesn't contain its password", async () => {
+  const program = `
+    import { createClient } from "${new URL("../../src/client/index.ts", import.meta.url)}";
+    const client = createClient({ url: "http://ann:a/hunter2@localhost:1", retry_for_ms: 0 });
+    await client.tasks.get("t").catch(console.log);`;
+  const env = { NODE_USE_ENV_PROXY: "1", HTTP_PROXY: (await scriptedServer(respondWith(502))).url };
+  const { stdout } = await promisify(execFile)(process.execPath, ["--input-type=module", "-e", program], {
+    env,
+  });
+  expect(stdout).not.toContain("hunter2");
+  expect(stdout).toContain("cannot reach http://…@localhost:1");
 });
 
 test("a custom fetch still receives the password", async () => {
