@@ -11,6 +11,7 @@ import {
 import { truncateMiddle } from "../state-machine/truncate.ts";
 import type * as shown from "../state-machine/views.ts";
 import { CALCULATOR_DIGITS } from "./constants.ts";
+import { errorCode } from "./error-codes.ts";
 import {
   ANY_OBJECT,
   consistencyParameter,
@@ -453,6 +454,7 @@ export const workerView = z
         final_errors: z.number().optional(),
         task_id: z.string().optional(),
         error: z.string().optional(),
+        error_code: errorCode,
       })
       .optional()
       .describe(

@@ -34,6 +34,10 @@ describe("the OpenAPI document", () => {
     expect(text).not.toContain('"text/event-stream":');
   });
 
+  it("declares the error code of a worker's last failure", () => {
+    expect(document.components.schemas.Worker).toHaveProperty("properties.failing.properties.error_code");
+  });
+
   it("would be invalid with two paths that differ only in the name of a parameter", async () => {
     expect(
       await lint(text.replace('"/api/v1/tasks/{circuit}/":', '"/api/v1/tasks/{circuit}":')),
