@@ -11,6 +11,7 @@ import type { ClusterView } from "../../../src/api/members.ts";
 import { deferred } from "../../../src/client/deferred.ts";
 import { ClientError, hasCode, isRefusal } from "../../../src/client/errors.ts";
 import type { Fallback, Round } from "../../../src/client/fallback.ts";
+import { withoutPassword } from "../../../src/util/passwords.ts";
 import type { PoolLog } from "../../log.ts";
 import type { AddressFile, Learned } from "./address-file.ts";
 import { spread } from "./spread.ts";
@@ -246,6 +247,7 @@ export class AddressBook implements Fallback {
         : "no configured or learned address responds. If the cluster has moved, set TROIKA_URL to its addresses and restart the pool";
     if (message === this.#advised.message && isWithin(ADVICE_EVERY_MS, this.#advised.at)) return;
     this.#advised = { message, at: Date.now() };
-    this.#options.log(message, { urls: (foreign.length > 0 ? foreign : this.known).join() }, "warn");
+    const urls = (foreign.length > 0 ? foreign : this.known).map((url) => withoutPassword(url));
+    this.#options.log(message, { urls: urls.join() }, "warn");
   }
 }
