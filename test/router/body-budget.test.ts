@@ -146,6 +146,14 @@ it.each([false, true])("a completion displaces a slow upload (which is a worker'
   expect(uploads.map(({ outcome }) => outcome).sort()).toEqual(["received", "too-busy"]);
 });
 
+it("other clients can't take the room that a slow completion still needs", async () => {
+  const completion = await new Upload(4 * MIB, { worker: true }).send(10);
+  await pass(1_500);
+  const [batch, item] = [await sent(5 * MIB), await sent(MIB)];
+  await (await completion.send(4 * MIB - 10)).end();
+  expect([completion.outcome, batch.outcome, item.outcome]).toEqual(["received", "pending", "received"]);
+});
+
 it("workers' slow uploads of the same size don't displace each other", async () => {
   await slowUploads({ worker: true });
   expect((await sent(4 * MIB, { worker: true })).outcome).toBe("pending");

@@ -33,7 +33,8 @@ const POLL_MS_MAX = 100;
 const SILENT_MS = 1_000;
 /**
  * An upload may take this long to start, and then `UPLOAD_MS` for the entire body. If it falls behind that
- * pace, it is *slow*: it loses its reservation, and counts only the bytes that have arrived.
+ * pace, it is *slow*: it loses its reservation, and counts only the bytes that have arrived. A worker loses it
+ * only to other workers, or busy submitters could make every attempt at a slow completion fail.
  */
 const UPLOAD_START_MS = 1_000;
 const UPLOAD_MS = 2_000;
@@ -130,13 +131,15 @@ export class BodyShare {
     return elapsed(this.#uploadingSince) > UPLOAD_START_MS + progress * UPLOAD_MS;
   }
 
-  get #bytes(): number {
-    return this.#isSlow ? this.#received : Math.max(this.#received, this.#reserved);
+  /** Returns how many bytes another share withholds from this one. */
+  #bytesOf(other: BodyShare): number {
+    const isReserved = !other.#isSlow || (other.#isWorker && !this.#isWorker);
+    return Math.max(other.#received, isReserved ? other.#reserved : 0);
   }
 
-  static #total(shares: Iterable<BodyShare>): number {
+  #total(shares: Iterable<BodyShare>): number {
     let total = 0;
-    for (const share of shares) total += share.#bytes;
+    for (const share of shares) total += this.#bytesOf(share);
     return total;
   }
 
@@ -150,7 +153,7 @@ export class BodyShare {
         waiting.add(this);
         this.#renewedAt = Date.now();
         const ahead = this.#waitersAhead();
-        if (this.#fits(bytes, BodyShare.#total(ahead))) {
+        if (this.#fits(bytes, this.#total(ahead))) {
           holding.add(this);
           return true;
         }
@@ -168,7 +171,7 @@ export class BodyShare {
    */
   #waitersAhead(): readonly BodyShare[] {
     const { holding, waiting, bytesMax } = this.#budget;
-    const attainable = bytesMax - BodyShare.#total([...holding].filter((share) => share.#isSlow));
+    const attainable = bytesMax - this.#total([...holding].filter((share) => share.#isSlow));
     const ahead: BodyShare[] = [];
     let isOlder = true;
     for (const other of waiting) {
@@ -190,13 +193,13 @@ export class BodyShare {
   /** Checks whether `bytes` fit and leave `spare` bytes free, and reclaims other shares if that makes them fit. */
   #fits(bytes: number, spare: number): boolean {
     const others = [...this.#budget.holding].filter((other) => other !== this);
-    let missing = BodyShare.#total(others) + bytes + spare - this.#budget.bytesMax;
+    let missing = this.#total(others) + bytes + spare - this.#budget.bytesMax;
     if (missing <= 0) return true;
     const reclaimable = others.filter((other) => this.#mayReclaim(other, bytes));
-    if (BodyShare.#total(reclaimable) < missing) return false;
-    for (const other of reclaimable.sort((a, b) => b.#bytes - a.#bytes)) {
+    if (this.#total(reclaimable) < missing) return false;
+    for (const other of reclaimable.sort((a, b) => this.#bytesOf(b) - this.#bytesOf(a))) {
       if (missing <= 0) break;
-      missing -= other.#bytes;
+      missing -= this.#bytesOf(other);
       other.#isReclaimed = true;
       other.#buffer = EMPTY;
       this.#budget.holding.delete(other);
