@@ -17,9 +17,10 @@ import { proofFrom } from "../proofs/registered/wrong-prover.ts";
 const OPTIONS = { variables: { REPLICAS: "1", LEASE_MS: "9000" } };
 /**
  * Where the child's work is when its task is assigned again: still `running`, `kept` by the pool that proved it,
- * `spooled` by a pool that has exited, or spooled without hashes, as a `released` pool up to 0.14.0 does.
+ * `spooled` by a pool that has exited, or spooled without hashes, as a `released` pool up to 0.14.0 does. An
+ * `unreadable` parent's child is kept too, but its pool at first fails to read the parent from the restored cluster.
  */
-const STAGES = ["running", "kept", "spooled", "released"] as const;
+const STAGES = ["running", "kept", "unreadable", "spooled", "released"] as const;
 /** A parent's result is either a file or a verified proof. */
 const PARENTS = ["file", "proof"] as const;
 const CASES = STAGES.flatMap((stage) =>
@@ -87,12 +88,20 @@ test("a child's work survives a restore only if its parent's result is the same"
     writeFileSync(String(output), result);
   };
   let url = first.url;
+  const failedReads = new Set<string>();
   function startPool(stage: string) {
     const logged: string[] = [];
     const shutdown = new AbortController();
+    const send: typeof fetch = async (given, init) => {
+      const address = String(given).replace(first.url, url);
+      const isCheck = stage === "unreadable" && url === restored.url && address.endsWith("/result");
+      if (!isCheck || failedReads.has(address)) return fetch(address, init);
+      failedReads.add(address);
+      return Response.json({ code: "internal", retryable: false }, { status: 500 });
+    };
     const running = runPool({
       url: first.url,
-      fetch: (address, init) => fetch(String(address).replace(first.url, url), init),
+      fetch: send,
       circuits: { [stage]: copyParent },
       slots: PER_STAGE,
       artifacts_dir: join(directory, stage),
@@ -121,7 +130,7 @@ test("a child's work survives a restore only if its parent's result is the same"
 
   for (const { stage, stop, kept } of pools.slice(1)) {
     await eventually(`the ${stage} results are kept`, () => kept() === PER_STAGE);
-    if (stage === "kept") continue;
+    if (stage === "kept" || stage === "unreadable") continue;
     await stop();
     if (stage === "released")
       for (const path of globSync(join(directory, stage, "spool", `${"?".repeat(32)}.json`))) {
@@ -141,7 +150,9 @@ test("a child's work survives a restore only if its parent's result is the same"
   reassigned.resolve();
 
   for (const { name, stage, changes, parent, child } of pipelines) {
-    const { proof } = await after.tasks.wait(child, { timeout_ms: 60_000 });
+    const { proof, attempt } = await after.tasks.wait(child, { timeout_ms: 60_000 });
+    // If the pool lost the lease, another pool could prove the child again.
+    if (stage === "unreadable" && !changes) expect.soft(attempt, name).toBe(1);
     const result = await after.files.result(parent);
     expect
       .soft(await hashOfStored(after, Object(proof).file_id), name)
@@ -153,5 +164,6 @@ test("a child's work survives a restore only if its parent's result is the same"
       )
       .toHaveLength(changes || stage === "released" ? 2 : 1);
   }
+  expect(failedReads.size).toBe(PER_STAGE);
   await expect.poll(() => globSync(join(directory, "*", "spool", "*.output"))).toEqual([]);
 });
