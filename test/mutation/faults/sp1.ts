@@ -87,7 +87,7 @@ export const sp1: readonly Mutation[] = [
     id: "zkvm-retries-fire-alert",
     fault: "one task's pairing failures fire the alert for wrong provers",
     file: "src/router/routes/pairing-failures.ts",
-    before: "if (grantNumber(leaseId) === first) ",
+    before: "if (isFirst) ",
     after: "",
     killer: test(WRONG, "a pairing failure has its own field, and counts only once for each task"),
   },

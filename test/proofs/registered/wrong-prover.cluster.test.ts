@@ -3,8 +3,9 @@ import { existsSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
+import { tokenEntry } from "../../../cli/tokens/secrets-file.ts";
 import { type Client, createClient } from "../../../src/client/index.ts";
-import { type Cluster, eventually, ready, startCluster } from "../../cluster/harness.ts";
+import { type Cluster, eventually, ready, startCluster, startClusterForTest } from "../../cluster/harness.ts";
 import { ZKVM_WORKER } from "./fixtures.ts";
 import {
   accepting,
@@ -87,6 +88,33 @@ test("a pairing failure has its own field, and counts only once for each task", 
     error: expect.stringContaining("probably differs from the registered one"),
   });
   expect(await counted("unpaired")).toBe(1);
+});
+
+test("a pairing failure counts even if the prover's token can't read the task", async (context) => {
+  const tokens = [tokenEntry("ops", "operator", "ops"), tokenEntry("gpu", "prover", "gpu")];
+  const variables = { REPLICAS: "1", TENANTS: "separate", TROIKA_TOKENS: JSON.stringify(tokens) };
+  const separate = await startClusterForTest(context, { variables }, ZKVM_WORKER);
+  const ops = createClient({ url: separate.url, token: "ops" });
+  const { workers } = createClient({ url: separate.url, token: "gpu" });
+  const { vk_hash } = await ops.circuits.put("hidden", accepting("6.1"));
+  await ops.tasks.submit("hidden", { input: {} });
+  const { worker_id, boot_id } = { worker_id: "hidden", boot_id: "boot" };
+  await workers.register({
+    worker_id,
+    boot_id,
+    max_concurrent_tasks: 1,
+    circuits: [{ name: "hidden", vk_hash }],
+  });
+  const nextLease = () =>
+    eventually("the task is assigned", async () => (await workers.pull(worker_id, { boot_id }))[0]?.lease_id);
+  // A pool releases its prefetched tasks when it is restarted with a rebuilt guest.
+  await workers.release(await nextLease(), { worker_id });
+  for (const _ of [1, 2]) {
+    const completing = workers.complete(await nextLease(), { worker_id, proof: unpairedProof() });
+    await expect(completing).rejects.toMatchObject({ pairing_failed: true });
+  }
+  const metrics = await separate.fetch("/metrics", { headers: { authorization: "Bearer ops" } });
+  expect(await metrics.text()).toContain('troika_wrong_prover_proofs_total{circuit="hidden"} 1\n');
 });
 
 test("neither a wrong expect nor a verification outside a task is counted", async () => {
