@@ -206,6 +206,22 @@ test.each(["it has failed", "much time has passed"])(
   },
 );
 
+test("the warning that no address responds doesn't contain a password", async () => {
+  const log = vi.fn();
+  const book = new AddressBook({
+    configured: ["http://ann:hunter2@localhost:1"],
+    worker_id: "w",
+    memory: { read: async () => undefined, write: async () => {} },
+    learned: { founding_id: "first", members: { second: ["http://localhost:2"] } },
+    probe: async () => undefined,
+    log,
+  });
+  await book.review();
+  expect(log.mock.calls).toEqual([
+    [expect.stringContaining("responds"), { urls: "http://…@localhost:1,http://localhost:2" }, "warn"],
+  ]);
+});
+
 test.each(["serves", "cut-off"] as const)(
   "a pool discards its learned addresses when a configured host (%s) reports a new cluster identity",
   async (state) => {
