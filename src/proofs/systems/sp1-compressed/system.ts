@@ -31,7 +31,9 @@ function digestOf(programVkey: string): readonly number[] {
   const key = BigInt(programVkey);
   const elements = Array.from({ length: 8 }, (_, i) => Number((key >> BigInt(31 * (7 - i))) % 2n ** 31n));
   if (key < 2n ** 248n && elements.every((element) => element < KOALA_BEAR)) return elements;
-  throw new Malformed("program_vkey is not a valid SP1 6 program key: use vk.bytes32(), not hash_bytes()");
+  throw new Malformed(
+    "program_vkey is not a valid SP1 6 program key: use vk.bytes32(), which starts with 0x00, not hash_bytes()",
+  );
 }
 
 function keyOf(digest: readonly number[]): string {
