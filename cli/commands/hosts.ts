@@ -147,7 +147,7 @@ export function hostsCommand(command: Command): void {
     .option("--cluster-id <id>", "name of the cluster (default: troika)")
     .option(
       "--from <url>",
-      "when migrating from Cloudflare: the URL of that cluster's peer entrance",
+      "when migrating from Cloudflare: the URL of that cluster's peer entrance (see wrangler.entrance.toml)",
       parseEntranceUrl,
     )
     .action(async (directory: string, { name = {}, clusterId, publicName, ...flags }: InitFlags) => {
