@@ -6,6 +6,7 @@
 import { decodeText, encodingOf, parseJsonText } from "../../api/json-file.ts";
 import { type Problem, problem, type Result } from "../../api/problem.ts";
 import { tooBusy } from "../util/concurrency-limiter.ts";
+import { type SplitBatch, splitBatch } from "./batch-items.ts";
 import { type BodyShare, FREE_BYTES_MAX } from "./body-budget.ts";
 import { bodyMistake } from "./common-mistakes.ts";
 
@@ -30,6 +31,8 @@ export interface JsonBody {
   readonly value: unknown;
   readonly text: string;
   readonly bytes: Uint8Array;
+  /** Set for a large batch, whose `value` has only placeholders for its items. Read them with `batchItems`. */
+  readonly parts?: SplitBatch["parts"];
 }
 
 interface Failure {
@@ -137,6 +140,7 @@ function withoutText(value: unknown, bytes: Uint8Array): JsonBody {
 }
 
 function parse(received: Uint8Array, limit: number): Result<JsonBody> {
+  if (received.byteLength === 0) return invalidBody("the body is empty; it must be a JSON object");
   try {
     const text = decodeText(received);
     const bytes = encodingOf(received) === "utf-8" ? received : new TextEncoder().encode(text);
@@ -168,8 +172,21 @@ export async function readJson(
   const bytes = read.value;
   if (bytes.byteLength === 0 && empty !== undefined)
     return { ok: true, value: { value: empty, text: "", bytes } };
-  if (bytes.byteLength === 0) return invalidBody("the body is empty; it must be a JSON object");
   return parse(bytes, limit);
+}
+
+/** Reads a batch like {@link readJson}, but leaves the items of a large one unparsed. */
+export async function readBatch(
+  incoming: Incoming,
+  limit: number = BODY_BYTES_MAX,
+): Promise<Result<JsonBody>> {
+  const read = await readBytes(incoming, limit);
+  if (!read.ok) return read;
+  const bytes = read.value;
+  const isLarge = bytes.byteLength > ITEM_BYTES_MAX && encodingOf(bytes) === "utf-8";
+  const split = isLarge ? splitBatch(bytes, ITEM_BYTES_MAX) : undefined;
+  if (split === undefined) return parse(bytes, limit);
+  return { ok: true, value: Object.assign(withoutText(split.value, bytes), { parts: split.parts }) };
 }
 
 /**

@@ -16,8 +16,7 @@ import { knownLeases } from "../cluster-client/known-leases.ts";
 import type { RequestContext } from "../route.ts";
 
 /**
- * Restores an input to the form in which the client sent it. Inputs with exact numbers are stored as JSON
- * text.
+ * Restores an input to the form in which the client sent it. Some inputs are stored as JSON text.
  */
 function renderInput(stored: unknown): LeaseOffer["input"] {
   return typeof stored === "string" ? verbatim(stored) : { ...(stored as object) };

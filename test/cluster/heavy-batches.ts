@@ -1,0 +1,105 @@
+/**
+ * Sends full batches while the router and three replicas share a 128 MB heap. Either their JSON takes
+ * many times its size once it is parsed, or the backlog has already taken most of the memory.
+ */
+import { setTimeout as sleep } from "node:timers/promises";
+import { startMemoryBucket } from "../support/memory-bucket.ts";
+import { untilReady } from "../support/troika.ts";
+import { startWorkerd } from "../support/workerd.ts";
+
+/** Leaves room for the other fields in a batch of 500 items. */
+const CONTENT_BYTES = 5_150_000;
+/** Takes 99% of the memory that the replicas allow for records. */
+const BACKLOG_TASKS = 77_000;
+const RETRY_FOR_MS = 120_000;
+
+type Send = (method: string, path: string, body: string) => Promise<string>;
+/** Returns JSON of about this many bytes. */
+type Shape = (bytes: number) => string;
+
+let unique = 36 ** 4;
+const newName = (): string => (unique++).toString(36);
+const repeated = (count: number, part: () => string): string => Array.from({ length: count }, part).join();
+
+/** The first number can't be a double, so the router has to parse the list twice. */
+function listOf(part: () => string): Shape {
+  return (bytes) => `[12345678901234567891,${repeated(Math.floor(bytes / (part().length + 1)) - 8, part)}]`;
+}
+
+const text: Shape = (bytes) => `"${"x".repeat(bytes)}"`;
+const empties: Shape = (bytes) => `[${repeated(Math.floor(bytes / 3), () => "{}")}]`;
+const exactEmpties = listOf(() => "{}");
+const nested = listOf(() => "[".repeat(20) + "]".repeat(20));
+const keys = listOf(() => `{"${newName()}":0}`);
+
+function operations(send: Send, count: number, shape: Shape): Promise<string> {
+  const item = () =>
+    `{"operation_id":"${newName()}","type":"t","ttl_ms":1000,"payload":${shape(CONTENT_BYTES / count)}}`;
+  return send("POST", "/operations", `{"items":[${repeated(count, item)}]}`);
+}
+
+function tasks(send: Send, count: number, shape: Shape): Promise<string> {
+  const item = () => `{"circuit":"x","input":{"id":"${newName()}","p":${shape(CONTENT_BYTES / count)}}}`;
+  return send("POST", "/tasks/batch", `{"items":[${repeated(count, item)}]}`);
+}
+
+async function expectProblem(response: Promise<string>, code?: string): Promise<void> {
+  const body = await response;
+  if (/"code":"([^"]+)"/.exec(body)?.[1] !== code)
+    throw new Error(`expected ${code ?? "no problem"}, but got ${body.slice(0, 400)}`);
+}
+
+/** Repeats a request while the router is busy, or the earlier operations haven't expired yet. */
+async function untilAccepted(request: () => Promise<string>): Promise<void> {
+  const until = Date.now() + RETRY_FOR_MS;
+  let body = await request();
+  while (body.includes('"code":"overloaded"') && Date.now() < until) {
+    await sleep(1_000);
+    body = await request();
+  }
+  await expectProblem(Promise.resolve(body));
+}
+
+const CASES: Readonly<Record<string, (send: Send) => Promise<void>>> = {
+  "tasks of empty objects": (send) => expectProblem(tasks(send, 500, empties)),
+  "tasks of nested lists": (send) => expectProblem(tasks(send, 5, nested)),
+  "tasks of distinct keys": (send) => expectProblem(tasks(send, 500, keys)),
+  "operations of empty objects": (send) => expectProblem(operations(send, 500, exactEmpties)),
+  "one oversized operation": (send) => expectProblem(operations(send, 1, exactEmpties), "too-large"),
+  "operations with a full backlog": async (send) => {
+    const item = () => `{"circuit":"noop","input":{"data":"${crypto.randomUUID()}"}}`;
+    for (let sent = 0; sent < BACKLOG_TASKS; sent += 500)
+      await expectProblem(send("POST", "/tasks/batch", `{"items":[${repeated(500, item)}]}`));
+    await Promise.all(
+      [500, 500, 500, 6, 6].map((count) => untilAccepted(() => operations(send, count, text))),
+    );
+  },
+};
+
+/** Runs each case on its own cluster, and throws if one doesn't survive. */
+export async function heavyBatches(report: (survived: string) => void): Promise<void> {
+  const bucket = await startMemoryBucket();
+  try {
+    for (const [name, run] of Object.entries(CASES)) {
+      const variables = { BENCH: "on", ...bucket.variables };
+      const workerd = await startWorkerd(variables, [], undefined, ["--max-heap-size=128"]);
+      const send: Send = async (method, path, body) =>
+        (await fetch(`${workerd.url}/api/v1${path}`, { method, body })).text();
+      try {
+        await untilReady(workerd.url);
+        await expectProblem(send("PUT", "/circuits/x", '{"system":"external"}'));
+        await run(send);
+        report(`survived ${name}`);
+      } catch (error) {
+        // Let the runtime's last words arrive.
+        await sleep(500);
+        const cause = workerd.logs.find((line) => line.includes("heap limit")) ?? error;
+        throw new Error(`${name}: ${cause}`, { cause: error });
+      } finally {
+        await workerd.close();
+      }
+    }
+  } finally {
+    bucket.close();
+  }
+}
