@@ -197,7 +197,13 @@ describe("GET /api/v1/tasks/{id}/attempts", () => {
       200,
       [
         { attempt: 1, ...both, outcome: "released" },
-        { attempt: 2, ...both, outcome: "failed", error: "test-failure: on purpose" },
+        {
+          attempt: 2,
+          ...both,
+          outcome: "failed",
+          error: "test-failure: on purpose",
+          error_code: "test-failure",
+        },
       ],
     ]);
     expect((await cluster.json(`/api/v1/tasks/${UNKNOWN_ID}/attempts`)).status).toBe(404);

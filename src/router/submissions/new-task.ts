@@ -10,19 +10,13 @@ import type { Contradiction } from "../../proofs/built-in/circuit.ts";
 import { type CanonicalInput, newBlinding, type Steps } from "../../proofs/built-in/index.ts";
 import type { SubmitTask } from "../../state-machine/commands.ts";
 import { PARENT_BYTES } from "../../state-machine/state/statement-bytes.ts";
-import { hasExactNumbers, replaceExactNumbers, writeExactJson } from "../../util/exact-numbers.ts";
+import { replaceExactNumbers } from "../../util/exact-numbers.ts";
 import { utf8Length } from "../../util/utf8.ts";
 import { statementBytes, type TaskCircuit, type TaskStatement } from "../circuits/lookup.ts";
 import { type Computed, statements } from "../util/concurrency-limiter.ts";
 import { canonicalJson, sha256Hex } from "../util/digest.ts";
 import { newTimedId } from "../util/timed-id.ts";
-
-/** An input with at most this many objects, lists and field names takes little memory, whatever its shape. */
-const FEW_STRUCTURES = 64;
-/** With fewer characters than this for each of them, an input takes several times its size once it is parsed. */
-const CHARACTERS_PER_STRUCTURE = 16;
-/** Text is escaped in the log. At this many bytes per character, the largest input still fits in a command. */
-const ESCAPED_GROWTH_MAX = 1.75;
+import { storedInput } from "./stored-input.ts";
 
 export type Options = z.output<typeof submissionOptions>;
 export type NewTask = SubmitTask["task"] & Pick<SubmitTask, "name">;
@@ -83,29 +77,6 @@ export function* computeStatement(task: TaskRequest): Steps<Result<TaskWithState
   const blinding = newBlinding();
   const { warnings = [], ...statement } = yield* circuit.statement({ task_id: taskId, input, blinding });
   return { ok: true, value: { ...task, task_id: taskId, blinding, statement, warnings } };
-}
-
-/** Counts the objects, lists and field names in a value. */
-function structuresIn(value: unknown): number {
-  if (typeof value !== "object" || value === null) return 0;
-  const parts: readonly unknown[] = Array.isArray(value) ? value : Object.values(value);
-  return parts.reduce(
-    (sum: number, part) => sum + structuresIn(part),
-    parts === value ? 1 : 1 + parts.length,
-  );
-}
-
-/**
- * Returns a registered circuit's input in the form in which the replicas keep it. That is JSON text if parsing
- * would round its numbers, or would take many times its size, because the replicas' limits count only bytes.
- */
-function storedInput(input: unknown): unknown {
-  if (hasExactNumbers(input)) return writeExactJson(input);
-  const structures = structuresIn(input);
-  if (structures <= FEW_STRUCTURES) return input;
-  const text = writeExactJson(input);
-  if (text.length >= structures * CHARACTERS_PER_STRUCTURE) return input;
-  return utf8Length(JSON.stringify(text)) <= text.length * ESCAPED_GROWTH_MAX ? text : input;
 }
 
 export async function newTask(request: TaskWithStatement, defaultMaxAttempts: number): Promise<NewTask> {
