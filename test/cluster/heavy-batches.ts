@@ -7,7 +7,7 @@ import { startMemoryBucket } from "../support/memory-bucket.ts";
 import { untilReady } from "../support/troika.ts";
 import { startWorkerd } from "../support/workerd.ts";
 
-/** Leaves room for the other fields in a batch of 500 items. */
+/** Leaves space for the other fields in a batch of 500 items. */
 const CONTENT_BYTES = 5_150_000;
 /** Takes 99% of the memory that the replicas allow for records. */
 const BACKLOG_TASKS = 77_000;

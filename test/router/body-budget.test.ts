@@ -146,7 +146,7 @@ it.each([false, true])("a completion displaces a slow upload (which is a worker'
   expect(uploads.map(({ outcome }) => outcome).sort()).toEqual(["received", "too-busy"]);
 });
 
-it("other clients can't take the room that a slow completion still needs", async () => {
+it("other clients can't take the share that a slow completion still needs", async () => {
   const completion = await new Upload(4 * MIB, { worker: true }).send(10);
   await pass(1_500);
   const [batch, item] = [await sent(5 * MIB), await sent(MIB)];

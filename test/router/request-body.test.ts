@@ -71,7 +71,8 @@ describe("the budget for large bodies", () => {
     await other.reserve(BUDGET_BYTES);
     // Parts of files are streamed to the store.
     const reading = routes.filter(
-      ({ body, documentedBody, bodyType }) => (body ?? documentedBody) && bodyType !== "application/octet-stream",
+      ({ body, documentedBody, bodyType }) =>
+        (body ?? documentedBody) && bodyType !== "application/octet-stream",
     );
     const sending = reading.map(async ({ method, path }) => {
       const url = path
