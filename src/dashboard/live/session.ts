@@ -42,9 +42,10 @@ const countedFetch: typeof fetch = (...request) => {
   return fetch(...request);
 };
 
-function clientAt(url: string): Client {
+function clientAt(url: string, onWarning?: () => void): Client {
   return createClient({
     url,
+    onWarning,
     fetch: countedFetch,
     ...(token.value === undefined ? {} : { token: token.value }),
   });
@@ -55,6 +56,9 @@ function clientAt(url: string): Client {
  * are retried, which their idempotency keys make safe.
  */
 export const client = computed(() => clientAt(API));
+
+/** The client for bulk actions. It doesn't log their warnings, because the page shows them. */
+export const bulkClient = computed(() => clientAt(API, () => {}));
 
 /**
  * Returns a client for the given replica or the whole cluster, even if this page was served from

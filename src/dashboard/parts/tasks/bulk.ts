@@ -4,7 +4,7 @@ import type { TaskView } from "../../../api/tasks.ts";
 import { allows, type TaskAction } from "../../../state-machine/task-status.ts";
 import { act, notify } from "../../live/actions.ts";
 import { refresh } from "../../live/overview.ts";
-import { client, noteError } from "../../live/session.ts";
+import { bulkClient, client, noteError } from "../../live/session.ts";
 import { count, plural } from "../../model/format.ts";
 import { actions } from "../../model/tasks/actions.ts";
 import { changeExactly, countMatches } from "../../model/tasks/bulk.ts";
@@ -75,7 +75,7 @@ export async function changeAll(action: TaskAction, filter: Filter): Promise<voi
     const warnings: string[] = [];
     const total = await act(actions[action].verb, () =>
       countMatches(async (request) => {
-        const part = await client.peek().tasks.bulk(request);
+        const part = await bulkClient.peek().tasks.bulk(request);
         warnings.push(...(part.warnings ?? []));
         return part;
       }, selection),
@@ -94,7 +94,7 @@ export async function changeAll(action: TaskAction, filter: Filter): Promise<voi
     };
     onChanged(0);
     const ended = await act(actions[action].verb, () =>
-      changeExactly(client.peek().tasks.bulk, selection, total, { signal: stopping.signal, onChanged }),
+      changeExactly(bulkClient.peek().tasks.bulk, selection, total, { signal: stopping.signal, onChanged }),
     );
     progress.value = undefined;
     if (ended === undefined) return;
