@@ -26,6 +26,8 @@ interface SavedRow {
   readonly version: string;
 }
 
+const OPERATION_TABLE = /^(numbered_operations|operation_index|operation_journal)_/;
+
 const literal = (column: string): string =>
   `iif(typeof(${column}) = 'text', 'CAST(x''' || hex(${column}) || ''' AS TEXT)', quote(${column}))`;
 
@@ -91,21 +93,25 @@ export class LostRows {
     const { generation } = storedState(disk, "checkpoint") ?? {};
     const rows =
       generation === undefined ? [] : recordTables().map((kind) => savedRows(disk, `${kind}_${generation}`));
-    const current = new Set(rows.flat().map(({ table, values }) => table + values));
+    // Compare versions instead of values, because restoring a row that has only been damaged would repair it.
+    const current = new Set(rows.flat().map(({ version }) => version));
     const outdated = this.#saved.filter(
-      ({ tables, table, values }) => tables === tablesInUse(disk) && !current.has(table + values),
+      ({ tables, version }) => tables === tablesInUse(disk) && !current.has(version),
     );
     this.#saved = rows.flat();
-    if (random.chance(0.4)) return;
+    // A row is rarely outdated, so take every chance to revert one.
+    const old = outdated.length > 0 ? random.pick(outdated) : undefined;
+    if (old === undefined && random.chance(0.4)) return;
     const texts = rows.flatMap(([row]) =>
       row && layoutOf(row.table)?.head.place?.startsWith("TEXT") ? row.table : [],
     );
-    if (random.chance(0.25) && this.#flipKey(disk, random.pick(texts))) return;
-    const old = random.chance(0.6) ? random.pick(outdated) : undefined;
-    const row = old ?? random.pick(random.pick(rows.filter(({ length }) => length > 0)) ?? []);
+    if (old === undefined && random.chance(0.25) && this.#flipKey(disk, random.pick(texts))) return;
+    // The tables of operations have rows only in some seeds, so prefer them when they do.
+    const ofOperations = rows.filter(([row]) => OPERATION_TABLE.test(row?.table ?? ""));
+    const prefersOperations = ofOperations.length > 0 && random.chance(0.5);
+    const tables = prefersOperations ? ofOperations : rows.filter(({ length }) => length > 0);
+    const row = old ?? random.pick(random.pick(tables) ?? []);
     if (row === undefined) return;
-    // If the row has only been damaged since, restoring it would repair it.
-    if (old && rows.flat().some(({ version }) => version === old.version)) return;
 
     const { table, where, values } = row;
     const [key] = Object.keys(layoutOf(table)?.head ?? {});
@@ -125,8 +131,7 @@ export class LostRows {
     this.#loss = { disk, tables: tablesInUse(disk), kind: table.replace(/_\d+$/, "") };
     this.count++;
     this.#report.count(what);
-    if (/^(numbered_operations|operation_index|operation_journal)_/.test(table))
-      this.#report.count("lost rows of operations");
+    if (OPERATION_TABLE.test(table)) this.#report.count("lost rows of operations");
     this.#report.note(`${what}: ${statement.slice(0, 300)}`);
   }
 
