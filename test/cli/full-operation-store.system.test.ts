@@ -38,7 +38,7 @@ test("cluster warns before the store is full, fails its check when it is, and re
 }, 300_000);
 
 test("delete says that it needs a finalized upgrade, in a dry run too", async ({ onTestFinished }) => {
-  const { url, close } = await startOlder("0.13.0");
+  const { url, close } = await startOlder("0.13.0", {}, "0.14.0");
   onTestFinished(close);
   const client = createClient({ url });
   const { log_index } = await client.operations.put("kept", { type: "small", payload: 1 });

@@ -19,9 +19,9 @@ beforeAll(async () => {
 });
 afterAll(() => workerd.close());
 
-async function run(code: "old" | "new"): Promise<void> {
-  for (const name of REPLICAS) {
-    await switchCode(workerd.url, group.client, name, code);
+async function upgrade(names: readonly string[]): Promise<void> {
+  for (const name of names) {
+    await switchCode(workerd.url, group.client, name);
     await group.ready();
   }
 }
@@ -48,29 +48,25 @@ async function remove(query: string): Promise<unknown> {
   return (await fetch(`${workerd.url}/api/v1/operations?${query}`, { method: "DELETE" })).json();
 }
 
-test("batches work before finalizing, and deleted operations never return afterward", async () => {
+test("batches work during an upgrade, and deleted operations never return afterward", async () => {
   const rejected = group.client.operations.batch([newItem()], { retry_for_ms: 0 });
   await expect(rejected).rejects.toMatchObject({ code: "version-unknown" });
   await expectStored();
-  for (let upgrade = 0; upgrade < 2; upgrade++) {
-    await run("new");
-    await writeBatch(600);
-    for (const query of ["through=1", "through=1&dry_run=true"])
-      expect(await remove(query)).toMatchObject({
-        code: "upgrade-pending",
-        detail: expect.stringContaining("finalize"),
-      });
-    if (upgrade === 0) await run("old");
-    await expectStored();
-  }
+  await upgrade(REPLICAS.slice(0, -1));
+  await group.client.cluster.transferLeadership(REPLICAS[0]);
+  await writeBatch(600);
+  for (const query of ["through=1", "through=1&dry_run=true"])
+    expect(await remove(query)).toMatchObject({ code: "version-unknown" });
+  await expectStored();
 
+  await upgrade(REPLICAS.slice(-1));
   await group.client.cluster.finalize();
   await writeBatch(100);
   const through = expected.at(-51)?.[1];
   expect(await remove(`through=${through}`)).toMatchObject({ through, dry_run: false });
   expected = expected.slice(-50);
   await expectStored();
-  await run("new");
+  await upgrade(REPLICAS);
   await expectStored();
 
   await fetch(`${workerd.url}/upgrade/coordinator-4`, { method: "POST" });
