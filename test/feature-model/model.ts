@@ -82,10 +82,14 @@ export class Model {
     return [...this.state.tasks.values()];
   }
 
-  /** Returns the open or completed task that a submission of this content would duplicate. */
-  duplicateOf(content: Content): Task | undefined {
+  /**
+   * Returns the open or completed task that a submission of this content would duplicate. There can be two,
+   * because retrying a task reopens all its ancestors, even equal ones. The cluster may then choose either.
+   */
+  duplicateOf(content: Content, chosenId?: string): Task | undefined {
     const text = JSON.stringify(content);
-    return this.tasks.find((task) => !hasNoResult(task) && JSON.stringify(task.content) === text);
+    const equal = this.tasks.filter((task) => !hasNoResult(task) && JSON.stringify(task.content) === text);
+    return equal.find(({ id }) => id === chosenId) ?? equal[0];
   }
 
   /** Returns the IDs of the files that a task or a hold keeps stored. */

@@ -142,7 +142,7 @@ export function settle(
     model.endHold(file.file_id);
   if (taskId === undefined) return undefined;
   const { priority, tags, delay_ms } = options;
-  const duplicate = model.duplicateOf(content);
+  const duplicate = model.duplicateOf(content, taskId);
   if (duplicate === undefined) {
     world.owners.set(taskId, content.owner);
     return model.add({ id: taskId, content, file, priority, tags, isDelayed: delay_ms !== undefined });
