@@ -14,7 +14,7 @@ async function connect(response: object) {
 }
 
 test("error_code is optional, because older clusters omit it", async () => {
-  const { tasks } = await connect({});
+  const { tasks } = await connect({ status: "failed" });
   const task = await tasks.wait("t");
   const [attempt] = (await tasks.attempts("t")).items;
   type Optional = { error_code?: string | undefined };
