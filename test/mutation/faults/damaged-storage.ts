@@ -92,7 +92,7 @@ export const damagedStorage: readonly Mutation[] = [
     file: "src/replica/recounted-export.ts",
     before: ".recount(isExported)",
     after: ".recount(() => false)",
-    killer: SIMULATION,
+    killer: totals("an export that overlooked a lost row fails before its last line"),
   },
   {
     id: "loaded-table-not-counted",
