@@ -408,6 +408,7 @@ func New(config Config) (*Client, error) {
 		return nil, errors.New("troika: the token contains an invalid character, such as a line break")
 	}
 	c.token.Store(token)
+	var exposed []string
 	for index, address := range config.URLs {
 		if address = strings.TrimRight(strings.TrimSpace(address), "/"); address == "" {
 			continue
@@ -421,9 +422,13 @@ func New(config Config) (*Client, error) {
 			return nil, fmt.Errorf("troika: the address %q must start with http:// or https://", redacted(address))
 		}
 		if token != "" && parsed.Scheme == "http" && !isThisMachine(parsed) {
-			slog.Warn("troika: the token is sent without encryption; use an https address", "url", redacted(address))
+			exposed = append(exposed, address)
 		}
 		c.urls = append(c.urls, address)
+	}
+	// Warn only once all addresses are valid, because the start of a split password can look like a port.
+	for _, address := range exposed {
+		slog.Warn("troika: the token is sent without encryption; use an https address", "url", redacted(address))
 	}
 	if len(c.urls) == 0 {
 		return nil, errors.New("troika: no cluster address is configured")

@@ -58,6 +58,15 @@ describe.skipIf(!hasToolchains)("the clients' messages", () => {
     }
   });
 
+  // Up to its comma, this address looks like the host "ann" and a port, to which a token would go unencrypted.
+  test.concurrent.for(ALL)("%s: no warning shows the start of a password", async (language, context) => {
+    const TROIKA_URL = "http://ann:65432,SECRET@127.0.0.1:1";
+    const { ask, stderr } = await connect(language, context, { TROIKA_URL }, 0);
+    const { error } = await ask({ do: "list", filter: {} }).catch((exit: Error) => ({ error: exit }));
+    expect(error?.message).toMatch(/address/);
+    expect(`${error?.message} ${stderr()}`).not.toMatch(/65432|SECRET/);
+  });
+
   test.concurrent.for(OTHERS)("%s: an address with a password works", async (language, context) => {
     const relays = await startRelays(cluster.url, tls);
     context.onTestFinished(() => relays.closeAll());

@@ -59,21 +59,25 @@ impl Config {
     pub(super) fn addresses(&self) -> Result<Vec<Address>, Error> {
         let urls = self.urls.iter().map(|url| url.trim().trim_end_matches('/')).filter(|url| !url.is_empty());
         let tls = self.tls()?;
-        let addresses = urls.map(|url| self.address(url, &tls)).collect::<Result<Vec<_>, _>>()?;
-        if addresses.is_empty() {
+        // Check all addresses before warning about any, because the start of a split password can look like a port.
+        let parsed = urls.map(|url| Ok((url, self.parse(url)?))).collect::<Result<Vec<_>, Error>>()?;
+        if parsed.is_empty() {
             return Err(Error::Config("no cluster address is configured".into()));
         }
-        Ok(addresses)
+        parsed.iter().map(|(url, parsed)| self.address(url, parsed, &tls)).collect()
     }
 
-    fn address(&self, url: &str, tls: &rustls::ClientConfig) -> Result<Address, Error> {
+    fn parse(&self, url: &str) -> Result<reqwest::Url, Error> {
         let parsed = reqwest::Url::parse(url).ok().filter(|parsed| matches!(parsed.scheme(), "http" | "https"));
-        let parsed = parsed.ok_or_else(|| {
+        parsed.ok_or_else(|| {
             // A comma in a password splits the address, and leaves the `@` in a later one.
             let all = self.urls.join(",");
             let shown = redacted(if !url.contains('@') && all.contains('@') { &all } else { url });
             Error::Config(format!("the address {shown} must start with http:// or https://"))
-        })?;
+        })
+    }
+
+    fn address(&self, url: &str, parsed: &reqwest::Url, tls: &rustls::ClientConfig) -> Result<Address, Error> {
         let is_local = is_this_machine(parsed.host_str().unwrap_or_default());
         if parsed.scheme() == "http" && !is_local && (self.token.is_some() || self.token_file.is_some()) {
             log::warn!("the token is sent to {} without encryption; use an https address", redacted(url));
@@ -84,7 +88,7 @@ impl Config {
             // Don't follow redirects, which could send the token to another host.
             .redirect(reqwest::redirect::Policy::none())
             .user_agent("troika-rust");
-        let (builder, proxy) = if is_local { (builder.no_proxy(), None) } else { (builder, proxy_of(&parsed)) };
+        let (builder, proxy) = if is_local { (builder.no_proxy(), None) } else { (builder, proxy_of(parsed)) };
         let http = builder.build().map_err(|error| Error::Config(error.to_string()))?;
         Ok(Address { url: url.into(), proxy, http, probe: Default::default() })
     }
