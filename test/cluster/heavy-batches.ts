@@ -11,6 +11,12 @@ import { startWorkerd } from "../support/workerd.ts";
 const CONTENT_BYTES = 5_150_000;
 /** Takes 99% of the memory that the replicas allow for records. */
 const BACKLOG_TASKS = 77_000;
+/** The manual recommends this setting for large items of tiny objects, which don't fit next to the default backlog. */
+const REDUCED_MEMORY = { MEMORY_MB: "96" };
+/** Takes 99% of the memory that this setting allows for records. */
+const REDUCED_BACKLOG_TASKS = 47_500;
+const WITH_SPARE_MEMORY = "tiny objects with a full backlog and MEMORY_MB=96";
+const ITEM_BYTES = 1_040_000;
 const RETRY_FOR_MS = 120_000;
 
 type Send = (method: string, path: string, body: string) => Promise<string>;
@@ -60,6 +66,12 @@ async function untilAccepted(request: () => Promise<string>): Promise<void> {
   await expectProblem(Promise.resolve(body));
 }
 
+async function fillBacklog(send: Send, count: number): Promise<void> {
+  const item = () => `{"circuit":"noop","input":{"data":"${crypto.randomUUID()}"}}`;
+  for (let sent = 0; sent < count; sent += 500)
+    await expectProblem(send("POST", "/tasks/batch", `{"items":[${repeated(500, item)}]}`));
+}
+
 const CASES: Readonly<Record<string, (send: Send) => Promise<void>>> = {
   "tasks of empty objects": (send) => expectProblem(tasks(send, 500, empties)),
   "tasks of nested lists": (send) => expectProblem(tasks(send, 5, nested)),
@@ -67,12 +79,18 @@ const CASES: Readonly<Record<string, (send: Send) => Promise<void>>> = {
   "operations of empty objects": (send) => expectProblem(operations(send, 500, exactEmpties)),
   "one oversized operation": (send) => expectProblem(operations(send, 1, exactEmpties), "too-large"),
   "operations with a full backlog": async (send) => {
-    const item = () => `{"circuit":"noop","input":{"data":"${crypto.randomUUID()}"}}`;
-    for (let sent = 0; sent < BACKLOG_TASKS; sent += 500)
-      await expectProblem(send("POST", "/tasks/batch", `{"items":[${repeated(500, item)}]}`));
+    await fillBacklog(send, BACKLOG_TASKS);
     await Promise.all(
       [500, 500, 500, 6, 6].map((count) => untilAccepted(() => operations(send, count, text))),
     );
+  },
+  [WITH_SPARE_MEMORY]: async (send) => {
+    await fillBacklog(send, REDUCED_BACKLOG_TASKS);
+    for (const shape of [exactEmpties, nested, keys]) {
+      const put = `{"type":"t","ttl_ms":1000,"payload":${shape(ITEM_BYTES)}}`;
+      await untilAccepted(() => send("PUT", `/operations/${newName()}`, put));
+      await untilAccepted(() => operations(send, 500, shape));
+    }
   },
 };
 
@@ -81,7 +99,11 @@ export async function heavyBatches(report: (survived: string) => void): Promise<
   const bucket = await startMemoryBucket();
   try {
     for (const [name, run] of Object.entries(CASES)) {
-      const variables = { BENCH: "on", ...bucket.variables };
+      const variables = {
+        BENCH: "on",
+        ...bucket.variables,
+        ...(name === WITH_SPARE_MEMORY && REDUCED_MEMORY),
+      };
       const workerd = await startWorkerd(variables, [], undefined, ["--max-heap-size=128"]);
       const send: Send = async (method, path, body) =>
         (await fetch(`${workerd.url}/api/v1${path}`, { method, body })).text();
