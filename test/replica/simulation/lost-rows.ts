@@ -22,8 +22,8 @@ interface SavedRow {
   readonly table: string;
   readonly where: string;
   readonly values: string;
-  /** The row's checksums, which identify its version even if its contents are damaged. */
-  readonly version: string;
+  /** The row's contents and its body checksum. A write changes both, whereas damage changes at most one. */
+  readonly marks: readonly string[];
 }
 
 const OPERATION_TABLE = /^(numbered_operations|operation_index|operation_journal)_/;
@@ -40,16 +40,17 @@ function tablesInUse(disk: Disk): string {
 function savedRows(disk: Disk, table: string): readonly SavedRow[] {
   const { head = {}, keyColumns } = layoutOf(table) ?? {};
   const columns = Object.keys(head);
-  const values = [...columns, "body", "head_checksum", "body_checksum"].map(literal).join(" || ', ' || ");
+  const list = (names: readonly string[]): string => names.map(literal).join(" || ', ' || ");
   const key = columns.slice(0, keyColumns).map((column) => `'${column} = ' || ${literal(column)}`);
-  const query = `SELECT ${key.join(" || ' AND ' || ")} AS clause, ${values} AS list, head_checksum, body_checksum FROM ${table}`;
+  const query = `SELECT ${key.join(" || ' AND ' || ")} AS clause, ${list([...columns, "body"])} AS contents,
+    ${list(["head_checksum", "body_checksum"])} AS checksums, body_checksum FROM ${table}`;
   const tables = tablesInUse(disk);
-  return rowsOf(disk, query).map(({ clause, list, head_checksum, body_checksum }) => ({
+  return rowsOf(disk, query).map(({ clause, contents, checksums, body_checksum }) => ({
     tables,
     table,
     where: `${clause}`,
-    values: `${list}`,
-    version: `${table} ${clause} ${head_checksum} ${body_checksum}`,
+    values: `${contents}, ${checksums}`,
+    marks: [`${table} ${contents}`, `${table} ${clause} ${body_checksum}`],
   }));
 }
 
@@ -93,10 +94,10 @@ export class LostRows {
     const { generation } = storedState(disk, "checkpoint") ?? {};
     const rows =
       generation === undefined ? [] : recordTables().map((kind) => savedRows(disk, `${kind}_${generation}`));
-    // Compare versions instead of values, because restoring a row that has only been damaged would repair it.
-    const current = new Set(rows.flat().map(({ version }) => version));
+    // A row that has only been damaged isn't outdated, because restoring it would repair it.
+    const current = new Set(rows.flat().flatMap(({ marks }) => marks));
     const outdated = this.#saved.filter(
-      ({ tables, version }) => tables === tablesInUse(disk) && !current.has(version),
+      ({ tables, marks }) => tables === tablesInUse(disk) && !marks.some((mark) => current.has(mark)),
     );
     this.#saved = rows.flat();
     // A row is rarely outdated, so take every chance to revert one.
