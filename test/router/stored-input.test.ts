@@ -14,6 +14,17 @@ test("an input of tiny objects is stored as text, and an ordinary one isn't", ()
   expect(storedInput(ordinary)).toBe(ordinary);
 });
 
+test("a small input of tiny objects is stored as text, however many quotes it has", () => {
+  const input = Array(1_000).fill({ "": "" });
+  expect(storedInput(input)).toBe(JSON.stringify(input));
+});
+
+test("an input whose numbers grow when they are written out still fits in a command", () => {
+  const item = '{"a":1e18,"b":"x","c":"y"}';
+  const input = Array(Math.floor(ITEM_BYTES_MAX / (item.length + 1)) - 10).fill(JSON.parse(item));
+  expect(JSON.stringify(storedInput(input)).length).toBeLessThan(COMMAND_BYTES_MAX - 50_000);
+});
+
 test.each([[{}], [{ a: 1 }], [[""]], [{ "": "" }], [['"']], [{ '"': '"' }]])(
   "the largest input of %j leaves space in its command for the largest statement",
   (item) => {

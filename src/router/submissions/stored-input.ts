@@ -6,8 +6,8 @@ import { utf8Length } from "../../util/utf8.ts";
 const FEW_STRUCTURES = 64;
 /** With fewer characters than this for each of them, an input takes several times its size once it is parsed. */
 const CHARACTERS_PER_STRUCTURE = 16;
-/** Text is escaped in the log. At this many bytes per character, the largest input and statement fit in a command. */
-const ESCAPED_GROWTH_MAX = 1.4;
+/** Text is escaped in the log. Up to this size, it leaves space in its command for the largest statement. */
+const ESCAPED_BYTES_MAX = 1_470_000;
 
 /** Counts the objects, lists and field names in a value. */
 function structuresIn(value: unknown): number {
@@ -29,5 +29,5 @@ export function storedInput(input: unknown): unknown {
   if (structures <= FEW_STRUCTURES) return input;
   const text = writeExactJson(input);
   if (text.length >= structures * CHARACTERS_PER_STRUCTURE) return input;
-  return utf8Length(JSON.stringify(text)) <= text.length * ESCAPED_GROWTH_MAX ? text : input;
+  return utf8Length(JSON.stringify(text)) <= ESCAPED_BYTES_MAX ? text : input;
 }
