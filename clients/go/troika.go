@@ -416,7 +416,7 @@ func New(config Config) (*Client, error) {
 		parsed, err := url.Parse(address)
 		if err != nil || parsed.Host == "" || (parsed.Scheme != "http" && parsed.Scheme != "https") {
 			// A comma in a password splits the address, and leaves the "@" in a later one.
-			if rest := strings.Join(config.URLs[index:], ","); !strings.Contains(address, "@") && strings.Contains(rest, "@") {
+			if rest := strings.Join(config.URLs[index:], ","); strings.Contains(rest, "@") {
 				address = rest
 			}
 			return nil, fmt.Errorf("troika: the address %q must start with http:// or https://", redacted(address))
@@ -2148,9 +2148,13 @@ func judge(address string, request *call, got *answer) *Error {
 }
 
 // originAdvice suggests the origin of an address that has a path, because people often copy the dashboard's address.
+// If the path contains an "@", what looks like the origin may be part of a password.
 func originAdvice(address string) string {
 	parsed, err := url.Parse(address)
-	if err != nil || parsed.Path+parsed.RawQuery+parsed.Fragment == "" {
+	if err != nil {
+		return ""
+	}
+	if path := parsed.Path + parsed.RawQuery + parsed.Fragment; path == "" || strings.Contains(path, "@") {
 		return ""
 	}
 	return fmt.Sprintf("; try the address without its path: %s://%s", parsed.Scheme, parsed.Host)

@@ -130,9 +130,12 @@ function describeResponse(
   );
 }
 
-/** Suggests the origin of an address that has a path, because people often copy the dashboard's address. */
+/**
+ * Suggests the origin of an address that has a path, because people often copy the dashboard's address. If the
+ * path contains an `@`, what looks like the origin may be part of a password.
+ */
 export function originAdvice(url: string): string {
-  const [, scheme, host] = /^(https?:\/\/)(?:[^/?#]*@)?([^/?#]+)[/?#]/i.exec(url) ?? [];
+  const [, scheme, host] = /^(https?:\/\/)(?:[^/?#]*@)?([^/?#@]+)[/?#][^@]*$/i.exec(url) ?? [];
   return host === undefined ? "" : `; try the address without its path: ${scheme}${host}`;
 }
 

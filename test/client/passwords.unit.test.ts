@@ -1,6 +1,6 @@
 import { execFile } from "node:child_process";
 import { inspect, promisify } from "node:util";
-import { expect, test } from "vitest";
+import { expect, test, vi } from "vitest";
 import { addresses } from "../../process/addresses.ts";
 import { addresses as listed } from "../../src/client/channel.ts";
 import { type ClientOptions, createClient } from "../../src/client/index.ts";
@@ -18,6 +18,10 @@ test.each<[string, ClientOptions]>([
   ["such a password and a token", { url: "http://ann:a/hunter2@localhost:1", token: "t" }],
   ["a password with a comma", { url: "http://ann:hunter2,b/c@localhost:1", token: "t" }],
   ["an address without a scheme", { url: "ann:hunter2@localhost:1" }],
+  [
+    "a page at an address whose password has a slash",
+    { url: "http://ann:a@hunter2/b@localhost:1", fetch: async () => new Response("", { status: 403 }) },
+  ],
   ["another server's page", { url: ADDRESS, fetch: async () => new Response("", { status: 403 }) }],
   ["a page that quotes it", { url: ADDRESS, fetch: async (url) => new Response(`${url}`, { status: 403 }) }],
 ])("with %s, neither the error nor its cause contains the password", async (_, options) => {
@@ -36,6 +40,13 @@ test("with a proxy, the error for an invalid address doesn't contain its passwor
   });
   expect(stdout).not.toContain("hunter2");
   expect(stdout).toContain("cannot reach http://…@localhost:1");
+});
+
+test("the warning about plain HTTP doesn't take the start of a password for a host", ({ onTestFinished }) => {
+  const warn = vi.spyOn(console, "warn").mockImplementation(() => undefined);
+  onTestFinished(() => warn.mockRestore());
+  createClient({ url: "http://ann:a@hunter2/b@troika.example", token: "t" });
+  expect(warn.mock.calls).toEqual([[expect.stringContaining("is sent to http://…@troika.example without")]]);
 });
 
 test("a custom fetch still receives the password", async () => {

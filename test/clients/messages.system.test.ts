@@ -48,6 +48,7 @@ describe.skipIf(!hasToolchains)("the clients' messages", () => {
       stopped.replace("https://", ""),
       stopped.replace("SECRET", "SECRET/@SECRET"),
       stopped.replace("SECRET", "SECRET,SECRET"),
+      stopped.replace("SECRET", "SECRET@SECRET:x,SECRET"),
     ]) {
       // Without a token, Go and Rust send the password as basic authentication.
       const { ask, stderr } = await connect(language, context, { TROIKA_URL: url, TROIKA_TOKEN: "" }, 200);
@@ -56,6 +57,15 @@ describe.skipIf(!hasToolchains)("the clients' messages", () => {
       for (const secret of ["SECRET", btoa("ann:SECRET")])
         expect(`${error?.message} ${stderr()}`, url).not.toContain(secret);
     }
+  });
+
+  test.concurrent.for(ALL)("%s: no advice shows the start of a password", async (language, context) => {
+    // The slash in this password ends the host, so the request reaches the cluster with an unknown path.
+    const TROIKA_URL = `${cluster.url}/dashboard#SECRET@troika.example`;
+    const { ask } = await connect(language, context, { TROIKA_URL }, 0);
+    const { error } = await ask({ do: "wait", id: await idleTask(), timeout_ms: 60_000, path: "" });
+    expect(error?.message).toContain("@troika.example");
+    expect(error?.message).not.toContain(new URL(cluster.url).port);
   });
 
   // Up to its comma, this address looks like the host "ann" and a port, to which a token would go unencrypted.

@@ -34,7 +34,9 @@ class Address:
         """A suffix for error messages that suggests the origin, because people often copy the dashboard's address."""
         parts = urlsplit(self.url)
         origin = f"{parts.scheme}://{parts.netloc.rpartition('@')[2]}"
-        return f"; try the address without its path: {origin}" if parts.path or parts.query or parts.fragment else ""
+        path = parts.path + parts.query + parts.fragment
+        # If the path contains an "@", what looks like the origin may be part of a password.
+        return f"; try the address without its path: {origin}" if path and "@" not in path else ""
 
     @property
     def proxy_note(self) -> str:

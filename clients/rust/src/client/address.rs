@@ -265,6 +265,8 @@ impl Address {
         reqwest::Url::parse(&self.url)
             .ok()
             .filter(|url| url.path() != "/" || url.query().is_some() || url.fragment().is_some())
+            // If the path contains an `@`, what looks like the origin may be part of a password.
+            .filter(|url| ![url.path(), url.query().unwrap_or(""), url.fragment().unwrap_or("")].concat().contains('@'))
             .map(|url| format!("; try the address without its path: {}", url.origin().ascii_serialization()))
             .unwrap_or_default()
     }

@@ -72,7 +72,7 @@ impl Config {
         parsed.ok_or_else(|| {
             // A comma in a password splits the address, and leaves the `@` in a later one.
             let all = self.urls.join(",");
-            let shown = redacted(if !url.contains('@') && all.contains('@') { &all } else { url });
+            let shown = redacted(if all.contains('@') { &all } else { url });
             Error::Config(format!("the address {shown} must start with http:// or https://"))
         })
     }
