@@ -60,12 +60,16 @@ test("batches work during an upgrade, and deleted operations never return afterw
   await expectStored();
 
   await upgrade(REPLICAS.slice(-1));
-  await group.client.cluster.finalize();
+  // Deletion needs no `finalize`, only a leader that has heard from every upgraded replica.
+  await expect
+    .poll(() => remove("through=1&dry_run=true"), { timeout: 30_000 })
+    .toMatchObject({ dry_run: true });
   await writeBatch(100);
   const through = expected.at(-51)?.[1];
   expect(await remove(`through=${through}`)).toMatchObject({ through, dry_run: false });
   expected = expected.slice(-50);
   await expectStored();
+  await group.client.cluster.finalize();
   await upgrade(REPLICAS);
   await expectStored();
 
