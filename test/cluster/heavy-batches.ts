@@ -91,6 +91,9 @@ const CASES: Readonly<Record<string, (send: Send) => Promise<void>>> = {
       await untilAccepted(() => send("PUT", `/operations/${newName()}`, put));
       await untilAccepted(() => operations(send, 500, shape));
     }
+    // Tasks come last, because they keep their memory.
+    const task = `{"input":{"p":${nested(ITEM_BYTES)}}}`;
+    await untilAccepted(() => send("POST", "/tasks/x", task));
   },
 };
 
