@@ -416,8 +416,8 @@ func New(config Config) (*Client, error) {
 		parsed, err := url.Parse(address)
 		if err != nil || parsed.Host == "" || (parsed.Scheme != "http" && parsed.Scheme != "https") {
 			// A comma in a password splits the address, and leaves the "@" in a later one.
-			if rest := strings.Join(config.URLs[index:], ","); strings.Contains(rest, "@") {
-				address = rest
+			if rest := strings.Join(config.URLs[index:], ","); index+1 < len(config.URLs) && strings.Contains(rest, "@") {
+				return nil, fmt.Errorf("troika: each address in %q must start with http:// or https://", redacted(rest))
 			}
 			return nil, fmt.Errorf("troika: the address %q must start with http:// or https://", redacted(address))
 		}

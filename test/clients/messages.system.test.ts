@@ -68,6 +68,16 @@ describe.skipIf(!hasToolchains)("the clients' messages", () => {
     expect(error?.message).not.toContain(new URL(cluster.url).port);
   });
 
+  test.concurrent.for(["go", "rust"] as const)(
+    "%s: hiding passwords doesn't put the blame on a valid address",
+    async (language, context) => {
+      const TROIKA_URL = "ann:SECRET@127.0.0.1:1,https://ann:SECRET@127.0.0.1:2";
+      const { ask } = await connect(language, context, { TROIKA_URL }, 0);
+      const { error } = await ask({ do: "list", filter: {} }).catch((exit: Error) => ({ error: exit }));
+      expect(error?.message).toMatch(/each address in "?\*\*\*@127.0.0.1:2"? must start with/);
+    },
+  );
+
   // Up to its comma, this address looks like the host "ann" and a port, to which a token would go unencrypted.
   test.concurrent.for(ALL)("%s: no warning shows the start of a password", async (language, context) => {
     const TROIKA_URL = "http://ann:65432,SECRET@127.0.0.1:1";

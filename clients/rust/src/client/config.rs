@@ -72,8 +72,9 @@ impl Config {
         parsed.ok_or_else(|| {
             // A comma in a password splits the address, and leaves the `@` in a later one.
             let all = self.urls.join(",");
-            let shown = redacted(if all.contains('@') { &all } else { url });
-            Error::Config(format!("the address {shown} must start with http:// or https://"))
+            let is_ambiguous = self.urls.len() > 1 && all.contains('@');
+            let (subject, shown) = if is_ambiguous { ("each address in", all.as_str()) } else { ("the address", url) };
+            Error::Config(format!("{subject} {} must start with http:// or https://", redacted(shown)))
         })
     }
 
