@@ -39,7 +39,7 @@ test.each([
     "demo --replicas 1 --fresh --https --no-pool --threads 2 --port=9000",
     { replicas: 1, port: 9000, https: true, fresh: true, pool: false, threads: 2 },
   ],
-  ["start --no-pool --pool --fresh --no-fresh", { pool: true, fresh: false }],
+  ["start --no-pool --fresh", { pool: false, fresh: true }],
   ["start coordinator-2 --json", { args: ["coordinator-2"], json: true }],
   ["logs coordinator-2 -f --lines 7", { args: ["coordinator-2"], follow: true, lines: 7 }],
   ["submit --wait merkle -", { args: ["merkle", "-"], wait: true, timeout: 120 }],

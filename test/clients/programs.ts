@@ -42,7 +42,7 @@ export const ALL = LANGUAGES.filter((language) =>
   (process.env.CLIENTS || language).split(",").includes(language),
 );
 export const OTHERS = ALL.filter((language) => language !== "javascript");
-/** The languages that have a `job` helper, and had a client in release 0.5.0. */
+/** The languages that have a `job` helper. */
 export const HELPERS = OTHERS.filter((language) => language !== "asyncio");
 
 /** Builds a `main` package against a copy of troika.go, as a user who vendors that file would. */
@@ -92,18 +92,6 @@ async function buildRust(directory: string, main: string, name: string): Promise
     await shell(directory, "cargo build --quiet");
   }
   return [join(CARGO_TARGET_DIR, "debug", name)];
-}
-
-/** Builds the unmodified drivers from release 0.5.0 against the current clients. */
-export async function buildReleasedDrivers(directory: string): Promise<Commands> {
-  const source = (name: string) => inCheckout(`test/clients/released/${name}`);
-  return {
-    javascript: [],
-    asyncio: [],
-    python: python(source("driver.py")),
-    go: await buildGo(directory, source("driver.go")),
-    rust: await buildRust(directory, source("driver.rs"), "released-driver"),
-  };
 }
 
 /** Builds an application in Python, Go or Rust against the current client, and returns its command. */

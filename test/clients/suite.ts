@@ -106,10 +106,10 @@ export function each(
  * pending, because no worker supports it. The optional pool handles `echo`, plus one circuit per language
  * that runs that language's `job` helper.
  */
-export function useCluster({ replicas = 1, pool = false, build = buildDrivers } = {}): void {
+export function useCluster({ replicas = 1, pool = false } = {}): void {
   beforeAll(async () => {
     directory = mkdtempSync(join(tmpdir(), "troika clients-"));
-    commands = await build(directory);
+    commands = await buildDrivers(directory);
     tls = await ensureCertificate(join(directory, "tls"), Date.now());
     poolKey = await generateX25519Identity();
     const helpers = HELPERS.map((name) => [name, { run: [...commands[name], "serve"], job: "{job}" }]);

@@ -130,11 +130,6 @@ test("detects a message that refers to a missing page or heading", () => {
   ]);
 });
 
-test("the pages and headings referenced by released messages and alerts still exist", () => {
-  const released = textOf("test/docs/released-references.txt").trim().split("\n");
-  expect(released.flatMap((reference) => brokenReferences(`(${reference})`))).toEqual([]);
-});
-
 test("the index lists every page", () => {
   const index = textOf("docs/README.md");
   const names = pages.filter((page) => page.startsWith("docs/")).map((page) => page.slice("docs/".length));

@@ -3,12 +3,12 @@
  * compatible with. It also adds the release to `releases.json`, which drives the tests. Run it once per
  * release, before any behavior changes. It requires Git history.
  */
-import { mkdir, readFile, writeFile } from "node:fs/promises";
+import { readFile, writeFile } from "node:fs/promises";
 import { fileURLToPath } from "node:url";
 import { brotliCompressSync } from "node:zlib";
 import { checkOut } from "../support/checkout.ts";
 import { recordHistories } from "./histories.ts";
-import { commitOf, documentFile, RELEASES, surfaceFile, VERSIONS } from "./releases.ts";
+import { commitOf, DOCUMENT_FILE, LAST_RELEASE, RELEASES, SURFACE_FILE, VERSIONS } from "./releases.ts";
 import { recordStoredState } from "./stored-state.ts";
 import { surfaceOf } from "./surface.ts";
 
@@ -28,12 +28,12 @@ if (listed === undefined && VERSIONS.includes(version))
   );
 
 const surface = await surfaceOf(source);
-await mkdir(new URL(".", surfaceFile(version)), { recursive: true });
-await writeJson(surfaceFile(version), surface);
-
-const { openApi } = await import(new URL("router/openapi.ts", entry).href);
-const { routes } = await import(new URL("router/routes/index.ts", entry).href);
-await writeFile(documentFile(version), brotliCompressSync(JSON.stringify(openApi(routes))));
+if (listed === undefined || version === LAST_RELEASE) {
+  await writeJson(SURFACE_FILE, surface);
+  const { openApi } = await import(new URL("router/openapi.ts", entry).href);
+  const { routes } = await import(new URL("router/routes/index.ts", entry).href);
+  await writeFile(DOCUMENT_FILE, brotliCompressSync(JSON.stringify(openApi(routes))));
+}
 
 await recordHistories(version, source);
 await recordStoredState(version, source);

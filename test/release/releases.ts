@@ -1,5 +1,5 @@
 /** Lists the releases, oldest first, and reads the data that `record.ts` saved for them in this directory. */
-import { existsSync, readFileSync } from "node:fs";
+import { readFileSync } from "node:fs";
 import { brotliDecompressSync } from "node:zlib";
 import { RULES_VERSION } from "../../src/state-machine/rules.ts";
 import type { Document } from "../router/compatibility.ts";
@@ -35,19 +35,14 @@ export function commitOf(version: string): string {
   return release.commit;
 }
 
-export const surfaceFile = (version: string): URL => new URL(`${version}/surface.json`, import.meta.url);
-export const documentFile = (version: string): URL => new URL(`${version}/openapi.json.br`, import.meta.url);
+/** Only the last release's public names and OpenAPI document are kept. */
+export const SURFACE_FILE = new URL("last/surface.json", import.meta.url);
+export const DOCUMENT_FILE = new URL("last/openapi.json.br", import.meta.url);
 
-/**
- * The releases with recorded public names and an OpenAPI document. The first one also covers everything that
- * earlier releases offered.
- */
-export const LISTED = VERSIONS.filter((version) => existsSync(surfaceFile(version)));
-
-export function recordedSurface(version: string): Surface {
-  return JSON.parse(readFileSync(surfaceFile(version), "utf8"));
+export function releasedSurface(): Surface {
+  return JSON.parse(readFileSync(SURFACE_FILE, "utf8"));
 }
 
-export function documentOf(version: string): Document {
-  return JSON.parse(brotliDecompressSync(readFileSync(documentFile(version))).toString());
+export function releasedDocument(): Document {
+  return JSON.parse(brotliDecompressSync(readFileSync(DOCUMENT_FILE)).toString());
 }

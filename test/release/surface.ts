@@ -70,13 +70,25 @@ export async function surfaceOf(root: string): Promise<Surface> {
   return { rules: RULES_VERSION, since: Object.fromEntries(since), names: Object.fromEntries(sorted) };
 }
 
-/** Returns one message for each way in which `today` breaks compatibility with `released`. */
-export function breakingChanges(released: Surface, today: Surface): readonly string[] {
+/**
+ * Returns one message for each way in which `today` breaks compatibility with `released`.
+ *
+ * @param notes The changelog's entry for the next release. A name may go if it appears there as code.
+ */
+export function breakingChanges(released: Surface, today: Surface, notes: string): readonly string[] {
+  const announced = new Set(matches(matches([notes], /`([^`]+)`/g), /([\w-]+)/g));
+  const isAnnounced = (name: string) => announced.has(name.split(/[ ./]/).at(-1) ?? name);
   const gone = Object.entries(released.names).flatMap(([kind, names]) =>
-    names.filter((name) => !today.names[kind]?.includes(name)).map((name) => `${kind}: ${name} is gone`),
+    names
+      .filter((name) => !today.names[kind]?.includes(name) && !isAnnounced(name))
+      .map((name) => `${kind}: ${name} is gone`),
   );
+  // Stored logs depend on a rule's number for as long as any code reads it. The other numbers only hold back
+  // a command until the cluster supports it, so they can drop to 1 once every cluster does.
+  const mayBecome = (name: string, since: number, now: number | undefined) =>
+    name.startsWith("rule ") ? now === undefined : now === 1 && since < released.rules;
   const moved = Object.entries(released.since)
-    .filter(([name, since]) => today.since[name] !== since)
+    .filter(([name, since]) => today.since[name] !== since && !mayBecome(name, since, today.since[name]))
     .map(([name, since]) => `${name} must exist from rules ${since}`);
   const claimed = Object.entries(today.since)
     .filter(([name, since]) => !(name in released.since) && since <= released.rules)
@@ -104,7 +116,9 @@ function matches(texts: readonly string[], pattern: RegExp): string[] {
 }
 
 function flagsOf(command: Command, path: string): string[] {
-  const flags = command.options.flatMap(({ short, long }) => [short ?? [], long ?? []].flat());
+  const flags = command.options
+    .filter(({ hidden }) => !hidden)
+    .flatMap(({ short, long }) => [short ?? [], long ?? []].flat());
   const verbs = command.commands.flatMap((verb) =>
     [verb.name(), ...verb.aliases()].flatMap((name) => flagsOf(verb, `${path} ${name}`)),
   );

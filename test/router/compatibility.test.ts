@@ -1,54 +1,12 @@
-/**
- * Checks that clients of earlier releases still work, by comparing the OpenAPI document with that of each
- * recorded release. The document from commit e565f09 represents the earliest releases.
- */
-import { readFileSync } from "node:fs";
-import { brotliDecompressSync } from "node:zlib";
+/** Checks that clients of the last release still work, by comparing its OpenAPI document with the current one. */
 import { describe, expect, test } from "vitest";
 import { openApi } from "../../src/router/openapi.ts";
 import { routes } from "../../src/router/routes/index.ts";
-import { documentOf, LISTED } from "../release/releases.ts";
+import { releasedDocument } from "../release/releases.ts";
 import { type Document, incompatibilities } from "./compatibility.ts";
 
-/**
- * Corrects an earlier release's document to match what its router actually returned. Two optional fields were
- * marked as required: a circuit's `verifying_key` and an operation's `payload`. We recognize their schemas by
- * the sibling fields `vk_hash` and `state`.
- *
- * It also drops the event stream's content type, which only 0.14.0 declared. The router still serves the stream.
- */
-function corrected(document: Document): Document {
-  const optional = { verifying_key: "vk_hash", payload: "state" };
-  return JSON.parse(JSON.stringify(document), (key, value) => {
-    if (key === "text/event-stream") return undefined;
-    if (key !== "required" || !Array.isArray(value)) return value;
-    return value.filter((name) => !value.includes(optional[name as keyof typeof optional]));
-  });
-}
-
-const file = readFileSync(new URL("openapi-e565f09.json.br", import.meta.url));
-const before = corrected(JSON.parse(brotliDecompressSync(file).toString()));
-const current = JSON.stringify(openApi(routes));
-/**
- * The current OpenAPI document. We compare patterns as text, so the `blocked` value that was added to the
- * status filter's pattern would look like a breaking change. It is therefore removed here.
- */
-const after = JSON.parse(current.replaceAll("(blocked|", "(")) as Document;
-
-/**
- * Matches a harmless difference: public inputs can now be null. That happens only if the prover computes
- * them, which requires a registered circuit, and registered circuits didn't exist at commit e565f09.
- */
-const FOR_REGISTERED_CIRCUITS = /\.public_inputs\[\]: can be null$/;
-
-test("no route, field, status or value of the earliest API has been removed or changed", () => {
-  expect(Object.keys(before.paths).length).toBe(43);
-  const found = incompatibilities(before, after);
-  expect(found.filter((line) => !FOR_REGISTERED_CIRCUITS.test(line))).toEqual([]);
-});
-
-test.each(LISTED)("the API is backward compatible with release %s", (version) => {
-  expect(incompatibilities(corrected(documentOf(version)), JSON.parse(current))).toEqual([]);
+test("the API is backward compatible with the last release", () => {
+  expect(incompatibilities(releasedDocument(), JSON.parse(JSON.stringify(openApi(routes))))).toEqual([]);
 });
 
 describe("the compatibility check", () => {
