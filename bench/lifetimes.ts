@@ -57,7 +57,7 @@ export async function runWork(url: string, work: Work, count: number, gapMs: num
   await client.circuits.put(COPY, { system: "external" });
   const directory = removeOnExit(mkdtempSync(join(tmpdir(), "troika-cost-")));
   const variables = { PROVERS_FILE: join(directory, "provers.json"), ARTIFACTS_DIR: directory };
-  const circuits = { [COPY]: { strict: true, run: ["cp", "{input}", "{output}"] } };
+  const circuits = { [COPY]: { run: ["cp", "{input}", "{output}"] } };
   writeFileSync(variables.PROVERS_FILE, JSON.stringify({ circuits }));
   const pool = startPool(url, "cost-pool", 1, undefined, variables);
   try {

@@ -88,7 +88,7 @@ test("retrying a pending task doesn't claim to have requeued it", async () => {
 });
 
 test("pool --try explains that redirection requires a shell when a command containing > fails", async () => {
-  const circuits = { part: { strict: true, run: ["cat", "{input}", ">", "{output}"] } };
+  const circuits = { part: { run: ["cat", "{input}", ">", "{output}"] } };
   writeFileSync(join(directory, "provers.json"), JSON.stringify({ circuits }));
   await run("circuits add part --external");
   const cli = join(import.meta.dirname, "../../cli/troika.js");

@@ -22,7 +22,7 @@ describe.skipIf(!hasToolchains)("the job helpers", () => {
   }, BUILD_MS);
 
   function start(language: Language) {
-    const prover = serve({ run: [...commands[language], "serve"], job: "{job}", strict: true });
+    const prover = serve({ run: [...commands[language], "serve"], job: "{job}" });
     async function result(input: Record<string, string> = { do: "describe" }): Promise<string> {
       const { output = "" } = await prover.prove({ ...TASK, input });
       return readFileSync(output, "utf8");
@@ -152,12 +152,12 @@ describe.skipIf(!hasToolchains)("the job helpers", () => {
     for (const command of Object.values(
       await buildProvers(join(root, "manual"), inCheckout("clients"), source),
     )) {
-      const prover = serve({ run: [...command, child], job: "{job}", strict: true });
+      const prover = serve({ run: [...command, child], job: "{job}" });
       expect(readFileSync((await prover.prove(TASK)).output ?? "", "utf8")).toBe('{"n":1}');
       await expect(prover.prove({ ...TASK, input: { large: true } })).rejects.toMatchObject({
         fault: "machine",
       });
-      const withoutChild = serve({ run: [...command, `${child}-absent`], job: "{job}", strict: true });
+      const withoutChild = serve({ run: [...command, `${child}-absent`], job: "{job}" });
       await expect(withoutChild.prove(TASK)).rejects.toMatchObject({ fault: "machine" });
     }
   });

@@ -247,7 +247,7 @@ test("pool --try explains the wait when a long-running prover writes its result 
   const go = join(directory, "answer now");
   const script = 'read -r to; echo 1 > "$to"; echo "$1"; until [ -e "$0" ]; do sleep 0.1; done; echo {}; cat';
   const file = written("mute.json", {
-    circuits: { mute: { run: ["sh", "-c", script, go, '{"ok":true}'], job: "{output}", strict: true } },
+    circuits: { mute: { run: ["sh", "-c", script, go, '{"done":true}'], job: "{output}" } },
   });
   vi.stubEnv("TMPDIR", directory);
   const flags = ["--provers-file", file, "--artifacts-dir", join(directory, "pool"), "--try", "mute"];

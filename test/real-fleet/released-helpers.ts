@@ -25,12 +25,7 @@ async function underPool(
   check: (client: Client, circuit: string) => Promise<void>,
 ): Promise<void> {
   const home = newDirectory();
-  // Set `strict` only for the current pool, because the last release's pool may not support it.
-  const strict = checkout === inCheckout("") && { strict: true };
-  const entries = LANGUAGES.map((name) => [
-    name,
-    { run: [...commands[name], argument], job: "{job}", ...strict },
-  ]);
+  const entries = LANGUAGES.map((name) => [name, { run: [...commands[name], argument], job: "{job}" }]);
   const PROVERS_FILE = join(home, "provers.json");
   writeFileSync(PROVERS_FILE, JSON.stringify({ circuits: Object.fromEntries(entries) }));
   const cluster = await startCluster();

@@ -40,10 +40,7 @@ async function setting(count: number, roomFor: number, { tokens = false, has_key
     });
   }
   const run = has_keys ? ["cp", "{key}", "{output}"] : ["cp", "{input}", "{output}"];
-  writeFileSync(
-    join(directory, "provers.json"),
-    JSON.stringify({ circuits: { "c-*": { run, strict: true } } }),
-  );
+  writeFileSync(join(directory, "provers.json"), JSON.stringify({ circuits: { "c-*": { run } } }));
   const pool = await startPool(
     cluster.url,
     {

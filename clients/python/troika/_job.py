@@ -134,7 +134,7 @@ class Job:
 def serve(prove: Callable[[Job], object]) -> None:
     """Runs a long-lived prover, calling `prove` for each task until the pool closes stdin.
 
-    Set `"job": "{job}"` and `"strict": true` in the prover's entry in the provers file.
+    Set `"job": "{job}"` in the prover's entry in the provers file.
 
     `prove` must write its result to the paths in the `Job`. An exception only fails the current attempt. Clients can
     read its message, so keep secrets out of it. The working directory is restored after each job.

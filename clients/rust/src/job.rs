@@ -1,5 +1,5 @@
-//! Runs a function as a long-lived prover, which can keep its keys loaded between tasks. Set `"job": "{job}"` and
-//! `"strict": true` in its entry in the provers file.
+//! Runs a function as a long-lived prover, which can keep its keys loaded between tasks. Set `"job": "{job}"` in
+//! its entry in the provers file.
 //!
 //! ```no_run
 //! use troika::job::{self, Failure, Job};

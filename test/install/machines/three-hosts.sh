@@ -66,7 +66,7 @@ pool_and_client() {
   # A 0.7.0 pool doesn't discover host addresses.
   if [[ $1 == older ]]; then cp /disk/addresses $home/gpu-1/url; fi
   cat >/opt/provers.json <<'JSON'
-{"circuits": {"blocks": {"strict": true, "run": ["/bin/sh", "-c", "sha256sum <\"$0\" >\"$1\"", "{file:block}", "{output}"]}}}
+{"circuits": {"blocks": {"run": ["/bin/sh", "-c", "sha256sum <\"$0\" >\"$1\"", "{file:block}", "{output}"]}}}
 JSON
   (cd $home && troika-pool --install gpu-1 --circuits mul,blocks --provers-file /opt/provers.json "${@:2}")
   sha256sum /etc/troika/pool.env /etc/troika/pool/* >kept

@@ -164,17 +164,6 @@ export const pool: readonly Mutation[] = [
     ),
   },
   {
-    id: "exit-taken-for-answer",
-    fault: "a job program that exits with 0 during its first job completes the task with half a result",
-    file: "worker-sim/commands/long-running-program.ts",
-    before: "!hasResponded && !job.mustRespond;",
-    after: "!hasResponded;",
-    killer: test(
-      "test/worker-sim/commands/result-completeness.test.ts",
-      "can't complete a task by exiting silently once the prover is known to respond",
-    ),
-  },
-  {
     id: "timeout-excused",
     fault: 'a command that prints "out of memory" may time out for ever',
     file: "worker-sim/failures/blame.ts",

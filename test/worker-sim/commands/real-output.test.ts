@@ -177,24 +177,12 @@ describe("responses from long-running programs", () => {
     ['{"error":"odd","exit":0}', "exit-1", "odd"],
     ['{"error":{"code":7},"exit":65}', "invalid-input", '{"code":7}'],
     ['{"exit":null}', "exit-1", '"exit": null'],
-    ['{"error":"","exit":3}', "exit-3", '"exit": 3'],
-    ['{"ok":false}', "exit-1", '"ok": false'],
-    ['{"success":false,"msg":"no leaf"}', "exit-1", "no leaf"],
-    ["{'error': 'printed by Python'}", "exit-1", "printed by Python"],
+    ['{"error":"","exit":3}', "exit-3", '"error": ""'],
   ])("the response %s fails the attempt", async (taskId, code, message) => {
     expect(await program().failure({ task_id: taskId })).toMatchObject({
       code,
       message: expect.stringContaining(message),
     });
-  });
-
-  test("an empty error field counts as success, and undocumented responses log a single warning", async () => {
-    const { prove, logged } = program();
-    for (const taskId of ["{}", '{"error":"","exit":0}', '{"error":null}', '{"ok":true,"msg":"done"}'])
-      await prove({ task_id: taskId });
-    expect(logged.splice(0)).toEqual([expect.stringContaining('neither "strict" nor "check"')]);
-    for (const taskId of ['{"took":3}', '{"took":4}']) await prove({ task_id: taskId });
-    expect(logged).toEqual([expect.stringContaining("recognized response")]);
   });
 
   test("a JSON log line printed while the result is being written isn't taken as the response", async () => {
@@ -275,16 +263,16 @@ test("a result finished while the pool was frozen is accepted, even if the time 
 
 test("the pool takes no tasks if a script next to the provers file is referenced without {folder}", async () => {
   written("", "prove.sh");
-  const { prover, logged } = serve({ run: ["sh", "prove.sh"], strict: true });
+  const { prover, logged } = serve({ run: ["sh", "prove.sh"] });
   expect(logged).toEqual([expect.stringContaining('"{folder}/prove.sh"')]);
   expect(await prover.findProblems()).toEqual([{ circuit: "c", reason: logged[0] }]);
-  const mention = serve({ run: ["echo", "prove.sh"], strict: true });
+  const mention = serve({ run: ["echo", "prove.sh"] });
   expect([mention.logged.length, await mention.prover.findProblems()]).toEqual([1, []]);
-  expect(serve({ run: ["sh", "{folder}/prove.sh"], strict: true }).logged).toEqual([]);
+  expect(serve({ run: ["sh", "{folder}/prove.sh"] }).logged).toEqual([]);
 });
 
 test("no task is taken while an interpreter's script is missing", async () => {
-  const { prover } = serve({ run: ["sh", "-u", "{folder}/later.sh", "/nowhere/out.sh"], strict: true });
+  const { prover } = serve({ run: ["sh", "-u", "{folder}/later.sh", "/nowhere/out.sh"] });
   expect(await prover.findProblems()).toEqual([
     { circuit: "c", reason: expect.stringMatching(/its script .*later\.sh is missing/) },
   ]);

@@ -5,7 +5,6 @@
 import { randomUUID } from "node:crypto";
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { gunzipSync } from "node:zlib";
 import { describe, expect, test } from "vitest";
 import type { CommandProver } from "../../../worker-sim/commands/command-prover.ts";
 import { eventually } from "../../support/eventually.ts";
@@ -13,7 +12,6 @@ import { remainingProcesses } from "./processes.ts";
 import { scriptedProvers, TASK } from "./scripted-provers.ts";
 
 const { root, serve } = scriptedProvers();
-const NOT_STRICT = expect.stringContaining('neither "strict" nor "check"');
 
 const command = (script: string, more = {}, mark = "bash") =>
   serve({ run: ["bash", "-c", script, mark, "{output}"], ...more });
@@ -34,25 +32,17 @@ async function resultOf(prover: CommandProver, taskId = "task-1"): Promise<strin
 
 describe.runIf(process.platform === "linux").concurrent("commands that exit with code 0", () => {
   test.each([
-    ["has the file open", '{ head -c 1; sleep 1; cat; } > "$1"'],
-    ["is the second command in a pipeline", '{ head -c 1; sleep 1; cat; } | cat > "$1"'],
-    ["has not opened the file yet", 'sleep 1; cat > "$1"'],
-    ["has left the process group", `setsid sh -c 'head -c 1; sleep 1; cat' > "$1"`],
-    ["has an empty environment", `exec env -i sh -c 'head -c 1; sleep 1; cat' > "$1"`],
-  ])("the pool waits for a background writer that %s", async (_, writer) => {
-    const script = `{ printf w; sleep 0.1; printf hole; } > >(${writer})`;
-    expect(await resultOf(command(script))).toBe("whole");
+    ["has the file open", "sleep 600"],
+    ["has left the process group", "setsid sleep 600"],
+    ["has an empty environment", "env -i sleep 600"],
+  ])("the attempt fails if a background writer %s", async (_, writer) => {
+    const script = `exec 3> "$1"; printf half >&3; ${writer} & sleep 0.1`;
+    await expect(resultOf(command(script))).rejects.toThrow("still open for writing");
   });
 
-  test("the pool waits for a result that is being compressed in the background", async () => {
-    const { output = "" } = await command('seq 300000 > >(gzip -9 > "$1")').prove(TASK);
-    expect(gunzipSync(readFileSync(output)).toString()).toMatch(/^1\n.*\n300000\n$/s);
-  });
-
-  test("a result directory is delivered only after its last file is closed", async () => {
-    const script = 'mkdir -p "$1/a"; exec 3> "$1/a/b"; printf w >&3; { sleep 1; printf hole >&3; } &';
-    const { output = "" } = await command(script).prove(TASK);
-    expect(readFileSync(join(output, "a/b"), "utf8")).toBe("whole");
+  test("the attempt fails if a file in a result directory is still open", async () => {
+    const script = 'mkdir -p "$1/a"; exec 3> "$1/a/b"; printf w >&3; sleep 600 &';
+    await expect(command(script).prove(TASK)).rejects.toThrow("still open for writing");
   });
 
   test("a result printed through a slow pipe is read in full", async () => {
@@ -71,17 +61,6 @@ describe.runIf(process.platform === "linux").concurrent("commands that exit with
     },
   );
 
-  test("the attempt fails if a process is still writing the result after grace_s", async () => {
-    const script = 'exec 3> "$1"; printf half >&3; sleep 600 &';
-    await expect(resultOf(command(script, { grace_s: 0.3 }))).rejects.toThrow("still writing");
-  });
-
-  test("the attempt fails if a leftover process modifies the result while being terminated", async () => {
-    const daemon = `trap 'printf mo >> "$1"; exit' TERM; touch ready; sleep 600 & wait`;
-    const script = `printf half > "$1"; (${daemon}) & until [ -e ready ]; do sleep 0.02; done`;
-    await expect(resultOf(command(script))).rejects.toThrow("still writing");
-  });
-
   test("the attempt fails if the command exited only because its guard process received SIGTERM", async () => {
     const script = `trap 'exit 0' TERM; printf half > "$1"; kill $PPID; sleep 600 & wait`;
     await expect(resultOf(command(script))).rejects.toMatchObject({
@@ -92,66 +71,12 @@ describe.runIf(process.platform === "linux").concurrent("commands that exit with
 });
 
 describe.runIf(process.platform === "linux").concurrent("long-running programs", () => {
-  test("error responses are recognized in the JSON conventions of various languages", async () => {
-    const prover = program(`printf half > "$out"; printf '%s\\n' "$id"`);
-    for (const [response, code, message] of [
-      ['{"Error":"no leaf","Exit":1}', "exit-1", "no leaf"],
-      ['{"Error":"no leaf","Exit":65}', "invalid-input", "no leaf"],
-      ['{"Err":"no leaf"}', "exit-1", "no leaf"],
-      ['{"Err":{}}', "exit-1", "{}"],
-      ['{"errors":["no leaf"]}', "exit-1", "no leaf"],
-      ['{"EXCEPTION":"no leaf"}', "exit-1", "no leaf"],
-      ['{"status":"error","msg":"no leaf"}', "exit-1", "no leaf"],
-      ['{"Status":"FAILED"}', "exit-1", "FAILED"],
-      ['{"ExitCode":1}', "exit-1", "exitcode"],
-      ['{"exit_code":65}', "exit-1", "65"],
-      ['{"returncode":-9}', "killed-SIGKILL", "returncode"],
-      ['{"OK":false}', "exit-1", "false"],
-      ['{"ok":0}', "exit-1", "0"],
-      ['{"success":"False"}', "exit-1", "False"],
-      ['{"status":"failure"}', "exit-1", "failure"],
-      ["{'status': 'failed'}", "exit-1", "failed"],
-    ] as const) {
-      const failure = { code, message: expect.stringContaining(message) };
-      await expect(resultOf(prover, response), response).rejects.toMatchObject(failure);
-    }
-  });
-
-  test("empty error fields and logged warnings don't fail the attempt", async () => {
-    const log = `echo '{"level":"warn","err":"slow","status":"failed"}'`;
-    const prover = program(`${log}; printf whole > "$out"; printf '%s\\n' "$id"`);
-    for (const response of [
-      '{"Error":"","Exit":0}',
-      '{"Ok":null}',
-      '{"errors":[],"status":"ok"}',
-      '{"ok":true,"exit_code":10}',
-      '{"ExitCode":0}',
-      '{"took":3}',
-    ])
-      expect(await resultOf(prover, response)).toBe("whole");
-  });
-
   test("the pool still reads the real response after an unrecognized JSON line", async () => {
     const prover = program(
       `{ printf w; echo '{"step":1}' >&2; sleep 1; printf hole; } 2>&1 > "$out"; echo "$id"`,
     );
     await expect(resultOf(prover, '{"error":"no leaf"}')).rejects.toThrow("no leaf");
     expect(await resultOf(prover, "{}")).toBe("whole");
-  });
-
-  test("a program is stopped if it prints an unrecognized line and never closes its result", async () => {
-    const slow = `exec 3> "$out"; printf half >&3; echo '{"step":1}'; sleep 600`;
-    const prover = program(`if [ $id = slow ]; then ${slow}; fi; printf whole > "$out"; echo {}`, {
-      grace_s: 0.3,
-    });
-    await expect(resultOf(prover, "slow")).rejects.toThrow("still writing");
-    expect(await resultOf(prover, "next")).toBe("whole");
-  });
-
-  test("a late response to one job doesn't complete the next job", async () => {
-    const late = `printf whole > "$out"; echo '{"step":1}'; read -r out id; echo {}`;
-    const prover = program(`${late}; sleep 1; printf whole > "$out"; echo {}`);
-    expect([await resultOf(prover), await resultOf(prover)]).toEqual(["whole", "whole"]);
   });
 
   test("a crash after an unrecognized JSON line fails the attempt", async () => {
@@ -162,24 +87,17 @@ describe.runIf(process.platform === "linux").concurrent("long-running programs",
   test.each([
     ["{}", {}],
     ["DONE", { done: "DONE" }],
-  ])("the pool waits for a background writer after the program responds with %s", async (response, more) => {
-    const prover = program(
-      `exec 3> "$out"; printf w >&3; { sleep 1; printf hole >&3; } & exec 3>&-; echo $id`,
-      more,
-    );
-    expect(await resultOf(prover, response)).toBe("whole");
-  });
+  ])(
+    "the attempt fails if a child is still writing when the program responds with %s",
+    async (response, more) => {
+      const prover = program(`exec 3> "$out"; printf w >&3; sleep 600 & exec 3>&-; echo $id`, more);
+      await expect(resultOf(prover, response)).rejects.toThrow("still open for writing");
+    },
+  );
 
-  test("the pool waits for an orphaned writer that hasn't opened the result file yet", async () => {
-    const prover = program(`({ sleep 1; printf whole > "$out"; } &); echo {}`);
-    expect([await resultOf(prover), await resultOf(prover)]).toEqual(["whole", "whole"]);
-  });
-
-  test("a program that never closes its result is asked to exit, so that it flushes the remaining data", async () => {
-    const script = `trap 'printf hole >&3' EXIT; exec 3> "$out"; printf w >&3; echo {}`;
-    const prover = program(script, { grace_s: 1 });
-    expect([await resultOf(prover), await resultOf(prover)]).toEqual(["whole", "whole"]);
-    expect(prover.logged).toEqual([NOT_STRICT, expect.stringContaining("without closing its result")]);
+  test("the attempt fails if an orphaned process writes the result after the response", async () => {
+    const prover = program(`({ sleep 1; printf half > "$out"; sleep 600; } &); echo {}`);
+    await expect(resultOf(prover)).rejects.toMatchObject({ code: "no-proof" });
   });
 
   test.each([
@@ -224,23 +142,9 @@ describe.runIf(process.platform === "linux").concurrent("long-running programs",
     expect(await resultOf(prover)).toBe("whole");
   });
 
-  test("a program that exits instead of responding still delivers its result, with a warning", async () => {
-    const prover = program(`printf $id > "$out"; exit`);
-    expect([await resultOf(prover, "a"), await resultOf(prover, "b")]).toEqual(["a", "b"]);
-    expect(prover.logged).toEqual([NOT_STRICT, expect.stringContaining("without responding")]);
-  });
-
-  test("a program that logs JSON and exits instead of responding still delivers its result", async () => {
-    const prover = program(`exec 3> "$out"; echo '{"step":1}'; sleep 0.2; printf $id >&3; exit`);
-    expect([await resultOf(prover, "a"), await resultOf(prover, "b")]).toEqual(["a", "b"]);
-  });
-
   test.each([
-    ["can't complete a task by exiting silently once the prover is known to respond", ""],
-    [
-      "can't complete a task by logging and exiting once the prover is known to respond",
-      `echo '{"step":1}'; sleep 1;`,
-    ],
+    ["can't complete a task by exiting silently", ""],
+    ["can't complete a task by logging and exiting", `echo '{"step":1}'; sleep 1;`],
   ])("%s", async (_, log) => {
     const cut = `exec 3> "$out"; ${log} printf half >&3; exit`;
     const prover = program(`if [ $id = cut ]; then ${cut}; fi; printf whole > "$out"; echo {}`);

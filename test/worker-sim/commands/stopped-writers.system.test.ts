@@ -42,18 +42,38 @@ const PRELUDE = `
   object() { printf '{"journal":"0x","seal":"'; pieces; echo '"}'; }`;
 const STOPS = ["freeze", "guard", "TERM", "HUP", "KILL"];
 
-const WAYS: Readonly<Record<string, { script: string; job?: true; done?: string; system?: string }>> = {
+interface Way {
+  readonly script: string;
+  /** A variant that reports success while it is still writing. If set, it is the one that is interrupted. */
+  readonly early?: string;
+  readonly job?: true;
+  readonly done?: string;
+  readonly system?: string;
+}
+
+const WAYS: Readonly<Record<string, Way>> = {
   "a file": { script: 'pieces > "$out"' },
   "a file, with an exit of 0 on a signal": { script: `trap 'exit 0' TERM; pieces > "$out" & wait` },
-  "a file behind a pipe": { script: 'pieces > >(cat | cat > "$out") &' },
-  "a folder": { script: 'mkdir "$out"; echo > "$out/first"; pieces > "$out/last" &' },
+  "a file behind a pipe": { script: 'pieces | cat > "$out"', early: 'pieces > >(cat | cat > "$out") &' },
+  "a folder": {
+    script: 'mkdir "$out"; echo > "$out/first"; pieces > "$out/last"',
+    early: 'mkdir "$out"; echo > "$out/first"; pieces > "$out/last" &',
+  },
   "a printed object": { script: "object &", system: "risc0" },
-  "{proof}": { script: 'object > "$proof" &', system: "risc0" },
+  "{proof}": { script: 'object > "$proof"', early: 'object > "$proof" &', system: "risc0" },
   "an answer": { script: 'pieces > "$out"; echo {}', job: true },
-  "an unknown answer that comes early": { script: `pieces > "$out" & echo '{"took":3}'`, job: true },
-  "an answer that comes early": { script: 'exec 3> "$out"; pieces >&3 & exec 3>&-; echo {}', job: true },
+  "an answer that comes early": {
+    script: 'pieces > "$out"; echo {}',
+    early: 'exec 3> "$out"; pieces >&3 & exec 3>&-; echo {}',
+    job: true,
+  },
   "a result as the answer": { script: "object", job: true, system: "risc0" },
-  done: { script: 'exec 3> "$out"; pieces >&3 & exec 3>&-; echo DONE', job: true, done: "DONE" },
+  done: {
+    script: 'pieces > "$out"; echo DONE',
+    early: 'exec 3> "$out"; pieces >&3 & exec 3>&-; echo DONE',
+    job: true,
+    done: "DONE",
+  },
 };
 
 function contentOf({ output, proof }: Proved): unknown {
@@ -66,17 +86,18 @@ describe
   .concurrent(`a truncated result is never accepted (seed ${SEED})`, () => {
     test.each(Object.entries(WAYS).map(([name, way], nth) => ({ name, nth, ...way })))(
       "an interrupted prover fails its attempt (output mode: $name)",
-      async ({ nth, script, job, done, system = "external" }) => {
+      async ({ nth, script, early = script, job, done, system = "external" }) => {
         const random = new Random(SEED * 100 + nth);
         const out = system === "external" ? "{output}" : "{proof}";
-        const entry = job
-          ? {
-              run: ["bash", "-c", `${PRELUDE}; while read -r id out; do ${script}; done`],
-              job: `{task_id} ${out}`,
-              ...(done && { done }),
-            }
-          : { run: ["bash", "-c", `${PRELUDE}; id=$TROIKA_TASK_ID; out=$0; proof=$0; ${script}\n`, out] };
-        const prover = serve({ ...entry, grace_s: 1, ...(job && { load_s: 1 }) }, { system });
+        const entryOf = (script: string) =>
+          job
+            ? {
+                run: ["bash", "-c", `${PRELUDE}; while read -r id out; do ${script}; done`],
+                job: `{task_id} ${out}`,
+                ...(done && { done }),
+              }
+            : { run: ["bash", "-c", `${PRELUDE}; id=$TROIKA_TASK_ID; out=$0; proof=$0; ${script}\n`, out] };
+        const prover = serve({ ...entryOf(early), grace_s: 1, ...(job && { load_s: 1 }) }, { system });
         for (const stop of STOPS) {
           const taskId = `${random.pick([1, 2, 3, 4, 5])}-${stop}`;
           const ended = await prover
@@ -84,7 +105,7 @@ describe
             .then(contentOf, (error) => error);
           expect(ended, taskId).toBeInstanceOf(ProverError);
         }
-        const patient = serve(entry, { system });
+        const patient = serve(entryOf(script), { system });
         expect(contentOf(await patient.prove({ ...TASK, task_id: "0-none" }))).toBe(WHOLE);
       },
       120_000,
@@ -120,7 +141,7 @@ test.runIf(hasPython && process.platform === "linux").concurrent.for([
   ["behind a symbolic link", linked.serve, "path = sys.argv[1]"],
   ["by another name", serve, 'path = "other"; open(path, "w").close(); os.link(path, sys.argv[1])'],
 ] as const)(
-  "the pool waits for a writer that has only memory-mapped the result: %s",
+  "the pool detects a writer that has only memory-mapped the result: %s",
   async ([, serve, path]) => {
     const program = `
 import ctypes, mmap, os, sys, time
@@ -131,14 +152,16 @@ with open(path, "w+b") as file:
     file.truncate(5)
     at = libc.mmap(None, ctypes.c_size_t(5), mmap.PROT_WRITE, mmap.MAP_SHARED, file.fileno(), ctypes.c_long(0))
 if os.fork() == 0:
-    time.sleep(2)
+    time.sleep(600)
     ctypes.memmove(at, b"whole", 5)`;
-    expect(contentOf(await serve({ run: ["python3", "-c", program, "{output}"] }).prove(TASK))).toBe("whole");
+    await expect(serve({ run: ["python3", "-c", program, "{output}"] }).prove(TASK)).rejects.toThrow(
+      "still open for writing",
+    );
   },
 );
 
 test.runIf(hasPython && process.platform === "linux")(
-  "the pool waits for a process that hides its open files",
+  "the pool detects a late write by a process that hides its open files",
   (context) => {
     const directory = mkdtempSync(join(tmpdir(), "troika-hidden-"));
     context.onTestFinished(() => rmSync(directory, { recursive: true }));
@@ -154,7 +177,6 @@ with open(sys.argv[1], "wb", buffering=0) as file:
     const watcher = `
     import { spawn } from "node:child_process";
     import { once } from "node:events";
-    import { statSync } from "node:fs";
     import { waitForCompleteResult } from ${JSON.stringify(import.meta.resolve("../../../worker-sim/results/result-completeness.ts"))};
     const [, writer, path] = process.argv;
     const child = spawn("python3", ["-c", writer, path]);
@@ -162,9 +184,9 @@ with open(sys.argv[1], "wb", buffering=0) as file:
     if (process.getuid() === 0) process.setuid(65534);
     const processes = () => (child.exitCode === null ? [child.pid] : []);
     const expected = { paths: [path], read: async () => {} };
-    await waitForCompleteResult({ expected, stdout: () => "", processes, grace_ms: 60_000, is_announced: false });
-    process.stdout.write(statSync(path).size + " bytes");`;
+    const { flaw } = await waitForCompleteResult({ expected, stdout: () => "", processes, grace_ms: 60_000, is_announced: false });
+    process.stdout.write(String(flaw?.message));`;
     const args = ["--input-type=module", "-e", watcher, writer, join(directory, "output")];
-    expect(execFileSync(process.execPath, args, { encoding: "utf8" })).toBe("5 bytes");
+    expect(execFileSync(process.execPath, args, { encoding: "utf8" })).toContain("changed after");
   },
 );

@@ -1,5 +1,5 @@
 /**
- * Tests provers file entries with `"strict": true`. A task completes only if the prover explicitly reports
+ * Tests the protocol for provers. A task completes only if the prover explicitly reports
  * success, and its result is already complete at that moment.
  */
 import { randomUUID } from "node:crypto";
@@ -13,7 +13,7 @@ import { scriptedProvers, TASK } from "./scripted-provers.ts";
 const { root, serve } = scriptedProvers();
 
 const command = (script: string, more = {}) =>
-  serve({ run: ["bash", "-c", script, "bash", "{output}"], strict: true, ...more });
+  serve({ run: ["bash", "-c", script, "bash", "{output}"], ...more });
 /**
  * Creates a long-running program that runs the script for each job, with the output path in `$out` and the
  * task ID in `$id`.
@@ -23,7 +23,6 @@ const program = (script: string, more = {}, circuit = {}) =>
     {
       run: ["bash", "-c", `while IFS=$'\\t' read -r dir id; do out=$dir/output; ${script}; done`],
       job: "{directory}\t{task_id}",
-      strict: true,
       ...more,
     },
     circuit,
@@ -34,7 +33,7 @@ async function resultOf(prover: CommandProver, taskId = "task-1"): Promise<strin
   return readFileSync((await prover.prove({ ...TASK, task_id: taskId })).output ?? "", "utf8");
 }
 
-describe.runIf(process.platform === "linux").concurrent("long-running programs in strict mode", () => {
+describe.runIf(process.platform === "linux").concurrent("long-running programs", () => {
   test("an empty response, a null error and exit 0 all count as success", async () => {
     const prover = program(`printf $((++n)) > "$out"; ${SAY_ID}`);
     const responses = [
@@ -74,7 +73,7 @@ describe.runIf(process.platform === "linux").concurrent("long-running programs i
   test("lines that only resemble a response don't end the job early", async () => {
     const lines = [
       '{"segment":1}',
-      '{"ok":true}',
+      '{"level":"info","ok":true}',
       '{"proof":"begun"}',
       '{"error":null,"step":2}',
       "{} of 3",
@@ -85,14 +84,35 @@ describe.runIf(process.platform === "linux").concurrent("long-running programs i
   });
 
   test("JSON lines that aren't responses are ignored, with a single warning", async () => {
-    const prover = program(`printf whole > "$out"; printf '{"ok":"secret"}\\n{"ok":true}\\n'`);
+    const prover = program(`printf whole > "$out"; printf '{"step":"secret"}\\n{"took":3}\\n'`);
     const stop = new AbortController();
     const proving = prover.prove(TASK, { signal: stop.signal });
     await eventually("the pool has warned", () => prover.logged.length > 0);
     stop.abort(new Error("cancelled"));
     await expect(proving).rejects.toThrow("cancelled");
-    expect(prover.logged).toEqual([expect.stringContaining("ignored a line of JSON")]);
+    expect(prover.logged).toEqual([expect.stringMatching(/ignored a line of JSON.*\{"step":…\}$/)]);
     expect(prover.logged.join()).not.toContain("secret");
+  });
+
+  test.each(['{"ok":true}', '{"ok":false}', '{"Success":true,"error":null}'])(
+    "the response %s fails the attempt as a machine fault, and says what to print",
+    async (response) => {
+      const prover = program(`printf $((++n)) > "$out"; ${SAY_ID}`, { load_s: 1 });
+      await expect(
+        prover.prove({ ...TASK, task_id: response, max_runtime_ms: 10_000 }),
+      ).rejects.toMatchObject({
+        code: "no-proof",
+        fault: "machine",
+        message: expect.stringContaining("Print {}"),
+      });
+      // The line may have been a log line, so the program is replaced before its real response can arrive.
+      expect(await resultOf(prover, "{}")).toBe("1");
+    },
+  );
+
+  test("a program with done may print ok and success", async () => {
+    const prover = program(`echo '{"ok":true}'; printf whole > "$out"; echo DONE`, { done: "DONE" });
+    expect(await resultOf(prover)).toBe("whole");
   });
 
   test("the attempt fails if the program exits during its first job without responding", async () => {
@@ -145,7 +165,7 @@ describe.runIf(process.platform === "linux").concurrent("long-running programs i
 
   test("the program may respond with the proof itself", async () => {
     const prover = program(
-      `echo '{"seal":"begun"}'; echo '{"seal":"0x01","journal":"0x"}'`,
+      `echo '{"seal":"begun"}'; echo '{"success":true,"seal":"0x01","journal":"0x"}'`,
       {},
       { system: "risc0" },
     );
@@ -153,7 +173,7 @@ describe.runIf(process.platform === "linux").concurrent("long-running programs i
   });
 });
 
-describe.runIf(process.platform === "linux").concurrent("one-shot commands in strict mode", () => {
+describe.runIf(process.platform === "linux").concurrent("one-shot commands", () => {
   test("exit code 0 counts as success, even if a leftover daemon is reading the result", async () => {
     expect(await resultOf(command('printf whole > "$1"'))).toBe("whole");
     expect(await resultOf(command('printf whole > "$1"; sleep 600 < "$1" &'))).toBe("whole");
@@ -176,15 +196,4 @@ describe.runIf(process.platform === "linux").concurrent("one-shot commands in st
     const script = `printf half > "$1"; (${daemon}) & until [ -e "${ready}" ]; do sleep 0.02; done`;
     await expect(resultOf(command(script))).rejects.toThrow("changed after");
   });
-});
-
-test("the pool recommends strict mode only for external circuits that have neither strict nor check", () => {
-  const run = ["true"];
-  expect(serve({ run }).logged).toEqual([expect.stringContaining('"strict": true')]);
-  for (const prover of [
-    serve({ run, strict: true }),
-    serve({ run, check: run }),
-    serve({ run }, { system: "risc0" }),
-  ])
-    expect(prover.logged).toEqual([]);
 });

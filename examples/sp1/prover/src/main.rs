@@ -21,8 +21,7 @@ const EX_OSERR: u8 = 71;
 enum Command {
     /// Prints the program's key, which is the circuit's `program_vkey`.
     Key { elf: PathBuf },
-    /// Proves the tasks that the pool writes to stdin. The entry in the provers file has "job": "{job}"
-    /// and "strict": true.
+    /// Proves the tasks that the pool writes to stdin. The entry in the provers file has "job": "{job}".
     Serve {
         elf: PathBuf,
         /// The kind of proof that the circuit takes.
