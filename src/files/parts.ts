@@ -4,6 +4,7 @@
  * bytes that have already been verified.
  */
 
+import { sleep, startTimer } from "../runtime/timers.ts";
 import { type FileRecord, PART_MS_MAX, partLength } from "../state-machine/file-records.ts";
 import { byteCount } from "../util/bytes.ts";
 import { type ByteRange, type Bytes, type FileStore, type FillingReader, KEYS_MAX } from "./store.ts";
@@ -154,9 +155,9 @@ export async function putPart(
       fail(waits.store_ms < ms / 2 ? new SlowClient(message) : new Error(message));
     } else if (waits.stalled_ms >= store.stall_ms)
       fail(new Error(`it has stalled for ${store.stall_ms / 1_000} s; its disk may be full`));
-    else timer = setTimeout(watch, Math.min(WATCH_MS, deadline - now));
+    else stopWatching = startTimer(Math.min(WATCH_MS, deadline - now), watch);
   };
-  let timer = setTimeout(watch, Math.min(WATCH_MS, ms));
+  let stopWatching = startTimer(Math.min(WATCH_MS, ms), watch);
   const stored = store.put(key, readable);
   stored.catch((error: unknown) => {
     const { paused_ms } = waits;
@@ -184,11 +185,10 @@ export async function putPart(
     writer.abort(error).catch(() => undefined);
     // Give the copy a moment to release the request body. The router then drains the rest, so that the client
     // can read our response.
-    const late = new Promise((resolve) => setTimeout(resolve, WATCH_MS));
-    await Promise.race([copied.catch(() => undefined), late]);
+    await Promise.race([copied.catch(() => undefined), sleep(WATCH_MS)]);
     throw error;
   } finally {
-    clearTimeout(timer);
+    stopWatching();
   }
 }
 
@@ -240,11 +240,8 @@ export async function* piecesOf(
 function listedSizes(store: FileStore, fileId: string): Promise<ReadonlyMap<string, number>> {
   return new Promise((resolve) => {
     const giveUp = (): void => resolve(new Map());
-    const timer = setTimeout(giveUp, LISTING_MS);
-    store
-      .sizes(`files/${fileId}/`)
-      .then(resolve, giveUp)
-      .finally(() => clearTimeout(timer));
+    const stopTimer = startTimer(LISTING_MS, giveUp);
+    store.sizes(`files/${fileId}/`).then(resolve, giveUp).finally(stopTimer);
   });
 }
 

@@ -1,4 +1,5 @@
 /** Reads a range of a file for hash verification, retrying after store errors. */
+import { sleep, startTimer } from "../runtime/timers.ts";
 import { PartLost, piecesOf, type StoredFile } from "./parts.ts";
 import type { ByteRange, FileStore, Filled, FillingReader } from "./store.ts";
 
@@ -13,11 +14,10 @@ const CHUNK_MS_MAX = 60_000;
 
 function withTimeout<Value>(work: Promise<Value>): Promise<Value> {
   return new Promise((resolve, reject) => {
-    const timer = setTimeout(
-      () => reject(new Error(`no data was received for ${CHUNK_MS_MAX} ms`)),
-      CHUNK_MS_MAX,
+    const stopTimer = startTimer(CHUNK_MS_MAX, () =>
+      reject(new Error(`no data was received for ${CHUNK_MS_MAX} ms`)),
     );
-    work.then(resolve, reject).finally(() => clearTimeout(timer));
+    work.then(resolve, reject).finally(stopTimer);
   });
 }
 
@@ -79,7 +79,7 @@ export async function* chunksOf(
       const delayMs = RETRY_DELAYS_MS[failures++];
       if (error instanceof EndedEarly && delayMs === undefined) throw new PartLost(error.message);
       if (error instanceof PartLost || delayMs === undefined) throw error;
-      await new Promise((resolve) => setTimeout(resolve, delayMs));
+      await sleep(delayMs);
     }
   }
 }

@@ -10,7 +10,6 @@ import {
   type PeerRefusal,
   type ResponseMetadata,
 } from "../protocol/codec.ts";
-import { yieldToEventLoop } from "../protocol/event-loop.ts";
 import type { JsonText } from "../protocol/json-text.ts";
 import { nameOf } from "../protocol/replica-id.ts";
 import type { ReplicaName } from "../protocol/rpc.ts";
@@ -145,7 +144,7 @@ async function continueRecount(engine: Engine, from: string, request: TransferRe
       continues = engine.checkpoints.sender.continueRecount(from, request);
     });
     if (!continues) return;
-    await yieldToEventLoop();
+    await engine.eventLoop.yield();
   }
 }
 

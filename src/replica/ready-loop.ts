@@ -2,7 +2,9 @@
  * Processes the Raft core's `Ready` batches in the required order: send, persist, apply, respond. It relies
  * on the platform's output gate, which holds anything sent after a write until that write is durable.
  */
+
 import type { Configuration } from "../config/configuration.ts";
+import type { EventLoop } from "../protocol/event-loop.ts";
 import type { LogIndex, Raft, Ready } from "../raft/index.ts";
 import type { Command } from "../state-machine/commands.ts";
 import type { Applier, ApplyEvents } from "./consensus/apply.ts";
@@ -13,6 +15,7 @@ import type { Checkpoints } from "./snapshot/checkpoints.ts";
 import type { Store } from "./storage/store.ts";
 
 export interface ReadyLoopOptions extends Omit<ApplyEvents, "onOutcome"> {
+  readonly eventLoop: EventLoop;
   readonly raft: Raft<Command>;
   readonly store: Store;
   readonly peers: Peers;
@@ -96,7 +99,7 @@ export class ReadyLoop {
     }
     if (this.#shouldDeferWrite(ready)) {
       this.#unwritten = { ready, written: Promise.withResolvers() };
-      setTimeout(() => this.#options.event(() => {}), 0);
+      void this.#options.eventLoop.yield().then(() => this.#options.event(() => {}));
       return true;
     }
     const wrote = this.#persist(ready);

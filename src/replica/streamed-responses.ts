@@ -2,7 +2,7 @@
 
 import { HEARTBEAT_HEADER, LATEST_SEQ_HEADER } from "../api/constants.ts";
 import { renderOperation, renderTime } from "../api/render.ts";
-import { yieldToEventLoop } from "../protocol/event-loop.ts";
+import type { EventLoop } from "../protocol/event-loop.ts";
 import type { Compacted, Declined, QueryResults, ReadEvents } from "../protocol/rpc.ts";
 import { LazyTimer } from "../runtime/lazy-timer.ts";
 import type { Caller, FeedCursor, FeedReader, StateMachine } from "../state-machine/index.ts";
@@ -11,7 +11,10 @@ import { noFreeSlot } from "./events/client-slots.ts";
 import { HEARTBEAT_MS } from "./events/event-streams.ts";
 import { RecountedExport } from "./recounted-export.ts";
 
-export type ExportSource = Pick<Engine, "appliedIndex" | "stateMachine" | "closed" | "overflowOf" | "store">;
+export type ExportSource = Pick<
+  Engine,
+  "appliedIndex" | "stateMachine" | "closed" | "overflowOf" | "store" | "eventLoop"
+>;
 
 const CHUNK_EVENTS = 500;
 /** The target size of a chunk. It can be exceeded by one event, which is at most 1 MiB. */
@@ -34,6 +37,7 @@ const EXPORT_IDLE_TIMEOUT_MS = 600_000;
  * @param next Returns the next chunk, and whether it is the last.
  */
 function streamingResponse(
+  eventLoop: EventLoop,
   contentType: string,
   appliedIndex: number,
   next: () => { readonly text: string; readonly done: boolean },
@@ -45,7 +49,7 @@ function streamingResponse(
       // Skip empty chunks, because the stream won't call `pull` again unless we enqueue something.
       let chunk = next();
       while (chunk.text === "" && !chunk.done) {
-        await yieldToEventLoop();
+        await eventLoop.yield();
         chunk = next();
       }
       if (chunk.text !== "") controller.enqueue(encoder.encode(chunk.text));
@@ -104,12 +108,14 @@ export async function eventsOf(
     }
     if (chunk.items.length > 0 || leftMs <= 0) break;
     cursor = chunk.cursor;
-    const end = chunk.more ? await yieldToEventLoop() : await engine.eventStreams.more(leftMs, by?.owner);
+    const end = chunk.more
+      ? await engine.eventLoop.yield()
+      : await engine.eventStreams.more(leftMs, by?.owner);
     if (end === "no-slot") return engine.closed ? { type: "stopped" } : noFreeSlot;
     leftMs = end === "timeout" ? 0 : until - Date.now();
   }
   const last = system || request.after === "latest" ? (after ?? "0") : undefined;
-  const page = streamEvents(feed, engine.appliedIndex, cursor, limit, last);
+  const page = streamEvents(engine.eventLoop, feed, engine.appliedIndex, cursor, limit, last);
   for (const [name, value] of Object.entries(latestSeq())) page.headers.set(name, value);
   return page;
 }
@@ -122,6 +128,7 @@ export async function eventsOf(
  *   if there are no events. A page that ends early always includes the field.
  */
 export function streamEvents(
+  eventLoop: EventLoop,
   feed: () => FeedReader,
   appliedIndex: number,
   cursor: FeedCursor,
@@ -134,7 +141,7 @@ export function streamEvents(
   const ids: string[] = [];
   const times: (string | null)[] = [];
   let opening = '{"events":[';
-  return streamingResponse("application/json", appliedIndex, () => {
+  return streamingResponse(eventLoop, "application/json", appliedIndex, () => {
     const read = feed().read(at, Math.min(CHUNK_EVENTS, limit - count), CHUNK_CHARACTERS);
     // If the next event has been deleted in the meantime, end the page. The reader's next request then fails,
     // which tells it that it has missed events.
@@ -163,13 +170,14 @@ export function streamEvents(
 
 /** Streams all operations up to log index `appliedIndex` as newline-delimited JSON, in log order. */
 export function streamOperations(
+  eventLoop: EventLoop,
   stateMachine: () => StateMachine,
   appliedIndex: number,
   by?: Caller,
 ): Response {
   let after = 0;
   const last = stateMachine().feed.completeTo(appliedIndex);
-  return streamingResponse("application/x-ndjson", last, () => {
+  return streamingResponse(eventLoop, "application/x-ndjson", last, () => {
     const query = { type: "operations", after, limit: CHUNK_OPERATIONS, ...(by && { by }) } as const;
     const { items, next_cursor } = stateMachine().query(query) as QueryResults["operations"];
     after = Number(next_cursor ?? after);
@@ -221,5 +229,5 @@ export function streamExport(engine: ExportSource, clusterId: string, exportId: 
       if (!hasMore) close();
     }
   };
-  return streamingResponse("application/x-ndjson", appliedIndex, next, close);
+  return streamingResponse(engine.eventLoop, "application/x-ndjson", appliedIndex, next, close);
 }

@@ -4,7 +4,7 @@ import { isOnOneHost } from "../config/file-store.ts";
 import { diskStore } from "../files/disk.ts";
 import { fileStoreOf, NO_STORE } from "../files/index.ts";
 import { type FileStore, StoreFull } from "../files/store.ts";
-import { sleep } from "../protocol/sleep.ts";
+import { sleep } from "../runtime/timers.ts";
 import type { RequestContext } from "./route.ts";
 
 /** The timeout for checking free space, so that a hung disk doesn't delay the overview. */

@@ -3,7 +3,7 @@
  * each one flushes its counts to a replica. Summing over the replicas gives the total for all routers.
  */
 
-import { sleep } from "../protocol/sleep.ts";
+import { sleep } from "../runtime/timers.ts";
 import { Histogram } from "../telemetry/histogram.ts";
 import { family, histograms, type Labels } from "../telemetry/prometheus.ts";
 import { type Series, Totals } from "../telemetry/totals.ts";

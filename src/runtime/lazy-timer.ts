@@ -5,6 +5,7 @@
  * months. So we always let native timers fire. We keep them short, and reuse a running one when the deadline
  * moves later.
  */
+import { runAfter, wholeMs } from "./timers.ts";
 
 /**
  * The maximum duration of a native timer, which limits how long one can keep the Durable Object in memory
@@ -30,11 +31,11 @@ export class LazyTimer {
   set(ms: number): void {
     const now = Date.now();
     this.#wanted = { since: now, due: now + ms };
-    const sliceMs = Math.min(ms, SLICE_MS);
+    const sliceMs = wholeMs(Math.min(ms, SLICE_MS));
     const at = now + sliceMs;
     for (const running of this.#running) if (running <= at) return;
     this.#running.add(at);
-    setTimeout(() => this.#fired(at), sliceMs);
+    runAfter(sliceMs, () => this.#fired(at));
   }
 
   stop(): void {

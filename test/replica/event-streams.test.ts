@@ -2,8 +2,10 @@
  * Tests a replica's event streams: the limits on their number and buffers, and the reason that each reports
  * when it closes.
  */
+
 import { afterEach, beforeEach, describe, expect, test, vi } from "vitest";
 import { type ServerSentEvent, serverSentEvents } from "../../src/client/server-sent-events.ts";
+import { EventLoop } from "../../src/protocol/event-loop.ts";
 import { CLIENT_SLOTS_MAX, ClientSlots } from "../../src/replica/events/client-slots.ts";
 import { EventStreams, HEARTBEAT_MS } from "../../src/replica/events/event-streams.ts";
 import type { Caller } from "../../src/state-machine/index.ts";
@@ -22,6 +24,7 @@ class Listened {
   readonly machine = new Machine();
   synced = Promise.resolve();
   readonly subscribers = new EventStreams({
+    eventLoop: new EventLoop(),
     feed: () => this.machine.coordinator.feed,
     now: Date.now,
     slots: new ClientSlots(),

@@ -1,5 +1,7 @@
 /** Tests the queue in which commands wait on the leader until they are batched into the log. */
+
 import { afterEach, expect, test, vi } from "vitest";
+import { EventLoop } from "../../src/protocol/event-loop.ts";
 import { ProposalQueue } from "../../src/replica/consensus/proposal-queue.ts";
 import { QUEUE_BYTES_MAX } from "../../src/replica/limits.ts";
 import type { Command } from "../../src/state-machine/commands.ts";
@@ -13,6 +15,7 @@ afterEach(() => void vi.useRealTimers());
 
 function createQueue(): ProposalQueue {
   return new ProposalQueue({
+    eventLoop: new EventLoop(),
     ...createLeaderCore(),
     max_batch_entries: 1,
     awaitsTime: () => false,

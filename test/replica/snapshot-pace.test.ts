@@ -1,7 +1,9 @@
 /**
  * Tests that a snapshot download yields to client requests, but still finishes while clients keep writing.
  */
+
 import { expect, onTestFinished, test } from "vitest";
+import { EventLoop } from "../../src/protocol/event-loop.ts";
 import type { SnapshotOffer } from "../../src/raft/index.ts";
 import { SnapshotReceiver } from "../../src/replica/snapshot/snapshot-receiver.ts";
 import type { TransferStep } from "../../src/replica/snapshot/snapshot-sender.ts";
@@ -19,6 +21,7 @@ async function download(inTurn: (sender: ReplicaStorage) => void): Promise<strin
   const seen: string[] = [];
   await new Promise((install, failed) => {
     const receiver = new SnapshotReceiver({
+      eventLoop: new EventLoop(),
       store: new ReplicaStorage().store,
       async ask(_, request) {
         if (seen.push(request.step.type) > 100) throw new Error("the download does not end");

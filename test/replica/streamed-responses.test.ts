@@ -1,6 +1,8 @@
 /** Tests how a replica streams the body of `GET /events` in chunks. */
+
 import { expect, test } from "vitest";
 import type { EventList } from "../../src/api/events.ts";
+import { EventLoop } from "../../src/protocol/event-loop.ts";
 import type { Engine } from "../../src/replica/engine.ts";
 import { eventsOf, streamEvents } from "../../src/replica/streamed-responses.ts";
 import type { Caller } from "../../src/state-machine/index.ts";
@@ -19,7 +21,7 @@ function listed(machine: Machine, after: number, limit?: number, by?: Caller): R
   const { feed } = machine.coordinator;
   const cursor = feed.open(String(after), false, by);
   if (cursor === undefined) throw new Error(`no events after ${after} are stored`);
-  return streamEvents(() => feed, machine.log.length, cursor, limit);
+  return streamEvents(new EventLoop(), () => feed, machine.log.length, cursor, limit);
 }
 
 /** The timestamp that all entries in these tests have. */

@@ -120,9 +120,9 @@ describe("the concurrency limiter", () => {
     const limiter = new ConcurrencyLimiter(1);
     const seen = watch();
     void limiter.run(work(seen, "first", 1), soon());
-    // A woken waiter resolves its promise with its timer handle. Replace the handle with a promise that never
-    // settles, so that the waiter hangs just after being woken.
-    const stopped = vi.spyOn(globalThis, "setTimeout").mockReturnValueOnce(new Promise(() => {}) as never);
+    // Give the waiter a promise that never settles, so that it hangs just after being woken.
+    const hanging = { promise: new Promise(() => {}), resolve() {}, reject() {} };
+    const stopped = vi.spyOn(Promise, "withResolvers").mockReturnValueOnce(hanging);
     void limiter.run(work(seen, "gone", 1), soon());
     stopped.mockRestore();
     await vi.advanceTimersByTimeAsync(5);

@@ -7,7 +7,8 @@
  */
 
 import type { EphemeralEvent } from "../../protocol/codec.ts";
-import { yieldToEventLoop } from "../../protocol/event-loop.ts";
+import type { EventLoop } from "../../protocol/event-loop.ts";
+import { runAfter } from "../../runtime/timers.ts";
 import type { FeedCursor, FeedReader } from "../../state-machine/index.ts";
 import { type Caller, maySee } from "../../state-machine/owners.ts";
 import { Timeouts } from "../consensus/timeouts.ts";
@@ -45,6 +46,7 @@ export type StreamEnd =
   | "no-leader";
 
 export interface EventStreamsOptions {
+  readonly eventLoop: EventLoop;
   /** Returns the feed of the current state. It is a function because a snapshot may replace the state. */
   readonly feed: () => FeedReader;
   readonly now: () => number;
@@ -100,10 +102,10 @@ export class EventStreams {
     if (collectMs < COLLECT_MS_MIN) return;
     const collecting = { is_behind: false };
     this.#collecting = collecting;
-    setTimeout(() => {
+    runAfter(collectMs, () => {
       this.#collecting = undefined;
       if (collecting.is_behind) this.#schedulePublish();
-    }, collectMs);
+    });
   }
 
   /**
@@ -154,7 +156,7 @@ export class EventStreams {
       readonly movable?: boolean;
     } = {},
   ): ReadableStream<Uint8Array> | undefined {
-    const { feed, now, slots, appliedIndex } = this.#options;
+    const { feed, now, eventLoop, slots, appliedIndex } = this.#options;
     for (const stream of this.#streams)
       if (now() - stream.takenAt > STALLED_MS) stream.end("subscriber-too-slow");
     if (this.#closed) return undefined;
@@ -170,6 +172,7 @@ export class EventStreams {
       heartbeats: this.#heartbeats,
       feed,
       now,
+      eventLoop,
       cursor,
       id,
       gone,
@@ -226,6 +229,7 @@ class EventStream {
   readonly #now: () => number;
   readonly #onClosed: () => void;
   readonly #heartbeats: Timeouts;
+  readonly #eventLoop: EventLoop;
   readonly #encoder = new TextEncoder();
   #cursor: FeedCursor;
   /** The last log index known to be durable on this replica. Events from later entries aren't sent yet. */
@@ -240,7 +244,7 @@ class EventStream {
   #preamble: string;
 
   constructor(
-    options: Pick<EventStreamsOptions, "feed" | "now"> & {
+    options: Pick<EventStreamsOptions, "feed" | "now" | "eventLoop"> & {
       readonly safe_index: number;
       readonly cursor: FeedCursor;
       readonly id: string | undefined;
@@ -254,6 +258,7 @@ class EventStream {
     this.#now = now;
     this.#onClosed = gone;
     this.#heartbeats = options.heartbeats;
+    this.#eventLoop = options.eventLoop;
     this.#cursor = cursor;
     this.reports = cursor.ordinal !== undefined;
     this.by = cursor.by;
@@ -308,7 +313,7 @@ class EventStream {
       }
       if (text !== "") return;
       if (this.#more) {
-        await yieldToEventLoop();
+        await this.#eventLoop.yield();
         continue;
       }
       if (!(await this.#waitForEvents())) {

@@ -3,7 +3,7 @@
  * all hosts share, so no other replica can correct it. If our disk had lost the write that added a reference,
  * we would delete a file that a task still needs.
  */
-import { sleep } from "../../protocol/sleep.ts";
+import { sleep } from "../../runtime/timers.ts";
 import { log } from "../../telemetry/log.ts";
 import { isRecordDamage } from "../storage/damage.ts";
 import type { Store } from "../storage/store.ts";

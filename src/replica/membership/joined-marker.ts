@@ -3,6 +3,7 @@
  * lives outside the storage, so that a host can tell a lost database from a first start. Asking peers isn't
  * enough: a single server has none, and `host.json` may predate the other hosts.
  */
+import { runAfter } from "../../runtime/timers.ts";
 
 /** A binding to a writable workerd `disk` service. */
 export interface MarkerDirectory {
@@ -52,9 +53,9 @@ export class JoinedMarker {
   write(): Promise<void> {
     this.#writing ??= this.#put().catch((error: unknown) => {
       this.#warn(`bootstrap: ${this.#path} cannot be written in this host's directory: ${String(error)}`);
-      setTimeout(() => {
+      runAfter(RETRY_MS, () => {
         this.#writing = undefined;
-      }, RETRY_MS);
+      });
     });
     return this.#writing;
   }

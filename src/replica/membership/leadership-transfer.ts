@@ -5,8 +5,8 @@
 
 import { nameOf } from "../../protocol/replica-id.ts";
 import type { Changed, ChangeRefused, Declined, ReplicaName } from "../../protocol/rpc.ts";
-import { sleep } from "../../protocol/sleep.ts";
 import type { Raft, Refused, Started } from "../../raft/index.ts";
+import { sleep } from "../../runtime/timers.ts";
 import type { Command } from "../../state-machine/commands.ts";
 import type { AdaptiveTimeout } from "../consensus/adaptive-timeout.ts";
 import type { Members } from "./members.ts";

@@ -10,6 +10,8 @@
 
 import { nameOf } from "../../protocol/replica-id.ts";
 import { isQuorum, type Raft, type Status } from "../../raft/index.ts";
+// biome-ignore lint/style/noRestrictedImports: the timer is stopped only once, when the engine ends
+import { startTimer } from "../../runtime/timers.ts";
 import type { Command } from "../../state-machine/commands.ts";
 import type { LeadershipState } from "../consensus/leadership.ts";
 import type { Quiescence } from "../consensus/quiescence.ts";
@@ -64,7 +66,7 @@ export interface LinkCheckOptions {
 
 export class LinkCheck {
   readonly #options: LinkCheckOptions;
-  #timer: ReturnType<typeof setTimeout> | undefined;
+  #stopTimer: (() => void) | undefined;
   #checkingOnDemand = false;
   #isMeasuring = false;
   #closed = false;
@@ -148,24 +150,23 @@ export class LinkCheck {
 
   close(): void {
     this.#closed = true;
-    // biome-ignore lint/style/noRestrictedGlobals: it happens once, when the engine ends
-    if (this.#timer !== undefined) clearTimeout(this.#timer);
+    this.#stopTimer?.();
   }
 
   #checkLater(): void {
     const { quiescence, store, now, event } = this.#options;
     // Skip checks on a replica that was interrupted. It may crash whenever it wakes, so it retries on its own
     // slower schedule.
-    if (this.#timer !== undefined || this.#closed || (quiescence.quiesced && !quiescence.idle)) return;
-    this.#timer = setTimeout(async () => {
+    if (this.#stopTimer !== undefined || this.#closed || (quiescence.quiesced && !quiescence.idle)) return;
+    this.#stopTimer = startTimer(CHECK_INTERVAL_MS, async () => {
       if (quiescence.idle && ++this.#checks % CHECKS_PER_WRITE === 0)
         event(() => store.setState("checked", { at: now() }));
       await this.#check({ needsLeader: false });
       void this.#options.moved.search(this.#unresponsive);
       void this.#measureUnresponsive();
-      this.#timer = undefined;
+      this.#stopTimer = undefined;
       this.#checkLater();
-    }, CHECK_INTERVAL_MS);
+    });
   }
 
   /**

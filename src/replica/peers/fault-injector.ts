@@ -1,5 +1,5 @@
 /** Delays and drops messages to and from this replica's peers, for an operator's failure drills. */
-import { sleep } from "../../protocol/sleep.ts";
+import { sleep } from "../../runtime/timers.ts";
 import type { FaultState } from "../storage/store.ts";
 
 export class FaultInjector {

@@ -7,10 +7,10 @@
  */
 
 import type { StorageCapacity } from "../../config/storage-capacity.ts";
-import { yieldToEventLoop } from "../../protocol/event-loop.ts";
-import { sleep } from "../../protocol/sleep.ts";
+import type { EventLoop } from "../../protocol/event-loop.ts";
 import { Unreadable } from "../../protocol/versions.ts";
 import type { SnapshotDescriptor, SnapshotOffer } from "../../raft/index.ts";
+import { sleep } from "../../runtime/timers.ts";
 import { isRecordDamage } from "../storage/damage.ts";
 import type { Store } from "../storage/store.ts";
 import { RepairSpace } from "./repair-space.ts";
@@ -26,6 +26,7 @@ const RETRY_DELAY_MS = 100;
 const STARTS_MAX = 3;
 
 export interface SnapshotReceiverOptions {
+  readonly eventLoop: EventLoop;
   readonly store: Store;
   readonly capacity?: StorageCapacity | undefined;
   /** Sends a request to the snapshot's sender. Resolves to undefined if it is unreachable. */
@@ -188,7 +189,7 @@ export class SnapshotReceiver {
         this.#options.ask(from, request).then(resolve, reject);
       });
       if (response !== undefined && response.type !== "rows") this.#overtaken = true;
-      if (!this.#overtaken) await yieldToEventLoop();
+      if (!this.#overtaken) await this.#options.eventLoop.yield();
       this.#throwIfSuperseded(from);
       if (response !== undefined) return response;
       await sleep(RETRY_DELAY_MS);

@@ -2,7 +2,7 @@
  * Replaces this replica's tables with a copy of another member's, for as long as they are known to be wrong.
  * It needs neither a leader nor a quorum, and runs on its own timer, so it also works in an idle cluster.
  */
-import { sleep } from "../../protocol/sleep.ts";
+import { sleep } from "../../runtime/timers.ts";
 import type { SnapshotReceiver } from "./snapshot-receiver.ts";
 
 /** The delay after every member has failed to provide a usable copy. */

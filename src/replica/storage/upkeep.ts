@@ -2,6 +2,7 @@
  * A replica's background work on its storage. After an upgrade, it adds checksums to the existing rows, and
  * then counts each table's first totals. It also recounts tables that are under suspicion.
  */
+import { sleep } from "../../runtime/timers.ts";
 import { RULE } from "../../state-machine/rules.ts";
 import { isRecordDamage } from "./damage.ts";
 import type { StoredDamage } from "./damage-record.ts";
@@ -50,10 +51,10 @@ export class Upkeep {
     if (this.#needsChecksums || this.#needsTotals || this.#recount !== undefined) {
       // Use a timer of our own, so that the work continues in an idle cluster.
       this.#isPaused = true;
-      setTimeout(() => {
+      void sleep(STEP_MS).then(() => {
         this.#isPaused = false;
         event();
-      }, STEP_MS);
+      });
     }
     return writes;
   }

@@ -8,6 +8,7 @@ import { HostMismatch } from "../../protocol/host-mismatch.ts";
 import { decode, type JsonText } from "../../protocol/json-text.ts";
 import type { Declined, ReplicaCalls, ReplicaName, ReplicaStreams } from "../../protocol/rpc.ts";
 import { isOverloaded } from "../../protocol/stubs.ts";
+import { startTimer } from "../../runtime/timers.ts";
 import type { Refused } from "../../state-machine/outcomes.ts";
 import type { CallOptions, Transport } from "./transport.ts";
 
@@ -111,11 +112,11 @@ export async function within<Value>(
   result: Promise<AttemptResult<Value>>,
 ): Promise<AttemptResult<Value>> {
   const tooLate = Promise.withResolvers<AttemptResult<Value>>();
-  const timer = setTimeout(() => tooLate.resolve(brokenBy(replica, "timed out")), timeoutMs);
+  const stopTimer = startTimer(timeoutMs, () => tooLate.resolve(brokenBy(replica, "timed out")));
   try {
     return await Promise.race([result, tooLate.promise]);
   } finally {
-    clearTimeout(timer);
+    stopTimer();
   }
 }
 

@@ -3,7 +3,9 @@
  * responses, without waking an idle group. It is used by `/readyz`, and by requests whose response is
  * overdue.
  */
+
 import type { Leadership, ReplicaName } from "../../protocol/rpc.ts";
+import { runAfter } from "../../runtime/timers.ts";
 import type { LogEvent } from "../../telemetry/log.ts";
 import { type AttemptResult, within } from "./call.ts";
 import type { ObservationCache } from "./observation-cache.ts";
@@ -151,7 +153,7 @@ export function probeLeader(
       }
       const { hasMajority, isLed } = tally(views, group.names);
       if (finished === asked.size || (hasMajority && isLed)) conclude();
-      else if (hasMajority) setTimeout(conclude, grace_ms);
+      else if (hasMajority) runAfter(grace_ms, conclude);
     };
     const askOthers = (): void => {
       for (const name of group.names) if (!asked.has(name)) void ask(name);

@@ -8,7 +8,7 @@
  * the promise pending forever. Instead it polls the cache, and sends the query itself if no result arrives
  * within the period.
  */
-import { sleep } from "../../protocol/sleep.ts";
+import { sleep } from "../../runtime/timers.ts";
 import { isRecent } from "../util/recent.ts";
 
 const PERIOD_MS = 1_000;

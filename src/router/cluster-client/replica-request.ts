@@ -6,7 +6,7 @@
 import { problem, type Result } from "../../api/problem.ts";
 import { encode } from "../../protocol/json-text.ts";
 import type { Fault, Observations, Observe, ReplicaName } from "../../protocol/rpc.ts";
-import { sleep } from "../../protocol/sleep.ts";
+import { sleep } from "../../runtime/timers.ts";
 import { type AttemptOptions, type AttemptResult, startAttempt } from "./call.ts";
 import { stoppedProblem, unreachableProblem } from "./problems.ts";
 import type { Transport } from "./transport.ts";

@@ -4,7 +4,7 @@
  * settle.
  */
 import type { Problem } from "../../api/problem.ts";
-import { sleep } from "../../protocol/sleep.ts";
+import { sleep } from "../../runtime/timers.ts";
 import { isRecent } from "../util/recent.ts";
 import { type Found, type Group, type ProbeOptions, probeLeader } from "./find-leader.ts";
 import { observeOnce } from "./replica-request.ts";

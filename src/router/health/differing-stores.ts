@@ -6,7 +6,7 @@ import { filesUnavailable } from "../../api/refusals.ts";
 import type { Configuration } from "../../config/configuration.ts";
 import type { Role } from "../../config/tokens.ts";
 import { compareStores, FINDING_MS, withRemedy } from "../../files/same-store.ts";
-import { sleep } from "../../protocol/sleep.ts";
+import { sleep } from "../../runtime/timers.ts";
 import { family } from "../../telemetry/prometheus.ts";
 import type { Reported } from "../cluster-client/cluster-client.ts";
 import type { RequestContext } from "../route.ts";

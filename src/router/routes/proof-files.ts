@@ -10,7 +10,7 @@ import { chunksOf } from "../../files/read-chunks.ts";
 import { PROOF_BYTES_MAX } from "../../proofs/systems/sp1-compressed/proof-file.ts";
 import type { Rejection } from "../../proofs/verification/malformed.ts";
 import { runToCompletion } from "../../proofs/verification/steps.ts";
-import { sleep } from "../../protocol/sleep.ts";
+import { sleep } from "../../runtime/timers.ts";
 import type { ProofVerdict, TaskCircuit, TaskStatement } from "../circuits/lookup.ts";
 import { FORWARD_MS } from "../cluster-client/cluster-client.ts";
 import { countVerification } from "../http-metrics.ts";

@@ -1,4 +1,5 @@
 /** A non-blocking semaphore that limits how many requests can hold a large buffer at once. */
+import { startInterval } from "../../runtime/timers.ts";
 
 /**
  * A permit expires if it isn't renewed for this long. When a client disconnects, the runtime drops its
@@ -21,9 +22,11 @@ export class BufferSemaphore {
     if (this.#taken.size >= this.#max) return undefined;
     const permit = { renewed_at: Date.now() };
     this.#taken.add(permit);
-    const renewing = setInterval(() => Object.assign(permit, { renewed_at: Date.now() }), ABANDONED_MS / 3);
+    const stopRenewing = startInterval(ABANDONED_MS / 3, () =>
+      Object.assign(permit, { renewed_at: Date.now() }),
+    );
     return work().finally(() => {
-      clearInterval(renewing);
+      stopRenewing();
       this.#taken.delete(permit);
     });
   }

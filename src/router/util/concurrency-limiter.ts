@@ -9,7 +9,8 @@
 
 import { type Problem, problem } from "../../api/problem.ts";
 import type { IsDecided, Steps } from "../../proofs/built-in/index.ts";
-import { sleep } from "../../protocol/sleep.ts";
+import { yieldToEventLoop } from "../../protocol/event-loop.ts";
+import { startTimer } from "../../runtime/timers.ts";
 
 const POLL_MS = 100;
 const ABANDONED_MS = 2_000;
@@ -57,7 +58,7 @@ export class ConcurrencyLimiter {
     try {
       for (let step = steps.next(); ; step = steps.next()) {
         if (step.done) return { type: "result", value: step.value };
-        await sleep(0);
+        await yieldToEventLoop();
         slot.moved_at = Date.now();
         if (slot.moved_at >= deadline) return { type: "too-busy" };
       }
@@ -103,12 +104,11 @@ export class ConcurrencyLimiter {
         this.#waiting.add(waiter);
         this.#polledBy = Math.max(this.#polledBy, now + pauseMs);
         // The waiter clears the timer itself, because only the request that set a timer can clear it.
-        clearTimeout(
-          await new Promise<ReturnType<typeof setTimeout>>((resolve) => {
-            const timer = setTimeout(() => resolve(timer), pauseMs);
-            waiter.wake = () => resolve(timer);
-          }),
-        );
+        const woken = Promise.withResolvers<void>();
+        const stopTimer = startTimer(pauseMs, woken.resolve);
+        waiter.wake = woken.resolve;
+        await woken.promise;
+        stopTimer();
       }
     } finally {
       this.#waiting.delete(waiter);
