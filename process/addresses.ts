@@ -1,17 +1,19 @@
-import { withoutPassword } from "../src/util/passwords.ts";
+import { addressFault } from "../src/api/address-fault.ts";
 import { SettingProblem } from "./problem.ts";
 
 /**
  * Parses a comma-separated list of cluster URLs.
  *
  * @param name The environment variable or flag to mention in errors.
- * @throws {SettingProblem} If the list is empty or contains an invalid URL.
+ * @throws {SettingProblem} If the list is empty or contains an invalid or unsafe URL.
  */
 export function addresses(name: string, text: string): readonly string[] {
   const urls = text
     .split(",")
     .map((part) => part.trim())
     .filter((part) => part !== "");
+  const fault = addressFault(urls);
+  if (fault !== undefined) throw new SettingProblem(name, `${fault}.`);
   for (const url of urls) {
     const protocol = URL.parse(url)?.protocol;
     if (protocol !== "http:" && protocol !== "https:") {
@@ -20,11 +22,9 @@ export function addresses(name: string, text: string): readonly string[] {
         /^[\w.:[\]-]+\/?$/.test(url) && URL.canParse(`${scheme}://${url}`)
           ? ` Did you mean ${scheme}://${url}?`
           : "";
-      // A comma in a password splits the address, so redact the entire list.
-      const shown = text.includes("@") ? withoutPassword(text.trim()) : url;
       throw new SettingProblem(
         name,
-        `contains "${shown}", which doesn't look like an http:// or https:// address.${hint}`,
+        `contains "${url}", which doesn't look like an http:// or https:// address.${hint}`,
       );
     }
   }

@@ -1,4 +1,5 @@
 /** Decides what kind of deployment the flags and the account call for. Planning changes nothing. */
+import { addresses } from "../../process/addresses.ts";
 import { Problem } from "../../process/problem.ts";
 import type { Configuration } from "../../src/config/configuration.ts";
 import type { DeployTarget } from "./deploy-target.ts";
@@ -92,5 +93,7 @@ async function kindFromAccount(
 }
 
 function clusterUrl({ config: { routes = [], route } }: DeployTarget): string | undefined {
-  return addressOf(process.env.TROIKA_URL, [...routes, ...(route === undefined ? [] : [route])]);
+  const { TROIKA_URL } = process.env;
+  const given = TROIKA_URL && addresses("TROIKA_URL", TROIKA_URL).join(",");
+  return addressOf(given, [...routes, ...(route === undefined ? [] : [route])]);
 }

@@ -10,6 +10,8 @@ import type { Identity } from "../system/x509.ts";
 
 const DAY_MS = 86_400_000;
 const VALID_DAYS = 365;
+/** How a container reaches this machine. Clients accept that name only with HTTPS. */
+const DOCKER_HOST = "host.docker.internal";
 
 /** Creates a server certificate, or a CA if there is no issuer. */
 export async function makeCertificate(now: number, issuer?: Identity): Promise<Identity> {
@@ -17,7 +19,7 @@ export async function makeCertificate(now: number, issuer?: Identity): Promise<I
   return createIdentity({
     // The names must differ, or OpenSSL would treat the server certificate as self-signed.
     name: issuer === undefined ? "localhost" : "troika start",
-    hostnames: ["localhost", "127.0.0.1", "::1"],
+    hostnames: ["localhost", "127.0.0.1", "::1", DOCKER_HOST],
     days: VALID_DAYS,
     now,
     ...(issuer && { issuer }),
@@ -42,8 +44,10 @@ async function ensureIdentity(
     const key = readFileSync(keyFile, "utf8");
     const certificate = readFileSync(certificateFile, "utf8");
     const parsed = new X509Certificate(certificate);
-    const isSigned = issuer === undefined || parsed.verify(new X509Certificate(issuer.certificate).publicKey);
-    if (isSigned && parsed.validToDate.getTime() > now + 7 * DAY_MS) return { key, certificate };
+    const isUsable =
+      issuer === undefined ||
+      (parsed.verify(new X509Certificate(issuer.certificate).publicKey) && parsed.checkHost(DOCKER_HOST));
+    if (isUsable && parsed.validToDate.getTime() > now + 7 * DAY_MS) return { key, certificate };
   } catch {
     // A file is missing or damaged.
   }

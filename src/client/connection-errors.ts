@@ -78,7 +78,7 @@ export function reasonOf(error: unknown, url = ""): string {
       return `the server's response isn't HTTP. Check the port${tryHttps}`;
     case "not-https":
       if (URL.canParse(url) && !isLoopback(new URL(url).hostname))
-        return "the server doesn't use HTTPS. Check the port, or use http:// if you trust the network";
+        return "the server doesn't use HTTPS. Check the port";
       return `the server doesn't use HTTPS. For a local cluster, use http://${url.slice("https://".length)}`;
     case "unknown-ca":
       return `its certificate is from an unknown CA. ${adviceForUnknownCa()}`;

@@ -1,7 +1,6 @@
 /** `ClientError`, and helpers for classifying errors. */
 import type { FieldError } from "../api/problem.ts";
 import type { ProblemCode } from "../api/problem-codes.ts";
-import { withoutPassword } from "../util/passwords.ts";
 import { connectionFailure, neverConnected, reasonOf } from "./node-fetch.ts";
 
 export { reasonOf };
@@ -70,14 +69,7 @@ export function isUntrusted(error: unknown): boolean {
 
 /** Creates the error for when `url` doesn't respond. `shown` is how the address appears in the message. */
 export function unreachable(url: string, cause: unknown, shown = url): ClientError {
-  const message = withoutPassword(url, `cannot reach ${shown}: ${reasonOf(cause, url)}`);
-  // Loggers print the cause too, so replace it if it quotes the password.
-  const redacted = withoutPassword(url, String(cause));
-  const { code } = Object(cause);
-  return noResponse(
-    message,
-    redacted === String(cause) ? cause : Object.assign(new Error(redacted), { code }),
-  );
+  return noResponse(`cannot reach ${shown}: ${reasonOf(cause, url)}`, cause);
 }
 
 export function noResponse(message: string, cause?: unknown): ClientError {

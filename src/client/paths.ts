@@ -1,6 +1,5 @@
 /** Builds paths and queries, and reads response bodies. */
 
-import { withoutPassword } from "../util/passwords.ts";
 import { badResponse } from "./errors.ts";
 import { readContent } from "./responses.ts";
 
@@ -23,8 +22,7 @@ export async function json<Body>(response: Response): Promise<Body> {
 export function bodyOf(response: Response): NonNullable<Response["body"]> {
   const { url, status, body } = response;
   if (body !== null) return body;
-  const message = `${withoutPassword(url)} returned HTTP ${status} with no body`;
-  throw badResponse(status, message);
+  throw badResponse(status, `${url} returned HTTP ${status} with no body`);
 }
 
 /** Yields the lines of a response body, dropping an unterminated last line. */

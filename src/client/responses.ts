@@ -5,7 +5,6 @@
  */
 import type { FieldError } from "../api/problem.ts";
 import { isProblemCode } from "../api/problem-codes.ts";
-import { withoutPassword } from "../util/passwords.ts";
 import { isTransientStatus, parseRetryAfterMs } from "./backoff.ts";
 import { ClientError } from "./errors.ts";
 
@@ -130,13 +129,10 @@ function describeResponse(
   );
 }
 
-/**
- * Suggests the origin of an address that has a path, because people often copy the dashboard's address. If the
- * path contains an `@`, what looks like the origin may be part of a password.
- */
+/** Suggests the origin of an address that has a path, because people often copy the dashboard's address. */
 export function originAdvice(url: string): string {
-  const [, scheme, host] = /^(https?:\/\/)(?:[^/?#]*@)?([^/?#@]+)[/?#][^@]*$/i.exec(url) ?? [];
-  return host === undefined ? "" : `; try the address without its path: ${scheme}${host}`;
+  const [, origin] = /^(https?:\/\/[^/?#]+)[/?#]/i.exec(url) ?? [];
+  return origin === undefined ? "" : `; try the address without its path: ${origin}`;
 }
 
 /**
@@ -166,10 +162,7 @@ export function errorFrom(
     return new ClientError({
       code: "unexpected-answer",
       status,
-      message: withoutPassword(
-        url,
-        `${url} returned HTTP ${status}, but not from Troika (check the address and any proxy): ${describeResponse(response, text, token)}${advice}`,
-      ),
+      message: `${url} returned HTTP ${status}, but not from Troika (check the address and any proxy): ${describeResponse(response, text, token)}${advice}`,
       // Some proxies return 404 while they have no backend available.
       retryable: (status === 404 || isTransientStatus(status)) && !WORKER_TO_WORKER.test(text),
       retry_after_ms: retryAfterMs,

@@ -22,7 +22,8 @@ function entryOf(state: unknown): string | undefined {
 }
 
 function newEntry(): string {
-  const id = crypto.randomUUID();
+  // This also runs on a plain HTTP page, which has no `crypto.randomUUID`.
+  const id = String(Math.random());
   history.replaceState({ entry: id }, "");
   return id;
 }

@@ -236,9 +236,6 @@ test("smoke checks a deployment step by step and names the step that fails", asy
   expect([failed.code, failed.errors]).toEqual([1, expect.stringMatching(`^troika: replicas: .*${stopped}`)]);
   expect(JSON.parse(failed.output)).toMatchObject({ ok: false, failed: "replicas" });
   await cluster.fault(stopped, "start");
-
-  const plain = await troika(["smoke", "http://troika.example.com"]);
-  expect([plain.code, plain.errors]).toEqual([1, expect.stringContaining("doesn't use HTTPS")]);
 });
 
 test("smoke explains that a new Cloudflare address can return error 1042", async () => {

@@ -36,22 +36,6 @@ describe("with a scripted server, the client", () => {
     expect([stopped.seen.length, good.seen.length]).toEqual([1, 2]);
   });
 
-  it("warns once per address about sending its token unencrypted", () => {
-    const warn = vi.spyOn(console, "warn").mockImplementation(() => undefined);
-    const urls = [
-      "http://troika.example:8080",
-      "https://troika.example",
-      "http://localhost:8080",
-      "http://[::1]:1",
-    ];
-    createClient({ urls });
-    expect(warn).not.toHaveBeenCalled();
-    for (let times = 0; times < 2; times++) createClient({ urls, token: "secret" });
-    expect(warn.mock.calls).toEqual([
-      [expect.stringMatching(/token is sent to http:\/\/troika\.example:8080 without encryption.*https/)],
-    ]);
-  });
-
   it("accepts several addresses separated by commas", async () => {
     const good = await scriptedServer(respondWith(200, { items: [] }));
     const client = createClient({ url: `http://127.0.0.1:1/, ${good.url}/` });
@@ -139,9 +123,9 @@ describe("with a scripted server, the client", () => {
     const problem = { code: "no-leader", retryable: true, detail: "there is no leader" };
     let answered = 0;
     const client = createClient({
-      urls: ["http://silent", "http://leaderless"],
+      urls: ["https://silent", "https://leaderless"],
       fetch: async (url) => {
-        if (String(url).startsWith("http://silent")) throw new TypeError("fetch failed");
+        if (String(url).startsWith("https://silent")) throw new TypeError("fetch failed");
         answered++;
         return Response.json(problem, { status: 503, headers: { "retry-after": "1" } });
       },

@@ -9,7 +9,6 @@ circular.input = circular;
 test.each([
   ["a circular body", { url, fetch }, circular, /serialized as JSON/],
   ["a token of two lines", { url, fetch, token: "secret\nsecret" }, {}, /^(?!.*secret).*token contains/],
-  ["an address with a password", { url: "http://ann:secret@localhost" }, {}, /^(?!.*secret).*password/],
   ["an address without a scheme", { url: "troika:8080" }, {}, /must start with http/],
 ])("%s is reported as an invalid request, and isn't retried", async (_, options, body, message) => {
   await expect(createClient(options).tasks.submit("mul", body)).rejects.toMatchObject({

@@ -35,67 +35,30 @@ describe.skipIf(!hasToolchains)("the clients' messages", () => {
     },
   );
 
-  test.concurrent.for(ALL)("%s: an address's password appears in no message", async (language, context) => {
-    const relays = await startRelays(cluster.url, tls);
-    context.onTestFinished(() => relays.closeAll());
-    relays.fail(({ headers }) => ({ status: 400, body: `bad header: ${headers.authorization}` }));
-    relays.close(1);
-    const [echoing = "", stopped = ""] = relays.urls.map((url) => url.replace("//", "//ann:SECRET@"));
-    for (const url of [
-      `${echoing}/dashboard`,
-      echoing.replace("https:", "http:"),
-      stopped,
-      stopped.replace("https://", ""),
-      stopped.replace("SECRET", "SECRET/@SECRET"),
-      stopped.replace("SECRET", "SECRET,SECRET"),
-      stopped.replace("SECRET", "SECRET@SECRET:x,SECRET"),
-    ]) {
-      // Without a token, Go and Rust send the password as basic authentication.
-      const { ask, stderr } = await connect(language, context, { TROIKA_URL: url, TROIKA_TOKEN: "" }, 200);
-      const { error } = await ask({ do: "list", filter: {} }).catch((exit: Error) => ({ error: exit }));
-      expect(error, url).toBeDefined();
-      for (const secret of ["SECRET", btoa("ann:SECRET")])
-        expect(`${error?.message} ${stderr()}`, url).not.toContain(secret);
-    }
-  });
-
-  test.concurrent.for(ALL)("%s: no advice shows the start of a password", async (language, context) => {
-    // The slash in this password ends the host, so the request reaches the cluster with an unknown path.
-    const TROIKA_URL = `${cluster.url}/dashboard#SECRET@troika.example`;
-    const { ask } = await connect(language, context, { TROIKA_URL }, 0);
-    const { error } = await ask({ do: "wait", id: await idleTask(), timeout_ms: 60_000, path: "" });
-    expect(error?.message).toContain("@troika.example");
-    expect(error?.message).not.toContain(new URL(cluster.url).port);
-  });
-
-  test.concurrent.for(["go", "rust"] as const)(
-    "%s: hiding passwords doesn't put the blame on a valid address",
+  test.concurrent.for(ALL)(
+    "%s: an address with @ is rejected, and never printed",
     async (language, context) => {
-      const TROIKA_URL = "ann:SECRET@127.0.0.1:1,https://ann:SECRET@127.0.0.1:2";
-      const { ask } = await connect(language, context, { TROIKA_URL }, 0);
-      const { error } = await ask({ do: "list", filter: {} }).catch((exit: Error) => ({ error: exit }));
-      expect(error?.message).toMatch(/each address in "?\*\*\*@127.0.0.1:2"? must start with/);
+      const relays = await startRelays(cluster.url, tls);
+      context.onTestFinished(() => relays.closeAll());
+      const [url = ""] = relays.urls;
+      const { host } = new URL(url);
+      // However a client splits and parses these, the only host that it can find is our relay.
+      for (const TROIKA_URL of [
+        `https://ann:SECRET@${host}`,
+        `ann:SECRET@${host}`,
+        `${url}/SECRET@${host}`,
+        `${url}#SECRET@${host}`,
+        `${url}/SECRET,SECRET@${host}`,
+        `htps://SECRET,SECRET@${host}`,
+      ]) {
+        const { ask, stderr } = await connect(language, context, { TROIKA_URL }, 0);
+        const { error } = await ask({ do: "list", filter: {} }).catch((exit: Error) => ({ error: exit }));
+        expect(error?.message, TROIKA_URL).toMatch(/contains "@".*%40/);
+        for (const part of ["SECRET", host]) expect(`${error?.message} ${stderr()}`).not.toContain(part);
+      }
+      expect(relays.saw(/./)).toEqual([]);
     },
   );
-
-  // Up to its comma, this address looks like the host "ann" and a port, to which a token would go unencrypted.
-  test.concurrent.for(ALL)("%s: no warning shows the start of a password", async (language, context) => {
-    const TROIKA_URL = "http://ann:65432,SECRET@127.0.0.1:1";
-    const { ask, stderr } = await connect(language, context, { TROIKA_URL }, 0);
-    const { error } = await ask({ do: "list", filter: {} }).catch((exit: Error) => ({ error: exit }));
-    expect(error?.message).toMatch(/address/);
-    expect(`${error?.message} ${stderr()}`).not.toMatch(/65432|SECRET/);
-  });
-
-  test.concurrent.for(OTHERS)("%s: an address with a password works", async (language, context) => {
-    const relays = await startRelays(cluster.url, tls);
-    context.onTestFinished(() => relays.closeAll());
-    const TROIKA_URL = relays.urls[0]?.replace("//", "//ann:SECRET@");
-    const basic = language === "go" || language === "rust" ? `Basic ${btoa("ann:SECRET")}` : undefined;
-    const { run } = await connect(language, context, { TROIKA_URL, TROIKA_TOKEN: "" });
-    expect(await run({ do: "call", method: "GET", path: "/livez" })).toMatchObject({ status: "alive" });
-    expect(relays.saw(/livez/)[0]?.headers.authorization).toBe(basic);
-  });
 
   each(ALL, "a repeated warning is logged once", async ({ run, submit, stderr }) => {
     await cluster.client.circuits.put("guest", { system: "risc0", image_id: `0x${"11".repeat(32)}` });

@@ -197,15 +197,29 @@ describe.skipIf(!hasToolchains)("the clients", () => {
       "%s: an error names the proxy, without its password",
       async (language, context) => {
         const proxy = await startProxy(context);
-        for (const TROIKA_URL of ["http://troika.invalid", "https://troika.invalid"]) {
-          const { ask } = await connect(language, context, { ...proxy.variables, TROIKA_URL }, 0);
-          const { error } = await ask({ do: "submit", circuit: "idle", request: {} });
-          expect(error?.message).toContain(proxy.host);
-          expect(error?.message).not.toContain("PASSWORD");
-          expect(proxy.seen.splice(0)).toContainEqual(expect.stringContaining("troika.invalid"));
-        }
+        const TROIKA_URL = "https://troika.invalid";
+        const { ask } = await connect(language, context, { ...proxy.variables, TROIKA_URL }, 0);
+        const { error } = await ask({ do: "submit", circuit: "idle", request: {} });
+        expect(error?.message).toContain(proxy.host);
+        expect(error?.message).not.toContain("PASSWORD");
+        expect(proxy.seen).toContainEqual(expect.stringContaining("troika.invalid"));
       },
     );
+
+    // If a client did send the request, only our proxy would receive it.
+    test.concurrent.for(ALL)("%s: plain HTTP to another machine is rejected", async (language, context) => {
+      const proxy = await startProxy(context);
+      for (const variables of [
+        { TROIKA_URL: "http://troika.invalid" },
+        { TROIKA_URL: "HTTP://localhost.invalid", TROIKA_TOKEN: "" },
+        { TROIKA_URL: `${cluster.url},http://127.0.0.1.invalid` },
+      ]) {
+        const { ask } = await connect(language, context, { ...proxy.variables, ...variables }, 0);
+        const { error } = await ask({ do: "list", filter: {} }).catch((exit: Error) => ({ error: exit }));
+        expect(error?.message, variables.TROIKA_URL).toMatch(/\.invalid.*plain HTTP.*https:\/\//);
+      }
+      expect(proxy.seen).toEqual([]);
+    });
   });
 
   // Linux has no trust store other than OpenSSL's, so the script simulates a keychain by adding the CA to

@@ -206,22 +206,6 @@ test.each(["it has failed", "much time has passed"])(
   },
 );
 
-test("the warning that no address responds doesn't contain a password", async () => {
-  const log = vi.fn();
-  const book = new AddressBook({
-    configured: ["http://ann:hunter2@localhost:1"],
-    worker_id: "w",
-    memory: { read: async () => undefined, write: async () => {} },
-    learned: { founding_id: "first", members: { second: ["http://localhost:2"] } },
-    probe: async () => undefined,
-    log,
-  });
-  await book.review();
-  expect(log.mock.calls).toEqual([
-    [expect.stringContaining("responds"), { urls: "http://…@localhost:1,http://localhost:2" }, "warn"],
-  ]);
-});
-
 test.each(["serves", "cut-off"] as const)(
   "a pool discards its learned addresses when a configured host (%s) reports a new cluster identity",
   async (state) => {
@@ -369,6 +353,13 @@ test("a pool ignores addresses with a different scheme, a remote host's loopback
     "https://c",
   ];
   expect(await bookFor("https://a")(member(2, { client_urls: clientUrls }))).toEqual(["https://c"]);
+});
+
+test("a pool that reaches its cluster through a local tunnel learns no plain HTTP address of another machine", async () => {
+  const learn = bookFor("http://localhost:1");
+  expect(await learn(member(2, { client_urls: ["http://b", "http://localhost:2"] }))).toEqual([
+    "http://localhost:2",
+  ]);
 });
 
 test("LEARN_ADDRESSES accepts only on or off", () => {

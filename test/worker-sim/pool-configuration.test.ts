@@ -48,9 +48,9 @@ test("every variable is read", () => {
 });
 
 test("MASTER_URL is an alias of TROIKA_URL, which takes precedence", () => {
-  expect(readPoolConfiguration({ MASTER_URL: "http://a" }).urls).toEqual(["http://a"]);
-  expect(readPoolConfiguration({ MASTER_URL: "http://a", TROIKA_URL: "http://b" }).urls).toEqual([
-    "http://b",
+  expect(readPoolConfiguration({ MASTER_URL: "https://a" }).urls).toEqual(["https://a"]);
+  expect(readPoolConfiguration({ MASTER_URL: "https://a", TROIKA_URL: "https://b" }).urls).toEqual([
+    "https://b",
   ]);
 });
 

@@ -3,7 +3,6 @@ import { fstatSync } from "node:fs";
 import { Problem } from "../../process/problem.ts";
 import { listenForStop } from "../../process/stop-signal.ts";
 import { misspelledVariables } from "../../src/config/misspelled-variables.ts";
-import { withoutPassword } from "../../src/util/passwords.ts";
 import { createPoolLog } from "../log.ts";
 import { readPoolConfiguration } from "./configuration.ts";
 import { connect } from "./connection/connect.ts";
@@ -52,7 +51,7 @@ export async function runPool(env: NodeJS.ProcessEnv): Promise<void> {
   listenForStop(undefined, stopNow, onHangup).signal.addEventListener("abort", pool.drain);
   // Writes fail after the terminal has closed, and that must not crash the pool.
   for (const stream of [process.stdout, process.stderr]) stream.on("error", () => {});
-  log("started", { urls: urls.map((url) => withoutPassword(url)).join(","), threads, pid: process.pid });
+  log("started", { urls: urls.join(","), threads, pid: process.pid });
   if (metrics_port !== undefined) {
     try {
       const port = await serveMetrics(

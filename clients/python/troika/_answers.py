@@ -39,7 +39,7 @@ def value_of(address: Address, path: str, answer: Answer, read: Reader, token: s
     except Foreign as foreign:
         shown = str(foreign) or _summary_of(answer, token)
         message = (
-            f"{address.shown} returned HTTP {answer.status}, but not from Troika (check the address and any proxy): "
+            f"{address.url} returned HTTP {answer.status}, but not from Troika (check the address and any proxy): "
             f"{shown}{address.proxy_note}{address.origin_note}"
         )
         # Some proxies return 404 while they have no backend available.

@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Any, TypeVar
 
 from ._addresses import Address, addresses_of
 from ._answers import any_route
-from ._channel import Backoff, Call, Channel, log
+from ._channel import Backoff, Call, Channel
 from ._credentials import TlsSource, tls_source, token_file
 from ._errors import BatchError, Error, Refused, TaskFailed
 from ._exchange import Http
@@ -43,9 +43,6 @@ class BaseClient:
         retry_for: float = 60,
     ) -> None:
         addresses = addresses_of(url)
-        for address in addresses:
-            if token and address.is_exposed:
-                log.warning("troika: the token is sent to %s without encryption; use an https address", address.shown)
         runtime, http = self._connect(addresses, tls_source(ca_file))
         current_token = token if callable(token) else lambda: token and token.strip()
         self._channel = Channel(runtime, http, addresses, current_token, retry_for)

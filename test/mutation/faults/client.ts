@@ -74,12 +74,12 @@ export const client: readonly Mutation[] = [
     killer: test("test/client/client.test.ts", "retries a call whose response was truncated"),
   },
   {
-    id: "plain-http-silent",
-    fault: "a token goes over the network in plain text without a warning",
-    file: "src/client/channel.ts",
-    before: "if (options.token !== undefined) warnOfPlainHttp(urls);",
-    after: 'if (options.token === "") warnOfPlainHttp(urls);',
-    killer: test("test/client/client.test.ts", "warns once per address about sending its token unencrypted"),
+    id: "plain-http-accepted",
+    fault: "a token goes over the network in plain text",
+    file: "src/api/address-fault.ts",
+    before: 'protocol === "http:" && !isLoopback(hostname)',
+    after: 'protocol === "ws:" && !isLoopback(hostname)',
+    killer: test("test/client/addresses.unit.test.ts", "is rejected as plain HTTP to another machine"),
   },
   {
     id: "new-key-for-repeat",

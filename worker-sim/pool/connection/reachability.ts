@@ -3,11 +3,8 @@
  * fail over. Behind NAT, the hosts' own addresses are often unreachable, and several DNS names may still
  * point to one host.
  */
-import { withoutPassword } from "../../../src/util/passwords.ts";
 import type { PoolLog } from "../../log.ts";
 import type { ProbeResult } from "./address-book.ts";
-
-const listOf = (urls: readonly string[]): string => urls.map((url) => withoutPassword(url)).join();
 
 /**
  * How often to recheck the addresses even if they all worked, because DNS records and firewall rules can
@@ -46,16 +43,16 @@ export function reachabilityCheck(
     last = { subject, result, at: isDependent || broken.length > 0 ? 0 : Date.now() };
     if (!isNew) return;
     if (broken.length > 0)
-      log("some addresses in TROIKA_URL do not lead to the cluster", { urls: listOf(broken) }, "warn");
+      log("some addresses in TROIKA_URL do not lead to the cluster", { urls: broken.join() }, "warn");
     if (isDependent)
       log(
         "this pool can reach only one host, and will stop if that host fails. Unless it connects through a load balancer, list one reachable DNS name per host in TROIKA_URL",
-        { urls: listOf(reachable) },
+        { urls: reachable.join() },
         "warn",
       );
     log("checked addresses", {
-      reachable: listOf(reachable),
-      unreachable: listOf(unreachable) || undefined,
+      reachable: reachable.join(),
+      unreachable: unreachable.join() || undefined,
       hosts: known.voters > 0 ? hosts : undefined,
     });
   };

@@ -144,7 +144,7 @@ impl Answer {
     }
 
     /// Describes a non-Troika response in one line, with control characters removed.
-    pub fn summary<'a>(&self, credentials: impl Iterator<Item = &'a str>) -> String {
+    pub fn summary(&self, token: Option<&str>) -> String {
         let location = self.header(LOCATION);
         let body = String::from_utf8_lossy(&self.body);
         let text = if (300..400).contains(&self.status) && !location.is_empty() {
@@ -153,8 +153,8 @@ impl Answer {
         } else {
             title_of(&body).unwrap_or(&body)
         };
-        // Redact the credentials, because an error page may echo the request's headers.
-        let text = credentials.fold(text.to_owned(), |text, secret| text.replace(secret, "[token]"));
+        // Redact the token, because an error page may echo the request's headers.
+        let text = token.map_or_else(|| text.to_owned(), |token| text.replace(token, "[token]"));
         let words = text.split(|character: char| character.is_control() || character.is_whitespace());
         let line = words.filter(|word| !word.is_empty()).collect::<Vec<_>>().join(" ");
         if line.is_empty() {
