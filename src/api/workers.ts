@@ -290,7 +290,7 @@ export const completion = z.object({
     .nonoptional()
     .meta(ANY_OBJECT)
     .describe(
-      "The proof in snarkjs format. Send `{proof, public_values}` for SP1, `{seal, journal}` for RISC Zero, and `{file_id}` for the `external` and `sp1-compressed` systems.",
+      "The proof in snarkjs format. Send `{proof, public_values}` for SP1, `{seal, journal}` for RISC Zero, and `{file_id, hold}` for the `external` and `sp1-compressed` systems.",
     ),
   public_inputs: z
     .unknown()

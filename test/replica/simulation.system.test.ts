@@ -58,6 +58,8 @@ const EVENTS = [
   "batches",
   "partial batches",
   "duplicates without their files",
+  "named holds",
+  "holds named again",
   "SQL errors",
   "snapshots",
   "restores",

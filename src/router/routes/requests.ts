@@ -11,6 +11,7 @@ import type { Outcome, Refused } from "../../state-machine/outcomes.ts";
 import { APPLIED_INDEX_HEADER } from "../cluster-client/call.ts";
 import { FORWARD_MS } from "../cluster-client/cluster-client.ts";
 import { unauthorized } from "../middleware/authentication.ts";
+import { scopeOf } from "../request/named-holds.ts";
 import type { RequestContext } from "../route.ts";
 import { sha256Hex } from "../util/digest.ts";
 
@@ -72,7 +73,7 @@ export async function clientKey(
   if (given === null) return { ok: true, value: undefined };
   const key = validate(idempotencyKey, given, header("Idempotency-Key"));
   if (!key.ok) return key;
-  const scope = `${context.token} ${route}`;
+  const scope = scopeOf(context.token, route);
   return { ok: true, value: { scope, key: key.value, digest: await sha256Hex(bytes) } };
 }
 

@@ -143,12 +143,12 @@ export class FileRegistry {
     if (to !== undefined) this.#tables.put("file_dues", to, { v: 1, file_id: fileId });
   }
 
-  /** Releases one hold on each file. */
-  endHold(fileIds: readonly string[]): void {
-    for (const file of fileIds.flatMap((fileId) => this.get(fileId) ?? [])) {
-      if (file.holds > 0) this.put({ ...file, holds: Math.max(this.holds(file) - 1, 0) });
-      this.#released.add(file.file_id);
-    }
+  /** Lowers a file's count of holds. Even if it has none, the file is deleted unless something refers to it. */
+  endHolds(fileId: string, count = 1): void {
+    const file = this.get(fileId);
+    if (file === undefined) return;
+    if (file.holds > 0) this.put({ ...file, holds: Math.max(this.holds(file) - count, 0) });
+    this.#released.add(fileId);
   }
 
   /** Updates a task's file references. Must be called whenever a task is changed or deleted. */

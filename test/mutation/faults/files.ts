@@ -52,8 +52,8 @@ export const files: readonly Mutation[] = [
     id: "duplicate-ends-foreign-hold",
     fault: "resending a proved task deletes another owner's upload",
     file: "src/state-machine/apply/tasks.ts",
-    before: "state.files.endHold(usable);",
-    after: "state.files.endHold(storedIds(task.files));",
+    before: "endHolds(state, usable, { holds, by });",
+    after: "endHolds(state, storedIds(task.files), { holds, by });",
     killer: FOREIGN_FILE,
   },
 ];

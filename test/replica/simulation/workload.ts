@@ -2,7 +2,9 @@
  * Generates the clients' commands. Most come from the state machine's random histories, with realistic IDs
  * and a traceable secret in each input. The others add files, pipelines, tokens and backups.
  */
+import { keyOf } from "../../../src/state-machine/apply/idempotency.ts";
 import type { CommandBody, SubmitTask } from "../../../src/state-machine/commands.ts";
+import { type EndsHolds, storedIds } from "../../../src/state-machine/file-records.ts";
 import { hasEnded } from "../../../src/state-machine/task-status.ts";
 import type { Random } from "../../raft/simulation/random.ts";
 import { fleetHistories, LABELS, type Step, take, WORKERS } from "../../state-machine/histories.ts";
@@ -17,6 +19,8 @@ export type Proposal = readonly [body: CommandBody, id?: string];
 /** Text that a database or an encoder might not return unchanged. */
 const UNUSUAL = "é\u{1F600}\u2028\uFFFD\uFEFF\uFFFF\0";
 
+const UPLOADS = "uploads";
+
 function hex(number: number, length: number): string {
   return number.toString(16).padStart(length, "0");
 }
@@ -30,6 +34,8 @@ export class Workload {
   #sent: { readonly command: object }[] = [];
   #steps: Step[] = [];
   #count = 0;
+  /** The idempotency keys of the uploads so far. */
+  readonly #uploads: string[] = [];
 
   constructor(random: Random, has: Features, model: Model) {
     this.#random = random;
@@ -117,16 +123,32 @@ export class Workload {
     return file && { file_id: file.file_id, sha256: file.sha256, bytes: file.bytes };
   }
 
+  /** Usually names recent holds on these files, some of which have ended, expired or been lost in a restore. */
+  #holdsOn(files: Readonly<Record<string, object>> | undefined): EndsHolds {
+    const random = this.#random;
+    const holds = storedIds(files).flatMap((fileId) => {
+      const own = this.#uploads.filter(
+        (key) =>
+          Object(this.#model.records.get("keys", keyOf({ scope: UPLOADS, key }))?.outcome).file_id === fileId,
+      );
+      const keys = [0.8, 0.2].filter((chance) => random.chance(chance)).map(() => random.pick(own.slice(-3)));
+      return keys.map((key = "unknown") => ({ file_id: fileId, scope: UPLOADS, key }));
+    });
+    return holds.length === 0 ? {} : { holds };
+  }
+
+  #withHolds<Item extends Pick<SubmitTask, "task">>(item: Item): Item {
+    const task = this.#realisticTask(item.task);
+    return { ...item, task, ...this.#holdsOn(task.files) };
+  }
+
   #realistic(body: CommandBody): CommandBody {
     const random = this.#random;
     switch (body.type) {
       case "submit-task":
-        return { ...body, task: this.#realisticTask(body.task) };
+        return this.#withHolds(body);
       case "submit-batch":
-        return {
-          ...body,
-          items: body.items.map((item) => ({ ...item, task: this.#realisticTask(item.task) })),
-        };
+        return { ...body, items: body.items.map((item) => this.#withHolds(item)) };
       case "cancel-task":
       case "retry-task":
       case "delete-task":
@@ -157,12 +179,14 @@ export class Workload {
         };
       case "put-circuit": {
         const zkey = random.chance(0.4) ? this.#uploadedFile() : undefined;
-        return { ...body, revives: true, ...(zkey && { files: { zkey } }) };
+        return { ...body, revives: true, ...(zkey && { files: { zkey }, ...this.#holdsOn({ zkey }) }) };
       }
-      case "complete-lease":
+      case "complete-lease": {
         // The result of a task that isn't verified must be a file.
         if (this.#model.machine.lease(body.lease_id)?.task.verified === undefined) return body;
-        return { ...body, proof: this.#uploadedFile() ?? { file_id: this.#uuid() } };
+        const proof = this.#uploadedFile() ?? { file_id: this.#uuid() };
+        return { ...body, proof, ...this.#holdsOn({ proof }) };
+      }
       default:
         return body;
     }
@@ -261,12 +285,20 @@ export class Workload {
     if (random.chance(0.1)) return this.#resentTask();
     if (any && random.chance(0.05)) return { type: "delete-file", file_id: any.file_id };
     if (any && random.chance(0.05))
-      return { type: "release-file", file_id: any.file_id, keep_ms: random.pick([0, 500]) };
+      return {
+        type: "release-file",
+        file_id: any.file_id,
+        keep_ms: random.pick([0, 500]),
+        ...this.#holdsOn({ any }),
+      };
     const uploading = random.pick(files.filter(({ state }) => state === "uploading"));
     if (uploading === undefined || random.chance(0.1)) {
       const content = random.between(1, 8);
+      const key = `${++this.#count}`;
+      this.#uploads.push(key);
       return {
         type: "open-file",
+        ...(random.chance(0.8) && { client_key: { scope: UPLOADS, key, digest: "d" } }),
         file: { file_id: this.#uuid(), sha256: hex(content, 64), bytes: 200 * content, part_bytes: 1_024 },
         hold_ms: random.pick([1_000, 20_000]),
         limits: { files: 12, bytes: 1_000_000 },

@@ -415,6 +415,19 @@ export const SCENES: Readonly<Record<string, (machine: Machine) => readonly Hist
     machine.apply({ type: "sweep-files", began: machine.time, files, error: "full" });
     return undefined;
   },
+  "a named hold is released twice"(machine) {
+    const file = { file_id: "f", sha256: "0", bytes: 0, part_bytes: 9 };
+    const open = { type: "open-file", file, hold_ms: MINUTE, limits: { files: 9, bytes: 99 } } as const;
+    for (const key of ["a", "b"]) machine.apply({ ...open, client_key: { scope: "s", key, digest: "d" } });
+    for (const key of ["a", "a"])
+      machine.apply({
+        type: "release-file",
+        file_id: "f",
+        keep_ms: 0,
+        holds: [{ file_id: "f", scope: "s", key }],
+      });
+    return undefined;
+  },
   "a file is in use"(machine) {
     const file = { file_id: "f", sha256: "0", bytes: 0 };
     const limits = { files: 9, bytes: 99 };
