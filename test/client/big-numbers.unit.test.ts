@@ -1,18 +1,9 @@
 /** The numbers here imitate bn.js 5, ethers 5, bignumber.js 11, decimal.js 10 and JSBI 4. */
-import { expect, onTestFinished, test, vi } from "vitest";
+import { expect, test, vi } from "vitest";
 import { decryptText } from "../../src/client/age.ts";
 import { createClient, ExactNumber } from "../../src/client/index.ts";
 import { newIdentity, seal } from "../../src/client/sealed.ts";
-
-class BN {
-  static readonly wordSize = 26;
-  readonly words: readonly number[];
-  constructor(value: number) {
-    this.words = [value];
-  }
-  toString = (base = 10) => this.words[0]?.toString(base);
-  toJSON = () => this.toString(16);
-}
+import { BN } from "./bn.ts";
 
 const amount = new BN(10_000);
 const ethers = {
@@ -50,9 +41,9 @@ function recording() {
 test.each(["groth16", "plonk", "fflonk", "gnark-plonk", "noir"])("%s receives decimals", async (circuit) => {
   const { tasks, bodies, onWarning } = recording();
   const input = { amount, list: [ethers, decimal, jsbi], exact: new ExactNumber("1.10"), big: 7n };
-  await tasks.submit(circuit, { input, expect: { out: amount }, tags: [amount as never] });
+  await tasks.submit(circuit, { input, expect: { out: amount }, tags: [decimal as never] });
   expect(bodies).toEqual([
-    '{"input":{"amount":"10000","list":["10000","1000000000000000000000","-5"],"exact":1.10,"big":"7"},"expect":{"out":"10000"},"tags":["2710"]}',
+    '{"input":{"amount":"10000","list":["10000","1000000000000000000000","-5"],"exact":1.10,"big":"7"},"expect":{"out":"10000"},"tags":["1e+21"]}',
   ]);
   expect(onWarning).not.toHaveBeenCalled();
 });
@@ -64,25 +55,28 @@ test("built-in circuits and verification receive decimals", async () => {
   expect(bodies).toEqual(['{"leaves":["10000"]}', expect.stringContaining('"public_inputs":["10000"]')]);
 });
 
-test("other provers receive the same JSON as ever, and only bn.js causes a warning, once", async () => {
-  const { tasks, bodies, onWarning } = recording();
-  const inputs = [{ ethers, decimal }, { amount }, { amount }];
-  const warnings: number[] = [];
-  for (const input of inputs) {
-    await tasks.submit("sp1", { input });
-    warnings.push(onWarning.mock.calls.length);
-  }
-  expect(bodies).toEqual(inputs.map((input) => JSON.stringify({ input })));
-  expect(warnings).toEqual([0, 1, 1]);
+test("other provers receive each library's own JSON, except that bn.js fails the call", async () => {
+  const { tasks, bodies } = recording();
+  await tasks.submit("sp1", { input: { ethers, decimal } });
+  await expect(tasks.submit("sp1", { input: { amount } })).rejects.toThrow("input.amount is a bn.js value");
+  expect(bodies).toEqual([JSON.stringify({ input: { ethers, decimal } })]);
+});
+
+test("bn.js fails the call in a field that is never converted", async () => {
+  const submitted = recording().tasks.submit("groth16", { input: {}, tags: [amount as never] });
+  await expect(submitted).rejects.toThrow("tags[0] is a bn.js value");
 });
 
 test("a batch looks up each circuit with such a number once, and converts item by item", async () => {
   const { tasks, lookups, bodies } = recording();
   const circuits = ["noir", "external", "noir", "missing"];
-  const items = circuits.map((circuit) => ({ circuit, input: { amount } }));
+  const items = circuits.map((circuit) => ({
+    circuit,
+    input: { n: circuit === "external" ? ethers : amount },
+  }));
   await tasks.batch([...items, { circuit: "plonk", input: { amount: "2710" } }]);
   expect(lookups).toEqual(["noir", "external", "missing"]);
-  expect(bodies[0]?.match(/\d{4,}/g)).toEqual(["10000", "2710", "10000", "2710", "2710"]);
+  expect(bodies[0]?.match(/\d{4,}/g)).toEqual(["10000", "2710", "10000", "10000", "2710"]);
 });
 
 test("nothing is submitted if the circuit can't be looked up", async () => {
@@ -92,14 +86,9 @@ test("nothing is submitted if the circuit can't be looked up", async () => {
   expect(bodies).toEqual([]);
 });
 
-test("seal warns, and the unencrypted inputs are submitted as they are in the envelope", async () => {
-  const warn = vi.spyOn(console, "warn").mockImplementation(() => {});
-  onTestFinished(() => warn.mockRestore());
+test("a sealed task's unencrypted inputs are submitted as they are in the envelope", async () => {
   const { identity, recipient } = await newIdentity();
-  await seal("groth16", { input: { amount: "1" } }, { recipient });
-  expect(warn).not.toHaveBeenCalled();
-  const body = await seal("groth16", { input: { amount }, expect: [amount] }, { recipient });
-  expect(warn.mock.calls).toEqual([[expect.stringContaining("bn.js")]]);
+  const body = await seal("groth16", { input: { ethers }, expect: [decimal] as never }, { recipient });
   const { tasks, bodies } = recording();
   await tasks.submit("groth16", body);
   const envelope = JSON.parse(new TextDecoder().decode(await decryptText(body.sealed.envelope, identity)));

@@ -58,7 +58,7 @@ test.each([0, -5, 0.5, null, "1"])("retry_for_ms %o gives up", async (ms) => {
 test("retry_for_ms as a string limits the wait for an operation's commit", async () => {
   const { url } = await scriptedServer(respondWith(202, { committed: false }));
   const { operations } = createClient({ url, retry_for_ms: "1" as never });
-  expect((await operations.put("id", { type: "t", payload: {} })).committed).toBe(false);
+  await expect(operations.put("id", { type: "t", payload: {} })).rejects.toThrow("is still");
 });
 
 test.each([Infinity, 2 ** 31, "60000", NaN])("retry_for_ms %o retries, and only NaN warns", async (ms) => {
@@ -102,20 +102,20 @@ test.each([Infinity, 60_000.5, "60000", NaN])("keep_ms %o releases a rejected ta
 
 test("a release with an unusable keep_ms is rejected, and keeps the file", async () => {
   const { file_id } = await client.files.upload(randomBytes(8));
-  await expect(client.files.release(file_id, { keep_ms: "1h" as never })).rejects.toThrow("keep_ms");
+  for (const ms of ["1h" as never, NaN])
+    await expect(client.files.release(file_id, { keep_ms: ms })).rejects.toThrow("keep_ms");
   expect(await client.files.bytes(file_id)).toHaveLength(8);
 });
 
-test("a task option that JSON turns into null is named in a warning", async () => {
-  const warnings: string[] = [];
-  const { tasks } = createClient({ url: cluster.url, onWarning: (text) => warnings.push(text) });
+test("a task option that JSON would turn into null fails the call, and null itself doesn't", async () => {
+  const { tasks } = client;
   const { recipient } = await newIdentity();
-  await tasks.submit("job", { input: {}, max_attempts: Infinity, priority: null });
-  await tasks.batch([{ circuit: "job", input: {}, delay_ms: NaN }]);
-  await tasks.submit("job", await seal("job", { priority: NaN }, { recipient, result_to: recipient }));
-  expect(warnings.map((text) => text.split(" was sent as null")[0])).toEqual([
-    "max_attempts",
-    "delay_ms",
-    "priority",
-  ]);
+  await tasks.submit("job", { input: {}, priority: null });
+  await expect(tasks.submit("job", { input: {}, max_attempts: Infinity })).rejects.toThrow(
+    "max_attempts is NaN",
+  );
+  await expect(tasks.batch([{ circuit: "job", input: {}, delay_ms: NaN }])).rejects.toThrow(
+    "delay_ms is NaN",
+  );
+  await expect(seal("job", { priority: NaN }, { recipient })).rejects.toThrow("priority is NaN");
 });

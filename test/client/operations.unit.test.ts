@@ -1,23 +1,28 @@
-import { expect, test, vi } from "vitest";
+import { expect, test } from "vitest";
 import { createClient } from "../../src/client/index.ts";
 
 const operation = { type: "payment", payload: 1 };
 const replying = (state: string) => async () =>
   Response.json({ operation_id: "o", state, committed: state === "COMMITTED" });
 
-test.each([
-  ["PENDING", {}, 1],
-  ["REPLICATED", {}, 1],
-  ["PENDING", { wait: 0 }, 0],
-  ["COMMITTED", {}, 0],
-])("put resolves to %s with the options %j, after %i warnings", async (state, options, count) => {
-  const onWarning = vi.fn(() => expect.unreachable());
-  const client = createClient({
-    url: "http://localhost",
-    fetch: replying(state),
-    onWarning,
-    retry_for_ms: 0,
+const put = (state: string, options = {}) =>
+  createClient({ url: "http://localhost", fetch: replying(state), retry_for_ms: 0 }).operations.put(
+    "o",
+    operation,
+    options,
+  );
+
+test.each(["PENDING", "REPLICATED"])("put throws if its operation is still %s", async (state) => {
+  await expect(put(state)).rejects.toMatchObject({
+    code: "commit-outcome-unknown",
+    retryable: true,
+    message: expect.stringContaining(`o is still ${state}`),
   });
-  expect(await client.operations.put("o", operation, options)).toMatchObject({ state });
-  expect(onWarning.mock.calls).toEqual(Array(count).fill([expect.stringContaining(`o is still ${state}`)]));
+});
+
+test.each([
+  ["PENDING", { wait: 0 }],
+  ["COMMITTED", {}],
+])("put resolves to %s with the options %j", async (state, options) => {
+  expect(await put(state, options)).toMatchObject({ state });
 });
