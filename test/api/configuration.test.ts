@@ -51,12 +51,6 @@ describe("configuration", () => {
     });
   });
 
-  it("accepts a setting's old name, and prefers the new name if both are set", () => {
-    expect(parseConfiguration({ LOYALTY_MS: "250" }).leader_stickiness_ms).toBe(250);
-    const both = { LOYALTY_MS: "250", LEADER_STICKINESS_MS: "200" };
-    expect(parseConfiguration(both).leader_stickiness_ms).toBe(200);
-  });
-
   it("applies a profile's values, and lets an explicit setting override them", () => {
     expect(parseConfiguration({ PROFILE: "latency" })).toMatchObject({
       partition_detection_ms: 1000,

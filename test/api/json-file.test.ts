@@ -4,12 +4,8 @@ import { parseJson } from "../../src/api/json-file.ts";
 test.each(['{"a":"é𝔽"}', '\uFEFF{"a":"é𝔽"}\r\n', '{"a":"é𝔽"}\0\0\n'])(
   "parses %j as a string, UTF-8 and UTF-16",
   (text) => {
-    for (const source of [
-      text,
-      Buffer.from(text),
-      Buffer.from(text, "utf16le"),
-      Buffer.from(text, "utf16le").swap16(),
-    ]) {
+    const utf16 = () => Buffer.from(text.replace(/^\uFEFF?/, "\uFEFF"), "utf16le");
+    for (const source of [text, Buffer.from(text), utf16(), utf16().swap16()]) {
       expect(parseJson(source)).toEqual({ a: "é𝔽" });
     }
   },

@@ -42,7 +42,7 @@ test.each([
   ["start --no-pool --fresh", { pool: false, fresh: true }],
   ["start coordinator-2 --json", { args: ["coordinator-2"], json: true }],
   ["logs coordinator-2 -f --lines 7", { args: ["coordinator-2"], follow: true, lines: 7 }],
-  ["submit --wait merkle -", { args: ["merkle", "-"], wait: true, timeout: 120 }],
+  ["submit merkle -", { args: ["merkle", "-"], wait: true, timeout: 120 }],
   ["circuits --json --key remove add age", { verb: "add", args: ["age"], key: "remove", json: true }],
   ["circuits --state add", { verb: "circuits", state: "add" }],
   [

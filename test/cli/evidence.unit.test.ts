@@ -90,7 +90,6 @@ test.for<[string, boolean, Reply]>([
   ["another host has it", true, listOf(["coordinator-2"])],
   ["the tokens can't be listed", true, respondWithError(503, "no-leader", false)],
   ["another host can't be checked", true, listOf([], "coordinator-3")],
-  ["the hosts run 0.8.0", true, respondWith(200, { items: [] })],
   ["only that host has it", false, listOf(["coordinator-1"])],
   ["only that host can't be checked", false, listOf([], "coordinator-1")],
   ["the cluster has no tokens", false, respondWithError(409, "tokens-off", false)],
@@ -116,39 +115,6 @@ test("removing a restored cluster's first host lists the admin tokens that still
   const url = await serve(() => respondWith(200, { items, unchecked_hosts: [], request_id: "r" }));
   const { errors } = await troika("cluster", "remove", "coordinator-1", "--url", url);
   expect(errors.match(/\S+(?= --rotate)/g)).toEqual(["admin", "admin-2"]);
-});
-
-/**
- * Fakes one host of a three-host cluster on 0.8.0. It lists only the tokens in its own file, and accepts
- * every change.
- */
-async function olderHost(...names: readonly string[]) {
-  const items = names.map((name) => ({ name, role: "operator", source: "variable" }));
-  const replicas = NAMES.map((name) => ({ address: `https://${name}:9443` }));
-  const body = {
-    items,
-    replicas,
-    status: "healthy",
-    raft: {},
-    token: "ops",
-    role: "operator",
-    request_id: "r",
-  };
-  const { url, seen } = await scriptedServer(respondWith(200, body));
-  return { url, changes: () => seen.filter(({ method }) => method === "PUT") };
-}
-
-test("tokens in a 0.8.0 host's file can't be rotated or moved into the cluster", async ({
-  onTestFinished,
-}) => {
-  const directory = mkdtempSync(join(tmpdir(), "troika-tokens-"));
-  onTestFinished(() => rmSync(directory, { recursive: true }));
-  const file = join(directory, "tokens.json");
-  for (const name of ["ops", "ci"]) await troika("token", name, "operator", "--file", file);
-  const { url, changes } = await olderHost("ops", "ci");
-  await expect(troika("token", "ci", "--rotate", "--url", url)).rejects.toThrow("Nothing was changed");
-  await expect(troika("token", "--move", file, "--url", url)).rejects.toThrow("only some hosts");
-  expect(changes()).toEqual([]);
 });
 
 test("rotating a backup job's token warns against saving the new one on its host", async () => {

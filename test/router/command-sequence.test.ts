@@ -44,7 +44,7 @@ test("overlapping attempts give each command its own result", async () => {
 });
 
 test("missing results are never taken for success", async () => {
-  expect((await attempt(sequenceOf("a"), [])).result).toMatchObject({ code: "version-unknown" });
+  await expect(attempt(sequenceOf("a"), [])).rejects.toThrow("0 of 1");
   await expect(attempt(sequenceOf("a", "b"), [applied(1)])).rejects.toThrow("1 of 2");
 });
 

@@ -11,9 +11,9 @@ function warningsFor(...hosts: readonly Readonly<Record<string, string>>[]): rea
   return settingWarnings(reports as Reported[]);
 }
 
-test("a host that doesn't report UNSOUND_VERSIONS counts as having the default", () => {
-  expect(warningsFor({ UNSOUND_VERSIONS: "warn" }, {})).toEqual([]);
-  expect(warningsFor({ UNSOUND_VERSIONS: "reject" }, {})).toEqual([
-    "UNSOUND_VERSIONS differs between the hosts (reject on coordinator-1, warn on coordinator-2): upgrade coordinator-2, whose release ignores this setting",
+test("a setting that differs is reported, but not one that only some releases have", () => {
+  expect(warningsFor({ TENANTS: "shared", ADDED: "on" }, { TENANTS: "shared" })).toEqual([]);
+  expect(warningsFor({ RETENTION_MS: "1" }, { RETENTION_MS: "2" })).toEqual([
+    "RETENTION_MS differs between the hosts (1 on coordinator-1, 2 on coordinator-2): set the same value on all of them",
   ]);
 });

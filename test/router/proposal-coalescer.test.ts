@@ -207,7 +207,7 @@ describe("batched calls", () => {
     expect(calls.slice(2).map(({ ids }) => ids)).toEqual([["4", "5", "6"]]);
   });
 
-  it("a failed batch disables batching for ten seconds, in case the replica is too old to support it", async () => {
+  it("a failed batch fails only its own proposals", async () => {
     const { calls, propose } = leader();
     void propose(1);
     const failing = [propose(2), propose(3)].map((response) =>
@@ -219,11 +219,8 @@ describe("batched calls", () => {
     calls[1]?.fail();
     expect(await Promise.all(failing)).toEqual(["the stub is broken", "the stub is broken"]);
     await turn();
-    expect(calls.slice(2).map(({ ids }) => ids)).toEqual([["4"], ["5"], ["6"]]);
+    expect(calls.slice(2).map(({ ids }) => ids)).toEqual([["4", "5", "6"]]);
     for (const call of calls) call.answer();
     expect(await Promise.all(waiting)).toMatchObject([{ index: 4 }, { index: 5 }, { index: 6 }]);
-    vi.setSystemTime(Date.now() + 10_000);
-    for (const id of [7, 8, 9]) void propose(id);
-    expect(calls.slice(5)).toHaveLength(1);
   });
 });

@@ -6,7 +6,6 @@ import { describe, expect, test } from "vitest";
 import { CIRCUIT_NAMES_MAX, CIRCUITS_MAX } from "../../src/state-machine/apply/circuits.ts";
 import type { Outcome, Refused } from "../../src/state-machine/index.ts";
 import { CALCULATORS_MAX } from "../../src/state-machine/records.ts";
-import { lineVersion } from "../../src/state-machine/versions.ts";
 import { leaseIds, Machine, putCircuit, taskOf } from "./machine.ts";
 
 const REGISTERED = { circuit: "age", registered: true, public_inputs: ["5", null] } as const;
@@ -159,15 +158,13 @@ describe("a circuit's recorded witness calculators", () => {
     expect(machine.records.get("circuits", "age")).not.toHaveProperty("calculators");
   });
 
-  test("aren't stored or imported in state machine version 12", () => {
+  test("aren't stored in state machine version 12", () => {
     const machine = new Machine();
     machine.v = 12;
     machine.apply(putCircuit("age"));
     machine.register("w", { circuits: ["age"] });
     prove(machine, "c");
     expect(machine.records.get("circuits", "age")).not.toHaveProperty("calculators");
-    const record = { v: 1, name: "age", vk_hash: "h", calculators: ["c"] } as const;
-    expect(lineVersion({ type: "circuit", record })).toBe(13);
   });
 });
 
@@ -186,12 +183,11 @@ describe("a circuit's input list", () => {
     expect(machine.coordinator.query({ type: "circuits", limit: 1 })).not.toHaveProperty("items.0.inputs");
   });
 
-  test("isn't stored or imported in state machine version 13", () => {
+  test("isn't stored in state machine version 13", () => {
     const machine = new Machine();
     machine.v = 13;
     expect(machine.apply(Object.assign(putCircuit("age"), { inputs })).outcome.type).toBe("circuit-put");
     expect(machine.records.get("circuit_definitions", "age")).not.toHaveProperty("inputs");
-    expect(lineVersion({ type: "circuit", record: { v: 1, name: "age", vk_hash: "h", inputs } })).toBe(14);
   });
 });
 

@@ -2,7 +2,6 @@
 import { expect, test } from "vitest";
 import { renderTask } from "../../src/api/render.ts";
 import type { LeasePhase, TaskView } from "../../src/state-machine/index.ts";
-import { taskVersion } from "../../src/state-machine/versions.ts";
 import { PipelineMachine } from "./graphs.ts";
 import { Machine } from "./machine.ts";
 
@@ -89,14 +88,14 @@ test("a task reports why it was moved to the back of the queue, and a retry rest
   expect(interrupt(machine)).toBe("t");
 });
 
-test("state machine version 12 doesn't record interruptions, and an interrupted task requires version 13", () => {
+test("state machine version 12 doesn't record interruptions, but version 13 does", () => {
   const machine = new Machine();
   machine.v = 12;
   expect(interrupt(afterTen(withBacklog(machine)))).toBe("t");
   expect(machine.task("t")).not.toHaveProperty("interruptions");
   machine.v = 13;
   interrupt(machine);
-  expect(taskVersion(machine.task("t"))).toBe(13);
+  expect(machine.task("t")).toHaveProperty("interruptions");
 });
 
 test("an interrupted task stays at the back of the queue after a restore", () => {

@@ -3,7 +3,7 @@
  * also checks every grant against a simple model.
  */
 import { expect, test } from "vitest";
-import { commandOf, type SubmitTask } from "../../src/state-machine/index.ts";
+import type { SubmitTask } from "../../src/state-machine/index.ts";
 import { Lanes } from "../../src/state-machine/scheduling/lanes.ts";
 import { needsOf } from "../../src/state-machine/scheduling/needs.ts";
 import { Machine, taskOf } from "./machine.ts";
@@ -80,19 +80,6 @@ test("a failed task isn't reserved for workers that don't meet its requirements"
   machine.fail("t.1", "large");
   machine.pass(2_000);
   expect(machine.grant("large", 1)).toEqual(["t.2"]);
-});
-
-test("a submission needs state machine version 8 if it has requirements, and version 1 otherwise", () => {
-  const items = [taskOf({ task_id: "a" }), taskOf({ task_id: "b", requires: LARGE })].map((task, index) => ({
-    index,
-    task,
-  }));
-  expect(
-    items.map(
-      ({ task }) => commandOf({ type: "submit-task", task, input_retention: "until-proved" }, "id").v,
-    ),
-  ).toEqual([1, 8]);
-  expect(commandOf({ type: "submit-batch", items }, "id").v).toBe(8);
 });
 
 test.each([

@@ -5,7 +5,6 @@
 import { expect, test } from "vitest";
 import { AVOIDANCE_BYTES_MAX } from "../../src/state-machine/apply/last-round.ts";
 import type { FailureCause } from "../../src/state-machine/records.ts";
-import { taskVersion } from "../../src/state-machine/versions.ts";
 import { Machine } from "./machine.ts";
 
 const MINUTE = 60_000;
@@ -58,11 +57,9 @@ test.each([
     const machine = machineOf(rules, "large", ...small);
     machine.submit({ task_id: "t" });
     for (const workerId of small) while (fails(machine, workerId));
-    expect(taskVersion(machine.task("t"))).toBeLessThan(13);
     machine.v = 13;
     for (let minute = 1; minute < 10; minute++) fails(machine, "large", "transient");
     expect(machine.task("t").status).toBe("pending");
-    expect(taskVersion(machine.task("t"))).toBe(13);
     fails(machine, "large", "transient");
     expect(machine.task("t").error).toMatch(/^no-capable-worker/);
   },

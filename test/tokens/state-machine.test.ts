@@ -5,7 +5,6 @@ import { exportLine } from "../../src/api/exports.ts";
 import { TOKEN_BYTES_MAX } from "../../src/state-machine/apply/tokens.ts";
 import { createStateMachine, type ExportLine, type PutToken } from "../../src/state-machine/index.ts";
 import type { TokenSecret } from "../../src/state-machine/token-records.ts";
-import { lineVersion } from "../../src/state-machine/versions.ts";
 import { Machine } from "../state-machine/machine.ts";
 
 const hash = (secret: string) => createHash("sha256").update(secret).digest("hex");
@@ -143,7 +142,6 @@ test("a backup includes tokens, and a restore keeps each secret's earlier expiry
     put(secret.replace(" ", "-"), secret, { role: "prover" });
   revoke("revoked-there");
   put("rotated", "new", { overlap_ms: 500 });
-  expect(exported().slice(1, 6).map(lineVersion)).toEqual([13, 13, 13, 13, 13]);
 
   const restored = new Machine();
   for (const secret of ["revoked there", "revoked here", "rotated", "own"])

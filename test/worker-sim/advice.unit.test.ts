@@ -44,8 +44,11 @@ function recordedRunner() {
     metrics: new PoolMetrics(),
     memoryOf: () => NO_DEMAND,
     isEnding: () => false,
-    knowsPhases: () => false,
-    report() {},
+    report() {
+      const listing = runner.listing();
+      const leases = listing.map(({ lease_id }) => ({ lease_id, directive: "continue" }));
+      runner.follow({ leases, missing: [] } as unknown as HeartbeatResponse, listing);
+    },
     onResize() {},
     onError(error: unknown) {
       throw error;

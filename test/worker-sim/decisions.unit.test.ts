@@ -55,14 +55,9 @@ test("the pool gives up an unknown or lost lease only if the report comes from t
 });
 
 test("a proof waits for confirmation before starting if the cluster may have revoked its lease", () => {
-  const fresh = { phases: true, held_ms: 10, reported_waiting: false };
-  const changes = [{}, { held_ms: 1_000 }, { reported_waiting: true }, { held_ms: 1_000, phases: false }];
-  expect(changes.map((change) => canStartUnconfirmed({ ...fresh, ...change }))).toEqual([
-    true,
-    false,
-    false,
-    true,
-  ]);
+  const fresh = { held_ms: 10, reported_waiting: false };
+  const changes = [{}, { held_ms: 1_000 }, { reported_waiting: true }];
+  expect(changes.map((change) => canStartUnconfirmed({ ...fresh, ...change }))).toEqual([true, false, false]);
 });
 
 test("a pull is limited by lease capacity, machine capacity and the maximum heartbeat size", () => {

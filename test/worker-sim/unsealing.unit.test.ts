@@ -69,11 +69,6 @@ test("a prover's progress and its reason for stalling aren't revealed to the clu
   expect(told).toEqual(["A download is waiting for its server."]);
 });
 
-test("a sealed lease from an older router isn't proved, and doesn't use up an attempt", async () => {
-  const { sealed: _, ...old } = { ...job, input: { troika_envelope: body.sealed.envelope, input: {} } };
-  await expect(proveWith(async () => PROVED, old)).rejects.toMatchObject({ fault: "transient" });
-});
-
 test("a sealed Noir task fails if its return value differs from the expected value in its encrypted input", async () => {
   const abiType = { kind: "array", length: 2, type: { kind: "field" } } as const;
   const abi: Abi = { parameters: [], return_type: { abi_type: abiType, visibility: "public" } };
