@@ -3,8 +3,13 @@ import { vi } from "vitest";
 import { resolveSynonyms } from "../../cli/commands/synonyms.ts";
 import { createProgram, run } from "../../cli/program.ts";
 
-/** Runs a command and returns its output. If the command fails, rejects with its `Problem`. */
-export async function troika(...typed: readonly string[]): Promise<{ output: string; errors: string }> {
+interface Printed {
+  readonly output: string;
+  readonly errors: string;
+}
+
+/** Runs a command and returns its output, along with what it threw if it failed. */
+export async function outcomeOf(...typed: readonly string[]): Promise<Printed & { failure?: unknown }> {
   const printed = { output: "", errors: "" };
   const log = vi.spyOn(console, "log").mockImplementation((line = "") => {
     printed.output += `${line}\n`;
@@ -17,10 +22,19 @@ export async function troika(...typed: readonly string[]): Promise<{ output: str
     const program = await createProgram(argv[0]);
     await run(program.configureOutput({ writeErr: (text) => console.error(text.trimEnd()) }), argv);
     return printed;
+  } catch (failure) {
+    return { ...printed, failure };
   } finally {
     log.mockRestore();
     error.mockRestore();
   }
+}
+
+/** Runs a command and returns its output. If the command fails, rejects with its `Problem`. */
+export async function troika(...typed: readonly string[]): Promise<Printed> {
+  const outcome = await outcomeOf(...typed);
+  if ("failure" in outcome) throw outcome.failure;
+  return outcome;
 }
 
 /** Runs a command as if standard output were a terminal of this width, and returns its output. */

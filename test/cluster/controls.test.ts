@@ -3,7 +3,7 @@ import { DatabaseSync } from "node:sqlite";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import type { LeaseOffer } from "../../src/api/workers.ts";
 import { type Client, createClient } from "../../src/client/index.ts";
-import { troika } from "../cli/in-process.ts";
+import { outcomeOf, troika } from "../cli/in-process.ts";
 import { type Cluster, eventually, ready, startCluster, waitUntilApplied } from "./harness.ts";
 import { databaseOf } from "./storage.ts";
 
@@ -110,7 +110,10 @@ test("a task can be found by its short ID, deleted once it has finished, and the
   expect(JSON.parse(await cli("delete", taskId, "--json"))).toEqual({ task_id: taskId, deleted: true });
   await expect(tasks.get(taskId)).rejects.toMatchObject({ code: "task-not-found" });
   const anew = await submit("again", { tags: ["old"] });
-  expect(await cli("delete", "--tag", "old")).toContain("2 matched, 2 deleted");
+  expect(await outcomeOf("delete", "--tag", "old", "--url", cluster.url)).toMatchObject({
+    output: expect.stringContaining("2 matched, 2 deleted"),
+    failure: { exitCode: 1 },
+  });
   expect((await tasks.list({ tag: "old" })).items).toMatchObject([{ task_id: anew }]);
   expect(await prove("small")).toMatchObject([{ task_id: anew }]);
 });
