@@ -3,7 +3,7 @@
 import { hash } from "node:crypto";
 import { mkdir, mkdtemp, rename, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
-import { join } from "node:path";
+import { join, resolve } from "node:path";
 import { fileURLToPath } from "node:url";
 import { build, type Format, type Plugin } from "esbuild";
 import { buildWorker, bundling } from "../../cli/worker/build-worker.ts";
@@ -12,6 +12,8 @@ import { faultPlugins } from "../mutation/bundled.ts";
 import { BUNDLES } from "./bundles.ts";
 
 const WORKER = new URL("../../src/worker.ts", import.meta.url);
+/** The Worker under Cloudflare's clock. With `CLOCK=cloudflare`, it replaces the plain Worker in every bundle. */
+export const CLOUDFLARE_CLOCK_WORKER = new URL("cloudflare-clock-worker.ts", import.meta.url);
 
 export type { WorkerBundle };
 
@@ -24,6 +26,19 @@ const compact: Plugin = {
   setup: ({ initialOptions }) => void Object.assign(initialOptions, { minifyWhitespace: true }),
 };
 
+const cloudflareClock: Plugin = {
+  name: "cloudflare-clock",
+  setup(building) {
+    const wrapper = fileURLToPath(CLOUDFLARE_CLOCK_WORKER);
+    // A host's entry point imports "./worker.ts", so it keeps the real clock.
+    building.onResolve({ filter: /\/src\/worker\.ts$/ }, ({ path, importer, resolveDir }) =>
+      resolve(resolveDir, path) === fileURLToPath(WORKER) && importer !== wrapper
+        ? { path: wrapper }
+        : undefined,
+    );
+  },
+};
+
 const workers = new Map<string, Promise<WorkerBundle>>();
 
 /**
@@ -33,23 +48,25 @@ const workers = new Map<string, Promise<WorkerBundle>>();
  */
 export function bundleWorker(entry: URL = WORKER): Promise<WorkerBundle> {
   const path = fileURLToPath(entry);
-  const known = workers.get(path) ?? bundledWorker(path);
-  workers.set(path, known);
+  const clock = process.env.CLOCK === "cloudflare" ? [cloudflareClock] : [];
+  const key = [path, ...clock.map(({ name }) => name)].join(" ");
+  const known = workers.get(key) ?? bundledWorker(path, clock, key);
+  workers.set(key, known);
   return known;
 }
 
-async function bundledWorker(entry: string): Promise<WorkerBundle> {
+async function bundledWorker(entry: string, plugins: readonly Plugin[], key: string): Promise<WorkerBundle> {
   const faults = faultPlugins();
   const shared =
     faults.length > 0 ? undefined : process.env[BUNDLES] && join(process.env[BUNDLES], "workers");
-  const kept = shared && join(shared, hash("sha256", entry));
+  const kept = shared && join(shared, hash("sha256", key));
   const made = kept && (await readBundle(kept).catch(() => undefined));
   if (made) return made;
   if (shared) await mkdir(shared, { recursive: true });
   const scratch = await mkdtemp(join(shared ?? tmpdir(), "troika-bundle-"));
   try {
     const outdir = join(scratch, "worker");
-    await buildWorker(entry, outdir, [], shared ? [compact] : faults);
+    await buildWorker(entry, outdir, [], [...plugins, ...(shared ? [compact] : faults)]);
     const bundle = await readBundle(outdir);
     // Publish the bundle with an atomic rename. If another process published it first, the rename fails,
     // which is harmless.

@@ -1,12 +1,12 @@
 /**
- * Wraps the unmodified Worker to simulate Cloudflare behavior that local workerd lacks: network latency, slow
- * writes behind the output gate, the call depth limit, the six-connection limit and `.overloaded` errors.
- * workerd itself provides hibernation, after ten idle seconds.
+ * Wraps the unmodified Worker to simulate Cloudflare behavior that local workerd lacks: its clock, network
+ * latency, slow writes behind the output gate, the call depth limit, the six-connection limit and
+ * `.overloaded` errors. workerd itself provides hibernation, after ten idle seconds.
  *
  * The simulated output gate delays responses, calls and alarms, but not a stream's later chunks or WebSocket
  * messages.
  */
-import worker, { Replica as Deployed } from "../../src/worker.ts";
+import worker, { Replica as Deployed } from "./cloudflare-clock-worker.ts";
 import {
   CALL_DEPTH_MAX,
   type Conditions,

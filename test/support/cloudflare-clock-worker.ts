@@ -1,0 +1,39 @@
+/** Wraps the unmodified Worker, and gives each request and each replica Cloudflare's clock. */
+// biome-ignore assist/source/organizeImports: the Worker must load after the clock has been replaced
+import { Clock } from "./cloudflare-clock.ts";
+import worker, { Replica as Deployed } from "../../src/worker.ts";
+
+const clocks = new WeakMap<DurableObjectState, Clock>();
+
+function onClockOf<Result>(context: DurableObjectState, work: () => Result): Result {
+  const clock = clocks.get(context) ?? new Clock();
+  clocks.set(context, clock);
+  return clock.run(work);
+}
+
+/** A subclass can't wrap its call to `super`, so a proxy does that. */
+const ConstructedOnClock = new Proxy(Deployed, {
+  construct: (Class, given, target) => onClockOf(given[0], () => Reflect.construct(Class, given, target)),
+});
+
+export class Replica extends ConstructedOnClock {
+  override ask(path: string, text: string, requestId?: string): Promise<string | undefined> {
+    return onClockOf(this.ctx, () => super.ask(path, text, requestId));
+  }
+
+  override fetch(request: Request): Promise<Response> {
+    return onClockOf(this.ctx, () => super.fetch(request));
+  }
+
+  override alarm(): Promise<void> {
+    return onClockOf(this.ctx, () => super.alarm());
+  }
+
+  override webSocketClose(socket: WebSocket): Promise<void> {
+    return onClockOf(this.ctx, () => super.webSocketClose(socket));
+  }
+}
+
+export default {
+  fetch: (...given) => new Clock().run(() => worker.fetch(...given)),
+} satisfies typeof worker;
