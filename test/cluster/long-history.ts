@@ -15,7 +15,7 @@ import type { TaskRecord } from "../../src/state-machine/records.ts";
 import { State } from "../../src/state-machine/state/state.ts";
 import { Disk, storageOn } from "../replica/platform.ts";
 import { untilReady } from "../support/troika.ts";
-import { startWorkerd } from "../support/workerd.ts";
+import { startWorkerd, type Workerd } from "../support/workerd.ts";
 import { databaseOf } from "./storage.ts";
 
 const LIMITED = new URL("../support/limited-worker.ts", import.meta.url);
@@ -108,6 +108,23 @@ async function copyRecords(from: string, to: string): Promise<void> {
     INSERT INTO main.state SELECT * FROM own.state WHERE key <> 'checkpoint';
     DELETE FROM main.log; INSERT INTO main.log SELECT * FROM own.log`);
   database.close();
+}
+
+/** Gives an empty cluster, which needs `BENCH`, one real task and `count` copies of it. */
+export async function addHistory(workerd: Workerd, count: number, began: number): Promise<void> {
+  await untilReady(workerd.url);
+  const client = createClient({ url: workerd.url, retry_for_ms: 0 });
+  const realId = await completedTask(client);
+  // Reading from each replica forces it to apply the entire log, so that all checkpoints are identical.
+  for (const name of [FILLED, ...COPIES])
+    await createClient({ url: `${workerd.url}/replicas/${name}` }).tasks.get(realId);
+  await client.cluster.checkpoint();
+  await workerd.kill();
+  const path = await databaseOf(workerd.directory, FILLED);
+  fill(path, realId, count, began);
+  for (const name of COPIES) await copyRecords(path, await databaseOf(workerd.directory, name));
+  await workerd.start();
+  await untilReady(workerd.url);
 }
 
 /** Prints how long `work` took, with the text that it returns. */
@@ -220,23 +237,11 @@ export async function longHistory(count: number, print: Print): Promise<void> {
   assert(count >= DELETED + RARE, `the history needs at least ${DELETED + RARE} tasks`);
   const workerd = await startWorkerd({ BENCH: "on" }, [], LIMITED, ["--max-heap-size=128"]);
   try {
-    await untilReady(workerd.url);
-    const client = createClient({ url: workerd.url, retry_for_ms: 0 });
     const began = Date.now() - count - 60_000;
-    const realId = await completedTask(client);
-    // Reading from each replica forces it to apply the entire log, so that all checkpoints are identical.
-    for (const name of [FILLED, ...COPIES])
-      await createClient({ url: `${workerd.url}/replicas/${name}` }).tasks.get(realId);
-    await client.cluster.checkpoint();
-    await workerd.kill();
-    await timed(print, `fill with ${count} ended tasks`, async () => {
-      const path = await databaseOf(workerd.directory, FILLED);
-      fill(path, realId, count, began);
-      for (const name of COPIES) await copyRecords(path, await databaseOf(workerd.directory, name));
-      return "";
-    });
-    await workerd.start();
-    await untilReady(workerd.url);
+    await timed(print, `fill with ${count} ended tasks`, () =>
+      addHistory(workerd, count, began).then(() => ""),
+    );
+    const client = createClient({ url: workerd.url, retry_for_ms: 0 });
     await searchAndChange(client, count, began, print);
   } catch (error) {
     throw new Error(

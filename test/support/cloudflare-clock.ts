@@ -45,7 +45,7 @@ function afterThisEvent(run: () => void): void {
 export class Clock {
   /** The timers, earliest first. A timer stays here until the event in which it fires has ended. */
   readonly #timers: Timer[] = [];
-  #armed: { readonly timer: Timer; readonly handle: number } | undefined;
+  #armed: { readonly timer: Timer; readonly handle: ReturnType<typeof native.setTimeout> } | undefined;
   #isFiring = false;
   /** The real time at which the current event first read the clock. */
   #frozenAt: number | undefined;

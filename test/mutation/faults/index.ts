@@ -4,6 +4,7 @@ import type { Mutation } from "../mutation.ts";
 import { access } from "./access.ts";
 import { backups } from "./backups.ts";
 import { client } from "./client.ts";
+import { clock } from "./clock.ts";
 import { damagedStorage } from "./damaged-storage.ts";
 import { diskStore } from "./disk-store.ts";
 import { dropIn } from "./drop-in.ts";
@@ -65,6 +66,7 @@ export const mutations: readonly Mutation[] = [
   ...scheduling,
   ...failover,
   ...links,
+  ...clock,
   ...replica,
   ...router,
   ...tokens,
