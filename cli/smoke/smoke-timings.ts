@@ -4,7 +4,6 @@
  */
 import { randomUUID } from "node:crypto";
 import { setTimeout as sleep } from "node:timers/promises";
-import { Problem } from "../../process/problem.ts";
 import type { Client } from "../../src/client/index.ts";
 
 const WRITES = 20;
@@ -37,13 +36,11 @@ interface TimingContext {
 /** Writes an operation that is deleted after a minute. */
 export async function commit(client: Client): Promise<{ readonly id: string; readonly log_index: number }> {
   const id = `smoke-${randomUUID()}`;
-  const { state, log_index } = await client.operations.put(id, {
+  const { log_index } = await client.operations.put(id, {
     type: "smoke",
     payload: { id },
     ttl_ms: OPERATION_TTL_MS,
   });
-  if (state !== "COMMITTED")
-    throw new Problem(`The operation ${id} was not committed: its state is ${state}.`);
   return { id, log_index };
 }
 

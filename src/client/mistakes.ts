@@ -1,21 +1,6 @@
 /** Explains common mistakes in calls to the client. Browser bundles omit these checks to stay small. */
 import { connectionFailure } from "./connection-errors.ts";
 import { nodeModule } from "./node-files.ts";
-import { logWarning } from "./warnings.ts";
-
-/** Unlike `instanceof`, this recognizes a promise from another realm, such as Node's own under Jest. */
-function isPromise(value: unknown): boolean {
-  return Object(value)[Symbol.toStringTag] === "Promise";
-}
-
-/**
- * Throws if a task or its input is a promise that the caller forgot to await. It would be serialized as `{}`,
- * which an external circuit would accept as its input.
- */
-export function checkAwaited(tasks: readonly unknown[], errorOf: (message: string) => Error): void {
-  if (Array.isArray(tasks) && tasks.some((task) => isPromise(task) || isPromise(Object(task).input)))
-    throw errorOf("the task or its input is a promise; await it first");
-}
 
 export function checkTaskIds(ids: unknown): void {
   if (!(Symbol.iterator in Object(ids) || Symbol.asyncIterator in Object(ids)))
@@ -42,20 +27,6 @@ export function checkDestination(path: string): void {
   if (stat(path)?.isDirectory()) throw failure("EISDIR", "it is a directory; add a file name");
   if (stat(nodeModule("path")?.dirname(path) ?? ".") === undefined)
     throw failure("ENOENT", "its directory doesn't exist");
-}
-
-/**
- * Warns about each field of a request, or of a batch's items, that is `NaN` or infinite. JSON turns such a
- * number into `null`, which the cluster usually treats as an omitted option.
- */
-export function warnOfNonFinite(
-  body: unknown,
-  { onWarning = logWarning }: { readonly onWarning?: ((warning: string) => void) | undefined },
-): void {
-  for (const fields of [body, Object(body).items].flat())
-    for (const [name, value] of Object.entries(Object(fields)))
-      if (typeof value === "number" && !Number.isFinite(value))
-        onWarning(`${name} was sent as null, because it isn't a finite number`);
 }
 
 const warned = new Set<string>();

@@ -29,10 +29,5 @@ export function warnSafely(warning: string, onWarning = logWarning): void {
   (async () => onWarning(warning))().catch(() => {});
 }
 
-/** The warning for a reader whose position is beyond `newest`, such as "event has seq 7". */
-export function beyondWarning(newest: string, position: unknown): string {
-  return `the newest ${newest}, so anything up to your position ${position} will be skipped. Check whether the cluster was reset or restored`;
-}
-
 /** Logs each distinct warning once per process. */
 export const logWarning = withoutRepeats((warning) => console.warn(`troika: ${printable(warning)}`));

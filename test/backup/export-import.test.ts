@@ -24,6 +24,7 @@ async function read({ url }: Cluster, from: string, last: string): Promise<strin
   const ids: string[] = [];
   for await (const { operation_id, payload } of createClient({ url }).operations.committed({
     after: cursors[from] ?? -1,
+    onGap() {},
   })) {
     expect(payload).toBe(OPERATION.payload);
     ids.push(operation_id);

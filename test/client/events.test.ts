@@ -5,7 +5,7 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import type { OperationResponse } from "../../src/api/operations.ts";
-import { createClient, type EventsOptions } from "../../src/client/index.ts";
+import { createClient, ExactNumber } from "../../src/client/index.ts";
 import { serverSentEvents } from "../../src/client/server-sent-events.ts";
 import { allHealthy, type Cluster, leaderOf, ready, startCluster } from "../cluster/harness.ts";
 import { errorOf, hangUp, respondWith, respondWithError, scriptedServer } from "./scripted-server.ts";
@@ -225,8 +225,10 @@ describe("on a cluster", () => {
   });
 
   const EXACT = '{"wei":1000000000000000001,"rates":[1.50,-0,1e400],"note":"\\"9007199254740993\\""}';
+  const [wei, huge] = [new ExactNumber("1000000000000000001"), new ExactNumber("1e400")];
+  const READ = { wei, rates: [1.5, -0, huge], note: '"9007199254740993"' };
 
-  it("every call that returns an operation offers its exact payload", async () => {
+  it("every call that returns an operation keeps its large numbers, and offers its exact text", async () => {
     const body = `{"type":"pay","daemon_id":"go","schema_version":3,"payload":${EXACT}}`;
     const put = await cluster.json<OperationResponse>("/api/v1/operations/exact", { method: "PUT", body });
     const after = put.body.log_index - 1;
@@ -245,8 +247,13 @@ describe("on a cluster", () => {
       await firstOf(operations.committed({ after })),
       await firstOf(behind.operations.committed({ after })),
     ];
-    const fields = { payload_json: EXACT, payload: JSON.parse(EXACT), schema_version: 3, daemon_id: "go" };
-    for (const operation of found) expect(structuredClone(operation)).toMatchObject(fields);
+    const fields = { payload_json: EXACT, schema_version: 3, daemon_id: "go" };
+    for (const operation of found) {
+      expect(operation).toMatchObject(fields);
+      expect(Object(operation).payload).toStrictEqual(READ);
+    }
+    await operations.put("exact-mirror", (await operations.get("exact")) as never);
+    expect((await operations.get("exact-mirror")).payload_json).toContain('"wei":1000000000000000001,');
   });
 
   it("a large operation that was read can be put again as it is", async () => {
@@ -256,46 +263,31 @@ describe("on a cluster", () => {
     expect(await operations.put("mirrored", { ...read, payload })).toMatchObject({ state: "COMMITTED" });
   });
 
-  it("a list of events offers their exact text", async () => {
+  it("both readers of events keep large numbers, and offer the exact text", async () => {
     const { events } = createClient({ url: cluster.url });
     const { seq = 0 } = await events.append({ Critical: { N: { n: 1 } } });
     const text = `{"Critical":{"Paid":${EXACT}}}`;
     await cluster.json("/events", { method: "POST", body: `{"event":${text}}` });
-    expect(await events.list({ after: seq - 1 })).toEqual({
-      events: [JSON.parse(numbered(1)), JSON.parse(text)],
+    const event = { Critical: { Paid: READ } };
+    expect(await firstOf(events.stream({ after: seq }))).toStrictEqual({ id: String(seq + 1), event, text });
+    expect(await events.list({ after: seq - 1 })).toStrictEqual({
+      events: [JSON.parse(numbered(1)), event],
       texts: [numbered(1), text],
       count: 2,
     });
   });
 
-  it("a stream warns once if its seq is in the future, unless the read is stale", async () => {
+  it("a reader beyond the newest event fails, unless the read is stale", async () => {
     const { events } = createClient({ url: cluster.url });
-    /** Connects three times, and returns the warnings. */
-    async function warningsOf(options: EventsOptions): Promise<string[]> {
-      const warnings: string[] = [];
-      const stop = new AbortController();
-      let connections = 0;
-      const client = createClient({
-        url: cluster.url,
-        onWarning: (warning) => warnings.push(warning),
-        async fetch(url, init) {
-          if (++connections > 3) stop.abort(new Error("enough"));
-          const response = await fetch(url, init);
-          await response.body?.cancel();
-          return new Response(`id: ${options.after}\n\n`, response);
-        },
-      });
-      await expect(client.events.stream({ ...options, signal: stop.signal }).next()).rejects.toThrow(
-        "enough",
-      );
-      return warnings;
-    }
-    const { seq = 0, log_index } = await events.append({ Critical: { N: { n: 1 } } });
-    expect(await warningsOf({ after: seq + 1 })).toEqual([expect.stringContaining(`has seq ${seq},`)]);
-    expect(await warningsOf({ after: seq })).toEqual([]);
-    expect(await warningsOf({ after: `${log_index}.0` })).toEqual([]);
-    expect(await warningsOf({ after: seq + 1, consistency: "stale" })).toEqual([]);
-    expect((await errorOf(events.stream({ after: "99999.0" }).next())).code).toBe("events-compacted");
+    const { seq = 0 } = await events.append({ Critical: { N: { n: 1 } } });
+    expect(await errorOf(events.list({ after: seq + 1 }))).toMatchObject({
+      code: "events-compacted",
+      message: expect.stringContaining(`newest event has seq ${seq}`),
+    });
+    for (const after of [seq + 1, "99999.0"])
+      expect((await errorOf(events.stream({ after }).next())).code).toBe("events-compacted");
+    expect(await events.list({ after: seq })).toMatchObject({ count: 0 });
+    expect(await events.list({ after: seq + 1, consistency: "stale" })).toMatchObject({ count: 0 });
   });
 
   it("a consumer is told if an operation has expired, or if its position is beyond the log", async () => {
@@ -315,5 +307,34 @@ describe("on a cluster", () => {
     ]);
     const ahead = operations.committed({ after: last + 500, onGap: (gap) => Promise.reject(gap) });
     await expect(ahead.next()).rejects.toEqual({ reason: "ahead", after: last, through: last + 500 });
+  });
+
+  it("without onGap, a consumer stops at a gap, except one from before it started at 0", async () => {
+    const { operations } = createClient({ url: cluster.url });
+    const put = async (id: string, ttlMs: number) =>
+      (await operations.put(id, { type: "note", payload: id, ttl_ms: ttlMs })).log_index;
+    const lose = async (id: string) => {
+      const index = await put(id, 1);
+      await sleep(10);
+      await put(`after-${id}`, 60_000);
+      return index;
+    };
+    const early = await lose("early");
+    for (const after of [early - 1, early + 500])
+      expect(await errorOf(operations.committed({ after }).next())).toMatchObject({
+        code: "events-compacted",
+        retryable: false,
+        message: expect.stringContaining("onGap"),
+      });
+    // Without the feed, `committed` has to read the list.
+    const behind = createClient({
+      url: cluster.url,
+      fetch: (url, init) => fetch(String(url).replace(/\/events\?after=/, "$&99999"), init),
+    });
+    const readers = [operations, behind.operations].map((calls) => calls.committed({ after: 0 }));
+    for (const reader of readers) while ((await reader.next()).value.operation_id !== "after-early");
+    const late = await lose("late");
+    expect((await errorOf(readers[1]?.next() ?? Promise.resolve())).message).toContain(`up to ${late}`);
+    for (const reader of readers) await reader.return(undefined as never);
   });
 });

@@ -112,13 +112,21 @@ describe("a reused object", () => {
     );
   });
 
-  test("each client keeps its own token", async () => {
+  test("each client keeps its own token, unless that is a getter", async () => {
     const fetch: typeof globalThis.fetch = async (_, request) =>
       Response.json({ name: new Headers(request?.headers).get("authorization") });
     const options = { url: "http://localhost", token: "ann", fetch };
     const ann = createClient(options);
     options.token = "bob";
     expect(await ann.session()).toEqual({ name: "Bearer ann" });
+    const rotating = createClient({
+      ...options,
+      get token() {
+        return options.token;
+      },
+    });
+    options.token = "eve";
+    expect(await rotating.session()).toEqual({ name: "Bearer eve" });
   });
 });
 

@@ -386,18 +386,20 @@ describe("with EVENT_RETENTION=5", () => {
     expect((await small.json<EventList>("/events?after=3")).body.count).toBe(5);
   });
 
-  test("a system event's position that the log hasn't reached returns 410, unless the read is stale", async () => {
-    const { last } = (await small.json<EventList>("/events?include=system&after=latest")).body;
-    expect((await small.json(`/events?include=system&after=${last}`)).status).toBe(200);
-    const ahead = "/events?include=system&after=9000.0";
-    for (const accept of ["application/json", "text/event-stream"]) {
-      const reply = await small.json<ProblemBody>(ahead, { headers: { accept } });
-      expect([reply.status, reply.body.code]).toEqual([410, "events-compacted"]);
-      expect(reply.body.detail).toMatch(/hasn't reached/);
-    }
-    for (const path of [`${ahead}&consistency=stale`, "/events?after=9000"])
-      expect((await small.json<EventList>(path)).body.count).toBe(0);
-  });
+  test.for(["include=system&after=9000.0", "after=9000", "include=system&after=9000"])(
+    "a position that the log hasn't reached returns 410, unless the read is stale: %s",
+    async (position) => {
+      const { last } = (await small.json<EventList>("/events?include=system&after=latest")).body;
+      expect((await small.json(`/events?include=system&after=${last}`)).status).toBe(200);
+      const ahead = `/events?${position}`;
+      for (const accept of ["application/json", "text/event-stream"]) {
+        const reply = await small.json<ProblemBody>(ahead, { headers: { accept } });
+        expect([reply.status, reply.body.code]).toEqual([410, "events-compacted"]);
+        expect(reply.body.detail).toMatch(/hasn't reached/);
+      }
+      expect((await small.json<EventList>(`${ahead}&consistency=stale`)).body.count).toBe(0);
+    },
+  );
 
   test("log compaction is reported as log.compacted on the replica's stream, and deletes no stored event", async () => {
     const stream = await openStream(small, "/events?include=system&after=latest");

@@ -13,7 +13,7 @@ export async function expectEarlyResponse<Reply>(
   ask: () => Promise<Reply>,
 ): Promise<Reply> {
   const answered = new AbortController();
-  const poll = cluster.json("/events?after=999999999&wait=20", { signal: answered.signal });
+  const poll = cluster.json("/events?after=999999999&consistency=stale&wait=20", { signal: answered.signal });
   // Make a round trip, so that the poll reaches the cluster first.
   await cluster.json("/events?limit=1");
   const asked = ask();

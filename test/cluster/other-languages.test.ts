@@ -122,38 +122,32 @@ describe("numbers", () => {
     );
   });
 
-  test.each([true, false])(
-    "a prover function receives large numbers as BigInts, or the pool warns of lost precision (exact_numbers: %s)",
-    async (exactNumbers) => {
-      const input = `{"max":18446744073709551615,"round":10000000000000000000,"small":7,"flag":${exactNumbers}}`;
-      const { body } = await submit("function", `{"input":${input}}`);
-      const seen: ProofRequest[] = [];
-      const log: string[] = [];
-      const stop = new AbortController();
-      const prove = async (request: ProofRequest): Promise<void> => {
-        seen.push(request);
-        await writeFile(String(request.output), "result");
-      };
-      const ended = runPool({
-        ...{
-          url: cluster.url,
-          exact_numbers: exactNumbers,
-          signal: stop.signal,
-          artifacts_dir: join(directory, "functions"),
-        },
-        circuits: { function: prove },
-        log: (message, fields) => log.push(`${message} ${JSON.stringify(fields)}`),
-      });
-      await client().tasks.wait(String(body.task_id));
-      stop.abort();
-      await ended;
-      const numbers = exactNumbers
-        ? { max: 2n ** 64n - 1n, round: 10n ** 19n }
-        : { max: 2 ** 64, round: 1e19 };
-      expect(seen).toMatchObject([{ input: { ...numbers, small: 7 }, input_json: input }]);
-      expect(log.filter((line) => line.includes("lost precision"))).toHaveLength(exactNumbers ? 0 : 1);
-    },
-  );
+  test("a prover function receives large integers as BigInts", async () => {
+    const input = `{"max":18446744073709551615,"round":10000000000000000000,"small":7}`;
+    const { body } = await submit("function", `{"input":${input}}`);
+    const seen: ProofRequest[] = [];
+    const log: string[] = [];
+    const stop = new AbortController();
+    const prove = async (request: ProofRequest): Promise<void> => {
+      seen.push(request);
+      await writeFile(String(request.output), "result");
+    };
+    const ended = runPool({
+      ...{
+        url: cluster.url,
+        signal: stop.signal,
+        artifacts_dir: join(directory, "functions"),
+      },
+      circuits: { function: prove },
+      log: (message, fields) => log.push(`${message} ${JSON.stringify(fields)}`),
+    });
+    await client().tasks.wait(String(body.task_id));
+    stop.abort();
+    await ended;
+    const numbers = { max: 2n ** 64n - 1n, round: 10n ** 19n };
+    expect(seen).toMatchObject([{ input: { ...numbers, small: 7 }, input_json: input }]);
+    expect(log.filter((line) => line.includes("lost precision"))).toEqual([]);
+  });
 
   test("an input that is a large number instead of an object is rejected", async () => {
     expect((await submit("program", '{"input":1e400}')).body.detail).toContain("input must be an object");

@@ -133,7 +133,7 @@ test("two voters keep serving a long poll while the third voter and a learner ar
   await time.outcome(client.cluster.add({ node_id: LEARNER }));
   await time.outcome(client.fault(lost, "stop"));
   started.fail(LEARNER, "killed");
-  const poll = client.events.list({ after: 1_000, wait: 10 });
+  const poll = client.events.list({ after: "latest", wait: 10 });
   expect(await time.outcome(poll, 15_000)).toMatchObject({ events: [] });
 });
 

@@ -47,7 +47,8 @@ async function expectAllAt(url: string): Promise<void> {
   const { operations } = createClient({ url });
   const expected = [...committed].sort(([, a], [, b]) => a - b);
   const yielded: [string, number][] = [];
-  for await (const { operation_id, log_index } of operations.committed({ after: 0 }))
+  const onGap = ({ reason }: { readonly reason: string }) => expect(reason).toBe("restored");
+  for await (const { operation_id, log_index } of operations.committed({ after: 0, onGap }))
     if (yielded.push([operation_id, log_index]) === expected.length) break;
   expect(yielded).toEqual(expected);
   const exported: [string, number][] = [];

@@ -209,8 +209,8 @@ export const client: readonly Mutation[] = [
     id: "write-repeated-with-new-token",
     fault: "a write that may have committed is repeated with another token",
     file: "src/client/channel.ts",
-    before: "mayHaveCommitted(result)) boundToToken.add(call);",
-    after: "false) boundToToken.add(call);",
+    before: "&& mayHaveCommitted(result))",
+    after: "&& false)",
     killer: test(
       "test/client/channel.unit.test.ts",
       "a write isn't repeated if it followed %s, but a wait is",
