@@ -1,6 +1,6 @@
 /**
- * Performs a rolling upgrade of three hosts, from the first commit that supports self-hosting to this
- * checkout. It measures the longest gap between acknowledged writes, and fails on the same guarantee
+ * Performs a rolling upgrade of three hosts, from the last release to this checkout. It needs Git history.
+ * It measures the longest gap between acknowledged writes, and fails on the same guarantee
  * violations as `faults.ts`.
  *
  *     node bench/upgrade.ts [--rounds 5]
@@ -10,19 +10,23 @@
 import { mkdtemp } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { fileURLToPath } from "node:url";
 import { parseArgs } from "node:util";
+import { buildWorker, HOST_WORKER } from "../cli/worker/build-worker.ts";
 import { removeOnExit } from "../test/support/children.ts";
 import { buildHostWorker, startHosts } from "../test/support/hosts.ts";
 import { rollingUpgrade } from "../test/support/rolling-upgrade.ts";
 import { PRODUCT_TIMING } from "../test/support/timing.ts";
-import { unpackHostWorker } from "../test/upgrade/recorded.ts";
-
-/** The first commit that supports self-hosting. */
-const FIRST = "f673a3f";
+import { checkOutRelease } from "./last-release.ts";
 
 const { values: flags } = parseArgs({ options: { rounds: { type: "string", default: "5" } } });
 const scratch = removeOnExit(await mkdtemp(join(tmpdir(), "troika-upgrade-")));
-const older = await unpackHostWorker(FIRST, join(scratch, "older"));
+const { entry } = await checkOutRelease(console.log);
+const directory = join(scratch, "older");
+const older = {
+  directory,
+  wasm: await buildWorker(fileURLToPath(new URL(`../${HOST_WORKER}`, entry)), directory),
+};
 const newer = await buildHostWorker(join(scratch, "newer"));
 let broken = 0;
 for (let round = 1; round <= Number(flags.rounds); round++) {

@@ -12,6 +12,7 @@ import { differentHostError, type Found, type Installed } from "./inspect.ts";
 import type { Invitation } from "./invitation.ts";
 import type { InstallOptions } from "./options.ts";
 import { findSettingsMismatch, otherVoters } from "./settings-check.ts";
+import { requireRecentPeers } from "./skipped-release.ts";
 
 export interface Invited {
   readonly type: "invited";
@@ -92,6 +93,7 @@ export async function planInvited(
     peers: { ...peersIn(view), [replica]: address },
     public_names: options.publicName ?? written.public_names,
   };
+  await requireRecentPeers(link, replica, invitation.peers);
   if (found.type === "empty") {
     const remedy = "Write a new invitation, unless `troika cluster` reports that the hosts' settings differ.";
     const [difference] = await Promise.all([

@@ -23,6 +23,7 @@ import { requireQuorumWithout } from "./quorum.ts";
 import { isRehearsal, requireOtherBucket, requireOtherNames, requireRehearsalFlags } from "./rehearsal.ts";
 import { bucketOf } from "./restore.ts";
 import type { ServerBackup } from "./server-backup.ts";
+import { requireRecentPeersOf } from "./skipped-release.ts";
 
 export type Case =
   | { readonly type: "install" }
@@ -143,6 +144,8 @@ export async function planInstallation(root: string, options: InstallOptions): P
   const imported = restore?.record.folder ?? refill;
   if (imported !== undefined) await requireIntactBackup(imported, options);
   const bucketWarning = await checkBucket(found, source, variables.bucket, options);
+  if (source.type === "given") await requireRecentPeersOf(source.host);
+  else if (found.type !== "empty") await requireRecentPeersOf(found.host);
   // The other hosts' health is checked last, as close to the restart as possible.
   if (found.type !== "empty" && !options.force) await requireQuorumWithout(found.host);
 

@@ -3,7 +3,6 @@ import { expect, test } from "vitest";
 import { createClient } from "../../src/client/index.ts";
 import { verdictOf } from "../../src/dashboard/model/verdict.ts";
 import { startClusterForTest } from "../cluster/harness.ts";
-import { startOlder, switchCode } from "../upgrade/older-replicas.ts";
 import { troika } from "./in-process.ts";
 
 const PAYLOAD = "x".repeat(1_040_000);
@@ -36,16 +35,3 @@ test("cluster warns before the store is full, fails its check when it is, and re
   await troika(...deletion);
   expect(await check()).not.toContain("operations");
 }, 300_000);
-
-test("delete says that it needs a finalized upgrade, in a dry run too", async ({ onTestFinished }) => {
-  const { url, close } = await startOlder("0.13.0", {}, "0.14.0");
-  onTestFinished(close);
-  const client = createClient({ url });
-  const { log_index } = await client.operations.put("kept", { type: "small", payload: 1 });
-  for (const { node_id } of (await client.cluster.get()).members) await switchCode(url, client, node_id);
-  for (const flags of [[], ["--dry-run"]])
-    await expect(
-      troika("operations", "delete", "--through", `${log_index}`, ...flags, "--url", url),
-    ).rejects.toThrow(/finalize/);
-  expect((await troika("operations", "--url", url)).output).toContain("kept");
-});

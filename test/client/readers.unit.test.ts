@@ -182,12 +182,9 @@ describe("a consumer of operations", () => {
   });
 
   const ahead = { reason: "ahead", after: 10, through: 510 };
-  test.each([
-    ["a cluster that reports gaps", { gaps: [ahead] }],
-    ["an older cluster", {}],
-  ])("beyond the log of %s, is told once and polls slowly", async (_, body) => {
+  test("beyond the end of the log, is told once and polls slowly", async () => {
     const list: Reply = () =>
-      (Date.now() < 9 * MINUTE ? page(10, body) : page(600, { items: [whole(511)] }))();
+      (Date.now() < 9 * MINUTE ? page(10, { gaps: [ahead] }) : page(600, { items: [whole(511)] }))();
     const { client, requests } = scripted([compacted, list]);
     const gaps: OperationGap[] = [];
     const reading = client.operations.committed({ after: 510, onGap: (gap) => gaps.push(gap) });

@@ -10,7 +10,6 @@ import { sharedSettings } from "../../src/config/shared-settings.ts";
 import { digestOfTokens } from "../../src/config/token-directory.ts";
 
 const digest = digestOfTokens([]);
-const OF_0_7_0 = { tokens_digest: digest };
 const equal = { settings: sharedSettings(configurationIn("none", {})), shared_tokens_digest: digest };
 const longer = { ...equal, settings: { ...equal.settings, RETENTION_MS: "9000000000" } };
 
@@ -35,33 +34,14 @@ function differenceWith(variables: Record<string, string>, reports: (object | un
 
 const differenceBeside = (...reports: (object | undefined)[][]) => differenceWith({}, reports);
 
-test.concurrent("a host can't join if the only responding members run 0.7.0, which doesn't report retention settings", async () => {
-  expect(await differenceBeside([OF_0_7_0], [OF_0_7_0], [undefined])).toContain("install this version there");
-  expect(await differenceBeside([OF_0_7_0], [equal], [undefined])).toBeUndefined();
-});
-
 test.concurrent("a host can't join if only a learner responds", async () => {
   const mismatch = await differenceBeside([undefined], [undefined], [equal]);
   expect(mismatch).toMatch(/must confirm its settings, but didn't respond/);
-  expect(mismatch).not.toContain("0.7.0");
 });
 
 test.concurrent("a host can't join until a member with different settings reports matching ones", async () => {
   expect(await differenceBeside([equal], [longer, undefined])).toContain("2 has a different RETENTION_MS");
   expect(await differenceBeside([equal], [longer, undefined, equal])).toBeUndefined();
-});
-
-test.concurrent("a member that doesn't report UNSOUND_VERSIONS counts as having the default", async () => {
-  const { UNSOUND_VERSIONS: _, ...released } = equal.settings;
-  const rejecting = { ...equal, settings: { ...released, UNSOUND_VERSIONS: "reject" } };
-  expect(await differenceBeside([{ ...equal, settings: released }])).toBeUndefined();
-  expect(await differenceBeside([equal], [rejecting])).toContain("2 has a different UNSOUND_VERSIONS");
-});
-
-test.concurrent("a host with UNSOUND_VERSIONS=reject can't join until the members are upgraded", async () => {
-  const { UNSOUND_VERSIONS: _, ...released } = equal.settings;
-  const mismatch = await differenceWith({ UNSOUND_VERSIONS: "reject" }, [[{ ...equal, settings: released }]]);
-  expect(mismatch).toMatch(/ignores UNSOUND_VERSIONS. Upgrade it/);
 });
 
 test.concurrent("a host can't join while a member's variables.json is invalid", async () => {

@@ -1,5 +1,5 @@
 /**
- * Implements `npm run trial -- released-pools`, which tests every released pool against the current cluster,
+ * Implements `npm run trial -- released-pools`, which tests the last release's pool against the current cluster,
  * and the current pool against the last released cluster.
  *
  * Each pool gets one task for its built-in prover, and three for a command that fails once. The last released
@@ -10,7 +10,7 @@ import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { randomUUID } from "node:crypto";
 import { once } from "node:events";
-import { existsSync, mkdtempSync, writeFileSync } from "node:fs";
+import { mkdtempSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
@@ -18,7 +18,7 @@ import { createClient } from "../../src/client/index.ts";
 import { RULES_VERSION } from "../../src/state-machine/index.ts";
 import { eventually, ready, startCluster } from "../cluster/harness.ts";
 import { sp1Fixture, ZKVM_WORKER } from "../proofs/registered/fixtures.ts";
-import { commitOf, LAST_RELEASE, VERSIONS } from "../release/releases.ts";
+import { commitOf, LAST_RELEASE } from "../release/releases.ts";
 import { checkOut } from "../support/checkout.ts";
 import { killOnExit, removeOnExit } from "../support/children.ts";
 import { startWorkerd } from "../support/workerd.ts";
@@ -27,16 +27,17 @@ import { checkHelpers } from "./released-helpers.ts";
 
 const { program_vkey, proof, public_values } = sp1Fixture("6.1");
 
+/** A setting of the last release, which is still in its users' files after an upgrade. */
+const RELEASED_SETTINGS = { UNSOUND_VERSIONS: "reject" };
+
 const newDirectory = () => removeOnExit(mkdtempSync(join(tmpdir(), "troika-releases-")));
-/**
- * Returns whether a checkout's pool can run commands. The first release has no `cli` directory, and has only
- * the built-in prover.
- */
-const hasCli = (checkout: URL) => existsSync(new URL("cli", checkout));
 
 function startPool(checkout: URL, url: string, circuit: string, run: readonly string[]) {
   const home = newDirectory();
-  writeFileSync(join(home, "provers.json"), JSON.stringify({ circuits: { [circuit]: { run } } }));
+  writeFileSync(
+    join(home, "provers.json"),
+    JSON.stringify({ circuits: { [circuit]: { run, strict: true } } }),
+  );
   const env = {
     PATH: process.env.PATH,
     HOME: home,
@@ -46,27 +47,23 @@ function startPool(checkout: URL, url: string, circuit: string, run: readonly st
     PROVERS_FILE: join(home, "provers.json"),
     PROOF: JSON.stringify({ proof, public_values }),
   };
-  const main = hasCli(checkout) ? "cli/main.ts" : "worker-sim/main.ts";
-  const args = [fileURLToPath(new URL(main, checkout)), "pool"];
+  const args = [fileURLToPath(new URL("cli/main.ts", checkout)), "pool"];
   return killOnExit(spawn(process.execPath, args, { env, stdio: ["ignore", "ignore", "inherit"] }));
 }
 
 /** Checks that the pool from `checkout` can prove tasks for a cluster that runs `worker`. */
 async function proves(checkout: URL, worker: URL): Promise<void> {
-  const cluster = await startCluster({}, worker);
+  const cluster = await startCluster({ variables: RELEASED_SETTINGS }, worker);
   try {
     await ready(cluster);
     const client = createClient({ url: cluster.url });
     await client.circuits.put("block", { system: "sp1", program_vkey, versions: ["6.1"] });
     const run = ["/bin/sh", "-c", 'mkdir ~/failed && exit 3; sleep 1.5; echo "$PROOF"'];
-    const hasCommands = hasCli(checkout);
     const pool = startPool(checkout, cluster.url, "block", run);
     const exited = once(pool, "exit");
     const builtIn = await cluster.post("/api/v1/tasks/preimage", { preimage: ["7", "8"] });
     const blocks = await Promise.all(
-      (hasCommands ? [1, 2, 3] : []).map(() =>
-        client.tasks.submit("block", { input: { block: randomUUID() } }),
-      ),
+      [1, 2, 3].map(() => client.tasks.submit("block", { input: { block: randomUUID() } })),
     );
     let spent = 0;
     for (const taskId of [String(builtIn.body.task_id), ...blocks.map((task) => task.task_id)]) {
@@ -74,7 +71,7 @@ async function proves(checkout: URL, worker: URL): Promise<void> {
       assert.equal(task.status, "completed", task.error);
       spent += task.attempts_spent;
     }
-    assert.equal(spent, Number(hasCommands), "only the one failure spends an attempt");
+    assert.equal(spent, 1, "only the one failure spends an attempt");
     pool.kill("SIGTERM");
     assert.deepEqual(await exited, [0, null]);
     assert.deepEqual((await client.workers.list()).items, []);
@@ -88,7 +85,7 @@ async function proves(checkout: URL, worker: URL): Promise<void> {
  * only after the upgrade.
  */
 async function finishesAfterUpgrade(checkouts: readonly URL[], worker: URL): Promise<void> {
-  const cluster = await startWorkerd({}, [], worker);
+  const cluster = await startWorkerd(RELEASED_SETTINGS, [], worker);
   const client = createClient({ url: cluster.url });
   const repaired = join(newDirectory(), "repaired");
   const run = ["/bin/sh", "-c", `test -e '${repaired}' && echo "$PROOF"`];
@@ -139,24 +136,17 @@ async function finishesAfterUpgrade(checkouts: readonly URL[], worker: URL): Pro
   }
 }
 
-const checkouts: URL[] = [];
-for (const release of VERSIONS) {
-  const checkout = new URL("..", (await checkOut(commitOf(release), console.log)).entry);
-  checkouts.push(checkout);
-  await proves(checkout, ZKVM_WORKER);
-  console.log(`ok: the pool of ${release} with this cluster`);
-  if (release !== LAST_RELEASE) continue;
-  const [ours, worker] = [
-    new URL("../..", import.meta.url),
-    new URL("test/support/zkvm-worker.ts", checkout),
-  ];
-  await proves(ours, worker);
-  console.log(`ok: this pool with the cluster of ${release}`);
-  await checkInputLists(checkout);
-  console.log(`ok: the CLI and pool of ${release} with a circuit that has an input list`);
-  await checkHelpers(checkout, console.log);
-  await finishesAfterUpgrade([...checkouts.filter(hasCli), ours], worker);
-  console.log(
-    `ok: the cluster of ${release} is upgraded while these pools fail their tasks, and finishes them`,
-  );
-}
+const ours = new URL("../..", import.meta.url);
+const released = new URL("..", (await checkOut(commitOf(LAST_RELEASE), console.log)).entry);
+const releasedWorker = new URL("test/support/zkvm-worker.ts", released);
+await proves(released, ZKVM_WORKER);
+console.log(`ok: the pool of ${LAST_RELEASE} with this cluster`);
+await proves(ours, releasedWorker);
+console.log(`ok: this pool with the cluster of ${LAST_RELEASE}`);
+await checkInputLists(released);
+console.log(`ok: the CLI and pool of ${LAST_RELEASE} with a circuit that has an input list`);
+await checkHelpers(released, console.log);
+await finishesAfterUpgrade([released, ours], releasedWorker);
+console.log(
+  `ok: the cluster of ${LAST_RELEASE} is upgraded while both pools fail their tasks, and finishes them`,
+);

@@ -5,7 +5,8 @@
 import { readFileSync } from "node:fs";
 import { fileURLToPath } from "node:url";
 import { expect, test } from "vitest";
-import { RELEASED_RULES, releasedSurface } from "./releases.ts";
+import { PREVIOUS_RELEASE } from "../../src/protocol/versions.ts";
+import { LAST_RELEASE, RELEASED_RULES, releasedSurface } from "./releases.ts";
 import { breakingChanges, surfaceOf } from "./surface.ts";
 
 const ROOT = new URL("../..", import.meta.url);
@@ -16,6 +17,10 @@ test("the public names and state machine versions remain compatible with the las
   const released = releasedSurface();
   expect(released.rules).toBe(RELEASED_RULES);
   expect(breakingChanges(released, today, nextEntry)).toEqual([]);
+});
+
+test("the installers accept the last release as the previous one", () => {
+  expect(PREVIOUS_RELEASE).toEqual({ version: LAST_RELEASE, rules: RELEASED_RULES });
 });
 
 test("a name may go only if the changelog mentions it as code", () => {

@@ -2,8 +2,8 @@
  * A test-only Worker that simulates a rolling deployment. It runs the current router, with replicas that run
  * older code until they are upgraded one by one.
  *
- * `POST /upgrade/<replica>` makes the replica's next instance run the next version, and `DELETE` reverts it
- * to the oldest. `GET` returns whether that instance has started.
+ * `POST /upgrade/<replica>` makes the replica's next instance run the current code, and `DELETE` reverts it
+ * to the older code. `GET` returns whether that instance has started.
  */
 import { DurableObject } from "cloudflare:workers";
 import worker, { Replica as Current } from "../../src/worker.ts";
@@ -12,25 +12,19 @@ interface Env {
   readonly REPLICA: DurableObjectNamespace<Current>;
 }
 
-/**
- * How many times each replica has been upgraded. Module state works because all replicas share one isolate
- * here.
- */
-const upgrades = new Map<string, number>();
+/** The upgraded replicas. Module state works because all replicas share one isolate here. */
+const upgraded = new Set<string>();
 const awaitingRestart = new Set<string>();
 
-/**
- * Returns a replica class whose instances run one of `releases` (oldest first) or, after the last upgrade,
- * the current code.
- */
-export function upgradable(...releases: readonly (typeof Current)[]): typeof DurableObject<Env> {
+/** Returns a replica class whose instances run `Older` until they are upgraded. */
+export function upgradable(Older: typeof Current): typeof DurableObject<Env> {
   return class extends DurableObject<Env> {
     constructor(context: DurableObjectState, env: Env) {
       super(context, env);
       const name = context.id.name?.split("/").at(-1) ?? "";
       awaitingRestart.delete(name);
       // biome-ignore lint/correctness/noConstructorReturn: the platform decides by the class which code runs
-      return new (releases[upgrades.get(name) ?? 0] ?? Current)(context, env);
+      return new (upgraded.has(name) ? Current : Older)(context, env);
     }
   };
 }
@@ -40,7 +34,8 @@ export default {
     const [, name] = /^\/upgrade\/([\w-]+)$/.exec(new URL(request.url).pathname) ?? [];
     if (name === undefined) return worker.fetch(request, env, context);
     if (request.method === "GET") return Response.json(!awaitingRestart.has(name));
-    upgrades.set(name, request.method === "DELETE" ? 0 : (upgrades.get(name) ?? 0) + 1);
+    if (request.method === "DELETE") upgraded.delete(name);
+    else upgraded.add(name);
     awaitingRestart.add(name);
     return new Response();
   },

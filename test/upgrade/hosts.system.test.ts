@@ -1,52 +1,68 @@
 /**
- * Upgrades three hosts one at a time while clients write, as docs/upgrade.md describes. They start on the
- * first commit that supported self-hosting, whose storage format has since changed. `npm run trial -- host-upgrade`
- * benchmarks the same upgrade under heavier load.
+ * Skips releases on three hosts with the real installer, as docs/upgrade.md describes. They start on the first
+ * commit that supported self-hosting, whose storage format has since changed.
  */
-import { mkdtemp, rm } from "node:fs/promises";
-import { tmpdir } from "node:os";
+import { cpSync, existsSync, rmSync } from "node:fs";
 import { join } from "node:path";
-import { expect, test } from "vitest";
-import { AUTOMATIC_RULES } from "../../src/state-machine/rules.ts";
-import { buildHostWorker, type Hosts, startHosts } from "../support/hosts.ts";
-import { rollingUpgrade } from "../support/rolling-upgrade.ts";
+import { test } from "vitest";
+import { installHost } from "../../cli/install/host.ts";
+import { buildForOperator, ONE, Operator, THREE, TWO } from "../hosts/operator.ts";
+import { captureOutput, fakeMachine } from "../install/fake-machine.ts";
 import { unpackHostWorker } from "./recorded.ts";
 
-/** The commits to upgrade from, each with its state machine version. */
-const OLDER = [["f673a3f", 4]] as const;
+const ALL = [ONE, TWO, THREE];
 /** A long timeout, because starting six processes is slow on a busy machine. */
 const TEST_MS = 150_000;
 
-test.each(OLDER)(
-  "hosts of commit %s are upgraded one by one while clients write",
-  async (commit, before) => {
-    const scratch = await mkdtemp(join(tmpdir(), "troika-upgrade-"));
-    let cluster: Hosts | undefined;
-    try {
-      const older = await unpackHostWorker(commit, join(scratch, "older"));
-      const newer = await buildHostWorker(join(scratch, "newer"));
-      cluster = await startHosts({ variables: { BENCH: "on" }, worker: older });
-      const { client } = cluster.group;
-      /**
-       * Returns the state machine version. It writes first, because the leader raises the version on the next
-       * write once all replicas support it.
-       */
-      const rules = async () => {
-        await client.events.append({ Critical: { Noted: {} } });
-        return (await client.status()).versions.rules;
-      };
-      await expect.poll(rules, { timeout: 30_000 }).toBe(before);
-
-      const clients = { writers: 2, readers: 1 };
-      const { broken, events, operations, tasks } = await rollingUpgrade(cluster, newer, clients);
-      expect(broken).toEqual([]);
-      expect(Math.min(events, operations, tasks)).toBeGreaterThan(0);
-      await expect.poll(rules, { timeout: 30_000 }).toBe(AUTOMATIC_RULES);
-      expect(cluster.logs.filter((line) => /stopping this instance|state: .*differs/.test(line))).toEqual([]);
-    } finally {
-      await cluster?.close();
-      await rm(scratch, { recursive: true });
+test(
+  "the installer skips a release only once the other hosts are stopped, and keeps every write",
+  async (context) => {
+    const { expect, onTestFinished } = context;
+    const current = await buildForOperator();
+    onTestFinished(() => rmSync(current.directory, { recursive: true }));
+    const operator = await Operator.create(
+      context,
+      await unpackHostWorker("f673a3f", join(current.directory, "old")),
+    );
+    await operator.newToken("operator");
+    await operator.init(ALL);
+    const machines = ALL.map((name) => {
+      const machine = fakeMachine({ runner: operator.runner });
+      onTestFinished(() => machine.remove());
+      cpSync(join(operator.root, "hosts", name), machine.paths.host, { recursive: true });
+      operator.installed.set(name, machine.paths.host);
+      return machine;
+    });
+    await operator.start(...ALL);
+    const accepted: string[] = [];
+    async function submitAtEach(): Promise<void> {
+      for (const name of ALL) {
+        const input = { preimage: ["7", `${accepted.length}`] };
+        accepted.push((await operator.client(name).tasks.submit("preimage", input)).task_id);
+      }
     }
+    async function expectRefusal(force: boolean, running: string): Promise<void> {
+      const [first = expect.fail()] = machines;
+      await expect(installHost(first, { force })).rejects.toThrow(
+        RegExp(`^${running} a release before .*systemctl stop`),
+      );
+      expect(existsSync(first.paths.etc)).toBe(false);
+    }
+
+    operator.worker = current;
+    await submitAtEach();
+    await expectRefusal(false, `${TWO} and ${THREE} run`);
+    await submitAtEach();
+    await operator.stop(ONE, TWO);
+    await expectRefusal(true, `${THREE} runs`);
+    await operator.stop(THREE);
+    for (const machine of machines) await captureOutput(() => installHost(machine, {}));
+
+    await submitAtEach();
+    for (const name of ALL)
+      for (const taskId of accepted)
+        expect(await operator.client(name).tasks.get(taskId)).toMatchObject({ status: "pending" });
+    expect(operator.log).not.toMatch(/stopping this instance|state: .*differs/);
   },
   TEST_MS,
 );

@@ -4,7 +4,7 @@ import { type Client, createClient } from "../../src/client/index.ts";
 import { ClusterController, REPLICAS } from "../support/cluster-controller.ts";
 import { startTroika } from "../support/troika.ts";
 import type { Workerd } from "../support/workerd.ts";
-import { startOlder, switchCode } from "./older-replicas.ts";
+import { startOlder, switchAll } from "./older-replicas.ts";
 
 let workerd: Workerd;
 let group: ClusterController;
@@ -18,13 +18,6 @@ beforeAll(async () => {
   await group.ready();
 });
 afterAll(() => workerd.close());
-
-async function upgrade(names: readonly string[]): Promise<void> {
-  for (const name of names) {
-    await switchCode(workerd.url, group.client, name);
-    await group.ready();
-  }
-}
 
 const newItem = () => ({ operation_id: `operation-${written++}`, type: "note", payload: 1 });
 
@@ -48,32 +41,21 @@ async function remove(query: string): Promise<unknown> {
   return (await fetch(`${workerd.url}/api/v1/operations?${query}`, { method: "DELETE" })).json();
 }
 
-test("batches work during an upgrade, and deleted operations never return afterward", async () => {
-  const rejected = group.client.operations.batch([newItem()], { retry_for_ms: 0 });
-  await expect(rejected).rejects.toMatchObject({ code: "version-unknown" });
+test("deleted operations never return after an upgrade", async () => {
+  for (const { operation_id, ...operation } of Array.from({ length: 20 }, newItem))
+    expected.push([operation_id, (await group.client.operations.put(operation_id, operation)).log_index]);
+  await group.client.cluster.checkpoint();
+  await switchAll(workerd);
+  await writeBatch(700);
   await expectStored();
-  await upgrade(REPLICAS.slice(0, -1));
-  await group.client.cluster.transferLeadership(REPLICAS[0]);
-  await writeBatch(600);
-  for (const query of ["through=1", "through=1&dry_run=true"])
-    expect(await remove(query)).toMatchObject({ code: "version-unknown" });
-  await expectStored();
-
-  await upgrade(REPLICAS.slice(-1));
-  // Deletion needs no `finalize`, only a leader that has heard from every upgraded replica.
-  await expect
-    .poll(() => remove("through=1&dry_run=true"), { timeout: 30_000 })
-    .toMatchObject({ dry_run: true });
-  await writeBatch(100);
   const through = expected.at(-51)?.[1];
   expect(await remove(`through=${through}`)).toMatchObject({ through, dry_run: false });
   expected = expected.slice(-50);
   await expectStored();
   await group.client.cluster.finalize();
-  await upgrade(REPLICAS);
+  await switchAll(workerd);
   await expectStored();
 
-  await fetch(`${workerd.url}/upgrade/coordinator-4`, { method: "POST" });
   await group.client.cluster.add({ node_id: "coordinator-4" });
   await expect
     .poll(() => workerd.logs.join(), { timeout: 30_000 })

@@ -106,7 +106,9 @@ async function restart(
 const s3 = await startS3();
 const port = await freePort(1);
 const urls = REPLICAS.map((_, nth) => `http://127.0.0.${nth + 1}:${port}`);
-writeFileSync(join(root, "variables.json"), JSON.stringify({ TROIKA_TOKENS, ...s3.variables }));
+// The hosts' and pools' files keep the last release's settings throughout, including those that have since gone.
+const variables = { TROIKA_TOKENS, UNSOUND_VERSIONS: "reject", ...s3.variables };
+writeFileSync(join(root, "variables.json"), JSON.stringify(variables));
 const names = REPLICAS.flatMap((name, nth) => ["--name", `${name}=http://127.0.0.${nth + 1}:${port + 1}`]);
 const init = [
   "hosts",
@@ -154,7 +156,10 @@ const restartHost = (name: string): Promise<void> => restart(name, "troika", ["s
 function restartPool(name: string): Promise<void> {
   const copy = ["/bin/sh", "-c", 'sleep 1; cp "$0/data" "$1"', "{files}", "{output}"];
   mkdirSync(join(root, name), { recursive: true });
-  writeFileSync(join(root, name, "provers.json"), JSON.stringify({ circuits: { copy: { run: copy } } }));
+  writeFileSync(
+    join(root, name, "provers.json"),
+    JSON.stringify({ circuits: { copy: { run: copy, strict: true } } }),
+  );
   const settings = {
     WORKER_ID: name,
     CONCURRENCY: "1",

@@ -200,10 +200,19 @@ released_growth() {
   tell_client "https://queue.example.com:8443,https://$(address_of "$1"):8443,https://$(address_of "$2"):8443"
 }
 
-upgrade_from_release() {
+# The installer must refuse for as long as the other hosts are running.
+refuse_to_skip() {
+  use-packages current
+  refuses "To skip a release" operator hosts install
+}
+
+stop_host() {
+  systemctl stop troika
+}
+
+upgrade_stopped_host() {
   use-packages current
   operator hosts install
-  operator cluster --check
   host_runs current
 }
 

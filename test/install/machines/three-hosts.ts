@@ -97,8 +97,15 @@ export const hosts: Story = async (fresh) => {
   await Promise.all([store, workplace, restored, fifth, sixth].map((machine) => machine.crash()));
 };
 
+/** Upgrades hosts from a release before the last one, by stopping them all first. */
+export async function skipReleases(hosts: readonly [Container, ...Container[]]): Promise<void> {
+  await on(hosts[0], "refuse_to_skip");
+  for (const host of hosts) await on(host, "stop_host");
+  for (const host of hosts) await on(host, "upgrade_stopped_host");
+}
+
 /**
- * Upgrades three 0.7.0 hosts, reinvites two so that any host can issue invitations, and replaces the first
+ * Stops and upgrades three 0.7.0 hosts, reinvites two so that any host can issue invitations, and replaces the first
  * host before finalizing the upgrade.
  */
 export const equal: Story = async (fresh) => {
@@ -112,10 +119,8 @@ export const equal: Story = async (fresh) => {
   await on(workplace, "pool_and_client", "older");
   await on(workplace, "check_service", first.name, second.name, third.name);
 
-  for (const host of [second, first, third]) {
-    await on(host, "upgrade_from_release");
-    await on(workplace, "check_service", first.name, second.name, third.name);
-  }
+  await skipReleases([second, first, third]);
+  await on(workplace, "check_service", first.name, second.name, third.name);
   await add(first, 2, second, "is one of 3 voters");
   await add(first, 3, third, "is one of 3 voters");
   await check(workplace, [first, second, third]);

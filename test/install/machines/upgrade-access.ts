@@ -1,8 +1,9 @@
 /**
- * Performs rolling upgrades from 0.7.0 and from the last release, and also rolls back to the last release.
+ * Skips from 0.7.0 to this release, and performs a rolling upgrade from the last release and a rollback to it.
  * After each step, every token must work on exactly the same hosts as before.
  */
 import { on, type Story } from "./story.ts";
+import { skipReleases } from "./three-hosts.ts";
 
 export const access: Story = async (fresh) => {
   for (const packages of ["released", "older"]) {
@@ -28,8 +29,11 @@ export const access: Story = async (fresh) => {
         await on(first, "same_access");
       }
     };
-    await changeTo("current");
-    if (packages === "older") await on(first, "finalize");
+    if (packages === "older") {
+      await skipReleases([second, first, third]);
+      await on(first, "same_access");
+      await on(first, "finalize");
+    } else await changeTo("current");
     await on(third, "create_host_token");
     await on(first, "revoke_host_token", third.name);
     if (packages === "released") await changeTo(packages);
