@@ -7,8 +7,9 @@ import * as z from "zod";
 import { UsageProblem } from "../../process/problem.ts";
 import type { CircuitResponse } from "../../src/api/circuits.ts";
 import { OPTION_NAMES } from "../../src/api/task-options.ts";
-import { blankWarnings, rootOf } from "../../src/proofs/inputs/signal-input.ts";
+import { rootOf } from "../../src/proofs/inputs/signal-input.ts";
 import { factsOf } from "../../src/proofs/systems/catalog.ts";
+import { blankError } from "../../src/proofs/systems/circom/blanks.ts";
 import { closestMatch, lettersOf } from "../../src/util/closest-match.ts";
 import { ExactNumber } from "../../src/util/exact-numbers.ts";
 import { hasFileReferences, hasParentIds, isSealed, registeredSubmission } from "../circuits/submission.ts";
@@ -100,7 +101,7 @@ function checkBare(given: object, system: string, known: readonly string[]): rea
 }
 
 /**
- * Checks an input's structure, and returns warnings. We also look for blank signals here, because the router
+ * Checks an input's structure, and returns warnings. We also reject blank signals here, because the router
  * doesn't know line numbers and can't read sealed inputs.
  * @throws {SyntaxError} With a message that completes "The input …".
  */
@@ -108,10 +109,11 @@ export function checkInput(given: object, circuit: CircuitResponse): readonly st
   if (circuit.source === "built-in") return [];
   const { system = "" } = circuit;
   const { input } = registeredSubmission(given);
-  const blanks = factsOf(system)?.input === "signals" ? blankWarnings(input, circuit.signals) : [];
+  const blank = blankError(circuit, input);
+  if (blank !== undefined) throw new SyntaxError(`is invalid, because ${blank.message}`);
   if (input !== given) checkRequest(given, circuit.name);
   const mayBeMixed = input === given && Object.keys(given).some((name) => closestMatch(name, OPTION_NAMES));
-  return mayBeMixed ? [...checkBare(given, system, knownInputs(circuit)), ...blanks] : blanks;
+  return mayBeMixed ? checkBare(given, system, knownInputs(circuit)) : [];
 }
 
 /** Checks the input that is an argument of `submit`, and prints its warnings. */

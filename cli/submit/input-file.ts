@@ -10,11 +10,9 @@ import { parseToml } from "../../process/toml.ts";
 import type { CircuitResponse } from "../../src/api/circuits.ts";
 import { decodeText, parseExactJson } from "../../src/api/json-file.ts";
 import { InvalidField } from "../../src/proofs/inputs/invalid-field.ts";
-import { blankWarnings } from "../../src/proofs/inputs/signal-input.ts";
-import { factsOf } from "../../src/proofs/systems/catalog.ts";
+import { blankError, usesCircomWasm } from "../../src/proofs/systems/circom/blanks.ts";
 import { type Abi, RETURN } from "../../src/proofs/systems/noir/abi.ts";
 import { fieldOf, pinnedWords } from "../../src/proofs/systems/noir/values.ts";
-import { warn } from "../terminal/output.ts";
 
 /** The largest file that we read just to look for blank signals. */
 const SIGNALS_BYTES_MAX = 16 * 2 ** 20;
@@ -37,12 +35,13 @@ async function contentOf(path: string, bytesMax: number): Promise<unknown> {
   }
 }
 
-/** Warns about blank signals in the file. For a Noir program, returns the file's `return` value instead. */
+/** Rejects blank signals in the file. For a Noir program, returns the file's `return` value instead. */
 export async function examineInputFile(path: string | undefined, circuit: CircuitResponse): Promise<unknown> {
   if (path === undefined || circuit.source === "built-in") return undefined;
   if (circuit.system === "noir") return fieldOf(await contentOf(path, constants.MAX_STRING_LENGTH), RETURN);
-  if (factsOf(circuit.system)?.input === "signals")
-    for (const text of blankWarnings(await contentOf(path, SIGNALS_BYTES_MAX))) warn(`In ${path}, ${text}`);
+  if (!usesCircomWasm(circuit)) return undefined;
+  const blank = blankError(circuit, await contentOf(path, SIGNALS_BYTES_MAX));
+  if (blank !== undefined) throw new Problem(`In ${path}, ${blank.message}.`);
   return undefined;
 }
 

@@ -3,10 +3,8 @@
  * extract the code when that is read, which also gives one to tasks from older releases.
  */
 import * as z from "zod";
+import { GIVEN_UP } from "../state-machine/prover-messages.ts";
 import { IDENTIFIER } from "./fields.ts";
-
-/** The start of the only stored error that has no code. It is replicated state, so it never changes. */
-const GIVEN_UP = "given up after ";
 
 export const errorCode = z
   .string()

@@ -158,18 +158,15 @@ describe("inputs are interpreted the same way as in circom", () => {
     });
   });
 
-  test("a public input above the field order is reduced with a warning, including in a batch", async () => {
-    const input = { p: 2n ** 256n - 1n, s: 1 };
-    const warnings = [expect.stringMatching(/^input\.p .* reduced/)];
-    const response = await client.tasks.submit("mul", { input });
-    expect(response).toMatchObject({ warnings });
-    expect(await client.tasks.batch([{ circuit: "mul", input }])).toMatchObject({ warnings });
-    const p = "6350874878119819312338956282401532410528162663560392320966563075034087161850";
-    expect(await client.tasks.wait(response.task_id)).toMatchObject({
+  test("a value above the field order is rejected as a public input, and reduced as a private one", async () => {
+    const large = 2n ** 256n - 1n;
+    await expect(client.tasks.submit("mul", { input: { p: large, s: 1 } })).rejects.toThrow(
+      "input.p is outside the field",
+    );
+    expect(await prove("mul", { p: 1, s: large })).toMatchObject({
       status: "completed",
-      public_inputs: [p, p],
+      public_inputs: [String(large % FIELD_ORDER), "1"],
     });
-    expect(await client.tasks.submit("mul", { input: { p: -1, s: input.p } })).not.toHaveProperty("warnings");
   });
 
   test("input files and request bodies may be UTF-16 or start with a byte order mark", async () => {

@@ -438,24 +438,18 @@ test("stray fields next to `input` are rejected, and the error suggests both pos
   await expect(submit("external", lines.split("\n")[0] ?? "")).rejects.toThrow(meanings);
 });
 
-test("a blank private signal is accepted, with one warning that names the signal and the lines", async () => {
-  const { warnings } = await client.tasks.submit("circom", { input: { n: 1, key: [1, " "] } });
-  expect(warnings).toEqual(["input.key[1] is blank, which circom reads as 0"]);
-  const file = written("blank.jsonl", '{"n":1,"salt":"5"}\n{"n":2,"salt":""}\n{"n":3,"salt":""}');
-  const { output, errors } = await submit("circom", "--each", file);
-  expect(JSON.parse(output).submitted).toBe(3);
-  expect(errors).toBe(
-    `troika: warning: In ${file}:2, ${file}:3, input.salt is blank, which circom reads as 0\n`,
+test("a blank private signal is rejected at submission, also in a list, a sealed task or a file", async () => {
+  await expect(client.tasks.submit("circom", { input: { n: 1, key: [1, " "] } })).rejects.toThrow(
+    "input.key[1] is blank",
   );
-  const sealed = await submit("circom", '{"n":1,"nonce":""}', "--seal", key.recipient, "--public", "n");
-  expect(sealed.errors).toContain("input.nonce is blank");
-  const filed = await submit(
-    "circom",
-    '{"n":1}',
-    "--file",
-    `input=${written("private.json", '{"seed":""}')}`,
-  );
-  expect(filed.errors).toContain("private.json, input.seed is blank");
+  const file = written("blank.jsonl", '{"n":1,"salt":"5"}\n{"n":2,"salt":""}');
+  await expect(submit("circom", "--each", file)).rejects.toThrow(/blank\.jsonl:2.*input\.salt is blank/s);
+  await expect(
+    submit("circom", '{"n":1,"nonce":""}', "--seal", key.recipient, "--public", "n"),
+  ).rejects.toThrow("input.nonce is blank");
+  await expect(
+    submit("circom", '{"n":1}', "--file", `input=${written("private.json", '{"seed":""}')}`),
+  ).rejects.toThrow("private.json, input.seed is blank");
 });
 
 test.each([

@@ -3,7 +3,8 @@
  * with snarkjs.
  */
 import { expect, test } from "vitest";
-import { readSignals, toElement } from "../../src/proofs/inputs/signal-input.ts";
+import { FIELD_ORDER } from "../../src/proofs/encoding/field.ts";
+import { readSignals } from "../../src/proofs/inputs/signal-input.ts";
 import { circuitDefinition, statementOf } from "../../src/proofs/registered/index.ts";
 import { recorded } from "../circuits/index.ts";
 
@@ -22,13 +23,18 @@ test("extremely deep nesting is rejected", () => {
 });
 
 const file = { url: "https://example.com/file", sha256: "0".repeat(64), bytes: 1 };
-const statement = (signals: readonly object[], input: object, pinned?: object) =>
+const statement = (
+  signals: readonly object[],
+  input: object,
+  pinned?: object,
+  artifacts: object = { wasm: file, zkey: file },
+) =>
   statementOf(
     circuitDefinition.parse({
       system: "groth16",
       verifying_key: recorded("bus").verifying_key,
       signals,
-      artifacts: { wasm: file, zkey: file },
+      artifacts,
     }),
     { input, context: "0", expect: pinned },
   );
@@ -45,12 +51,33 @@ test.each([
   expect(statement(signals, input)).toEqual({ ok: false, field, detail: expect.stringContaining(detail) });
 });
 
-test.each(["", " \n"])(
-  "the blank string %j is read as 0 in a private signal, but rejected in a public signal",
-  (blank) => {
-    const values = readSignals({ s: [1, blank] }, "input").get("s");
-    expect(values?.map((value) => toElement(value, 7n))).toEqual([1n, 0n]);
-    expect(statement(WHOLE, { p: [1, blank] })).toMatchObject({ ok: false, field: "input.p" });
+test.each(["", " \n"])("the blank string %j is rejected in private and public signals", (blank) => {
+  expect(() => readSignals({ s: [1, blank] }, "input")).toThrow(
+    "index 1 that is not an integer, but a blank",
+  );
+  expect(statement(WHOLE, { p: [1, blank] })).toMatchObject({ ok: false, field: "input.p" });
+  expect(statement(WHOLE, { p: [1, 2], s: [{ x: blank }] })).toEqual({
+    ok: false,
+    field: "input.s[0].x",
+    detail: expect.stringContaining('write "0"'),
+  });
+});
+
+test("a blank is accepted where circom doesn't read it", () => {
+  const context = [{ name: "o" }, { name: "p", from: "context" }, { name: "q" }];
+  expect(statement(context, { p: "" }).ok).toBe(true);
+  expect(statement(WHOLE, { p: [1, 2], memo: "" }, undefined, { zkey: file }).ok).toBe(true);
+});
+
+test.each([FIELD_ORDER, FIELD_ORDER + 5n, -FIELD_ORDER])(
+  "%s is rejected as a public input or in `expect`, but not as a private input",
+  (number) => {
+    const [value, detail] = [String(number), expect.stringContaining("outside the field")];
+    expect(statement(WHOLE, { p: [1, value] })).toEqual({ ok: false, field: "input.p", detail });
+    expect(statement(WHOLE, { p: [1, 2] }, { o: value })).toEqual({ ok: false, field: "expect.o", detail });
+    expect(statement(WHOLE, { p: [-1, String(FIELD_ORDER - 1n)], s: value })).toMatchObject({
+      statement: { public_inputs: [null, String(FIELD_ORDER - 1n), String(FIELD_ORDER - 1n)] },
+    });
   },
 );
 

@@ -38,10 +38,11 @@ test("it takes wrong proofs for three tasks to blame a prover, with no accepted 
   expect(blamed("c", "d", "e", "f")).toEqual(["e", "f"]);
 });
 
-test("a task counts only once, even after a pause or an accepted proof", () => {
+test("the same three tasks keep pausing a pool until it has proved the circuit, and never afterward", () => {
   const pauses = new CircuitPauses();
   const blamed = (...tasks: readonly string[]) => tasks.filter((task) => pauses.countWrongProof("own", task));
-  expect(blamed("a", "b", "c", "a", "b", "c")).toEqual(["c"]);
+  expect(blamed("a", "b", "c", "a", "b", "c")).toEqual(["c", "a", "b", "c"]);
   pauses.reset("own");
   expect(blamed("a", "b", "c", "d", "e")).toEqual([]);
+  expect(blamed("f", "d", "e", "f")).toEqual(["f"]);
 });

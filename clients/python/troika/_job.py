@@ -136,8 +136,8 @@ def serve(prove: Callable[[Job], object]) -> None:
 
     Set `"job": "{job}"` in the prover's entry in the provers file.
 
-    `prove` must write its result to the paths in the `Job`. An exception only fails the current attempt. Clients can
-    read its message, so keep secrets out of it. The working directory is restored after each job.
+    `prove` must write its result to the paths in the `Job`. An exception only fails the current attempt. The task's
+    owner and operators can read its message. The working directory is restored after each job.
 
     `prove` may be `async`. In that case, all jobs share one event loop, which keeps running between jobs.
 

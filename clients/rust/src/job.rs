@@ -204,7 +204,7 @@ impl<Input> Job<Input> {
     }
 }
 
-/// Why an attempt failed, and what was at fault. Clients can read the message, so keep secrets out of it.
+/// Why an attempt failed, and what was at fault. The task's owner and operators can read the message.
 ///
 /// `?` converts most errors into a `Failure`, including those from `anyhow` and `eyre`. Such failures normally count
 /// toward the task's `max_attempts`. For a `Box<dyn Error + Send + Sync>`, use [`Failure::other`]. To convert in the

@@ -22,8 +22,8 @@ import { type Checked, catchMalformed } from "../../proofs/verification/malforme
 import { inOneStep } from "../../proofs/verification/steps.ts";
 import type { SubmittedTask } from "../../state-machine/records.ts";
 import type { CircuitView } from "../../state-machine/views.ts";
+import { BoundedCache } from "../../util/bounded-cache.ts";
 import type { Cluster } from "../cluster-client/cluster-client.ts";
-import { BoundedCache } from "../util/bounded-cache.ts";
 
 /** The statement that a task's proof must match, in its stored form. */
 export type TaskStatement = Pick<

@@ -6,7 +6,7 @@
 
 import type { LeaseStatus } from "../../protocol/rpc.ts";
 import type { LeaseGrant } from "../../state-machine/outcomes.ts";
-import { BoundedCache } from "../util/bounded-cache.ts";
+import { BoundedCache } from "../../util/bounded-cache.ts";
 
 export type KnownLease = Pick<
   LeaseStatus,

@@ -5,6 +5,7 @@
 import { PIPELINE_TASKS_MAX, parentIdsOf } from "../graph-records.ts";
 import { endedWithoutResult } from "../graphs/blocking.ts";
 import { type Caller, maySee } from "../owners.ts";
+import { withVisibleErrors } from "../prover-messages.ts";
 import type { TaskRecord } from "../records.ts";
 import type { State } from "../state/state.ts";
 import { attemptBytesOf, statementBytes } from "../state/statement-bytes.ts";
@@ -63,7 +64,7 @@ export function pipelineOf(
     if (!endedWithoutResult(task) || failed_parent !== undefined) continue;
     const isOwn = task.task_id === start.failed_parent;
     const isEarlier = start.failed_parent === undefined && completed_at < (cause?.completed_at ?? Infinity);
-    if (isOwn || isEarlier) cause = task;
+    if (isOwn || isEarlier) cause = withVisibleErrors(task, by);
   }
   return {
     steps: steps.sort(([a], [b]) => a - b).map(([, step]) => step),

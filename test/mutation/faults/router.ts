@@ -146,7 +146,7 @@ export const router: readonly Mutation[] = [
   {
     id: "leases-pile-up",
     fault: "the router remembers every lease that it ever handed out",
-    file: "src/router/util/bounded-cache.ts",
+    file: "src/util/bounded-cache.ts",
     before: "if (this.#bytes <= this.#bytesMax) return;\n    for",
     after: "if (this.#bytes <= 1_000 * this.#bytesMax) return;\n    for",
     killer: test("test/router/known-leases.test.ts", "evicts the oldest leases first"),

@@ -74,7 +74,8 @@ describe.skipIf(NOIR_CRS === "")("Noir with the real bb", () => {
     directory = await mkdtemp(join(tmpdir(), "troika noir-"));
     await cp(join(NOIR_CRS, CRS_FILE), at("crs", CRS_FILE));
     await writeFile(at("Prover.toml"), blockOf("toml"));
-    ledger = await compile("ledger", blockOf("rust"));
+    // Noir's spans count bytes, so non-ASCII text checks that errors still quote the right assertion.
+    ledger = await compile("ledger", `/* 证明账本中的每一笔付款都没有超过限额 */ ${blockOf("rust")}`);
     cluster = await startCluster({
       variables: PATIENT_TIMING,
       pool: { ARTIFACTS_DIR: at("pool"), CIRCUITS: "ledger,recursive" },

@@ -69,3 +69,12 @@ test("{files} is an empty directory for a task without files", async () => {
   const { output = "" } = await serve({ run: ["/bin/sh", "-c", script, "{files}", "{output}"] }).prove(TASK);
   expect(readFileSync(output, "utf8")).toBe("end\n");
 });
+
+test("a command never receives a blank that circom would read as 0", async () => {
+  const wasm = { url: `${server.url}/wasm`, sha256: "0".repeat(64), bytes: 1 };
+  const prover = serve({ run: ["cat", "{input}"] }, { system: "groth16", artifacts: { wasm } });
+  await expect(prover.prove({ ...TASK, input: { salt: "" } })).rejects.toMatchObject({
+    code: "invalid-input",
+    message: expect.stringContaining("input.salt is blank"),
+  });
+});
