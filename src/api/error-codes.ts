@@ -3,7 +3,7 @@
  * extract the code when that is read, which also gives one to tasks from older releases.
  */
 import * as z from "zod";
-import { GIVEN_UP } from "../state-machine/prover-messages.ts";
+import { GIVEN_UP } from "../state-machine/queries/prover-messages.ts";
 import { IDENTIFIER } from "./fields.ts";
 
 export const errorCode = z

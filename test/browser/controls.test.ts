@@ -100,7 +100,11 @@ describe.skipIf(browserMissing() !== undefined)("dashboard controls", () => {
   });
 
   test("the circuit list counts warnings, and the circuit's page shows them", async () => {
-    await client.circuits.put("blocks", { system: "risc0", image_id: `0x${"ab".repeat(32)}` });
+    await client.circuits.put("blocks", {
+      system: "risc0",
+      image_id: `0x${"ab".repeat(32)}`,
+      versions: ["3.0"],
+    });
     await page.goto("/dashboard#/circuits");
     expect(await page.locator("[data-circuit=blocks]").textContent()).toMatch(
       /RISC Zero with Groth16 on BN254, \d caveatsActive/,

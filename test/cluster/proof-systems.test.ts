@@ -83,7 +83,7 @@ test("responses warn about a circuit that accepts RISC Zero versions before 3.1,
   const definition = { system: "risc0", image_id: `0x${"ab".repeat(32)}` } as const;
   const warned = (response: unknown) => JSON.stringify(response).includes("GHSA-g6qg-9j8p-7j87");
   expect(warned(await client.circuits.put("new", { ...definition, versions: ["3.1"] }))).toBe(false);
-  expect(warned(await client.circuits.put("old", definition))).toBe(true);
+  expect(warned(await client.circuits.put("old", { ...definition, versions: ["3.0"] }))).toBe(true);
   expect([await client.circuits.get("old"), await client.circuits.list()].map(warned)).toEqual([true, true]);
   expect(warned(await (await cluster.fetch("/api/v1/cluster/export")).text())).toBe(false);
 });

@@ -13,6 +13,7 @@ import { protocolNamed } from "../../src/proofs/systems/protocols.ts";
 import { risc0Versions } from "../../src/proofs/systems/risc0/system.ts";
 import { groth16Wrap, plonkWrap } from "../../src/proofs/systems/sp1/wraps.ts";
 import type { ProverOutput } from "../../src/proofs/systems/system.ts";
+import { defaultVersions } from "../../src/proofs/systems/zkvm/wrap.ts";
 import { isObject } from "../../src/util/objects.ts";
 
 export type Outcome = "verified" | "registered" | "proof refused" | "key refused";
@@ -83,9 +84,10 @@ function program(name: string, made: Fields, expected: Outcome): Vector {
     image_id === undefined
       ? [{ system: "sp1", program_vkey, wrap }, (wrap === "plonk" ? plonkWrap : groth16Wrap).versions]
       : [{ system: "risc0", image_id }, risc0Versions];
-  // The circuit definition has to list the proof's version only if that version is marked with a `caution`.
+  // The circuit definition has to list the proof's version only if that version is not accepted by default.
   const own = known.find(({ selector }) => String(made.seal ?? made.proof).startsWith(`0x${selector}`));
-  const versions = own?.caution === undefined ? undefined : [own.version];
+  const versions =
+    own === undefined || defaultVersions(known).includes(own.version) ? undefined : [own.version];
   return {
     name,
     expected,

@@ -1,6 +1,6 @@
 /**
- * `npm run trial -- unsound-versions DIR` registers RISC Zero's published receipts with 0.12.0, and checks
- * how the current code treats them under each value of `UNSOUND_VERSIONS`. It requires Git history, and a
+ * `npm run trial -- unsound-versions DIR` completes tasks with RISC Zero's published receipts on 0.15.0, and checks that the current code neither accepts nor
+ * returns the unsound ones. It requires Git history, and a
  * directory of conformance vectors with one receipt each from 2.2, 3.0 and 3.1.
  */
 import assert from "node:assert/strict";
@@ -38,12 +38,9 @@ function receiptOf(version: string): Receipt {
 const sound = receiptOf("3.1");
 const unsound = [receiptOf("2.2"), receiptOf("3.0")];
 
-async function withCluster(
-  variables: Readonly<Record<string, string>>,
-  use: (client: Client) => Promise<void>,
-  entry?: URL,
-): Promise<void> {
-  const cluster = await startCluster({ directory, variables: { REPLICAS: "1", ...variables } }, entry);
+async function withCluster(use: (client: Client) => Promise<void>, entry?: URL): Promise<void> {
+  const variables = { REPLICAS: "1", UNSOUND_VERSIONS: "warn" };
+  const cluster = await startCluster({ directory, variables }, entry);
   try {
     await ready(cluster);
     await use(createClient({ url: cluster.url, onWarning: () => {} }));
@@ -52,9 +49,16 @@ async function withCluster(
   }
 }
 
-function submit(client: Client, circuit: string): ReturnType<Client["tasks"]["submit"]> {
-  return client.tasks.submit(circuit, { input: { nonce: crypto.randomUUID() }, max_attempts: 1 });
+function submit(
+  client: Client,
+  circuit: string,
+  nonce: string = crypto.randomUUID(),
+): ReturnType<Client["tasks"]["submit"]> {
+  return client.tasks.submit(circuit, { input: { nonce }, max_attempts: 1 });
 }
+
+/** For each accepted completion, a function that sends it again. */
+const repeats: ((client: Client) => Promise<Completed>)[] = [];
 
 /** Has a new worker lease the circuit's next task, and deliver the proof. */
 async function deliver(client: Client, circuit: string, proof: Receipt["proof"]): Promise<Completed> {
@@ -63,7 +67,11 @@ async function deliver(client: Client, circuit: string, proof: Receipt["proof"])
   await client.workers.register({ ...worker, circuits: [{ name: circuit, vk_hash }] });
   const [lease] = await client.workers.pull(worker.worker_id, { boot_id: "boot", wait: 10 });
   assert(lease, `no task for ${circuit}`);
-  return client.workers.complete(lease.lease_id, { worker_id: worker.worker_id, proof });
+  const complete = (through: Client) =>
+    through.workers.complete(lease.lease_id, { worker_id: worker.worker_id, proof });
+  const completed = await complete(client);
+  repeats.push(complete);
+  return completed;
 }
 
 const hashes = new Map<string, string>();
@@ -75,23 +83,23 @@ async function register(client: Client): Promise<void> {
   }
 }
 
-await withCluster({}, register, (await checkOut(commitOf("0.12.0"), console.log)).entry);
+await withCluster(
+  async (client) => {
+    await register(client);
+    for (const { circuit, proof } of unsound) {
+      await submit(client, circuit, "stored");
+      await deliver(client, circuit, proof);
+      assert.equal((await submit(client, circuit, "stored")).status, "cached");
+    }
+  },
+  (await checkOut(commitOf("0.15.0"), console.log)).entry,
+);
 
-await withCluster({}, async (client) => {
-  for (const { circuit, proof } of [sound, ...unsound]) {
-    assert.match(String((await submit(client, circuit)).warnings), ADVISORY);
-    const verdict = await client.circuits.verify({ circuit, proof });
-    assert(verdict.valid, verdict.reason);
-    for (const { warnings } of [verdict, await deliver(client, circuit, proof)])
-      assert.equal(ADVISORY.test(String(warnings)), circuit !== sound.circuit);
-  }
-  await register(client);
-  console.log("By default, all three receipts are accepted, and 2.2 and 3.0 get a warning.");
-});
-
-await withCluster({ UNSOUND_VERSIONS: "reject" }, async (client) => {
+await withCluster(async (client) => {
+  for (const repeat of repeats) assert.equal((await repeat(client)).duplicate, true);
   for (const { circuit, proof } of unsound) {
     assert.match(String((await client.circuits.verify({ circuit, proof })).reason), ADVISORY);
+    assert.equal((await submit(client, circuit, "stored")).status, "pending");
     // Each receipt is for a different image, so only the 3.1 circuit's tasks can be completed.
     const { task_id, warnings } = await submit(client, sound.circuit);
     assert.equal(warnings, undefined);
@@ -100,5 +108,5 @@ await withCluster({ UNSOUND_VERSIONS: "reject" }, async (client) => {
     assert.deepEqual([completed.task_id, completed.warnings], [task_id, undefined]);
   }
   await register(client);
-  console.log("With reject, 2.2 and 3.0 are rejected, and a 3.1 prover then completes the task.");
+  console.log("2.2 and 3.0 are neither accepted nor cached, and a 3.1 prover then completes the task.");
 });

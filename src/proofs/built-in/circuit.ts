@@ -45,6 +45,8 @@ export interface Circuit<Input extends CanonicalInput = CanonicalInput> {
   readonly description: string;
   /** SHA-256 of the verifying key's canonical JSON, 64 hex digits. Workers send it when they register. */
   readonly vk_hash: string;
+  /** Added to the content hash of tasks, so that a proof that the circuit would now reject is never `cached`. */
+  readonly content_salt?: string | undefined;
   /** The verifying key, in snarkjs format. */
   readonly verifying_key: unknown;
   /** How the keys were generated. With "dev-single-party", the person who generated them can forge proofs. */

@@ -28,6 +28,18 @@ interface Groth16Circuit<Input extends CanonicalInput>
   witness(task: CircuitTask<Input>): WitnessInput;
 }
 
+/**
+ * The hashes of the keys that the circuits were first released with. Stored tasks have content hashes without
+ * a salt, which stand for these keys, so don't update this list when a key is replaced.
+ */
+const ORIGINAL_KEYS: ReadonlySet<string> = new Set([
+  "85cddf9bcef1b1361489453c93285e106858eae781ca60cd7910ec386984b601",
+  "d466c6e62ed1bcdab30d4135e462218bc37a5811a2c0b45f6a92a8f9693dd000",
+  "382338b133a09df472417ddd2849acf0f81cabcf0acfb2369dd92934c9328e4b",
+  "2eea983c647eaef981ad5cfd544e05301a97d72a10665605bf4603e004760d54",
+  "deb32503bd679a3730289fe79319df0ccf0bf5dab279360f10f5ecd29611ce6d",
+]);
+
 export function groth16Circuit<Input extends CanonicalInput>(own: Groth16Circuit<Input>): Circuit<Input> {
   const { name, verifying_key, signals, input } = own;
   const vkHash = verifyingKeyHash(verifying_key);
@@ -46,6 +58,7 @@ export function groth16Circuit<Input extends CanonicalInput>(own: Groth16Circuit
   return {
     ...own,
     vk_hash: vkHash,
+    content_salt: ORIGINAL_KEYS.has(vkHash) ? undefined : vkHash,
     *contradiction(given) {
       return own.contradiction === undefined ? undefined : yield* own.contradiction(given);
     },

@@ -36,9 +36,12 @@ export interface ProofSystem<Schema extends z.ZodType = z.ZodType, Definition = 
    * Returns warnings that depend on this release, and therefore aren't stored. `stored` is the definition as
    * it appears in listings, without its key.
    */
-  advisories?(stored: Readonly<Record<string, unknown>>, unsound: UnsoundVersions): readonly string[];
-  /** Returns a warning if the circuit accepts forgeable proofs that `UNSOUND_VERSIONS=reject` would exclude. */
-  unsoundWarning?(definition: Definition): string | undefined;
+  advisories?(stored: Readonly<Record<string, unknown>>): readonly string[];
+  /**
+   * Returns text to add to its tasks' content hashes if the circuit once accepted proofs that it now rejects.
+   * Tasks from that time then no longer count as duplicates.
+   */
+  contentSalt?(definition: Definition): string | undefined;
   /**
    * Returns the parts of a definition that can never change after registration. We store hashes of the
    * result, so it must stay the same across releases for any definition that was ever valid.
@@ -61,14 +64,8 @@ export interface ProofSystem<Schema extends z.ZodType = z.ZodType, Definition = 
    */
   verifier(
     definition: Definition,
-  ): (statement: RegisteredStatement, submission: Submission, unsound?: UnsoundVersions) => Steps<Accepted>;
+  ): (statement: RegisteredStatement, submission: Submission) => Steps<Accepted>;
 }
-
-/**
- * How a circuit without `versions` treats the zkVM versions that have a published soundness defect. The
- * default is `warn`, which accepts them.
- */
-export type UnsoundVersions = "warn" | "reject";
 
 export interface Findings {
   /**
@@ -104,8 +101,6 @@ export interface RegisteredStatement {
   readonly public_inputs: readonly (string | null)[];
   /** The condition on a zkVM program's output. Only set if the task has an `expect`. */
   readonly public_values?: PublicValuesCondition;
-  /** Warnings to include in the response to the submission. They aren't stored. */
-  readonly warnings?: readonly string[];
 }
 
 /** A task's condition on a zkVM program's output, in its stored form. */
@@ -135,6 +130,4 @@ export interface Accepted {
   readonly public_values?: string;
   /** The proof to store with the task, if it differs from the one submitted. */
   readonly proof?: unknown;
-  /** Set if `UNSOUND_VERSIONS=reject` would have rejected the proof. It isn't stored. */
-  readonly warning?: string;
 }

@@ -17,7 +17,7 @@ import { hasResultFile, isVerified } from "../../proofs/systems/catalog.ts";
 import { checkClearInput, type PublicParts } from "../../proofs/systems/clear-input.ts";
 import { shallowJson } from "../../proofs/systems/fields.ts";
 import { systemNamed, systemOf } from "../../proofs/systems/index.ts";
-import type { Accepted, UnsoundVersions } from "../../proofs/systems/system.ts";
+import type { Accepted } from "../../proofs/systems/system.ts";
 import { type Checked, catchMalformed } from "../../proofs/verification/malformed.ts";
 import { inOneStep } from "../../proofs/verification/steps.ts";
 import type { SubmittedTask } from "../../state-machine/records.ts";
@@ -41,29 +41,30 @@ export type ProofVerdict = Checked<Partial<Accepted>>;
 export interface TaskCircuit
   extends Pick<
     Circuit,
-    "name" | "circuit_type" | "vk_hash" | "verifying_key" | "input" | "quick" | "contradiction"
+    | "name"
+    | "circuit_type"
+    | "vk_hash"
+    | "content_salt"
+    | "verifying_key"
+    | "input"
+    | "quick"
+    | "contradiction"
   > {
   readonly registered?: true;
   /** The capability that a worker must advertise to receive this circuit's tasks. */
   readonly capability?: string | undefined;
   /** Whether each task must supply a file named `witness`. */
   readonly witness_only?: boolean;
-  /** The warning for submitters, unless `UNSOUND_VERSIONS` is `reject`. */
-  readonly unsound_warning?: string | undefined;
   readonly signal_count: number;
   /** The size of a registered key's JSON, including any fields that verification doesn't use. */
   readonly key_bytes: number;
   /** Returns the part of an input that duplicate detection compares. By default, that is the entire input. */
   content?(input: CanonicalInput): CanonicalInput;
-  statement(
-    task: Parameters<Circuit["statement"]>[0],
-  ): Steps<TaskStatement & { readonly warnings?: readonly string[] }>;
-  /** `unsound` is an argument because an isolate's cached circuits can outlive a change of the settings. */
+  statement(task: Parameters<Circuit["statement"]>[0]): Steps<TaskStatement>;
   verify(
     proof: unknown,
     publicInputs: unknown,
     statement: Pick<TaskStatement, "public_inputs" | "expected_values">,
-    unsound: UnsoundVersions,
   ): Steps<ProofVerdict>;
 }
 
@@ -175,7 +176,7 @@ async function readCircuit(cluster: Cluster, name: string): Promise<Result<TaskC
   return unknown(name);
 }
 
-function taskCircuit(circuit: Circuit): TaskCircuit {
+export function taskCircuit(circuit: Circuit): TaskCircuit {
   return {
     ...circuit,
     signal_count: circuit.signals.length,
@@ -221,7 +222,7 @@ function registeredCircuit({ name, vk_hash, definition: stored = {} }: CircuitVi
     registered: true,
     capability: system.capability(definition),
     witness_only: isWitnessOnly(definition),
-    unsound_warning: system.unsoundWarning?.(definition),
+    content_salt: system.contentSalt?.(definition),
     signal_count: system.signalCount(definition),
     key_bytes: JSON.stringify(stored.verifying_key ?? null).length,
     circuit_type: definition.system,
@@ -246,23 +247,18 @@ function registeredCircuit({ name, vk_hash, definition: stored = {} }: CircuitVi
         const context = taskContext(name, vk_hash, task_id);
         const result = statement(input, context);
         if (!result.ok) throw new Error(`${name}: ${result.field} ${result.detail}`);
-        const { public_inputs, public_values: expectedValues, warnings = [] } = result.statement;
+        const { public_inputs, public_values: expectedValues } = result.statement;
         return {
-          warnings,
           public_inputs,
           ...(hasContext ? { context } : {}),
           ...(hasResultFile(definition.system) && { verified: isVerified(definition.system) }),
           ...(expectedValues === undefined ? {} : { expected_values: expectedValues }),
         };
       }),
-    verify(proof, publicInputs, { public_inputs: expected, expected_values }, unsound) {
+    verify(proof, publicInputs, { public_inputs: expected, expected_values }) {
       const condition = expected_values === undefined ? {} : { public_values: expected_values };
       return catchMalformed(
-        verifyProof(
-          { public_inputs: expected, ...condition },
-          { proof, public_inputs: publicInputs },
-          unsound,
-        ),
+        verifyProof({ public_inputs: expected, ...condition }, { proof, public_inputs: publicInputs }),
       );
     },
   };

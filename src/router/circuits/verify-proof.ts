@@ -1,7 +1,6 @@
 /** Verifies one proof, within the limits of this isolate, and counts it in the metrics. */
 
 import { MS_PER_SIGNAL } from "../../api/constants.ts";
-import type { UnsoundVersions } from "../../proofs/systems/system.ts";
 import type { Cluster } from "../cluster-client/cluster-client.ts";
 import { countVerification } from "../http-metrics.ts";
 import type { Computed, ConcurrencyLimiter } from "../util/concurrency-limiter.ts";
@@ -13,13 +12,12 @@ export async function verify(
   check: {
     readonly given: unknown;
     readonly expected: Pick<TaskStatement, "public_inputs" | "expected_values">;
-    readonly unsound: UnsoundVersions;
   },
   { limiter, cluster }: { readonly limiter: ConcurrencyLimiter; readonly cluster: Cluster },
 ): Promise<Computed<ProofVerdict>> {
   cluster.extend(MS_PER_SIGNAL * circuit.signal_count);
   const began = Date.now();
-  const steps = circuit.verify(proof, check.given, check.expected, check.unsound);
+  const steps = circuit.verify(proof, check.given, check.expected);
   // Run the first step, which only parses the proof, before queueing. That lets another request's batch
   // verify it while we wait.
   const first = steps.next();

@@ -82,8 +82,7 @@ export async function verifyProofFile(
     while (pausedMs() < pauseMs) await sleep(pauseMs - pausedMs());
     const began = Date.now();
     try {
-      const { unsound_versions } = context.configuration;
-      const verdict = runToCompletion(circuit.verify(read.value, undefined, statement, unsound_versions));
+      const verdict = runToCompletion(circuit.verify(read.value, undefined, statement));
       countVerification(circuit.name, verdict.valid, Date.now() - began);
       return { ok: true, value: verdict.valid ? { ...verdict, proof: { file_id } } : verdict };
     } finally {

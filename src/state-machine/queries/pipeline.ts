@@ -5,11 +5,11 @@
 import { PIPELINE_TASKS_MAX, parentIdsOf } from "../graph-records.ts";
 import { endedWithoutResult } from "../graphs/blocking.ts";
 import { type Caller, maySee } from "../owners.ts";
-import { withVisibleErrors } from "../prover-messages.ts";
 import type { TaskRecord } from "../records.ts";
 import type { State } from "../state/state.ts";
 import { attemptBytesOf, statementBytes } from "../state/statement-bytes.ts";
 import type { Pipeline, PipelineStep } from "../views.ts";
+import { withVisibleErrors } from "./prover-messages.ts";
 
 const READ_BYTES_MAX = 8_000_000;
 /** The estimated size of an ordinary record. */

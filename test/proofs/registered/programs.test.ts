@@ -222,7 +222,7 @@ describe("versions", () => {
 });
 
 describe("expected public values", () => {
-  const { image_id, journal, seal } = risc0Fixture("3.0");
+  const { image_id, journal, seal } = risc0Fixture("3.1");
   const definition = define({ system: "risc0", image_id });
   const verify = registeredVerifier(definition);
   const digest = bytesToHex(sha256(hexToBytes(journal.slice(2))));

@@ -15,7 +15,6 @@ import type {
   PublicValuesCondition,
   RegisteredStatement,
   TaskRequest,
-  UnsoundVersions,
 } from "../system.ts";
 import { conditionOf, expectedPublicValues } from "./public-values.ts";
 import { type Advisory, defaultVersions, type WrapVersion } from "./wrap.ts";
@@ -31,9 +30,7 @@ export const acceptedVersions = z
   .min(1)
   .max(16)
   .optional()
-  .describe(
-    "Versions whose proofs are accepted. See docs/proofs.md for the defaults, some of which are unsafe.",
-  );
+  .describe("Versions whose proofs are accepted. See docs/proofs.md for the defaults.");
 
 interface Program {
   readonly system: string;
@@ -55,7 +52,6 @@ interface Zkvm<Schema extends z.ZodType<Program>> {
     definition: z.output<Schema>,
     condition: PublicValuesCondition | undefined,
     proof: unknown,
-    unsound?: UnsoundVersions,
   ): Steps<Accepted>;
 }
 
@@ -65,8 +61,6 @@ export function programSystem<Schema extends z.ZodType<Program>>(zkvm: Zkvm<Sche
       zkvm.versions.flatMap(({ version, advisory }) => (accepted.includes(version) && advisory) || []),
     ),
   ];
-  const defaultWarnings = (unsound: UnsoundVersions): readonly string[] =>
-    advisoriesOf(defaultVersions(zkvm.versions, unsound)).map((advisory) => advisory.if_default);
   return {
     definition: zkvm.definition,
     input: inputObject,
@@ -77,11 +71,14 @@ export function programSystem<Schema extends z.ZodType<Program>>(zkvm: Zkvm<Sche
         zkvm.check?.(definition);
         return checkVersions(zkvm.title, zkvm.versions, definition.versions);
       }),
-    advisories: ({ versions }, unsound) =>
-      Array.isArray(versions)
-        ? advisoriesOf(versions).map((advisory) => advisory.if_listed)
-        : defaultWarnings(unsound),
-    unsoundWarning: ({ versions }) => (versions === undefined ? defaultWarnings("warn")[0] : undefined),
+    advisories: ({ versions }) =>
+      Array.isArray(versions) ? advisoriesOf(versions).map(({ warning }) => warning) : [],
+    // Earlier releases accepted the versions with an advisory by default, so a circuit without `versions` may
+    // have stored proofs that it would now reject.
+    contentSalt: ({ versions }) =>
+      versions === undefined && zkvm.versions.some(({ advisory }) => advisory !== undefined)
+        ? defaultVersions(zkvm.versions).join()
+        : undefined,
     identity: (definition) => ({
       key: {
         system: definition.system,
@@ -96,8 +93,8 @@ export function programSystem<Schema extends z.ZodType<Program>>(zkvm: Zkvm<Sche
     content: (input) => (isFileReference(input) ? { ...input, url: "" } : input),
     statement: (_, task) => programStatement(task),
     verifier: (definition) =>
-      function* (statement, { proof, public_inputs }, unsound) {
-        const accepted = yield* zkvm.verify(definition, statement.public_values, proof, unsound);
+      function* (statement, { proof, public_inputs }) {
+        const accepted = yield* zkvm.verify(definition, statement.public_values, proof);
         const error =
           public_inputs === undefined ? undefined : difference(public_inputs, accepted.public_inputs);
         if (error !== undefined) throw error;

@@ -4,21 +4,18 @@
 import { bytesToHex } from "@noble/hashes/utils.js";
 import { readBytes } from "../../encoding/bytes.ts";
 import { bytesToField } from "../../encoding/field.ts";
-import { Malformed, NO_PAIRING, PairingFailed, WrongProver } from "../../verification/malformed.ts";
+import { Malformed, PairingFailed, WrongProver } from "../../verification/malformed.ts";
 import type { Steps } from "../../verification/steps.ts";
 import { type KeyVerifier, keyVerifier } from "../circom/protocol.ts";
 import type { VerifyingKey } from "../groth16/key.ts";
 import { groth16 } from "../groth16/protocol.ts";
-import type { UnsoundVersions } from "../system.ts";
 
 /** A soundness defect that was published after circuits had started to accept a version by default. */
 export interface Advisory {
   /** Why the version is rejected. */
   readonly defect: string;
-  /** The warning for a circuit without `versions`. It is constant, so that clients can log it only once. */
-  readonly if_default: string;
   /** The warning for a circuit that lists the version. */
-  readonly if_listed: string;
+  readonly warning: string;
 }
 
 /** A zkVM version that has its own proof format or key. */
@@ -31,7 +28,7 @@ export interface WrapVersion<Key = VerifyingKey> {
    * Why this version is disabled by default. If set, only circuits that list the version accept its proofs.
    */
   readonly caution?: string;
-  /** If set, `UNSOUND_VERSIONS=reject` removes this version from the defaults. */
+  /** If set, only circuits that list the version accept its proofs, and they carry a warning. */
   readonly advisory?: Advisory;
   readonly key: Key;
 }
@@ -56,14 +53,9 @@ export function unsafeReplaceWrapKeys(keyFor: typeof replacement): void {
 }
 
 /** Returns the versions that a circuit accepts if it doesn't list any. */
-export function defaultVersions(
-  versions: readonly WrapVersion<unknown>[],
-  unsound: UnsoundVersions = "warn",
-): readonly string[] {
+export function defaultVersions(versions: readonly WrapVersion<unknown>[]): readonly string[] {
   return versions
-    .filter(
-      ({ caution, advisory }) => caution === undefined && (advisory === undefined || unsound === "warn"),
-    )
+    .filter(({ caution, advisory }) => caution === undefined && advisory === undefined)
     .map(({ version }) => version);
 }
 
@@ -135,11 +127,12 @@ export function* requireProof(
     pi_c: [word(6), word(7), "1"],
   };
   const publicInputs = signals.map(String);
-  const verify = verifiers.get(key) ?? keyVerifier(groth16, replacement?.(key.nPublic) ?? key);
+  const verify =
+    verifiers.get(key) ??
+    keyVerifier(groth16, replacement?.(key.nPublic) ?? key, undefined, new PairingFailed());
   verifiers.set(key, verify);
   const verdict = yield* verify(proof, publicInputs);
-  if (!verdict.valid)
-    throw verdict.reason === NO_PAIRING ? new PairingFailed() : new Malformed(verdict.reason);
+  if (!verdict.valid) throw verdict.pairing_failed ? new PairingFailed() : new Malformed(verdict.reason);
   return publicInputs;
 }
 

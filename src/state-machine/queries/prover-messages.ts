@@ -2,8 +2,8 @@
  * Hides provers' messages from the callers who may not read a task's input. A message can quote a private file
  * or a short value, which the pool can't redact.
  */
-import { type Caller, mayChange } from "./owners.ts";
-import type { AttemptRecord, TaskRecord } from "./records.ts";
+import { type Caller, mayChange } from "../owners.ts";
+import type { AttemptRecord, TaskRecord } from "../records.ts";
 
 /** The start of the only stored error that has no code. It is replicated state, so it never changes. */
 export const GIVEN_UP = "given up after ";
