@@ -4,7 +4,7 @@ import { type Client, createClient } from "../../src/client/index.ts";
 import { ClusterController, REPLICAS } from "../support/cluster-controller.ts";
 import { startTroika } from "../support/troika.ts";
 import type { Workerd } from "../support/workerd.ts";
-import { startOlder, switchCode } from "./older-replicas.ts";
+import { startOlder, switchAll } from "./older-replicas.ts";
 
 const UNUSUAL = "é😀\u2028\uFEFF\uFFFD\uFFFF\0 \uD800 \uDC00";
 const NOTE = { type: "note", payload: { text: UNUSUAL } };
@@ -20,14 +20,6 @@ beforeAll(async () => {
   await group.ready();
 });
 afterAll(() => workerd.close());
-
-/** Restarts each replica with the current code. */
-async function restart(): Promise<void> {
-  for (const name of REPLICAS) {
-    await switchCode(workerd.url, group.client, name);
-    await group.ready();
-  }
-}
 
 /** Sends new operations and all earlier ones, which must keep their log indexes. */
 async function write({ operations, cluster }: Client, count: number): Promise<void> {
@@ -59,17 +51,16 @@ async function expectAllAt(url: string): Promise<void> {
 
 test("no operation is lost by an upgrade, finalizing, a snapshot or a restore", async () => {
   await write(group.client, 20);
-  await restart();
+  await switchAll(workerd);
   await write(group.client, 20);
   await expectAllAt(workerd.url);
   await group.client.cluster.finalize();
   // These fill a row of the journal, so that some buckets are written too.
   await write(group.client, 520);
-  await restart();
+  await switchAll(workerd);
   await write(group.client, 1);
   for (const name of REPLICAS) await expectAllAt(`${workerd.url}/replicas/${name}`);
 
-  await fetch(`${workerd.url}/upgrade/coordinator-4`, { method: "POST" });
   await group.client.cluster.add({ node_id: "coordinator-4" });
   await expect
     .poll(() => workerd.logs.join(), { timeout: 30_000 })
