@@ -15,7 +15,11 @@ let workerd: Workerd;
 let cluster: ClusterController;
 beforeAll(async () => {
   // An idle cluster holds no elections, so keep this one awake.
-  workerd = await startWorkerd({ BENCH: "on", SLEEP_AFTER_MS: "3600000" }, [], CLOUDFLARE_CLOCK_WORKER);
+  workerd = await startWorkerd(
+    { BENCH: "on", SLEEP_AFTER_MS: "3600000", PROFILE: "cloudflare" },
+    [],
+    CLOUDFLARE_CLOCK_WORKER,
+  );
   cluster = new ClusterController(workerd.url);
   await addHistory(workerd, TASKS, Date.now() - TASKS - 60_000);
   await cluster.ready();

@@ -2,7 +2,7 @@
  * Tests `POST /api/v1/tasks/bulk` and the CLI and dashboard loops that call it. A fake leader and clock allow
  * task histories of any length.
  */
-import { afterEach, beforeEach, expect, it, vi } from "vitest";
+import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
 import { changeAll } from "../../cli/tasks/change-all.ts";
 import type { BulkDone, BulkRequest } from "../../src/api/tasks.ts";
 import { type Client, ClientError } from "../../src/client/index.ts";
@@ -37,7 +37,11 @@ function history(
   length: number,
   step: number,
   callMs: number,
-  { action = "cancel", leftovers = (): object => ({ type: "answer", result: { items: [] } }) } = {},
+  {
+    action = "cancel",
+    leftovers = (): object => ({ type: "answer", result: { items: [] } }),
+    dependents = (): object => ({ found: [], rest: [] }),
+  } = {},
 ) {
   const left = new Set(Array.from({ length: length / step }, (_, at) => String(at * step)));
   const fake = fakeGroup();
@@ -50,7 +54,7 @@ function history(
         outcome: { type: "tasks-changed", changed, skipped: task_ids.length - changed },
       };
     }
-    if (query.type === "dependents") return { type: "answer", result: { found: [], rest: [] } };
+    if (query.type === "dependents") return { type: "answer", result: dependents() };
     if (query.action !== action) return leftovers();
     const items: string[] = [];
     let at = Number(query.cursor ?? length);
@@ -165,6 +169,34 @@ it("the search for parent-failed tasks gives up on a long history, and reports a
   expect(done).toMatchObject({ matched: 10, changed: 10, skipped: 0, remaining: 0 });
   expect(pages).toBeLessThanOrEqual(10);
   expect(warnings).toEqual([expect.stringMatching(`^at least ${pages} matching tasks already failed`)]);
+});
+
+describe("if the clock stands still, a limit on reads ends", () => {
+  beforeEach(() => void vi.spyOn(Date, "now").mockReturnValue(Date.now()));
+  afterEach(() => void vi.restoreAllMocks());
+
+  it("the search for matches", async () => {
+    const { bulk } = history(4_000_000, 4_000_000, 0);
+    await expect(bulk(CANCEL)).rejects.toMatchObject({ status: 413 });
+    expect(await bulk({ ...CANCEL, cursor: "start" })).toMatchObject({ matched: 0, next_cursor: "3600000" });
+  });
+
+  it("the searches for leftovers and dependents", async () => {
+    let [pages, reads] = [0, 0];
+    const leftovers = (): object => ({
+      type: "answer",
+      result: { items: [], parent_failed: [`task-${++pages}`], next_cursor: "e1" },
+    });
+    const dependents = (): object => ({
+      found: [`child-${++reads}`],
+      rest: reads < 1_000 ? [{ task_id: "0", position: reads }] : [],
+    });
+    const { warnings } = await history(1_000, 100, 0, { leftovers, dependents }).bulk(CANCEL);
+    expect(warnings?.toSorted()).toEqual([
+      expect.stringMatching("^at least 200 matching tasks"),
+      expect.stringMatching("^at least 400 tasks"),
+    ]);
+  });
 });
 
 it.each([

@@ -2,11 +2,13 @@
  * Warns about leftovers: tasks that match a bulk action's filter, and that the user probably expects it to
  * cover, although the action doesn't apply to their status. They appear in none of the response's counts.
  */
+
 import { withoutUndefined } from "../../api/render.ts";
 import { yieldToEventLoop } from "../../protocol/event-loop.ts";
 import type { TaskFilter } from "../../protocol/rpc.ts";
 import type { ChangeablePage, Query } from "../../state-machine/views.ts";
 import type { RequestContext } from "../route.ts";
+import { searchLimit } from "../util/search-limit.ts";
 
 const IDS_PER_READ = 5_000;
 /** The time limit for the search. It starts with the newest tasks, so it may miss old ones in a long history. */
@@ -54,11 +56,12 @@ export async function warnOfLeftovers(
   if (filter.statuses !== undefined) return;
   const { search, idsIn, explain, ifUnknown } = LEFTOVERS[action];
   const began = Date.now();
+  const isOver = searchLimit(SEARCH_MS);
   const found = new Set<string>();
   let cursor: string | undefined;
   let isComplete = false;
   for (let pages = 0; !isComplete && found.size < IDS_PER_READ; pages++) {
-    if (pages >= PAGES_MIN && Date.now() - began >= SEARCH_MS) break;
+    if (pages > 0 && isOver() && pages >= PAGES_MIN) break;
     const page = { type: "changeable", limit: IDS_PER_READ, ...withoutUndefined({ cursor }) } as const;
     const consistency = pages === 0 ? "linearizable" : "leader";
     const read = await context.cluster.read({ ...page, ...filter, ...search }, consistency);

@@ -2,10 +2,7 @@
 import { type Mutation, test } from "../mutation.ts";
 
 const TIMERS = "src/runtime/timers.ts";
-const EXPORTS = test(
-  "test/cluster/cloudflare-clock.system.test.ts",
-  "exports from the leader cause no election (%i at once)",
-);
+const JOBS = "test/cluster/timers.test.ts";
 
 export const clock: readonly Mutation[] = [
   {
@@ -25,7 +22,7 @@ export const clock: readonly Mutation[] = [
     file: TIMERS,
     before: 'if (typeof IdentityTransformStream === "undefined") return resolve();',
     after: "return resolve();",
-    killer: EXPORTS,
+    killer: test(JOBS, "%s lets the clock catch up after a step"),
   },
   {
     id: "timer-for-each-job",
@@ -33,6 +30,6 @@ export const clock: readonly Mutation[] = [
     file: "src/protocol/event-loop.ts",
     before: "this.#turn ??= nextTurn()",
     after: "this.#turn = nextTurn()",
-    killer: EXPORTS,
+    killer: test(JOBS, "concurrent jobs stop the clock unless they share an event loop"),
   },
 ];
