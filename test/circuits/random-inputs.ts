@@ -1,5 +1,6 @@
 /** Generates random inputs for the test circuits, using every notation that circom accepts. */
 import { FIELD_ORDER } from "../../src/proofs/encoding/field.ts";
+import { rootOf } from "../../src/proofs/inputs/signal-input.ts";
 import type { Random } from "../proofs/random.ts";
 
 /** The shape of an input: the length of a plain signal, a bus, or an array of buses. */
@@ -15,14 +16,13 @@ export const SHAPES = {
   grid: { m: 4, unused: 1, s: 1, gone: 1 },
 } as const satisfies Record<string, Bus>;
 
-function literal({ pick, below, bigBelow }: Random): unknown {
+function literal({ pick, below, bigBelow }: Random, isPublic: boolean): unknown {
   const n = pick([
     0n,
     BigInt(below(10)),
     bigBelow(FIELD_ORDER),
     FIELD_ORDER - 1n,
-    FIELD_ORDER,
-    bigBelow(2n ** 300n),
+    ...(isPublic ? [] : [FIELD_ORDER, bigBelow(2n ** 300n)]),
   ]);
   const hex = n.toString(16);
   const texts = [
@@ -41,10 +41,11 @@ function literal({ pick, below, bigBelow }: Random): unknown {
 
 /**
  * Generates a random input. `flat` contains the same literals with each bus flattened to an array, because
- * snarkjs doesn't accept objects.
+ * snarkjs doesn't accept objects. Only the inputs that aren't in `publicInputs` can be outside the field.
  */
 export function randomInput(
   inputs: Bus,
+  publicInputs: readonly string[],
   random: Random,
 ): Readonly<Record<"input" | "flat", Record<string, unknown>>> {
   const grouped = (values: readonly unknown[]): unknown =>
@@ -55,7 +56,9 @@ export function randomInput(
     shape: Shape,
   ): { nested: unknown; dotted: [string, unknown][]; values: unknown[] } {
     if (typeof shape === "number") {
-      const values = Array.from({ length: shape }, () => literal(random));
+      const values = Array.from({ length: shape }, () =>
+        literal(random, publicInputs.includes(rootOf(name))),
+      );
       return { nested: grouped(values), dotted: [[name, grouped(values)]], values };
     }
     const list = Array.isArray(shape);

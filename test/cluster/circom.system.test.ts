@@ -9,6 +9,7 @@ import { fflonk, groth16, plonk } from "snarkjs";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { type Client, createClient } from "../../src/client/index.ts";
 import { FIELD_ORDER } from "../../src/proofs/encoding/field.ts";
+import { rootOf } from "../../src/proofs/inputs/signal-input.ts";
 import { readPoolConfiguration } from "../../worker-sim/pool/configuration.ts";
 import { PoolMetrics } from "../../worker-sim/pool/metrics.ts";
 import { createPool, type Pool } from "../../worker-sim/pool/pool.ts";
@@ -111,8 +112,10 @@ test.each(withSchemes(SHAPES).map((row, index) => ({ ...row, index })))(
   async ({ circuit, scheme, name, index }) => {
     const { wasm, zkey } = circuitFiles(circuit, scheme);
     const { fullProve, verify } = PROTOCOLS[scheme.protocol];
+    const { signals = [] } = await client.circuits.get(name);
+    const publicInputs = signals.map((signal) => rootOf(signal.name));
     for (let seed = index * SEEDS; seed < (index + 1) * SEEDS; seed++) {
-      const { input, flat } = randomInput(SHAPES[circuit], seeded(seed));
+      const { input, flat } = randomInput(SHAPES[circuit], publicInputs, seeded(seed));
       const { publicSignals } = await fullProve(flat, wasm, zkey);
       const task = await prove(name, input);
       expect(task, `seed ${seed}`).toMatchObject({ status: "completed", public_inputs: publicSignals });

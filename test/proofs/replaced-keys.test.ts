@@ -9,7 +9,13 @@ import { newTask } from "../../src/router/submissions/new-task.ts";
 import { trapdoor } from "./trapdoor.ts";
 
 async function contentHashOf(circuit: Circuit): Promise<string> {
-  const request = { circuit: taskCircuit(circuit), input: { n: 1 }, options: { priority: 0 }, holds: [], pointer: "" };
+  const request = {
+    circuit: taskCircuit(circuit),
+    input: { n: 1 },
+    options: { priority: 0 },
+    holds: [],
+    pointer: "",
+  };
   const task = await newTask(
     { ...request, task_id: "t", blinding: "1", statement: { public_inputs: [] } },
     1,
