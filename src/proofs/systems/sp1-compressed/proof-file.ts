@@ -3,8 +3,9 @@
 // below mirror the names and field order of SP1's types.
 //
 // SP1's verifier parses the proof again, and both parsers must see the same values. We therefore accept only
-// canonical encodings: no unreduced field elements, duplicate map keys or trailing bytes. We also run the
-// shape checks that SP1 added after 6.3.1, the version of the verifier that we use.
+// canonical encodings: no unreduced field elements, duplicate map keys or trailing bytes. We also run
+// some of the shape checks that SP1 added after 6.3.1, the version of the verifier that we use. Its source
+// shows that it makes each of the others later, or traps.
 
 import { DamagedFile, Malformed, WrongProver } from "../../verification/malformed.ts";
 import { PUBLIC_VALUES_BYTES_MAX } from "../zkvm/public-values.ts";
