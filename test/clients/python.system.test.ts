@@ -101,6 +101,21 @@ client.submit("echo", after=[first], files={"rest": b"!"}).wait(60).save("result
     expect(saved()).toBe("{}{'x': [1, 18446744073709551615]}!");
   });
 
+  test("a batch takes each item as it is yielded, including the contents of a rewritten file", async () => {
+    const printed = await python(`
+from pathlib import Path
+def requests():
+    reused, files = {"order": {}}, {"data": "data.txt"}
+    for amount in 100, 200, 300:
+        reused["order"]["amount"] = amount
+        Path("data.txt").write_text(f" {amount}")
+        yield troika.Request(reused, files=files)
+for task in client.batch("echo", requests()):
+    task.wait(60).save("result")
+    print(Path("result").read_text())`);
+    expect(printed.trim().split("\n")).toEqual([100, 200, 300].map((n) => `{'order': {'amount': ${n}}} ${n}`));
+  });
+
   test("an iterator of parents applies to every batch item that shares it", async () => {
     const printed = await python(`
 parent = client.submit("idle", {"parent": 1})
