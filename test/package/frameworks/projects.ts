@@ -67,6 +67,30 @@ async function vitest(project: Project): Promise<void> {
   await project.run("npx vitest run --pool vmThreads");
 }
 
+/** jsdom has no `fetch`, `TextEncoder` or `TextDecoder`, so a component's test mocks the client or supplies them. */
+async function jsdom(project: Project): Promise<void> {
+  project.write({
+    "package.json": '{"jest":{"testEnvironment":"jsdom"}}',
+    "bare.test.js": `const { ClientError, createClient, parseExactJson } = require("troika-client");
+      const { seal } = require("troika-client/sealed");
+      test("the client loads", async () => {
+        expect(String(parseExactJson("1000000000000000001"))).toBe("1000000000000000001");
+        const { tasks } = createClient({ url: process.env.TROIKA_URL });
+        await expect(tasks.submit("preimage", { input: new Map() })).rejects.toBeInstanceOf(ClientError);
+        await expect(seal("preimage", { input: new Map() }, {})).rejects.toBeInstanceOf(ClientError);
+      });`,
+    "fetch.test.js": `/** @jest-environment jest-fixed-jsdom */
+      const { createClient } = require("troika-client");
+      test("the client proves a task", async () => {
+        const { tasks } = createClient({ url: process.env.TROIKA_URL });
+        const { task_id } = await tasks.submit("preimage", { input: { preimage: [String(Date.now()), "7"] } });
+        expect((await tasks.wait(task_id, { timeout_ms: 120_000 })).status).toBe("completed");
+      }, 200_000);`,
+  });
+  await project.install("jest@30.5.2", "jest-environment-jsdom@30.5.2", "jest-fixed-jsdom@0.0.11");
+  await project.run("npx jest --runInBand");
+}
+
 const NEXT_FILES = {
   "package.json": "{}",
   "scenario.ts": SCENARIO,
@@ -120,6 +144,7 @@ export const PROJECTS: Readonly<Record<string, Check>> = {
   "nest-11": nest("11.0.24"),
   "nest-12": nest("12.1.0", "--type cjs --no-observe --skip-skills"),
   vitest,
+  jsdom,
   "next-14": next("14.2.35", "18.3.1"),
   "next-16": next("16.5.3", "19.3.1"),
   esbuild: program(
