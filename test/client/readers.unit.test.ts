@@ -169,16 +169,21 @@ describe("a consumer of operations", () => {
     expect(heard).toEqual([gap(0, 20), 5, gap(10, 25), 15]);
   });
 
-  test("without onGap, warns at most once a minute and continues", async () => {
-    const { client, warnings } = scripted([stream(...[1, 2, 3, 4].map((n) => commit(expired(n))))]);
-    for await (const { log_index } of client.operations.committed({ after: 0 })) {
-      vi.setSystemTime(log_index * 25_000);
-      if (log_index === 4) break;
-    }
-    expect(warnings).toEqual([
-      expect.stringContaining("after log index 0, up to 1,"),
-      expect.stringContaining("after log index 3, up to 4,"),
-    ]);
+  test.each([
+    ["skips what was removed from the log that it found at 0", 0, "resolved", 7],
+    ["throws if a later operation was removed", 0, "events-compacted", 6],
+    ["throws if it resumed from a position", 5, "events-compacted", 7],
+  ])("without onGap, %s", async (_, after, outcome, head) => {
+    const headers = { "content-type": "text/event-stream", "x-raft-applied-index": String(head) };
+    const { client, warnings } = scripted([() => new Response(commit(expired(7)), { headers })]);
+    expect(await outcomeOf(client.operations.committed({ after }).next())).toBe(outcome);
+    expect(warnings).toEqual([]);
+  });
+
+  test("without onGap, throws after a restore, even at 0", async () => {
+    const gaps = [{ reason: "restored", after: 0, through: 20 }];
+    const { client } = scripted([compacted, page(30, { gaps, items: [whole(5)] })]);
+    await expect(client.operations.committed({ after: 0 }).next()).rejects.toThrow("was restored");
   });
 
   const ahead = { reason: "ahead", after: 10, through: 510 };
