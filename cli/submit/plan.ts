@@ -110,6 +110,10 @@ export async function planRun(options: PlanOptions): Promise<Plan> {
       return {
         mistake: `${found.damaged} is damaged, so ${results?.pathOf(name)} may not be the result of ${place}. Move that result elsewhere to fetch it again`,
       };
+    if (found === "unrecorded")
+      return {
+        mistake: `${results?.pathOf(name)} already exists, but ${results?.records} has no hash of its input. If you moved the results, move their .troika-each directory too. Otherwise, choose a different --out`,
+      };
     if (found !== "other") return found === "result" ? "saved" : { name, label, place, given, digest, own };
     return {
       mistake: `${results?.pathOf(name)} already exists, and isn't the result of the current ${place}. Move it, or choose a different --out`,

@@ -118,7 +118,9 @@ test("each file in a directory becomes a task named after it, and a rerun proves
   };
   for (const [name, content] of Object.entries({ ...contents, "8.bin": "bad" }))
     written(`blocks/${name}`, content);
-  for (const name of [".DS_Store", "._7.bin", "Thumbs.db", "old/6.bin"]) written(`blocks/${name}`, "bad");
+  const downloadMarks = ["7.bin:Zone.Identifier", "7.ssz\uF03AZone.Identifier"];
+  for (const name of [".DS_Store", "._7.bin", "Thumbs.db", "old/6.bin", ...downloadMarks])
+    written(`blocks/${name}`, "bad");
   symlinkSync(written("elsewhere.bin", "linked"), path("blocks/link.bin"));
   const flags = ["block", '{"chain":1}', "--each", path("blocks"), "--as-file", "block", "--tag", "run"];
   flags.push("--file", `key=${written("key", "shared")}`, "--out", path("proofs"));
@@ -224,11 +226,11 @@ test("a truncated journal entry fails only its own input, and the message names 
   const { recipient } = await newIdentity();
   const flags = ["echo", "--each", inputs, "--out", out, "--seal", recipient, "--tag", "cut", "--no-wait"];
   await submit(...flags);
-  const records = join(out, ".troika-each");
+  const records = `${out}.troika-each`;
   const entry = join(records, readdirSync(records).find((name) => name.endsWith(".sealed")) ?? "");
   writeFileSync(entry, readFileSync(entry).subarray(0, 20));
   const printed = await submit(...flags);
-  expect(printed).toMatch(/truncated\/\.troika-each\/\w{64}\.sealed is damaged.* Delete it/);
+  expect(printed).toMatch(/truncated\.troika-each\/\w{64}\.sealed is damaged.* Delete it/);
   expect(printed).toContain("1 of 2 inputs were submitted");
   rmSync(entry);
   expect(await submit(...flags)).toContain("2 of 2 inputs were submitted");

@@ -4,7 +4,17 @@
  */
 import { spawn } from "node:child_process";
 import { once } from "node:events";
-import { existsSync, mkdirSync, readdirSync, readFileSync, statSync, writeFileSync } from "node:fs";
+import {
+  cpSync,
+  existsSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  renameSync,
+  rmSync,
+  statSync,
+  writeFileSync,
+} from "node:fs";
 import { join } from "node:path";
 import { text as textOf } from "node:stream/consumers";
 import { afterAll, beforeAll, expect, onTestFinished, test, vi } from "vitest";
@@ -90,9 +100,7 @@ async function startProver(
 const numberOf = ({ input }: LeaseOffer): number => (input as { readonly n: number }).n;
 const results = (out: string): Record<string, string> =>
   Object.fromEntries(
-    readdirSync(out).flatMap((name) =>
-      name.startsWith(".") ? [] : [[name, readFileSync(join(out, name, "result.bin"), "utf8")]],
-    ),
+    readdirSync(out).map((name) => [name, readFileSync(join(out, name, "result.bin"), "utf8")]),
   );
 
 test("a run survives a full backlog and a failover, lists its failures, and proves nothing twice", async () => {
@@ -153,7 +161,7 @@ test("a run survives a full backlog and a failover, lists its failures, and prov
   expect(third.code).toBe(0);
   expect(third.text).toContain('{"total":16,"saved_before":14,"saved":2,"failures":[]}');
   expect(proved.filter((n) => n !== 3).sort((a, b) => a - b)).toEqual([...good, 30, 31]);
-  expect(statSync(path("out/.troika-each")).mode & 0o077).toBe(0);
+  expect(statSync(path("out.troika-each")).mode & 0o077).toBe(0);
 
   written("inputs.jsonl", ['{"n":0}', ...lines].join("\n"));
   expect((await submit(...flags)).text).toContain(
@@ -161,8 +169,55 @@ test("a run survives a full backlog and a failover, lists its failures, and prov
   );
   expect(results(path("out"))[1]).toBe("result 1");
 
-  written("out/.troika-each/1.hash", "0a");
-  expect((await submit(...flags)).text).toContain("out/.troika-each/1.hash is damaged");
+  written("out.troika-each/1.hash", "0a");
+  expect((await submit(...flags)).text).toContain("out.troika-each/1.hash is damaged");
+});
+
+test("a run that 0.15.0 began resumes, and its hashes and journal leave --out", async () => {
+  cpSync(new URL("each-of-0.15.0", import.meta.url), path("old"), { recursive: true });
+  const flags = ["echo", "--each", path("old/inputs.jsonl"), "--out"];
+
+  // The old run was interrupted before it learned of its sealed tasks.
+  const journal = path("old/sealed/.troika-each");
+  const sent = readdirSync(journal).map((name) => JSON.parse(readFileSync(join(journal, name), "utf8")));
+  const submitted = await Promise.all(sent.map((one) => client.tasks.submit("echo", one.body, one)));
+  const sealing = ["--seal", sent[0].body.sealed.recipient, "--no-wait"];
+  expect((await submit(...flags, path("old/sealed"), ...sealing)).code).toBe(0);
+  const { items } = await client.tasks.list({ status: "pending" });
+  expect(new Set(items.map((task) => task.task_id))).toEqual(new Set(submitted.map((task) => task.task_id)));
+  expect(readdirSync(path("old/sealed"))).toEqual([]);
+  for (const { task_id } of submitted) await client.tasks.cancel(task_id);
+
+  await startProver("resumed", async (lease) => `new ${numberOf(lease)}`);
+  for (const before of [1, 2]) {
+    expect((await submit(...flags, path("old/plain"))).text).toContain(
+      `${before} of them from an earlier run`,
+    );
+    expect(results(path("old/plain"))).toEqual({ 1: "result 15001", 2: "new 15002" });
+  }
+});
+
+test("nothing is submitted if results have lost their hashes, have been swapped, or can't get any", async () => {
+  await startProver("moved", async (lease) => `result ${numberOf(lease)}`);
+  const each = (n: number, out: string) =>
+    submit("echo", "--each", written("moved.jsonl", `{"n":${n}}`), "--out", path(out), "--tag", `n${n}`);
+  expect((await each(801, "first/")).code).toBe(0);
+  renameSync(path("first"), path("moved"));
+  expect((await each(801, "moved")).text).toMatch(
+    /^Nothing was submitted:\n.*moved\.troika-each has no hash/,
+  );
+
+  // The hashes stay behind when the results move, so they may describe a later run by the time those return.
+  expect((await each(802, "first")).code).toBe(0);
+  writeFileSync(path("first/1/notes.txt"), "the user's own file");
+  expect((await each(802, "first")).text).toContain("1 of them from an earlier run");
+  rmSync(path("first"), { recursive: true });
+  renameSync(path("moved"), path("first"));
+  expect((await each(802, "first")).text).toContain("first/1 already exists, and isn't the result");
+
+  written("blocked.troika-each", "a file");
+  expect((await each(803, "blocked")).text).toMatch(/hashes.*blocked\.troika-each.*\nNothing was submitted/);
+  expect((await client.tasks.list({ tag: "n803" })).items).toEqual([]);
 });
 
 test("if the store loses a result, only that input fails, and deleting its task lets a rerun prove it again", async () => {

@@ -257,7 +257,7 @@ test("submit --each resumes from its journal without proving anything twice", as
 
   // Simulate a run that was interrupted after the cluster accepted a task, but before the journal recorded
   // its ID.
-  const [entry = "", ...others] = globSync(at("many", ".troika-each", "*.sealed"));
+  const [entry = "", ...others] = globSync(at("many.troika-each", "*.sealed"));
   const sent = { body: await sealEcho({ input: { n: 3 } }), idempotency_key: "interrupted" };
   const { task_id } = await client.tasks.submit("echo", sent.body, sent);
   writeFileSync(entry, JSON.stringify(sent));

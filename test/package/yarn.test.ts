@@ -73,7 +73,9 @@ test("submit --each saves a result", async () => {
   const code = `
     import { writeFile } from "node:fs/promises";
     const result = { name: "one", digest: "d", task_id: "t" };
-    await new ResultDirectory("results").save(result, (path) => writeFile(path + "/proof", "proof"));`;
+    const results = new ResultDirectory("results");
+    await results.create();
+    await results.save(result, (path) => writeFile(path + "/proof", "proof"));`;
   await withExport("ResultDirectory", "cli/submit/result-directory.ts", code);
   expect(readFileSync(at("results/one/proof"), "utf8")).toBe("proof");
 });
