@@ -39,7 +39,18 @@ export function findSymbols({ name, wasm, key, zkey }: Known): string | undefine
     const near = [...stemsOf(zkey), name].map((stem) => join(dirname(zkey), `${stem}.sym`));
     return (isUrl(zkey) ? [`${name}.sym`] : near).find(existsSync);
   }
-  return [wasm, isUrl(wasm) ? undefined : dirname(resolve(wasm)), key, zkey]
-    .flatMap((path) => (path === undefined || isUrl(path) ? [] : join(dirname(path), symbolsName(wasm))))
+  return findNear({ name, wasm, key, zkey }, symbolsName(wasm));
+}
+
+/** Looks for the `.r1cs` file next to the `.sym` file or, without one, for the one named after the wasm. */
+export function findConstraints(known: Known, sym: string | undefined): string | undefined {
+  const r1cs = (path: string): string => `${path.replace(/\.sym$/, "")}.r1cs`;
+  if (sym !== undefined) return [r1cs(sym)].find(existsSync);
+  return known.wasm && findNear(known, r1cs(symbolsName(known.wasm)));
+}
+
+function findNear({ wasm, key, zkey }: Known, file: string): string | undefined {
+  return [wasm, wasm === undefined || isUrl(wasm) ? undefined : dirname(resolve(wasm)), key, zkey]
+    .flatMap((path) => (path === undefined || isUrl(path) ? [] : join(dirname(path), file)))
     .find(existsSync);
 }

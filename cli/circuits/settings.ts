@@ -54,7 +54,9 @@ export function limitLines(
 ): readonly string[] {
   const is = dry ? "would be" : "is";
   if (nowMs === undefined)
-    return beforeMs === undefined ? [] : [`Its time limit of ${beforeMs / 1_000} s ${is} removed.`];
+    return beforeMs === undefined
+      ? ["It has no time limit."]
+      : [`Its time limit of ${beforeMs / 1_000} s ${is} removed.`];
   return nowMs === beforeMs
     ? [`It keeps its time limit of ${nowMs / 1_000} s. To remove the limit, use --max-runtime none.`]
     : [`Its time limit ${is} ${nowMs / 1_000} s.`];

@@ -5,7 +5,7 @@ import { basename, dirname, join } from "node:path";
 import { Problem, UsageProblem } from "../../process/problem.ts";
 import { identifier } from "../../src/api/fields.ts";
 import { isReservedName } from "../../src/proofs/built-in/index.ts";
-import { findSymbols, findWasm, symbolsName } from "../circuits/build-files.ts";
+import { findConstraints, findSymbols, findWasm, symbolsName } from "../circuits/build-files.ts";
 import { type Defined, define } from "../circuits/define.ts";
 import { isUrl } from "../circuits/source.ts";
 import { type Layout, routerUrl } from "../local-cluster/layout.ts";
@@ -67,7 +67,9 @@ export function filesOf(
 
 /** Returns a string that changes whenever one of the circuit's files is written, replaced or deleted. */
 export function stampOf(circuit: WatchedCircuit): string {
-  const stamps = Object.values(filesOf(circuit)).map((path = "") => {
+  const files = filesOf(circuit);
+  const r1cs = findConstraints({ ...circuit, wasm: files.wasm }, files.sym);
+  const stamps = [...Object.values(files), r1cs].map((path = "") => {
     try {
       const { ino, size, mtimeNs, ctimeNs } = statSync(path, { bigint: true });
       return [ino, size, mtimeNs, ctimeNs];
@@ -97,7 +99,7 @@ export async function readBuild(circuit: WatchedCircuit, layout: Layout, url: st
   const target = { url, state: dirname(layout.directory), replicas: layout.replicas, dryRun: true };
   // Unlike `circuits add`, accept a build without signal names, because this registration is temporary.
   const unchecked = sym === undefined;
-  const defined = await define({ ...target, ...files, sym, name: circuit.name, unchecked });
+  const defined = await define({ ...target, ...files, sym, name: circuit.name, unchecked, replaces: true });
   const warnings = [...defined.warnings];
   if (unchecked)
     warnings.push(

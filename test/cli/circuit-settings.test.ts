@@ -16,6 +16,12 @@ test("flags change only their own settings, and a definition file replaces all o
   const repeated = await add("--external");
   expect(await circuits.get("own")).toMatchObject(settings);
   expect(repeated).toContain("keeps its time limit of 90 s");
+  expect(repeated).toContain("It accepts unsealed tasks");
+  const flags = ["--external", "--sealed-only", "--url", url];
+  for (const more of [["--dry-run"], []])
+    expect((await troika("circuits", "add", "sealed", ...flags, ...more)).output).toContain(
+      "It accepts only sealed tasks.\nIt has no time limit.",
+    );
 
   expect(await add("--external", "--max-runtime", "7200", "--setup", "another")).toContain("7200 s");
   await add("--external", "--max-runtime", "none", "--dry-run");
