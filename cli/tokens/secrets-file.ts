@@ -3,7 +3,7 @@
 import { hash, randomBytes } from "node:crypto";
 import { existsSync } from "node:fs";
 import { dirname } from "node:path";
-import { parseEnv } from "node:util";
+import { parse as parseEnv } from "dotenv";
 import { writeAtomically } from "../../process/files/atomic-write.ts";
 import { flush } from "../../process/files/flush.ts";
 import { readJson, readText } from "../../process/files/read-json.ts";

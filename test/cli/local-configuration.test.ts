@@ -87,3 +87,17 @@ test("--apart uses the settings of both files, except for the bucket and the rep
   });
   expect(hostVariables(variables)).toEqual({ LEASE_MS: "900", MAX_ATTEMPTS: "5", TROIKA_TOKENS_2: "[]" });
 });
+
+test.for([
+  [`TROIKA_TOKENS: '[{"name":"ann"}]'`, '[{"name":"ann"}]'],
+  ['TROIKA_TOKENS="[{"name":"ann"}]"', '[{"name":"ann"}]'],
+  ["\uFEFFTROIKA_TOKENS=[] # none", "[]"],
+])("--apart reads %j in .dev.vars as wrangler does", async ([line = "", value]) => {
+  const { variables, requiresTokens } = await localCopy("", { ".dev.vars": `${line}\n` });
+  expect([hostVariables(variables), requiresTokens]).toEqual([{ TROIKA_TOKENS: value }, true]);
+});
+
+test("a .dev.vars in UTF-16 without a byte order mark is rejected, instead of losing its tokens", async () => {
+  const files = { ".dev.vars": Buffer.from("TROIKA_TOKENS=[]", "utf16le") };
+  await expect(localCopy("", files)).rejects.toThrow(/\.dev\.vars.*UTF-8/);
+});
