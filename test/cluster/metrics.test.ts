@@ -309,3 +309,10 @@ describe("alert rules and dashboard", () => {
     }
   });
 });
+
+it("every query of a metric that other services also export selects Troika's job", async () => {
+  for (const file of [ALERTS, DASHBOARD]) {
+    const selectors = (await readFile(file, "utf8")).match(/\b(?:http|process)_\w+(?:\{.*?\})?/g);
+    expect(selectors?.filter((selector) => !/job=\\?"troika/.test(selector))).toEqual([]);
+  }
+});

@@ -67,8 +67,8 @@ const operationSpace = (mebibytes: number, count: number): Record<string, Values
 });
 
 const requests = (failed: number): Record<string, Values> => ({
-  'http_requests_total{status="200"}': [0, 1_000 - failed],
-  'http_requests_total{status="503"}': [0, failed],
+  'http_requests_total{job="troika",status="200"}': [0, 1_000 - failed],
+  'http_requests_total{job="troika",status="503"}': [0, failed],
 });
 
 /** Builds one circuit's count of wrong proofs at each replica. */
@@ -293,6 +293,17 @@ export const cases: readonly Case[] = [
     series: replicas("troika_storage_repaired_seconds", -DAY_S - 1),
   },
   { alert: "TroikaServerErrors", when: "1.1 % are 5xx", series: requests(11), after_s: 310 },
+  {
+    alert: "TroikaServerErrors",
+    when: "half are 5xx, next to a busy service",
+    series: { ...requests(500), 'http_requests_total{job="other",status="200"}': [0, 1e6] },
+    after_s: 310,
+  },
+  {
+    alert: "TroikaServerErrors",
+    when: "only another service fails",
+    series: { ...requests(0), 'http_requests_total{job="other",status="503"}': [0, 1_000] },
+  },
   { alert: "TroikaServerErrors", when: "0.9 % are 5xx", series: requests(9) },
   {
     alert: "TroikaOperationsFill",
