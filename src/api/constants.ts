@@ -9,6 +9,8 @@ export const WAIT_S_MAX = 25;
 
 /** Number of tasks that one request can wait for. */
 export const WAITED_TASKS_MAX = 5_000;
+/** The maximum number of tasks or operations in one batch. */
+export const BATCH_ITEMS_MAX = 500;
 
 export const FILE_BYTES_MAX = 64_000_000_000;
 

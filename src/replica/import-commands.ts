@@ -3,10 +3,7 @@
 import { bytesOf } from "../protocol/codec.ts";
 import type { ImportLine } from "../state-machine/commands.ts";
 import { type Command, commandOf } from "../state-machine/index.ts";
-import { IMPORT_BYTES_MAX } from "./limits.ts";
-
-/** A larger task is imported in two commands. */
-const WHOLE_TASK_BYTES_MAX = IMPORT_BYTES_MAX;
+import { ENTRY_BYTES_MAX } from "./limits.ts";
 
 /**
  * Returns one command, or two for a task that doesn't fit in a log row. A task's input alone can almost fill a
@@ -15,7 +12,7 @@ const WHOLE_TASK_BYTES_MAX = IMPORT_BYTES_MAX;
 export function importCommands(line: Omit<ImportLine, "id" | "v">): readonly Command[] {
   const commandWith = (item: ImportLine["item"]) => commandOf({ ...line, item }, crypto.randomUUID());
   const whole = commandWith(line.item);
-  if (line.item.type !== "task" || bytesOf(whole) <= WHOLE_TASK_BYTES_MAX) return [whole];
+  if (line.item.type !== "task" || bytesOf(whole) <= ENTRY_BYTES_MAX) return [whole];
   const { input, ...record } = line.item.record;
   return [
     commandWith({ type: "input", task_id: record.task_id, input }),

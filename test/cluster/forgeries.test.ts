@@ -160,9 +160,13 @@ describe("a proof that is invalid for the task returns 422 and counts as an atte
 
   test("rejects a proof that is nested too deeply for a recursive parser", async () => {
     const offer = await lease();
-    const nested = `${"[".repeat(100_000)}${"]".repeat(100_000)}`;
-    const body = `{"worker_id":"forger","proof":${nested},"public_inputs":${nested}}`;
-    const { status, text } = await cluster.post(`/api/v1/leases/${offer.lease_id}/complete`, body);
+    const complete = (levels: number) => {
+      const nested = `${"[".repeat(levels)}${"]".repeat(levels)}`;
+      const body = `{"worker_id":"forger","proof":${nested},"public_inputs":${nested}}`;
+      return cluster.post(`/api/v1/leases/${offer.lease_id}/complete`, body);
+    };
+    expect((await complete(100_000)).text).toContain("nested more than 1000 levels deep");
+    const { status, text } = await complete(1_000);
     expect(status, text).toBe(422);
     expect((await taskOf(cluster, offer.task_id)).attempts_spent).toBe(1);
   });

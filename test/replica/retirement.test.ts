@@ -102,7 +102,7 @@ test("the memory limit is split between replicas whose location hints may resolv
   for (const hints of ["sam,enam,wnam", "apac,apac-ne,oc", "afr,weur,oc", "weur,weur,oc"])
     expect(memory(hints), hints).toBe(memory(""));
   for (const hints of ["weur,eeur,wnam", "apac-ne,apac-se,sam"])
-    expect(memory(hints), hints).toBe(3 * memory(""));
+    expect(memory(hints), hints).toBe(63_000_000);
 });
 
 test("a location hint outside the jurisdiction is rejected", () => {

@@ -1,7 +1,7 @@
 /** Tests how the router continues a batch after a leader has accepted only part of it. */
 import { expect, test } from "vitest";
 import { CommandSequence } from "../../src/router/cluster-client/command-sequence.ts";
-import { commitInOrder } from "../../src/router/routes/operation-batches.ts";
+import { OrderedCommits } from "../../src/router/routes/operation-batches.ts";
 import { committedStatus } from "../../src/router/routes/operation-commands.ts";
 import { OPERATION_BYTES_MAX } from "../../src/state-machine/apply/operations.ts";
 import { type Command, commandOf } from "../../src/state-machine/index.ts";
@@ -79,7 +79,9 @@ test("once an import has rejected an item, the router doesn't send the rest, whi
     command: commandOf(putOperation(id), id),
     bytes: 400_000,
   }));
-  const results = await commitInOrder({ deadline: 0, extend() {}, proposeSequence } as never, items);
+  const commits = new OrderedCommits({ deadline: 0, extend() {}, proposeSequence } as never);
+  for (const item of items) await commits.add(item);
+  const results = [...(await commits.finish()).values()];
   expect(results).toMatchObject(items.map(() => ({ problem: { code: "import-in-progress" } })));
   expect(machine.coordinator.operationSpace.count).toBe(0);
 });

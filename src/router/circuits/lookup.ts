@@ -9,6 +9,7 @@ import { identifier } from "../../api/fields.ts";
 import { problem, type Result } from "../../api/problem.ts";
 import { sealed } from "../../api/sealed.ts";
 import type { Configuration } from "../../config/configuration.ts";
+import { KEY_CACHE_BYTES } from "../../config/memory.ts";
 import { type CanonicalInput, type Circuit, circuitsOf, type Steps } from "../../proofs/built-in/index.ts";
 import { taskContext } from "../../proofs/encoding/context.ts";
 import { InvalidField } from "../../proofs/inputs/invalid-field.ts";
@@ -74,7 +75,7 @@ export interface TaskCircuit
 const KEY_BYTES = 130_000;
 const KEY_BYTES_PER_SIGNAL = 450;
 /** This isolate's cache of registered circuits. */
-const prepared = new BoundedCache<TaskCircuit>(8_000_000);
+const prepared = new BoundedCache<TaskCircuit>(KEY_CACHE_BYTES);
 /**
  * Limits the total size of the keys in one batch, which keeps them in memory even after they are evicted from
  * the cache. This allows 500 keys with 256 signals each.

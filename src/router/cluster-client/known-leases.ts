@@ -4,6 +4,7 @@
  * machine still checks that the lease is valid when it applies the completion.
  */
 
+import { LEASE_CACHE_BYTES } from "../../config/memory.ts";
 import type { LeaseStatus } from "../../protocol/rpc.ts";
 import type { LeaseGrant } from "../../state-machine/outcomes.ts";
 import { BoundedCache } from "../../util/bounded-cache.ts";
@@ -42,4 +43,4 @@ export class KnownLeases {
 }
 
 /** The lease cache that all requests in this isolate share. */
-export const knownLeases = new KnownLeases(4_000_000);
+export const knownLeases = new KnownLeases(LEASE_CACHE_BYTES);

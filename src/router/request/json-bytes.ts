@@ -2,7 +2,7 @@
 
 const byteOf = (character: string): number => character.charCodeAt(0);
 export const QUOTE = byteOf('"');
-const BACKSLASH = byteOf("\\");
+export const BACKSLASH = byteOf("\\");
 export const COMMA = byteOf(",");
 export const COLON = byteOf(":");
 export const OPEN_LIST = byteOf("[");

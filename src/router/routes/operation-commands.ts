@@ -4,10 +4,9 @@ import type { OperationStanding, operationSubmission } from "../../api/operation
 import { problem, type Result } from "../../api/problem.ts";
 import { renderOperationStatus } from "../../api/render.ts";
 import { type CommandBody, isStoreFull, type Outcome } from "../../state-machine/index.ts";
+import { writeExactJson } from "../../util/exact-numbers.ts";
 import { utf8Length } from "../../util/utf8.ts";
-import { invalidBody } from "../request/request-body.ts";
 import { canonicalJson, sha256Hex } from "../util/digest.ts";
-import { type ExactJson, NESTING_MAX } from "../util/exact-json.ts";
 import { outcomeOf } from "./requests.ts";
 
 type Submitted = z.output<typeof operationSubmission>;
@@ -26,15 +25,13 @@ function expiryOf({ timestamp, ttl_ms }: Submitted): Pick<PutOperationBody, "not
 export async function putCommand(
   operationId: string,
   submitted: Submitted,
-  { exact, ttl_ms }: { readonly exact: ExactJson; readonly ttl_ms: number },
-): Promise<Result<PutOperationBody>> {
+  { exact, ttl_ms }: { readonly exact: unknown; readonly ttl_ms: number },
+): Promise<PutOperationBody> {
   const { type, daemon_id, timestamp, schema_version } = submitted;
-  const sent = (exact.value as { readonly payload: unknown }).payload;
-  const payload = exact.text(sent);
+  const sent = (exact as { readonly payload: unknown }).payload;
+  const payload = writeExactJson(sent);
   // Only an object or a list can contain keys to sort.
-  const canonical = typeof sent === "object" ? exact.text(sent, canonicalJson) : payload;
-  if (payload === undefined || canonical === undefined)
-    return invalidBody(`payload is nested more than ${NESTING_MAX} levels deep`);
+  const canonical = typeof sent === "object" ? canonicalJson(sent) : payload;
   const operation = {
     operation_id: operationId,
     type,
@@ -45,7 +42,7 @@ export async function putCommand(
     ...(daemon_id !== undefined && { daemon_id }),
     ...(timestamp !== undefined && { timestamp }),
   };
-  return { ok: true, value: { type: "put-operation", operation, ttl_ms, ...expiryOf(submitted) } };
+  return { type: "put-operation", operation, ttl_ms, ...expiryOf(submitted) };
 }
 
 /** Returns the status of a committed operation, or the problem if it was rejected or has failed. */

@@ -23,6 +23,8 @@ import { propose } from "./requests.ts";
 const PROOFS_IN_MEMORY_MAX = 4;
 const PAUSE_HEARTBEATS = 2;
 
+const TOO_BUSY: Result<never> = { ok: false, problem: tooBusy("proof verifications") };
+
 const semaphore = new BufferSemaphore(PROOFS_IN_MEMORY_MAX);
 let lastEndedAt = 0;
 
@@ -75,6 +77,7 @@ export async function verifyProofFile(
     );
 
   const verifying = semaphore.run<Result<ProofVerdict>>(async () => {
+    if (!(await context.memory.reserve(bytes))) return TOO_BUSY;
     const read = await awaitStore(context, bytesOf(context, found.value));
     if (!read.ok) return read;
     const pauseMs = PAUSE_HEARTBEATS * context.configuration.heartbeat_ms;
@@ -90,5 +93,5 @@ export async function verifyProofFile(
       context.cluster.extend(lastEndedAt + FORWARD_MS - context.cluster.deadline);
     }
   });
-  return verifying ?? { ok: false, problem: tooBusy("proof verifications") };
+  return verifying ?? TOO_BUSY;
 }

@@ -189,7 +189,7 @@ export const workerRoutes: readonly Route[] = [
     },
     problems: ["worker-unknown", "not-owner", "boot-superseded", ...WRITE_PROBLEMS],
     handle: async (context, { params: { worker_id }, body: { boot_id, max, wait, change_ms } }) => {
-      const waitMs = Math.round(wait * 1_000);
+      const waitMs = context.memory.park() ? Math.round(wait * 1_000) : 0;
       const commandId = crypto.randomUUID();
       const applied = await context.cluster.pull({
         command_id: commandId,

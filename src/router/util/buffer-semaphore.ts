@@ -1,15 +1,12 @@
 /** A non-blocking semaphore that limits how many requests can hold a large buffer at once. */
-import { startInterval } from "../../runtime/timers.ts";
+import { Permit } from "./permit.ts";
 
-/**
- * A permit expires if it isn't renewed for this long. When a client disconnects, the runtime drops its
- * request and timers without running `finally` blocks.
- */
+/** How long a permit lasts without being renewed. One verification can block the thread for many seconds. */
 const ABANDONED_MS = 30_000;
 
 export class BufferSemaphore {
   readonly #max: number;
-  readonly #taken = new Set<{ renewed_at: number }>();
+  readonly #taken = new Set<Permit>();
 
   constructor(max: number) {
     this.#max = max;
@@ -17,16 +14,13 @@ export class BufferSemaphore {
 
   /** Runs `work` if a permit is available. Otherwise returns undefined without starting it. */
   run<Value>(work: () => Promise<Value>): Promise<Value> | undefined {
-    for (const other of this.#taken)
-      if (Math.abs(Date.now() - other.renewed_at) > ABANDONED_MS) this.#taken.delete(other);
+    for (const other of this.#taken) if (other.idleMs(Date.now()) > ABANDONED_MS) this.#taken.delete(other);
     if (this.#taken.size >= this.#max) return undefined;
-    const permit = { renewed_at: Date.now() };
+    const permit = new Permit();
     this.#taken.add(permit);
-    const stopRenewing = startInterval(ABANDONED_MS / 3, () =>
-      Object.assign(permit, { renewed_at: Date.now() }),
-    );
+    permit.keepRenewing();
     return work().finally(() => {
-      stopRenewing();
+      permit.end();
       this.#taken.delete(permit);
     });
   }

@@ -11,6 +11,7 @@ import { type Problem, problem } from "../../api/problem.ts";
 import type { IsDecided, Steps } from "../../proofs/built-in/index.ts";
 import { yieldToEventLoop } from "../../protocol/event-loop.ts";
 import { startTimer } from "../../runtime/timers.ts";
+import { Permit } from "./permit.ts";
 
 const POLL_MS = 100;
 const ABANDONED_MS = 2_000;
@@ -25,10 +26,6 @@ export function tooBusy(what: string): Problem {
   return problem("overloaded", detail);
 }
 
-interface Slot {
-  moved_at: number;
-}
-
 interface Waiter {
   readonly isDecided: IsDecided;
   readonly deadline: number;
@@ -38,7 +35,7 @@ interface Waiter {
 
 export class ConcurrencyLimiter {
   readonly #max: number;
-  #slots: readonly Slot[] = [];
+  #slots: readonly Permit[] = [];
   /** The waiters, oldest first. A waiter keeps its position if it wakes up and finds no free slot. */
   readonly #waiting = new Set<Waiter>();
   /** The time by which every waiter will have polled again, unless its request was dropped. */
@@ -59,8 +56,8 @@ export class ConcurrencyLimiter {
       for (let step = steps.next(); ; step = steps.next()) {
         if (step.done) return { type: "result", value: step.value };
         await yieldToEventLoop();
-        slot.moved_at = Date.now();
-        if (slot.moved_at >= deadline) return { type: "too-busy" };
+        slot.renew();
+        if (Date.now() >= deadline) return { type: "too-busy" };
       }
     } finally {
       this.#slots = this.#slots.filter((other) => other !== slot);
@@ -84,18 +81,18 @@ export class ConcurrencyLimiter {
     }
   }
 
-  async #enter(waiter: Waiter): Promise<Slot | undefined> {
+  async #enter(waiter: Waiter): Promise<Permit | undefined> {
     try {
       for (;;) {
         const now = Date.now();
         if (this.#slots.length >= this.#max) {
-          this.#slots = this.#slots.filter(({ moved_at }) => Math.abs(now - moved_at) < ABANDONED_MS);
+          this.#slots = this.#slots.filter((slot) => slot.idleMs(now) < ABANDONED_MS);
         }
         const isNew = !this.#waiting.has(waiter);
         const givesWay =
           isNew && now <= this.#polledBy && [...this.#waiting].some(({ wake }) => wake !== undefined);
         if ((this.#slots.length < this.#max && !givesWay) || waiter.isDecided()) {
-          const slot = { moved_at: now };
+          const slot = new Permit();
           this.#slots = [...this.#slots, slot];
           return slot;
         }

@@ -24,7 +24,7 @@ export const restoring: readonly Mutation[] = [
     id: "large-task-imported-whole",
     fault: "a task that exceeds a row can't be imported",
     file: "src/replica/import-commands.ts",
-    before: "bytesOf(whole) <= WHOLE_TASK_BYTES_MAX",
+    before: "bytesOf(whole) <= ENTRY_BYTES_MAX",
     after: "true",
     killer: LARGEST,
   },

@@ -7,6 +7,7 @@ import type { Random } from "../../raft/simulation/random.ts";
 
 /** The small values that a seed may choose, by file. A constant without any is set by the plan instead. */
 const SMALL_VALUES: Readonly<Record<string, Readonly<Record<string, readonly number[]>>>> = {
+  "config/memory": { RECORDS_SHARE_MAX: [] },
   "replica/limits": {
     BATCH_BYTES_MAX: [3_000],
     LOG_CACHE_BYTES_MAX: [1, 5_000],
@@ -14,10 +15,9 @@ const SMALL_VALUES: Readonly<Record<string, Readonly<Record<string, readonly num
     ROW_BYTES_MAX: [],
     PENDING_BYTES_MAX: [],
     POSTPONED_BYTES_MAX: [],
-    MEMORY_SHARE: [],
     STORAGE_SHARE: [],
   },
-  "replica/import-commands": { WHOLE_TASK_BYTES_MAX: [0] },
+  "replica/import-commands": { ENTRY_BYTES_MAX: [0] },
   "replica/streamed-responses": { CHUNK_CHARACTERS: [] },
   "replica/consensus/proposal-queue": { QUEUE_COMMANDS_MAX: [12] },
   "replica/leader/file-recount": { RESULT_MS: [] },
@@ -102,12 +102,17 @@ export const adjustable = new Map<
 
 /** Rewrites a source file so that its listed constants are adjustable. Throws if one no longer exists. */
 export function withAdjustableConstants(url: string, source: string): string {
-  const [, file = ""] = /\/src\/((?:replica|state-machine)\/.*)\.ts$/.exec(url) ?? [];
+  const [, file = ""] = /\/src\/((?:config|replica|state-machine)\/.*)\.ts$/.exec(url) ?? [];
   const names = Object.keys(SMALL_VALUES[file] ?? {});
   if (names.length === 0) return source;
   let text = `${source}\nimport { adjustable } from ${JSON.stringify(import.meta.url)};\n`;
   for (const name of names) {
-    if (!source.includes(`const ${name} =`)) throw new Error(`${file} has no constant ${name}`);
+    // An imported constant is adjusted only within this file.
+    text = text.replace(
+      new RegExp(`import { ${name} } (from .*;)`),
+      `import { ${name} as usual } $1 const ${name} = usual;`,
+    );
+    if (!text.includes(`const ${name} =`)) throw new Error(`${file} has no constant ${name}`);
     text = text.replace(`const ${name} =`, `let ${name} =`);
     text += `adjustable.set("${file} ${name}", { usual: ${name}, set: (value) => { ${name} = value; } });\n`;
   }

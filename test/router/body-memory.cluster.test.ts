@@ -2,7 +2,7 @@
 import { connect, type Socket } from "node:net";
 import { afterAll, beforeAll, expect, it, onTestFinished } from "vitest";
 import { type Client, createClient } from "../../src/client/index.ts";
-import { BUDGET_BYTES } from "../../src/router/request/body-budget.ts";
+import { BODY_LIMITS } from "../../src/config/memory.ts";
 import { untilReady } from "../support/troika.ts";
 import { startWorkerd, type Workerd } from "../support/workerd.ts";
 
@@ -19,7 +19,7 @@ afterAll(() => workerd.close());
 async function slowUpload(): Promise<Socket> {
   const { hostname, port } = new URL(workerd.url);
   const socket = connect(Number(port), hostname);
-  const bytes = BUDGET_BYTES / 2;
+  const bytes = BODY_LIMITS.received / 2;
   const head = `POST /api/v1/operations HTTP/1.1\r\nhost: ${hostname}\r\ncontent-length: ${bytes}\r\n\r\n`;
   await new Promise((resolve) => socket.write(head + " ".repeat(bytes - 1_000), resolve));
   const trickling = setInterval(() => socket.writable && socket.write(" "), 200);
@@ -59,4 +59,28 @@ it("slow uploads keep out neither small requests nor completions, and free the b
   expect((await client.operations.batch(items)).items.filter((item) => "log_index" in item)).toHaveLength(
     500,
   );
+}, 120_000);
+
+it("a full batch doesn't wait for requests that are sleeping", async () => {
+  const submit = async (): Promise<readonly unknown[]> => {
+    const items = Array.from({ length: 500 }, () => ({
+      circuit: "noop",
+      input: { data: crypto.randomUUID() },
+    }));
+    const batch = (await (await post("/api/v1/tasks/batch", { items })).json()) as {
+      items: { task_id: string }[];
+    };
+    return batch.items.map((item) => item.task_id);
+  };
+  const ids = (await Promise.all(Array.from({ length: 10 }, submit))).flat();
+  let ended = 0;
+  const waits = Array.from({ length: 6 }, () =>
+    post("/api/v1/tasks/batch/wait", { task_ids: ids }).finally(() => ended++),
+  );
+  // A wait with as many IDs takes as long to reach the replica.
+  await post("/api/v1/tasks/batch/wait", { task_ids: ids, wait: 1 });
+  const items = [{ operation_id: "padded", type: "t", payload: 1 }];
+  expect([(await post("/api/v1/operations", { items }, 5 * 2 ** 20)).status, ended]).toEqual([200, 0]);
+  await post(`/api/v1/tasks/${ids[0]}/cancel`, {});
+  for (const wait of waits) expect(await (await wait).json()).toMatchObject({ ended: [{ task_id: ids[0] }] });
 }, 120_000);

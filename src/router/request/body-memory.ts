@@ -1,0 +1,150 @@
+/**
+ * The memory that one request's body takes, from the isolate's budgets (see config/memory.ts).
+ *
+ * A large body first waits for space for its bytes, and then every body waits for space for its parsed form. No
+ * request waits for these in the other order, so requests can't end up waiting for each other.
+ */
+import type { Configuration } from "../../config/configuration.ts";
+import { BODY_LIMITS, type BodyLimits, HOST_BODY_LIMITS, isHost } from "../../config/memory.ts";
+import { Budget, Share } from "./memory-budget.ts";
+
+/** A body up to this size is read without waiting. */
+export const SMALL_BYTES_MAX = 64 * 1_024;
+/** What a request weighs apart from its body. */
+const REQUEST_WEIGHT = 1_024;
+/** A body up to this weight isn't worth a timer. If its request is slow, the share simply expires. */
+const LIGHT_WEIGHT_MAX = 4 * 1_024;
+/** The heaviest bodies run one at a time instead of being rejected. They leave this much for completions. */
+const SPARE_WEIGHT = 1_048_576;
+
+const EMPTY = new Uint8Array();
+
+export type Budgets = Readonly<Record<keyof BodyLimits, Budget>>;
+
+export function createBudgets({ received, large, small, parked }: BodyLimits): Budgets {
+  return {
+    received: new Budget(received),
+    large: new Budget(large),
+    small: new Budget(small),
+    parked: new Budget(parked),
+  };
+}
+
+/** Collects chunks in one buffer, because a list of tiny chunks would take far more memory. */
+export class GrowingBuffer {
+  #buffer = EMPTY;
+  #length = 0;
+
+  get bytes(): Uint8Array {
+    return this.#buffer.subarray(0, this.#length);
+  }
+
+  /** Adds a chunk. The buffer grows beyond `expected` bytes only if its content does. */
+  append(chunk: Uint8Array, expected: number): void {
+    const length = this.#length + chunk.length;
+    if (length > this.#buffer.length) {
+      const larger = new Uint8Array(length > expected ? 2 * length : Math.min(2 * length, expected));
+      larger.set(this.#buffer);
+      this.#buffer = larger;
+    }
+    this.#buffer.set(chunk, this.#length);
+    this.#length = length;
+  }
+
+  clear(): void {
+    this.#buffer = EMPTY;
+    this.#length = 0;
+  }
+}
+
+export class BodyMemory {
+  readonly #budgets: Budgets;
+  readonly #isWorker: boolean;
+  #shares: Share[] = [];
+  #weight = 0;
+
+  constructor(budgets: Budgets, isWorker: boolean) {
+    this.#budgets = budgets;
+    this.#isWorker = isWorker;
+  }
+
+  /**
+   * Collects a body that may be large.
+   *
+   * @param read Returns the next chunk, or undefined at the end.
+   * @param size If no size was announced, `max` is reserved as soon as the body turns out to be large.
+   */
+  async receive(
+    read: () => Promise<Uint8Array | undefined>,
+    { announced, max }: { readonly announced: number | undefined; readonly max: number },
+    buffer = new GrowingBuffer(),
+  ): Promise<Uint8Array | "too-large" | "too-busy"> {
+    const share = this.#share("received", announced ?? max);
+    const begin = async (): Promise<boolean> => {
+      if (!(await share.take())) return false;
+      share.beginUpload(() => buffer.clear());
+      return true;
+    };
+    if (announced !== undefined && !(await begin())) return "too-busy";
+    let received = 0;
+    for (let chunk = await read(); chunk !== undefined; chunk = await read()) {
+      received += chunk.length;
+      if (received > max) return "too-large";
+      if (share.upload === undefined && received > SMALL_BYTES_MAX && !(await begin())) return "too-busy";
+      if (share.upload !== undefined && !share.receive(received)) return "too-busy";
+      buffer.append(chunk, announced ?? max);
+    }
+    return share.upload === undefined || share.endUpload() ? buffer.bytes : "too-busy";
+  }
+
+  /** Waits for the memory to parse a body of `bytes`, and to process it. Returns false if there is none. */
+  async weigh(bytes: number, weight: number): Promise<boolean> {
+    const kind = bytes > SMALL_BYTES_MAX ? "large" : "small";
+    this.#weight = Math.min(REQUEST_WEIGHT + weight, this.#budgets[kind].bytesMax - SPARE_WEIGHT);
+    const share = this.#share(kind, this.#weight);
+    if (!(await share.take())) return false;
+    if (this.#weight > LIGHT_WEIGHT_MAX) share.keep();
+    return true;
+  }
+
+  /** Waits for space for `bytes` that are never parsed as a whole. Returns false if there is none. */
+  async reserve(bytes: number): Promise<boolean> {
+    const share = this.#share("received", bytes);
+    if (!(await share.take())) return false;
+    share.keep();
+    return true;
+  }
+
+  /**
+   * Moves the body out of other requests' way, before a handler sleeps or computes for long. Returns false if too
+   * many others have done so. The body then stays where it was, and the handler must not sleep.
+   */
+  park(): boolean {
+    const share = new Share(this.#budgets.parked, this.#weight, this.#isWorker);
+    const isLight = this.#weight <= LIGHT_WEIGHT_MAX;
+    if (!isLight && !share.tryTake()) return false;
+    this.release();
+    if (!isLight) share.keep();
+    this.#shares.push(share);
+    return true;
+  }
+
+  release(): void {
+    for (const share of this.#shares) share.release();
+    this.#shares = [];
+  }
+
+  #share(kind: keyof Budgets, bytes: number): Share {
+    const share = new Share(this.#budgets[kind], bytes, this.#isWorker);
+    this.#shares.push(share);
+    return share;
+  }
+}
+
+const budgets = createBudgets(BODY_LIMITS);
+const hostBudgets = createBudgets(HOST_BODY_LIMITS);
+
+/** Returns a request's part of this isolate's budgets, which is empty until it reads its body. */
+export function bodyMemory(configuration: Configuration, isWorker: boolean): BodyMemory {
+  return new BodyMemory(isHost(configuration) ? hostBudgets : budgets, isWorker);
+}
