@@ -168,11 +168,6 @@ export async function initHosts(options: InitOptions): Promise<readonly string[]
     throw new UsageProblem(
       `These hosts take their settings from ${installed.directory}, so leave out --variables.`,
     );
-  // Preserve an existing cluster's input retention.
-  const { INPUT_RETENTION } =
-    existing === undefined
-      ? { INPUT_RETENTION: options.is_joining ? undefined : "until-proved" }
-      : await asOwnerOf(existing, () => readVariables(existing));
   const file = variables ?? existing;
   const isLocal = [...urls.map((url) => new URL(url).hostname), ...publicNames.map(urlHost)].every(
     isLoopback,
@@ -207,7 +202,7 @@ export async function initHosts(options: InitOptions): Promise<readonly string[]
     if (replica !== installed?.replica)
       await writeSecret(
         join(own, "variables.json"),
-        `${JSON.stringify({ INPUT_RETENTION, ...given }, undefined, 2)}\n`,
+        `${JSON.stringify(given, undefined, 2)}\n`,
       );
     writeFileSync(join(own, "troika.service"), systemdUnit(replica));
     if (!secure) continue;

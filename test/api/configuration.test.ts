@@ -32,7 +32,7 @@ describe("configuration", () => {
       max_attempts: 4,
       max_backlog: 100_000,
       max_backlog_bytes: 2_000_000_000,
-      input_retention: "until-deleted",
+      input_retention: "until-proved",
       retention_ms: 604_800_000,
       operation_ttl_ms: 604_800_000,
       faults: false,

@@ -71,7 +71,6 @@ describe("hosts init", () => {
     expect(after.peers["coordinator-3"]).toBe("https://10.0.1.3:9443");
     expect(certificateOf("coordinator-3").checkIP("10.0.1.3")).toBeDefined();
     expect(readVariables(join(host("coordinator-1"), "variables.json")).TROIKA_TOKENS).toContain('"ops"');
-    expect(readVariables(join(host("coordinator-1"), "variables.json")).INPUT_RETENTION).toBe("until-proved");
   });
 
   test("keeps the other hosts and the cluster ID when rerun for one host", async () => {

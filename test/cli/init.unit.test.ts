@@ -24,7 +24,6 @@ test("the generated wrangler.toml matches Troika's own, except for the build sec
   expect(settingsOf(read("wrangler.toml"))).toEqual(
     own.filter((line) => !/^(\[build|command|watch_dir)/.test(line)),
   );
-  expect(read("wrangler.toml")).toContain('INPUT_RETENTION = "until-proved"');
 });
 
 test("a rerun preserves the user's edits, even in files saved on Windows", async () => {

@@ -116,6 +116,7 @@ describe("GET /api/v1/tasks/{id}", () => {
       "attempts_spent",
       "losses",
       "tags",
+      "input_retention",
       "created_index",
       "waiting",
       "request_id",

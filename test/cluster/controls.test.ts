@@ -10,7 +10,7 @@ import { databaseOf } from "./storage.ts";
 let cluster: Cluster;
 beforeAll(async () => {
   cluster = await startCluster({
-    variables: { BENCH: "on", INPUT_RETENTION: "until-proved", LOG_TAIL_MS: "1000" },
+    variables: { BENCH: "on", LOG_TAIL_MS: "1000" },
   });
   await ready(cluster);
 });

@@ -193,7 +193,7 @@ test("rows left by an interrupted snapshot download survive a restart, but not a
   expect(tablesWith("MARKED")).toEqual(["live_1"]);
 });
 
-test("without INPUT_RETENTION, an input is purged when its task is deleted or ages out", async () => {
+test("a kept input is purged when its task is deleted or ages out", async () => {
   group = await Group.founded({ variables: { RETENTION_MS: String(2 * TEN_MINUTES) } });
   for (const taskId of ["deleted", "old"]) {
     await group.apply(submission(taskId, `MARKED ${taskId}`));
