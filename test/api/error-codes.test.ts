@@ -1,5 +1,6 @@
 import { readdirSync, readFileSync } from "node:fs";
 import { expect, test } from "vitest";
+import { MISMATCH_DEFERRED } from "../../src/state-machine/rejections.ts";
 import { errorCodeOf } from "../../src/api/error-codes.ts";
 import { renderAttempt, renderTask } from "../../src/api/render.ts";
 import type { TaskView } from "../../src/state-machine/views.ts";
@@ -46,7 +47,7 @@ test("the reference lists exactly the codes that Troika produces", () => {
     ...found(sourcesIn("src/state-machine"), /(?:error(?::| =)|[?:,]|^)\s+`([a-z-]+): /gm),
     ...found(union, /"([a-z-]+)"/g),
     ...found(sourcesIn("worker-sim/pool"), /error_code: "([a-z-]+)"/g),
-    ...["given-up", "exit-N", "killed-SIGNAL"],
+    ...["given-up", "exit-N", "killed-SIGNAL", MISMATCH_DEFERRED],
   ];
   const [, section = ""] = textOf("docs/reference/tasks.md").split(/^## Error codes$/m);
   const firstCells = found(section.split("\n## ")[0] ?? "", /^\| (.*?) \|/gm).slice(1);

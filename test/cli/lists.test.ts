@@ -37,7 +37,7 @@ test("in a pipe, tasks keeps the columns and cells of earlier releases", async (
   ]);
 });
 
-test("tasks --name continues past empty pages, and fails if the cluster doesn't support the filter", async () => {
+test("tasks --name continues past empty pages", async () => {
   const task = { task_id: "a", status: "failed", circuit: "merkle", created_at: "2026-12-24T20:00:00Z" };
   const { url, seen } = await scriptedServer(
     respondWith(200, { items: [], next_cursor: "9" }),
@@ -45,9 +45,6 @@ test("tasks --name continues past empty pages, and fails if the cluster doesn't 
   );
   expect((await troika("tasks", "--name", "Order 7", "--url", url)).output).toMatch(/^Order 7 +a /m);
   expect(seen[1]?.path).toContain("name=Order+7");
-  await expect(troika("tasks", "--name", "Order 8", "--url", url)).rejects.toThrow(
-    "by name requires Troika 0.6.0",
-  );
 });
 
 test.each(["cancel", "delete"])("%s fails if the response isn't from Troika", async (command) => {

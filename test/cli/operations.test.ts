@@ -155,19 +155,3 @@ test("delete refuses an index beyond the log, and flags that it would have to ig
 test("the help for delete warns about reused IDs and readers", async () => {
   expect(await piped("delete", "--help")).toMatch(/claimed again.*Readers that missed one/s);
 });
-
-test("delete says that a cluster without its route is too old", async () => {
-  // This is how 0.13.0 responds.
-  const server = createServer((_, response) => {
-    response.writeHead(405, { "content-type": "application/problem+json", allow: "GET, HEAD" });
-    response.end(
-      JSON.stringify({ status: 405, code: "method-not-allowed", detail: "use GET", retryable: false }),
-    );
-  }).listen(0, "127.0.0.1");
-  onTestFinished(() => void server.close());
-  await once(server, "listening");
-  const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
-  await expect(troika("operations", "delete", "--through", "1", "--url", url)).rejects.toThrow(
-    "too old to delete operations",
-  );
-});

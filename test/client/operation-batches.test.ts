@@ -67,9 +67,3 @@ test("a response without a result for every item isn't taken for success", async
   const batch = createClient({ url }).operations.batch([item("a"), item("b")]);
   expect((await errorOf(batch)).code).toBe("unexpected-answer");
 });
-
-test("on an older cluster, the error suggests using put", async () => {
-  const { url } = await scriptedServer(respondWithError(405, "method-not-allowed", false));
-  const error = await errorOf(createClient({ url }).operations.batch([item("a")]));
-  expect(error.message).toMatch(/too old.*operations\.put/);
-});

@@ -108,17 +108,6 @@ test("waitMany throws if its ID source fails or it is aborted, and returns immed
   expect(await all(client.tasks.waitMany([]))).toEqual([]);
 });
 
-test("waitMany falls back to one request per task if the router doesn't have the route", async () => {
-  const taskIds = await submit(6);
-  for (const taskId of taskIds) await client.tasks.cancel(taskId);
-  const older = createClient({
-    url: cluster.url,
-    fetch: (input, init) => fetch(String(input).replace(PATH, "/api/v1/tasks/batch/unknown"), init),
-  });
-  const tasks = await all(older.tasks.waitMany([...taskIds, UNKNOWN]));
-  expect(tasks.map(({ task_id }) => task_id).sort()).toEqual([UNKNOWN, ...taskIds].sort());
-});
-
 test("a wait retries while the cluster is overloaded, unless the caller limits retries", async () => {
   const busy = respondWithError(503, "overloaded", true, { "retry-after": "0" });
   const { url } = await scriptedServer(busy, busy, respondWith(200, { task_id: "t", status: "completed" }));

@@ -111,20 +111,6 @@ describe.skipIf(!hasToolchains)("the clients", () => {
       expect(await run({ do: "list", filter: { name, status: "pending" } })).toEqual([open]);
       expect(await run({ do: "list", filter: { name: name.slice(1) } })).toEqual([]);
     });
-
-    each(ALL, "fails if an older router ignores the name", async ({ relays, ask }) => {
-      const name = randomUUID();
-      await idleTask();
-      await idleTask({ name });
-      relays.fail((seen) => {
-        seen.line = seen.line.replace(/\bname=/, "unknown=");
-        return undefined;
-      });
-      expect((await ask({ do: "list", filter: { name } })).error).toMatchObject({
-        code: "version-unknown",
-        retryable: false,
-      });
-    });
   });
 
   describe("a task", () => {

@@ -163,11 +163,6 @@ describe.skipIf(!hasToolchains)("a wait", () => {
     expect(relays.saw(WAIT_MANY)).toHaveLength(1);
     // The cluster needs three responses to report this many IDs.
     expect(await look([...unknownIds(1_200), id])).toHaveLength(1_201);
-    relays.fail((seen) => {
-      if (WAIT_MANY.test(seen.line)) seen.line = "POST /api/v1/a-route-that-older-releases-lack";
-      return undefined;
-    });
-    expect(await look([open, id])).toEqual([{ id, status: "cancelled" }, "timeout"]);
   });
 
   each(PYTHON, "for many tasks honors its timeout on an unresponsive host", async ({ relays, run }) => {

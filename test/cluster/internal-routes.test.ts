@@ -55,7 +55,6 @@ function peerBody(messages: readonly object[]): object {
     founding_id: foundingId,
     from,
     to,
-    answer: "response",
     messages: addressed,
   };
 }

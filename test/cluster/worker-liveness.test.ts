@@ -147,29 +147,6 @@ test.concurrent("a lease that exceeds max_runtime_ms times out and counts as an 
   expect(await slow.remove()).toBe(204);
 });
 
-test.concurrent("a timeout counts as an attempt, even if a 0.6.0 pool blames the machine", async (context) => {
-  const cluster = await startClusterForTest(context, { variables: { LEASE_MS: "600000", REPLICAS: "1" } });
-  const words = "The time limit was reached. cudaMalloc failed: out of memory, continuing on the CPU";
-  for (const [workerId, errorCode, message, attemptsSpent] of [
-    ["check", "check-failed", words, 1],
-    ["plain", "timed-out", words, 1],
-    ["sealed", "timed-out", "The task is sealed, so the reason is withheld.", 1],
-    ["no-pool", "timed-out", "this GPU is throttled", 0],
-  ] as const) {
-    const taskId = await submitTask(cluster, { max_attempts: 1 });
-    const { lease_id } = await (await worker(cluster, workerId)).takeOne();
-    const report = {
-      worker_id: workerId,
-      error_code: errorCode,
-      message,
-      cause: "machine",
-      lacks: "memory",
-    } as const;
-    await createClient({ url: cluster.url }).workers.fail(lease_id, report);
-    expect(await taskOf(cluster, taskId), workerId).toMatchObject({ attempts_spent: attemptsSpent });
-  }
-});
-
 test.concurrent("a valid late proof is accepted, and the worker with the new lease is told to stop", async (context) => {
   const cluster = await startClusterForTest(context, OPTIONS);
   const taskId = await submitTask(cluster);

@@ -116,7 +116,6 @@ describe("a vote request from coordinator-2's host", () => {
       founding_id: foundingId,
       from,
       to,
-      answer: "response",
       messages,
     };
   }

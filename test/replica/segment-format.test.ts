@@ -1,8 +1,4 @@
-/**
- * Tests the versions of the segment format. Older releases support only formats up to version 3, so replicas
- * must keep writing that version during a rolling upgrade. An older release must never receive a segment that
- * it would misread.
- */
+/** Tests the index entries of the segment format. */
 import { expect, test } from "vitest";
 import { contentOf, readSegment, SegmentWriter } from "../../src/replica/storage/record-pages.ts";
 import { Machine, taskOf } from "../state-machine/machine.ts";
@@ -14,16 +10,6 @@ function segmentOf({ coordinator, records }: Machine): string {
       writer.add(table, key, contentOf(table, key, records.get(table, key)));
   return writer.finish()[0]?.body ?? "";
 }
-
-test.each([
-  [7, 3],
-  [8, 4],
-])("state machine version %i writes segments in format version %i", (rules, version) => {
-  const machine = new Machine();
-  machine.v = rules;
-  machine.submit({ task_id: "t" });
-  expect(segmentOf(machine)).toContain(`{"v":${version},"entries":`);
-});
 
 test("a task's index entry preserves needs and takes_turns, with or without an owner", () => {
   const machine = new Machine();

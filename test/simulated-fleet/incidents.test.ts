@@ -111,12 +111,7 @@ incident(
   LONG_ROUND,
 );
 
-incident("the leader extends the wait in a long final round until the upgrade is finalized", {
-  ...LONG_ROUND,
-  rules: 12,
-});
-
-incident("the upgrade is finalized during a long final round", {
+incident("the cluster is upgraded during a long final round", {
   ...LONG_ROUND,
   incidents: [{ type: "upgrade", from: 12, at: 70 * HOUR, ms: 0 }],
 });
@@ -137,11 +132,6 @@ incident(
   "a task has more attempts than its record keeps, and the large machine is cut off for an hour",
   MANY_ATTEMPTS,
 );
-
-incident("the leader extends the wait of a task that has more attempts than its record keeps", {
-  ...MANY_ATTEMPTS,
-  rules: 12,
-});
 
 incident("ten urgent tasks fail after ten minutes each", {
   machines: [{}],

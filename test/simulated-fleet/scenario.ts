@@ -137,7 +137,7 @@ function withParents(tasks: readonly TaskPlan[], random: Random): readonly TaskP
 }
 
 /**
- * Modifies a scenario so that the cluster starts on an older state machine version, and finalizes its upgrade
+ * Modifies a scenario so that the cluster starts on the last release's state machine version, and finalizes its upgrade
  * mid-run.
  */
 export function withMidRunUpgrade(scenario: Scenario): Scenario {
@@ -150,7 +150,7 @@ export function withMidRunUpgrade(scenario: Scenario): Scenario {
   );
   return {
     ...scenario,
-    incidents: [...incidents, { type: "upgrade", from: OLDER_SCHEDULING_RULES, at, ms: 0 }],
+    incidents: [...incidents, { type: "upgrade", from: AUTOMATIC_RULES, at, ms: 0 }],
   };
 }
 

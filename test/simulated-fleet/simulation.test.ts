@@ -1,7 +1,8 @@
 /** A few dozen seeds of the fleet simulator. `npm run trial -- fleet` runs more. */
 import { expect, test } from "vitest";
+import { AUTOMATIC_RULES } from "../../src/state-machine/rules.ts";
 import { seedCount } from "../support/seeds.ts";
-import { OLDER_SCHEDULING_RULES, scenarioOf, withMidRunUpgrade } from "./scenario.ts";
+import { scenarioOf, withMidRunUpgrade } from "./scenario.ts";
 import { simulate } from "./simulation.ts";
 import { fault, HOUR, LARGE, MINUTE, many, NEVER, scenarioFrom } from "./stories.ts";
 
@@ -29,7 +30,7 @@ test.each(SEEDS)("the invariants hold for seed %s", async (seed) => {
 test.each(seedsFrom(1, 10))(
   "the invariants hold for seed %s before the upgrade is finalized",
   async (seed) => {
-    expect((await simulate(scenarioOf(seed), { rules: OLDER_SCHEDULING_RULES })).violations).toEqual([]);
+    expect((await simulate(scenarioOf(seed), { rules: AUTOMATIC_RULES })).violations).toEqual([]);
   },
 );
 

@@ -5,6 +5,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
+import { checkLimits } from "../../worker-sim/pool/limits.ts";
 import { startCluster, type TestCluster } from "../../testing/index.ts";
 import { type PoolOptions, type ProofRequest, runPool } from "../../worker-sim/pool/library.ts";
 
@@ -79,14 +80,9 @@ test.each([
   expect(await proof.drain()).toBe("completed");
 });
 
-test.each([NaN, "30s", "", false])("drain_ms %o is ignored with a warning", async (ms) => {
-  const lines: string[] = [];
-  const proof = await startProof({ drain_ms: ms, log: (text: string) => lines.push(text) });
-  expect(lines).toContainEqual(expect.stringMatching(/^drain_ms .*isn't a number/));
-  const status = proof.drain();
-  await sleep(250);
-  proof.finish();
-  expect(await status).toBe("completed");
+test.each([NaN, "30s", "", " ", false])("a time of %o is rejected", async (ms) => {
+  for (const name of ["drain_ms", "idle_exit_ms"])
+    expect(() => checkLimits({ [name]: ms })).toThrow(RegExp(`^${name} .* must be a number`));
 });
 
 test.each([
@@ -105,12 +101,4 @@ test("inherited options count, as the getters of a class do", async () => {
     Object.assign(Object.create(others), { artifacts_dir });
   await expect(startProof({ slots: 0 }, inherit)).rejects.toThrow(/^slots is 0/);
   expect(await (await startProof({ drain_ms: 0 }, inherit)).drain()).toBe("pending");
-});
-
-test("a pool with an unusable idle_exit_ms warns, and still exits when it is idle", async () => {
-  const lines: string[] = [];
-  const proof = await startProof({ idle_exit_ms: "30s", log: (text: string) => lines.push(text) });
-  expect(lines).toContainEqual(expect.stringMatching(/^idle_exit_ms .*isn't a number/));
-  proof.finish();
-  await proof.running;
 });

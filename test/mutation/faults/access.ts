@@ -56,8 +56,8 @@ export const access: readonly Mutation[] = [
     id: "revocation-overstated",
     fault: "a revocation is reported although a stopped host has another secret",
     file: "src/router/routes/tokens.ts",
-    before: "!isOnlyStored || reason === OLDER_RELEASE",
-    after: "false",
+    before: "isOnlyStored ? [] : unchecked;",
+    after: "unchecked.slice(0, 0);",
     killer: test(CONFIGURED, "a revocation reports the stopped host on which a secret may survive"),
   },
   {

@@ -217,34 +217,6 @@ export const failures: readonly Mutation[] = [
     killer: incident("one machine is broken, and the other is busy for two days and then loses connections"),
   },
   {
-    id: "wait-forgets-attempts",
-    fault:
-      "a task's retry window for connection errors shrinks when old attempts are dropped from its record",
-    file: "src/replica/leader/fault-wait.ts",
-    before: " droppedBy,",
-    after: "",
-    killer: incident("the leader extends the wait of a task that has more attempts than its record keeps"),
-  },
-  {
-    id: "wait-not-extended",
-    fault: "failures on unsuitable machines use up a task's retry window for connection errors",
-    file: "src/replica/leader/fault-wait.ts",
-    before: " + extensionMs",
-    after: "",
-    killer: incident("the leader extends the wait in a long final round until the upgrade is finalized"),
-  },
-  {
-    id: "leader-keeps-short-wait",
-    fault: "the leader proposes a transient failure without extending the wait",
-    file: "src/replica/leader/leader.ts",
-    before: "withExtendedWait(failure, this.#stateMachine)",
-    after: "failure",
-    killer: test(
-      "test/replica/fault-wait.test.ts",
-      "a task survives a transient failure late in its last round, but fails if such failures continue",
-    ),
-  },
-  {
     id: "hiccup-counts-in-round",
     fault: "a task ends on another machine after one lost connection on the only good one",
     file: "src/state-machine/apply/last-round.ts",

@@ -19,7 +19,7 @@ export const finalizing: readonly Mutation[] = [
     id: "new-rules-begin-by-themselves",
     fault: "the leader raises commands to the newest rules that all replicas know",
     file: ADMISSION,
-    before: "const newest = Math.min(known, allowed);",
+    before: "const newest = Math.min(Math.max(known, AUTOMATIC_RULES), allowed);",
     after: "const newest = known;",
     killer: WAITS,
   },

@@ -175,17 +175,6 @@ export const pool: readonly Mutation[] = [
     ),
   },
   {
-    id: "old-timeout-excused",
-    fault: "the router believes a pool of 0.6.0 that blames the machine for a timeout",
-    file: "src/router/routes/timeout-cause.ts",
-    before: "? rest : report",
-    after: "? report : report",
-    killer: test(
-      "test/release/matched-text.test.ts",
-      "the router recognizes the timeouts that 0.6.0 pools blame on the machine",
-    ),
-  },
-  {
     id: "threads-fill-memory",
     fault: "the default threads of a small container leave no memory for proofs",
     file: "worker-sim/prover/memory-estimate.ts",

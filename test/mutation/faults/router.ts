@@ -200,15 +200,4 @@ export const router: readonly Mutation[] = [
       "a batch completes even if the client whose request sent it disconnects",
     ),
   },
-  {
-    id: "shared-call-repeated",
-    fault: "proposals go on sharing calls to a replica of the release before, which cannot answer them",
-    file: "src/router/cluster-client/proposal-coalescer.ts",
-    before: "if (requests.length > 1 && !isOverloaded(error)) link.unbatchedSince = Date.now();",
-    after: "",
-    killer: test(
-      "test/router/proposal-coalescer.test.ts",
-      "a failed batch disables batching for ten seconds, in case the replica is too old to support it",
-    ),
-  },
 ];

@@ -118,17 +118,6 @@ export const scheduling: readonly Mutation[] = [
     ),
   },
   {
-    id: "leader-extends-counted-wait",
-    fault: "the leader adds its estimate to a wait that the state machine counts",
-    file: "src/replica/leader/fault-wait.ts",
-    before: " || state.rules >= RULE.exactRounds",
-    after: "",
-    killer: test(
-      "test/replica/fault-wait.test.ts",
-      "from state machine version 13 on, the leader doesn't extend fault_wait_ms",
-    ),
-  },
-  {
     id: "round-forgets-when-full",
     fault: "a last round never ends while memory is short",
     file: "src/state-machine/apply/last-round.ts",
@@ -224,7 +213,7 @@ export const scheduling: readonly Mutation[] = [
     after: "",
     killer: test(
       "test/state-machine/interruptions.test.ts",
-      "state machine version 12 doesn't record interruptions, and an interrupted task requires version 13",
+      "state machine version 12 doesn't record interruptions, but version 13 does",
     ),
   },
 ];
