@@ -2,7 +2,7 @@
 import { cpSync, readFileSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { ENTRIES, MANIFEST, writeBundles } from "./client-package.ts";
-import { compile, pack } from "./packing.ts";
+import { compile, pack, ROOT } from "./packing.ts";
 
 const README = `# troika-client
 
@@ -41,5 +41,6 @@ await pack(README, async (directory, scratch) => {
   // Both kinds of module can import CommonJS declarations. A second set would declare incompatible classes.
   writeFileSync(join(directory, "types/package.json"), '{ "type": "commonjs" }\n');
   await writeBundles(directory);
+  cpSync(join(ROOT, "node_modules/@exodus/bytes/LICENSE"), join(directory, "LICENSE-exodus-bytes"));
   return MANIFEST;
 });

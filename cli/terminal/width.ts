@@ -1,21 +1,16 @@
 /** Measures and truncates text in terminal columns. */
 
+import widthOf from "string-width";
+
+export { widthOf };
+
 const graphemes = new Intl.Segmenter();
-/** Matches emoji and East Asian characters, which take up two columns. */
-const WIDE = /[\p{Emoji_Presentation}\p{sc=Han}\p{sc=Hangul}\u3000-\u30ff\uff01-\uff60]|\p{Emoji}\ufe0f/u;
 
 /** Returns the terminal's width, or undefined if standard output isn't a terminal. */
 export function terminalWidth(): number | undefined {
   const { isTTY, columns } = process.stdout;
   // A pseudo-terminal may report a width of 0.
   return isTTY ? columns || 80 : undefined;
-}
-
-export function widthOf(text: string): number {
-  if (/^[ -~]*$/.test(text)) return text.length;
-  let width = 0;
-  for (const { segment } of graphemes.segment(text)) width += WIDE.test(segment) ? 2 : 1;
-  return width;
 }
 
 export function padTo(text: string, width: number): string {

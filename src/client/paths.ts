@@ -1,5 +1,6 @@
 /** Builds paths and queries, and reads response bodies. */
 
+import { splitLines } from "../util/lines.ts";
 import { badResponse } from "./errors.ts";
 import { readContent } from "./responses.ts";
 
@@ -26,11 +27,6 @@ export function bodyOf(response: Response): NonNullable<Response["body"]> {
 }
 
 /** Yields the lines of a response body, dropping an unterminated last line. */
-export async function* linesOf(body: NonNullable<Response["body"]>): AsyncGenerator<string, void> {
-  let rest = "";
-  for await (const text of body.pipeThrough(new TextDecoderStream())) {
-    const lines = (rest + text).split("\n");
-    rest = lines.pop() ?? "";
-    yield* lines;
-  }
+export function linesOf(body: NonNullable<Response["body"]>): AsyncGenerator<string, void> {
+  return splitLines(body.pipeThrough(new TextDecoderStream()), { isTerminated: true });
 }

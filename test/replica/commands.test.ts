@@ -7,6 +7,7 @@ import type { PeerMessage } from "../../src/protocol/codec.ts";
 import type { ProposeResponse } from "../../src/replica/consensus/proposal-queue.ts";
 import { withVersion } from "../../src/replica/leader/admission.ts";
 import { type Command, RULES_VERSION } from "../../src/state-machine/index.ts";
+import { AUTOMATIC_RULES } from "../../src/state-machine/rules.ts";
 import { EVENT, Group, NAMES, rowsOf } from "./harness.ts";
 
 let group: Group;
@@ -35,18 +36,19 @@ describe("an unsupported command", () => {
 
 describe("during a rolling upgrade", () => {
   const EVENT_OF_1: Command = { v: 1, id: "a", type: "append-event", kind: "noted", body: "{}" };
-  const FORGET_OF_4: Command = { v: 4, id: "b", type: "forget-events", retain: 1 };
+  const NEWEST: Command = { ...EVENT_OF_1, v: RULES_VERSION };
 
   test("commands are appended with the newest state machine version that all replicas support", () => {
-    expect(withVersion(EVENT_OF_1, 1, 3)).toBe(EVENT_OF_1);
-    expect(withVersion(EVENT_OF_1, 4, 3)).toEqual({ ...EVENT_OF_1, v: 4 });
+    // The previous release supports `AUTOMATIC_RULES`, so the leader needn't have heard from any replica.
+    expect(withVersion(EVENT_OF_1, 1, 3)).toEqual({ ...EVENT_OF_1, v: AUTOMATIC_RULES });
+    expect(withVersion(EVENT_OF_1, RULES_VERSION, 3)).toEqual(NEWEST);
   });
 
   test("a new command type is rejected until the cluster supports its version", () => {
-    const response = withVersion(FORGET_OF_4, 3, 3);
+    const response = withVersion(NEWEST, AUTOMATIC_RULES, AUTOMATIC_RULES);
     expect(response).toMatchObject({ type: "unavailable", code: "version-unknown" });
-    expect(withVersion(FORGET_OF_4, 4, 3)).toBe(FORGET_OF_4);
-    expect(withVersion(FORGET_OF_4, 1, 4)).toBe(FORGET_OF_4);
+    expect(withVersion(NEWEST, RULES_VERSION, AUTOMATIC_RULES)).toBe(NEWEST);
+    expect(withVersion(NEWEST, 1, RULES_VERSION)).toBe(NEWEST);
   });
 });
 

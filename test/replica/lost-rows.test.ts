@@ -7,6 +7,7 @@ import { CAPACITY_FILE } from "../../src/config/storage-capacity.ts";
 import { Peers } from "../../src/replica/peers/peers.ts";
 import { Store } from "../../src/replica/storage/store.ts";
 import { Tallies } from "../../src/replica/storage/totals.ts";
+import { StateMachine } from "../../src/state-machine/index.ts";
 import { RULE } from "../../src/state-machine/rules.ts";
 import { taskOf } from "../state-machine/machine.ts";
 import { alterProof, checkpoint, exportOf, observe, PROOF, prove, readTask, tamper } from "./damage.ts";
@@ -237,9 +238,12 @@ describe("there is no false alarm", () => {
     await prove(group, "new");
   });
 
-  test("after finalizing from version 14, with a restart and a snapshot while the first totals are counted", async () => {
-    // The cluster would advance to version 16 automatically, unless a member still ran 0.11.0.
-    const older = vi.spyOn(Peers.prototype, "rulesOf").mockReturnValue(RULE.checksums);
+  test("after an upgrade from version 14, with a restart and a snapshot while the first totals are counted", async () => {
+    // Apply every command under version 14 for now, so that the replicas store what an older release did.
+    const { apply } = StateMachine.prototype;
+    const older = vi.spyOn(StateMachine.prototype, "apply").mockImplementation(function (this: StateMachine, command, ...rest) {
+      return apply.call(this, { ...command, v: RULE.checksums - 1 }, ...rest);
+    });
     group = await Group.founded({ variables: { ...SHORT_LOG, SLEEP_AFTER_MS: "0" } });
     for (const name of NAMES) {
       query(

@@ -184,7 +184,7 @@ export class Checks implements MachineObserver {
     // Allow for network latency. When the circuit is paused, a response that lets the task start may already
     // be in flight.
     const heardAt = (this.paused.get(plan.circuit) ?? now) + this.#scenario.network.latency_ms;
-    if (machine.plan.phases && isKnown && now > heardAt + FRESH_MS)
+    if (isKnown && now > heardAt + FRESH_MS)
       this.#violated("prefetches", `${task_id} began on ${worker_id} while its circuit was paused`);
     this.#pools.began(machine, attempt);
     this.#waste.tried(task_id);

@@ -2,10 +2,8 @@
  * Generates a random scenario from a seed: circuits, heterogeneous machines, tasks, and a period of incidents
  * (the "storm"). The first machine always works once the incidents are over.
  */
+import { AUTOMATIC_RULES } from "../../src/state-machine/rules.ts";
 import { Random } from "../raft/simulation/random.ts";
-
-/** The latest state machine version whose scheduling differs from the current one. */
-export const OLDER_SCHEDULING_RULES = 12;
 
 export interface CircuitPlan {
   readonly name: string;
@@ -70,8 +68,8 @@ export interface MachinePlan {
   readonly slowness: number;
   readonly slots: number;
   readonly circuits: readonly string[];
-  /** Whether the pool reports phases and prefetches tasks. */
-  readonly phases: boolean;
+  /** Whether the pool prefetches tasks. */
+  readonly prefetches: boolean;
   /** Whether the pool prefetches more tasks when proofs are short. */
   readonly prefetch_adapts: boolean;
   /** Whether the machine's proxy supports WebSockets. If not, the pool falls back to long polling. */
@@ -199,7 +197,7 @@ export function scenarioOf(seed: number, hasGraphs = seed % 3 === 0): Scenario {
       slowness: 1 + (SLOWNESS_MAX - 1) * random.next(),
       slots: random.chance(0.8) ? 1 : 3,
       circuits: served,
-      phases: random.chance(0.7),
+      prefetches: random.chance(0.7),
       prefetch_adapts: ofPools.chance(0.5),
       // Always use sockets in long scenarios, because hours of long polls would dominate the run time.
       sockets: leaseMs > 60_000 || ofPools.chance(0.8),

@@ -202,8 +202,7 @@ async function run(
 
   for (const { name, proof_ms, load_ms } of circuits) {
     const { circuit, ...command } = putCircuit(name);
-    // The circuit's time limit covers one proof, plus the input download, which counts as run time for pools
-    // that don't report phases. It deliberately leaves no allowance for waiting for a slot.
+    // The circuit's time limit covers one proof. It deliberately leaves no allowance for waiting for a slot.
     const maxRuntimeMs = Math.ceil(load_ms + proof_ms * (1 + SPREAD_MAX * SLOWNESS_MAX)) + 2 * lease_ms;
     const isCutOff = incidents.some(({ type }) => type === "offline" || type === "restore");
     cluster.apply({

@@ -41,7 +41,7 @@ export function fault(
  */
 export function scenarioFrom(
   { machines, tasks, incidents = [], until, lease_ms = HOUR }: Story,
-  phases = false,
+  prefetches = false,
 ): Scenario {
   const proofMs = Math.max(...tasks.map((task) => task.proof_ms));
   const machine = {
@@ -52,7 +52,7 @@ export function scenarioFrom(
     slowness: 1,
     slots: 1,
     circuits: ["c"],
-    phases,
+    prefetches,
     prefetch_adapts: false,
     sockets: true,
     drain_ms: 0,

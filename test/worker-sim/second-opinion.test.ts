@@ -92,23 +92,6 @@ describe("a reported wasm-mismatch", () => {
     for (const { worker_id } of (await workers.list()).items) await workers.remove(worker_id);
   });
 
-  test("needs a cluster whose leaders all check for other workers", async () => {
-    const client = createClient({ url: cluster.url });
-    const job = {
-      circuit: "merkle",
-      task_id: await submitTask(cluster),
-      fingerprint: "",
-      wasm: "mismatched",
-    } as const;
-    const isFinal = () => confirmsWrongWitness(client, "alone", job, new AbortController().signal);
-    expect(await isFinal()).toBe(true);
-    const health = await client.health();
-    for (const changes of [{ rules: 13 }, { role: "blank" }] as const) {
-      vi.spyOn(client, "health").mockResolvedValue({ ...health, raft: { ...health.raft, ...changes } });
-      expect(await isFinal()).toBe("deferred");
-    }
-  });
-
   test.each([
     [
       "fails the task if the other worker needs the wasm too",
