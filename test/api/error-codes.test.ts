@@ -1,8 +1,8 @@
 import { readdirSync, readFileSync } from "node:fs";
 import { expect, test } from "vitest";
-import { MISMATCH_DEFERRED } from "../../src/state-machine/rejections.ts";
 import { errorCodeOf } from "../../src/api/error-codes.ts";
 import { renderAttempt, renderTask } from "../../src/api/render.ts";
+import { MISMATCH_DEFERRED } from "../../src/state-machine/rejections.ts";
 import type { TaskView } from "../../src/state-machine/views.ts";
 import { Machine } from "../state-machine/machine.ts";
 

@@ -1,9 +1,6 @@
 /** Tests `troika operations`. */
 
-import { once } from "node:events";
-import { createServer } from "node:http";
-import type { AddressInfo } from "node:net";
-import { afterAll, beforeAll, beforeEach, expect, onTestFinished, test } from "vitest";
+import { afterAll, beforeAll, beforeEach, expect, test } from "vitest";
 import { type Client, createClient } from "../../src/client/index.ts";
 import { type Cluster, ready, startCluster } from "../cluster/harness.ts";
 import { inTerminal, troika } from "./in-process.ts";

@@ -2,7 +2,7 @@
 import { expect, test } from "vitest";
 import { createClient, type OperationBatchItem } from "../../src/client/index.ts";
 import { startClusterForTest } from "../cluster/harness.ts";
-import { errorOf, hangUp, respondWith, respondWithError, scriptedServer } from "./scripted-server.ts";
+import { errorOf, hangUp, respondWith, scriptedServer } from "./scripted-server.ts";
 
 const item = (id: string, payload: unknown = 1): OperationBatchItem => ({
   operation_id: id,

@@ -3,7 +3,6 @@
  * proofs.
  */
 import { describe, expect, test } from "vitest";
-import { createClient } from "../../src/client/index.ts";
 import { type Cluster, eventually, leaderOf, startClusterForTest } from "./harness.ts";
 import { attemptsOf, prove, submitTask, TestProver, taskOf } from "./provers.ts";
 import { prover } from "./shared-prover.ts";

@@ -4,7 +4,6 @@
  */
 import { afterEach, describe, expect, test, vi } from "vitest";
 import { CAPACITY_FILE } from "../../src/config/storage-capacity.ts";
-import { Peers } from "../../src/replica/peers/peers.ts";
 import { Store } from "../../src/replica/storage/store.ts";
 import { Tallies } from "../../src/replica/storage/totals.ts";
 import { StateMachine } from "../../src/state-machine/index.ts";
@@ -241,7 +240,11 @@ describe("there is no false alarm", () => {
   test("after an upgrade from version 14, with a restart and a snapshot while the first totals are counted", async () => {
     // Apply every command under version 14 for now, so that the replicas store what an older release did.
     const { apply } = StateMachine.prototype;
-    const older = vi.spyOn(StateMachine.prototype, "apply").mockImplementation(function (this: StateMachine, command, ...rest) {
+    const older = vi.spyOn(StateMachine.prototype, "apply").mockImplementation(function (
+      this: StateMachine,
+      command,
+      ...rest
+    ) {
       return apply.call(this, { ...command, v: RULE.checksums - 1 }, ...rest);
     });
     group = await Group.founded({ variables: { ...SHORT_LOG, SLEEP_AFTER_MS: "0" } });

@@ -5,9 +5,9 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
-import { checkLimits } from "../../worker-sim/pool/limits.ts";
 import { startCluster, type TestCluster } from "../../testing/index.ts";
 import { type PoolOptions, type ProofRequest, runPool } from "../../worker-sim/pool/library.ts";
+import { checkLimits } from "../../worker-sim/pool/limits.ts";
 
 const directory = mkdtempSync(join(tmpdir(), "troika limits "));
 let cluster: TestCluster;

@@ -2,7 +2,7 @@
  * Tests when a pool may permanently fail a task for having a wrong witness. The cluster is real, and the
  * workers are stubs that report failures.
  */
-import { afterAll, beforeAll, beforeEach, describe, expect, test, vi } from "vitest";
+import { afterAll, beforeAll, beforeEach, describe, expect, test } from "vitest";
 import { isFlagged } from "../../src/api/failing-worker.ts";
 import { createClient } from "../../src/client/index.ts";
 import { UNCONFIRMED, WASM_ONLY } from "../../src/state-machine/rejections.ts";
