@@ -20,7 +20,7 @@ export function fittedTable<Row>(columns: readonly Column<Row>[], rows: readonly
     const values = rows.map((row) => printable(cell(row) ?? ""));
     if (values.every((value) => value === "")) return [];
     const cells = [title, ...values];
-    const width = Math.max(...cells.map(widthOf));
+    const width = Math.max(...cells.map((text) => widthOf(text)));
     return { cells, width, minWidth: Math.min(width, Math.max(title.length, minWidth)), importance };
   });
   const exceeds = (field: "width" | "minWidth"): boolean =>

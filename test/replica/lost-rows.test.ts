@@ -4,9 +4,9 @@
  */
 import { afterEach, describe, expect, test, vi } from "vitest";
 import { CAPACITY_FILE } from "../../src/config/storage-capacity.ts";
+import { Applier } from "../../src/replica/consensus/apply.ts";
 import { Store } from "../../src/replica/storage/store.ts";
 import { Tallies } from "../../src/replica/storage/totals.ts";
-import { StateMachine } from "../../src/state-machine/index.ts";
 import { RULE } from "../../src/state-machine/rules.ts";
 import { taskOf } from "../state-machine/machine.ts";
 import { alterProof, checkpoint, exportOf, observe, PROOF, prove, readTask, tamper } from "./damage.ts";
@@ -239,13 +239,16 @@ describe("there is no false alarm", () => {
 
   test("after an upgrade from version 14, with a restart and a snapshot while the first totals are counted", async () => {
     // Apply every command under version 14 for now, so that the replicas store what an older release did.
-    const { apply } = StateMachine.prototype;
-    const older = vi.spyOn(StateMachine.prototype, "apply").mockImplementation(function (
-      this: StateMachine,
-      command,
-      ...rest
+    const { apply } = Applier.prototype;
+    const older = vi.spyOn(Applier.prototype, "apply").mockImplementation(function (
+      this: Applier,
+      entries,
+      events,
     ) {
-      return apply.call(this, { ...command, v: RULE.checksums - 1 }, ...rest);
+      const lowered = entries.map((entry) =>
+        entry.type === "command" ? { ...entry, command: { ...entry.command, v: RULE.checksums - 1 } } : entry,
+      );
+      apply.call(this, lowered, events);
     });
     group = await Group.founded({ variables: { ...SHORT_LOG, SLEEP_AFTER_MS: "0" } });
     for (const name of NAMES) {
