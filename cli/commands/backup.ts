@@ -89,6 +89,10 @@ export function importCommand(command: Command): void {
       "repair lost or damaged files in a running cluster without changing any other data",
     )
     .option("--accept-loss", "import a backup even if some of its files are missing or damaged")
+    .option(
+      "--reuse-bucket",
+      "accept a bucket with another cluster's files; that cluster must be permanently gone",
+    )
     .option("--abandon", "delete unused files that an unfinished import left in the file store")
     .action((path: string | undefined, flags: ImportFlags & { readonly abandon?: boolean }) => {
       if (flags.abandon) return abandon(flags);

@@ -175,10 +175,13 @@ export function importStep(installation: Installation, { record, server, rehears
     const tls = textsIn(join(own, "tls"), ["ca.pem", "host.key", "host.pem"]);
     await placeHost(installation, { ...host, settings, tls }, false);
     await startService(machine);
+    // A resumed restore doesn't need the flag again, because only that flag gives a host the old bucket.
+    const hasOldBucket =
+      Boolean(server.variables.S3_URL) && host.variables.S3_URL === server.variables.S3_URL;
     await importBackup(
       record.folder,
       paths.admin,
-      options.acceptLoss === true,
+      { ...options, reuseBucket: options.reuseBucket === true || hasOldBucket },
       "The restore is incomplete, so the server is not accepting clients yet.",
     );
     // The certificate is saved first, because a run that finds `is_imported` skips this step.

@@ -118,7 +118,7 @@ function refillStep({ paths, options }: Installation, directory: string): Step {
   const failure = "The server is running, but some files may still be missing.";
   return [
     `Import the missing files from ${directory}`,
-    () => importBackup(directory, paths.admin, options.acceptLoss === true, failure),
+    () => importBackup(directory, paths.admin, options, failure),
   ];
 }
 

@@ -2,6 +2,7 @@
  * Helpers for `hosts install --restore`: safety checks that protect the old cluster, and the import itself.
  */
 
+import type { InstallOptions } from "./options.ts";
 import { bareHost } from "../../process/addresses.ts";
 import { Problem } from "../../process/problem.ts";
 import { endsWithHost } from "../../src/config/tokens.ts";
@@ -89,10 +90,10 @@ export async function restoredNames({ urls, public_names }: ServerBackup): Promi
 export async function importBackup(
   directory: string,
   credentials: string,
-  acceptsLoss: boolean,
+  { acceptLoss, reuseBucket }: Pick<InstallOptions, "acceptLoss" | "reuseBucket">,
   failure: string,
 ): Promise<void> {
-  const args = ["import", directory, ...(acceptsLoss ? ["--accept-loss"] : [])];
+  const args = ["import", directory, ...(acceptLoss ? ["--accept-loss"] : []), ...(reuseBucket ? ["--reuse-bucket"] : [])];
   if (!(await runTroika(args, credentialVariables(credentials))))
     throw new Problem(`${failure} Fix the problem and rerun the command.`);
 }

@@ -108,6 +108,19 @@ export async function restoreObjects(
   return outcomes;
 }
 
+/**
+ * Yields the IDs of the files in a bucket, a page at a time. Probes aren't files. Yields nothing once this
+ * cluster has begun to restore objects, because the bucket then has files that it has no record of yet.
+ */
+export async function* filesBeforeRestore(
+  store: FileStore,
+  clusterId: string,
+): AsyncGenerator<string[], undefined> {
+  if (store.pages === undefined || (await store.list(markerPrefix(clusterId))).length > 0) return;
+  for await (const keys of store.pages("files/"))
+    yield [...new Set(keys.flatMap((key) => /^files\/([0-9a-f-]{36})\//.exec(key)?.[1] ?? []))];
+}
+
 export interface Marked {
   readonly markers: readonly string[];
   readonly names: readonly string[];

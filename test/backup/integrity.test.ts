@@ -78,8 +78,8 @@ test("an export with a flipped bit at any position is rejected", async () => {
 });
 
 test.each([
-  ["its first file", "/import/files", true],
-  ["its first file, and loses none", "/import/files", false],
+  ["its first file", "/import/files(/|$)", true],
+  ["its first file, and loses none", "/import/files(/|$)", false],
   ["its first line", "/import$", true],
 ])(
   "an import never mixes two backups if the backup is replaced midway (before %s)",

@@ -104,7 +104,10 @@ describe.runIf(hasS3() && hasRclone)("the backup job", () => {
     await expect(job({ TROIKA_URL: second.url })).rejects.toThrow(/belongs to another cluster.* rename /);
 
     await run("rclone", ["copy", join(dir, "files"), "store:troika-second/files"]);
-    const imported = await troika(["import", exported], { TROIKA_URL: second.url, TROIKA_TOKEN: operator });
+    const imported = await troika(["import", exported, "--reuse-bucket"], {
+      TROIKA_URL: second.url,
+      TROIKA_TOKEN: operator,
+    });
     expect(imported.stderr).toBe("");
     const restored = createClient({ url: second.url, token: operator });
     expect((await restored.tasks.get(task_id)).status).toBe("pending");

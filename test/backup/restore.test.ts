@@ -84,11 +84,14 @@ function damagedBackup(): string {
   return copy;
 }
 
-async function stopBeforeLines(cli: (...args: string[]) => Promise<unknown>): Promise<void> {
+async function stopBeforeLines(
+  cli: (...args: string[]) => Promise<unknown>,
+  ...flags: string[]
+): Promise<void> {
   const resume = interceptRequests((url) =>
     url.endsWith("/import") ? new Response(null, { status: 403 }) : undefined,
   );
-  await expect(cli("import", backup)).rejects.toThrow("403");
+  await expect(cli("import", backup, ...flags)).rejects.toThrow("403");
   resume();
 }
 
@@ -143,6 +146,38 @@ describe("importing a backup directory", () => {
       expect(await hashOfStored(client, file_id)).toBe(sha256);
   });
 
+  test.for(["", "backup.jsonl"])(
+    "refuses another cluster's bucket before it changes anything (%j)",
+    async (name) => {
+      const { cli, client } = await emptyCluster(old.bucket);
+      const before = new Map(old.bucket.objects);
+      await expect(cli("import", join(backup, name))).rejects.toThrow(
+        /another cluster's files.*permanently gone, add --reuse-bucket.*#clean-up-a-reused-bucket/,
+      );
+      expect(old.bucket.objects).toEqual(before);
+      await expect(client.circuits.get("blocks")).rejects.toMatchObject({ code: "circuit-unknown" });
+    },
+  );
+
+  test("finds another cluster's file behind a page of its own, and needs --reuse-bucket only once", async () => {
+    const { cli, client, bucket } = await emptyCluster();
+    const own = await client.files.upload(seededBytes("own", 10));
+    const objects = bucket.objects as Map<string, Buffer>;
+    for (let part = 1; part <= 1_000; part++) objects.set(`files/${own.file_id}/${part}.a`, Buffer.from("x"));
+    const foreign = "ffffffff-ffff-7fff-8fff-ffffffffffff";
+    objects.set(`files/${foreign}/0.a`, Buffer.from("x"));
+    await expect(cli("import", backup)).rejects.toThrow(foreign);
+    for (const args of [["--reuse-bucket"], [], ["--files-only"]]) await cli("import", backup, ...args);
+    expect((await client.tasks.get(taskId)).status).toBe("pending");
+  });
+
+  test("accepts a bucket that has only a probe and the cluster's own upload", async () => {
+    const { cli, client, bucket } = await emptyCluster();
+    await client.files.upload(seededBytes("own", 10));
+    (bucket.objects as Map<string, Buffer>).set(`files/probe-${crypto.randomUUID()}/0`, Buffer.from("probe"));
+    expect((await cli("import", backup)).output).toContain("Imported all");
+  });
+
   test("imports nothing while a file is damaged", async () => {
     const { cli, client, keys } = await emptyCluster();
     await expect(cli("import", damagedBackup())).rejects.toThrow(`${trace.file_id} is damaged`);
@@ -181,7 +216,7 @@ describe("importing a backup directory", () => {
           "",
       ).applied_index;
     const index = await appliedIndex();
-    await stopBeforeLines(cli);
+    await stopBeforeLines(cli, "--reuse-bucket");
     const put = async (path = "", sha256 = sha256Of("x")) =>
       (
         await cluster.json(

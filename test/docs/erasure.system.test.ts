@@ -18,8 +18,9 @@ import { examplesOf, textOf } from "./examples.ts";
 const DAY_MS = 86_400_000;
 const hasPrograms = hasS3() && ["rclone", "jq"].every((name) => spawnSync(name, ["--help"]).status === 0);
 
-const script = (start: string): string =>
-  examplesOf("reference/backups").find(({ text }) => text.startsWith(start))?.text ?? "false";
+const CLI = join(import.meta.dirname, "../../cli/troika.js");
+const CLEAN_UP =
+  examplesOf("reference/backups").find(({ text }) => text.includes("rclone lsf"))?.text ?? "false";
 
 /** Returns the arguments of a `troika` command, after checking that the page on erasure still contains it. */
 function documented(command: string): string[] {
@@ -58,8 +59,10 @@ async function newStore() {
     RCLONE_CONFIG_STORE_ACCESS_KEY_ID: s3.variables.S3_ACCESS_KEY_ID,
     RCLONE_CONFIG_STORE_SECRET_ACCESS_KEY: s3.variables.S3_SECRET_ACCESS_KEY,
   };
-  const shell = async (text: string, EXPORT = "") =>
-    (await promisify(execFile)("sh", ["-c", text], { cwd, env: { ...env, EXPORT } })).stdout;
+  const shell = async (text: string) => (await promisify(execFile)("sh", ["-c", text], { cwd, env })).stdout;
+  /** Runs the manual's script, with `filter` applied to the output of `troika`. */
+  const cleanUp = (url: string, filter = "") =>
+    shell(`troika() { "${process.execPath}" "${CLI}" "$@" --url ${url}${filter}; }\n${CLEAN_UP}`);
   async function start() {
     const cluster = await startCluster({ variables: { REPLICAS: "1", ...s3.variables } });
     onTestFinished(() => cluster.stop());
@@ -67,51 +70,35 @@ async function newStore() {
     return { cluster, url: cluster.url, client: createClient({ url: cluster.url }) };
   }
   const contents = async () => (await shell('rclone cat "store:$BUCKET"')).split(".").filter(Boolean).sort();
-  return { cwd, shell, start, contents };
+  return { cwd, cleanUp, start, contents };
 }
 
 describe.runIf(hasPrograms)("erasing a user's data", { timeout: 180_000 }, () => {
-  test.for(["before", "after"])(
-    "leaves nothing in a bucket that is cleaned up %s the restore",
-    async (when) => {
-      const { cwd, shell, start, contents } = await newStore();
-      const [old, backup] = [await start(), join(cwd, "backup")];
-      const exported = join(backup, "backup.jsonl");
-      await old.client.circuits.put("blocks", { system: "external" });
-      for (const user of ["ann", "bob"]) await submit(old.client, user, `${user}-early.`);
-      await old.client.files.upload(new TextEncoder().encode("ann-held."));
-      await troika("backup", backup, "--url", old.url);
-      await eraseAnn(old.url);
-      await expect.poll(contents, { timeout: 60_000 }).toEqual(["bob-early"]);
-      await submit(old.client, "ann", "ann-late.");
-      await old.cluster.stop();
+  test("leaves nothing in a reused bucket that has been cleaned up", async () => {
+    const { cwd, cleanUp, start, contents } = await newStore();
+    const [old, backup] = [await start(), join(cwd, "backup")];
+    await old.client.circuits.put("blocks", { system: "external" });
+    for (const user of ["ann", "bob"]) await submit(old.client, user, `${user}-early.`);
+    await old.client.files.upload(new TextEncoder().encode("ann-held."));
+    await troika("backup", backup, "--url", old.url);
+    await eraseAnn(old.url);
+    await expect.poll(contents, { timeout: 60_000 }).toEqual(["bob-early"]);
+    await submit(old.client, "ann", "ann-late.");
+    await old.cluster.stop();
 
-      if (when === "before") {
-        await shell(script("rclone lsf"));
-        // A truncated or missing export must not delete the files that it fails to list.
-        writeFileSync(join(cwd, "cut.jsonl"), `${exportIn(backup).split("\n")[0]}\n`);
-        for (const path of ["cut.jsonl", "absent.jsonl"])
-          await expect(shell(script("tail -n 1"), path)).rejects.toThrow();
-        expect(await contents()).toEqual(["ann-late", "bob-early"]);
-        // The second run has nothing left to delete.
-        for (const _ of [1, 2]) await shell(`${script("rclone lsf")}${script("tail -n 1")}`, exported);
-        expect(await contents()).toEqual(["bob-early"]);
-      }
-      const { url, client } = await start();
-      await troika("import", backup, "--url", url);
-      if (when === "after") {
-        await submit(client, "bob", "bob-before-listing.");
-        await shell(script("rclone lsf"));
-        await troika("export", join(cwd, "new.jsonl"), "--url", url);
-        await submit(client, "bob", "bob-after-export.");
-        await shell(script("tail -n 1"), "new.jsonl");
-      }
-      const kept = when === "after" ? ["bob-after-export", "bob-before-listing", "bob-early"] : ["bob-early"];
-      expect(await contents()).toEqual(["ann-early", "ann-held", ...kept]);
-      await eraseAnn(url);
-      await expect.poll(contents, { timeout: 60_000 }).toEqual(kept);
-    },
-  );
+    const { url, client } = await start();
+    await expect(cleanUp(url)).rejects.toThrow("deleted, because the cluster uses none");
+    await expect(troika("import", backup, "--url", url)).rejects.toThrow("--reuse-bucket");
+    await troika("import", backup, "--reuse-bucket", "--url", url);
+    await expect(cleanUp(url, " | head -n -1")).rejects.toThrow("deleted, because the export is incomplete");
+    expect(await contents()).toEqual(["ann-early", "ann-held", "ann-late", "bob-early"]);
+    await cleanUp(url);
+    await submit(client, "bob", "bob-late.");
+    await cleanUp(url);
+    expect(await contents()).toEqual(["ann-early", "ann-held", "bob-early", "bob-late"]);
+    await eraseAnn(url);
+    await expect.poll(contents, { timeout: 60_000 }).toEqual(["bob-early", "bob-late"]);
+  });
 
   test("can remove a restored task that has outlived its retention", async () => {
     const [old, restored, backup] = [await newCluster(), await newCluster(), newDirectory()];

@@ -93,9 +93,7 @@ export const TESTED_ELSEWHERE: readonly Exception[] = [
   ...["record=", "echo ", "troika import saved"].map(
     (start) => ["backup", start, "test/docs/deleted-proof.system.test.ts"] as const,
   ),
-  ...["rclone lsf", "tail -n 1"].map(
-    (start) => ["reference/backups", start, "test/docs/erasure.system.test.ts"] as const,
-  ),
+  ["reference/backups", "(", "test/docs/erasure.system.test.ts"],
   ["disaster", "today=", "test/cli/hosts.test.ts"],
   ["reference/formats", "age-keygen", "test/cluster/sealed.system.test.ts"],
 ];

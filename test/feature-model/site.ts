@@ -112,7 +112,7 @@ export class Site {
     }
     this.#workerd = await startWorkerd({ ...VARIABLES, ...this.#bucket.variables });
     await this.ready();
-    await this.#troika("import");
+    await this.#troika("import", "--reuse-bucket");
   }
 
   async close(): Promise<void> {
@@ -121,8 +121,10 @@ export class Site {
     rmSync(this.#backup, { recursive: true });
   }
 
-  async #troika(command: "backup" | "import"): Promise<void> {
+  async #troika(command: "backup" | "import", ...flags: readonly string[]): Promise<void> {
     const env = { ...process.env, TROIKA_TOKEN: "root" };
-    await promisify(execFile)(process.execPath, [CLI, command, this.#backup, "--url", this.url], { env });
+    await promisify(execFile)(process.execPath, [CLI, command, this.#backup, "--url", this.url, ...flags], {
+      env,
+    });
   }
 }

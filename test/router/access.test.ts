@@ -111,6 +111,7 @@ const ROWS: Readonly<Record<string, readonly string[]>> = {
     "DELETE /api/v1/operations",
     "POST /api/v1/cluster/import",
     "PUT /api/v1/cluster/import/files/:file_id/:part",
+    "GET /api/v1/cluster/import/files",
     "POST /api/v1/cluster/import/files",
     "DELETE /api/v1/cluster/import/files",
     "DELETE /api/v1/cluster/retired/:cluster_id",
