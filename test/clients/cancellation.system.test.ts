@@ -6,12 +6,15 @@ import { randomBytes } from "node:crypto";
 import { readFileSync, truncateSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
 import { describe, expect, test } from "vitest";
+import { encryptText, newIdentity } from "../../src/client/age.ts";
+import type { StoredFile } from "../../src/client/index.ts";
 import { eventually } from "../support/eventually.ts";
 import type { Operation } from "./driver.ts";
 import { ALL, hasToolchains, OTHERS } from "./programs.ts";
 import type { Fault, RecordedRequest } from "./relays.ts";
 import {
   type Connected,
+  cluster,
   connect,
   each,
   PART,
@@ -151,6 +154,79 @@ describe.skipIf(!hasToolchains)("the clients", () => {
       expect(await held.stored()).toMatchObject({ holds: 1, task_count: 1 });
     },
   );
+
+  describe("a named hold", () => {
+    each(ALL, "is the only one that a resent task ends", async (client) => {
+      const { path, stored } = newFile();
+      const file = await client.run<StoredFile>({ do: "upload", path });
+      await client.run({ do: "upload", path });
+      for (const _ of [1, 2]) await client.run({ do: "submit_upload", circuit: "idle", file });
+      expect(await stored()).toMatchObject({ holds: 1, task_count: 1 });
+    });
+
+    each(ALL, "is ended by a task that uploads two equal files", async (client) => {
+      const { path, stored } = newFile();
+      await client.submit(taskWith({ a: path, b: path }));
+      expect(await stored()).toMatchObject({ holds: 0, task_count: 1 });
+    });
+
+    each(OTHERS, "is released by a canceled call, even if another call holds the file", async (client) => {
+      const held = await heldFile(client);
+      const request = taskWith({ a: held.path });
+      await cancelAt(client, { do: "submit", circuit: "idle", request }, [SUBMISSION, 1], "silence");
+      await eventually("one hold remains", async () => (await held.stored())?.holds === 1);
+    });
+
+    test.concurrent.for(ALL)("%s: can't be ended by another tenant", async (language, context) => {
+      const ann = await connect(language, context);
+      const bob = await connect(language, context, { TROIKA_TOKEN: "bob" });
+      const { path } = newFile();
+      const ofAnn = await ann.run<StoredFile>({ do: "upload", path });
+      const ofBob = await bob.run<StoredFile>({ do: "upload", path });
+      const stolen = await bob.ask({ do: "submit_upload", circuit: "idle", file: ofAnn });
+      expect(stolen.error?.code).toBe("file-not-found");
+      await bob.run({ do: "submit_upload", circuit: "idle", file: { ...ofAnn, file_id: ofBob.file_id } });
+      const release = { method: "POST", path: `/api/v1/files/${ofAnn.file_id}/release` };
+      const released = await bob.ask({ do: "call", ...release, body: { hold: ofAnn.hold } });
+      expect(released.error?.code).toBe("file-not-found");
+      const { items } = await cluster.client.files.list({ limit: 500 });
+      expect(items.filter(({ sha256 }) => sha256 === ofAnn.sha256).map(({ holds }) => holds)).toEqual([1, 1]);
+    });
+  });
+
+  each(
+    OTHERS,
+    "a canceled call keeps a hold without a name, which its task may have ended",
+    async (client) => {
+      const [held, last] = [await heldFile(client), newFile()];
+      let openings = 0;
+      client.relays.fail(async ({ line }, readBody) => {
+        await readBody();
+        if (SUBMISSION.test(line)) return "stall-answer";
+        if (!OPENING.test(line) || openings++ > 0) return undefined;
+        return ({ body }) => ({
+          status: 200,
+          headers: { "content-type": "application/json" },
+          body: JSON.stringify({ ...JSON.parse(String(body)), hold: undefined }),
+        });
+      });
+      const requests = [taskWith({ a: held.path }), taskWith({ a: last.path }, { max_attempts: 101 })];
+      await client.cancelWhen(
+        { do: "batch", circuit: "idle", requests },
+        () => client.relays.saw(SUBMISSION)[0]?.status,
+      );
+      await last.released();
+      expect(await held.stored()).toMatchObject({ holds: 1, task_count: 1 });
+    },
+  );
+
+  each(ALL, "a sealed task's fingerprint reaches the cluster", async ({ submit }) => {
+    const { recipient } = await newIdentity();
+    const fingerprint = randomBytes(32).toString("hex");
+    const resealed = async () =>
+      submit({ sealed: { recipient, envelope: await encryptText("{}", recipient), fingerprint } });
+    expect(await resealed()).toBe(await resealed());
+  });
 
   test.runIf(process.platform === "linux").for(ALL)(
     "%s: a canceled upload stops hashing its file",

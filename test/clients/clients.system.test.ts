@@ -492,7 +492,7 @@ describe.skipIf(!hasToolchains)("the clients", () => {
           await overtaking;
           return undefined;
         });
-        expect(await slow.run(upload)).toEqual(await overtaking);
+        expect(await slow.run(upload)).toEqual({ ...(await overtaking), hold: expect.any(String) });
         expect(slow.relays.saw(PART).map(({ status }) => status)).toContain(409);
       },
     );

@@ -50,6 +50,8 @@ type Action =
   /** Overrides the one-minute timeout after which a stalled transfer is retried. */
   | { do: "stall_after"; ms: number }
   | { do: "upload"; path: string }
+  /** Submits a task whose only file is the result of an earlier `upload`. */
+  | { do: "submit_upload"; circuit: string; file: StoredFile }
   | { do: "download"; file: StoredFile; path: string }
   | { do: "call"; method: string; path: string; body?: unknown };
 

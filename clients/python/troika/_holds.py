@@ -1,17 +1,18 @@
 """Releases the holds on uploaded files that no task will use, so that private data doesn't linger.
 
-Each upload places a hold on its file, and each accepted submission consumes one. The cluster only counts them, so
-releasing one too many could delete a file that another call is about to submit.
+Each upload places a hold on its file, which a submission consumes. Releasing a hold by name is always safe. A cluster
+whose upgrade from 0.15.0 isn't finalized gives no names, and releasing one too many there could delete a file that
+another call is about to submit.
 """
 
 from __future__ import annotations
 
-from collections import Counter
 from collections.abc import Sequence
 from contextlib import suppress
 from dataclasses import dataclass
+from typing import Any
 
-from ._answers import object_with, read_no_content
+from ._answers import read_no_content
 from ._channel import ANSWER_S, Backoff, Call, Channel
 from ._errors import Refused, Unavailable
 from ._requests import encode
@@ -32,13 +33,18 @@ class Hold:
 
     Attributes:
         opening: The request that places the hold.
-        file_id: Empty until `opening` has succeeded.
+        opened: The response to `opening`, once it has succeeded.
         is_in_doubt: Whether a submission with an unknown outcome may have consumed the hold.
     """
 
     opening: Call
-    file_id: str = ""
+    opened: dict[str, Any] | None = None
     is_in_doubt: bool = False
+
+
+def name_in(opened: dict[str, Any]) -> dict[str, Any]:
+    """Returns the field that names an upload's hold in a request, if the cluster gave it a name."""
+    return {"hold": opened["hold"]} if opened.get("hold") else {}
 
 
 async def release(channel: Channel, holds: Sequence[Hold], cause: BaseException) -> None:
@@ -63,28 +69,16 @@ async def release(channel: Channel, holds: Sequence[Hold], cause: BaseException)
 
 
 async def _release_all(channel: Channel, holds: Sequence[Hold], keep_ms: int, retry_for: float) -> None:
-    own, body = Counter(hold.file_id for hold in holds), encode({"keep_ms": keep_ms})
     # Ignore failures, because holds eventually expire anyway.
     with suppress(Unavailable):
         for hold in holds:
             with suppress(Refused):
-                file_id = hold.file_id
-                if not file_id and hold.opening.may_have_had_effect:
+                opened = hold.opened
+                if opened is None and hold.opening.may_have_had_effect:
                     # Replay the request to learn the file's ID. Its idempotency key prevents a second hold.
-                    file_id = (await channel.send(hold.opening, Backoff(retry_for)))["file_id"]
-                if not file_id or (hold.is_in_doubt and not await _is_unshared(channel, file_id, own, retry_for)):
+                    opened = await channel.send(hold.opening, Backoff(retry_for))
+                if opened is None or (hold.is_in_doubt and not name_in(opened)):
                     continue
-                call = Call("POST", f"/api/v1/files/{file_id}/release", read_no_content, body)
+                body = encode({"keep_ms": keep_ms, **name_in(opened)})
+                call = Call("POST", f"/api/v1/files/{opened['file_id']}/release", read_no_content, body)
                 await channel.send(call, Backoff(retry_for))
-                own[file_id] -= 1
-
-
-async def _is_unshared(channel: Channel, file_id: str, own: Counter[str], retry_for: float) -> bool:
-    """Whether no task uses the file, and it has no more holds than our `own`, so none can belong to another call."""
-    # Files are listed in order of ID, so start just before this one.
-    path = f"/api/v1/files?limit=1&cursor={file_id[:-12]}{'0' * 12}"
-    page = await channel.send(Call("GET", path, object_with(items=list)), Backoff(retry_for))
-    return any(
-        file["file_id"] == file_id and file["task_count"] == 0 and file["holds"] <= own[file_id]
-        for file in page["items"]
-    )

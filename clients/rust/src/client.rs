@@ -225,7 +225,7 @@ impl Client {
         let content = source.describe().await?;
         let mut holds = Holds::new(&self.channel, 1);
         let outcome = self.channel.upload(source, &content, &mut holds.items[0]).await;
-        Ok(File { id: Some(holds.settle(outcome).await?), ..content })
+        holds.settle(outcome).await
     }
 
     /// Saves a file from the cluster to `path`. Only the file's ID is required. Nothing is written to `path` until the

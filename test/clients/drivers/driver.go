@@ -210,6 +210,8 @@ func run(ctx context.Context, client *troika.Client, op operation) (value any, e
 	case "submit_new":
 		submission, err := client.SubmitDetailed(ctx, op.Circuit, op.Request.native())
 		return map[string]any{"id": submission.ID, "existed": submission.Existed}, err
+	case "submit_upload":
+		return client.Submit(ctx, op.Circuit, troika.Request{Files: map[string]troika.File{"a": op.File}})
 	case "submit_bytes":
 		files := map[string][]byte{}
 		for name, content := range op.Files {

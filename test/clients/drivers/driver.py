@@ -116,6 +116,8 @@ def run(client: troika.Client, op: dict[str, Any]) -> Any:
             return {"id": task.id, "existed": task.existed}
         case "upload_bytes":
             return client.upload(bytes.fromhex(op["hex"]))
+        case "submit_upload":
+            return client.submit(op["circuit"], files={"a": op["file"]}).id
         case "submit_bytes":
             return client.submit(op["circuit"], files=files_of(op)).id
         case "read":
@@ -173,6 +175,8 @@ async def run_async(client: troika.AsyncClient, op: dict[str, Any]) -> Any:
             return {"id": task.id, "existed": task.existed}
         case "upload_bytes":
             return await client.upload(bytes.fromhex(op["hex"]))
+        case "submit_upload":
+            return (await client.submit(op["circuit"], files={"a": op["file"]})).id
         case "submit_bytes":
             return (await client.submit(op["circuit"], files=files_of(op))).id
         case "read":

@@ -56,7 +56,13 @@ fn request_of(given: &Value) -> Request {
             "requires" => named.fold(request, |request, (name, label)| request.requires(name, text(label))),
             "tags" => value.as_array().unwrap().iter().fold(request, |request, tag| request.tag(text(tag))),
             "expect" => request.expect(value),
-            "sealed" => request.sealed(text(&value["recipient"]), text(&value["envelope"])),
+            "sealed" => {
+                let (recipient, envelope) = (text(&value["recipient"]), text(&value["envelope"]));
+                match value["fingerprint"].as_str() {
+                    Some(fingerprint) => request.sealed_with_fingerprint(recipient, envelope, fingerprint),
+                    None => request.sealed(recipient, envelope),
+                }
+            }
             "name" => request.name(text(value)),
             "priority" => request.priority(value.as_i64().unwrap() as i8),
             "max_attempts" => request.max_attempts(value.as_u64().unwrap() as u8),
@@ -101,6 +107,10 @@ async fn run(client: Client, op: Value) -> Result<Value, Error> {
         "submit_new" => {
             let submission = client.submit_detailed(text(&op["circuit"]), request_of(&op["request"])).await?;
             json!({ "id": submission.id, "existed": submission.existed })
+        }
+        "submit_upload" => {
+            let request = Request::default().remote_file("a", serde_json::from_value(op["file"].clone())?);
+            json!(client.submit(text(&op["circuit"]), request).await?)
         }
         "submit_bytes" => {
             let files = op["files"].as_object().unwrap().iter();

@@ -105,6 +105,8 @@ async function run(op: Operation): Promise<unknown> {
       return files.upload(op.path, op.cancel_on ? { signal: abortedBy(op.cancel_on) } : {});
     case "download":
       return files.download(op.file.file_id, op.path);
+    case "submit_upload":
+      return (await tasks.submit(op.circuit, { files: { a: op.file } })).task_id;
     case "upload_bytes":
       return files.upload(Buffer.from(op.hex, "hex"));
     case "read": {

@@ -1,9 +1,9 @@
 //! Releases the holds on uploaded files that no task will use, so that private data doesn't linger.
 //!
-//! Each upload places a hold on its file, and each accepted submission consumes one. The cluster only counts them, so
-//! releasing one too many could delete a file that another call is about to submit.
+//! Each upload places a hold on its file, which a submission consumes. Releasing a hold by name is always safe. A
+//! cluster whose upgrade from 0.15.0 isn't finalized gives no names, and releasing one too many there could delete a
+//! file that another call is about to submit.
 
-use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -25,7 +25,14 @@ pub(super) struct Hold {
     /// The request that places the hold.
     pub opening: Arc<Call>,
     /// `None` until `opening` has succeeded.
-    pub file_id: Option<String>,
+    pub placed: Option<Placed>,
+}
+
+/// Identifies a hold that the cluster has placed.
+#[derive(Clone, Deserialize)]
+pub(super) struct Placed {
+    pub file_id: String,
+    pub hold: Option<String>,
 }
 
 /// The holds of one task.
@@ -95,60 +102,34 @@ impl Drop for Holds {
     }
 }
 
-#[derive(Deserialize)]
-struct Stored {
-    file_id: String,
-    #[serde(default)]
-    holds: usize,
-    #[serde(default)]
-    task_count: usize,
-}
-
 impl Channel {
     /// Stops if the cluster doesn't respond, in which case the remaining holds eventually expire.
     async fn release_all(&self, items: &[Item]) {
-        let mut own = HashMap::new();
-        for file_id in items.iter().flat_map(|item| &item.holds).filter_map(|hold| hold.file_id.clone()) {
-            *own.entry(file_id).or_default() += 1;
-        }
         for item in items {
             for hold in &item.holds {
-                if let Err(Error::Unavailable(_)) = self.release_one(item, hold, &mut own).await {
+                if let Err(Error::Unavailable(_)) = self.release_one(item, hold).await {
                     return;
                 }
             }
         }
     }
 
-    /// Releases a hold, unless it may have been consumed. `own` counts our remaining holds by file ID. The cluster
-    /// keeps the contents for a while in case the caller retries.
-    async fn release_one(&self, item: &Item, hold: &Hold, own: &mut HashMap<String, usize>) -> Result<(), Error> {
+    /// Releases a hold, unless it has no name and may have been consumed. The cluster keeps the contents for a while in
+    /// case the caller retries.
+    async fn release_one(&self, item: &Item, hold: &Hold) -> Result<(), Error> {
         let keep_ms = if item.cause == Cause::Rejected { CORRECTION_MS } else { RESUMPTION_MS };
         let retry_for = if item.cause == Cause::Outage { Duration::ZERO } else { self.retry_for };
-        let id = match &hold.file_id {
-            Some(id) => id.clone(),
+        let Placed { file_id, hold: name } = match &hold.placed {
+            Some(placed) => placed.clone(),
             // Replay the request to learn the file's ID. Its idempotency key prevents a second hold.
-            None => self.json_within::<Stored>(&hold.opening, retry_for).await?.file_id,
+            None => self.json_within(&hold.opening, retry_for).await?,
         };
-        let own = own.entry(id.clone()).or_default();
-        if item.is_in_doubt && !self.is_unshared(&id, *own, retry_for).await? {
+        if item.is_in_doubt && name.is_none() {
             return Ok(());
         }
-        *own = own.saturating_sub(1);
-        let body = json!({ "keep_ms": keep_ms }).to_string();
-        self.send(&Call::post(format!("/api/v1/files/{id}/release"), body, Expected::NoContent), retry_for).await?;
+        let body = json!({ "keep_ms": keep_ms, "hold": name }).to_string();
+        let call = Call::post(format!("/api/v1/files/{file_id}/release"), body, Expected::NoContent);
+        self.send(&call, retry_for).await?;
         Ok(())
-    }
-
-    /// Whether no task uses the file, and it has no more holds than our `own`, so none can belong to another call.
-    async fn is_unshared(&self, id: &str, own: usize, retry_for: Duration) -> Result<bool, Error> {
-        #[derive(Deserialize)]
-        struct Page {
-            items: Vec<Stored>,
-        }
-        // Files are listed in order of ID, so start just before this one.
-        let call = Call::get(format!("/api/v1/files?limit=1&cursor={id:.24}000000000000"), Expected::Anything);
-        let page: Page = self.json_within(&call, retry_for).await?;
-        Ok(page.items.iter().any(|file| file.file_id == id && file.task_count == 0 && file.holds <= own))
     }
 }

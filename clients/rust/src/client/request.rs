@@ -89,6 +89,13 @@ impl Request {
         self.set("sealed", &BTreeMap::from([("recipient", recipient), ("envelope", envelope)]))
     }
 
+    /// Like [`Request::sealed`], but with a fingerprint, which lets the cluster recognize a task that you have sealed
+    /// again.
+    pub fn sealed_with_fingerprint(self, recipient: &str, envelope: &str, fingerprint: &str) -> Self {
+        let fields = [("recipient", recipient), ("envelope", envelope), ("fingerprint", fingerprint)];
+        self.set("sealed", &BTreeMap::from(fields))
+    }
+
     /// Sets a display name, which is shown in task lists.
     pub fn name(self, name: &str) -> Self {
         self.set("name", name)
