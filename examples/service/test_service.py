@@ -61,6 +61,19 @@ def test_what_ends_while_the_service_is_down_is_collected(cluster: Server, servi
     assert post(service, "order-6", "no number").status_code == 422
 
 
+def test_a_task_that_an_operator_retries_is_booked(cluster: Server, service: Server) -> None:
+    client = troika.Client(cluster.url)
+    client.call("POST", "/api/v1/circuits/preimage/pause")
+    id = order(service, 10)
+    task = task_of(client, id)
+    task.cancel()
+    assert collected(service, id)["status"] == "cancelled"
+    client.call("POST", "/api/v1/circuits/preimage/resume")
+    task.retry()
+    eventually(lambda: collected(service, id)["status"] == "completed", f"the service had booked {id}")
+    assert collected(service, id)["result"]["proof"] == task.wait(0).proof
+
+
 def test_an_order_is_booked_once_even_if_the_cluster_forgets_its_task(cluster: Server, service: Server) -> None:
     client = troika.Client(cluster.url)
     id = order(service, 7)
