@@ -2,7 +2,6 @@
  * Helpers for `hosts install --restore`: safety checks that protect the old cluster, and the import itself.
  */
 
-import type { InstallOptions } from "./options.ts";
 import { bareHost } from "../../process/addresses.ts";
 import { Problem } from "../../process/problem.ts";
 import { endsWithHost } from "../../src/config/tokens.ts";
@@ -14,6 +13,7 @@ import { credentialVariables } from "../tokens/credentials.ts";
 import { readTokens, withTokens } from "../tokens/secrets-file.ts";
 import type { HostFiles, Texts } from "./host-files.ts";
 import { runTroika } from "./machine.ts";
+import type { InstallOptions } from "./options.ts";
 import type { ServerBackup } from "./server-backup.ts";
 
 const BAD_GATEWAY = 502;
@@ -93,7 +93,12 @@ export async function importBackup(
   { acceptLoss, reuseBucket }: Pick<InstallOptions, "acceptLoss" | "reuseBucket">,
   failure: string,
 ): Promise<void> {
-  const args = ["import", directory, ...(acceptLoss ? ["--accept-loss"] : []), ...(reuseBucket ? ["--reuse-bucket"] : [])];
+  const args = [
+    "import",
+    directory,
+    ...(acceptLoss ? ["--accept-loss"] : []),
+    ...(reuseBucket ? ["--reuse-bucket"] : []),
+  ];
   if (!(await runTroika(args, credentialVariables(credentials))))
     throw new Problem(`${failure} Fix the problem and rerun the command.`);
 }

@@ -1,7 +1,9 @@
-/** Checks, on a real cluster, which holds the client releases when a submission is replayed. */
-import { afterAll, beforeAll, describe, expect, test } from "vitest";
+/** Checks, on a real cluster, which holds end when a submission is repeated. */
+import { afterAll, assert, beforeAll, describe, expect, test } from "vitest";
+import type { BatchSubmitted } from "../../src/api/tasks.ts";
 import { type Client, createClient, type StoredFile, type WriteOptions } from "../../src/client/index.ts";
 import { startCluster, type TestCluster } from "../../testing/index.ts";
+import { exportOf } from "../backup/support.ts";
 
 let cluster: TestCluster;
 beforeAll(async () => {
@@ -79,6 +81,33 @@ describe.each([
     expect(await isHeld(file)).toBe(false);
   });
 
+  test("releases the hold of a second upload by the same client, or by a program without one", async () => {
+    const { key, upload, submitElsewhere } = scenario();
+    await submit(cluster.client, await upload(), key);
+    await submit(cluster.client, await upload(), key);
+    const file = await upload();
+    await submitElsewhere(file);
+    expect(await isHeld(file)).toBe(false);
+  });
+
+  test("replays a request that had no names, as from before the upgrade was finalized", async () => {
+    const { key, upload, submitElsewhere } = scenario();
+    const { hold: _, ...nameless } = await upload();
+    await submitElsewhere(nameless);
+    const file = await upload();
+    await submit(cluster.client, file, key);
+    expect(await isHeld(file)).toBe(false);
+  });
+
+  test("keeps another task's hold if it is resent with a new key", async () => {
+    const { upload } = scenario();
+    const file = await upload();
+    await submit(cluster.client, file);
+    await upload();
+    await submit(cluster.client, file);
+    expect(await isHeld(file)).toBe(true);
+  });
+
   test("keeps another task's hold if the upload was replayed too", async () => {
     const { key, upload, submitElsewhere } = scenario();
     const own = { idempotency_key: crypto.randomUUID() };
@@ -151,4 +180,53 @@ describe.each([
     await run(file, key);
     expect(await isHeld(file)).toBe(true);
   });
+});
+
+const uploadsOf = (count: number): Promise<StoredFile[]> => {
+  const content = new Blob([crypto.randomUUID()]);
+  return Promise.all(Array.from({ length: count }, () => cluster.client.files.upload(content)));
+};
+
+test("two equal uploads in one task leave nothing once it is deleted, and no name is stored", async () => {
+  const { tasks, circuits } = cluster.client;
+  const [[a, b], [key]] = [await uploadsOf(2), await uploadsOf(1)];
+  assert(a?.hold && b?.hold && key?.hold);
+  await tasks.submit("job", { files: { a, b } });
+  await circuits.put("with-key", { system: "external", artifacts: { key } });
+  const exported = (await exportOf(cluster.client)).join();
+  expect([a.file_id, key.file_id].filter((id) => exported.includes(id))).toHaveLength(2);
+  expect([a.hold, b.hold, key.hold].filter((name) => exported.includes(name))).toEqual([]);
+  expect(await isHeld(a)).toBe(false);
+});
+
+test("releasing an upload twice keeps another upload's hold", async () => {
+  const [own, other] = await uploadsOf(2);
+  assert(own && other);
+  for (const _ of [1, 2]) await cluster.client.files.release(own);
+  expect(await isHeld(own)).toBe(true);
+  await cluster.client.files.release(other);
+  expect(await isHeld(own)).toBe(false);
+});
+
+test("a batch with 8,000 long names fits in the log, and is replayed with other names", async () => {
+  const [file] = await uploadsOf(1);
+  assert(file);
+  const batchWith = (name: string) =>
+    Array.from({ length: 500 }, (_, n) => {
+      const references = Array.from({ length: 16 }, (_, at) => [
+        `f${at}`,
+        { file_id: file.file_id, hold: name },
+      ]);
+      return { circuit: "job", input: { n }, files: Object.fromEntries(references) };
+    });
+  const send = async (name: string) => {
+    const headers = { "idempotency-key": "long-names" };
+    const request = { method: "POST", headers, body: JSON.stringify({ items: batchWith(name) }) };
+    const response = await fetch(`${cluster.url}/api/v1/tasks/batch`, request);
+    const { items } = (await response.json()) as BatchSubmitted;
+    return [response.headers.get("idempotency-replayed"), items] as const;
+  };
+  const [, items] = await send('"'.repeat(255));
+  expect(items.filter((item) => "problem" in item)).toEqual([]);
+  expect(await send("short")).toEqual(["true", items]);
 });

@@ -351,6 +351,20 @@ export const WORST_CASES: Readonly<Record<Command["type"], Send>> = {
       key(),
     );
   },
+  // A replayed batch names as many holds as fit in its entries, each with the longest name.
+  "end-holds": async (client) => {
+    const circuit = `external-${unique++}`;
+    await client.send("PUT", `/api/v1/circuits/${circuit}`, { system: "external" });
+    const fileId = await checkedFile(client);
+    const reference = (at: number) => [`f${at}`, { file_id: fileId, hold: `${unique++}`.padEnd(250, '"') }];
+    const items = Array.from({ length: 500 }, (_, at) => ({
+      circuit,
+      input: { at },
+      files: Object.fromEntries(Array.from({ length: 16 }, (_, nth) => reference(nth))),
+    }));
+    const headers = key();
+    for (const _ of [1, 2]) await client.post("/api/v1/tasks/batch", { items }, headers);
+  },
   // One log entry adds 8,000 file references, and another drops them.
   "sweep-files": async (client) => {
     const circuit = `external-${unique++}`;

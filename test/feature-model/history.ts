@@ -3,12 +3,18 @@
  * cluster with a model of the manual after every move.
  *
  * The seed determines the random choices, but a replay can differ where timing decides which task a worker
- * receives. Moves never overlap, and failures happen between them. No real pool takes part.
+ * receives. Calls overlap only within a move, and failures happen between them. No real pool takes part.
  */
 import { newIdentity } from "../../src/client/age.ts";
 import { compare } from "./comparison.ts";
 import { eraseEverything, finishEveryTask } from "./ending.ts";
-import { cancelSubmission, cancelUpload, loseResponse, restartAndRepeat } from "./interruptions.ts";
+import {
+  cancelSubmission,
+  cancelUpload,
+  loseResponse,
+  overlapCalls,
+  restartAndRepeat,
+} from "./interruptions.ts";
 import { backUp, changeCircuit, restore, rotateToken, setUp } from "./operating.ts";
 import { lookAround, searchExport } from "./privacy.ts";
 import { Site } from "./site.ts";
@@ -24,6 +30,7 @@ const WEIGHTS: readonly (readonly [Move, number])[] = [
   [resendWithForeignFile, 6],
   [restartAndRepeat, 6],
   [loseResponse, 3],
+  [overlapCalls, 5],
   [cancelSubmission, 5],
   [cancelUpload, 5],
   [pull, 40],
@@ -58,6 +65,7 @@ async function play(world: World, seed: number, moves: number): Promise<void> {
   await playShare(0.15);
   const saved = await backUp(world);
   await playShare(0.1);
+  world.model.holdNames.clear();
   await restore(world, saved, seed % 2 === 1 ? "the old bucket" : "an empty bucket");
   await playShare(0.2);
   world.note("kill the cluster");

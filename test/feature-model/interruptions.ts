@@ -4,7 +4,7 @@
  */
 import assert from "node:assert/strict";
 import { compare } from "./comparison.ts";
-import { type Content, isOpen, type Task, TENANTS } from "./model.ts";
+import { type Content, type Held, isOpen, parentIdsOf, type Task, TENANTS } from "./model.ts";
 import type { Interception } from "./service.ts";
 import {
   randomContent,
@@ -16,7 +16,7 @@ import {
   submissionOf,
   upload,
 } from "./submission.ts";
-import type { Move, World } from "./world.ts";
+import { type Move, PRIVATE, type World } from "./world.ts";
 
 const SUBMISSION_URL = /\/api\/v1\/tasks\//;
 const UPLOAD_URLS = { opening: /\/files$/, sending: /\/parts\//, completing: /\/complete$/ };
@@ -76,7 +76,36 @@ export const restartAndRepeat: Move = async (world) => {
   const isReplay = file?.file_id === submission.file?.file_id;
   world.note(`restart and repeat: ${isReplay ? "replayed" : second.outcome}`, file);
   assert.deepEqual(second, isReplay ? first : { outcome: "idempotency-key-reused" });
-  if (file !== undefined) model.endHold(file.file_id);
+  if (file !== undefined) model.endHold(file);
+};
+
+/**
+ * Resends a task and then deletes it, while other calls are between their upload of the same file and their
+ * submission. Those calls must not lose the file.
+ */
+export const overlapCalls: Move = async (world) => {
+  const { model, random } = world;
+  const parents = new Set(model.tasks.flatMap(({ content }) => parentIdsOf(content)));
+  const task = random.pick(model.tasks.filter((task) => task.file && isOpen(task) && !parents.has(task.id)));
+  if (task?.content.text === undefined) return;
+  const { owner, circuit, text } = task.content;
+  const others = await Promise.all(
+    [1, 2].map(async () => {
+      const content = { owner, circuit, secret: world.unique(`${PRIVATE}${owner}-input`), text };
+      return { content, file: await upload(world, content) };
+    }),
+  );
+  const again = submissionOf(world, task.content, task.file);
+  for (const reply of await Promise.all([1, 2, 3].map(() => send(world, again))))
+    settle(world, again, reply, false);
+  await erase(world, task);
+  for (const { content, file } of others) {
+    const submission = submissionOf(world, content, file);
+    const reply = await send(world, submission);
+    world.note("overlap calls", reply);
+    assert.notEqual(reply.outcome, "file-not-found", "a valid task lost its file");
+    settle(world, submission, reply);
+  }
 };
 
 /** Loses the response to a submission, so that the client's own retry is replayed. */
@@ -106,8 +135,8 @@ export const cancelSubmission: Move = async (world) => {
   if (reply !== undefined) settle(world, submission, reply);
   else if (isDelivered || random.chance(0.5)) settle(world, submission, await send(world, submission, call));
   else if (submission.file !== undefined) {
-    await service.client.files.release(submission.file.file_id);
-    world.model.endHold(submission.file.file_id);
+    await service.client.files.release(submission.file);
+    world.model.endHold(submission.file);
   }
 };
 
@@ -118,10 +147,10 @@ export const cancelUpload: Move = async (world) => {
   const service = world.services[owner];
   const stage = random.pick(["opening", "sending", "completing"] as const);
   const addHold = async (response: Response): Promise<void> => {
-    const { file_id } = (await response.json()) as { readonly file_id?: string };
-    if (stage !== "opening" || file_id === undefined) return;
-    model.addHold(file_id);
-    owners.set(file_id, owner);
+    if (stage !== "opening" || !response.ok) return;
+    const opened = (await response.json()) as Held;
+    model.addHold(opened);
+    owners.set(opened.file_id, owner);
   };
   const { signal, handle, ignoreAbort } = cancellation(random.chance(0.6), addHold);
   const bytes = Buffer.from(randomText(world));
@@ -130,5 +159,5 @@ export const cancelUpload: Move = async (world) => {
   );
   // If the cluster already had the contents, the upload finished after its first request.
   if (file === undefined) world.note(`cancel an upload while ${stage}`);
-  else await service.client.files.release(file.file_id);
+  else await service.client.files.release(file);
 };

@@ -2,6 +2,7 @@
  * What the manual promises about tasks, pipelines, circuits and files. The model shares no code with the
  * state machine, and applies every change immediately.
  */
+import assert from "node:assert/strict";
 import type { StoredFile } from "../../src/client/index.ts";
 import type { SealedBody } from "../../src/client/sealed.ts";
 
@@ -67,6 +68,14 @@ export const isFinished = (task: Task): boolean => task.status === "completed" |
 export const isOpen = (task: Task): boolean => !isFinished(task);
 export const parentIdsOf = ({ after = {} }: Content): readonly string[] => Object.values(after);
 
+/** With a fingerprint, the plaintext and the recipient identify a sealed task. Otherwise its envelope does. */
+function identityOf(content: Content): string {
+  const { recipient, fingerprint } = content.sealed?.sealed ?? {};
+  return JSON.stringify(fingerprint === undefined ? content : { ...content, sealed: recipient });
+}
+
+export type Held = Pick<StoredFile, "file_id" | "hold">;
+
 export class Model {
   state: ModelState = {
     tasks: new Map(),
@@ -78,6 +87,9 @@ export class Model {
     leases: new Set(),
   };
 
+  /** The names of the holds that haven't ended. A restore loses them, although the holds remain. */
+  readonly holdNames = new Set<string>();
+
   get tasks(): readonly Task[] {
     return [...this.state.tasks.values()];
   }
@@ -87,8 +99,8 @@ export class Model {
    * because retrying a task reopens all its ancestors, even equal ones. The cluster may then choose either.
    */
   duplicateOf(content: Content, chosenId?: string): Task | undefined {
-    const text = JSON.stringify(content);
-    const equal = this.tasks.filter((task) => !hasNoResult(task) && JSON.stringify(task.content) === text);
+    const text = identityOf(content);
+    const equal = this.tasks.filter((task) => !hasNoResult(task) && identityOf(task.content) === text);
     return equal.find(({ id }) => id === chosenId) ?? equal[0];
   }
 
@@ -98,12 +110,15 @@ export class Model {
     return new Set([...used, ...this.state.holds.keys()]);
   }
 
-  addHold(fileId: string): void {
-    this.state.holds.set(fileId, (this.state.holds.get(fileId) ?? 0) + 1);
+  addHold({ file_id, hold }: Held): void {
+    assert(hold !== undefined, "an upload's hold has no name");
+    this.holdNames.add(hold);
+    this.state.holds.set(file_id, (this.state.holds.get(file_id) ?? 0) + 1);
   }
 
-  /** Ends one of the file's holds, if it has any. Holds are anonymous, so it may be another upload's. */
-  endHold(fileId: string): void {
+  /** Ends this upload's hold, unless it has already ended. */
+  endHold({ file_id: fileId, hold = "" }: Held): void {
+    if (!this.holdNames.delete(hold)) return;
     const left = (this.state.holds.get(fileId) ?? 0) - 1;
     if (left > 0) this.state.holds.set(fileId, left);
     else this.state.holds.delete(fileId);

@@ -31,18 +31,29 @@ export function randomText(world: World): string {
   return world.random.chance(0.6) ? shared : world.unique(shared);
 }
 
+/** Seals the content to either recipient. */
+async function withEnvelope(world: World, content: Content, isRecognized: boolean): Promise<Content> {
+  const { circuit, secret, owner } = content;
+  const sealing = {
+    recipient: world.random.pick(world.recipients),
+    ...(isRecognized && { duplicate_secret: owner.repeat(11) }),
+  };
+  return { ...content, sealed: await seal(circuit, { input: { secret } }, sealing) };
+}
+
 /** Returns new content, or sometimes that of an existing task. */
 export async function randomContent(world: World): Promise<Content> {
   const { random, model } = world;
   const owner = random.pick(TENANTS);
   const own = model.tasks.filter(({ content }) => content.owner === owner);
   const earlier = random.chance(0.3) ? random.pick(own) : undefined;
+  if (earlier?.content.sealed?.sealed.fingerprint !== undefined) {
+    world.note("seal a task again");
+    return withEnvelope(world, earlier.content, true);
+  }
   if (earlier !== undefined) return earlier.content;
   const base = { owner, circuit: random.pick(CIRCUITS), secret: world.unique(`${PRIVATE}${owner}-input`) };
-  if (random.chance(0.1)) {
-    const recipient = random.pick(world.recipients);
-    return { ...base, sealed: await seal(base.circuit, { input: { secret: base.secret } }, { recipient }) };
-  }
+  if (random.chance(0.15)) return withEnvelope(world, base, random.chance(0.7));
   const parents = Array.from({ length: random.chance(0.6) ? random.between(1, 3) : 0 }, () =>
     random.pick(random.chance(0.03) ? model.tasks : own.slice(-10)),
   ).filter((parent) => parent !== undefined);
@@ -69,7 +80,7 @@ export function submissionOf(world: World, content: Content, file: StoredFile | 
 export async function upload(world: World, { owner, text }: Content): Promise<StoredFile | undefined> {
   if (text === undefined) return undefined;
   const file = await world.services[owner].client.files.upload(Buffer.from(text), { keep_ms: 0 });
-  world.model.addHold(file.file_id);
+  world.model.addHold(file);
   world.owners.set(file.file_id, owner);
   return file;
 }
@@ -139,7 +150,7 @@ export function settle(
   const allowed = allowedOutcomes(world, submission);
   assert(allowed.includes(outcome), `the submission's outcome is ${outcome}, not ${allowed.join(" or ")}`);
   if (file !== undefined && (taskId === undefined ? wasUploaded : mayUseFile(world, submission)))
-    model.endHold(file.file_id);
+    model.endHold(file);
   if (taskId === undefined) return undefined;
   const { priority, tags, delay_ms } = options;
   const duplicate = model.duplicateOf(content, taskId);

@@ -23,7 +23,7 @@ export const letExpire: Move = async (world) => {
   const reply = await send(world, submission);
   // On a busy machine, the deadline can pass before the request arrives.
   if (reply.outcome === "invalid-request" && Date.now() >= deadline) {
-    if (submission.file !== undefined) world.model.endHold(submission.file.file_id);
+    if (submission.file !== undefined) world.model.endHold(submission.file);
     return;
   }
   const task = settle(world, submission, reply);
@@ -62,6 +62,6 @@ export const resendWithForeignFile: Move = async (world) => {
   world.note(`resend with another tenant's file: ${reply.outcome}`);
   settle(world, submission, reply, false);
   await compare(world);
-  await world.services[other].client.files.release(file.file_id);
-  world.model.endHold(file.file_id);
+  await world.services[other].client.files.release(file);
+  world.model.endHold(file);
 };

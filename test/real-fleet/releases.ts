@@ -24,6 +24,7 @@ import { killOnExit, removeOnExit } from "../support/children.ts";
 import { startWorkerd } from "../support/workerd.ts";
 import { checkInputLists } from "./released-cli.ts";
 import { checkHelpers } from "./released-helpers.ts";
+import { checkHolds } from "./released-holds.ts";
 
 const { program_vkey, proof, public_values } = sp1Fixture("6.1");
 
@@ -146,6 +147,8 @@ console.log(`ok: this pool with the cluster of ${LAST_RELEASE}`);
 await checkInputLists(released);
 console.log(`ok: the CLI and pool of ${LAST_RELEASE} with a circuit that has an input list`);
 await checkHelpers(released, console.log);
+await checkHolds(released);
+console.log(`ok: files and holds through an upgrade from ${LAST_RELEASE}, a rollback and finalizing`);
 await finishesAfterUpgrade([released, ours], releasedWorker);
 console.log(
   `ok: the cluster of ${LAST_RELEASE} is upgraded while both pools fail their tasks, and finishes them`,

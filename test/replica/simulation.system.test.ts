@@ -46,6 +46,7 @@ const COMMANDS: Readonly<Record<Command["type"], true>> = {
   "check-file": true,
   "delete-file": true,
   "release-file": true,
+  "end-holds": true,
   "sweep-files": true,
   "describe-member": true,
   "put-address": true,

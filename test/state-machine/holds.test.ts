@@ -51,6 +51,7 @@ function setUp(v: number) {
     circuit: (holds: readonly NamedHold[]) =>
       m.apply({ ...putCircuit("other"), files: { key: FILE }, holds, by: ann }),
     completion: (holds: readonly NamedHold[]) => complete(holds, ann),
+    replay: (holds: readonly NamedHold[]) => m.apply({ type: "end-holds", holds, by: ann }),
     release: (holds: readonly NamedHold[]) =>
       m.apply({ type: "release-file", file_id: "f", keep_ms: 0, holds, by: ann }),
   };
@@ -109,6 +110,13 @@ test("a task ends the holds of two equal uploads, so deleting it deletes the fil
   m.change("cancel-task", taskId);
   m.change("delete-task", taskId);
   expect(m.records.get("files", "f")?.state).toBe("deleted");
+});
+
+test("a replay ends only the holds that it names, and only once", () => {
+  const { upload, requests, holds } = setUp(20);
+  const [a] = [upload("a"), upload("b")];
+  for (const named of [[], [a, a], [a, { ...a, key: "b", scope: "bob" }]]) requests.replay(named);
+  expect(holds()).toBe(1);
 });
 
 test("repeating an upload whose hold has ended places no hold", () => {

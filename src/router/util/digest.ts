@@ -1,7 +1,8 @@
 /** SHA-256 and canonical JSON. */
 import { sha256 } from "@noble/hashes/sha2.js";
 import { bytesToHex } from "@noble/hashes/utils.js";
-import { ExactNumber, writeExactJson } from "../../util/exact-numbers.ts";
+import { writeExactJson } from "../../util/exact-numbers.ts";
+import { withSortedKeys } from "../../util/objects.ts";
 
 const encoder = new TextEncoder();
 /** Up to this size, hashing in JavaScript is cheaper than calling `crypto.subtle`. */
@@ -28,11 +29,4 @@ export function equalDigests(a: string, b: string): boolean {
  */
 export function canonicalJson(value: unknown): string {
   return writeExactJson(withSortedKeys(value));
-}
-
-function withSortedKeys(value: unknown): unknown {
-  if (typeof value !== "object" || value === null || value instanceof ExactNumber) return value;
-  if (Array.isArray(value)) return value.map(withSortedKeys);
-  const fields = Object.entries(value).sort(([a], [b]) => (a < b ? -1 : 1));
-  return Object.fromEntries(fields.map(([key, field]) => [key, withSortedKeys(field)]));
 }

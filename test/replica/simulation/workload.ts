@@ -5,6 +5,7 @@
 import { keyOf } from "../../../src/state-machine/apply/idempotency.ts";
 import type { CommandBody, SubmitTask } from "../../../src/state-machine/commands.ts";
 import { type EndsHolds, storedIds } from "../../../src/state-machine/file-records.ts";
+import { RULE } from "../../../src/state-machine/rules.ts";
 import { hasEnded } from "../../../src/state-machine/task-status.ts";
 import type { Random } from "../../raft/simulation/random.ts";
 import { fleetHistories, LABELS, type Step, take, WORKERS } from "../../state-machine/histories.ts";
@@ -291,6 +292,8 @@ export class Workload {
         keep_ms: random.pick([0, 500]),
         ...this.#holdsOn({ any }),
       };
+    if (any && this.#model.machine.rules >= RULE.namesHolds && random.chance(0.1))
+      return { type: "end-holds", holds: this.#holdsOn({ any }).holds ?? [] };
     const uploading = random.pick(files.filter(({ state }) => state === "uploading"));
     if (uploading === undefined || random.chance(0.1)) {
       const content = random.between(1, 8);
