@@ -31,7 +31,7 @@ function receiptOf(version: string): Receipt {
   const selector = risc0Versions.find((entry) => entry.version === version)?.selector;
   const found = vectors.find(({ output }) => String(output?.proof.seal).startsWith(`0x${selector}`));
   assert(found?.output, `the directory has no receipt from RISC Zero ${version}`);
-  const definition = found.definition as CircuitDefinition;
+  const definition = { ...found.definition, versions: undefined } as CircuitDefinition;
   return { circuit: `guest-${version}`, definition, proof: found.output.proof };
 }
 
