@@ -112,7 +112,8 @@ test.each(withSchemes(SHAPES).map((row, index) => ({ ...row, index })))(
   async ({ circuit, scheme, name, index }) => {
     const { wasm, zkey } = circuitFiles(circuit, scheme);
     const { fullProve, verify } = PROTOCOLS[scheme.protocol];
-    const { signals = [] } = await client.circuits.get(name);
+    const view = await client.circuits.get(name);
+    const signals = view.source === "registered" ? (view.signals ?? []) : [];
     const publicInputs = signals.map((signal) => rootOf(signal.name));
     for (let seed = index * SEEDS; seed < (index + 1) * SEEDS; seed++) {
       const { input, flat } = randomInput(SHAPES[circuit], publicInputs, seeded(seed));
