@@ -3,6 +3,7 @@
  * self-hosted, a replica shares that thread. We therefore verify these proofs one at a time, with a gap
  * between them for heartbeats, and keep only a few in memory.
  */
+
 import { bytesToHex } from "@noble/hashes/utils.js";
 import { problem, type Result } from "../../api/problem.ts";
 import { markDamaged } from "../../files/damage.ts";
@@ -10,13 +11,13 @@ import { chunksOf } from "../../files/read-chunks.ts";
 import { PROOF_BYTES_MAX } from "../../proofs/systems/sp1-compressed/proof-file.ts";
 import type { Rejection } from "../../proofs/verification/malformed.ts";
 import { runToCompletion } from "../../proofs/verification/steps.ts";
-import { sleep } from "../../runtime/timers.ts";
 import type { ProofVerdict, TaskCircuit, TaskStatement } from "../circuits/lookup.ts";
 import { FORWARD_MS } from "../cluster-client/cluster-client.ts";
 import { countVerification } from "../http-metrics.ts";
 import type { RequestContext } from "../route.ts";
 import { BufferSemaphore } from "../util/buffer-semaphore.ts";
 import { tooBusy } from "../util/concurrency-limiter.ts";
+import { Cooldown } from "../util/cooldown.ts";
 import { awaitStore, type Found, findFile } from "./files.ts";
 import { propose } from "./requests.ts";
 
@@ -26,7 +27,7 @@ const PAUSE_HEARTBEATS = 2;
 const TOO_BUSY: Result<never> = { ok: false, problem: tooBusy("proof verifications") };
 
 const semaphore = new BufferSemaphore(PROOFS_IN_MEMORY_MAX);
-let lastEndedAt = 0;
+const cooldown = new Cooldown();
 
 /**
  * Reads a file and rechecks its hash. Clients check their downloads against that hash, so this ensures that
@@ -81,16 +82,15 @@ export async function verifyProofFile(
     const read = await awaitStore(context, bytesOf(context, found.value));
     if (!read.ok) return read;
     const pauseMs = PAUSE_HEARTBEATS * context.configuration.heartbeat_ms;
-    const pausedMs = () => Math.abs(Date.now() - lastEndedAt);
-    while (pausedMs() < pauseMs) await sleep(pauseMs - pausedMs());
-    const began = Date.now();
     try {
-      const verdict = runToCompletion(circuit.verify(read.value, undefined, statement));
+      const { began, verdict } = await cooldown.run(pauseMs, () => ({
+        began: Date.now(),
+        verdict: runToCompletion(circuit.verify(read.value, undefined, statement)),
+      }));
       countVerification(circuit.name, verdict.valid, Date.now() - began);
       return { ok: true, value: verdict.valid ? { ...verdict, proof: { file_id } } : verdict };
     } finally {
-      lastEndedAt = Date.now();
-      context.cluster.extend(lastEndedAt + FORWARD_MS - context.cluster.deadline);
+      context.cluster.extend(Date.now() + FORWARD_MS - context.cluster.deadline);
     }
   });
   return verifying ?? TOO_BUSY;
