@@ -50,13 +50,8 @@ function resumeAfter(ms: number): Promise<void> {
     setTimeout(() => {
       // Node runs this code too, and has neither this class nor Cloudflare's clock.
       if (typeof IdentityTransformStream === "undefined") return resolve();
-      // Promises settle within the callback, but workerd delivers a read from this stream as a new event.
-      const { readable, writable } = new IdentityTransformStream();
-      void writable.close();
-      void readable
-        .getReader()
-        .read()
-        .then(() => resolve());
+      // Promises settle within the callback, but workerd reports the end of this stream in a new event.
+      void new IdentityTransformStream().writable.close().then(resolve);
     }, ms);
   });
 }

@@ -5,23 +5,25 @@
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { CLOUDFLARE_CLOCK_WORKER } from "../support/bundle.ts";
 import { ClusterController, REPLICAS } from "../support/cluster-controller.ts";
+import { eventually } from "../support/eventually.ts";
 import { startWorkerd, type Workerd } from "../support/workerd.ts";
-import { addHistory } from "./long-history.ts";
+import { addHistory, idOf } from "./long-history.ts";
 
 const TASKS = 200_000;
+/** How many of the tasks we wait to see deleted. */
+const EXPIRED = 30_000;
 const TIMEOUT_MS = 600_000;
+
+// An idle cluster holds no elections, so keep this one awake.
+const variables: Record<string, string> = { BENCH: "on", SLEEP_AFTER_MS: "3600000", PROFILE: "cloudflare" };
+const began = Date.now() - TASKS - 60_000;
 
 let workerd: Workerd;
 let cluster: ClusterController;
 beforeAll(async () => {
-  // An idle cluster holds no elections, so keep this one awake.
-  workerd = await startWorkerd(
-    { BENCH: "on", SLEEP_AFTER_MS: "3600000", PROFILE: "cloudflare" },
-    [],
-    CLOUDFLARE_CLOCK_WORKER,
-  );
+  workerd = await startWorkerd(variables, [], CLOUDFLARE_CLOCK_WORKER);
   cluster = new ClusterController(workerd.url);
-  await addHistory(workerd, TASKS, Date.now() - TASKS - 60_000);
+  await addHistory(workerd, TASKS, began);
   await cluster.ready();
 }, TIMEOUT_MS);
 afterAll(() => workerd.close());
@@ -50,3 +52,17 @@ test.for([1, 2])(
     expect(await terms()).toEqual(before);
   },
 );
+
+test("the expiry of many tasks causes no election", { timeout: TIMEOUT_MS }, async () => {
+  await workerd.kill();
+  variables.RETENTION_MS = "1000";
+  await workerd.install(CLOUDFLARE_CLOCK_WORKER);
+  await workerd.start();
+  await cluster.ready();
+  const before = await terms();
+  const status = async () =>
+    (await fetch(`${workerd.url}/api/v1/tasks/${idOf(began + EXPIRED, EXPIRED)}`)).status;
+  expect(await status()).toBe(200);
+  await eventually("the tasks have expired", async () => (await status()) === 404, TIMEOUT_MS);
+  expect(await terms()).toEqual(before);
+});

@@ -50,7 +50,7 @@ async function completedTask(client: Client): Promise<string> {
 }
 
 /** Builds a UUIDv7. */
-function idOf(createdAt: number, nth: number): string {
+export function idOf(createdAt: number, nth: number): string {
   const time = createdAt.toString(16).padStart(12, "0");
   return `${time.slice(0, 8)}-${time.slice(8)}-7000-8000-${nth.toString(16).padStart(12, "0")}`;
 }

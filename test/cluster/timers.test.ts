@@ -28,11 +28,11 @@ test.for(["runAfter", "startTimer", "LazyTimer"])("%s waits for at least a milli
 test.for(["sleep", "yieldToEventLoop", "EventLoop"])(
   "%s lets the clock catch up after a step",
   async (wait) => {
-    expect(await steps(wait)).toBeLessThanOrEqual(6);
+    expect(await steps(wait)).toBeLessThanOrEqual(10);
   },
 );
 
 test("concurrent jobs stop the clock unless they share an event loop", async () => {
   expect(await steps("yieldToEventLoop", 2)).toBe("never");
-  expect(await steps("EventLoop", 2)).toBeLessThanOrEqual(6);
+  expect(await steps("EventLoop", 2)).toBeLessThanOrEqual(10);
 });

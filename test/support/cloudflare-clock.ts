@@ -36,9 +36,7 @@ let lastId = 0;
 
 /** Calls `run` in a new event, after the current one has run all of its microtasks. */
 function afterThisEvent(run: () => void): void {
-  const { readable, writable } = new IdentityTransformStream();
-  void writable.close();
-  void readable.getReader().read().then(run);
+  void new IdentityTransformStream().writable.close().then(run);
 }
 
 /** The clock of one request or Durable Object. */
