@@ -258,7 +258,7 @@ describe("event order", () => {
       after += page.count;
     }
     expect(pages).toEqual(all);
-    expect(await list("?after=1000000")).toEqual({ events: [], count: 0 });
+    expect(await list(`?after=${all.length}`)).toEqual({ events: [], count: 0 });
   });
 
   test.each(["?limit=0", "?limit=x", "?after=-1", "?after=1.x", "?consistency=eventual"])(
