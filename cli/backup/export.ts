@@ -53,7 +53,7 @@ type ExportFlags = TargetFlags & { readonly stale: boolean };
 export interface Origin {
   /**
    * The backup's timestamp. It comes from the leader's clock, so that machines sharing a backup directory
-   * agree on the date. Release 0.7.0 doesn't report that time.
+   * agree on the date.
    */
   readonly created_at: string;
   readonly founding_id: string | undefined;

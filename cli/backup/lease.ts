@@ -109,7 +109,7 @@ export function withLease(
   directory: string,
   work: (requireLease: RequireLease) => Promise<void>,
 ): Promise<void> {
-  // Also take the local lock, which is the only one that release 0.7.0 checks.
+  // Also take the local lock, which excludes other runs on this machine without any delay.
   const lock = {
     folder: directory,
     name: "backup",

@@ -53,7 +53,7 @@ function describe(task: TaskResponse): string {
       .filter(Boolean)
       .join(" ");
   }
-  // Fall back to the status, because older releases don't report what a task is waiting for.
+  // Fall back to the status if the response doesn't say what the task is waiting for.
   switch (task.status) {
     case "blocked":
       return "waiting for its parents";

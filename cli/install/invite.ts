@@ -107,7 +107,7 @@ async function sharedTokens(
   const isUnknown = others.length > 0 && lists.length === 0;
   if (isUnknown && tokens.some(({ name }) => isFirstAdmin(name)))
     warn(
-      "the token admin will not work on the new host, because the other hosts are down or run a release before 0.9.0. To share it, create the invitation again once they are up to date and running",
+      "the token admin will not work on the new host, because the other hosts are down. To share it, create the invitation again once they are running",
     );
   const isOnAll = (entry: TokenEntry): boolean =>
     !isUnknown && lists.every((list) => list.includes(digestOfTokens([entry])));

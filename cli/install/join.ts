@@ -117,7 +117,6 @@ export async function joinCluster(machine: Machine, { founding_id, replaces }: P
     if (view.voters === 1 && partner === undefined) return undefined;
     await eviction.check(incarnation);
     await requireCurrentVariables(view);
-    // A leader running 0.7.0 promotes only the partner. The next attempt then promotes this host.
     const change: Change = {
       change: "promote",
       ...(partner ? { node_id: partner, with: nodeId } : { node_id: nodeId }),

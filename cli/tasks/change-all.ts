@@ -50,7 +50,7 @@ export async function changeAll(client: Client, request: BulkRequest, report: Re
     const expectedCount = request.expected_count === undefined ? undefined : total.remaining;
     const part = await client.tasks.bulk({ ...request, expected_count: expectedCount, cursor });
     cursor = part.next_cursor;
-    // Older routers don't support cursors, and recount on every request.
+    // A request without a cursor recounts every match, and may leave some for the next one.
     const isLast = cursor === undefined && (part.remaining === 0 || part.changed === 0);
     const remaining = isLast
       ? part.remaining

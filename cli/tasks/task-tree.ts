@@ -22,9 +22,7 @@ type Family = Pick<Relatives, "parents" | "children" | "next_cursor">;
 type Names = ReadonlyMap<string, string | undefined>;
 type Reader = (taskId: string) => Promise<Family | undefined>;
 
-/**
- * Ignores a 404, which means that the task has been deleted or the cluster is too old to support the request.
- */
+/** Ignores a 404, which means that the task has been deleted. */
 function unlessMissing(error: unknown): undefined {
   if (error instanceof ClientError && error.status === 404) return undefined;
   throw error;

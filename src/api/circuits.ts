@@ -123,7 +123,6 @@ export type DefinitionRules = Complete<typeof DEFINITION_RULES>;
 
 export const circuitParameters = z.object({
   consistency: consistencyParameter,
-  // This is opt-in, because `pool --try` up to 0.9.0 rejects a circuit with an unknown field.
   inputs: z
     .literal("true", { error: "must be true, or be left out" })
     .optional()

@@ -23,15 +23,11 @@ export const health = z
       founding_id: z
         .string()
         .optional()
-        .describe(
-          "The same on all replicas of a cluster. Absent before the cluster is bootstrapped, and in releases up to 0.6.0.",
-        ),
+        .describe("The same on all replicas of a cluster. Absent before the cluster is bootstrapped."),
       rules: z
         .number()
         .optional()
-        .describe(
-          "The newest state machine version that the cluster uses until an upgrade is finalized. Absent in releases up to 0.7.0.",
-        ),
+        .describe("The newest state machine version that the cluster uses until an upgrade is finalized."),
     }),
     workers: z.object({ total: z.number(), active: z.number(), suspect: z.number(), dead: z.number() }),
     capacity: z.object({ total: z.number(), used: z.number(), available: z.number() }),
@@ -91,10 +87,7 @@ export const session = z
       .optional()
       .describe("The token is limited to circuits that match these patterns. Absent if it has no limit."),
     faults: z.boolean().describe("Faults can be injected, because `FAULTS=on` is set."),
-    file_extensions: z
-      .boolean()
-      .optional()
-      .describe("File references can include `extension`. Older releases reject that field."),
+    file_extensions: z.boolean().optional().describe("File references can include `extension`."),
     version: z.string(),
     request_id: z.string(),
   })

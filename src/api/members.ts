@@ -100,7 +100,7 @@ export const clusterView = z
           .array(z.string())
           .optional()
           .describe(
-            "All client addresses that the host itself reported. Absent while the host isn't responding, and in releases up to 0.7.0.",
+            "All client addresses that the host itself reported. Absent while the host isn't responding.",
           ),
         match_index: z.number().nullable(),
         last_contact_ms_ago: z.number().nullable(),

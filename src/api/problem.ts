@@ -90,7 +90,7 @@ const kinds = {
   "not-configured": { status: 503, title: "Not configured", retryable: false },
   "no-file-store": { status: 503, title: "No file store", retryable: false },
   "store-failed": { status: 503, title: "File store failed", retryable: true },
-  // We use 503 instead of 408, so that clients from earlier releases still retry the part.
+  // We use 503 instead of 408, so that every client retries the part.
   "upload-too-slow": { status: 503, title: "Upload too slow", retryable: true },
   "not-available": { status: 503, title: "Not available in this version", retryable: false },
   "commit-outcome-unknown": { status: 504, title: "Commit outcome unknown", retryable: true },

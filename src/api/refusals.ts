@@ -1,6 +1,6 @@
 /**
  * The fields that report why a cluster is rejecting tasks. A file store outage only affects tasks with files,
- * but it is also listed in `refusals` so that older clients' health checks notice it.
+ * but it is also listed in `refusals` so that health checks that read only that list notice it.
  */
 import type { Overview } from "./overview.ts";
 

@@ -106,8 +106,7 @@ export interface StoreComparison {
 /**
  * Tests the store of the host `own`, and compares it with the stores of `others`.
  *
- * @param ask Asks a host to look for the probe. Returns undefined if the host reports nothing, as in releases
- *   up to 0.7.0.
+ * @param ask Asks a host to look for the probe. Returns undefined if the host reports nothing.
  * @param excusesOutage If true and our own bucket is failing, report only the hosts that have no bucket at
  *   all.
  */

@@ -27,7 +27,7 @@ export interface Introduction {
   readonly v: number;
   readonly name: string;
   readonly incarnation: string;
-  /** The newest state machine version that the replica supports. Older releases omit it. */
+  /** The newest state machine version that the replica supports. The oldest releases omit it. */
   readonly rules?: number;
   readonly founding?: Founding;
   /** Set if the replica can't read its storage, and so doesn't know whether it has a founding record. */

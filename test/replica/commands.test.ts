@@ -41,13 +41,13 @@ describe("during a rolling upgrade", () => {
   test("commands are appended with the newest state machine version that all replicas support", () => {
     // The previous release supports `AUTOMATIC_RULES`, so the leader needn't have heard from any replica.
     expect(withVersion(EVENT_OF_1, 1, 3)).toEqual({ ...EVENT_OF_1, v: AUTOMATIC_RULES });
-    expect(withVersion(EVENT_OF_1, RULES_VERSION, 3)).toEqual(NEWEST);
+    expect(withVersion(EVENT_OF_1, RULES_VERSION, 3, RULES_VERSION)).toEqual(NEWEST);
   });
 
   test("a new command type is rejected until the cluster supports its version", () => {
-    const response = withVersion(NEWEST, AUTOMATIC_RULES, AUTOMATIC_RULES);
+    const response = withVersion(NEWEST, AUTOMATIC_RULES, 3, RULES_VERSION);
     expect(response).toMatchObject({ type: "unavailable", code: "version-unknown" });
-    expect(withVersion(NEWEST, RULES_VERSION, AUTOMATIC_RULES)).toBe(NEWEST);
+    expect(withVersion(NEWEST, RULES_VERSION, 3, RULES_VERSION)).toBe(NEWEST);
     expect(withVersion(NEWEST, 1, RULES_VERSION)).toBe(NEWEST);
   });
 });

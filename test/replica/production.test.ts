@@ -124,7 +124,7 @@ async function writeAfterFailedCampaigns(): Promise<number> {
   return write();
 }
 
-test("replicas recover from call depth errors when peers omit the depth, as older releases do", async () => {
+test("replicas recover from call depth errors when peers omit the depth", async () => {
   await found({});
   group.platform.namesDepth = () => false;
   expect(await writeAfterFailedCampaigns()).toBeLessThan(2_000);
@@ -132,7 +132,7 @@ test("replicas recover from call depth errors when peers omit the depth, as olde
   expect(group.platform.depthErrors).toBeLessThan(20);
 });
 
-test("reads at a follower running an older release do not delay the leader's heartbeats", async () => {
+test("reads at a follower that omits the call depth do not delay the leader's heartbeats", async () => {
   await found({});
   const { platform, time, seen } = group;
   const [older] = group.followers;

@@ -195,7 +195,7 @@ describe("finding the leader", () => {
 });
 
 describe("a probe during a deployment", () => {
-  it("doesn't count a new learner toward the quorum, even if the leader's older release doesn't list the voters", async () => {
+  it("doesn't count a new learner toward the quorum, even if the leader doesn't list the voters", async () => {
     const fake = fakeGroup();
     const learner = "coordinator-4" as Name;
     const idle = { term: 4, leader: "coordinator-1", asleep: true } as const;

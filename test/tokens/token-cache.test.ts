@@ -43,8 +43,3 @@ test("a replaced replica that boots from its old disk doesn't count toward the q
     expect(confirms(one, respond("r3.a", OLD))).toBe(false);
   }
 });
-
-test("a replica on an older release can't confirm a non-empty token table", () => {
-  const { tokens: _, ...older } = respond("r3.a", OLD);
-  expect(confirms(respond("r2.a", OLD), older)).toBe(false);
-});

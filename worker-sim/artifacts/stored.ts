@@ -24,7 +24,7 @@ export async function reportDamaged(
   fileId: string,
   signal: AbortSignal,
 ): Promise<ArtifactProblem> {
-  // If the report fails, the next download repeats it. Older clusters don't accept reports at all.
+  // If the report fails, the next download repeats it.
   await store?.reportDamage?.(fileId, { signal }).catch(() => undefined);
   return new ArtifactProblem(`file ${fileId}`, DAMAGED, { fault: "task" });
 }

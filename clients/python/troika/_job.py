@@ -73,9 +73,8 @@ class Job:
         proof: Where to write a proof that the cluster verifies. For a zkVM, write the entire result here as a JSON
             object.
         public: Where to write the proof's public signals.
-        program_vkey: The key of the circuit's registered zkVM program, as 0x-prefixed hex. Always None with pools older
-            than 0.6.0.
-        expect: The task's condition on a zkVM program's public values. Always None with pools older than 0.6.0.
+        program_vkey: The key of the circuit's registered zkVM program, as 0x-prefixed hex.
+        expect: The task's condition on a zkVM program's public values.
     """
 
     task_id: str

@@ -185,12 +185,12 @@ impl<Input> Job<Input> {
         &self.line.public
     }
 
-    /// The key of the circuit's registered zkVM program, as 0x-prefixed hex. Always `None` with pools older than 0.6.0.
+    /// The key of the circuit's registered zkVM program, as 0x-prefixed hex.
     pub fn program_vkey(&self) -> Option<&str> {
         self.line.program_vkey.as_deref()
     }
 
-    /// The task's condition on a zkVM program's public values. Always `None` with pools older than 0.6.0.
+    /// The task's condition on a zkVM program's public values.
     pub fn expect(&self) -> Option<&Expect> {
         self.line.expect.as_ref()
     }

@@ -61,9 +61,7 @@ export const OVER = JSON.stringify({ type: "over" });
 const TRY_AGAIN = 1013;
 const REPLACED = 4000;
 const HEAD_START_MS = 500;
-/**
- * How long a socket may go without a ping. Pools ping every three seconds, or every ten in older releases.
- */
+/** How long a socket may go without a ping. Pools ping every three seconds. */
 const PING_TIMEOUT_MS = 60_000;
 const PING_CHECK_INTERVAL_MS = 10_000;
 

@@ -57,7 +57,7 @@ export class CallDepth {
   }
 
   /**
-   * Records the depth of a peer's call. Older releases don't send one, so we estimate it: a read index
+   * Records the depth of a peer's call. If the call doesn't report one, we estimate it: a read index
    * request originates from a client request, and anything else is assumed to be nested in our deepest recent
    * call.
    */

@@ -16,7 +16,7 @@ export interface PeerCalls {
   readonly "/peer/ephemeral": { readonly request: PeerBody; readonly response: PeerResponse };
   /** Asks the leader for the index that a linearizable read must wait for. */
   readonly "/peer/read-index": {
-    /** `term` and `commit` are the sender's values from after the read started. Older releases omit them. */
+    /** `term` and `commit` are the sender's values from after the read started. */
     readonly request: PeerBody & { readonly term?: Term; readonly commit?: number };
     readonly response: Grant | PeerRefusal;
   };
@@ -27,7 +27,7 @@ export interface PeerCalls {
   readonly "/peer/rouse": {
     /**
      * If `sleeps_at` is set, the replica stays asleep and just reports in `sleeps` whether it is idle at that
-     * position. Older releases ignore the field and wake up.
+     * position.
      */
     readonly request: PeerBody & { readonly sleeps_at?: { readonly term: Term; readonly index: number } };
     readonly response:
@@ -46,10 +46,7 @@ export interface PeerCalls {
   };
   /** Returns the replica's identity, whether or not it belongs to a cluster. */
   readonly "/peer/hello": {
-    /**
-     * If `probe` is set, the replica also looks for that object in its file store. Releases up to 0.7.0
-     * ignore it.
-     */
+    /** If `probe` is set, the replica also looks for that object in its file store. */
     readonly request: { readonly probe?: Probe };
     readonly response: Introduction & { readonly file_store?: StoreFinding };
   };

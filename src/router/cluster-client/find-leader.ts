@@ -81,8 +81,8 @@ function better(a: Leadership, b: Leadership): boolean {
 }
 
 /**
- * Combines the responses received so far. Only voters count toward a quorum. Older releases don't list the
- * voters, so in that case every member counts unless it reports that it is a learner or has been removed.
+ * Combines the responses received so far. Only voters count toward a quorum. If no response lists the
+ * voters, every member counts unless it reports that it is a learner or has been removed.
  */
 function tally(views: readonly Leadership[], names: readonly ReplicaName[]) {
   const best = views.reduce<Leadership | undefined>((a, b) => (a && !better(b, a) ? a : b), undefined);

@@ -40,19 +40,15 @@ interface Heard extends Holder {
 
 /**
  * Returns the latest time T such that a quorum of the voters in `view` has responded to queries sent at or
- * after T. We match voters by identity, because a replaced replica has the same name as its replacement. For
- * older releases, which report only names, we match by name.
+ * after T. We match voters by identity, because a replaced replica has the same name as its replacement.
  */
 function majorityAt(view: Leadership, responses: readonly Heard[]): number {
-  const names = view.voters ?? view.members ?? [];
-  const ids = view.tokens?.voters;
+  const ids = view.tokens?.voters ?? [];
   const times = responses
-    .filter(({ seen }) =>
-      ids && seen.tokens ? ids.includes(seen.tokens.id) : names.includes(seen.name) && !seen.learner,
-    )
+    .filter(({ seen }) => seen.tokens !== undefined && ids.includes(seen.tokens.id))
     .map(({ askedAt }) => askedAt)
     .sort((a, b) => b - a);
-  return times[Math.floor((ids ?? names).length / 2)] ?? NEVER;
+  return times[Math.floor(ids.length / 2)] ?? NEVER;
 }
 
 export class TokenCache {
@@ -112,13 +108,12 @@ export class TokenCache {
   }
 
   /**
-   * Records a replica's status report. Older releases don't report tokens. A term of 0 means that the replica
-   * isn't part of any cluster.
+   * Records a replica's status report. A term of 0 means that the replica isn't part of any cluster.
    */
   heard(seen: Leadership, askedAt: number): void {
-    const { name, term, tokens = { ...EMPTY, logged: 0 } } = seen;
+    const { name, term, tokens } = seen;
     if (term === 0) this.#withoutTable.set(name, askedAt);
-    if (term === 0 || askedAt < (this.#heard.get(name)?.askedAt ?? NEVER)) return;
+    if (term === 0 || tokens === undefined || askedAt < (this.#heard.get(name)?.askedAt ?? NEVER)) return;
     const { founding_id, index, logged } = tokens;
     this.#heard.set(name, { founding_id, index, logged, name, askedAt, seen });
     const foundings = new Set(Array.from(this.#heard.values(), ({ founding_id }) => founding_id));
@@ -164,11 +159,8 @@ export class TokenCache {
     const responses = this.#respondsOf(foundingId);
     const own = this.#version.founding_id === foundingId ? this.#version.index : 0;
     const index = Math.max(own, ...responses.map((one) => one.index));
-    // Count only replicas whose logs have no newer change. An older release can't recognize token changes in
-    // its log, so it counts only while the table is empty.
-    const sure = responses.filter(
-      ({ seen, logged }) => logged !== null && logged <= index && (seen.tokens !== undefined || index === 0),
-    );
+    // Count only replicas whose logs have no newer change.
+    const sure = responses.filter(({ logged }) => logged !== null && logged <= index);
     // Use the newest membership reported. Members change one at a time, so any quorum of an outdated
     // membership includes a replica that knows of a newer one.
     const newest = Math.max(...responses.map(({ seen }) => seen.members_index ?? 0));

@@ -1,7 +1,4 @@
-/**
- * Redacts the metrics for a viewer when `TENANTS=separate`. The router does this, because replicas that run
- * an older release wouldn't.
- */
+/** Redacts the metrics for a viewer when `TENANTS=separate`. */
 
 /**
  * Matches per-worker series, whose IDs reveal token names. All other labels identify circuits, replicas,

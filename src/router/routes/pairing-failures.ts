@@ -11,7 +11,7 @@ import { countWrongProver } from "../http-metrics.ts";
 export async function countPairingFailure(cluster: Cluster, circuit: string, leaseId: string): Promise<void> {
   // Read the lease, because a prover's token may not be allowed to read the task.
   const read = await cluster.read({ type: "lease", lease_id: leaseId }, "leader");
-  // A first attempt counts even if the read fails, or if the leader runs an older release.
+  // A first attempt counts even if the read fails.
   const isFirst = grantNumber(leaseId) === 1 || (read.ok && read.value.result?.is_first_rejection === true);
   if (isFirst) countWrongProver(circuit);
 }

@@ -130,7 +130,6 @@ test("neither a wrong expect nor a verification outside a task is counted", asyn
 
 test.for([
   ["reported", { error_code: "no-proof", wrong_prover: true }, 1],
-  ["released-pool", { error_code: "other-program" }, 1],
   ["crashed", { error_code: "prover-crashed" }, 0],
 ] as const)(
   "a failure report counts only a wrong prover, and only once: %s",

@@ -32,8 +32,7 @@ export function reachabilityCheck(
     const working = probed.filter(({ seen }) => seen !== undefined && seen.founding_id === known.founding_id);
     const reachable = working.map(({ url }) => url);
     const unreachable = known.urls.filter((url) => !reachable.includes(url));
-    // Hosts up to release 0.8.0 don't report their name, so we count each of their addresses as a separate
-    // host.
+    // A router on Cloudflare has no host name, so each of its addresses counts separately.
     const hosts = new Set(working.map(({ url, seen }) => seen?.host ?? url)).size;
     const isDependent = known.voters > 1 && hosts === 1;
     const broken = unreachable.filter((url) => configured.includes(url));

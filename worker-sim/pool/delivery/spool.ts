@@ -54,7 +54,7 @@ const stored = z.object({
   worker_id: z.string(),
   lease_id: z.string(),
   task_id: z.string(),
-  /** Identifies the cluster that granted the lease. Older clusters do not send it. */
+  /** Identifies the cluster that granted the lease. Entries from older releases have none. */
   founding_id: z.string().optional(),
   proof: z.unknown(),
   public_inputs: z.array(z.unknown()).readonly(),
@@ -64,7 +64,7 @@ const stored = z.object({
   output: z.string().optional(),
   /** The hash and size that `output` had when it was spooled. */
   content: z.object({ sha256: z.string(), bytes: z.number() }).optional(),
-  /** For a task with parents, the hash of each result that the proof used. Releases up to 0.14.0 ignore it. */
+  /** For a task with parents, the hash of each result that the proof used. */
   parents: z.record(z.string(), z.string()).optional(),
 });
 export type FinishedProof = Readonly<Omit<z.output<typeof stored>, "urls">>;

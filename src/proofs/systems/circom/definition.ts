@@ -70,7 +70,7 @@ const keyedDefinition = z.strictObject({
   inputs: inputList
     .optional()
     .describe(
-      "The names and lengths of all inputs, public and private. They are only displayed and used in error messages. If you omit them, the circuit keeps its current list. They are ignored until an upgrade from 0.9.0 or earlier is finalized.",
+      "The names and lengths of all inputs, public and private. They are only displayed and used in error messages. If you omit them, the circuit keeps its current list.",
     ),
   witness_only: z
     .boolean()
