@@ -7,7 +7,7 @@ import { expect, test } from "vitest";
 
 const BYTES_MAX = 50_600;
 
-test("the client bundles into a small browser script with no dependencies", async () => {
+test("the client bundles into a small browser script with only the decoder's library", async () => {
   const { metafile, outputFiles } = await build({
     entryPoints: ["src/client/index.ts"],
     bundle: true,
@@ -18,6 +18,6 @@ test("the client bundles into a small browser script with no dependencies", asyn
     metafile: true,
     logLevel: "silent",
   });
-  expect(Object.keys(metafile.inputs).filter((file) => file.includes("node_modules"))).toEqual([]);
+  expect(Object.keys(metafile.inputs).filter((file) => /node_modules\/(?!@exodus\/bytes\/)/.test(file))).toEqual([]);
   expect(outputFiles[0]?.contents.length).toBeLessThan(BYTES_MAX);
 });

@@ -15,7 +15,7 @@ import { startFileServer } from "../worker-sim/artifacts/file-server.ts";
 import { startOlder, switchCode } from "./older-replicas.ts";
 
 const REMINDER = "troika cluster finalize";
-const startRelease = (version = BEFORE_FINALIZING) => startOlder(version, { LEASE_MS: "3600000" });
+const startRelease = () => startOlder(BEFORE_FINALIZING, { LEASE_MS: "3600000" });
 
 /** Starts the older release and upgrades each replica. The caller closes the cluster. */
 async function startUpgraded(): Promise<Workerd> {
@@ -94,44 +94,4 @@ test("`cluster finalize` warns that rollback is no longer possible, is idempoten
   for (const _ of [1, 2]) expect(await cli(url, "cluster", "finalize")).toContain("can no longer roll back");
   expect(await cli(url, "cluster")).not.toContain(REMINDER);
   await expect.poll(() => deployment(url), { timeout: 30_000 }).not.toContain(REMINDER);
-});
-
-test("a circuit that is registered with 0.9.0 has no input list, and gains one after an upgrade", async () => {
-  const [{ url, close }, server] = await Promise.all([startRelease("0.9.0"), startFileServer()]);
-  onTestFinished(() => close().finally(server.close));
-  const group = new ClusterController(url);
-  const { client } = group;
-  await group.ready();
-  const { wasm, zkey, sym } = circuitFiles("mul");
-  server.files.set("/wasm", readFileSync(wasm)).set("/zkey", readFileSync(zkey));
-  const add = () =>
-    cli(
-      url,
-      "circuits",
-      "add",
-      "mul",
-      "--wasm",
-      `${server.url}/wasm`,
-      "--zkey",
-      `${server.url}/zkey`,
-      "--sym",
-      sym,
-    );
-  const stored = async () => ({ ...(await client.circuits.get("mul", { inputs: true })), request_id: "" });
-  expect(await add()).toContain("cluster finalize");
-  const before = await stored();
-  expect(before).not.toHaveProperty("inputs");
-  // The CLI omits the input list if the cluster is too old, but other clients may send it. The cluster
-  // must not store it.
-  const inputs = ["p", "s"].map((name) => ({ name, count: 1 }));
-  const { system, verifying_key, signals, artifacts } = Object(before);
-  await client.circuits.put("mul", { system, verifying_key, signals, artifacts, inputs });
-  expect(await stored()).toEqual(before);
-
-  await client.tasks.submit("mul", { input: { p: 2, s: 3 } });
-
-  for (const name of REPLICAS) await switchCode(url, client, name);
-  await group.ready();
-  expect(await add()).not.toContain("cluster finalize");
-  expect(await stored()).toEqual({ ...before, inputs });
 });

@@ -191,14 +191,14 @@ export const failover: readonly Mutation[] = [
     killer: table("it returns 200 while one voter and a learner are down"),
   },
   {
-    id: "learners-in-majority-during-upgrade",
-    fault: "/readyz answers 503 without one voter and a learner, while the leader is of an older release",
+    id: "learners-in-majority",
+    fault: "/readyz answers 503 without one voter and a learner, if no response lists the voters",
     file: FIND_LEADER,
     before: "names.filter(mayVote)",
     after: "names",
     killer: test(
       "test/router/forwarding.test.ts",
-      "doesn't count a new learner toward the quorum, even if the leader's older release doesn't list the voters",
+      "doesn't count a new learner toward the quorum, even if the leader doesn't list the voters",
     ),
   },
   {

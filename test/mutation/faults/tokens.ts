@@ -166,7 +166,7 @@ export const tokens: readonly Mutation[] = [
     id: "minority-confirms-tokens",
     fault: "a host that was off accepts a revoked token",
     file: COPY,
-    before: "times[Math.floor((ids ?? names).length / 2)]",
+    before: "times[Math.floor(ids.length / 2)]",
     after: "times[0]",
     killer: test(ROUTERS, "a token that was revoked while a host was off stays revoked when that host boots"),
   },
