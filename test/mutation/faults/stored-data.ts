@@ -20,8 +20,8 @@ export const storedData: readonly Mutation[] = [
     id: "content-hash-changed",
     fault: "a task that is resubmitted after an upgrade is proved again",
     file: "src/router/submissions/new-task.ts",
-    before: "`${circuit.name}\\n${content}${parents}`",
-    after: "`${circuit.name} ${content}${parents}`",
+    before: "`${circuit.name}\\n${content}${parents}${salt}`",
+    after: "`${circuit.name} ${content}${parents}${salt}`",
     killer: REPEATED_WRITES,
   },
   {
