@@ -4,7 +4,7 @@ import { tmpdir } from "node:os";
 import { Problem } from "../../process/problem.ts";
 import type { CircuitResponse } from "../../src/api/circuits.ts";
 import { canonicalJson, sha256Hex } from "../../src/router/util/digest.ts";
-import { parseInputFile } from "../circuits/input.ts";
+import { checkInputSize, parseInputFile } from "../circuits/input.ts";
 import { openSource } from "../circuits/source.ts";
 import { warnOnce } from "../connection/target.ts";
 import type { NamedPaths } from "../connection/transfers.ts";
@@ -84,6 +84,7 @@ export async function planRun(options: PlanOptions): Promise<Plan> {
     let text: string;
     let own: OwnFile | undefined;
     try {
+      checkInputSize(place, content ?? "");
       given = as_file?.input ?? parseInputFile(place, content ?? "");
       if (as_file === undefined)
         for (const warning of checkInput(given, circuit)) warnings?.add(warning, place);
