@@ -24,6 +24,8 @@ export interface BodyLimits {
   readonly large: number;
   /** Small bodies that have been parsed. They have their own budget, so that they never wait for a batch. */
   readonly small: number;
+  /** The lightest bodies, such as most submissions and heartbeats. They wait only for each other. */
+  readonly light: number;
   /** The bodies of requests that are sleeping or computing. */
   readonly parked: number;
 }
@@ -33,6 +35,7 @@ export const BODY_LIMITS: BodyLimits = {
   received: 6 * MIB,
   large: 6 * MIB,
   small: 2 * MIB,
+  light: MIB,
   parked: 2.5 * MIB,
 };
 /** A host has no 128 MB limit. Its thread is saturated long before it uses this much. */
@@ -40,10 +43,11 @@ export const HOST_BODY_LIMITS: BodyLimits = {
   received: 128 * MIB,
   large: 128 * MIB,
   small: 32 * MIB,
+  light: 32 * MIB,
   parked: 32 * MIB,
 };
 
-const CODE_BYTES = 14 * MB;
+const CODE_BYTES = 12 * MB;
 /**
  * A body stays in memory as a parsed value and as a command. That covers the leader's queue too, because a queued
  * command's request is still waiting.
@@ -76,8 +80,8 @@ export function memoryBound(configuration: Configuration): MemoryBound {
   // Replicas in different regions can't share an isolate.
   const isApart = location_hints.length === replicas && overlappingHints(location_hints) === undefined;
   const sharing = isApart ? 1 : replicas;
-  const { received, large, small, parked } = BODY_LIMITS;
-  const bodies = received + BYTES_PER_WEIGHT * (large + small + parked);
+  const { received, large, small, light, parked } = BODY_LIMITS;
+  const bodies = received + BYTES_PER_WEIGHT * (large + small + light + parked);
   const others = CODE_BYTES + KEY_CACHE_BYTES + LEASE_CACHE_BYTES + bodies + sharing * REPLICA_BYTES;
 
   const importedRecords = Math.round((memory_mb * MB - RESERVED_DURING_IMPORT_BYTES) / sharing);

@@ -10,7 +10,11 @@ const [SMALL_BYTES, ITEM_BYTES, BATCH_BYTES] = [64_000, 1_048_000, 5_150_000];
 const MIX_CLIENTS = 40;
 const MIX_REQUESTS_EACH = 4;
 
-const post = (path: string, body: Sent["body"]): Sent => ({ method: "POST", path: `/api/v1${path}`, body });
+const post = (path: string, body: NonNullable<Sent["body"]>): Sent => ({
+  method: "POST",
+  path: `/api/v1${path}`,
+  body,
+});
 const input = (content: string): string => `"input":{"id":"${newName()}","p":${content}}`;
 const payload = (content: string): string => `"type":"t","ttl_ms":1000,"payload":${content}`;
 
@@ -130,6 +134,13 @@ async function sendMix(sender: Sender, seed: number): Promise<void> {
   await Promise.all(Array.from({ length: MIX_CLIENTS }, sendAll));
 }
 
+async function readMany(sender: Sender): Promise<void> {
+  const content = SHAPES["wide text"](ITEM_BYTES);
+  const put = { ...operation(content), body: `{"type":"t","payload":${content}}` };
+  await sender.send(put);
+  await Promise.all(Array.from({ length: 200 }, () => sender.send({ method: "GET", path: put.path })));
+}
+
 /** Runs the cases whose names match, one after another on the same cluster. Throws if it doesn't survive one. */
 export function heavyRequests(
   { backlog, only, seed }: { readonly backlog: number; readonly only: RegExp; readonly seed: number },
@@ -148,6 +159,7 @@ export function heavyRequests(
     };
     for (const [name, build] of CASES)
       await run(name, () => Promise.all(build().map((sent) => sender.send(sent))));
+    await run("many reads of a large record", () => readMany(sender));
     await run(`mix ${seed}`, () => sendMix(sender, seed));
   });
 }

@@ -18,9 +18,9 @@ const COMPLETION_BYTES = [0, 600_000];
 const FAILURES = /stopping this instance|SQLITE|heap limit/;
 
 export interface Sent {
-  readonly method: "POST" | "PUT";
+  readonly method: "GET" | "POST" | "PUT";
   readonly path: string;
-  readonly body: string | Buffer<ArrayBuffer>;
+  readonly body?: string | Buffer<ArrayBuffer>;
   /** Send the body without a `Content-Length`. */
   readonly chunked?: boolean;
   /** The problem with which the request, or its first item, must be rejected. */
@@ -74,7 +74,7 @@ export class Sender {
       const response = await fetch(`${this.#url}${path}`, {
         method,
         headers: { "idempotency-key": key },
-        body: chunked ? new Blob([body]).stream() : body,
+        body: chunked ? new Response(body).body : (body ?? null),
         duplex: "half",
         signal: AbortSignal.any([this.#signal, AbortSignal.timeout(60_000)]),
       });

@@ -7,8 +7,8 @@
  * restart the process, and an ordinary write must commit within 2 s.
  *
  * `npm run trial -- worst-cases [TYPE,TYPE]` runs all the cases, and `worst-cases.system.test.ts` runs a
- * subset. Four more types use their own clusters: `history` (long-history.ts), `waits` (parallel-waits.ts),
- * `bodies` (large-bodies.ts) and `batches` (heavy-batches.ts).
+ * subset. Five more types use their own clusters: `history` (long-history.ts), `waits` (parallel-waits.ts),
+ * `bodies` (large-bodies.ts), and `empty` and `full` (heavy-requests.ts).
  */
 
 import { pathToFileURL } from "node:url";
@@ -20,7 +20,7 @@ import { startMemoryBucket } from "../support/memory-bucket.ts";
 import { tokenEntryOf } from "../support/tokens.ts";
 import { untilReady } from "../support/troika.ts";
 import { startWorkerd, type Workerd } from "../support/workerd.ts";
-import { heavyBatches } from "./heavy-batches.ts";
+import { FULL_BACKLOG_TASKS, heavyRequests } from "./heavy-requests.ts";
 import { largeBodies } from "./large-bodies.ts";
 import { longHistory } from "./long-history.ts";
 import { parallelWaits } from "./parallel-waits.ts";
@@ -547,7 +547,7 @@ export async function runWorstCases(
 
 if (import.meta.url === pathToFileURL(process.argv[1] ?? "").href) {
   const known = Object.keys(WORST_CASES) as (keyof typeof WORST_CASES)[];
-  const all = [...known, "history", "waits", "bodies", "batches"];
+  const all = [...known, "history", "waits", "bodies", "empty", "full"];
   const given = process.argv[2]?.split(",") ?? all;
   if (given.some((type) => !all.includes(type))) throw new Error(`there are ${all.join(", ")}`);
   const types = known.filter((type) => given.includes(type));
@@ -565,5 +565,9 @@ if (import.meta.url === pathToFileURL(process.argv[1] ?? "").href) {
   if (given.includes("waits")) console.log(`${"waits".padEnd(18)} ${await parallelWaits()}`);
   if (given.includes("bodies"))
     console.log(`${"bodies".padEnd(18)} ${await largeBodies(Number(process.env.LOAD_S ?? 120))}`);
-  if (given.includes("batches")) await heavyBatches((line) => console.log(`${"batches".padEnd(18)} ${line}`));
+  for (const [type, backlog] of Object.entries({ empty: 0, full: FULL_BACKLOG_TASKS })) {
+    const report = (line: string) => console.log(`${type.padEnd(18)} ${line}`);
+    const chosen = { only: new RegExp(process.env.ONLY ?? ""), seed: Number(process.env.SEED ?? 1) };
+    if (given.includes(type)) report(await heavyRequests({ backlog, ...chosen }, report));
+  }
 }

@@ -11,7 +11,7 @@ import { ABANDONED_MS } from "../../src/router/request/memory-order.ts";
 
 const MIB = 1_048_576;
 const BUDGET_BYTES = 8 * MIB;
-const LIMITS = { received: BUDGET_BYTES, large: 6 * MIB, small: 2 * MIB, parked: 2 * MIB };
+const LIMITS = { received: BUDGET_BYTES, large: 6 * MIB, small: 2 * MIB, light: 10_000, parked: 2 * MIB };
 let budgets = createBudgets(LIMITS);
 
 beforeEach(() => {
@@ -289,6 +289,14 @@ it("the heaviest bodies are parsed one at a time, and leave space for a completi
   expect(second.outcome).toBe("parsed");
 });
 
+it("a small body whose handler loads much more runs alone too", async () => {
+  const [first, second] = [await weighed(100), await weighed(100_000)];
+  expect([await first.memory.weighAsHeaviest(), await first.memory.weighAsHeaviest()]).toEqual([true, true]);
+  const waiting = second.memory.weighAsHeaviest();
+  await pass(3 * WAIT_MS);
+  expect(await waiting).toBe(false);
+});
+
 it("small bodies wait for each other, but never for a batch", async () => {
   await weighed(5 * MIB);
   await weighed(5 * MIB);
@@ -298,6 +306,12 @@ it("small bodies wait for each other, but never for a batch", async () => {
     await weighed(60_000, 900_000),
   ];
   expect(outcomes(...small)).toEqual(["parsed", "parsed", "pending"]);
+});
+
+it("light bodies wait only for each other", async () => {
+  for (let nth = 0; nth < 3; nth++) await weighed(60_000, MIB);
+  const light = [await weighed(3_000), await weighed(3_000), await weighed(3_000)];
+  expect(outcomes(...light)).toEqual(["parsed", "parsed", "pending"]);
 });
 
 it("a request doesn't wait behind too many others, but a worker still can", async () => {
@@ -322,6 +336,7 @@ it("a parked body is out of the way, and counts toward a budget of its own", asy
   await pass(10 * ABANDONED_MS);
   expect([second.memory.park(), light.memory.park()]).toEqual([false, true]);
   expect(outcomes(await weighed(4 * MIB), await weighed(1.5 * MIB))).toEqual(["parsed", "pending"]);
+  expect(second.memory.sleepMs(25_000)).toBe(1_000);
   first.memory.release();
-  expect(second.memory.park()).toBe(true);
+  expect(second.memory.sleepMs(25_000)).toBe(25_000);
 });

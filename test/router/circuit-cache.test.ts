@@ -1,5 +1,7 @@
 import { expect, test } from "vitest";
+import { parseConfiguration } from "../../src/config/configuration.ts";
 import { circuitNamed, circuitsNamed } from "../../src/router/circuits/lookup.ts";
+import { bodyMemory } from "../../src/router/request/body-memory.ts";
 import { recorded } from "../circuits/index.ts";
 
 test.each([
@@ -30,8 +32,24 @@ test("a batch limits the total size of its verifying keys, and rejects the items
     ok: true,
     value: { result: name === undefined ? hashes : { name, vk_hash: "hash", definition } },
   });
-  const context = { configuration: {}, cluster: { read } } as unknown as Parameters<typeof circuitNamed>[0];
+  const configuration = parseConfiguration({});
+  const [memory, other] = [bodyMemory(configuration, false), bodyMemory(configuration, false)];
+  const context = { configuration, cluster: { read }, memory } as unknown as Parameters<
+    typeof circuitsNamed
+  >[0];
   const found = await circuitsNamed(context, new Set(names));
-  const results = Array.from(found.values(), (circuit) => circuit.ok || circuit.problem.code);
+  const results = Array.from(
+    found.ok ? found.value.values() : [],
+    (circuit) => circuit.ok || circuit.problem.code,
+  );
   expect(results).toEqual([...Array(27).fill(true), ...Array(3).fill("too-large")]);
+
+  // No other heavy request runs while the batch holds its keys.
+  const waiting = other.weighAsHeaviest();
+  expect(await Promise.race([waiting, new Promise((resolve) => setImmediate(resolve, "waiting"))])).toBe(
+    "waiting",
+  );
+  memory.release();
+  expect(await waiting).toBe(true);
+  other.release();
 });

@@ -64,7 +64,7 @@ describe("a body that", () => {
     ["/events", {}],
     ["/events", { "content-length": "10" }],
     ["/api/v1/cluster/import", {}],
-  ])("is interrupted isn't an unexpected error: %s %j", async (path, headers) => {
+  ])("is interrupted isn't an unexpected error: %s", async (path, headers) => {
     const body = new ReadableStream({ pull: (controller) => controller.error(new Error("connection lost")) });
     expect(await post(path, body, headers)).toMatch(/^400 the upload ended before/);
   });

@@ -25,6 +25,8 @@ import type { SubmittedTask } from "../../state-machine/records.ts";
 import type { CircuitView } from "../../state-machine/views.ts";
 import { BoundedCache } from "../../util/bounded-cache.ts";
 import type { Cluster } from "../cluster-client/cluster-client.ts";
+import type { Incoming } from "../request/request-body.ts";
+import { tooBusy } from "../util/concurrency-limiter.ts";
 
 /** The statement that a task's proof must match, in its stored form. */
 export type TaskStatement = Pick<
@@ -81,6 +83,8 @@ const prepared = new BoundedCache<TaskCircuit>(KEY_CACHE_BYTES);
  * the cache. This allows 500 keys with 256 signals each.
  */
 const BATCH_KEY_BYTES_MAX = 24_000_000;
+/** Batches whose keys are larger than this run one at a time, because they may not share them through the cache. */
+const SHARED_KEY_BYTES_MAX = 2_000_000;
 
 /** The size of a signal in the JSON of a task. */
 const SIGNAL_BYTES = 80;
@@ -126,9 +130,9 @@ export async function circuitNamed(
 
 /** Looks up many circuits, most of which may be unknown, with one read for all of them. */
 export async function circuitsNamed(
-  context: Parameters<typeof circuitNamed>[0],
+  context: Parameters<typeof circuitNamed>[0] & Pick<Incoming, "memory">,
   names: ReadonlySet<string>,
-): Promise<ReadonlyMap<string, Result<TaskCircuit>>> {
+): Promise<Result<ReadonlyMap<string, Result<TaskCircuit>>>> {
   const builtIn = circuitsOf(context.configuration);
   const asked = [...names].filter(
     (name) => !builtIn.has(name) && !prepared.has(name) && identifier.safeParse(name).success,
@@ -149,8 +153,10 @@ export async function circuitsNamed(
     else found.set(name, read?.value.result[name] ? await circuitNamed(context, name) : unknown(name));
     const circuit = found.get(name);
     if (circuit?.ok) bytes += circuit.value.key_bytes;
+    if (bytes > SHARED_KEY_BYTES_MAX && !(await context.memory.weighAsHeaviest()))
+      return { ok: false, problem: tooBusy("large requests") };
   }
-  return found;
+  return { ok: true, value: found };
 }
 
 /**

@@ -16,16 +16,19 @@ const REQUEST_WEIGHT = 1_024;
 const LIGHT_WEIGHT_MAX = 4 * 1_024;
 /** The heaviest bodies run one at a time instead of being rejected. They leave this much for completions. */
 const SPARE_WEIGHT = 1_048_576;
+/** How long a request may sleep while its body is in other requests' way. */
+const UNPARKED_SLEEP_MS = 1_000;
 
 const EMPTY = new Uint8Array();
 
 export type Budgets = Readonly<Record<keyof BodyLimits, Budget>>;
 
-export function createBudgets({ received, large, small, parked }: BodyLimits): Budgets {
+export function createBudgets({ received, large, small, light, parked }: BodyLimits): Budgets {
   return {
     received: new Budget(received),
     large: new Budget(large),
     small: new Budget(small),
+    light: new Budget(light),
     parked: new Budget(parked),
   };
 }
@@ -61,7 +64,7 @@ export class BodyMemory {
   readonly #budgets: Budgets;
   readonly #isWorker: boolean;
   #shares: Share[] = [];
-  #weight = 0;
+  #parsed: Share | undefined;
 
   constructor(budgets: Budgets, isWorker: boolean) {
     this.#budgets = budgets;
@@ -98,40 +101,58 @@ export class BodyMemory {
   }
 
   /** Waits for the memory to parse a body of `bytes`, and to process it. Returns false if there is none. */
-  async weigh(bytes: number, weight: number): Promise<boolean> {
+  weigh(bytes: number, weight: number): Promise<boolean> {
+    const total = REQUEST_WEIGHT + weight;
+    if (total <= LIGHT_WEIGHT_MAX) {
+      this.#parsed = this.#share("light", total);
+      return this.#parsed.take();
+    }
     const kind = bytes > SMALL_BYTES_MAX ? "large" : "small";
-    this.#weight = Math.min(REQUEST_WEIGHT + weight, this.#budgets[kind].bytesMax - SPARE_WEIGHT);
-    const share = this.#share(kind, this.#weight);
-    if (!(await share.take())) return false;
-    if (this.#weight > LIGHT_WEIGHT_MAX) share.keep();
-    return true;
+    this.#parsed = this.#share(kind, Math.min(total, this.#budgets[kind].bytesMax - SPARE_WEIGHT));
+    return this.#keep(this.#parsed);
+  }
+
+  /** Waits to run alone, like the heaviest bodies, before a handler loads much more than its body. */
+  weighAsHeaviest(): Promise<boolean> {
+    if (this.#parsed?.bytes === this.#budgets.large.bytesMax - SPARE_WEIGHT) return Promise.resolve(true);
+    this.#parsed?.release();
+    return this.weigh(Number.POSITIVE_INFINITY, Number.POSITIVE_INFINITY);
   }
 
   /** Waits for space for `bytes` that are never parsed as a whole. Returns false if there is none. */
-  async reserve(bytes: number): Promise<boolean> {
-    const share = this.#share("received", bytes);
-    if (!(await share.take())) return false;
-    share.keep();
-    return true;
+  reserve(bytes: number): Promise<boolean> {
+    return this.#keep(this.#share("received", bytes));
   }
 
   /**
    * Moves the body out of other requests' way, before a handler sleeps or computes for long. Returns false if too
-   * many others have done so. The body then stays where it was, and the handler must not sleep.
+   * many others have done so. The body then stays where it was.
    */
   park(): boolean {
-    const share = new Share(this.#budgets.parked, this.#weight, this.#isWorker);
-    const isLight = this.#weight <= LIGHT_WEIGHT_MAX;
-    if (!isLight && !share.tryTake()) return false;
+    const weight = this.#parsed?.bytes ?? 0;
+    const share =
+      weight > LIGHT_WEIGHT_MAX ? new Share(this.#budgets.parked, weight, this.#isWorker) : undefined;
+    if (share?.tryTake() === false) return false;
     this.release();
-    if (!isLight) share.keep();
-    this.#shares.push(share);
+    share?.keep();
+    if (share !== undefined) this.#shares.push(share);
     return true;
+  }
+
+  /** Parks the body before a long poll, and returns how long that may last. Its client polls if it ends early. */
+  sleepMs(wantedMs: number): number {
+    return wantedMs > 0 && this.park() ? wantedMs : Math.min(wantedMs, UNPARKED_SLEEP_MS);
   }
 
   release(): void {
     for (const share of this.#shares) share.release();
     this.#shares = [];
+  }
+
+  async #keep(share: Share): Promise<boolean> {
+    const isTaken = await share.take();
+    if (isTaken) share.keep();
+    return isTaken;
   }
 
   #share(kind: keyof Budgets, bytes: number): Share {

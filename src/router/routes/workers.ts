@@ -85,10 +85,11 @@ export const workerRoutes: readonly Route[] = [
         context,
         new Set(leftOut.slice(0, WARNINGS_MAX).filter((name) => !keyOf(name))),
       );
+      if (!ineligible.ok) return ineligible.problem;
       for (const name of leftOut)
         context.warnings.add(
           circuitProblem(name, context.caller)?.detail ??
-            `the worker won't receive tasks for the circuit ${name}: ${reasonLeftOut(keyOf(name), ineligible.get(name))}`,
+            `the worker won't receive tasks for the circuit ${name}: ${reasonLeftOut(keyOf(name), ineligible.value.get(name))}`,
         );
       const traits = [...capabilities, ...recipients];
       const capabilitiesField = traits.length === 0 ? {} : { capabilities: traits };
@@ -189,7 +190,7 @@ export const workerRoutes: readonly Route[] = [
     },
     problems: ["worker-unknown", "not-owner", "boot-superseded", ...WRITE_PROBLEMS],
     handle: async (context, { params: { worker_id }, body: { boot_id, max, wait, change_ms } }) => {
-      const waitMs = context.memory.park() ? Math.round(wait * 1_000) : 0;
+      const waitMs = context.memory.sleepMs(Math.round(wait * 1_000));
       const commandId = crypto.randomUUID();
       const applied = await context.cluster.pull({
         command_id: commandId,

@@ -3,6 +3,7 @@
 import type { Mutation } from "../mutation.ts";
 import { access } from "./access.ts";
 import { backups } from "./backups.ts";
+import { bodyMemory } from "./body-memory.ts";
 import { client } from "./client.ts";
 import { clock } from "./clock.ts";
 import { damagedStorage } from "./damaged-storage.ts";
@@ -69,6 +70,7 @@ export const mutations: readonly Mutation[] = [
   ...clock,
   ...replica,
   ...router,
+  ...bodyMemory,
   ...tokens,
   ...access,
   ...proofs,

@@ -155,8 +155,8 @@ export const router: readonly Mutation[] = [
     id: "abandoned-slot",
     fault: "computations for disconnected clients keep their concurrency slots",
     file: "src/router/util/concurrency-limiter.ts",
-    before: "Math.abs(now - moved_at) < ABANDONED_MS",
-    after: "now - moved_at < 3_600_000",
+    before: "slot.idleMs(now) < ABANDONED_MS",
+    after: "slot.idleMs(now) < 3_600_000",
     killer: test("test/router/concurrency-limiter.test.ts", "frees the slot of an interrupted request"),
   },
   {
