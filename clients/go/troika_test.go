@@ -8,6 +8,7 @@ import (
 	"os"
 	"reflect"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 )
@@ -38,6 +39,13 @@ func (byValue) String() string { return "a number" }
 type legacy struct{ A int }
 
 func (*legacy) MarshalJSON() ([]byte, error) { return []byte(`"other"`), nil }
+
+// element imitates gnark's fr.Element, which holds its value in another form and has a pointer-receiver marshaler.
+type element [4]uint64
+
+func (e *element) MarshalJSON() ([]byte, error) { return fmt.Appendf(nil, "%d", e[0]/2), nil }
+
+type opaque struct{ secret int }
 
 func inputOf(t *testing.T, request Request) string {
 	t.Helper()
@@ -75,6 +83,14 @@ func TestBigNumbersByValueAreSent(t *testing.T) {
 		{map[string]any{"a": *big.NewRat(1, 3), "b": *big.NewFloat(0.5)}, `{"a":"1/3","b":"0.5"}`},
 		{map[string]any{"a": legacy{1}, "b": large()}, `{"a":{"A":1},"b":#}`},
 		{struct{ A legacy }{legacy{1}}, `{"A":{"A":1}}`},
+		{map[string]any{"a": element{14}, "b": []any{element{16}}}, `{"a":7,"b":[8]}`},
+		{map[string]element{"a": {14}}, `{"a":7}`},
+		{struct{ A, B [1]element }{A: [1]element{{14}}}, `{"A":[7],"B":[0]}`},
+		{&struct {
+			sync.Mutex
+			opaque
+			A struct{}
+		}{opaque: opaque{1}}, `{"A":{}}`},
 		{struct {
 			A defined `json:"-"`
 		}{}, `{}`},
@@ -88,7 +104,7 @@ func TestBigNumbersByValueAreSent(t *testing.T) {
 	}
 }
 
-func TestNumbersThatCannotBeSentAreRefused(t *testing.T) {
+func TestValuesThatCannotBeSentAreRefused(t *testing.T) {
 	cycle := map[string]any{"n": large()}
 	cycle["self"] = cycle
 	for _, input := range []any{
@@ -96,6 +112,9 @@ func TestNumbersThatCannotBeSentAreRefused(t *testing.T) {
 		map[string]any{"a": []map[string]byValue{{"b": {large()}}}},
 		&struct{ A defined }{defined(large())},
 		struct{ A amount }{amount{large(), "wei"}},
+		struct{ A map[string]element }{map[string]element{"b": {14}}},
+		opaque{7},
+		map[string]any{"a": &opaque{}},
 		cycle,
 	} {
 		if body, err := encode("", Request{Input: input}); err == nil {

@@ -382,6 +382,20 @@ describe.skipIf(!hasToolchains)("the clients", () => {
     });
   });
 
+  describe("values", () => {
+    each(ALL, "a reused object gives each task its own input", async ({ run, result }) => {
+      const [id, amounts] = [randomUUID(), [100, 200, 300]];
+      const taskIds = await run<string[]>({ do: "reuse", circuit: "echo", id, amounts });
+      const inputs = await Promise.all(taskIds.map(async (each) => JSON.parse(String(await result(each)))));
+      expect(inputs).toEqual(amounts.map((amount) => ({ id, amount })));
+    });
+
+    each(OTHERS, "`call` fails for a read beyond the newest event", async ({ ask }) => {
+      const { error } = await ask({ do: "call", method: "GET", path: "/events?after=9000" });
+      expect(error).toMatchObject({ code: "events-compacted", retryable: false });
+    });
+  });
+
   describe("batches", () => {
     each(ALL, "each item has its own outcome, and only accepted ones keep their files", async ({ run }) => {
       const [shared, refused] = [randomBytes(10), randomBytes(10)];

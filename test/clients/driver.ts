@@ -26,6 +26,11 @@ type Action =
   /** `submit_new` returns `{id, existed}`. */
   | { do: "submit" | "submit_new"; circuit: string; request: Request }
   | { do: "batch"; circuit: string; requests: readonly Request[] }
+  /**
+   * Submits one task for each amount, with the input `{id, amount}` in one object that it keeps changing.
+   * It does so as eagerly as its language allows, and returns the task IDs.
+   */
+  | { do: "reuse"; circuit: string; id: string; amounts: readonly number[] }
   | { do: "wait"; id: string; timeout_ms: number; path: string }
   /**
    * Waits for `ids`, and adds `later` to the same wait once the first task finishes. Returns `{id, status}`

@@ -75,6 +75,7 @@ func (content *hexBytes) UnmarshalText(digits []byte) (err error) {
 type operation struct {
 	Filter                        filter
 	IDs, Later                    []string
+	Amounts                       []int
 	Hex                           hexBytes
 	Files                         map[string]hexBytes
 	Ms                            int64
@@ -184,6 +185,15 @@ func run(ctx context.Context, client *troika.Client, op operation) (value any, e
 	switch op.Do {
 	case "submit":
 		return client.Submit(ctx, op.Circuit, op.Request.native())
+	case "reuse":
+		input, ids := map[string]any{"id": op.ID}, make([]string, len(op.Amounts))
+		for index, amount := range op.Amounts {
+			input["amount"] = amount
+			if ids[index], err = client.Submit(ctx, op.Circuit, troika.Request{Input: input}); err != nil {
+				return nil, err
+			}
+		}
+		return ids, nil
 	case "batch":
 		var requests []troika.Request
 		for _, given := range op.Requests {

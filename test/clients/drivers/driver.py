@@ -12,7 +12,7 @@ import subprocess
 import sys
 import threading
 import time
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from datetime import datetime
 from typing import Any
@@ -37,6 +37,13 @@ def request_of(given: dict[str, Any]) -> troika.Request:
     if "deadline" in given:
         given["deadline"] = datetime.fromisoformat(given["deadline"].replace("Z", "+00:00"))
     return troika.Request(json.loads(given.pop("input", "null")), **given)
+
+
+def reused_inputs(op: dict[str, Any]) -> Iterator[dict[str, Any]]:
+    reused = {"id": op["id"]}
+    for amount in op["amounts"]:
+        reused["amount"] = amount
+        yield reused
 
 
 def failure(error: Exception) -> dict[str, Any]:
@@ -73,6 +80,8 @@ def run(client: troika.Client, op: dict[str, Any]) -> Any:
         case "submit":
             request = request_of(op["request"])
             return client.submit(op["circuit"], request.input, **request.options).id
+        case "reuse":
+            return [task.id for task in client.batch(op["circuit"], reused_inputs(op))]
         case "batch":
             try:
                 return outcomes_of(client.batch(op["circuit"], map(request_of, op["requests"])))
@@ -133,6 +142,8 @@ async def run_async(client: troika.AsyncClient, op: dict[str, Any]) -> Any:
         case "submit":
             request = request_of(op["request"])
             return (await client.submit(op["circuit"], request.input, **request.options)).id
+        case "reuse":
+            return [task.id for task in await client.batch(op["circuit"], reused_inputs(op))]
         case "batch":
             try:
                 return outcomes_of(await client.batch(op["circuit"], map(request_of, op["requests"])))

@@ -94,6 +94,14 @@ fn answer(result: Result<impl serde::Serialize, Error>) -> Value {
 async fn run(client: Client, op: Value) -> Result<Value, Error> {
     Ok(match text(&op["do"]) {
         "submit" => json!(client.submit(text(&op["circuit"]), request_of(&op["request"])).await?),
+        "reuse" => {
+            let (mut input, mut requests) = (json!({ "id": op["id"] }), Vec::new());
+            for amount in op["amounts"].as_array().unwrap() {
+                input["amount"] = amount.clone();
+                requests.push(Request::new(&input));
+            }
+            json!(client.batch(text(&op["circuit"]), requests).await?.into_iter().collect::<Result<Vec<_>, _>>()?)
+        }
         "batch" => {
             let requests: Vec<_> = op["requests"].as_array().unwrap().iter().map(request_of).collect();
             client.batch(text(&op["circuit"]), requests).await?.into_iter().map(answer).collect()

@@ -66,6 +66,14 @@ async function run(op: Operation): Promise<unknown> {
         named[name] = await files.upload(Buffer.from(hex, "hex"));
       return (await tasks.submit(op.circuit, { files: named })).task_id;
     }
+    case "reuse": {
+      const input = { id: op.id, amount: 0 };
+      const submissions = op.amounts.map((amount) => {
+        input.amount = amount;
+        return tasks.submit(op.circuit, { input });
+      });
+      return (await Promise.all(submissions)).map(({ task_id }) => task_id);
+    }
     case "batch": {
       const items = [];
       for (const request of op.requests) items.push({ circuit: op.circuit, ...(await bodyOf(request)) });
