@@ -200,10 +200,7 @@ export async function initHosts(options: InitOptions): Promise<readonly string[]
     };
     await writeSecret(join(own, "host.json"), `${JSON.stringify(settings, undefined, 2)}\n`);
     if (replica !== installed?.replica)
-      await writeSecret(
-        join(own, "variables.json"),
-        `${JSON.stringify(given, undefined, 2)}\n`,
-      );
+      await writeSecret(join(own, "variables.json"), `${JSON.stringify(given, undefined, 2)}\n`);
     writeFileSync(join(own, "troika.service"), systemdUnit(replica));
     if (!secure) continue;
     await issueCertificate(authority, tls, { replica, hostname: bareHost(new URL(url)) }, publicNames);

@@ -70,9 +70,7 @@ export function restoredVariables(old: Texts, given: Texts, reuseBucket: boolean
     (name.startsWith("TROIKA_TOKENS") && "TROIKA_TOKENS" in given);
   const kept = Object.fromEntries(Object.entries(old).filter(([name]) => !isDropped(name)));
   const tokens = readTokens("the backup", kept).filter(({ name }) => !endsWithHost(name));
-  // The old server may have relied on the default retention, which `hosts init` would replace with a shorter
-  // one.
-  return { INPUT_RETENTION: "until-deleted", ...withTokens(kept, tokens), ...given };
+  return { ...withTokens(kept, tokens), ...given };
 }
 
 /**

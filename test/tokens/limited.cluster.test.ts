@@ -35,7 +35,9 @@ const TROIKA_TOKENS = JSON.stringify([
 
 let cluster: Cluster;
 beforeAll(async () => {
-  cluster = await startCluster({ variables: { TROIKA_TOKENS, REQUEST_LOG: "failed", LEASE_MS: "600000" } });
+  cluster = await startCluster({
+    variables: { TROIKA_TOKENS, REQUEST_LOG: "failed", LEASE_MS: "600000", INPUT_RETENTION: "until-deleted" },
+  });
   await ready(cluster);
 });
 afterAll(() => cluster.stop());

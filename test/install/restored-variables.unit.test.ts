@@ -1,0 +1,8 @@
+import { expect, test } from "vitest";
+import { restoredVariables } from "../../cli/install/restore.ts";
+
+test("a restored server keeps proved inputs only if the old one was configured to", () => {
+  expect(restoredVariables({}, {}, false)).not.toHaveProperty("INPUT_RETENTION");
+  const kept = { INPUT_RETENTION: "until-deleted" };
+  expect(restoredVariables(kept, {}, false)).toMatchObject(kept);
+});
