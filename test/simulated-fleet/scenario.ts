@@ -197,7 +197,8 @@ export function scenarioOf(seed: number, hasGraphs = seed % 3 === 0): Scenario {
       slowness: 1 + (SLOWNESS_MAX - 1) * random.next(),
       slots: random.chance(0.8) ? 1 : 3,
       circuits: served,
-      prefetches: random.chance(0.7),
+      // Pools prefetch unless their operator has turned it off.
+      prefetches: random.chance(0.95),
       prefetch_adapts: ofPools.chance(0.5),
       // Always use sockets in long scenarios, because hours of long polls would dominate the run time.
       sockets: leaseMs > 60_000 || ofPools.chance(0.8),

@@ -1,17 +1,15 @@
 /** Tests what an operator sees after upgrading to a newer state machine version, but before finalizing. */
-import { appendFileSync, readFileSync } from "node:fs";
+import { appendFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, onTestFinished, test, vi } from "vitest";
 import { deploy } from "../../cli/deploy/deploy.ts";
 import { newDirectory } from "../backup/support.ts";
 import { browserMissing, launchBrowser } from "../browser/browser.ts";
-import { circuitFiles } from "../circuits/index.ts";
 import { troika } from "../cli/in-process.ts";
 import { captureOutput } from "../install/fake-machine.ts";
 import { BEFORE_FINALIZING } from "../release/releases.ts";
 import { ClusterController, REPLICAS } from "../support/cluster-controller.ts";
 import type { Workerd } from "../support/workerd.ts";
-import { startFileServer } from "../worker-sim/artifacts/file-server.ts";
 import { startOlder, switchCode } from "./older-replicas.ts";
 
 const REMINDER = "troika cluster finalize";

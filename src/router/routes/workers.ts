@@ -62,8 +62,6 @@ export const workerRoutes: readonly Route[] = [
       context,
       { body: { capabilities: announced, reads_parents, recipients = [], prefetch, problems, ...worker } },
     ) => {
-      // `reads_parents` is a separate field so that older routers ignore it. If it were a capability, they
-      // would record it, and the worker would receive tasks whose parent results it can't fetch through them.
       const capabilities = reads_parents ? [...new Set([...announced, PARENTS_CAPABILITY])] : announced;
       // Accept a circuit only if the worker's verifying key matches ours. Otherwise, its proofs would fail
       // verification.
