@@ -2,8 +2,10 @@
  * Checks each of a cluster's addresses separately. A client with failover would hide problems by using the
  * first one that responds.
  */
+import { type Availability, availabilityOf } from "../../src/api/availability.ts";
 import type { Health } from "../../src/api/cluster.ts";
 import type { ClusterView } from "../../src/api/members.ts";
+import type { Overview } from "../../src/api/overview.ts";
 import { otherRefusals } from "../../src/api/refusals.ts";
 import { type Client, ClientError } from "../../src/client/index.ts";
 import { mentionsExpiredCertificate, mentionsHostMismatch } from "../../src/protocol/host-mismatch.ts";
@@ -17,6 +19,9 @@ export interface SuccessfulSurvey {
   readonly url: string;
   readonly health: Health;
   readonly group: ClusterView;
+  /** Undefined if the request for it failed. The replicas' health is worth showing even then. */
+  readonly overview: Overview | undefined;
+  readonly availability: Availability;
   readonly replicas: readonly View[];
   readonly error?: undefined;
 }
@@ -52,9 +57,16 @@ async function viewOf(client: Client, name: string): Promise<View> {
 export async function survey(url: string, client: Client): Promise<Survey> {
   const healthRequest = client.health();
   try {
-    const [health, group] = await Promise.all([healthRequest, client.cluster.get()]);
+    const [health, group, overview] = await Promise.all([
+      healthRequest,
+      client.cluster.get(),
+      client.overview().catch(() => undefined),
+    ]);
     const replicas = await Promise.all(group.members.map(({ node_id }) => viewOf(client, node_id)));
-    return { url, health, group, replicas };
+    const availability: Availability = overview
+      ? availabilityOf(overview)
+      : { state: "unknown", leader: group.leader ?? undefined };
+    return { url, health, group, overview, availability, replicas };
   } catch (error) {
     if (!(error instanceof ClientError)) throw error;
     return { url, health: await healthRequest.catch(() => undefined), error };
@@ -103,10 +115,13 @@ function statusOf({ status, reason }: Health): string {
  * Summarizes the cluster's health. The reported status reflects only the leader, so we also list unhealthy
  * replicas, which an operator needs to know during a rolling restart.
  */
-function summaryOf({ health, group, replicas }: SuccessfulSurvey): string {
+function summaryOf({ health, group, availability: { state }, replicas }: SuccessfulSurvey): string {
   const { degraded, warnings, file_store_error, operation_store_error } = group;
   const refusals = otherRefusals(group);
+  if (state === "no-quorum" && health.status !== "unhealthy")
+    return "unhealthy: a quorum of replicas cannot be reached";
   if (statusOf(health) !== "healthy") return statusOf(health);
+  if (state === "no-leader") return "degraded: there is no leader with a quorum";
   if (replicas.length === 0)
     return `unhealthy: the replica that responded doesn't belong to a cluster (${warnings.join("; ")})`;
   const others = replicas.filter((view) => !("health" in view) || view.health.status !== "healthy");
@@ -118,7 +133,8 @@ function summaryOf({ health, group, replicas }: SuccessfulSurvey): string {
   ];
   if (failures.length > 0)
     return `degraded: ${[...(others.length > 0 ? [unhealthy] : []), ...failures].join(", and ")}`;
-  if (others.length > 0) return `degraded: the cluster accepts writes, but ${unhealthy}`;
+  if (others.length > 0)
+    return `degraded: ${state === "available" ? "the cluster accepts writes, but " : ""}${unhealthy}`;
   return degraded === undefined
     ? "healthy"
     : `degraded: the cluster cannot tolerate another failure, because ${degraded}`;

@@ -1,5 +1,5 @@
 /** The problems that `workers` and `status` list first on a terminal, like the dashboard's "Needs attention". */
-import { blockersOf, blockerText } from "../../src/api/blockers.ts";
+import { blockersAndPauses, blockerText } from "../../src/api/blockers.ts";
 import type { Overview } from "../../src/api/overview.ts";
 import { plural } from "../../src/api/quantities.ts";
 import { type Client, ClientError } from "../../src/client/index.ts";
@@ -19,9 +19,15 @@ const CONCERNS_MAX = 8;
 
 /** Describes the circuits whose tasks can't be proved until somebody acts. */
 export function queueConcerns(overview: Overview): readonly Concern[] {
-  const blocked = blockersOf(overview).map((blocker): Concern => {
+  return blockersAndPauses(overview).map((blocker): Concern => {
     const { text, detail } = blockerText(blocker);
     const { kind, circuit, repair } = blocker;
+    if (kind === "paused")
+      return {
+        title: `The circuit ${text}.`,
+        details: [detail],
+        step: [`resume ${circuit}`, `circuits resume ${shellWord(circuit)}`],
+      };
     const filter = kind === "unmatched" ? "--unmatched" : "--status pending";
     return {
       title: `${text}.`,
@@ -31,16 +37,6 @@ export function queueConcerns(overview: Overview): readonly Concern[] {
       step: [`list the waiting ${circuit} tasks`, `tasks --circuit ${shellWord(circuit)} ${filter}`],
     };
   });
-  const paused = Object.entries(overview.circuits ?? {})
-    .filter(([, load]) => load.paused)
-    .map(
-      ([circuit, { waiting }]): Concern => ({
-        title: `The circuit ${circuit} is paused.`,
-        details: [`${plural(waiting, "task is waiting", "tasks are waiting")}.`],
-        step: [`resume ${circuit}`, `circuits resume ${shellWord(circuit)}`],
-      }),
-    );
-  return [...blocked, ...paused];
 }
 
 /** Finds concerns in the overview. Being unable to read it is a concern too, and doesn't fail the command. */

@@ -1,5 +1,6 @@
 /** Renders the replicas on a terminal, for `status`. */
 import { sentence } from "../../process/sentence.ts";
+import { availabilityOf } from "../../src/api/availability.ts";
 import type { Health, Status } from "../../src/api/cluster.ts";
 import type { Overview } from "../../src/api/overview.ts";
 import { fittedTable } from "../terminal/fitted-table.ts";
@@ -46,18 +47,11 @@ export function replicaConcerns(reports: readonly ReplicaReport[], isLocal: bool
   });
 }
 
-function availabilityConcerns({
-  replicas,
-  quorum = 1,
-  leader,
-  asleep,
-  degraded,
-}: Overview): readonly Concern[] {
-  const voters = replicas.filter((replica) => "role" in replica && replica.role !== "learner");
-  if (voters.length < quorum) return [{ title: "The cluster has no quorum, so it can't accept writes." }];
-  // An idle cluster needs no leader until the next request.
-  if (leader === undefined && !asleep)
-    return [{ title: "The cluster has no leader, so it can't accept writes." }];
+function availabilityConcerns(overview: Overview): readonly Concern[] {
+  const { replicas, degraded } = overview;
+  const { state } = availabilityOf(overview);
+  if (state === "no-quorum") return [{ title: "The cluster has no quorum, so it can't accept writes." }];
+  if (state === "no-leader") return [{ title: "The cluster has no leader, so it can't accept writes." }];
   if (degraded === undefined) return [];
   // If a replica isn't responding, that is the reason, and it has its own entry.
   const details = replicas.every((replica) => "role" in replica) ? [sentence(degraded)] : [];

@@ -1,13 +1,13 @@
 /** `cluster`: shows the health of the cluster and of each replica. */
 import type { Command } from "commander";
 import { Problem } from "../../process/problem.ts";
+import { absentPoolsText } from "../../src/api/blockers.ts";
 import type { ClusterView } from "../../src/api/members.ts";
-import type { Overview } from "../../src/api/overview.ts";
 import type { Client } from "../../src/client/index.ts";
 import { oldHostsWarning } from "../../src/config/old-hosts.ts";
 import { endsWithHost } from "../../src/config/tokens.ts";
 import { printable } from "../../src/telemetry/printable.ts";
-import { type SuccessfulSurvey, summaryAt, survey, type View, verdictOf } from "../cluster/cluster-survey.ts";
+import { type SuccessfulSurvey, summaryAt, survey, verdictOf } from "../cluster/cluster-survey.ts";
 import { roleOf } from "../cluster/replica-role.ts";
 import { type TargetFlags, withTarget } from "../connection/flags.ts";
 import { clientFor, urlsOf } from "../connection/target.ts";
@@ -23,7 +23,11 @@ import { withOutputPolicy } from "./output-policy.ts";
 const isOnHosts = (members: ClusterView["members"]): boolean =>
   members.some(({ address }) => URL.canParse(address ?? ""));
 
-function groupRows({ members }: ClusterView, views: readonly View[]): readonly (readonly string[])[] {
+function groupRows({
+  group: { members },
+  availability,
+  replicas: views,
+}: SuccessfulSurvey): readonly (readonly string[])[] {
   const healths = views.flatMap((view) => ("health" in view ? [view.health] : []));
   return members.map(({ node_id, role, region, address, match_index }, at) => {
     const view = views[at];
@@ -38,7 +42,9 @@ function groupRows({ members }: ClusterView, views: readonly View[]): readonly (
     const isReplaced = role !== "learner" && raft.role === "learner";
     if (isReplaced) return [node_id, "being replaced", "", "", ...known];
     const shown = role === "learner" ? role : roleOf(view.health, healths);
-    return [node_id, shown, String(raft.term), status, ...known];
+    // An idle leader keeps its role even if it has lost its quorum.
+    const isDeposed = shown === "leader" && !("leader" in availability && availability.leader === node_id);
+    return [node_id, isDeposed ? "responding" : shown, String(raft.term), status, ...known];
   });
 }
 
@@ -46,13 +52,10 @@ function groupRows({ members }: ClusterView, views: readonly View[]): readonly (
  * Describes the quorum and how many more failures the cluster can tolerate right now. The nominal figure
  * would be misleading while a replica is down.
  */
-export function toleranceLine({
-  voters,
-  quorum,
-  failure_tolerance,
-  failures_tolerated_now,
-}: Pick<ClusterView, "voters" | "quorum" | "failure_tolerance" | "failures_tolerated_now">): string {
-  const tolerated = Math.max(0, failures_tolerated_now ?? failure_tolerance ?? 0);
+export function toleranceLine(
+  { voters, quorum, failure_tolerance }: Pick<ClusterView, "voters" | "quorum" | "failure_tolerance">,
+  tolerated: number,
+): string {
   return `${voters} ${voters === 1 ? "voter" : "voters"}, quorum ${quorum}, tolerates ${tolerated === 0 ? "no" : tolerated} ${tolerated === 1 ? "failure" : "failures"}${tolerated < (failure_tolerance ?? 0) ? " now" : ""}`;
 }
 
@@ -91,37 +94,42 @@ async function showCluster({
   const summary = old.length === 0 ? own : `unhealthy: ${oldHostsWarning(old)}`;
   const names = (await probing)?.map((probed) => judgeName(probed, shown.health.raft?.founding_id));
   if (json) {
-    const { health, group, replicas } = shown;
+    const { health, group, availability, replicas } = shown;
     const addresses = all.map((seen) => ({
       url: seen.url,
       summary: summaryAt(seen),
       founding_id: seen.health?.raft?.founding_id,
       error: seen.error?.code,
     }));
-    printJson({ health, group, replicas, summary, addresses, public_names: names });
+    printJson({ health, group, replicas, summary, availability, addresses, public_names: names });
   } else {
-    // Show the replicas' health even if the overview is unavailable.
-    const overview = await clientAt(shown.url)
-      .overview()
-      .catch(() => undefined);
     print(summary);
     const others = shown.group.warnings.filter((warning) => !summary.endsWith(warning));
-    printCluster(shown, [...warnings, ...others], overview?.fleet, names ?? []);
+    printCluster(shown, [...warnings, ...others], names ?? []);
   }
   if (check && summary !== "healthy") throw new Problem(`The cluster is ${printable(summary)}.`);
 }
 
 function printCluster(
-  { health, group, replicas }: SuccessfulSurvey,
+  shown: SuccessfulSurvey,
   warnings: readonly string[],
-  fleet: Overview["fleet"],
   names: readonly PublicName[],
 ): void {
+  const { health, group, overview, availability, replicas } = shown;
+  const { fleet, applied_at } = overview ?? {};
   if (fleet !== undefined) {
-    const { pools, busy, slots } = fleet;
-    console.log(`${pools} ${pools === 1 ? "pool" : "pools"} active, ${busy} of ${slots} slots busy`);
+    const { busy, slots } = fleet;
+    const pools = fleet.pools - (fleet.draining_pools ?? 0);
+    const absent = absentPoolsText(fleet);
+    console.log(
+      `${pools} ${pools === 1 ? "pool" : "pools"} active, ${busy} of ${slots} slots busy${absent ? `; ${absent}` : ""}`,
+    );
   }
-  if (group.voters !== undefined && health.status !== "unhealthy") console.log(toleranceLine(group));
+  if ("tolerated" in availability) console.log(toleranceLine(group, availability.tolerated));
+  if (availability.state === "idle")
+    console.log(
+      `idle${applied_at ? ` since ${applied_at}` : ""}: a quorum of replicas responds, and the next request wakes them`,
+    );
   for (const name of names)
     print(
       "host" in name
@@ -136,9 +144,7 @@ function printCluster(
   }
   console.log();
   const locationHeading = isOnHosts(group.members) ? "ADDRESS" : "REGION";
-  console.log(
-    table([["REPLICA", "ROLE", "TERM", "HEALTH", locationHeading, "MATCH"], ...groupRows(group, replicas)]),
-  );
+  console.log(table([["REPLICA", "ROLE", "TERM", "HEALTH", locationHeading, "MATCH"], ...groupRows(shown)]));
 }
 
 export function clusterCommand(command: Command): void {

@@ -2,56 +2,85 @@
 import type { CircuitOverview, Overview } from "./overview.ts";
 import { plural } from "./quantities.ts";
 
-export interface Blocker {
+export interface Blocker extends Pick<CircuitOverview, "repair" | "draining_pools" | "lost_pools"> {
   /**
    * Why the tasks are blocked:
-   * - `no-worker`: no worker supports the circuit.
+   * - `paused`: an operator has paused the circuit.
+   * - `no-worker`: no available worker supports the circuit.
    * - `unmatched`: no worker meets the tasks' requirements.
    * - `repair`: all of the circuit's workers appear to be broken.
    */
-  readonly kind: "no-worker" | "unmatched" | "repair";
+  readonly kind: "paused" | "no-worker" | "unmatched" | "repair";
   readonly circuit: string;
   readonly tasks: number;
-  readonly repair?: CircuitOverview["repair"];
 }
 
 /**
- * Returns the blockers, starting with the one that affects the most tasks. Scheduled tasks and paused
- * circuits aren't blocked, because they don't need a worker yet.
+ * Returns the blockers, starting with the one that affects the most tasks. Scheduled tasks aren't blocked,
+ * because they don't need a worker yet.
  */
 export function blockersOf({ circuits = {}, tasks: counts }: Overview): readonly Blocker[] {
   return Object.entries(circuits)
-    .flatMap(
-      ([circuit, { waiting, delayed = 0, leased, unmatched = 0, slots, paused, repair }]): Blocker[] => {
-        if (paused) return [];
-        // Clusters before 0.14.0 don't count delayed tasks by circuit.
-        const due = counts?.pending === 0 ? 0 : waiting - delayed;
-        if (slots === 0) return [{ kind: "no-worker", circuit, tasks: due }];
-        return [
-          { kind: "repair", circuit, tasks: repair ? waiting + leased - unmatched : 0, repair },
-          { kind: "unmatched", circuit, tasks: Math.min(unmatched, due) },
-        ];
-      },
-    )
+    .flatMap(([circuit, load]): Blocker[] => {
+      const { waiting, delayed = 0, leased, unmatched = 0, slots, paused, repair } = load;
+      const due = counts?.pending === 0 ? 0 : waiting - delayed;
+      const pools = { draining_pools: load.draining_pools, lost_pools: load.lost_pools };
+      if (paused) return [{ kind: "paused", circuit, tasks: waiting }];
+      if (slots === 0) return [{ kind: "no-worker", circuit, tasks: due, ...pools }];
+      return [
+        { kind: "repair", circuit, tasks: repair ? waiting + leased - unmatched : 0, repair },
+        { kind: "unmatched", circuit, tasks: Math.min(unmatched, due), ...pools },
+      ];
+    })
     .filter(({ tasks }) => tasks > 0)
     .sort((one, other) => other.tasks - one.tasks);
 }
 
+/** Describes the pools that take no tasks, as in "2 pools are draining and 1 pool was lost", if there are any. */
+export function absentPoolsText({
+  draining_pools,
+  lost_pools,
+}: Pick<Blocker, "draining_pools" | "lost_pools">): string | undefined {
+  const parts = [
+    draining_pools && plural(draining_pools, "pool is draining", "pools are draining"),
+    lost_pools && plural(lost_pools, "pool was lost", "pools were lost"),
+  ];
+  return parts.filter(Boolean).join(" and ") || undefined;
+}
+
 /** Says how many tasks are blocked, and why. */
-export function blockerText({ kind, circuit, tasks, repair }: Blocker): {
-  readonly text: string;
-  readonly detail: string;
-} {
+export function blockerText(blocker: Blocker): { readonly text: string; readonly detail: string } {
+  const { kind, circuit, tasks, repair } = blocker;
   const wait = plural(tasks, `${circuit} task is waiting`, `${circuit} tasks are waiting`);
+  const absent = absentPoolsText(blocker);
   switch (kind) {
+    case "paused":
+      return {
+        text: `${circuit} is paused`,
+        detail: `${plural(tasks, "task is waiting", "tasks are waiting")}.`,
+      };
     case "no-worker":
-      return { text: wait, detail: "No available worker supports this circuit." };
+      return {
+        text: wait,
+        detail: `No available worker supports this circuit${absent ? `: ${absent}` : ""}.`,
+      };
     case "unmatched":
       return {
         text: `${plural(tasks, `${circuit} task matches`, `${circuit} tasks match`)} no worker`,
-        detail: "No worker has the required labels or capabilities.",
+        detail: `No worker has the required labels or capabilities${absent ? `, and ${absent}` : ""}.`,
       };
     case "repair":
       return { text: `${wait} for a repair`, detail: repair?.error ?? "Its recent attempts failed." };
   }
+}
+
+/** Returns the blockers, and then the circuits that are paused although no task is waiting. */
+export function blockersAndPauses(overview: Overview): readonly Blocker[] {
+  const idle = Object.entries(overview.circuits ?? {}).filter(
+    ([, load]) => load.paused && load.waiting === 0,
+  );
+  return [
+    ...blockersOf(overview),
+    ...idle.map(([circuit]): Blocker => ({ kind: "paused", circuit, tasks: 0 })),
+  ];
 }

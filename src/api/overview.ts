@@ -97,6 +97,16 @@ const circuitOverview = z.object({
   slots: count.describe(
     "Task slots of these workers. A worker that supports several circuits is counted for each.",
   ),
+  draining_pools: count
+    .optional()
+    .describe(
+      "Pools that would accept the waiting tasks if they weren't draining. Absent if there are none.",
+    ),
+  lost_pools: count
+    .optional()
+    .describe(
+      "Pools that accepted this circuit until they were lost. Absent if there are none, or if no task is waiting.",
+    ),
   finish_ms: count
     .optional()
     .describe(
@@ -152,7 +162,7 @@ export const overview = z
       ),
     applied_index: index.optional().describe("Index of the last log entry that `source` has applied."),
     applied_at: time.optional().describe("Time of that log entry. Absent before the first one."),
-    leader: z.string().optional().describe("Absent if no leader is known."),
+    leader: z.string().optional().describe("Absent if no leader is known, or if it doesn't respond."),
     leader_since: time
       .optional()
       .describe("When the leader was elected. Absent if the leader has restarted since."),
@@ -163,7 +173,9 @@ export const overview = z
     failures_tolerated_now: z
       .number()
       .optional()
-      .describe("How many more replicas can fail. Negative without a quorum, and absent without a leader."),
+      .describe(
+        "How many more replicas can fail. Negative without a quorum, and absent if that is unknown, as during an election.",
+      ),
     degraded,
     refusals,
     file_store_error: fileStoreError,
@@ -221,6 +233,8 @@ export const overview = z
     fleet: z
       .object({
         pools: count.describe("Pools with an active worker. A custom worker counts as one pool."),
+        draining_pools: count.optional().describe("How many of `pools` are draining. Absent if none is."),
+        lost_pools: count.optional().describe("Pools whose workers are all dead. Absent if there are none."),
         slots: count.describe(
           "How many proofs the workers can compute concurrently, excluding dead workers.",
         ),

@@ -2,10 +2,10 @@
 import { effect, useSignal } from "@preact/signals";
 import { useEffect } from "preact/hooks";
 import { addShortcuts } from "./keys.ts";
-import { isIdle, overview, paused } from "./live/overview.ts";
+import { failure, isDozing, overview, paused, staleSince } from "./live/overview.ts";
 import { tokenRefused } from "./live/session.ts";
 import { verdict } from "./live/verdict.ts";
-import { isSelfHosted } from "./model/verdict.ts";
+import { moment } from "./model/format.ts";
 import { Confirmation } from "./parts/dialog.tsx";
 import { Icon, type IconName } from "./parts/icon.tsx";
 import { Notices } from "./parts/notices.tsx";
@@ -94,9 +94,11 @@ function Search() {
 function Liveness() {
   const [word, tone] = paused.value
     ? ["Paused", "muted"]
-    : isIdle.value && !isSelfHosted(overview.value ?? { replicas: [] })
-      ? ["Idle", "muted"]
-      : ["Live", "done"];
+    : failure.value !== undefined
+      ? ["Offline", "failed"]
+      : isDozing.value
+        ? ["Idle", "muted"]
+        : ["Live", "done"];
   if (tokenRefused.value) return null;
   return (
     <button
@@ -123,6 +125,18 @@ function StatusBanner() {
     <a class={`banner ${mood}`} href={href("overview")}>
       <strong>{headline}</strong> <span>{detail}</span>
     </a>
+  );
+}
+
+/** Shows how old the page's data is, unless it is current. After a failed refresh, the verdict says that. */
+function AgeBanner() {
+  const since = staleSince.value;
+  if (since === undefined || failure.value !== undefined) return null;
+  return (
+    <p class="banner muted">
+      As of {moment(since, Date.now())}.{" "}
+      {paused.value ? "Updates are paused." : "The cluster is idle, so this page refreshes less often."}
+    </p>
   );
 }
 
@@ -194,6 +208,7 @@ export function Frame() {
       <aside aria-label="Cluster status">
         <VersionBanner />
         {!tokenRefused.value && <StatusBanner />}
+        {!tokenRefused.value && <AgeBanner />}
       </aside>
       <main id="main" tabIndex={-1}>
         {tokenRefused.value ? <SignIn /> : <View />}

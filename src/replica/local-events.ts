@@ -18,6 +18,8 @@ export type Observation =
       readonly type: "partition.detected";
       readonly node_id: ReplicaName;
       readonly health: "healthy" | "unhealthy";
+      /** Set if `node_id` is the reporting replica itself, which has lost contact with a quorum. */
+      readonly lost_quorum?: true;
     }
   /** `node_id` is reachable again, or this replica has found a leader. */
   | {

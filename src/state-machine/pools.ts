@@ -37,6 +37,21 @@ export function isCommandOf(poolId: string, worker: Named & Pick<WorkerRecord, "
   return labels.pool_id === poolId || circuits.includes(worker_id.slice(poolId.length + 1));
 }
 
+/** The pools that are registered, but take no new tasks. Each count is omitted if it is zero. */
+export interface AbsentPools {
+  readonly draining_pools?: number;
+  readonly lost_pools?: number;
+}
+
+export function absentPools(
+  pools: readonly (readonly Pick<WorkerRecord, "state" | "draining">[])[],
+): AbsentPools {
+  const active = pools.map((pool) => pool.filter(({ state }) => state === "active"));
+  const draining = active.filter((pool) => pool.length > 0 && pool.every(({ draining }) => draining)).length;
+  const lost = pools.filter((pool) => pool.length > 0 && pool.every(({ state }) => state === "dead")).length;
+  return { ...(draining > 0 && { draining_pools: draining }), ...(lost > 0 && { lost_pools: lost }) };
+}
+
 /**
  * Groups workers by pool ID, in order of first appearance. A pool names its additional workers `POOL.GROUP`,
  * and labels them all with `pool_id`. Most tokens can't read labels, so we fall back to the name.

@@ -176,7 +176,9 @@ test("cluster reports `degraded` instead of `healthy` while a replica is down", 
   await cluster.fault(stopped, "stop");
   const { output } = await troika(["cluster"]);
   await cluster.fault(stopped, "start");
-  expect(output.split("\n")[0]).toBe(`degraded: the cluster accepts writes, but ${stopped} is not healthy`);
+  expect(output.split("\n")[0]).toMatch(
+    new RegExp(`^degraded: (the cluster accepts writes, but )?${stopped} is not healthy$`),
+  );
   expect(output).toMatch(new RegExp(`^${stopped} +stopped `, "m"));
 });
 

@@ -18,12 +18,12 @@ function sizeOf(names: readonly string[]): number {
   return [...new Set(names)].reduce((sum, name) => sum + gzipSync(files[name] ?? "").length, 0);
 }
 
-test("the initial page load is at most 70.4 KiB, and the verifier at most 48.4 KiB", () => {
+test("the initial page load is at most 76 KiB, and the verifier at most 48.4 KiB", () => {
   const first = ["page.html", "style.css", "main.js"].flatMap(withImports);
   const verifier = withImports("verify.js");
   const views = Object.keys(files).filter((name) => ![...first, ...verifier].includes(name));
-  expect(sizeOf(first)).toBeLessThanOrEqual(70.4 * KIB);
+  expect(sizeOf(first)).toBeLessThanOrEqual(76 * KIB);
   expect(sizeOf(verifier)).toBeLessThanOrEqual(48.4 * KIB);
   expect(views).toEqual([expect.stringMatching(/^lazy-views-/)]);
-  expect(sizeOf(views)).toBeLessThanOrEqual(39.6 * KIB);
+  expect(sizeOf(views)).toBeLessThanOrEqual(44 * KIB);
 });

@@ -1,9 +1,9 @@
 import { expect, test } from "vitest";
+import { leaderOf } from "../../src/api/availability.ts";
 import { curl } from "../../src/dashboard/model/curl.ts";
 import { type Drill, drillSteps, provingSummary } from "../../src/dashboard/model/drill.ts";
 import { memberCommands } from "../../src/dashboard/model/member-commands.ts";
 import { describeFaults, lagOf, logParts, replicaState } from "../../src/dashboard/model/replica.ts";
-import { leaderOf } from "../../src/dashboard/model/verdict.ts";
 import { absent, overviewOf, replica } from "./overviews.ts";
 
 const begun: Drill = {

@@ -1,4 +1,5 @@
 import { expect, test } from "vitest";
+import { errorCodeOf } from "../../src/api/error-codes.ts";
 import type { CircuitHistory, History } from "../../src/api/history.ts";
 import { detailOf, failureGroups } from "../../src/dashboard/model/attention.ts";
 import {
@@ -90,6 +91,7 @@ test("computes quantiles per step and overall", () => {
 test("failed tasks are grouped by reason, prover and circuit", () => {
   const failed = (error: string, workerId: string, completedAt: string) => ({
     error,
+    error_code: errorCodeOf(error),
     worker_id: workerId,
     circuit: "merkle",
     completed_at: completedAt,
@@ -131,8 +133,14 @@ test("failed tasks are grouped by reason, prover and circuit", () => {
 test("failures decided by the cluster aren't attributed to a worker, and root causes come first", () => {
   const lost = "given up after 10 workers were lost with it; the last one: gpu";
   const errors = ["parent-failed: task a ended as failed", "parent-failed: task b ended as expired", lost];
-  expect(failureGroups(errors.map((error) => ({ error, circuit: "c" }))).map(detailOf)).toEqual([
-    lost,
-    expect.stringMatching(/^An earlier step of the pipeline/),
-  ]);
+  expect(
+    failureGroups(errors.map((error) => ({ error, error_code: errorCodeOf(error), circuit: "c" }))).map(
+      detailOf,
+    ),
+  ).toEqual([lost, expect.stringMatching(/^An earlier step of the pipeline/)]);
+});
+
+test("a prover's error code may contain a colon", () => {
+  const task = { error: "gpu:oom: out of memory", error_code: "gpu:oom", circuit: "c" };
+  expect(failureGroups([task]).map(detailOf)).toEqual(["A worker reported “gpu:oom”: out of memory"]);
 });

@@ -58,3 +58,10 @@ test("all items are returned if there are fewer than wanted", async () => {
   const { items, whole } = await newest(2_000, 10_000, readAfter);
   expect([items.length, items[0], whole]).toEqual([1_000, 10_000, true]);
 });
+
+test("a replica that has lost its quorum isn't described as unresponsive", () => {
+  const body = { node_id: "coordinator-3", health: "unhealthy", lost_quorum: true };
+  expect(logLine({ System: { "partition.detected": body } }).words).toEqual([
+    "coordinator-3 lost its quorum",
+  ]);
+});

@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import { forge, signalsOf, uncheckable } from "../../src/dashboard/model/tasks/statement.ts";
+import { forge, meaningIn, signalsOf, uncheckable } from "../../src/dashboard/model/tasks/statement.ts";
 
 test("a registered circuit's public signals are listed per array element, with the source of each value", () => {
   const signals = [
@@ -27,4 +27,13 @@ test("the browser can't verify SP1 proofs, or proofs whose circuit has no verify
   expect(uncheckable({ source: "built-in", verifying_key: { protocol: "groth16" } })).toBeUndefined();
   expect(uncheckable({ source: "registered", system: "sp1" })).toContain("SP1");
   expect(uncheckable({ source: "built-in", verifying_key: null })).toContain("no verifying key");
+});
+
+test("a value that the submitter expects isn't attributed to the prover", () => {
+  const signal = { meaning: "Determined by the prover." };
+  expect(meaningIn(signal, "7", false)).toMatch(/^Expected by the submitter/);
+  expect([meaningIn(signal, null, false), meaningIn(signal, "7", true)]).toEqual([
+    signal.meaning,
+    signal.meaning,
+  ]);
 });

@@ -199,3 +199,9 @@ test("counts the replicas that have applied an entry, and reports unresponsive o
     "on 1 replica; 2 do not respond",
   );
 });
+
+test("the timeline quotes an error whole, even if it contains the attempt's outcome", () => {
+  const error = "invalid-input: a constraint failed: Assert Failed";
+  const task = { status: "failed", created_at: at(0), completed_at: at(600) } as const;
+  expect(timelineOf(task, [{ ...lost, outcome: "failed", error }], START).rows[2]?.error).toBe(error);
+});

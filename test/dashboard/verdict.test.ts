@@ -1,6 +1,6 @@
 import { expect, test } from "vitest";
 import type { CircuitOverview, Overview } from "../../src/api/overview.ts";
-import { canWrite, verdictOf } from "../../src/dashboard/model/verdict.ts";
+import { verdictOf } from "../../src/dashboard/model/verdict.ts";
 import { absent, overviewOf, replica } from "./overviews.ts";
 
 const AT = Date.parse("2026-12-17T12:00:00.000Z");
@@ -136,12 +136,10 @@ test("an idle cluster shows No quorum if all followers have stopped, even though
     absent(3, "replica-stopped"),
   ];
   const seen = overviewOf({ replicas, failures_tolerated_now: -1 });
-  expect(canWrite(seen)).toBe(false);
   expect(verdictOf({ overview: seen, at: AT }, { failure: undefined, leaderless_ms: 0 })).toMatchObject({
     headline: "No quorum",
     detail: expect.stringContaining("1 of 3 replicas are responding, so there is no leader."),
   });
-  expect(canWrite(overviewOf())).toBe(true);
 });
 
 test("explains why the cluster can't tolerate another failure, and what to do", () => {
@@ -203,7 +201,7 @@ test("the headline shows the problem that blocks the most tasks", () => {
 });
 
 test("doesn't warn about a missing worker for tasks that are scheduled for later", () => {
-  const circuits = { semaphore: { waiting: 1, leased: 0, provers: 0, slots: 0 } };
+  const circuits = { semaphore: { waiting: 1, delayed: 1, leased: 0, provers: 0, slots: 0 } };
   const tasks = { scheduled: 1, pending: 0 } as Overview["tasks"];
   expect(verdict({ circuits, tasks }).headline).toBe("Healthy");
 });
@@ -274,4 +272,31 @@ test("an outage of the bucket is not reported as rejected tasks", () => {
     headline: "Files cannot be stored or read",
     detail: `${fileStoreError}. Tasks that need no files are not affected.`,
   });
+});
+
+test("a follower that still names a stopped leader doesn't make the cluster healthy", () => {
+  const replicas = [absent(1, "replica-stopped"), absent(2, "replica-stopped"), replica(3, { asleep: true })];
+  expect(verdict({ replicas, failures_tolerated_now: undefined }).headline).toBe("No quorum");
+});
+
+test("an unknown tolerance isn't taken for zero", () => {
+  expect(verdict({ failures_tolerated_now: undefined }).headline).toBe("Electing a leader");
+});
+
+test("an idle cluster whose replicas are cut off from each other has no quorum", () => {
+  const fault = { isolated: true, delay_ms: 0, drop_rate: 0 };
+  const replicas = [replica(1, { role: "leader" }), replica(2, { fault }), replica(3, { fault })];
+  expect(verdict({ replicas, asleep: true })).toMatchObject({
+    headline: "No quorum",
+    detail: expect.stringContaining("1 of 3 replicas can vote"),
+  });
+});
+
+test.each<[string, Partial<CircuitOverview>]>([
+  ["merkle is paused", { paused: true, provers: 1, slots: 1 }],
+  ["No worker for merkle: 2 pools are draining", { draining_pools: 2 }],
+  ["No worker for merkle: 1 pool is draining and 1 pool was lost", { draining_pools: 1, lost_pools: 1 }],
+])("the headline names what keeps tasks waiting: %s", (headline, load) => {
+  const circuits = { merkle: { waiting: 4, leased: 0, provers: 0, slots: 0, ...load } };
+  for (const asleep of [false, true]) expect(verdict({ circuits, asleep }).headline).toBe(headline);
 });

@@ -85,7 +85,8 @@ test("without a quorum, the tolerance is negative and the cluster isn't reported
   const replicas = [replica(1), absent(2, "replica-stopped"), absent(3, "replica-stopped")];
   expect(tolerance(replicas)).toEqual({ failures_tolerated_now: -1, degraded: undefined });
   const unknown = { failures_tolerated_now: undefined };
-  expect(tolerance(replicas, unknown)).toEqual({ failures_tolerated_now: undefined, degraded: undefined });
+  expect(tolerance(replicas, unknown)).toEqual({ failures_tolerated_now: -1, degraded: undefined });
+  expect(tolerance(ALL, unknown)).toEqual({ failures_tolerated_now: undefined, degraded: undefined });
 });
 
 test("an idle cluster's tolerance is based on the replicas' responses instead of the leader's stale view", () => {

@@ -11,6 +11,7 @@ import { BaseSequencer, type TestSpecification } from "vitest/node";
  * times.
  */
 export const SLOWEST: readonly string[] = [
+  "test/hosts/verdicts.test.ts",
   "test/package/package.test.ts",
   "test/install/joining.system.test.ts",
   "test/clients/clients.system.test.ts",

@@ -3,7 +3,9 @@
  * unavailable. We watch another replica's event stream for the election, and poll `/readyz` to see when
  * writes can commit again.
  */
-import { signal } from "@preact/signals";
+
+import { effect, signal } from "@preact/signals";
+import { availabilityOf } from "../../api/availability.ts";
 import { type Client, ClientError, type StreamedEvent } from "../../client/index.ts";
 import type { Drill } from "../model/drill.ts";
 import { PROVING } from "../model/tasks/phases.ts";
@@ -22,6 +24,17 @@ const PROOFS_MAX = 100;
 /** The last drill that was started from this page. */
 export const drill = signal<Drill | undefined>(undefined);
 let watching = new AbortController();
+
+export function dismissDrill(): void {
+  watching.abort(new Error("the result was dismissed"));
+  drill.value = undefined;
+}
+
+// "Writes resumed" is no longer true once the cluster has lost its quorum.
+effect(() => {
+  const seen = overview.value;
+  if (seen && drill.peek()?.writable && availabilityOf(seen).state === "no-quorum") dismissDrill();
+});
 
 function updateDrill(change: (now: Drill) => Partial<Drill>): void {
   const now = drill.peek();

@@ -5,9 +5,9 @@
  */
 
 import { computed, effect, signal } from "@preact/signals";
+import { isSelfHosted } from "../../api/availability.ts";
 import type { Overview } from "../../api/overview.ts";
 import type { ClientError } from "../../client/index.ts";
-import { isSelfHosted } from "../model/verdict.ts";
 import { client, noteError, token, tokenRefused } from "./session.ts";
 
 const AWAKE_MS = 2_000;
@@ -31,6 +31,12 @@ const watchers = signal(0);
 /** Whether the page may send background requests. */
 export const isLive = computed(() => !hidden.value && !paused.value && !tokenRefused.value);
 export const isIdle = computed(() => overview.value?.asleep === true);
+/** Whether polling has backed off, which it does only for an idle cluster on Cloudflare. */
+export const isDozing = computed(() => isIdle.value && !isSelfHosted(overview.value ?? { replicas: [] }));
+/** When the page last heard from the cluster. Undefined while what it shows is current. */
+export const staleSince = computed(() =>
+  paused.value || isDozing.value || failure.value !== undefined ? refreshedAt.value : undefined,
+);
 
 let timer: ReturnType<typeof setTimeout> | undefined;
 let refreshing: Promise<void> | undefined;
@@ -47,10 +53,8 @@ function nextWait(): number {
     const first = failed.code === "rate-limited" ? LIMITED_MS_FIRST : FAILED_MS_FIRST;
     return Math.min(FAILED_MS_MAX, Math.max(first, waitMs * 2)) * (0.75 + Math.random() / 2);
   }
-  // Don't back off for a self-hosted cluster, where requests are free and reading the overview doesn't wake
-  // it.
-  if (isIdle.peek() && isSelfHosted(overview.peek() ?? { replicas: [] })) return AWAKE_MS;
-  if (isIdle.peek()) return Math.min(IDLE_MS_MAX, Math.max(IDLE_MS_FIRST, waitMs * 2));
+  // Don't back off for a self-hosted cluster, where requests are free.
+  if (isDozing.peek()) return Math.min(IDLE_MS_MAX, Math.max(IDLE_MS_FIRST, waitMs * 2));
   return AWAKE_MS;
 }
 

@@ -3,9 +3,9 @@
  * writes.
  */
 import { computed, effect, signal } from "@preact/signals";
+import { availabilityOf, leaderOf, rejectsWrites } from "../../api/availability.ts";
 import type { Session } from "../../api/cluster.ts";
 import type { Client } from "../../client/index.ts";
-import { canWrite } from "../model/verdict.ts";
 import { isLive, overview } from "./overview.ts";
 import { client, noteError } from "./session.ts";
 
@@ -22,7 +22,8 @@ export function mayAct(needed: Role): boolean {
 /** The reason why writes are currently unavailable, or undefined if they are available. */
 export const writesRefused = computed(() => {
   const seen = overview.value;
-  return seen === undefined || seen.asleep || canWrite(seen)
+  if (seen === undefined) return undefined;
+  return !rejectsWrites(availabilityOf(seen)) && (seen.asleep || leaderOf(seen) !== undefined)
     ? undefined
     : "Changes aren't possible until the cluster has a leader";
 });

@@ -2,12 +2,12 @@
 
 import { useSignal } from "@preact/signals";
 import { useEffect, useRef } from "preact/hooks";
+import { isSelfHosted } from "../../api/availability.ts";
 import type { FieldError } from "../../api/problem.ts";
 import type { ClientError } from "../../client/index.ts";
 import { writeExactJson } from "../../util/exact-numbers.ts";
 import { dayAndClock, duration } from "../model/format.ts";
 import type { JsonObject } from "../model/schema.ts";
-import { isSelfHosted } from "../model/verdict.ts";
 import { href, navigate } from "../routes.ts";
 import { notify } from "./actions.ts";
 import { overview, refresh } from "./overview.ts";

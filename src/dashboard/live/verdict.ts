@@ -1,12 +1,13 @@
 /** The cluster's health summary, computed from the latest overview. */
 import { computed, effect, signal } from "@preact/signals";
-import { canWrite, verdictOf } from "../model/verdict.ts";
+import { availabilityOf, rejectsWrites } from "../../api/availability.ts";
+import { verdictOf } from "../model/verdict.ts";
 import { failure, overview, refreshedAt } from "./overview.ts";
 
 const leaderlessSince = signal<number | undefined>(undefined);
 
 effect(() => {
-  const leads = overview.value !== undefined && canWrite(overview.value);
+  const leads = overview.value !== undefined && !rejectsWrites(availabilityOf(overview.value));
   leaderlessSince.value = leads ? undefined : (leaderlessSince.peek() ?? refreshedAt.value);
 });
 

@@ -1,10 +1,10 @@
 /** Groups failed tasks by cause, for the overview. */
 
-import { endingOf } from "../../api/attempt-text.ts";
+import { endingOf, withoutCode } from "../../api/attempt-text.ts";
 import { headline } from "../../api/headline.ts";
 import type { TaskView } from "../../api/tasks.ts";
 
-type Failed = Pick<TaskView, "name" | "error" | "worker_id" | "circuit" | "completed_at">;
+type Failed = Pick<TaskView, "name" | "error" | "error_code" | "worker_id" | "circuit" | "completed_at">;
 
 export interface FailureGroup {
   /**
@@ -26,14 +26,10 @@ export interface FailureGroup {
   readonly alike: boolean;
 }
 
-/**
- * Describes a failure based on its error, which has the form `code: message`. Provers can define their own
- * codes.
- */
-function reasonOf({ error }: Failed): string | undefined {
-  if (error === undefined) return "gave no reason";
-  const [code = ""] = error.split(":");
-  if (code === "parent-failed" || code.startsWith("given up ")) return undefined;
+/** Describes a failure by its code. Provers can define their own codes. */
+function reasonOf({ error_code: code }: Failed): string | undefined {
+  if (code === undefined) return "gave no reason";
+  if (code === "parent-failed" || code === "given-up") return undefined;
   return endingOf(code)?.words ?? `reported “${code}”`;
 }
 
@@ -41,10 +37,9 @@ const NAMES_MAX = 3;
 const WITH_ANCESTOR =
   "An earlier step of the pipeline finished without a result. Each task's page shows which one.";
 
-function messageOf({ error = "" }: Failed): string | undefined {
-  if (error.startsWith("parent-failed")) return WITH_ANCESTOR;
-  if (error.startsWith("given up ")) return headline(error);
-  return headline(error.slice(error.indexOf(":") + 1)) || undefined;
+function messageOf({ error = "", error_code }: Failed): string | undefined {
+  if (error_code === "parent-failed") return WITH_ANCESTOR;
+  return headline(withoutCode(error, error_code)) || undefined;
 }
 
 /**
@@ -56,7 +51,7 @@ export function failureGroups(tasks: readonly Failed[]): readonly FailureGroup[]
   for (const task of tasks) {
     const { worker_id, circuit, completed_at } = task;
     const reason = reasonOf(task);
-    const key = JSON.stringify([reason ?? task.error?.split(":")[0], worker_id, circuit]);
+    const key = JSON.stringify([task.error_code, worker_id, circuit]);
     const own = { last: completed_at, message: messageOf(task) };
     const { count, last, message, alike } = groups.get(key) ?? { count: 0, alike: true, ...own };
     const newest = (completed_at ?? "") > (last ?? "") ? own : { last, message };
@@ -66,6 +61,13 @@ export function failureGroups(tasks: readonly Failed[]): readonly FailureGroup[]
   }
   const follows = ({ message }: FailureGroup): number => Number(message === WITH_ANCESTOR);
   return [...groups.values()].sort((one, other) => follows(one) - follows(other) || other.count - one.count);
+}
+
+/** Chooses the groups to show: the first of each circuit, and others while there are fewer than `max`. */
+export function shownGroups(groups: readonly FailureGroup[], max: number): readonly FailureGroup[] {
+  const firsts = groups.filter((group) => groups.find(({ circuit }) => circuit === group.circuit) === group);
+  const others = groups.filter((group) => !firsts.includes(group)).slice(0, Math.max(0, max - firsts.length));
+  return groups.filter((group) => firsts.includes(group) || others.includes(group));
 }
 
 /** Formats the task names as a suffix for a heading such as "3 tasks failed". */

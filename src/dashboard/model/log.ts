@@ -100,8 +100,10 @@ const formatters: Readonly<Record<`task.${TaskStatus}`, Formatter> & Record<stri
   "leader.elected": ({ leader_id, term }) => [`${leader_id} is the leader, term ${term}`],
   "raft.leader_elected": ({ leader_id, term }) => [`${leader_id} is the leader, term ${term}`],
   "raft.leader_lost": ({ leader_id }) => [`${leader_id} is no longer the leader`],
-  "partition.detected": ({ node_id }) => [`${node_id} stopped responding`],
-  "partition.recovered": ({ node_id }) => [`${node_id} is responding again`],
+  "partition.detected": ({ node_id, lost_quorum }) => [
+    `${node_id} ${lost_quorum ? "lost its quorum" : "stopped responding"}`,
+  ],
+  "partition.recovered": ({ node_id }) => [`${node_id} is in contact again`],
   "log.compacted": ({ entries_removed }) => [
     `${entries_removed} log entries were compacted into a checkpoint`,
   ],

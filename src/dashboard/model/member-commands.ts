@@ -1,7 +1,8 @@
 /** Builds the CLI commands for adding, promoting and removing a replica. */
+
+import { isSelfHosted } from "../../api/availability.ts";
 import type { ReplicaOverview } from "../../api/overview.ts";
 import { shellQuoted } from "../../util/shell.ts";
-import { isSelfHosted } from "./verdict.ts";
 
 /** Returns example commands for the cluster at the URL `cluster`. */
 export function memberCommands(

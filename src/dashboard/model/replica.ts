@@ -1,7 +1,8 @@
 /** Derives a replica's display status from the overview. */
+
+import { leaderOf } from "../../api/availability.ts";
 import type { Overview, ReplicaOverview } from "../../api/overview.ts";
 import { duration } from "./format.ts";
-import { leaderOf } from "./verdict.ts";
 
 export type RespondingReplica = Extract<ReplicaOverview, { readonly role: unknown }>;
 

@@ -3,7 +3,8 @@
  * and the first match wins.
  */
 
-import { type Blocker, blockersOf } from "../../api/blockers.ts";
+import { availabilityOf, leaderOf, quorumOf, rejectsWrites } from "../../api/availability.ts";
+import { absentPoolsText, type Blocker, blockersOf } from "../../api/blockers.ts";
 import type { Overview, ReplicaOverview } from "../../api/overview.ts";
 import { otherRefusals } from "../../api/refusals.ts";
 import type { ClientError } from "../../client/index.ts";
@@ -30,43 +31,12 @@ const FATAL_PROBLEMS: ReadonlySet<string> = new Set([
   "state-differs",
 ]);
 
-function respondingCount({ replicas }: Overview): number {
-  return replicas.filter((replica) => "role" in replica).length;
-}
-
 function names(replicas: readonly ReplicaOverview[]): string {
   return replicas.map(({ node_id }) => node_id).join(" and ");
 }
 
-export function isSelfHosted({ replicas }: { readonly replicas: readonly ReplicaOverview[] }): boolean {
-  return replicas.some(({ address }) => address?.startsWith("http"));
-}
-
-function quorumOf({ quorum, replicas }: Overview): number {
-  return quorum ?? Math.floor(replicas.length / 2) + 1;
-}
-
-/**
- * Returns whether writes can succeed. Having a leader isn't enough, because an idle leader still reports that
- * role even if all other replicas have since failed.
- */
-export function canWrite(overview: Overview): boolean {
-  const { leader, replicas, voters = replicas.length } = overview;
-  if (leader === undefined) return false;
-  // A single replica's view doesn't show how many others are responding, so in that case assume a quorum.
-  return replicas.length < voters || spareReplicas(overview) >= 0;
-}
-
-/**
- * Returns the leader, but only if it has a quorum. An idle replica keeps claiming leadership until it wakes.
- */
-export function leaderOf(overview: Overview): string | undefined {
-  return canWrite(overview) ? overview.leader : undefined;
-}
-
-/** Returns how many more replica failures the cluster can tolerate, or 0 if unknown. */
-export function spareReplicas({ failures_tolerated_now = 0 }: Overview): number {
-  return failures_tolerated_now;
+function canWrite(overview: Overview): boolean {
+  return !rejectsWrites(availabilityOf(overview));
 }
 
 function brokenReplica({ replicas }: Overview): Verdict | undefined {
@@ -140,23 +110,23 @@ function withoutFiles(overview: Overview): Verdict | undefined {
 
 /**
  * Returns the health summary for an idle cluster. It may still have unassignable tasks or failed replicas,
- * since neither keeps it awake. Being idle matters to users only on Cloudflare, so we don't mention it for a
- * self-hosted cluster that can accept writes.
+ * since neither keeps it awake.
  */
 function idle(overview: Overview): Verdict | undefined {
-  if (!overview.asleep || (isSelfHosted(overview) && canWrite(overview))) return undefined;
+  const { state } = availabilityOf(overview);
+  if (state !== "idle" && !(state === "unknown" && overview.asleep)) return undefined;
   const { applied_at, replicas, degraded } = overview;
   const since =
     applied_at === undefined ? "" : ` since ${moment(Date.parse(applied_at), Date.parse(overview.now))}`;
   const detail = `Nothing to do${since}, so the cluster is asleep. The next request wakes it.`;
   const absent = replicas.filter((replica) => !("role" in replica));
-  const held = absent.length === 0 || canWrite(overview) ? blockedTasks(overview) : undefined;
+  const held = blockedTasks(overview);
   if (held !== undefined) return held;
   if (degraded !== undefined)
     return {
       mood: "warning",
       headline: `Idle, but ${degraded}`,
-      detail: `${detail} It is available, but cannot tolerate another failure.`,
+      detail: `${detail} It cannot tolerate another failure.`,
     };
   if (absent.length > 0)
     return {
@@ -185,17 +155,28 @@ function ownView({ replicas, voters = 1, leader }: Overview): Verdict | undefine
 }
 
 function leaderless(overview: Overview, leaderlessMs: number): Verdict | undefined {
-  if (canWrite(overview)) return undefined;
-  const missing = quorumOf(overview) - respondingCount(overview);
-  if (missing <= 0 && leaderlessMs < ELECTION_MS)
+  const availability = availabilityOf(overview);
+  if (availability.state === "no-quorum") {
+    const { usable, missing } = availability;
+    const { replicas } = overview;
+    const responding = replicas.filter((replica) => "role" in replica).length;
+    const [are, until] =
+      usable === responding
+        ? ["are responding", missing === 1 ? "replica responds" : "replicas respond"]
+        : ["can vote", missing === 1 ? "replica can" : "replicas can"];
+    return {
+      mood: "bad",
+      headline: "No quorum",
+      detail: `${usable} of ${replicas.length} replicas ${are}, so there is no leader. Nothing is lost, but nothing can be written until ${missing} more ${until}.${sourceNote(overview)}`,
+    };
+  }
+  if (availability.state !== "no-leader") return undefined;
+  if (leaderlessMs < ELECTION_MS)
     return { mood: "busy", headline: "Electing a leader", detail: "This usually takes less than a second." };
   return {
     mood: "bad",
     headline: "No quorum",
-    detail:
-      missing > 0
-        ? `${respondingCount(overview)} of ${overview.replicas.length} replicas are responding, so there is no leader. Nothing is lost, but nothing can be written until ${missing} more ${missing === 1 ? "replica responds" : "replicas respond"}.${sourceNote(overview)}`
-        : `The replicas are responding, but they have not elected a leader. Nothing is lost, but nothing can be written.${sourceNote(overview)}`,
+    detail: `The replicas are responding, but they have not elected a leader. Nothing is lost, but nothing can be written.${sourceNote(overview)}`,
   };
 }
 
@@ -215,22 +196,30 @@ function fragile({ degraded }: Overview): Verdict | undefined {
   };
 }
 
-function describeBlocker(
-  { kind, circuit, repair }: Blocker,
-  circuits: number,
-  tasks: number,
-): Omit<Verdict, "mood"> {
+function describeBlocker(blocker: Blocker, circuits: number, tasks: number): Omit<Verdict, "mood"> {
+  const { kind, circuit, repair } = blocker;
+  const absent = absentPoolsText(blocker);
   const more = circuits === 1 ? "" : ` and ${plural(circuits - 1, "other circuit")}`;
   const wait = plural(tasks, "task is waiting", "tasks are waiting");
   switch (kind) {
+    case "paused":
+      return {
+        headline: `${circuit}${more} ${more === "" ? "is" : "are"} paused`,
+        detail: `${wait} until an operator resumes ${more === "" ? "it" : "them"} under Circuits.`,
+      };
     case "no-worker":
+      if (absent !== undefined)
+        return {
+          headline: `No worker for ${circuit}${more}: ${absent}`,
+          detail: `${wait}. Restart a pool that supports ${circuit}, or connect another.`,
+        };
       return {
         headline: `No worker for ${circuit}${more}`,
         detail: `${wait}. Connect a worker that supports ${more === "" ? "this circuit" : "these circuits"}.`,
       };
     case "unmatched":
       return {
-        headline: `No worker matches ${plural(tasks, "task")}`,
+        headline: `No worker matches ${plural(tasks, "task")}${absent ? `, and ${absent}` : ""}`,
         detail: "Connect a worker with the required labels and capabilities. Other tasks are not affected.",
       };
     case "repair":
@@ -274,9 +263,12 @@ function failing({ failing_workers = [] }: Overview): Verdict | undefined {
   };
 }
 
-function healthy(overview: Overview): Verdict {
-  const { replicas, voters = replicas.length, leader, now, leader_since } = overview;
-  const spare = spareReplicas(overview);
+function healthy(overview: Overview): Verdict | undefined {
+  const availability = availabilityOf(overview);
+  if (availability.state !== "available") return undefined;
+  const { tolerated: spare } = availability;
+  const { replicas, voters = replicas.length, now, leader_since } = overview;
+  const leader = leaderOf(overview);
   const leads =
     leader_since === undefined
       ? "is the leader"
@@ -285,7 +277,8 @@ function healthy(overview: Overview): Verdict {
     voters === 1
       ? "There is only one replica, so the cluster cannot tolerate a failure."
       : `The cluster still works if ${spare} of ${voters} replicas ${spare === 1 ? "fails" : "fail"}.`;
-  return { mood: "good", headline: "Healthy", detail: `${leader} ${leads}. ${may}` };
+  const who = leader === undefined ? "The next write elects a leader" : `${leader} ${leads}`;
+  return { mood: "good", headline: "Healthy", detail: `${who}. ${may}` };
 }
 
 interface Seen {
@@ -330,12 +323,7 @@ export function verdictOf(
 ): Verdict {
   if (failure !== undefined) return refreshFailed(failure, seen);
   if (seen === undefined) return { mood: "idle", headline: "Connecting", detail: "" };
-  const { degraded } = seen.overview;
-  const overview = {
-    ...seen.overview,
-    degraded,
-    refusals: otherRefusals(seen.overview),
-  };
+  const overview = { ...seen.overview, refusals: otherRefusals(seen.overview) };
   return (
     brokenReplica(overview) ??
     bootstrapping(overview) ??
@@ -350,6 +338,10 @@ export function verdictOf(
     blockedTasks(overview) ??
     fragile(overview) ??
     failing(overview) ??
-    healthy(overview)
+    healthy(overview) ?? {
+      mood: "warning",
+      headline: "Health unknown",
+      detail: "Not all replicas have reported.",
+    }
   );
 }

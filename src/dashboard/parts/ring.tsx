@@ -4,10 +4,10 @@
  */
 import { useSignal } from "@preact/signals";
 import { useEffect } from "preact/hooks";
+import { leaderOf } from "../../api/availability.ts";
 import type { Overview } from "../../api/overview.ts";
 import { count, duration, replicaNumber } from "../model/format.ts";
 import { replicaState } from "../model/replica.ts";
-import { leaderOf } from "../model/verdict.ts";
 import { Status, statusWord } from "./status.tsx";
 
 const SIZE = 260;

@@ -8,6 +8,7 @@ import { isIdle, overview } from "../live/overview.ts";
 import { verdict } from "../live/verdict.ts";
 import { wake } from "../live/waking.ts";
 import { plural, shortCount } from "../model/format.ts";
+import { sum } from "../model/history.ts";
 import { countIn, PROVING, WAITING } from "../model/tasks/phases.ts";
 import type { Mood } from "../model/verdict.ts";
 import { Button, Panel } from "../parts/basics.tsx";
@@ -66,12 +67,24 @@ function Figure({
 }
 
 /** Returns the note below the number of active pools. */
-function proversNote({ workers, failing_workers = [] }: Overview): string {
-  const silent = workers?.suspect ?? 0;
-  if (silent > 0) return `active, ${plural(silent, "worker")} silent`;
-  return failing_workers.length > 0
-    ? `active, ${plural(failing_workers.length, "worker")} failing`
-    : "active";
+function proversNote({ workers, fleet, failing_workers = [] }: Overview): string {
+  const notes = [
+    fleet?.draining_pools && `${fleet.draining_pools} draining`,
+    fleet?.lost_pools && `${fleet.lost_pools} lost`,
+    workers?.suspect && `${plural(workers.suspect, "worker")} silent`,
+    failing_workers.length && `${plural(failing_workers.length, "worker")} failing`,
+  ];
+  return ["active", ...notes].filter(Boolean).join(", ");
+}
+
+/** Returns the note below the number of waiting tasks. */
+function waitingNote({ tasks, circuits = {} }: Overview): string {
+  const waiting = countIn("waiting", tasks);
+  const paused = sum(Object.values(circuits).map((load) => (load.paused ? load.waiting : 0)));
+  const [number, word] = paused > 0 ? [paused, "paused"] : [tasks?.scheduled ?? 0, "scheduled"];
+  return number === 0
+    ? "for a worker"
+    : `${number === waiting ? "all" : `${shortCount(number)} of them`} ${word}`;
 }
 
 /**
@@ -87,24 +100,13 @@ function Figures(seen: Overview) {
   const { tasks, fleet, workers } = seen;
   if (tasks === undefined) return null;
   const list = (status: string) => href("tasks", undefined, { status });
-  const { scheduled = 0 } = tasks;
   const waiting = countIn("waiting", tasks);
   const { leased, busy } = slotsOf(seen);
-  const { slots = 0, pools = workers?.active ?? 0 } = fleet ?? {};
+  const { slots = 0, pools = workers?.active ?? 0, draining_pools = 0 } = fleet ?? {};
   const others = leased > busy ? `, and ${shortCount(leased - busy)} more assigned` : "";
   return (
     <div class="figures">
-      <Figure
-        title="Waiting"
-        value={waiting}
-        of={
-          scheduled === 0
-            ? "for a worker"
-            : `${scheduled === waiting ? "all" : `${shortCount(scheduled)} of them`} scheduled`
-        }
-        to={list(WAITING)}
-        tone="waiting"
-      />
+      <Figure title="Waiting" value={waiting} of={waitingNote(seen)} to={list(WAITING)} tone="waiting" />
       <Figure
         title="Proving"
         value={busy}
@@ -126,17 +128,20 @@ function Figures(seen: Overview) {
         to={list("failed")}
         tone="failed"
       />
-      <Figure title="Pools" value={pools} of={proversNote(seen)} to={href("provers")} tone="" />
+      <Figure
+        title="Pools"
+        value={pools - draining_pools}
+        of={proversNote(seen)}
+        to={href("provers")}
+        tone=""
+      />
     </div>
   );
 }
 
-/**
- * Returns whether the cluster has any tasks. With tenant isolation, only operators receive the counts, so we
- * assume that it does if they are missing.
- */
+/** Whether the cluster is known to have tasks. A token that sees only some of them receives no counts. */
 function hasTasks({ tasks }: Overview): boolean {
-  return tasks === undefined || Object.values(tasks).some((number) => number > 0);
+  return Object.values(tasks ?? {}).some((number) => number > 0);
 }
 
 export function OverviewView() {
@@ -148,7 +153,7 @@ export function OverviewView() {
         <>
           <Figures {...seen} />
           <DrillResult />
-          {seen.source === undefined ? (
+          {seen.tasks === undefined ? (
             <Attention seen={seen} />
           ) : hasTasks(seen) ? (
             <>
@@ -167,7 +172,7 @@ export function OverviewView() {
             <DrillButton />
             <LastBackup at={seen.last_backup_at} />
           </Panel>
-          {seen.source !== undefined && hasTasks(seen) && <HistoryPanel />}
+          {hasTasks(seen) && <HistoryPanel />}
         </>
       )}
     </div>

@@ -1,13 +1,15 @@
-/** The detail page for a worker, with its current activity and recent tasks. */
+/** The detail page for a pool or one of its workers, with its current activity and recent tasks. */
 
+import { Fragment } from "preact";
 import { ownNamesFirst } from "../../api/circuit-text.ts";
 import { shownStatus } from "../../api/task-times.ts";
 import type { TaskView } from "../../api/tasks.ts";
-import { stateOf } from "../../api/worker-state.ts";
+import { poolState, stateOf } from "../../api/worker-state.ts";
 import type { WorkerView } from "../../api/workers.ts";
-import { ignoring } from "../../client/errors.ts";
+import { session } from "../live/permission.ts";
 import { useEveryRefresh, useQuery } from "../live/query.ts";
 import { client } from "../live/session.ts";
+import { readPool } from "../live/workers.ts";
 import { clock } from "../model/format.ts";
 import { Actions } from "../parts/actions.tsx";
 import { Age, Empty, Fact, Failure, Loading, Panel, TaskLink } from "../parts/basics.tsx";
@@ -21,19 +23,18 @@ import { type DetailProps, href } from "../routes.ts";
 const TASKS_SHOWN = 20;
 
 interface Found {
-  /** Undefined if the worker isn't connected. We can still list its past tasks. */
-  readonly prover: WorkerView | undefined;
+  /** The workers of the pool, or the one worker. Empty if none is connected, in which case it may still have past tasks. */
+  readonly workers: readonly WorkerView[];
   readonly tasks: readonly TaskView[];
 }
 
-async function read(workerId: string, signal: AbortSignal): Promise<Found> {
+async function read(id: string, signal: AbortSignal): Promise<Found> {
   const options = { consistency: "stale", signal, retry_for_ms: 0 } as const;
-  const { workers, tasks } = client.peek();
-  const [prover, list] = await Promise.all([
-    workers.get(workerId, options).catch(ignoring("worker-unknown")),
-    tasks.list({ worker_id: workerId, limit: TASKS_SHOWN, ...options }),
+  const [workers, list] = await Promise.all([
+    readPool(id, signal),
+    client.peek().tasks.list({ worker_id: id, limit: TASKS_SHOWN, ...options }),
   ]);
-  return { prover, tasks: list.items };
+  return { workers, tasks: list.items };
 }
 
 function Facts({ prover }: { readonly prover: WorkerView }) {
@@ -140,9 +141,10 @@ function Tasks({ id, tasks }: { readonly id: string; readonly tasks: readonly Ta
 export function ProverView({ id }: DetailProps) {
   const query = useQuery(`prover ${id}`, (signal) => read(id, signal));
   const { answer, reload } = query;
-  useEveryRefresh(query, ({ prover }) => prover !== undefined && prover.leases.length > 0);
+  useEveryRefresh(query, ({ workers }) => workers.some(({ leases }) => leases.length > 0));
   const { value, error, stale } = answer.value;
-  const { prover, tasks } = value ?? {};
+  const { workers = [], tasks } = value ?? {};
+  const [first] = workers;
   return (
     <div class="provers">
       <a class="back" href={href("provers")}>
@@ -150,25 +152,34 @@ export function ProverView({ id }: DetailProps) {
       </a>
       <header class="head">
         <h1>{id}</h1>
-        {prover !== undefined && (
+        {first !== undefined && (
           <div>
-            <Status of={stateOf(prover)} />
-            <LastHeard prover={prover} />
+            <Status of={poolState(workers)} />
+            <LastHeard prover={first} />
           </div>
         )}
-        {prover !== undefined && (
+        {first !== undefined && (
           <Actions needs="prover">
-            <ProverActions name={id} workers={[prover]} changed={reload} />
+            <ProverActions name={id} workers={workers} changed={reload} />
           </Actions>
         )}
       </header>
       {error !== undefined && <Failure error={error} retry={reload} />}
       {value === undefined && error === undefined && <Loading />}
-      {value !== undefined && prover === undefined && (
+      {value !== undefined && first === undefined && session.value?.circuits === undefined && (
         <p class="muted">No worker with this name is connected now.</p>
       )}
       <div class={stale ? "provers stale" : "provers"}>
-        {prover !== undefined && <Facts prover={prover} />}
+        {workers.map((worker) => (
+          <Fragment key={worker.worker_id}>
+            {(workers.length > 1 || worker.worker_id !== id) && (
+              <h2>
+                {worker.worker_id} <Status of={stateOf(worker)} />
+              </h2>
+            )}
+            <Facts prover={worker} />
+          </Fragment>
+        ))}
         {tasks !== undefined && <Tasks id={id} tasks={tasks} />}
       </div>
     </div>

@@ -3,11 +3,10 @@ import { useSignal } from "@preact/signals";
 import { ownNamesFirst } from "../../api/circuit-text.ts";
 import { poolState, proverStates } from "../../api/worker-state.ts";
 import type { WorkerView } from "../../api/workers.ts";
-import { pagesOf } from "../../client/pages.ts";
 import { byPool } from "../../state-machine/pools.ts";
 import { mayAct, session } from "../live/permission.ts";
 import { useEveryRefresh, useQuery } from "../live/query.ts";
-import { client } from "../live/session.ts";
+import { readWorkers } from "../live/workers.ts";
 import { count, plural } from "../model/format.ts";
 import { countSlots, slotStates, totalOf } from "../model/slots.ts";
 import { Button, Empty, Failure, Loading, Panel } from "../parts/basics.tsx";
@@ -18,20 +17,8 @@ import { ProverTable } from "../parts/provers/table.tsx";
 import { statusWord } from "../parts/status.tsx";
 import { href, navigate, route } from "../routes.ts";
 
-const PAGE = 500;
-const PROVERS_MAX = 5_000;
 /** Live progress updates are disabled when there are more workers than this. */
 const LIVE_PROGRESS_WORKERS_MAX = 50;
-
-async function readProvers(signal: AbortSignal): Promise<readonly WorkerView[]> {
-  const provers: WorkerView[] = [];
-  const options = { consistency: "stale", limit: PAGE, signal, retry_for_ms: 0 } as const;
-  for await (const { items } of pagesOf((from) => client.peek().workers.list({ ...options, ...from }))) {
-    provers.push(...items);
-    if (provers.length >= PROVERS_MAX) break;
-  }
-  return provers;
-}
 
 const slotWords = {
   busy: "busy",
@@ -112,7 +99,7 @@ function matches(
 }
 
 export function ProversView() {
-  const query = useQuery("provers", readProvers);
+  const query = useQuery("provers", readWorkers);
   useEveryRefresh(
     query,
     (provers) =>
@@ -139,7 +126,12 @@ export function ProversView() {
       </header>
       {error !== undefined && <Failure error={error} retry={reload} />}
       {provers === undefined && error === undefined && <Loading />}
-      {provers?.length === 0 && (
+      {provers?.length === 0 && session.value?.circuits !== undefined && (
+        <Empty title="This token can't see the workers">
+          A token that is limited to some circuits sees only the workers that it registered itself.
+        </Empty>
+      )}
+      {provers?.length === 0 && session.value?.circuits === undefined && (
         <Empty title="No worker is connected">
           <Connect />
         </Empty>

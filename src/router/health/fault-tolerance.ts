@@ -2,6 +2,7 @@
  * Computes how many more replica failures the cluster can tolerate. A leader takes a few seconds to notice a
  * failure, and an idle leader never does, so we also check which replicas respond to the router.
  */
+import { isCutOff, usableVoters } from "../../api/availability.ts";
 import type { Overview, ReplicaOverview } from "../../api/overview.ts";
 
 /** We report a follower that hasn't heard from the leader for this long. */
@@ -30,10 +31,9 @@ export function faultToleranceOf(view: GroupView): FaultTolerance {
 
 function toleratedNow({ asleep, quorum, failures_tolerated_now, replicas }: GroupView): number | undefined {
   if (quorum === undefined) return undefined;
-  const voters = replicas.filter((replica) => "role" in replica && replica.role !== "learner");
-  const spare = voters.length - quorum;
+  const spare = usableVoters(replicas).length - quorum;
   // Ignore an idle leader's figure, which hasn't been updated since the last request.
-  if (asleep) return spare;
+  if (asleep || spare < 0) return spare;
   return failures_tolerated_now === undefined ? undefined : Math.min(spare, failures_tolerated_now);
 }
 
@@ -65,6 +65,9 @@ function degradedReason({ replicas, voters = replicas.length, configured, warnin
     if (!replica.asleep && silentMs >= SILENT_MS)
       return `${replica.node_id} has not heard from the leader for ${Math.round(silentMs / 1_000)} s`;
   }
+  const cutOff = replicas.filter(isCutOff);
+  if (cutOff.length > 0)
+    return `${names(cutOff)} ${cutOff.length === 1 ? "is" : "are"} cut off from the other replicas`;
   return warnings[0] ?? "a replica has not caught up yet";
 }
 

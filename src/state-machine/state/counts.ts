@@ -1,5 +1,5 @@
 /** Counts for metrics and health. Each getter computes its value from the current state. */
-import { byPool, slotUse } from "../pools.ts";
+import { absentPools, byPool, slotUse } from "../pools.ts";
 import type { Counts } from "../views.ts";
 import type { State } from "./state.ts";
 
@@ -25,7 +25,8 @@ export class StateCounts implements Counts {
   get fleet(): Counts["fleet"] {
     const { workers, capacity } = this.#state;
     const fleet = { pools: 0, slots: 0, busy: 0 };
-    for (const pool of byPool([...workers.all()]).values()) {
+    const pools = [...byPool([...workers.all()]).values()];
+    for (const pool of pools) {
       if (pool.some(({ state }) => state === "active")) fleet.pools++;
       for (const worker of pool.filter(({ state }) => state !== "dead")) {
         const { busy, slots } = slotUse(worker, capacity.leases(worker.worker_id).size);
@@ -33,7 +34,7 @@ export class StateCounts implements Counts {
         fleet.busy += busy;
       }
     }
-    return fleet;
+    return { ...fleet, ...absentPools(pools) };
   }
 
   get backlog(): Counts["backlog"] {

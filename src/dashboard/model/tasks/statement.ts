@@ -11,6 +11,8 @@ export interface Signal {
 
 type Circuit = Pick<CircuitResponse, "source"> & Partial<CircuitResponse>;
 
+const BY_PROVER = "Determined by the prover.";
+
 const sources: Readonly<Record<string, string>> = {
   input: "From the task's input.",
   context: "Binds the proof to this task.",
@@ -25,14 +27,24 @@ export function signalsOf(circuit: Circuit): readonly Signal[] {
       isContext: name === "context",
     }));
   return (circuit.signals ?? []).flatMap(({ name, from, equals, count }) => {
-    const meaning =
-      equals === undefined ? (sources[from ?? ""] ?? "Determined by the prover.") : "Always has this value.";
+    const meaning = equals === undefined ? (sources[from ?? ""] ?? BY_PROVER) : "Always has this value.";
     return Array.from({ length: count }, (_, i) => ({
       name: count === 1 ? name : `${name}[${i}]`,
       meaning,
       isContext: from === "context",
     }));
   });
+}
+
+/** Describes a signal of one task. A signal that the prover determines has a value early only if it is expected. */
+export function meaningIn(
+  { meaning }: Pick<Signal, "meaning">,
+  value: string | null,
+  isProved: boolean,
+): string {
+  return meaning === BY_PROVER && value !== null && !isProved
+    ? "Expected by the submitter. A proof with another value is rejected."
+    : meaning;
 }
 
 /** Explains why the browser can't verify this circuit's proofs, or returns undefined if it can. */

@@ -3,7 +3,7 @@
  * replicated log's clock.
  */
 
-import { attemptText, beginOf, endingOf } from "../../../api/attempt-text.ts";
+import { attemptText, beginOf, endingOf, withoutCode } from "../../../api/attempt-text.ts";
 import type { ReplicaOverview } from "../../../api/overview.ts";
 import { type Timed, waitingTimeMs } from "../../../api/task-times.ts";
 import type { AttemptView, TaskView } from "../../../api/tasks.ts";
@@ -122,7 +122,7 @@ function rowsOf(attempt: AttemptView, since: (time: string) => number, end: numb
     text: attemptText(attempt, endedMs - fromMs) + load + memory,
     worker_id,
     // Strip the outcome prefix, which the row's text already shows.
-    error: error?.replace(`${outcome}: `, ""),
+    error: error && withoutCode(error, outcome),
     open: outcome === undefined && !attempt.prefetched,
   };
   if (attempt.verified_ms === undefined) return [row];

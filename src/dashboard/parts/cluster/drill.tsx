@@ -2,12 +2,12 @@
  * The UI for the failover drill, which demonstrates how quickly the cluster recovers from losing its leader.
  */
 import { useSignal } from "@preact/signals";
-import { drill, restartOldLeader, startDrill } from "../../live/drill.ts";
+import { availabilityOf, leaderOf } from "../../../api/availability.ts";
+import { dismissDrill, drill, restartOldLeader, startDrill } from "../../live/drill.ts";
 import { overview } from "../../live/overview.ts";
 import { mayAct, session, writesRefused } from "../../live/permission.ts";
 import { drillSteps, provingSummary } from "../../model/drill.ts";
 import { duration } from "../../model/format.ts";
-import { leaderOf, spareReplicas } from "../../model/verdict.ts";
 import { Button } from "../basics.tsx";
 import { confirm } from "../dialog.tsx";
 
@@ -20,7 +20,8 @@ export function DrillButton() {
   const leader = seen && leaderOf(seen);
   // Check whether stopping the leader would lose quorum. We skip the check in a single replica's view, which
   // doesn't show how many failures the cluster can tolerate.
-  const fragile = seen !== undefined && seen.replicas.length >= (seen.voters ?? 1) && spareReplicas(seen) < 1;
+  const availability = seen && availabilityOf(seen);
+  const fragile = availability !== undefined && "tolerated" in availability && availability.tolerated < 1;
   if (session.value === undefined || !mayAct("operator") || seen?.voters === 1) return null;
   const kind = session.value.faults ? "stop" : "transfer";
   const begin = async (): Promise<void> => {
@@ -80,6 +81,11 @@ export function DrillResult() {
       {sentence !== undefined && <p>{sentence}</p>}
       {kind === "stop" && restarted !== true && stopped && (
         <Button onClick={() => restartOldLeader(seen)}>Start {leader} again</Button>
+      )}
+      {(seen.writable ?? failure) !== undefined && (
+        <Button tone="quiet" onClick={dismissDrill}>
+          Dismiss the result
+        </Button>
       )}
     </div>
   );

@@ -1,6 +1,7 @@
 /** A dialog with the operator's actions for one replica. */
 import { useSignal } from "@preact/signals";
 import type { ComponentChildren } from "preact";
+import { leaderOf } from "../../../api/availability.ts";
 import type { ReplicaOverview } from "../../../api/overview.ts";
 import { act } from "../../live/actions.ts";
 import { injectFault } from "../../live/faults.ts";
@@ -8,7 +9,6 @@ import { overview } from "../../live/overview.ts";
 import { session, writesRefused } from "../../live/permission.ts";
 import { clientOf } from "../../live/session.ts";
 import { describeFaults, hasResponded } from "../../model/replica.ts";
-import { leaderOf } from "../../model/verdict.ts";
 import { Button } from "../basics.tsx";
 import { Dialog } from "../dialog.tsx";
 

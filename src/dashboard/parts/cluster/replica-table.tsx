@@ -1,5 +1,6 @@
 /** A table of the replicas, which is the text counterpart of the ring diagram. */
 import { useSignal } from "@preact/signals";
+import { leaderOf } from "../../../api/availability.ts";
 import type { Overview, ReplicaOverview } from "../../../api/overview.ts";
 import { fileSize } from "../../../util/bytes.ts";
 import { injectFault } from "../../live/faults.ts";
@@ -13,7 +14,6 @@ import {
   type RespondingReplica,
   replicaState,
 } from "../../model/replica.ts";
-import { leaderOf } from "../../model/verdict.ts";
 import { Button, IconButton } from "../basics.tsx";
 import { Status } from "../status.tsx";
 import { ReplicaDialog } from "./replica-dialog.tsx";

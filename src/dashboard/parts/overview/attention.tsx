@@ -4,14 +4,15 @@
  */
 import type { ComponentChildren } from "preact";
 import { useRef } from "preact/hooks";
-import { type Blocker, blockersOf, blockerText } from "../../../api/blockers.ts";
+import { absentPoolsText, type Blocker, blockersAndPauses, blockerText } from "../../../api/blockers.ts";
 import type { Overview, ReplicaOverview } from "../../../api/overview.ts";
+import { FAILED_MAX, RECENT_MS, readFailures } from "../../live/failures.ts";
 import { injectFault } from "../../live/faults.ts";
 import { overview } from "../../live/overview.ts";
 import { mayAct, session } from "../../live/permission.ts";
 import { useQuery } from "../../live/query.ts";
 import { client } from "../../live/session.ts";
-import { detailOf, failureGroups, namesOf } from "../../model/attention.ts";
+import { detailOf, failureGroups, namesOf, shownGroups } from "../../model/attention.ts";
 import { dayAndClock, plural } from "../../model/format.ts";
 import { sum } from "../../model/history.ts";
 import { hasResponded, problemOf } from "../../model/replica.ts";
@@ -20,9 +21,7 @@ import { href } from "../../routes.ts";
 import { Age, Panel } from "../basics.tsx";
 import { Icon, type IconName } from "../icon.tsx";
 
-const RECENT_MS = 86_400_000;
 const HISTORY_READ_MS_MIN = 10_000;
-const FAILED_MAX = 200;
 const GROUPS_MAX = 4;
 
 function Item({
@@ -96,39 +95,29 @@ function Failures() {
     "recent failures",
     // The overview may omit task counts when tenants are isolated, so fall back on the log index.
     (seen) => seen?.tasks?.failed ?? seen?.applied_index,
-    (signal) => {
-      const createdAfter = new Date(Date.now() - RECENT_MS).toISOString();
-      const filter = {
-        status: "failed",
-        created_after: createdAfter,
-        limit: FAILED_MAX,
-        consistency: "stale",
-      } as const;
-      return client.peek().tasks.list({ ...filter, signal });
-    },
+    readFailures,
   );
-  return failureGroups(failed?.items ?? [])
-    .slice(0, GROUPS_MAX)
-    .map((group) => {
-      const { reason, worker_id, circuit, count, last } = group;
-      return (
-        <Item
-          key={`${reason ?? group.message} ${worker_id} ${circuit}`}
-          icon="cross"
-          tone="failed"
-          at={last}
-          detail={detailOf(group)}
+  return shownGroups(failureGroups(failed?.tasks ?? []), GROUPS_MAX).map((group) => {
+    const { reason, worker_id, circuit, count, last } = group;
+    return (
+      <Item
+        key={`${reason ?? group.message} ${worker_id} ${circuit}`}
+        icon="cross"
+        tone="failed"
+        at={last}
+        detail={detailOf(group)}
+      >
+        <a
+          href={href("tasks", undefined, { status: "failed", circuit, worker_id })}
+          title={`Circuit ${circuit}`}
         >
-          <a
-            href={href("tasks", undefined, { status: "failed", circuit, worker_id })}
-            title={`Circuit ${circuit}`}
-          >
-            {plural(count, `${circuit} task`)} failed
-          </a>
-          {namesOf(group)}
-        </Item>
-      );
-    });
+          {failed?.whole ? "" : "At least "}
+          {plural(count, `${circuit} task`)} failed
+        </a>
+        {namesOf(group)}
+      </Item>
+    );
+  });
 }
 
 /**
@@ -167,21 +156,20 @@ function FailedAttempts() {
   );
   // Leave out `worker_id`. On an unfinished task, it refers to the worker running the next attempt, not the
   // one that failed.
-  const retried = (open?.items ?? []).flatMap(({ error, circuit }) =>
-    error === undefined ? [] : [{ error, circuit }],
+  const retried = (open?.items ?? []).flatMap(({ error, error_code, circuit }) =>
+    error === undefined ? [] : [{ error, error_code, circuit }],
   );
-  return failureGroups(retried)
-    .slice(0, GROUPS_MAX)
-    .map((group) => {
-      const { reason, circuit, count } = group;
-      return (
-        <Item key={`${reason} ${circuit}`} icon="warning" tone="waiting" detail={detailOf(group)}>
-          <a href={href("tasks", undefined, { status: `${WAITING},${PROVING}`, circuit, attempted: "true" })}>
-            {plural(count, `${circuit} task needs`, `${circuit} tasks need`)} another attempt
-          </a>
-        </Item>
-      );
-    });
+  return shownGroups(failureGroups(retried), GROUPS_MAX).map((group) => {
+    const { reason, circuit, count } = group;
+    return (
+      <Item key={`${reason} ${circuit}`} icon="warning" tone="waiting" detail={detailOf(group)}>
+        <a href={href("tasks", undefined, { status: `${WAITING},${PROVING}`, circuit, attempted: "true" })}>
+          {open?.next_cursor === undefined ? "" : "At least "}
+          {plural(count, `${circuit} task needs`, `${circuit} tasks need`)} another attempt
+        </a>
+      </Item>
+    );
+  });
 }
 
 function UnresponsiveWorkers() {
@@ -206,10 +194,16 @@ function UnresponsiveWorkers() {
 function BlockerItem(blocker: Blocker) {
   const { kind, circuit, repair } = blocker;
   const { text, detail: cause } = blockerText(blocker);
+  if (kind === "paused")
+    return (
+      <Item icon="pause" tone="waiting" detail={cause}>
+        <a href={href("circuits")}>{text}</a>
+      </Item>
+    );
   const detail = {
     "no-worker": (
       <>
-        {cause} <a href={href("provers")}>Connect one</a>
+        {cause} <a href={href("provers")}>{absentPoolsText(blocker) ? "See the pools" : "Connect one"}</a>
       </>
     ),
     unmatched: cause,
@@ -241,7 +235,7 @@ export function Attention({ seen }: { readonly seen: Overview }) {
             The file store is unavailable
           </Item>
         )}
-        {blockersOf(seen).map((blocker) => (
+        {blockersAndPauses(seen).map((blocker) => (
           <BlockerItem key={`${blocker.kind} ${blocker.circuit}`} {...blocker} />
         ))}
         {absent.map((replica) => (
@@ -271,18 +265,13 @@ export function Attention({ seen }: { readonly seen: Overview }) {
             <a href={href("provers", worker_id)}>{worker_id}</a> failed all recent tasks
           </Item>
         ))}
-        {Object.entries(seen.circuits ?? {})
-          .filter(([, { paused }]) => paused)
-          .map(([circuit, { waiting }]) => (
-            <Item
-              key={circuit}
-              icon="pause"
-              tone="waiting"
-              detail={`${plural(waiting, "task is waiting", "tasks are waiting")}.`}
-            >
-              <a href={href("circuits")}>{circuit} is paused</a>
-            </Item>
-          ))}
+        {seen.fleet?.lost_pools !== undefined && (
+          <Item icon="cross" tone="failed" detail="Check the machines. Remove any pool that won't return.">
+            <a href={href("provers", undefined, { state: "dead" })}>
+              {absentPoolsText({ lost_pools: seen.fleet.lost_pools })}
+            </a>
+          </Item>
+        )}
         {source !== undefined && tasks?.failed !== 0 && <Failures />}
         {source !== undefined && seen.backlog?.tasks !== 0 && <FailedAttempts />}
         {(workers?.suspect ?? 0) > 0 && <UnresponsiveWorkers />}

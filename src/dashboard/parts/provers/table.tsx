@@ -147,7 +147,7 @@ function Pool(props: {
     <>
       <tr>
         <td>
-          <strong>{only === undefined ? id : link(only)}</strong>
+          <strong>{only === undefined ? <a href={href("provers", id)}>{id}</a> : link(only)}</strong>
           <Labels of={labels} />
         </td>
         {only === undefined ? (

@@ -2,7 +2,7 @@ import { useSignal } from "@preact/signals";
 import type { CircuitResponse } from "../../../api/circuits.ts";
 import type { TaskView } from "../../../api/tasks.ts";
 import { count } from "../../model/format.ts";
-import { signalsOf } from "../../model/tasks/statement.ts";
+import { meaningIn, signalsOf } from "../../model/tasks/statement.ts";
 import { Button, Copy, Id, Panel } from "../basics.tsx";
 import { Prose } from "../prose.tsx";
 
@@ -50,7 +50,7 @@ export function Statement({
                 )}
               </dd>
               <dd class="muted">
-                <Prose text={meaning} />
+                <Prose text={meaningIn({ meaning }, value, task.status === "completed")} />
               </dd>
             </div>
           );

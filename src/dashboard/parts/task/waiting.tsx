@@ -67,7 +67,7 @@ function Reason({ task }: Props) {
   return (
     <p>
       {reason} {until !== undefined && `It will be tried by ${moment(Date.parse(until), Date.now(), true)}.`}
-      {waiting.for === "worker" && <a href={href("provers")}>Connect a worker</a>}
+      {waiting.for === "worker" && <a href={href("provers")}>See the workers</a>}
     </p>
   );
 }
@@ -87,7 +87,9 @@ function Reasons({ task }: Props) {
           under <a href={href("circuits")}>Circuits</a>.
         </p>
       )}
-      {unmatched && <Unmatched task={task} />}
+      {unmatched && (task.waiting?.for !== "worker" || task.requires !== undefined) && (
+        <Unmatched task={task} />
+      )}
       {delayed && (
         <p>This task will not be assigned before {moment(Date.parse(not_before), Date.now(), true)}.</p>
       )}
