@@ -2,6 +2,7 @@
 import { effect, useSignal } from "@preact/signals";
 import { useEffect } from "preact/hooks";
 import { addShortcuts } from "./keys.ts";
+import { warn } from "./live/actions.ts";
 import { failure, isDozing, overview, paused, staleSince } from "./live/overview.ts";
 import { tokenRefused } from "./live/session.ts";
 import { verdict } from "./live/verdict.ts";
@@ -10,7 +11,7 @@ import { Confirmation } from "./parts/dialog.tsx";
 import { Icon, type IconName } from "./parts/icon.tsx";
 import { Notices } from "./parts/notices.tsx";
 import { Shortcuts } from "./parts/shortcuts.tsx";
-import { SignIn } from "./parts/sign-in.tsx";
+import { Account, SignIn } from "./parts/sign-in.tsx";
 import { href, navigate, route, type ViewName } from "./routes.ts";
 import { resolveSearch } from "./search.ts";
 import { switchTheme, theme } from "./theme.ts";
@@ -67,7 +68,8 @@ function Search() {
     void resolveSearch(text.value).then((found) => {
       if (running.peek() !== search) return;
       running.value = undefined;
-      if (location.hash === search.from) navigate(found);
+      if ("error" in found) warn(found.error);
+      else if (location.hash === search.from) navigate(found.address);
     });
     text.value = "";
   };
@@ -79,7 +81,7 @@ function Search() {
           id="search"
           type="search"
           aria-label="Find tasks, tags, workers and circuits"
-          placeholder={running.value ? "Searching…" : "Task, tag, worker, circuit"}
+          placeholder={running.value ? "Searching…" : "Task, tag, file, worker, circuit"}
           value={text}
           onInput={({ currentTarget }) => {
             text.value = currentTarget.value;
@@ -173,7 +175,9 @@ export function Frame() {
     const stopTitleEffect = effect(() => {
       const { view, id } = route.value;
       const title = entries.find((entry) => entry.view === view)?.title ?? "New task";
-      document.title = `${verdict.value.headline} · ${id ?? title} · Troika`;
+      document.title = tokenRefused.value
+        ? "Sign in · Troika"
+        : `${verdict.value.headline} · ${id ?? title} · Troika`;
     });
     return () => {
       removeShortcuts();
@@ -185,6 +189,7 @@ export function Frame() {
       <button type="button" class="skip" onClick={() => document.getElementById("main")?.focus()}>
         Skip to content
       </button>
+      <Account />
       <header class="bar">
         <a class="brand" href={href("overview")}>
           troika

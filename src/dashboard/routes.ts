@@ -65,12 +65,30 @@ export function href(
 }
 
 export const route = signal(parseRoute(location.hash));
-addEventListener("hashchange", () => {
-  const next = parseRoute(location.hash);
-  saveScrollPosition(route.peek(), next);
-  route.value = next;
-});
+/** Whether the user has come back to the current screen, which should then look as they left it. */
+export const isReturn = signal(false);
+/** The address at which the user last saw each view's list. */
+const lists = new Map<ViewName, string>();
+let shownHash = location.hash;
 
+function follow(): void {
+  if (location.hash === shownHash) return;
+  const [last, next] = [route.peek(), parseRoute(location.hash)];
+  if (last.id === undefined) lists.set(last.view, shownHash);
+  const isBackToList = last.id !== undefined && location.hash === lists.get(last.view);
+  isReturn.value = saveScrollPosition(last, next, isBackToList);
+  shownHash = location.hash;
+  route.value = next;
+}
+addEventListener("hashchange", follow);
+
+/** Links to a view's list, with the filter that it last had. */
+export function backTo(view: ViewName): string {
+  return lists.get(view) ?? href(view);
+}
+
+/** Goes to an address. The route changes immediately, so that a notice shown afterward belongs to the new screen. */
 export function navigate(address: string): void {
   location.hash = address;
+  follow();
 }

@@ -11,7 +11,7 @@ interface Route {
 // Restore scroll positions ourselves, because the browser would do it before the view has rendered.
 history.scrollRestoration = "manual";
 
-/** Saved scroll positions, keyed by the ID that this module assigns to each browser history entry. */
+/** Saved scroll positions, keyed by the ID that this module assigns to each browser history entry, and for a list also by its view. */
 const positions = new Map<string, number>();
 let entry = entryOf(history.state) ?? newEntry();
 /** The position to scroll to after the next render, or undefined to leave it unchanged. */
@@ -31,14 +31,19 @@ function newEntry(): string {
 /**
  * Saves the current scroll position and chooses the next one. Call it after the URL changes, but before the
  * new view renders.
+ *
+ * @returns Whether the user is returning to an earlier screen.
  */
-export function saveScrollPosition(from: Route, to: Route): void {
+export function saveScrollPosition(from: Route, to: Route, isBackToList: boolean): boolean {
   positions.set(entry, scrollY);
+  if (from.id === undefined) positions.set(from.view, scrollY);
   const known = entryOf(history.state);
   entry = known ?? newEntry();
   // Keep the scroll position if only the filter changed.
   const isSame = from.view === to.view && from.id === to.id;
-  wanted = known === undefined ? (isSame ? undefined : 0) : (positions.get(known) ?? 0);
+  const saved = known ?? (isBackToList ? to.view : undefined);
+  wanted = saved === undefined ? (isSame ? undefined : 0) : (positions.get(saved) ?? 0);
+  return saved !== undefined;
 }
 
 /** Applies the pending scroll position once the route has rendered. */

@@ -1,15 +1,15 @@
-/** Resolves a search query to a task, a worker, a circuit or a filtered task list. */
+/** Resolves a search query to a task, a file, a worker, a circuit or a filtered task list. */
 
+import { findFiles } from "./live/files.ts";
 import { client } from "./live/session.ts";
-import { type Filter, listFilter } from "./model/tasks/filter.ts";
+import { readPool } from "./live/workers.ts";
+import { parseSearch, UUID } from "./model/search.ts";
+import { type Filter, listFilter, statusesOf } from "./model/tasks/filter.ts";
 import { href } from "./routes.ts";
 
-const UUID = /^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$/i;
+const SHA256 = /^[0-9a-f]{64}$/i;
 /** Matches a partial task ID, including the abbreviated form that lists display. */
 const PART_OF_ID = /^[0-9a-f-]{4,36}((…|\.{3})[0-9a-f-]{0,32})?$/i;
-const FILTERS = new Set(["id", "status", "circuit", "tag", "worker_id"]);
-/** Maps search prefixes to the API's field names. */
-const ALIASES: Readonly<Record<string, string>> = { worker: "worker_id", prover: "worker_id" };
 
 const FAST_READ = { consistency: "stale", retry_for_ms: 0 } as const;
 
@@ -44,9 +44,9 @@ async function firstMatching(filters: readonly Filter[]): Promise<Filter | undef
  * number or container name can look like part of an ID.
  */
 async function hrefForName(name: string): Promise<string> {
-  const { workers, circuits, tasks } = client.peek();
+  const { circuits, tasks } = client.peek();
   const [isProver, isCircuit, wasProver] = await Promise.all([
-    exists(workers.get(name, FAST_READ)),
+    exists(readPool(name).then(([worker]) => worker)),
     exists(circuits.get(name, FAST_READ)),
     tasks.list({ worker_id: name, limit: 1, ...FAST_READ }).then(
       ({ items }) => items.length > 0,
@@ -55,39 +55,42 @@ async function hrefForName(name: string): Promise<string> {
   ]);
   if (isProver || wasProver) return href("provers", name);
   if (isCircuit) return href("circuits", name);
+  const status = statusesOf(name);
+  if (status !== undefined) return href("tasks", undefined, { status });
+  if (SHA256.test(name)) {
+    const sha256 = name.toLowerCase();
+    const [file, other] = await findFiles({ sha256 }).catch(() => []);
+    if (file !== undefined)
+      return other === undefined ? href("files", file.file_id) : href("files", undefined, { sha256 });
+  }
   const byId = PART_OF_ID.test(name) ? { id: name } : undefined;
   const filter = await firstMatching([{ tag: name }, { name }, ...(byId ? [byId] : [])]);
   return href("tasks", undefined, filter ?? byId ?? { name });
 }
 
 /**
- * Resolves a UUID to a route. If it isn't a task ID, we try tags and names, because clients may label tasks
+ * Resolves a UUID to a route. If it isn't the ID of a task or file, we try tags and names, because clients may label tasks
  * with their own UUIDs, such as order IDs.
  */
 async function hrefForUuid(text: string): Promise<string> {
   const taskId = text.toLowerCase();
   const isTask = await exists(client.peek().tasks.get(taskId, FAST_READ));
+  if (!isTask && (await exists(findFiles({ id: taskId }).then(([file]) => file))))
+    return href("files", taskId);
   const filter = isTask ? undefined : await firstMatching([{ tag: text }, { name: text }]);
   return filter === undefined ? href("tasks", taskId) : href("tasks", undefined, filter);
 }
 
 /**
- * Returns the link for a search query. Accepts a full or partial task ID, a task name, a tag, a worker or
- * circuit name, or filters such as `status:failed tag:night`.
+ * Returns the link for a search query. Accepts a full or partial task ID, a task name, a tag, a status, a file's
+ * ID or hash, a worker or circuit name, or filters such as `status:failed tag:night`.
  */
-export async function resolveSearch(text: string): Promise<string> {
-  // Names can contain spaces, so `name:` consumes the rest of the query.
-  const [, others = text, name] = /^(.*?)(?:^|\s)name:\s*(.+)$/.exec(text.trim()) ?? [];
-  const words = others.trim().split(/\s+/);
-  const [first = ""] = words;
-  if (UUID.test(first)) return hrefForUuid(first);
-  const filters = words.flatMap((word): readonly (readonly [string, string])[] => {
-    const [given = "", ...rest] = word.split(":");
-    const field = ALIASES[given] ?? given;
-    return FILTERS.has(field) && rest.length > 0 ? [[field, rest.join(":")]] : [];
-  });
-  if (name !== undefined) filters.push(["name", name]);
-  return filters.length > 0
-    ? href("tasks", undefined, Object.fromEntries(filters))
-    : hrefForName(text.trim());
+export async function resolveSearch(
+  typed: string,
+): Promise<{ readonly address: string } | { readonly error: string }> {
+  const text = typed.trim();
+  const parsed = parseSearch(text);
+  if (parsed === undefined)
+    return { address: await (UUID.test(text) ? hrefForUuid(text) : hrefForName(text)) };
+  return "error" in parsed ? parsed : { address: href("tasks", undefined, parsed.filter) };
 }

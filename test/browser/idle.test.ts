@@ -82,6 +82,7 @@ describe.skipIf(browserMissing() !== undefined)("the dashboard of an idle cluste
     await page.goto("/dashboard#/");
     await eventually("the cluster is idle", async () => (await overview()).asleep);
     const wokenBefore = wakeUps();
+    await page.getByText(/^As of .*The cluster is idle/).waitFor();
     await page.getByRole("button", { name: "Wake it" }).click();
     await page.getByText(/The cluster woke up in \d+/).waitFor();
     expect(wakeUps()).toBeGreaterThan(wokenBefore);

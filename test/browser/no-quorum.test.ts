@@ -4,7 +4,7 @@
  */
 import { afterAll, afterEach, beforeAll, describe, expect, test } from "vitest";
 import type { Overview } from "../../src/api/overview.ts";
-import { waitUntilApplied } from "../cluster/harness.ts";
+import { allHealthy, leaderOf, waitUntilApplied } from "../cluster/harness.ts";
 import { submitTask, TestProver } from "../cluster/provers.ts";
 import { browserMissing, type Visit, visit } from "./browser.ts";
 import { enabledActions } from "./enabled-actions.ts";
@@ -62,8 +62,23 @@ describe.skipIf(browserMissing() !== undefined)("the dashboard without a quorum"
     );
   });
 
+  test("a drill's result gives way when the cluster loses its quorum", async () => {
+    const { cluster } = stage;
+    const { page } = seen;
+    await cluster.fault("coordinator-3", "start");
+    await allHealthy(cluster);
+    await page.goto("/dashboard#/");
+    await page.getByRole("button", { name: "Stop the leader" }).click();
+    await page.getByRole("dialog").getByRole("button", { name: "Stop the leader" }).click();
+    await page.getByRole("button", { name: "Dismiss the result" }).waitFor();
+    await page.getByText("Writes resumed").waitFor();
+    await cluster.fault(await leaderOf(cluster), "stop");
+    await page.getByRole("heading", { name: "No quorum" }).waitFor();
+    await page.getByText("Writes resumed").waitFor({ state: "detached" });
+  });
+
   test("still loads when all replicas are stopped", async () => {
-    for (const replica of ["coordinator-1", "coordinator-2"]) await stage.cluster.fault(replica, "stop");
+    for (const replica of stage.cluster.names) await stage.cluster.fault(replica, "stop");
     await seen.page.reload();
     await seen.page.getByText("0 of 3 replicas are responding").first().waitFor();
   });

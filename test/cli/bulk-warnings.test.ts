@@ -34,7 +34,7 @@ test("delete fails if matching tasks are open, unless its filter specifies a sta
   expect(failure).toMatchObject(exitNaming(open));
   expect(output).toBe("1 matched, 1 deleted, 0 skipped.\n");
   expect(errors).toContain(`1 matching task can't be deleted while still open (for example, ${open})`);
-  expect(errors).toContain('first run "troika cancel" with the same filter');
+  expect(errors).toContain("first cancel them with the same filter");
   const { warnings } = JSON.parse((await cli("delete", "--tag", "ann", "--dry-run", "--json")).output);
   expect(warnings).toEqual([expect.stringContaining(open)]);
   const json = await failing("delete", "--tag", "ann", "--json");
@@ -56,12 +56,11 @@ test("cancel fails if matching tasks are parent-failed, and its advice keeps a r
   expect((await cli("cancel", "--tag", "root")).errors).toBe("");
   expect((await cli("cancel", "--tag", "fork-a", "--status", "pending")).errors).toBe("");
 
-
   const { output, errors, failure } = await failing("cancel", "--tag", "fork-a");
   expect(failure).toMatchObject(exitNaming(a));
   expect(output).toBe("0 matched, 0 canceled, 0 skipped.\n");
   expect(errors).toContain("1 matching task already failed with parent-failed");
-  expect(errors).toContain(`"troika delete ${a}"`);
+  expect(errors).toContain(`delete them (for example, ${a})`);
   expect((await cli("cancel", "--tag", "fork-a", "--dry-run")).output).toContain("dry run");
 
   await cli("delete", a);

@@ -283,6 +283,7 @@ describe("?include=system", () => {
     const lost = await isolated.find("the loss", (each) => systemName(each) === "raft.leader_lost");
     expect(lost.id).toBeUndefined();
     await isolated.find("the partition", (each) => systemName(each) === "partition.detected");
+    await isolated.find("its lost quorum", (each) => JSON.stringify(each).includes('"lost_quorum":true'));
     const next = await eventually("another leader", async () => {
       const name = await leaderOf(cluster);
       return name !== leader && name;

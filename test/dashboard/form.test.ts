@@ -265,3 +265,11 @@ describe("the form for a registered circuit", () => {
     expect(read(draft, true).value).toEqual({ input: { n: "391", a: "…" } });
   });
 });
+
+test.each([[['["0x01", "0x02"]']], [["[", '  "0x01",', '  "0x02"', "]"]], [[" 0x01", "0x02 "]]])(
+  "a list accepts a typed JSON array, and items with spaces around them: %j",
+  (lines) => {
+    const field = fieldOf({ type: "array", items: { type: "string", minLength: 1 } });
+    expect(read(draftOf(field, lines)).value).toEqual(["0x01", "0x02"]);
+  },
+);

@@ -1,5 +1,5 @@
 import { describe, expect, test } from "vitest";
-import type { TaskView } from "../../src/api/tasks.ts";
+import type { List, TaskView } from "../../src/api/tasks.ts";
 import {
   bulkFilter,
   countOf,
@@ -8,6 +8,7 @@ import {
   tabs,
   withOlder,
 } from "../../src/dashboard/model/tasks/filter.ts";
+import { hasEnded } from "../../src/state-machine/task-status.ts";
 
 function chosen(status: string | undefined): readonly string[] {
   const filter = status === undefined ? {} : { status };
@@ -53,18 +54,42 @@ describe("a refreshed search that scanned less than the previous one", () => {
   const before = { items: [task("c", 5), task("b", 4), task("a", 1)], next_cursor: "10" };
   const ids = ({ items }: { readonly items: readonly TaskView[] }) => items.map(({ task_id }) => task_id);
 
-  test("keeps the older tasks, but drops those missing from the rescanned range", () => {
-    const merged = withOlder({ items: [task("d", 6), task("b", 4)], next_cursor: "20" }, before, 100);
+  /** A cluster in which the tasks `a`, `b` and `c` are now as given. */
+  const refresh = (page: List<TaskView>, now = before.items, status = "failed", wanted = 100) =>
+    withOlder(
+      page,
+      before,
+      { wanted, status: status || undefined },
+      {
+        open: async () => now.filter((one) => !hasEnded(one.status)),
+        ended: async (taskIds) => now.filter((one) => hasEnded(one.status) && taskIds.includes(one.task_id)),
+      },
+    );
+  const nothingYet = { items: [], next_cursor: "20" };
+
+  test("keeps the older tasks, but drops those missing from the rescanned range", async () => {
+    const merged = await refresh({ items: [task("d", 6), task("b", 4)], next_cursor: "20" });
     expect(ids(merged)).toEqual(["d", "b", "a"]);
     expect(merged.next_cursor).toBe("10");
   });
 
-  test("keeps everything if it has found nothing yet", () => {
-    expect(ids(withOlder({ items: [], next_cursor: "20" }, before, 100))).toEqual(["c", "b", "a"]);
+  test("keeps everything if it has found nothing yet", async () => {
+    expect(ids(await refresh(nothingYet))).toEqual(["c", "b", "a"]);
   });
 
-  test("replaces the list if it reached the end, or filled the page", () => {
-    expect(ids(withOlder({ items: [] }, before, 100))).toEqual([]);
-    expect(ids(withOlder({ items: [task("d", 6)], next_cursor: "20" }, before, 1))).toEqual(["d"]);
+  test("updates the older rows, and drops those that were deleted or no longer match", async () => {
+    const now: TaskView[] = [
+      { ...task("c", 5), status: "completed" },
+      { ...task("b", 4), status: "pending" },
+    ];
+    expect((await refresh(nothingYet, now)).items).toEqual([]);
+    expect((await refresh(nothingYet, now, "")).items).toEqual(now);
+  });
+
+  test("replaces the list if it reached the end, or filled the page", async () => {
+    expect(ids(await refresh({ items: [] }))).toEqual([]);
+    expect(ids(await refresh({ items: [task("d", 6)], next_cursor: "20" }, undefined, "failed", 1))).toEqual([
+      "d",
+    ]);
   });
 });

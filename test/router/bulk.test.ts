@@ -23,6 +23,7 @@ interface Call {
     readonly action?: string;
     readonly cursor?: string;
     readonly limit: number;
+    readonly task_ids: readonly string[];
   };
   readonly command?: { readonly task_ids: readonly string[] };
 }
@@ -55,6 +56,10 @@ function history(
       };
     }
     if (query.type === "dependents") return { type: "answer", result: dependents() };
+    if (query.type === "effects") {
+      const none = { skipped: [], delayed: [], ancestors: [], descendants: [] };
+      return { type: "answer", result: { examined: query.task_ids.length, truncated: false, ...none } };
+    }
     if (query.action !== action) return leftovers();
     const items: string[] = [];
     let at = Number(query.cursor ?? length);

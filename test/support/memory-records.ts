@@ -70,10 +70,10 @@ export function createMemoryRecords(): Records {
       if (sequence !== undefined) arrivals.splice(position(sequence), 1);
       tables[name].delete(key);
     },
-    keys: (name, after, limit) =>
+    keys: (name, after, limit, descending) =>
       [...tables[name].keys()]
-        .filter((key) => key > after)
-        .sort()
+        .filter((key) => (descending ? key < after : key > after))
+        .sort((one, other) => (one < other !== (descending === true) ? -1 : 1))
         .slice(0, limit),
     live: (name) => table(name).entries(),
     *openTasks() {

@@ -55,6 +55,7 @@ describe.skipIf(browserMissing() !== undefined)("the dashboard of a cluster with
     seen = await visit(stage.browser, stage.cluster.url);
     await seen.page.goto(`/dashboard${address}`);
     await enter(TOKENS[role]);
+    await seen.page.getByLabel("Token", { exact: true }).waitFor({ state: "detached" });
     return seen;
   }
 
@@ -66,6 +67,37 @@ describe.skipIf(browserMissing() !== undefined)("the dashboard of a cluster with
     expect(await page.getByRole("table").count()).toBe(0);
     await enter("wrong");
     await page.getByText("The token was not accepted").waitFor();
+  });
+
+  test("the form survives a malformed token, and a token that can't be checked", async () => {
+    seen = await visit(stage.browser, stage.cluster.url);
+    const { page } = seen;
+    await page.goto("/dashboard");
+    await enter("abc…");
+    await page.getByText("This isn't a token").waitFor();
+    expect(await page.title()).toBe("Sign in · Troika");
+    await page.route("**/session", (route) => route.abort(), { times: 1 });
+    await enter("mistyped");
+    await page.getByText("The token couldn't be checked").waitFor();
+    await enter(TOKENS.viewer);
+    await page.getByText("Signed in as viewer-1 (viewer)").waitFor();
+  });
+
+  test("a remembered token regains its role after a failed request, and signing out forgets it", async () => {
+    seen = await visit(stage.browser, stage.cluster.url);
+    const { page } = seen;
+    await page.goto("/dashboard#/cluster");
+    await page.getByLabel("Remember it on this machine").check();
+    await enter(TOKENS.viewer);
+    await page.getByText("use a token with the role").first().waitFor();
+    await page.route("**/session", (route) => route.abort(), { times: 1 });
+    await page.reload();
+    await page.getByText("use a token with the role").first().waitFor();
+    await page.getByRole("button", { name: "Sign out" }).click();
+    await page.getByRole("heading", { name: "This cluster needs a token" }).waitFor();
+    expect(await page.evaluate(() => JSON.stringify([localStorage, sessionStorage]))).not.toContain(
+      TOKENS.viewer,
+    );
   });
 
   test("a viewer has read-only access and is offered no actions", async () => {
@@ -106,6 +138,9 @@ describe.skipIf(browserMissing() !== undefined)("the dashboard of a cluster with
     await page.goto("/dashboard");
     await enter("limited");
     await page.getByText("coordinator-2").first().waitFor();
+    expect(await page.getByRole("heading", { name: "Throughput" }).count()).toBe(0);
+    await page.getByRole("link", { name: "Workers", exact: true }).click();
+    await page.getByText("This token can't see the workers").waitFor();
     await page.getByRole("link", { name: "Circuits", exact: true }).first().click();
     await page.getByRole("link", { name: "range", exact: true }).first().waitFor();
     expect(await page.getByRole("link", { name: "merkle", exact: true }).count()).toBe(0);

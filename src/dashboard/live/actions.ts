@@ -1,13 +1,16 @@
 /** Runs user actions, and shows their outcomes as notices. */
 import { signal } from "@preact/signals";
 import type { ClientError } from "../../client/index.ts";
+import { route } from "../routes.ts";
 import { refresh } from "./overview.ts";
 import { noteError } from "./session.ts";
 
 export interface Notice {
   readonly id: number;
   readonly text: string;
-  readonly error?: ClientError;
+  /** `waiting` marks an outcome that differs from what the user asked for. */
+  readonly tone: "done" | "waiting" | "failed";
+  readonly error?: ClientError | undefined;
 }
 
 const NOTICE_MS = 6_000;
@@ -22,16 +25,25 @@ export function dismiss(id: number): void {
   notices.value = notices.peek().filter((notice) => notice.id !== id);
 }
 
-/** Shows a notice. It disappears after a few seconds, unless it reports an error. */
-export function notify(text: string, error?: ClientError): void {
+/** Shows a notice. A success disappears after a few seconds, and any other when the user leaves the screen. */
+function show(notice: Omit<Notice, "id">): void {
   const id = ++last;
-  notices.value = [
-    ...notices.peek().slice(1 - NOTICES_MAX),
-    { id, text, ...(error === undefined ? {} : { error }) },
-  ];
-  if (error === undefined)
-    setTimeout(() => dismiss(id), Math.max(NOTICE_MS, text.length * READING_MS_PER_CHARACTER));
+  notices.value = [...notices.peek().slice(1 - NOTICES_MAX), { id, ...notice }];
+  if (notice.tone === "done")
+    setTimeout(() => dismiss(id), Math.max(NOTICE_MS, notice.text.length * READING_MS_PER_CHARACTER));
 }
+
+export function notify(text: string, error?: ClientError): void {
+  show({ text, tone: error === undefined ? "done" : "failed", error });
+}
+
+export function warn(text: string): void {
+  show({ text, tone: "waiting" });
+}
+
+route.subscribe(() => {
+  notices.value = notices.peek().filter(({ tone }) => tone === "done");
+});
 
 /**
  * Runs a user action, shows a notice with the outcome, and refreshes the cluster's state.

@@ -2,20 +2,17 @@
  * Tracks what the user is allowed to change, based on the token's role and whether the cluster is accepting
  * writes.
  */
-import { computed, effect, signal } from "@preact/signals";
+import { computed, effect } from "@preact/signals";
 import { availabilityOf, leaderOf, rejectsWrites } from "../../api/availability.ts";
 import type { Session } from "../../api/cluster.ts";
-import type { Client } from "../../client/index.ts";
 import { isLive, overview } from "./overview.ts";
-import { client, noteError } from "./session.ts";
+import { client, noteError, session } from "./session.ts";
 
 export type Role = NonNullable<Session["role"]>;
 
-/** The token's role and whether fault injection is enabled. Undefined until the server responds. */
-export const session = signal<Pick<Session, "role" | "faults"> | undefined>(undefined);
-
 export function mayAct(needed: Role): boolean {
-  const { role } = session.value ?? {};
+  if (session.value === undefined) return false;
+  const { role } = session.value;
   return role === undefined || role === needed || role === "operator";
 }
 
@@ -28,25 +25,13 @@ export const writesRefused = computed(() => {
     : "Changes aren't possible until the cluster has a leader";
 });
 
-/**
- * Fetches the session once per token. If that fails, we leave it to the server to reject actions that aren't
- * allowed.
- */
+/** Fetches the session, and tries again after each refresh until that succeeds. No action is offered before. */
 export function startLoadingSession(): void {
-  const reachable = computed(() => isLive.value && overview.value !== undefined);
-  let last: Client | undefined;
   effect(() => {
-    const asked = client.value;
-    if (!reachable.value || asked === last) return;
-    last = asked;
-    asked.session({ retry_for_ms: 0 }).then(
-      (response) => {
-        if (client.peek() === asked) session.value = response;
-      },
-      (error: unknown) => {
-        noteError(error);
-        session.value ??= { faults: false };
-      },
-    );
+    if (!isLive.value || overview.value === undefined || session.peek() !== undefined) return;
+    const asked = client.peek();
+    asked.session({ retry_for_ms: 0 }).then((response) => {
+      if (client.peek() === asked) session.value = response;
+    }, noteError);
   });
 }

@@ -1,5 +1,8 @@
 /** The address of the API, the token, and the client that uses both. */
-import { computed, signal } from "@preact/signals";
+
+import { batch, computed, signal } from "@preact/signals";
+import type { Session } from "../../api/cluster.ts";
+import { type ClientOptions, createChannel } from "../../client/channel.ts";
 import { type Client, ClientError, createClient } from "../../client/index.ts";
 
 /**
@@ -10,22 +13,49 @@ export const API = new URL("..", import.meta.url).href.replace(/\/$/, "");
 
 const KEY = "troika.token";
 
-export const token = signal(sessionStorage.getItem(KEY) ?? localStorage.getItem(KEY) ?? undefined);
+/** Whether the text could be a token at all. Browsers refuse to send anything else in a header. */
+export function isWellFormed(text: string): boolean {
+  return /^[ -~]+$/.test(text);
+}
+
+const stored = sessionStorage.getItem(KEY) ?? localStorage.getItem(KEY) ?? "";
+export const token = signal(isWellFormed(stored) ? stored : undefined);
 /** True if the API rejected a request because the token was missing or invalid. */
 export const tokenRefused = signal(false);
+/** The token's name and role, and whether fault injection is enabled. Undefined until the server responds. */
+export const session = signal<Session | undefined>(undefined);
+
+function forgetToken(): void {
+  sessionStorage.removeItem(KEY);
+  localStorage.removeItem(KEY);
+}
 
 /**
- * Sets or clears the token.
+ * Switches to a token once the cluster has accepted it, and throws otherwise.
  *
  * @param remembered Persists the token across browser sessions. By default, only this tab stores it.
  */
-export function setToken(text: string | undefined, remembered = false): void {
-  sessionStorage.removeItem(KEY);
-  localStorage.removeItem(KEY);
-  if (text !== undefined) (remembered ? localStorage : sessionStorage).setItem(KEY, text);
-  token.value = text;
-  tokenRefused.value = false;
+export async function signIn(text: string, remembered: boolean): Promise<void> {
+  const accepted = await createClient({ ...optionsAt(API), token: text }).session({ retry_for_ms: 0 });
+  forgetToken();
+  (remembered ? localStorage : sessionStorage).setItem(KEY, text);
+  batch(() => {
+    token.value = text;
+    session.value = accepted;
+    tokenRefused.value = false;
+  });
 }
+
+/** Forgets the token. The reload also discards everything that was read or typed with it. */
+export function signOut(): void {
+  forgetToken();
+  location.reload();
+}
+
+// Signing out also ends the session of other tabs that use the remembered token.
+addEventListener("storage", ({ key, oldValue, newValue }) => {
+  if (key === KEY && newValue === null && oldValue === token.peek()) location.reload();
+});
 
 /** The base URL of the whole cluster, even if this page was served from `/replicas/{id}`. */
 export const CLUSTER = API.replace(/\/replicas\/[^/]+$/, "");
@@ -42,13 +72,18 @@ const countedFetch: typeof fetch = (...request) => {
   return fetch(...request);
 };
 
-function clientAt(url: string, onWarning?: () => void): Client {
-  return createClient({
+/** The clients don't log warnings, because the page shows those that concern the user. */
+function optionsAt(url: string): ClientOptions {
+  return {
     url,
-    onWarning,
+    onWarning: () => {},
     fetch: countedFetch,
     ...(token.value === undefined ? {} : { token: token.value }),
-  });
+  };
+}
+
+function clientAt(url: string): Client {
+  return createClient(optionsAt(url));
 }
 
 /**
@@ -57,8 +92,8 @@ function clientAt(url: string, onWarning?: () => void): Client {
  */
 export const client = computed(() => clientAt(API));
 
-/** The client for bulk actions. It doesn't log their warnings, because the page shows them. */
-export const bulkClient = computed(() => clientAt(API, () => {}));
+/** Sends requests that the client has no method for. */
+export const channel = computed(() => createChannel(optionsAt(API)));
 
 /**
  * Returns a client for the given replica or the whole cluster, even if this page was served from
@@ -73,6 +108,9 @@ export function noteError(error: unknown): ClientError {
     error instanceof ClientError
       ? error
       : new ClientError({ code: "unexpected-answer", status: 0, message: String(error), retryable: true });
-  if (known.code === "unauthorized") tokenRefused.value = true;
+  if (known.code === "unauthorized") {
+    tokenRefused.value = true;
+    session.value = undefined;
+  }
   return known;
 }

@@ -6,10 +6,10 @@ import { isSelfHosted } from "../../api/availability.ts";
 import type { FieldError } from "../../api/problem.ts";
 import type { ClientError } from "../../client/index.ts";
 import { writeExactJson } from "../../util/exact-numbers.ts";
-import { dayAndClock, duration } from "../model/format.ts";
+import { dayAndClock, duration, sentences } from "../model/format.ts";
 import type { JsonObject } from "../model/schema.ts";
 import { href, navigate } from "../routes.ts";
-import { notify } from "./actions.ts";
+import { notify, warn } from "./actions.ts";
 import { overview, refresh } from "./overview.ts";
 import { client, noteError } from "./session.ts";
 
@@ -26,11 +26,14 @@ function useIdempotencyKey(): (body: string) => string {
 }
 
 /** Describes the earlier task that has the same input as the new one. */
-async function describeEarlier(taskId: string): Promise<string> {
-  const { status, completed_at } = await client.peek().tasks.get(taskId);
-  return status === "completed" && completed_at !== undefined
-    ? `Already proved on ${dayAndClock(Date.parse(completed_at))}`
-    : "Already submitted, but not proved yet";
+async function describeEarlier(taskId: string, givenName: unknown): Promise<string> {
+  const { status, completed_at, name } = await client.peek().tasks.get(taskId);
+  const state =
+    status === "completed" && completed_at !== undefined
+      ? `Already proved on ${dayAndClock(Date.parse(completed_at))}`
+      : "Already submitted, but not proved yet";
+  if (givenName === undefined || givenName === name) return state;
+  return `${state}. The new name was ignored, because a duplicate keeps its first one.`;
 }
 
 export function useSubmitting(circuit: string) {
@@ -56,13 +59,16 @@ export function useSubmitting(circuit: string) {
       const seen = overview.peek();
       const wasIdle = seen?.asleep === true && !isSelfHosted(seen);
       const started = performance.now();
-      const { status, task_id } = await client
-        .peek()
-        .tasks.submit(circuit, body, { idempotency_key: idempotencyKey });
+      const {
+        status,
+        task_id,
+        warnings = [],
+      } = await client.peek().tasks.submit(circuit, body, { idempotency_key: idempotencyKey });
       const tookMs = performance.now() - started;
-      if (status === "cached") notify(await describeEarlier(task_id));
+      if (status === "cached") notify(await describeEarlier(task_id, body.name));
       else if (wasIdle) notify(`The idle cluster woke up and accepted the task in ${duration(tookMs)}`);
       if (isOpen.current) navigate(href("tasks", task_id));
+      if (warnings.length > 0) warn(sentences(warnings));
     } catch (error) {
       failure.value = noteError(error);
       errors.value = failure.value.errors;

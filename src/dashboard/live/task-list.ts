@@ -2,12 +2,16 @@
  * Loads the rows of the task list. Visible rows update in place. Newer tasks are only counted until the user
  * asks to see them, so that rows don't move while they are being read.
  */
-import { useSignal } from "@preact/signals";
-import type { List, TaskView } from "../../api/tasks.ts";
+import { type Signal, signal, useSignal } from "@preact/signals";
+import { useMemo } from "preact/hooks";
+import type { EndedTasks, List, TaskView } from "../../api/tasks.ts";
 import type { TaskFilter } from "../../client/index.ts";
-import { type Filter, listFilter, withOlder } from "../model/tasks/filter.ts";
+import { json } from "../../client/paths.ts";
+import { statusesIn } from "../../state-machine/task-status.ts";
+import { type Filter, listFilter, type RowSource, withOlder } from "../model/tasks/filter.ts";
+import { isReturn } from "../routes.ts";
 import { type QueryState, useQuery } from "./query.ts";
-import { client } from "./session.ts";
+import { channel, client } from "./session.ts";
 
 const PAGE = 100;
 const ROWS_MAX = 500;
@@ -27,6 +31,8 @@ export interface TaskList {
   readonly more: { readonly title: string; readonly run: () => Promise<void> } | undefined;
   readonly showNewest: () => Promise<void>;
   readonly reload: () => Promise<void>;
+  /** The IDs of the ticked rows, or `all` for every task that matches the filter. */
+  readonly selected: Signal<ReadonlySet<string> | "all">;
 }
 
 async function search(filter: TaskFilter, wanted: number, requests: number): Promise<List<TaskView>> {
@@ -52,15 +58,66 @@ function notAfter(time: string, { created_before }: Filter): string {
   return new Date(Math.min(bound, given)).toISOString();
 }
 
+function rowSource(filter: Filter, signal: AbortSignal): RowSource {
+  const options = { retry_for_ms: 0, signal } as const;
+  return {
+    async open({ created_at }) {
+      const status = statusesIn("waiting", "leased").filter(
+        (one) => filter.status?.split(",").includes(one) ?? true,
+      );
+      const from = {
+        ...listFilter(filter),
+        status: status.join(),
+        created_before: notAfter(created_at, filter),
+      };
+      return (await client.peek().tasks.list({ ...from, limit: ROWS_MAX, consistency: "stale", ...options }))
+        .items;
+    },
+    async ended(taskIds) {
+      const found: TaskView[] = [];
+      const call = {
+        method: "POST",
+        path: "/api/v1/tasks/batch/wait?consistency=stale",
+        read_only: true,
+      } as const;
+      for (const unread = new Set(taskIds); unread.size > 0; ) {
+        const body = { task_ids: [...unread], wait: 0 };
+        const { ended, not_found, more } = await json<EndedTasks>(
+          await channel.peek()({ ...call, body, ...options }),
+        );
+        found.push(...ended);
+        if (!more) break;
+        for (const taskId of [...ended.map(({ task_id }) => task_id), ...not_found]) unread.delete(taskId);
+      }
+      return found;
+    },
+  };
+}
+
+function newPlace(key: string) {
+  return {
+    key,
+    wanted: signal(PAGE),
+    start: signal<string | undefined>(undefined),
+    /** The creation time of the newest task in the list. */
+    newest: signal<string | undefined>(undefined),
+    selected: signal<TaskList["selected"]["value"]>(new Set()),
+  };
+}
+
+/** The user's place in the list that they saw last, so that they find it again when they come back. */
+let lastPlace = newPlace("");
+
 /**
  * Loads and paginates the tasks that match `filter`. The filter must stay constant, so remount the component
  * to change it.
  */
 export function useTaskList(filter: Filter): TaskList {
-  const wanted = useSignal(PAGE);
-  const start = useSignal<string | undefined>(undefined);
-  /** The creation time of the newest task in the list. */
-  const newest = useSignal<string | undefined>(undefined);
+  const key = `tasks ${JSON.stringify(filter)}`;
+  const { wanted, start, newest, selected } = useMemo(() => {
+    if (!isReturn.peek() || lastPlace.key !== key) lastPlace = newPlace(key);
+    return lastPlace;
+  }, []);
   /** True if the next read was requested by the user, rather than being a background refresh. */
   const userInitiated = useSignal(true);
 
@@ -84,13 +141,18 @@ export function useTaskList(filter: Filter): TaskList {
       until === undefined || fresh === 0
         ? first
         : await search({ ...from, created_before: notAfter(until, filter) }, rows, requests);
-    const kept = withOlder(shown, before, rows);
+    const kept = await withOlder(
+      shown,
+      before,
+      { wanted: rows, status: filter.status },
+      rowSource(filter, signal),
+    );
     if (kept.items.length > 0 && until !== undefined) return { ...kept, fresh };
-    const all = withOlder(first, before, rows);
+    const all = fresh === 0 ? kept : first;
     newest.value = all.items[0]?.created_at;
     return { ...all, fresh: 0 };
   };
-  const { answer, reload: again } = useQuery(`tasks ${JSON.stringify(filter)}`, read);
+  const { answer, reload: again } = useQuery(key, read);
 
   const reload = async (): Promise<void> => {
     userInitiated.value = true;
@@ -124,5 +186,6 @@ export function useTaskList(filter: Filter): TaskList {
     more,
     showNewest: () => begin(undefined),
     reload,
+    selected,
   };
 }

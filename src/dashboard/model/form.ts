@@ -136,8 +136,9 @@ export function read(draft: Draft, masked = false, at: Position = BODY): Reading
   if (draft.kind === "input") return readInput(draft.field, draft.text, at);
   if (draft.kind === "list") {
     // Drop only trailing empty items, so that the indexes in errors still match the form's rows.
-    const length = Math.max(draft.field.min, draft.items.findLastIndex(isFilled) + 1);
-    const items = draft.items.slice(0, length).map((item, i) => read(item, masked, below(at, i, true)));
+    const given = itemsOf(draft);
+    const length = Math.max(draft.field.min, given.findLastIndex(isFilled) + 1);
+    const items = given.slice(0, length).map((item, i) => read(item, masked, below(at, i, true)));
     return { value: items.map(({ value = "" }) => value), errors: items.flatMap(({ errors }) => errors) };
   }
   const named = draft.entries.filter(({ name }) => name !== "");
@@ -160,6 +161,15 @@ export function read(draft: Draft, masked = false, at: Position = BODY): Reading
   };
 }
 
+/** Returns a list's items without the spaces around them. A typed JSON array, on any number of lines, is split. */
+function itemsOf({ items }: ListDraft): readonly Draft[] {
+  const [first] = items;
+  if (first?.kind !== "input") return items;
+  const texts = items.map((item) => (item.kind === "input" ? item.text : ""));
+  const isPlain = first.field.kind === "text" || first.field.kind === "number";
+  return ((isPlain && arrayIn(texts.join("\n"))) || texts).map((text) => ({ ...first, text: text.trim() }));
+}
+
 /**
  * Reports rows that have only a name or only a value. Silently dropping them would submit a different task
  * than the user intended.
@@ -174,7 +184,7 @@ function halfFilled(draft: Draft, at: Position): readonly FieldError[] {
   });
 }
 
-function isFilled(draft: Draft): boolean {
+export function isFilled(draft: Draft): boolean {
   switch (draft.kind) {
     case "input":
       return draft.text !== "";
@@ -264,10 +274,15 @@ function periodOf(text: string): number | undefined {
  * semicolons.
  */
 export function splitList(text: string): readonly string[] {
+  return arrayIn(text) ?? text.split(/[\s,;]+/).filter((item) => item !== "");
+}
+
+/** Returns the items of a JSON array of strings and numbers, or undefined if the text is anything else. */
+function arrayIn(text: string): readonly string[] | undefined {
   const parsed = text.trim().startsWith("[") ? parseJson(withQuotedNumbers(text)) : undefined;
   return parsed !== undefined && list(parsed).every((item) => typeof item === "string")
     ? list(parsed).map(String)
-    : text.split(/[\s,;]+/).filter((item) => item !== "");
+    : undefined;
 }
 
 /** Explains why pasted text isn't a JSON object. Never quotes the text, which may contain private inputs. */

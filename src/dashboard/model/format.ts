@@ -62,3 +62,10 @@ export function abbreviate(text: string): string {
 export function replicaNumber(name: string): string {
   return name.replace(/^coordinator-/, "");
 }
+
+/** Joins clauses, such as the API's warnings, into sentences. */
+export function sentences(clauses: readonly string[]): string {
+  return clauses
+    .map((clause) => `${clause.charAt(0).toUpperCase()}${clause.slice(1).replace(/\.$/, "")}.`)
+    .join(" ");
+}

@@ -1,5 +1,6 @@
 import type { ComponentChildren } from "preact";
-import { mayAct, type Role, session, writesRefused } from "../live/permission.ts";
+import { mayAct, type Role, writesRefused } from "../live/permission.ts";
+import { session } from "../live/session.ts";
 
 /**
  * Wraps buttons that perform writes. They are replaced by a hint if the token doesn't have the required role,

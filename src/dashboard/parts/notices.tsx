@@ -5,9 +5,9 @@ import { Icon } from "./icon.tsx";
 export function Notices() {
   return (
     <div class="notices" role="status" aria-live="polite">
-      {notices.value.map(({ id, text, error }) => (
-        <p key={id} class={error === undefined ? "done" : "failed"}>
-          <Icon name={error === undefined ? "check" : "warning"} />
+      {notices.value.map(({ id, text, tone, error }) => (
+        <p key={id} class={tone}>
+          <Icon name={tone === "done" ? "check" : "warning"} />
           <span>
             {text}
             {error?.request_id !== undefined && (

@@ -15,7 +15,7 @@ import { Copy, Fact, Failure, Id, Loading, Panel } from "../parts/basics.tsx";
 import { CircuitTable } from "../parts/circuits/table.tsx";
 import { Icon } from "../parts/icon.tsx";
 import { Prose } from "../parts/prose.tsx";
-import { type DetailProps, href } from "../routes.ts";
+import { backTo, type DetailProps, href } from "../routes.ts";
 
 /** Only this many signals are shown, because a circuit can have thousands. */
 const SIGNALS_SHOWN = 32;
@@ -84,7 +84,7 @@ export function CircuitView({ id }: DetailProps) {
   const warnings = (circuit?.source === "registered" && circuit.warnings) || [];
   return (
     <div class="circuit-list">
-      <a class="back" href={href("circuits")}>
+      <a class="back" href={backTo("circuits")}>
         <Icon name="back" /> Circuits
       </a>
       <header class="head">

@@ -2,8 +2,8 @@
 import type { Overview } from "../../api/overview.ts";
 import { act } from "../live/actions.ts";
 import { overview } from "../live/overview.ts";
-import { mayAct, session } from "../live/permission.ts";
-import { CLUSTER, clientOf, token } from "../live/session.ts";
+import { mayAct } from "../live/permission.ts";
+import { CLUSTER, clientOf, session, token } from "../live/session.ts";
 import { count, plural } from "../model/format.ts";
 import { memberCommands } from "../model/member-commands.ts";
 import { Actions } from "../parts/actions.tsx";

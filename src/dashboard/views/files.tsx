@@ -3,71 +3,34 @@
  */
 import type { ListedFile } from "../../api/files.ts";
 import { fileSize } from "../../util/bytes.ts";
-import { act } from "../live/actions.ts";
-import { mayAct } from "../live/permission.ts";
+import { listFiles } from "../live/files.ts";
 import { useQuery } from "../live/query.ts";
-import { client } from "../live/session.ts";
-import { count, dayAndClock, moment, plural } from "../model/format.ts";
-import { Actions } from "../parts/actions.tsx";
-import { Button, Copy, Empty, Failure, Id, Loading } from "../parts/basics.tsx";
-import { confirm } from "../parts/dialog.tsx";
+import { dayAndClock, plural } from "../model/format.ts";
+import { Copy, Empty, Failure, Id, Loading } from "../parts/basics.tsx";
+import { DeleteFile, UsedBy } from "../parts/files/usage.tsx";
 import { href, route } from "../routes.ts";
-
-const PAGE = 500;
 
 const storedBytes = (file: ListedFile): number => (file.complete ? file.bytes : file.uploaded_bytes);
 
-/** Fetches the next non-empty page. A page can be empty if all of its files belong to other tokens. */
-async function readPage(cursor: string | undefined, signal: AbortSignal) {
-  const options = { limit: PAGE, consistency: "stale", signal, retry_for_ms: 0 } as const;
-  const page = await client.peek().files.list({ ...options, ...(cursor !== undefined && { cursor }) });
-  if (page.items.length === 0 && page.next_cursor !== undefined) return readPage(page.next_cursor, signal);
-  return page;
-}
-
-async function remove({ file_id, holds }: ListedFile): Promise<void> {
-  const sure = await confirm({
-    title: "Delete this file?",
-    text: `This cannot be undone.${holds > 0 ? " A client that has just uploaded it must upload it again." : ""}`,
-    yes: "Delete the file",
-    dangerous: true,
-  });
-  if (sure) await act("Delete the file", () => client.peek().files.delete(file_id), "The file was deleted");
-}
-
-function UsedBy({ file: { tasks, task_count, circuits, holds, kept_until } }: { readonly file: ListedFile }) {
-  const [task] = tasks.slice(-1);
-  const others = task_count - (task === undefined ? 0 : 1);
-  return (
-    <td>
-      {task !== undefined && (
-        <div>
-          Task <Id of={task} href={href("tasks", task)} />
-        </div>
-      )}
-      {others > 0 && <div>{task === undefined ? plural(others, "task") : `and ${count(others)} more`}</div>}
-      {circuits.map((name) => (
-        <div key={name}>
-          Circuit <a href={href("circuits", name)}>{name}</a>
-        </div>
-      ))}
-      {holds > 0 && <div>{plural(holds, "hold")}</div>}
-      {kept_until !== undefined && (
-        <small>Unused, deleted at {moment(Date.parse(kept_until), Date.now())}</small>
-      )}
-    </td>
-  );
-}
-
 export function FilesView() {
-  const { cursor } = route.value.query;
-  const { answer, reload } = useQuery(`files ${cursor}`, (signal) => readPage(cursor, signal));
+  const { cursor, sha256 } = route.value.query;
+  const { answer, reload } = useQuery(`files ${cursor} ${sha256}`, (signal) =>
+    listFiles({ sha256 }, cursor, signal),
+  );
   const { value, error, stale } = answer.value;
   const lacksStore = error?.code === "no-file-store";
   return (
     <div class="file-list">
       <header class="head">
-        <h1>Files</h1>
+        <h1>
+          Files
+          {sha256 !== undefined && (
+            <>
+              {" "}
+              with the hash <Id of={sha256} />
+            </>
+          )}
+        </h1>
         {value !== undefined && value.items.length > 0 && (
           <span class="muted">
             {plural(value.items.length, "file")},{" "}
@@ -100,7 +63,13 @@ export function FilesView() {
             {value.items.map((file) => (
               <tr key={file.file_id}>
                 <td>
-                  <Id of={file.file_id} /> <Copy text={file.file_id} what="the file ID" />
+                  <a href={href("files", file.file_id)}>
+                    {file.name} <Id of={file.file_id} />
+                  </a>{" "}
+                  <Copy text={file.file_id} what="the file ID" />
+                  <small>
+                    SHA-256 <Id of={file.sha256} />
+                  </small>
                   {file.created_at !== undefined && <small>{dayAndClock(Date.parse(file.created_at))}</small>}
                   {file.owner !== undefined && <small>uploaded by {file.owner}</small>}
                 </td>
@@ -108,13 +77,11 @@ export function FilesView() {
                   {fileSize(file.bytes)}
                   {!file.complete && <small>unfinished, {fileSize(file.uploaded_bytes)} sent</small>}
                 </td>
-                <UsedBy file={file} />
+                <td>
+                  <UsedBy file={file} brief />
+                </td>
                 <td class="row-actions">
-                  {file.kept_until !== undefined && mayAct("submitter") && (
-                    <Actions needs="submitter">
-                      <Button onClick={() => remove(file).then(reload)}>Delete</Button>
-                    </Actions>
-                  )}
+                  <DeleteFile file={file} changed={reload} />
                 </td>
               </tr>
             ))}
@@ -122,9 +89,9 @@ export function FilesView() {
         </table>
       )}
       <p class="pages">
-        {cursor !== undefined && <a href={href("files")}>First page</a>}
+        {cursor !== undefined && <a href={href("files", undefined, { sha256 })}>First page</a>}
         {value?.next_cursor !== undefined && (
-          <a href={href("files", undefined, { cursor: value.next_cursor })}>Next page</a>
+          <a href={href("files", undefined, { sha256, cursor: value.next_cursor })}>Next page</a>
         )}
       </p>
     </div>

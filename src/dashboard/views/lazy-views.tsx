@@ -7,6 +7,7 @@ import type { DetailProps, ViewName } from "../routes.ts";
 import { CircuitView } from "./circuit.tsx";
 import { CircuitsView } from "./circuits.tsx";
 import { ClusterView } from "./cluster.tsx";
+import { FileView } from "./file.tsx";
 import { FilesView } from "./files.tsx";
 import { LogView } from "./log.tsx";
 import { ProverView } from "./prover.tsx";
@@ -29,6 +30,7 @@ const lists: Readonly<Record<LazyViewName, ComponentType>> = {
 const details: Partial<Readonly<Record<LazyViewName, ComponentType<DetailProps>>>> = {
   tasks: TaskView,
   circuits: CircuitView,
+  files: FileView,
   provers: ProverView,
 };
 

@@ -1,12 +1,12 @@
 /** The log page, which lists system events, client events or operations, newest first. */
 import { type Signal, useSignal } from "@preact/signals";
 import type { ComponentChildren } from "preact";
-import { useEffect } from "preact/hooks";
+import { useEffect, useRef } from "preact/hooks";
 import type { OperationView } from "../../api/operations.ts";
 import { follow, tooMany } from "../live/events.ts";
-import { newestEvents, newestOperations } from "../live/log.ts";
+import { type EventFilter, type Events, newestEvents, newestOperations } from "../live/log.ts";
 import { overview } from "../live/overview.ts";
-import { type QueryState, useQuery } from "../live/query.ts";
+import { type Query, type QueryState, useQuery } from "../live/query.ts";
 import { API, token } from "../live/session.ts";
 import { count } from "../model/format.ts";
 import {
@@ -25,7 +25,6 @@ import { StatusIcon } from "../parts/status.tsx";
 import { href, navigate, route } from "../routes.ts";
 
 const STEP = 100;
-const ROWS_MAX = 500;
 /** The ID of the very first event, which depends on whether system events are included. */
 const FIRST: ReadonlySet<string> = new Set(["0.0", "1"]);
 
@@ -52,7 +51,8 @@ function Lines<Item>({
   readonly children: ComponentChildren;
 }) {
   const more = (): void => {
-    wanted.value += STEP;
+    wanted.value *= 2;
+    void reload();
   };
   return (
     <>
@@ -77,13 +77,7 @@ function Lines<Item>({
             <tbody>{children}</tbody>
           </table>
           <footer class="log-end">
-            {value.whole ? (
-              <p class="muted">{oldest}</p>
-            ) : wanted.value < ROWS_MAX ? (
-              <Button onClick={more}>Show older</Button>
-            ) : (
-              <p class="muted">The page shows the newest {ROWS_MAX}. Use the API to read the rest.</p>
-            )}
+            {value.whole ? <p class="muted">{oldest}</p> : <Button onClick={more}>Show older</Button>}
           </footer>
         </div>
       )}
@@ -110,13 +104,22 @@ function useObserved(): readonly (LogLine & { readonly index: number })[] {
   return observed.value;
 }
 
-function EventLines({ system }: { readonly system: boolean }) {
+function EventLines({ system, subject }: EventFilter) {
   const wanted = useSignal(STEP);
-  const { kind = "" } = route.value.query;
-  const { answer, reload } = useQuery(`log ${system} ${wanted.value}`, (signal) =>
-    newestEvents(wanted.value, { system, signal }),
-  );
-  const observed = useObserved();
+  /** The number of events that the last successful read asked for. */
+  const read = useRef(0);
+  const { answer, reload }: Query<Events> = useQuery(`log ${system} ${subject}`, async (signal) => {
+    const rows = wanted.peek();
+    const events = await newestEvents(
+      rows,
+      { system, subject },
+      read.current === rows ? answer.peek().value : undefined,
+      signal,
+    );
+    read.current = rows;
+    return events;
+  });
+  const observed = useObserved().filter(({ name }) => subject === "" || subjectOf(name) === subject);
   const stored = (answer.value.value?.items ?? []).map((line) => ({
     ...line,
     index: Number.parseInt(line.id ?? "", 10),
@@ -124,7 +127,6 @@ function EventLines({ system }: { readonly system: boolean }) {
   const lines = system
     ? [...notRecorded(observed, stored), ...stored].sort((one, other) => other.index - one.index)
     : stored;
-  const wantedLines = lines.filter(({ name }) => kind === "" || !system || subjectOf(name) === kind);
   const request = (id: string) => {
     const include = system ? "&include=system" : "";
     return {
@@ -134,24 +136,30 @@ function EventLines({ system }: { readonly system: boolean }) {
   };
   return (
     <Lines
-      answer={answer.value}
+      answer={{ ...answer.value, value: answer.value.value && { ...answer.value.value, items: lines } }}
       reload={reload}
       wanted={wanted}
       number={system ? "Entry" : "Number"}
       oldest={
-        FIRST.has(stored.at(-1)?.id ?? "")
-          ? "This is the beginning of the log."
-          : "Older events are no longer stored."
+        subject !== ""
+          ? "No older event about this is stored."
+          : FIRST.has(stored.at(-1)?.id ?? "")
+            ? "This is the beginning of the log."
+            : "Older events are no longer stored."
       }
       empty={
         <Empty title="No events">
-          <p>
-            Clients write events with <code>POST /events</code>. All readers see them in the same order.
-          </p>
+          {system ? (
+            <p>None of the events that the cluster retains is about this.</p>
+          ) : (
+            <p>
+              Clients write events with <code>POST /events</code>. All readers see them in the same order.
+            </p>
+          )}
         </Empty>
       }
     >
-      {wantedLines.map(({ id, at, name, words, json, index }) => (
+      {lines.map(({ id, at, name, words, json, index }) => (
         <Line
           key={id ?? `${at} ${JSON.stringify(json)}`}
           place={id === undefined || index === 0 ? "–" : count(index)}
@@ -173,9 +181,7 @@ function describe({ type, operation_id, state, error }: OperationView): string {
 
 function OperationLines() {
   const wanted = useSignal(STEP);
-  const { answer, reload } = useQuery(`operations ${wanted.value}`, (signal) =>
-    newestOperations(wanted.value, signal),
-  );
+  const { answer, reload } = useQuery("operations", (signal) => newestOperations(wanted.peek(), signal));
   return (
     <Lines
       answer={answer.value}
@@ -263,7 +269,15 @@ export function LogView() {
         )}
       </header>
       <TooMany />
-      {show === "operations" ? <OperationLines /> : <EventLines key={show} system={show === "system"} />}
+      {show === "operations" ? (
+        <OperationLines />
+      ) : (
+        <EventLines
+          key={`${show} ${kind}`}
+          system={show === "system"}
+          subject={show === "system" ? kind : ""}
+        />
+      )}
     </div>
   );
 }

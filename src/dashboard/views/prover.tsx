@@ -6,9 +6,8 @@ import { shownStatus } from "../../api/task-times.ts";
 import type { TaskView } from "../../api/tasks.ts";
 import { poolState, stateOf } from "../../api/worker-state.ts";
 import type { WorkerView } from "../../api/workers.ts";
-import { session } from "../live/permission.ts";
 import { useEveryRefresh, useQuery } from "../live/query.ts";
-import { client } from "../live/session.ts";
+import { client, session } from "../live/session.ts";
 import { readPool } from "../live/workers.ts";
 import { clock } from "../model/format.ts";
 import { Actions } from "../parts/actions.tsx";
@@ -18,7 +17,7 @@ import { Labels } from "../parts/labels.tsx";
 import { ProverActions } from "../parts/provers/actions.tsx";
 import { Busy, CurrentTasks, EndedTasks, LastHeard, Problems } from "../parts/provers/table.tsx";
 import { Status, statusWord } from "../parts/status.tsx";
-import { type DetailProps, href } from "../routes.ts";
+import { backTo, type DetailProps, href } from "../routes.ts";
 
 const TASKS_SHOWN = 20;
 
@@ -147,7 +146,7 @@ export function ProverView({ id }: DetailProps) {
   const [first] = workers;
   return (
     <div class="provers">
-      <a class="back" href={href("provers")}>
+      <a class="back" href={backTo("provers")}>
         <Icon name="back" /> Workers
       </a>
       <header class="head">

@@ -1,11 +1,13 @@
 /** The workers page, with slot usage, each worker's health, and instructions for connecting more. */
+
 import { useSignal } from "@preact/signals";
 import { ownNamesFirst } from "../../api/circuit-text.ts";
 import { poolState, proverStates } from "../../api/worker-state.ts";
 import type { WorkerView } from "../../api/workers.ts";
 import { byPool } from "../../state-machine/pools.ts";
-import { mayAct, session } from "../live/permission.ts";
+import { mayAct } from "../live/permission.ts";
 import { useEveryRefresh, useQuery } from "../live/query.ts";
+import { session } from "../live/session.ts";
 import { readWorkers } from "../live/workers.ts";
 import { count, plural } from "../model/format.ts";
 import { countSlots, slotStates, totalOf } from "../model/slots.ts";

@@ -1,7 +1,9 @@
 /** The detail page for a task, with its timeline, public inputs and proof. */
 
+import type { ComponentChildren } from "preact";
 import { useEffect } from "preact/hooks";
 import { isRetired } from "../../api/circuit-text.ts";
+import type { Pipeline as Steps } from "../../api/graphs.ts";
 import { REPRODUCE_ROLE, reproduceArguments } from "../../api/reproduce.ts";
 import { shownStatus } from "../../api/task-times.ts";
 import type { AttemptView, TaskView as Task } from "../../api/tasks.ts";
@@ -9,9 +11,10 @@ import { allows, hasEnded, isLeased } from "../../state-machine/task-status.ts";
 import { follow, systemEvent } from "../live/events.ts";
 import { refresh } from "../live/overview.ts";
 import { type Query, useEveryRefresh, useQuery } from "../live/query.ts";
-import { CLUSTER, client } from "../live/session.ts";
+import { CLUSTER, client, session } from "../live/session.ts";
 import { duration } from "../model/format.ts";
 import { endings } from "../model/tasks/phases.ts";
+import { needsDeletedStep } from "../model/tasks/pipeline.ts";
 import { Age, Copy, Failure, Loading, Panel } from "../parts/basics.tsx";
 import { Command } from "../parts/command.tsx";
 import { Icon } from "../parts/icon.tsx";
@@ -20,12 +23,12 @@ import { Status } from "../parts/status.tsx";
 import { Tags } from "../parts/tags.tsx";
 import { TaskActions } from "../parts/task/actions.tsx";
 import { Files } from "../parts/task/files.tsx";
-import { Pipeline } from "../parts/task/pipeline.tsx";
+import { Pipeline, usePipeline } from "../parts/task/pipeline.tsx";
 import { ProofCheck } from "../parts/task/proof-check.tsx";
 import { Statement } from "../parts/task/statement.tsx";
 import { TaskTimeline } from "../parts/task/timeline.tsx";
 import { Waiting } from "../parts/task/waiting.tsx";
-import { type DetailProps, href } from "../routes.ts";
+import { backTo, type DetailProps, href } from "../routes.ts";
 
 interface Found {
   readonly task: Task;
@@ -67,10 +70,12 @@ function useFollowing(id: string, query: Query<Found>): void {
 function Header({
   task,
   retired,
+  isFinal,
   changed,
 }: {
   readonly task: Task;
   readonly retired: boolean;
+  readonly isFinal: boolean;
   readonly changed: () => Promise<void>;
 }) {
   const { task_id, status, circuit, created_at, completed_at, priority, tags = [] } = task;
@@ -110,9 +115,29 @@ function Header({
           )}
         </p>
       </div>
-      <TaskActions task={task} retired={retired} changed={changed} />
+      <TaskActions task={task} isFinal={isFinal} changed={changed} />
     </header>
   );
+}
+
+/** If a retry can't help, explains why, and what to do instead. */
+function finalAdvice(
+  { task_id, status, circuit, error_code }: Task,
+  pipeline: Steps | undefined,
+): ComponentChildren {
+  if (!hasEnded(status) || status === "completed") return undefined;
+  if (status === "failed" && error_code === "invalid-input")
+    return (
+      <>
+        A retry would use the same input. Correct the input, and{" "}
+        <a href={href("submit", circuit)}>submit a new task</a>.
+      </>
+    );
+  // A step can also be missing because it didn't fit in the response, or because this token can't see it.
+  const isWhole = pipeline?.truncated === false && session.value?.circuits === undefined;
+  return isWhole && needsDeletedStep(task_id, pipeline.steps)
+    ? "This task can't be retried, because an earlier step was deleted. Submit the pipeline again."
+    : undefined;
 }
 
 function Loaded({ found: { task, attempts }, changed }: { found: Found; changed: () => Promise<void> }) {
@@ -122,16 +147,24 @@ function Loaded({ found: { task, attempts }, changed }: { found: Found; changed:
     () => true,
   );
   const circuit = answer.value.value;
+  const pipeline = usePipeline(task);
+  const advice = finalAdvice(task, pipeline);
   const reproduce = reproduceArguments(task, circuit);
   return (
     <>
-      <Header task={task} retired={isRetired(circuit)} changed={changed} />
+      <Header
+        task={task}
+        retired={isRetired(circuit)}
+        isFinal={isRetired(circuit) || advice !== undefined}
+        changed={changed}
+      />
       {!hasEnded(task.status) && <Waiting task={task} />}
       {hasEnded(task.status) && task.status !== "completed" && task.error !== undefined && (
         <p class={`note ${endings[task.status].tone}`}>
           <strong>Reason:</strong> <span class="error-text">{task.error}</span>
         </p>
       )}
+      {advice !== undefined && <p class="note muted">{advice}</p>}
       {reproduce !== undefined && (
         <Panel title="Reproduce the failure">
           <p class="muted">
@@ -140,7 +173,7 @@ function Loaded({ found: { task, attempts }, changed }: { found: Found; changed:
           <Command text={`troika ${reproduce} --url ${CLUSTER}`} what="the command" />
         </Panel>
       )}
-      <Pipeline task={task} />
+      <Pipeline task={task} found={pipeline} />
       <Panel title="Timeline">
         <TaskTimeline task={task} attempts={attempts} />
       </Panel>
@@ -169,7 +202,7 @@ export function TaskView({ id }: DetailProps) {
   const { value, error } = query.answer.value;
   return (
     <div class="task">
-      <a class="back" href={href("tasks")}>
+      <a class="back" href={backTo("tasks")}>
         <Icon name="back" /> Tasks
       </a>
       {error !== undefined && <Failure error={error} retry={query.reload} />}

@@ -1,6 +1,6 @@
 /** The list of tasks. */
 import { useSignal } from "@preact/signals";
-import { useEffect } from "preact/hooks";
+import { useEffect, useRef } from "preact/hooks";
 import { addShortcuts } from "../keys.ts";
 import { useTaskList } from "../live/task-list.ts";
 import { plural } from "../model/format.ts";
@@ -36,26 +36,29 @@ function EmptyTaskList({ filter }: { readonly filter: Filter }) {
     );
   return (
     <Empty title="No task matches">
+      {filter.name !== undefined && <p>A name must match exactly, including its case.</p>}
       <a href={linkTo({})}>Show all tasks</a>
     </Empty>
   );
 }
 
 function TaskList({ filter }: { readonly filter: Filter }) {
-  const { answer, isOlder, more, showNewest, reload } = useTaskList(filter);
-  const selected = useSignal<ReadonlySet<string>>(new Set());
-  const all = useSignal(false);
+  const { answer, isOlder, more, showNewest, reload, selected } = useTaskList(filter);
+  const { value, error, stale } = answer;
+  const rows = value?.items ?? [];
+  const all = selected.value === "all";
+  const ticked = new Set(selected.value === "all" ? rows.map(({ task_id }) => task_id) : selected.value);
+  const lastTicked = useRef(ticked);
+  lastTicked.current = ticked;
   const busy = useSignal(false);
 
   const select = (taskId: string): void => {
-    const others = new Set(selected.peek());
+    const others = new Set(lastTicked.current);
     if (!others.delete(taskId)) others.add(taskId);
     selected.value = others;
-    all.value = false;
   };
   const clear = (): void => {
     selected.value = new Set();
-    all.value = false;
   };
   useEffect(
     () =>
@@ -75,15 +78,15 @@ function TaskList({ filter }: { readonly filter: Filter }) {
     [],
   );
   const load = async (run: () => Promise<void>): Promise<void> => {
+    // Ignore the click instead of disabling the button, which would lose the keyboard's position.
+    if (busy.peek()) return;
     busy.value = true;
     await run().finally(() => {
       busy.value = false;
     });
   };
 
-  const { value, error, stale } = answer;
-  const rows = value?.items ?? [];
-  const chosen = rows.filter(({ task_id }) => selected.value.has(task_id));
+  const chosen = rows.filter(({ task_id }) => ticked.has(task_id));
   return (
     <>
       {error !== undefined && <Failure error={error} retry={reload} />}
@@ -105,10 +108,9 @@ function TaskList({ filter }: { readonly filter: Filter }) {
           <TaskTable
             tasks={rows}
             failed={filter.status === "failed"}
-            selected={selected.value}
+            selected={ticked}
             select={select}
             selectAll={(on) => {
-              all.value = false;
               selected.value = new Set(on ? rows.map(({ task_id }) => task_id) : []);
             }}
           />
@@ -118,18 +120,16 @@ function TaskList({ filter }: { readonly filter: Filter }) {
       {more !== undefined && (
         <p class="more">
           {more.title.startsWith("Search") && <span class="muted">Older tasks may match, too.</span>}
-          <Button disabled={busy.value} onClick={() => load(more.run)}>
-            {more.title}
-          </Button>
+          <Button onClick={() => load(more.run)}>{more.title}</Button>
         </p>
       )}
-      {(chosen.length > 0 || all.value) && (
+      {(chosen.length > 0 || all) && (
         <Selection
           tasks={chosen}
-          all={all.value}
+          all={all}
           filter={filter}
           selectAll={() => {
-            all.value = true;
+            selected.value = "all";
           }}
           clear={clear}
           changed={reload}

@@ -25,22 +25,20 @@ interface Leftovers {
   readonly ifUnknown?: string;
 }
 
-// The suggested commands don't spell out the filter, because the router doesn't know the user's other flags.
-// Pasted without its `--url`, a complete command could change another cluster's tasks.
 const LEFTOVERS: Readonly<Record<"cancel" | "delete", Leftovers>> = {
   delete: {
     search: { action: "cancel" },
     idsIn: ({ items }) => items,
     explain: (example) =>
-      `can't be deleted while still open (for example, ${example}). Open tasks keep their inputs. To delete them too, first run "troika cancel" with the same filter`,
+      `can't be deleted while still open (for example, ${example}). Open tasks keep their inputs. To delete them too, first cancel them with the same filter`,
     ifUnknown:
-      "the cluster couldn't check whether any matching tasks are still open, and open tasks aren't deleted. To find them, run \"troika tasks\" with the same filter",
+      "the cluster couldn't check whether any matching tasks are still open, and open tasks aren't deleted. To find them, list the tasks with the same filter",
   },
   cancel: {
     search: { action: "delete", statuses: ["failed"] },
     idsIn: ({ parent_failed = [] }) => parent_failed,
     explain: (example) =>
-      `already failed with parent-failed, and can't be canceled. A retry of a shared parent, or of another pipeline that uses it, reopens such tasks. To prevent that, delete them by ID, as in "troika delete ${example}". Or run "troika delete --status failed" with the same filter, which also deletes any failed parents that match`,
+      `already failed with parent-failed, and can't be canceled. A retry of a shared parent, or of another pipeline that uses it, reopens such tasks. To prevent that, delete them (for example, ${example}). Deleting all failed tasks with the same filter also deletes any failed parents that match`,
   },
 };
 

@@ -3,15 +3,25 @@
 import { circuitsWith, managedBy } from "../file-access.ts";
 import { type FileRecord, type FileView, partLength } from "../file-records.ts";
 import { type Caller, mayUseCircuit } from "../owners.ts";
-import { CIRCUITS } from "../state/file-registry.ts";
+import { CIRCUITS, resultOf } from "../state/file-registry.ts";
 import type { State } from "../state/state.ts";
-import type { Page } from "../views.ts";
+import type { FilesQuery, QueryResults } from "../views.ts";
 
 /**
  * The maximum number of records to scan for one page. They may all belong to other tokens, so a page can be
  * empty.
  */
 const READ_MAX = 2_000;
+const AFTER_ALL_IDS = "~";
+
+/** Returns what a task calls the file. A file has no name of its own. */
+function nameIn(state: State, taskId: string, fileId: string): string | undefined {
+  const task = state.task(taskId);
+  if (resultOf(task)?.file_id === fileId) return "result";
+  return Object.entries(task?.files ?? {}).find(
+    ([, file]) => "file_id" in file && file.file_id === fileId,
+  )?.[0];
+}
 
 function viewOf(state: State, file: FileRecord, by: Caller | undefined): FileView {
   const { file_id, sha256, bytes, owner, references, tasks = [] } = file;
@@ -24,8 +34,11 @@ function viewOf(state: State, file: FileRecord, by: Caller | undefined): FileVie
       : [...state.findTasks(own)].flatMap(([, task]) =>
           task && mayUseCircuit(task.circuit, by) ? task : [],
         );
+  const newest = shown.at(-1);
+  const name = newest && nameIn(state, newest.task_id, file_id);
   return {
     file_id,
+    ...(name && { name }),
     sha256,
     bytes,
     complete: file.state === "complete",
@@ -48,15 +61,18 @@ export function fileView(state: State, fileId: string, by: Caller | undefined): 
 
 export function filesPage(
   state: State,
-  { limit, cursor = "", by }: { readonly limit: number; readonly cursor?: string; readonly by?: Caller },
-): Page<FileView> {
-  const ids = state.keys("files", cursor, READ_MAX + 1);
+  { limit, cursor, sha256, descending, by }: FilesQuery,
+): QueryResults["files"] {
+  const from = cursor ?? (descending ? AFTER_ALL_IDS : "");
+  const ids = state.keys("files", from, READ_MAX + 1, descending);
   const items: FileView[] = [];
+  const page = { items, ...(descending && { descending }) };
   for (const [at, fileId] of ids.entries()) {
-    const view = fileView(state, fileId, by);
-    if (at === READ_MAX || (view !== undefined && items.length === limit))
-      return { items, next_cursor: ids[at - 1] ?? cursor };
-    if (view !== undefined) items.push(view);
+    const file = managedBy(state, fileId, by);
+    const isWanted = file !== undefined && (sha256 ?? file.sha256) === file.sha256;
+    if (at === READ_MAX || (isWanted && items.length === limit))
+      return { ...page, next_cursor: ids[at - 1] ?? from };
+    if (isWanted) items.push(viewOf(state, file, by));
   }
-  return { items };
+  return page;
 }

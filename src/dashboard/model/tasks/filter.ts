@@ -2,7 +2,7 @@
 
 import type { BulkRequest, List, TaskStatus, TaskView } from "../../../api/tasks.ts";
 import type { TaskFilter } from "../../../client/index.ts";
-import { hasEnded, isQueued, statusesIn } from "../../../state-machine/task-status.ts";
+import { hasEnded, isQueued, statusesIn, TASK_STATUSES } from "../../../state-machine/task-status.ts";
 import { endings } from "./phases.ts";
 
 const names = [
@@ -22,7 +22,8 @@ export type Filter = { readonly [Name in FilterName]?: string };
 
 /** Extracts the filter from query parameters, ignoring unrelated ones. */
 export function filterOf(query: Readonly<Record<string, string>>): Filter {
-  return Object.fromEntries(names.flatMap((name) => (query[name] ? [[name, query[name]]] : [])));
+  const given: typeof query = { ...query, status: statusesOf(query.status ?? "all") ?? query.status ?? "" };
+  return Object.fromEntries(names.flatMap((name) => (given[name] ? [[name, given[name]]] : [])));
 }
 
 /** Returns the filter's conditions other than `status`, in a fixed order. */
@@ -46,6 +47,25 @@ export const tabs: readonly Tab[] = [
   { title: "Proving", statuses: statusesIn("leased") },
   ...statusesIn("ended").map((status) => ({ title: endings[status].title, statuses: [status] })),
 ];
+
+/**
+ * Converts a comma-separated list of the tabs' titles or the API's statuses, in any case, to a `status` filter.
+ * Returns undefined if a word is neither.
+ */
+export function statusesOf(text: string): string | undefined {
+  const lists = text
+    .toLowerCase()
+    .split(",")
+    .map((typed) => {
+      const word = typed === "canceled" ? "cancelled" : typed;
+      const status = TASK_STATUSES.find((one) => one === word);
+      return status === undefined
+        ? tabs.find(({ title }) => title.toLowerCase() === word)?.statuses
+        : [status];
+    });
+  if (lists.includes(undefined)) return undefined;
+  return lists.some((list) => list?.length === 0) ? "" : [...new Set(lists.flat())].join();
+}
 
 /** The segments of a run's progress bar. Finished statuses come first, so that it fills from the left. */
 export const progressSegments: readonly Tab[] = [...tabs.slice(4), ...tabs.slice(1, 4).reverse()];
@@ -81,20 +101,36 @@ export function bulkFilter({ status, ...rest }: Filter): BulkRequest["filter"] {
   return status === undefined ? rest : { ...rest, status: status.split(",") as TaskStatus[] };
 }
 
+/** Reads the current state of the rows that a refresh didn't reach. */
+export interface RowSource {
+  /** Lists the unfinished tasks that match the filter and are no newer than `task`. */
+  open(task: TaskView): Promise<readonly TaskView[]>;
+  /** Returns those of the tasks that exist and have finished. */
+  ended(taskIds: readonly string[]): Promise<readonly TaskView[]>;
+}
+
 /**
- * Merges a refreshed page with the previous results. A request scans a limited number of tasks, so if the
- * refresh didn't reach as far back as the previous search, we keep that search's older rows.
+ * Completes a refreshed page. A request scans a limited number of tasks, so the refresh may not reach as far back
+ * as the previous search. We then look up that search's older rows, and keep those that still match.
  */
-export function withOlder(
+export async function withOlder(
   page: List<TaskView>,
   before: List<TaskView> | undefined,
-  wanted: number,
-): List<TaskView> {
+  { wanted, status }: { readonly wanted: number; readonly status: string | undefined },
+  source: RowSource,
+): Promise<List<TaskView>> {
   if (before === undefined || page.next_cursor === undefined || page.items.length >= wanted) return page;
   const read = new Set(page.items.map(({ task_id }) => task_id));
   const last = page.items.at(-1);
   const older = before.items.filter(
     ({ task_id, created_at }) => !read.has(task_id) && (last === undefined || created_at <= last.created_at),
   );
-  return { ...before, items: [...page.items, ...older] };
+  const statuses = TASK_STATUSES.filter((one) => status?.split(",").includes(one) ?? true);
+  const [newest] = older;
+  const open = newest === undefined || statuses.every(hasEnded) ? [] : await source.open(newest);
+  const current = new Map(open.map((task) => [task.task_id, task]));
+  const others = older.map(({ task_id }) => task_id).filter((taskId) => !current.has(taskId));
+  for (const task of others.length === 0 ? [] : await source.ended(others))
+    if (statuses.includes(task.status)) current.set(task.task_id, task);
+  return { ...before, items: [...page.items, ...older.flatMap(({ task_id }) => current.get(task_id) ?? [])] };
 }

@@ -128,3 +128,16 @@ export function layoutOf(
     return { levels, folded, cells };
   });
 }
+
+/** Returns whether a retry of the task would need a step that has been deleted. */
+export function needsDeletedStep(taskId: string, steps: readonly PipelineStep[]): boolean {
+  const byId = new Map(steps.map((step) => [step.task_id, step]));
+  const needed = new Set([taskId]);
+  for (const id of needed) {
+    const step = byId.get(id);
+    if (step === undefined) return true;
+    if (hasEnded(step.status) && step.status !== "completed")
+      for (const parent of parentsOf(step)) needed.add(parent);
+  }
+  return false;
+}

@@ -1,11 +1,13 @@
 /**
  * The UI for the failover drill, which demonstrates how quickly the cluster recovers from losing its leader.
  */
+
 import { useSignal } from "@preact/signals";
 import { availabilityOf, leaderOf } from "../../../api/availability.ts";
 import { dismissDrill, drill, restartOldLeader, startDrill } from "../../live/drill.ts";
 import { overview } from "../../live/overview.ts";
-import { mayAct, session, writesRefused } from "../../live/permission.ts";
+import { mayAct, writesRefused } from "../../live/permission.ts";
+import { session } from "../../live/session.ts";
 import { drillSteps, provingSummary } from "../../model/drill.ts";
 import { duration } from "../../model/format.ts";
 import { Button } from "../basics.tsx";

@@ -1,10 +1,12 @@
 /** A table of the replicas, which is the text counterpart of the ring diagram. */
+
 import { useSignal } from "@preact/signals";
 import { leaderOf } from "../../../api/availability.ts";
 import type { Overview, ReplicaOverview } from "../../../api/overview.ts";
 import { fileSize } from "../../../util/bytes.ts";
 import { injectFault } from "../../live/faults.ts";
-import { mayAct, session } from "../../live/permission.ts";
+import { mayAct } from "../../live/permission.ts";
+import { session } from "../../live/session.ts";
 import { count, day, duration } from "../../model/format.ts";
 import {
   hasResponded,

@@ -2,7 +2,9 @@
  * A getting-started panel for a cluster with no tasks. It submits an example proof with one click, and
  * suggests a failover drill.
  */
-import { mayAct, session } from "../../live/permission.ts";
+
+import { mayAct } from "../../live/permission.ts";
+import { session } from "../../live/session.ts";
 import { useSubmitting } from "../../live/submitting.ts";
 import { href } from "../../routes.ts";
 import { Actions } from "../actions.tsx";

@@ -1,7 +1,6 @@
 import { isLoopback } from "../../../api/loopback.ts";
 import { overview } from "../../live/overview.ts";
-import { session } from "../../live/permission.ts";
-import { CLUSTER, token } from "../../live/session.ts";
+import { CLUSTER, session, token } from "../../live/session.ts";
 import { poolCommand } from "../../model/pool-command.ts";
 import { Command } from "../command.tsx";
 

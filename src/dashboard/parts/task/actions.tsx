@@ -1,59 +1,65 @@
 import type { TaskView } from "../../../api/tasks.ts";
-import { allows, isWaiting } from "../../../state-machine/task-status.ts";
+import { allows, isWaiting, type TaskAction } from "../../../state-machine/task-status.ts";
 import { act } from "../../live/actions.ts";
 import { client } from "../../live/session.ts";
-import { href, navigate } from "../../routes.ts";
+import { sentences } from "../../model/format.ts";
+import { actions } from "../../model/tasks/actions.ts";
+import { backTo, navigate } from "../../routes.ts";
 import { Actions } from "../actions.tsx";
 import { Button } from "../basics.tsx";
 import { confirm } from "../dialog.tsx";
+import { changeShown, reportShown } from "../tasks/bulk.ts";
+
+const texts: Readonly<Record<TaskAction, readonly [effect: string, outcome: string]>> = {
+  retry: ["It returns to the queue.", "The task is back in the queue"],
+  cancel: [
+    "Its worker stops at the next heartbeat. The task can be retried later.",
+    "The task was cancelled",
+  ],
+  delete: ["Its input and its proof are deleted with it. This cannot be undone.", "The task was deleted"],
+};
 
 /** Shows the retry, cancel and delete buttons that apply to the task's current status. */
 export function TaskActions({
-  task: { task_id, status, waiting },
-  retired,
+  task,
+  isFinal,
   changed,
 }: {
   readonly task: TaskView;
-  /** Whether the task's circuit is retired, so that a finished task can't run again. */
-  readonly retired: boolean;
+  /** Whether a retry can't help once the task has finished, for example because its circuit is retired. */
+  readonly isFinal: boolean;
   readonly changed: () => Promise<void>;
 }) {
-  const retry = async (): Promise<void> => {
-    await act("Retry", () => client.peek().tasks.retry(task_id), "The task is back in the queue");
+  const { task_id, status, waiting } = task;
+  const start = async (): Promise<void> => {
+    await act("Start", () => client.peek().tasks.retry(task_id), texts.retry[1]);
     await changed();
   };
-  const cancel = async (): Promise<void> => {
-    const sure = await confirm({
-      title: "Cancel this task?",
-      text: "Its worker stops at the next heartbeat. The task can be retried later.",
-      yes: "Cancel the task",
-      dangerous: true,
-    });
-    if (!sure) return;
-    await act("Cancel", () => client.peek().tasks.cancel(task_id), "The task was cancelled");
-    await changed();
+  const change = async (action: TaskAction): Promise<void> => {
+    const { verb, dangerous } = actions[action];
+    const [effect, outcome] = texts[action];
+    const done = await changeShown(action, [task], (_, notes) =>
+      confirm({
+        title: `${verb} this task?`,
+        text: sentences([...notes, effect]),
+        yes: `${verb} the task`,
+        dangerous,
+      }),
+    );
+    const isGone = action === "delete" && done?.changed === 1;
+    if (isGone) navigate(backTo("tasks"));
+    if (done !== undefined) reportShown(done, outcome);
+    if (!isGone) await changed();
   };
-  const remove = async (): Promise<void> => {
-    const sure = await confirm({
-      title: "Delete this task?",
-      text: "Its input and its proof are deleted with it. This cannot be undone.",
-      yes: "Delete the task",
-      dangerous: true,
-    });
-    if (!sure) return;
-    const run = async (): Promise<void> => {
-      await client.peek().tasks.delete(task_id);
-      navigate(href("tasks"));
-    };
-    await act("Delete", run, "The task was deleted");
-  };
-  const isDelayed = waiting?.for === "retry" || waiting?.for === "other-worker";
-  const mayRetry = (allows(status, "retry") || isDelayed) && (isWaiting(status) || !retired);
+  const isDelayed = status === "scheduled" || waiting?.for === "retry" || waiting?.for === "other-worker";
   return (
     <Actions needs="submitter">
-      {mayRetry && <Button onClick={retry}>{isWaiting(status) ? "Start now" : "Retry"}</Button>}
-      {allows(status, "cancel") && <Button onClick={cancel}>Cancel</Button>}
-      {allows(status, "delete") && <Button onClick={remove}>Delete</Button>}
+      {isDelayed && <Button onClick={start}>Start now</Button>}
+      {allows(status, "retry") && !isWaiting(status) && !isFinal && (
+        <Button onClick={() => change("retry")}>Retry</Button>
+      )}
+      {allows(status, "cancel") && <Button onClick={() => change("cancel")}>Cancel</Button>}
+      {allows(status, "delete") && <Button onClick={() => change("delete")}>Delete</Button>}
     </Actions>
   );
 }

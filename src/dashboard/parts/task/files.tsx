@@ -1,5 +1,6 @@
 import type { TaskView } from "../../../api/tasks.ts";
 import { fileSize } from "../../../util/bytes.ts";
+import { href } from "../../routes.ts";
 import { Copy, Id, Panel } from "../basics.tsx";
 import { Command } from "../command.tsx";
 
@@ -24,7 +25,8 @@ export function Files({ task }: { readonly task: TaskView }) {
                 return (
                   value && (
                     <span key={field} class="file-id">
-                      {field} <Id of={value} /> <Copy text={value} what={`${field} of ${name}`} />
+                      {field} <Id of={value} {...(field === "file_id" && { href: href("files", value) })} />{" "}
+                      <Copy text={value} what={`${field} of ${name}`} />
                     </span>
                   )
                 );

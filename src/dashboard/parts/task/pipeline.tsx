@@ -154,12 +154,21 @@ function FirstCause({ found: { steps, first_cause } }: { readonly found: Found }
   );
 }
 
-export function Pipeline({ task: { task_id, after = {} } }: { readonly task: TaskView }) {
+export function usePipeline({ task_id }: TaskView): Found | undefined {
   const query = useQuery(`pipeline/${task_id}`, (signal) =>
     client.peek().tasks.pipeline(task_id, { consistency: "stale", signal, retry_for_ms: 0 }),
   );
   useEveryRefresh(query, ({ steps }) => steps.length > 1 && steps.some(({ status }) => isLeased(status)));
-  const found = query.answer.value.value;
+  return query.answer.value.value;
+}
+
+export function Pipeline({
+  task: { task_id, after = {} },
+  found,
+}: {
+  readonly task: TaskView;
+  readonly found: Found | undefined;
+}) {
   if (found === undefined || found.steps.length < 2) return null;
   const { steps, truncated } = found;
   const named = [...steps.map((step) => step.after ?? {}), after].flatMap((one) => Object.entries(one));

@@ -1,11 +1,11 @@
-/** Retries, cancels or deletes many tasks. */
+/** Retries, cancels or deletes tasks, after saying what that will do. */
 import { signal } from "@preact/signals";
-import type { TaskView } from "../../../api/tasks.ts";
+import type { BulkDone, TaskView } from "../../../api/tasks.ts";
+import type { Client } from "../../../client/index.ts";
 import { allows, type TaskAction } from "../../../state-machine/task-status.ts";
-import { act, notify } from "../../live/actions.ts";
-import { refresh } from "../../live/overview.ts";
-import { bulkClient, client, noteError } from "../../live/session.ts";
-import { count, plural } from "../../model/format.ts";
+import { act, notify, warn } from "../../live/actions.ts";
+import { client } from "../../live/session.ts";
+import { plural, sentences } from "../../model/format.ts";
 import { actions } from "../../model/tasks/actions.ts";
 import { changeExactly, countMatches } from "../../model/tasks/bulk.ts";
 import { bulkFilter, type Filter } from "../../model/tasks/filter.ts";
@@ -21,92 +21,124 @@ export interface Progress {
 
 export const progress = signal<Progress | undefined>(undefined);
 
-function confirmAction(action: TaskAction, tasks: number, before = ""): Promise<boolean> {
-  return confirm({
-    title: `${actions[action].verb} ${plural(tasks, "task")}?`,
-    text: `${before}${actions[action].effect}`,
-    yes: `${actions[action].verb} ${plural(tasks, "task")}`,
-    dangerous: actions[action].dangerous,
-  });
+function confirmAction(action: TaskAction, tasks: number, notes: readonly string[]): Promise<boolean> {
+  const { verb, effect, dangerous } = actions[action];
+  const question = `${verb} ${plural(tasks, "task")}`;
+  return confirm({ title: `${question}?`, text: sentences([...notes, effect]), yes: question, dangerous });
 }
 
-const PARALLEL = 8;
+/** Reports an action's outcome. It is a success only if it changed something and skipped nothing. */
+function report(outcome: string, isSuccess: boolean, warnings: readonly string[]): void {
+  const text = warnings.length === 0 ? outcome : sentences([outcome, ...warnings]);
+  if (isSuccess) notify(text);
+  else warn(text);
+}
 
-/** Applies an action to the selected tasks, skipping any whose status doesn't allow it. */
-export async function changeSelected(action: TaskAction, selected: readonly TaskView[]): Promise<void> {
-  const queue = selected.filter(({ status }) => allows(status, action)).map(({ task_id }) => task_id);
-  const total = queue.length;
-  if (actions[action].dangerous && !(await confirmAction(action, total))) return;
-  let changed = 0;
-  let problem: unknown;
-  const work = async (): Promise<void> => {
-    for (let id = queue.shift(); id !== undefined; id = queue.shift())
-      await client
-        .peek()
-        .tasks[action](id)
-        .then(
-          () => changed++,
-          (error: unknown) => {
-            problem ??= error;
-          },
-        );
-  };
-  await Promise.all(Array.from({ length: PARALLEL }, work));
-  void refresh();
-  if (problem === undefined) notify(result(action, changed));
-  else {
-    const error = noteError(problem);
-    notify(
-      `${count(changed)} of ${plural(total, "task")} were ${actions[action].done}. ${error.message}`,
-      error,
-    );
-  }
+function result(action: TaskAction, changed: number): string {
+  return `${changed === 0 ? "No task was" : plural(changed, "task was", "tasks were")} ${actions[action].done}`;
+}
+
+type Shown = Pick<TaskView, "task_id" | "status">;
+
+/**
+ * Applies an action to the tasks that still have the status that was shown. Unless it is harmless and has no
+ * further effects, the user confirms it first.
+ *
+ * @param ask Shows the confirmation, given the number of tasks and the further effects.
+ * @returns The response, or undefined if the action wasn't carried out.
+ */
+export async function changeShown(
+  action: TaskAction,
+  shown: readonly Shown[],
+  ask: (tasks: number, notes: readonly string[]) => Promise<boolean>,
+): Promise<BulkDone | undefined> {
+  const { verb, done, dangerous } = actions[action];
+  const request = { action, filter: { tasks: shown.map(({ task_id, status }) => ({ task_id, status })) } };
+  const plan = await act(verb, () => client.peek().tasks.bulk({ ...request, dry_run: true }));
+  if (plan === undefined) return undefined;
+  const { matched, warnings = [] } = plan;
+  if (matched === 0) report(`Nothing can be ${done}`, false, warnings);
+  if (matched === 0 || ((dangerous || warnings.length > 0) && !(await ask(matched, warnings))))
+    return undefined;
+  // Disable retries. If a response were lost, a retry would report the changed tasks as skipped.
+  return act(verb, () => client.peek().tasks.bulk(request, { retry_for_ms: 0 }));
+}
+
+/** Shows the outcome of {@link changeShown}. `success` replaces the usual text if nothing was skipped. */
+export function reportShown(
+  { action, changed, skipped, remaining, warnings = [] }: BulkDone,
+  success?: string,
+): void {
+  const isSuccess = skipped + remaining === 0;
+  const rest = remaining === 0 ? [] : [`the time ran out before the last ${plural(remaining, "task")}`];
+  report((isSuccess && success) || result(action, changed), isSuccess, [...warnings, ...rest]);
+}
+
+/** Applies an action to the selected tasks whose status allows it, and returns whether it was carried out. */
+export async function changeSelected(action: TaskAction, selected: readonly Shown[]): Promise<boolean> {
+  const possible = selected.filter(({ status }) => allows(status, action));
+  const left = selected.length - possible.length;
+  const unaffected =
+    left === 0
+      ? []
+      : [
+          `${plural(left, "selected task")} can't be ${actions[action].done} in ${left === 1 ? "its" : "their"} status`,
+        ];
+  const done = await changeShown(action, possible, (tasks, notes) =>
+    confirmAction(action, tasks, [...unaffected, ...notes]),
+  );
+  if (done === undefined) return false;
+  reportShown({ ...done, skipped: done.skipped + left, warnings: [...unaffected, ...(done.warnings ?? [])] });
+  return true;
 }
 
 /**
  * Applies an action to all tasks that match a filter, after the user confirms how many there are. If that
  * number changes in the meantime, we stop and ask again.
+ *
+ * @returns Whether the action was carried out.
  */
-export async function changeAll(action: TaskAction, filter: Filter): Promise<void> {
-  let before = "";
-  let changed = 0;
+export async function changeAll(action: TaskAction, filter: Filter): Promise<boolean> {
+  const { verb, done } = actions[action];
   const selection = { action, filter: bulkFilter(filter) };
-  for (;;) {
-    const warnings: string[] = [];
-    const total = await act(actions[action].verb, () =>
-      countMatches(async (request) => {
-        const part = await bulkClient.peek().tasks.bulk(request);
-        warnings.push(...(part.warnings ?? []));
-        return part;
-      }, selection),
-    );
-    if (total === undefined) return;
-    if (total === 0) {
-      const outcome =
-        changed === 0 ? `None of the matching tasks can be ${actions[action].done}` : result(action, changed);
-      notify([outcome, ...warnings].join(". "));
-      return;
+  let before: readonly string[] = [];
+  let [changed, skipped] = [0, 0];
+  const [effects, reasons]: [string[], string[]] = [[], []];
+  const bulk: Client["tasks"]["bulk"] = async (request, options) => {
+    const part = await client.peek().tasks.bulk(request, options);
+    if (part.dry_run) effects.push(...(part.warnings ?? []));
+    else if (part.skipped > 0) {
+      skipped += part.skipped;
+      reasons.push(...(part.warnings ?? []));
     }
-    if (!(await confirmAction(action, total, before + [...warnings, ""].join(". ")))) return;
+    return part;
+  };
+  for (;;) {
+    effects.length = 0;
+    const total = await act(verb, () => countMatches(bulk, selection));
+    if (total === undefined) return changed > 0;
+    if (total === 0 && changed === 0) {
+      report(`None of the matching tasks can be ${done}`, false, effects);
+      return false;
+    }
+    if (total === 0) break;
+    if (!(await confirmAction(action, total, [...before, ...effects]))) return changed > 0;
     const stopping = new AbortController();
-    const onChanged = (done: number): void => {
-      progress.value = { action, changed: done, total, stop: () => stopping.abort() };
+    const onChanged = (count: number): void => {
+      progress.value = { action, changed: count, total, stop: () => stopping.abort() };
     };
     onChanged(0);
-    const ended = await act(actions[action].verb, () =>
-      changeExactly(bulkClient.peek().tasks.bulk, selection, total, { signal: stopping.signal, onChanged }),
+    const ended = await act(verb, () =>
+      changeExactly(bulk, selection, total, { signal: stopping.signal, onChanged }),
     );
     progress.value = undefined;
-    if (ended === undefined) return;
+    if (ended === undefined) return true;
     changed += ended.changed;
-    if (!ended.differs) {
-      notify(result(action, changed));
-      return;
-    }
-    before = `The number of matching tasks has changed${changed === 0 ? ", so no task was changed" : ` after ${plural(changed, "task")}`}. `;
+    if (!ended.differs) break;
+    before = [
+      `The number of matching tasks has changed${changed === 0 ? ", so no task was changed" : ` after ${plural(changed, "task")}`}`,
+    ];
   }
-}
-
-function result(action: TaskAction, changed: number): string {
-  return `${plural(changed, "task")} ${changed === 1 ? "was" : "were"} ${actions[action].done}`;
+  report(result(action, changed), changed > 0 && skipped === 0, reasons);
+  return true;
 }

@@ -29,10 +29,10 @@ export function Selection({
   const busy = useSignal(false);
   const run = async (action: TaskAction): Promise<void> => {
     busy.value = true;
-    await (all ? changeAll(action, filter) : changeSelected(action, tasks)).finally(() => {
+    const hasRun = await (all ? changeAll(action, filter) : changeSelected(action, tasks)).finally(() => {
       busy.value = false;
     });
-    clear();
+    if (hasRun) clear();
     await changed();
   };
   const possible = (action: TaskAction): boolean => all || tasks.some(({ status }) => allows(status, action));

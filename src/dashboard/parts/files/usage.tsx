@@ -1,0 +1,64 @@
+/** Shows what keeps a file stored, and the button that deletes an unused one. */
+import type { ListedFile } from "../../../api/files.ts";
+import { act } from "../../live/actions.ts";
+import { mayAct } from "../../live/permission.ts";
+import { client } from "../../live/session.ts";
+import { count, moment, plural } from "../../model/format.ts";
+import { href } from "../../routes.ts";
+import { Actions } from "../actions.tsx";
+import { Button, Id } from "../basics.tsx";
+import { confirm } from "../dialog.tsx";
+
+/** @param brief Lists only the newest task, and links to the file's page for the others. */
+export function UsedBy({ file, brief }: { readonly file: ListedFile; readonly brief?: true }) {
+  const { file_id, tasks, task_count, circuits, holds, kept_until } = file;
+  const shown = tasks.toReversed().slice(0, brief && 1);
+  const others = task_count - shown.length;
+  const more = shown.length === 0 ? plural(others, "task") : `and ${count(others)} more`;
+  return (
+    <>
+      {shown.map((task) => (
+        <div key={task}>
+          Task <Id of={task} href={href("tasks", task)} />
+        </div>
+      ))}
+      {others > 0 && <div>{brief ? <a href={href("files", file_id)}>{more}</a> : more}</div>}
+      {circuits.map((name) => (
+        <div key={name}>
+          Circuit <a href={href("circuits", name)}>{name}</a>
+        </div>
+      ))}
+      {holds > 0 && <div>{plural(holds, "upload")} that no task uses yet</div>}
+      {kept_until !== undefined && (
+        <small>Will be deleted at {moment(Date.parse(kept_until), Date.now())}, unless a task uses it</small>
+      )}
+    </>
+  );
+}
+
+export function DeleteFile({
+  file,
+  changed,
+}: {
+  readonly file: ListedFile;
+  readonly changed: () => unknown;
+}) {
+  const { file_id, holds, kept_until } = file;
+  const remove = async (): Promise<void> => {
+    const sure = await confirm({
+      title: "Delete this file?",
+      text: `This cannot be undone.${holds > 0 ? " A client that has just uploaded it must upload it again." : ""}`,
+      yes: "Delete the file",
+      dangerous: true,
+    });
+    if (!sure) return;
+    await act("Delete the file", () => client.peek().files.delete(file_id), "The file was deleted");
+    changed();
+  };
+  if (kept_until === undefined || !mayAct("submitter")) return null;
+  return (
+    <Actions needs="submitter">
+      <Button onClick={remove}>Delete</Button>
+    </Actions>
+  );
+}
