@@ -117,11 +117,11 @@ describe.skipIf(browserMissing() !== undefined)("the dashboard on call", () => {
   });
 
   test("a row follows its task behind a long history", async () => {
-    const [taskId = ""] = await submit("old", 1, { tags: ["old"] });
+    const [taskId = ""] = await submit("old");
     await fail("old");
     for (let batch = 0; batch < 3; batch++) await submit("filler", 500);
     await client.tasks.bulk({ action: "cancel", filter: { circuit: "filler" } });
-    await page.goto("/dashboard#/tasks?tag=old");
+    await page.goto("/dashboard#/tasks?circuit=old");
     await row(taskId).getByText("Failed").waitFor();
     await client.tasks.retry(taskId);
     await row(taskId).getByText("Waiting").waitFor();

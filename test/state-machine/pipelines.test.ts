@@ -279,7 +279,7 @@ test("canceling by tag counts each affected dependent task once, across multiple
   const selection = { task_ids: ["old", "shared"], filter: { tag: "old" } };
   await warnOfDependents(context as unknown as RequestContext, selection, true);
   expect(warnings).toEqual([
-    expect.stringMatching(/^2200 tasks without that tag would fail .*troika retry c0/),
+    expect.stringMatching(/^2200 tasks without that tag would fail .*for example, c0/),
   ]);
   const narrower = { task_ids: ["shared"], filter: { tag: "new", statuses: ["pending"] } } as const;
   await warnOfDependents(context as unknown as RequestContext, narrower, true);

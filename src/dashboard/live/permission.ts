@@ -27,11 +27,18 @@ export const writesRefused = computed(() => {
 
 /** Fetches the session, and tries again after each refresh until that succeeds. No action is offered before. */
 export function startLoadingSession(): void {
+  let isLoading = false;
   effect(() => {
-    if (!isLive.value || overview.value === undefined || session.peek() !== undefined) return;
+    if (!isLive.value || overview.value === undefined || session.peek() !== undefined || isLoading) return;
     const asked = client.peek();
-    asked.session({ retry_for_ms: 0 }).then((response) => {
-      if (client.peek() === asked) session.value = response;
-    }, noteError);
+    isLoading = true;
+    void asked
+      .session()
+      .then((response) => {
+        if (client.peek() === asked) session.value = response;
+      }, noteError)
+      .finally(() => {
+        isLoading = false;
+      });
   });
 }

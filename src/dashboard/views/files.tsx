@@ -68,7 +68,7 @@ export function FilesView() {
                   </a>{" "}
                   <Copy text={file.file_id} what="the file ID" />
                   <small>
-                    SHA-256 <Id of={file.sha256} />
+                    hash <Id of={file.sha256} />
                   </small>
                   {file.created_at !== undefined && <small>{dayAndClock(Date.parse(file.created_at))}</small>}
                   {file.owner !== undefined && <small>uploaded by {file.owner}</small>}
