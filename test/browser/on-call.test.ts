@@ -219,7 +219,7 @@ describe.skipIf(browserMissing() !== undefined)("the dashboard on call", () => {
     expect(await name.inputValue()).toHaveLength(101);
     await click("Prove");
     await page.locator(".notices .waiting", { hasText: /name/i }).waitFor();
-    await page.getByRole("link", { name: "New task" }).click();
+    await page.goBack();
     await name.fill("second");
     await click("Prove");
     await see("a duplicate keeps its first one");
