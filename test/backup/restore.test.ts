@@ -17,6 +17,7 @@ import { join } from "node:path";
 import { afterAll, afterEach, beforeAll, describe, expect, onTestFinished, test, vi } from "vitest";
 import type { FileUpload } from "../../src/api/files.ts";
 import { createClient, type StoredFile } from "../../src/client/index.ts";
+import type { Bytes } from "../../src/files/store.ts";
 import { troika } from "../cli/in-process.ts";
 import { ready, startCluster } from "../cluster/harness.ts";
 import { hashOfStored, seededBytes, sha256Of, TROIKA_TOKENS } from "../files/support.ts";
@@ -169,6 +170,15 @@ describe("importing a backup directory", () => {
     await expect(cli("import", backup)).rejects.toThrow(foreign);
     for (const args of [["--reuse-bucket"], [], ["--files-only"]]) await cli("import", backup, ...args);
     expect((await client.tasks.get(taskId)).status).toBe("pending");
+  });
+
+  test("refuses another cluster's R2 bucket", async () => {
+    const cluster = await startCluster({ variables: { REPLICAS: "1" } });
+    onTestFinished(() => cluster.stop());
+    await ready(cluster);
+    // The store only writes streams, but R2 also accepts bytes.
+    await (await cluster.bucket()).put(`files/${key.file_id}/0.a`, Uint8Array.of(1) as unknown as Bytes);
+    await expect(troika("import", backup, "--url", cluster.url)).rejects.toThrow(`such as ${key.file_id}`);
   });
 
   test("accepts a bucket that has only a probe and the cluster's own upload", async () => {

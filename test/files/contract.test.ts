@@ -16,6 +16,7 @@ import {
   TOKENS,
   type Token,
   TROIKA_TOKENS,
+  withoutHold,
 } from "./support.ts";
 
 const PART = 1_024;
@@ -83,6 +84,7 @@ test("an upload can resume, restarts after a hash mismatch, and rejects invalid 
   expect(await objectsOf(file_id)).toEqual([]);
   expect(await as("ann").files.upload(bytes)).toEqual({
     file_id,
+    hold: expect.any(String),
     sha256: sha256Of(bytes),
     bytes: bytes.length,
   });
@@ -167,7 +169,7 @@ test("the client uploads from a path, resumes a download, and never leaves a cor
     const file = await files.upload(path);
     await rm(path);
     await writeFile(`${path}.${file.file_id}.part`, bytes.slice(0, begun));
-    expect(await files.download(file.file_id, path)).toEqual(file);
+    expect(await files.download(file.file_id, path)).toEqual(withoutHold(file));
     await writeFile(`${path}.${file.file_id}.part`, "?");
     await expect(files.download(file.file_id, path)).rejects.toMatchObject({ code: "hash-mismatch" });
     expect(sha256Of(await readFile(path))).toBe(sha256Of(bytes));
@@ -206,14 +208,14 @@ test("only tokens that need a task's files can read them, even though all tokens
     files: { input: { file_id: input.file_id }, linked },
   });
   expect((await as("ann").tasks.get(task_id)).files).toEqual({
-    input,
+    input: withoutHold(input),
     linked: { sha256: linked.sha256, bytes: 1 },
   });
   expect((await as("bob").tasks.get(task_id)).files).toEqual({ input: { bytes: 10 }, linked: { bytes: 1 } });
   expect(await readersOf(input.file_id)).toEqual(["ann", "root"]);
   expect(await registerAndPull(as("gpu"), circuit, [])).toBeUndefined();
   const lease = await registerAndPull(as("gpu"), circuit);
-  expect(lease?.files).toEqual({ input, linked });
+  expect(lease?.files).toEqual({ input: withoutHold(input), linked });
   expect(await readersOf(input.file_id)).toEqual(["ann", "gpu", "root"]);
 
   const completeWith = ({ file_id }: { file_id: string }) =>
@@ -227,7 +229,7 @@ test("only tokens that need a task's files can read them, even though all tokens
   expect(await as("ann").tasks.get(task_id)).toMatchObject({
     status: "completed",
     verified: false,
-    proof: result,
+    proof: withoutHold(result),
     attempts_spent: 0,
   });
   expect((await as("eye").tasks.get(task_id)).proof).toEqual({ bytes: 20 });
@@ -314,7 +316,7 @@ test("provers can read a circuit's files until it is retired", async () => {
     artifacts: { key: { file_id: key.file_id } },
   });
   expect(circuit).toMatchObject({
-    artifacts: { key: { ...key, url: `${cluster.url}/api/v1/files/${key.file_id}` } },
+    artifacts: { key: { ...withoutHold(key), url: `${cluster.url}/api/v1/files/${key.file_id}` } },
   });
   expect(await readersOf(key.file_id)).toEqual(["gpu", "cpu", "root"]);
   await as("root").circuits.retire("keyed");

@@ -56,6 +56,20 @@ test("only a file's readers can report it, and a false report costs one upload a
   await expect.poll(() => site.list(`files/${key.file_id}/`)).toEqual([]);
 });
 
+test("the replacement for a damaged file has a named hold, which a retry doesn't add again", async () => {
+  const { files } = as("ann");
+  const upload = () => files.upload(seededBytes("replaced twice", 100), { idempotency_key: "replacing" });
+  const ids = new Set<string>();
+  for (const _ of [1, 2, 3]) {
+    const file = await upload();
+    expect(await upload()).toEqual({ ...file, hold: expect.any(String) });
+    expect((await files.list()).items.find(({ file_id }) => file_id === file.file_id)?.holds).toBe(1);
+    await files.reportDamage(file.file_id);
+    ids.add(file.file_id);
+  }
+  expect(ids.size).toBe(3);
+});
+
 test("retrying an upload that replaced a file doesn't release another upload's hold", async () => {
   const { files } = as("bob");
   const bytes = seededBytes("held", 100);

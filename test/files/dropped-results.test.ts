@@ -36,8 +36,12 @@ test.for([
     (await client.files.list()).items.filter(({ sha256 }) => sha256 === sha256Of(circuit));
   let isCanceled = false;
   let isDropped = false;
+  /** The bodies of the requests that can end the result's hold. */
+  const endings: string[] = [];
   /** Cancels the task at the first request to `path`. */
   const send: typeof fetch = async (url, init) => {
+    if (COMPLETION.test(String(url)) || /\/files\/.*\/release$/.test(String(url)))
+      endings.push(String(init?.body));
     if (!path.test(String(url))) return fetch(url, init);
     if (isCanceled) return fate === "postponed" ? postponed() : fetch(url, init);
     if (fate === "response lost") await fetch(url, init);
@@ -70,4 +74,5 @@ test.for([
   await expect.poll(() => isDropped, { timeout: 30_000 }).toBe(true);
   expect(isCanceled).toBe(true);
   expect(await stored()).toEqual([]);
+  expect(new Set(endings.map((body) => body.includes('"hold":"')))).toEqual(new Set([true]));
 });

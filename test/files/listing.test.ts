@@ -7,7 +7,7 @@ import { afterAll, beforeAll, beforeEach, expect, test } from "vitest";
 import { type Client, createClient } from "../../src/client/index.ts";
 import { damageMarker } from "../../src/files/damage.ts";
 import { startWorkerd, type Workerd } from "../support/workerd.ts";
-import { hashOfStored, seededBytes } from "./support.ts";
+import { hashOfStored, seededBytes, withoutHold } from "./support.ts";
 
 const objects = new Map<string, Buffer>();
 let read: string[];
@@ -66,7 +66,7 @@ test.for([100, 4_000])("a repeated upload of %i bytes doesn't read the stored co
   const bytes = seededBytes("repeated", size);
   const file = await client.files.upload(bytes);
   read = [];
-  expect(await client.files.upload(bytes)).toEqual(file);
+  expect(withoutHold(await client.files.upload(bytes))).toEqual(withoutHold(file));
   expect(read.filter((key) => key !== damageMarker(file.file_id))).toEqual([]);
 });
 
@@ -75,7 +75,7 @@ test.for([403, 503, "hangs"] as const)("files can be read and reused if listing 
   const file = await client.files.upload(bytes);
   listing = how;
   const both = await Promise.all([hashOfStored(client, file.file_id), client.files.upload(bytes)]);
-  expect(both).toEqual([file.sha256, file]);
+  expect(both).toEqual([file.sha256, { ...file, hold: expect.any(String) }]);
 });
 
 test.for([403, 503] as const)("a report takes effect if listing fails (%s)", async (status) => {

@@ -1,7 +1,7 @@
 /** Helpers for the file tests: deterministic file contents, test tokens and leases. */
 import { createHash } from "node:crypto";
 import type { LeaseOffer } from "../../src/api/workers.ts";
-import type { Client } from "../../src/client/index.ts";
+import type { Client, StoredFile } from "../../src/client/index.ts";
 
 export function seededBytes(seed: string, size: number): Uint8Array {
   return new Uint8Array(createHash("shake128", { outputLength: size }).update(seed).digest());
@@ -9,6 +9,11 @@ export function seededBytes(seed: string, size: number): Uint8Array {
 
 export function sha256Of(bytes: Uint8Array | string): string {
   return createHash("sha256").update(bytes).digest("hex");
+}
+
+/** Returns an upload as the cluster shows it in tasks and circuits, which don't store the name of its hold. */
+export function withoutHold({ hold: _, ...file }: StoredFile): StoredFile {
+  return file;
 }
 
 export async function hashOfStored(client: Client, fileId: string): Promise<string> {

@@ -2,9 +2,11 @@
  * An in-memory fake of the S3 calls that Troika uses, for tests on plain workerd, which has no R2.
  * `test/files` tests real stores.
  */
+
 import { once } from "node:events";
 import { createServer, type ServerResponse } from "node:http";
 import type { AddressInfo } from "node:net";
+import { KEYS_MAX } from "../../src/files/store.ts";
 
 export interface MemoryBucket {
   readonly variables: Record<string, string>;
@@ -28,9 +30,12 @@ export async function startMemoryBucket(): Promise<MemoryBucket> {
       if (request.method === "DELETE") objects.delete(key);
       if (request.method !== "GET") return response.end();
       if (prefix !== null) {
-        const keys = [...objects.keys()].filter((one) => one.startsWith(prefix)).sort();
+        const after = searchParams.get("continuation-token") ?? "";
+        const keys = [...objects.keys()].filter((one) => one.startsWith(prefix) && one > after).sort();
+        const rest = keys.splice(KEYS_MAX);
+        const next = rest.length > 0 ? `<NextContinuationToken>${keys.at(-1)}</NextContinuationToken>` : "";
         const listed = keys.map((one) => `<Key>${one}</Key><Size>${objects.get(one)?.length}</Size>`);
-        return response.end(`<ListBucketResult>${listed.join("")}</ListBucketResult>`);
+        return response.end(`<ListBucketResult>${listed.join("")}${next}</ListBucketResult>`);
       }
       const found = objects.get(key);
       if (found === undefined) return response.writeHead(404).end("<Code>NoSuchKey</Code>");

@@ -16,6 +16,7 @@ import {
   sha256Of,
   type Token,
   TROIKA_TOKENS,
+  withoutHold,
 } from "../../files/support.ts";
 import { bundleWorker } from "../../support/bundle.ts";
 import { definition, PUBLIC_VALUES, recorded, TEXT_HASH } from "./recorded.ts";
@@ -120,7 +121,7 @@ test("a verified file belongs to the task's owner, is served unchanged, and is a
     status: "completed",
     verified: true,
     public_values: PUBLIC_VALUES,
-    proof: file,
+    proof: withoutHold(file),
   });
   expect(await hashOfStored(as("ann"), file.file_id)).toBe(sha256Of(recorded("valid")));
   await expect(hashOfStored(as("bob"), file.file_id)).rejects.toMatchObject({ code: "file-not-found" });
@@ -128,7 +129,7 @@ test("a verified file belongs to the task's owner, is served unchanged, and is a
   await as("root").circuits.put("join", { system: "external" });
   await as("ann").tasks.submit("join", { input: {}, after: { range: task_id } });
   await registerAndPull(as("cpu"), "join", ["files", "after"]);
-  expect(await as("cpu").files.result(task_id)).toMatchObject({ file });
+  expect(await as("cpu").files.result(task_id)).toMatchObject({ file: withoutHold(file) });
   expect(await hashOfStored(as("cpu"), file.file_id)).toBe(file.sha256);
 });
 
