@@ -22,6 +22,8 @@ export interface Bench {
    */
   readonly quick: boolean;
   readonly rounds: number;
+  /** Selects cases of the `interfaces` section by name. */
+  readonly rows?: RegExp | undefined;
   /** The length of one round. */
   readonly seconds: number;
   keep<Opened extends { close(): Promise<unknown> }>(opening: Promise<Opened>): Promise<Opened>;

@@ -31,21 +31,29 @@ function cpuMsWithDescendants(pid: number): number {
 }
 
 /** Starts a cluster of `count` hosts on loopback addresses, and returns its leader. */
-export async function serveHosts(count: number): Promise<Served> {
+export async function serveHosts(
+  count: number,
+  variables: Readonly<Record<string, string>> = {},
+  scheme: "http" | "https" = "https",
+): Promise<Served & { readonly token: string; readonly caFile: string | undefined }> {
   const root = removeOnExit(mkdtempSync(join(tmpdir(), "troika-served-")));
   const options = { cwd: root, env: { PATH: process.env.PATH, HOME: root } };
   const troika = (...args: string[]): string =>
     execFileSync(process.execPath, [MAIN, ...args], { ...options, encoding: "utf8", stdio: "pipe" });
-  writeFileSync(join(root, "variables.json"), JSON.stringify({ BENCH: "on", RATE_LIMIT_PER_S: "1000000" }));
+  writeFileSync(
+    join(root, "variables.json"),
+    JSON.stringify({ BENCH: "on", RATE_LIMIT_PER_S: "1000000", ...variables }),
+  );
   const { token } = JSON.parse(troika("token", "ops", "operator", "--file", "variables.json", "--json"));
   const port = await freePort(1);
   const hosts = Array.from({ length: count }, (_, nth) => ({
     name: `coordinator-${nth + 1}`,
     ip: `127.0.0.${nth + 1}`,
   }));
-  const names = hosts.flatMap(({ name, ip }) => ["--name", `${name}=https://${ip}:${port + 1}`]);
+  const names = hosts.flatMap(({ name, ip }) => ["--name", `${name}=${scheme}://${ip}:${port + 1}`]);
   troika("hosts", "init", "hosts", "--variables", "variables.json", "--public-port", `${port}`, ...names);
-  setDefaultCACertificates([readFileSync(join(root, "hosts/coordinator-1/tls/ca.pem"), "utf8")]);
+  const caFile = scheme === "https" ? join(root, "hosts/coordinator-1/tls/ca.pem") : undefined;
+  if (caFile !== undefined) setDefaultCACertificates([readFileSync(caFile, "utf8")]);
 
   const running = hosts.map(({ name, ip }) => {
     const serve = spawn(process.execPath, [MAIN, "serve", `hosts/${name}`], {
@@ -53,7 +61,12 @@ export async function serveHosts(count: number): Promise<Served> {
       stdio: "ignore",
       detached: true,
     });
-    return { name, url: `https://${ip}:${port}`, serve: killGroupOnExit(serve), exited: once(serve, "exit") };
+    return {
+      name,
+      url: `${scheme}://${ip}:${port}`,
+      serve: killGroupOnExit(serve),
+      exited: once(serve, "exit"),
+    };
   });
   const client = createClient({ urls: running.map(({ url }) => url), token });
   const { url, serve } = await eventually(
@@ -68,6 +81,7 @@ export async function serveHosts(count: number): Promise<Served> {
   return {
     url,
     token,
+    caFile,
     cpuMs: () => cpuMsWithDescendants(serve.pid ?? 0),
     async close() {
       for (const host of running) {

@@ -1,0 +1,28 @@
+/** Defines a row of the `interfaces` section: one piece of work, done through Troika and by a baseline. */
+import type { ClusterKind, Stage } from "./stage.ts";
+
+/** Two ways to do the same work. Each checks its own outcome, and returns its cost in milliseconds. */
+export interface Pair {
+  ours(): Promise<number>;
+  baseline(): Promise<number>;
+}
+
+export interface Row {
+  readonly name: string;
+  /** What the ratio divides by, such as "the CPU time of curl". */
+  readonly against: string;
+  /** The size of the small input, in `unit`. The large input is ten times as large. */
+  readonly small: number;
+  readonly unit: string;
+  /** The highest acceptable ratio for the large input. */
+  readonly target?: number;
+  /** Defaults to `single`. */
+  readonly cluster?: ClusterKind;
+  /** Set if the work sends no requests, so that the slow link would make no difference. */
+  readonly isLocal?: boolean;
+  /**
+   * Creates the input, outside the measurement. It is called once for each size and link, and the pair is then
+   * called once for each run.
+   */
+  prepare(stage: Stage, size: number): Promise<Pair>;
+}
