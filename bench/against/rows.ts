@@ -13,7 +13,9 @@ import { cpuMs } from "../vitals.ts";
 import {
   appendEvent,
   firstWrite,
+  LARGE_BACKLOG,
   putOperation,
+  putOperations,
   runLifecycles,
   submitBatch,
   submitNoop,
@@ -86,7 +88,7 @@ function load(
     times: 10,
     warmups: 2,
     async open(start) {
-      const cluster = await start();
+      const cluster = await start(LARGE_BACKLOG);
       const http = httpTo(cluster.url, connections);
       const send = await workload(http);
       return {
@@ -292,6 +294,7 @@ export const ROWS: readonly Row[] = [
   load("batch", "batches of 100 tasks, 4 connections", 4, (http) => submitBatch(http, 100)),
   life,
   load("operations", "operations, 32 connections", 32, putOperation),
+  load("operation-batch", "batches of 50 operations, 2 connections", 2, (http) => putOperations(http, 50)),
   load("events", "events, 32 connections", 32, appendEvent),
   load("read", "linearizable reads at a follower, 32 connections", 32, readAtFollower),
   failover,
