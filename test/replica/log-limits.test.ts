@@ -4,7 +4,8 @@
  */
 import { afterEach, describe, expect, test, vi } from "vitest";
 import type { ProposeResponse } from "../../src/replica/consensus/proposal-queue.ts";
-import { EVENT, Group, NAMES, rowsOf } from "./harness.ts";
+import { putOperation } from "../state-machine/machine.ts";
+import { EVENT, Group, NAMES, rowsOf, submission } from "./harness.ts";
 import type { Call } from "./platform.ts";
 
 let group: Group;
@@ -67,6 +68,24 @@ test("a log with many entries in each row stays below its limit", async () => {
   expect(logOf(group.leader).length).toBeLessThan(20);
 });
 
+test("a backlog is full only if a checkpoint wouldn't make space", async () => {
+  group = await Group.founded({ variables: { MEMORY_MB: "64", CHECKPOINT_ENTRIES: "5000" } });
+  let submitted = 0;
+  const submit = async (): Promise<string> => {
+    const items = Array.from({ length: 100 }, (_, index) => ({
+      index,
+      task: Object(submission(submitted++)).task,
+    }));
+    const { type } = await group.time.outcome(group.propose({ type: "submit-batch", items }));
+    await group.time.pass(10);
+    return type;
+  };
+  while ((await submit()) === "applied");
+  await group.time.outcome(group.call(group.leader, "/checkpoint", {}));
+  expect(submitted).toBeGreaterThan(5_000);
+  expect(await submit()).toBe("unavailable");
+});
+
 describe("large events", () => {
   const LARGE = { ...EVENT, body: JSON.stringify("x".repeat(1_000_000)) } as const;
 
@@ -91,7 +110,7 @@ describe("large events", () => {
   });
 
   test("trigger a checkpoint when they fill the memory, so that writes keep succeeding", async () => {
-    // The limit is 5 MB per replica, which three events reach before a regular checkpoint is due.
+    // The limit is 3.3 MB per replica, which two events reach before a regular checkpoint is due.
     group = await Group.founded({ variables: { MEMORY_MB: "64" } });
     const responses: string[] = [];
     for (let count = 0; count < 10; count++) {
@@ -99,6 +118,20 @@ describe("large events", () => {
       await group.time.pass(100);
     }
     expect(responses).toEqual(Array(10).fill("applied"));
+  });
+
+  test("are read a few at a time, however many readers there are", async () => {
+    group = await Group.founded();
+    await group.apply(putOperation("large", { payload: JSON.stringify("x".repeat(600_000)) }));
+    const read = { query: { type: "operation", operation_id: "large" }, consistency: "stale" };
+    let answered = 0;
+    const reads = Array.from({ length: 10 }, () =>
+      group.call(group.leader, "/read", read).finally(() => answered++),
+    );
+    await reads[0];
+    await new Promise((resolve) => setImmediate(resolve));
+    expect(answered).toBe(2);
+    expect(await group.time.outcome(Promise.all(reads))).toMatchObject(reads.map(() => ({ type: "answer" })));
   });
 
   test("are split across several checkpoints even if they are committed together", async () => {

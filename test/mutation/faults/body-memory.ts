@@ -9,6 +9,28 @@ const rule = (title: string) => test("test/router/body-memory.test.ts", title);
 
 export const bodyMemory: readonly Mutation[] = [
   {
+    id: "few-changes-fill-memory",
+    fault: "a nearly full cluster rejects writes until a checkpoint that never comes",
+    file: "src/replica/leader/admission.ts",
+    before: " - this.#checkpoints.toleratedBytes",
+    after: "",
+    killer: test(
+      "test/replica/log-limits.test.ts",
+      "a backlog is full only if a checkpoint wouldn't make space",
+    ),
+  },
+  {
+    id: "reads-unpaced",
+    fault: "many reads of a large record crash the Worker",
+    file: "src/replica/rpc-handlers.ts",
+    before: "engine.readPace.counted(engine.query(query))",
+    after: "engine.query(query)",
+    killer: test(
+      "test/replica/log-limits.test.ts",
+      "are read a few at a time, however many readers there are",
+    ),
+  },
+  {
     id: "submitter-displaces-worker",
     fault: "a submitter's upload makes a completion fail",
     file: ORDER,
