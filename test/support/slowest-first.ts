@@ -35,6 +35,7 @@ export const SLOWEST: readonly string[] = [
   "test/install/server.system.test.ts",
   "test/install/certificates.system.test.ts",
   "test/hosts/failover.test.ts",
+  "test/cluster/cloudflare-clock.system.test.ts",
   "test/clients/calldata.system.test.ts",
   "test/worker-sim/groth16/switches.test.ts",
   "test/backup/generations.test.ts",
