@@ -102,6 +102,23 @@ describe.skipIf(!hasToolchains)("a wait", () => {
     expect(ends.map(({ status }) => status)).toEqual(["cancelled", "completed"]);
   });
 
+  each(
+    ALL,
+    "sends one request for each response, whether or not more tasks have finished",
+    async ({ relays, run }) => {
+      const ids = unknownIds(1_505);
+      relays.fail(async (seen, readBody) => {
+        await readBody();
+        const asked = idsOf(seen);
+        const more = asked.length > 500;
+        return json({ ended: [], not_found: asked.slice(0, more ? 500 : 1), more });
+      });
+      expect(await run({ do: "wait_many", ids, later: [] })).toHaveLength(ids.length);
+      const polls = relays.saw(WAIT_MANY);
+      expect(polls.map((poll) => idsOf(poll).length)).toEqual([1_505, 1_005, 505, 5, 4, 3, 2, 1]);
+    },
+  );
+
   each(ALL, "reports a malformed id as not-found, and the other tasks as they end", async ({ run }) => {
     const id = await cancelledTask();
     const malformed = ["order-17", "", "..", `${id}\n`, "11111111-1111-1111-1111-111111111111"];
