@@ -5,6 +5,8 @@
  */
 
 import { ClientError } from "../../../src/client/index.ts";
+import { forEachConcurrently } from "../../../src/util/concurrently.ts";
+import { CONCURRENT_REQUESTS } from "../../prover/downloads/download-each.ts";
 import { hashOfResult } from "../../prover/downloads/parent-results.ts";
 import type { Delivery } from "../delivery/delivery.ts";
 
@@ -19,13 +21,16 @@ export async function compareParents(
   hashes: Readonly<Record<string, string>> | undefined,
 ): Promise<"same" | "changed" | "unknown"> {
   if (hashes === undefined) return "changed";
+  let isChanged = false;
   try {
-    for (const [taskId, hash] of Object.entries(hashes))
-      if (hashOfResult(await client.files.result(taskId, { signal })) !== hash) return "changed";
-    return "same";
+    await forEachConcurrently(Object.entries(hashes), CONCURRENT_REQUESTS, async ([taskId, hash]) => {
+      if (!isChanged && hashOfResult(await client.files.result(taskId, { signal })) !== hash)
+        isChanged = true;
+    });
+    return isChanged ? "changed" : "same";
   } catch (error) {
     if (!(error instanceof ClientError)) throw error;
-    return "unknown";
+    return isChanged ? "changed" : "unknown";
   }
 }
 

@@ -16,6 +16,7 @@ import type { ProofJob } from "../../contract/proof-job.ts";
 import { ProverError } from "../../failures/prover-error.ts";
 import type { CircuitFiles } from "../files/built-in-files.ts";
 import type { ThreadJob } from "../thread-job.ts";
+import { downloadEach } from "./download-each.ts";
 import { asMissingFiles } from "./missing-files.ts";
 
 const artifact = z.object({
@@ -140,9 +141,11 @@ export async function filesOf(
   cache: ArtifactCache,
 ): Promise<Readonly<Record<string, string>>> {
   try {
-    const paths: Record<string, string> = {};
-    for (const [name, artifact] of Object.entries(artifacts))
-      paths[name] = await withExtension(await cache.take(artifact), artifact.extension);
+    const files = Object.entries(artifacts).map(([name, file]) => ({ name, file, bytes: file.bytes }));
+    const paths = Object.fromEntries(files.map(({ name }) => [name, ""]));
+    await downloadEach(cache, files, async ({ name, file }) => {
+      paths[name] = await withExtension(await cache.take(file), file.extension);
+    });
     return paths;
   } catch (cause) {
     return asMissingFiles(cause);
