@@ -3,11 +3,22 @@
  * up to four cases, named like `download-cli/large/80ms`, and `--rows` selects among those names.
  */
 import { type Figure, median, rounded, type Section } from "../figure.ts";
+import { POOL_ROWS } from "./pool.ts";
 import type { Pair, Row } from "./row.ts";
+import { SEALING_ROWS } from "./sealing.ts";
 import { type Link, stages } from "./stage.ts";
-import { TRANSFER_ROWS } from "./transfers.ts";
+import { PRODUCTION_TRANSFER_ROWS, TRANSFER_ROWS } from "./transfers.ts";
+import { VERIFYING_ROWS } from "./verifying.ts";
+import { WAIT_ROWS } from "./waits.ts";
 
-const ROWS: readonly Row[] = [...TRANSFER_ROWS];
+const ROWS: readonly Row[] = [
+  ...TRANSFER_ROWS,
+  ...POOL_ROWS,
+  ...SEALING_ROWS,
+  ...VERIFYING_ROWS,
+  ...WAIT_ROWS,
+  ...PRODUCTION_TRANSFER_ROWS,
+];
 
 function casesOf(row: Row) {
   const links: readonly Link[] = row.isLocal ? ["loopback"] : ["loopback", "80ms"];

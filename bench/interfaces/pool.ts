@@ -1,0 +1,75 @@
+/** A pool's downloads, measured without the proof that would follow them. */
+import { strictEqual } from "node:assert";
+import { readdirSync } from "node:fs";
+import { writeFile } from "node:fs/promises";
+import { join } from "node:path";
+import type { StoredFile } from "../../src/client/index.ts";
+import { forEachConcurrently } from "../../src/util/concurrently.ts";
+import { openArtifactCache } from "../../worker-sim/artifacts/cache.ts";
+import type { Store } from "../../worker-sim/artifacts/stored.ts";
+import type { ProofJob } from "../../worker-sim/contract/proof-job.ts";
+import { fetchTaskFiles, INPUTS_DIRECTORY } from "../../worker-sim/prover/downloads/task-files.ts";
+import { type Cost, timed } from "./costs.ts";
+import { CURL_DOWNLOAD, curlDownload } from "./curl.ts";
+import type { Row } from "./row.ts";
+import type { Stage } from "./stage.ts";
+import { storedFile } from "./transfers.ts";
+
+async function taskFetcher(stage: Stage, files: NonNullable<ProofJob["files"]>, store: Store) {
+  const [directory, rules] = [join(stage.directory, "cache"), { hosts: {}, loopback: true }];
+  const cache = await openArtifactCache({ directory, bytes_max: 1e10, rules, store });
+  stage.defer(() => cache.close());
+  const { signal } = new AbortController();
+  return (): Promise<Cost> =>
+    cache.attempt(async (own) => {
+      const cost = await timed(() => fetchTaskFiles(cache, { files } as ProofJob, own, signal));
+      strictEqual(readdirSync(join(own, INPUTS_DIRECTORY)).length, Object.keys(files).length);
+      return cost;
+    });
+}
+
+const download: Row = {
+  name: "download-pool",
+  against: CURL_DOWNLOAD,
+  small: 10,
+  unit: "MB",
+  target: 1.5,
+  async prepare(stage, size) {
+    const file = await storedFile(stage, size * 1e6);
+    const fetchFiles = await taskFetcher(stage, { input: file }, stage.client.files);
+    return {
+      ours: async () => (await fetchFiles()).cpuMs,
+      baseline: async () => (await curlDownload(stage, file)).cpuMs,
+    };
+  },
+};
+
+/** On both sides, a request for a real task stands in for the lookup of each parent's result. */
+const parents: Row = {
+  name: "parents-pool",
+  against: "the time of 16 downloads at once",
+  small: 13,
+  unit: "parents",
+  target: 1.5,
+  async prepare(stage, size) {
+    const { files, tasks } = stage.client;
+    const stored = await Promise.all(Array.from({ length: size }, () => storedFile(stage, 100)));
+    const input = { preimage: ["7", String(Date.now())] };
+    const { task_id } = await stage.direct.tasks.submit("preimage", { input });
+    stage.defer(() => stage.direct.tasks.cancel(task_id));
+    async function result(parent: string) {
+      await tasks.get(task_id);
+      return { task_id: parent, circuit: "part", file: stored[Number(parent)] as StoredFile };
+    }
+    const names = Object.keys(stored);
+    const named = Object.fromEntries(names.map((parent) => [`part_${parent}`, { parent }]));
+    const fetchFiles = await taskFetcher(stage, named, { read: files.read, result });
+    const script = () =>
+      forEachConcurrently(names, 16, async (parent) =>
+        writeFile(join(stage.directory, parent), await files.bytes((await result(parent)).file.file_id)),
+      );
+    return { ours: async () => (await fetchFiles()).ms, baseline: async () => (await timed(script)).ms };
+  },
+};
+
+export const POOL_ROWS: readonly Row[] = [download, parents];
