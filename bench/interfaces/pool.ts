@@ -3,21 +3,20 @@ import { strictEqual } from "node:assert";
 import { readdirSync } from "node:fs";
 import { writeFile } from "node:fs/promises";
 import { join } from "node:path";
-import type { StoredFile } from "../../src/client/index.ts";
 import { forEachConcurrently } from "../../src/util/concurrently.ts";
 import { openArtifactCache } from "../../worker-sim/artifacts/cache.ts";
-import type { Store } from "../../worker-sim/artifacts/stored.ts";
 import type { ProofJob } from "../../worker-sim/contract/proof-job.ts";
 import { fetchTaskFiles, INPUTS_DIRECTORY } from "../../worker-sim/prover/downloads/task-files.ts";
 import { type Cost, timed } from "./costs.ts";
 import { CURL_DOWNLOAD, curlDownload } from "./curl.ts";
+import { fileResults } from "./results.ts";
 import type { Row } from "./row.ts";
 import type { Stage } from "./stage.ts";
 import { storedFile } from "./transfers.ts";
 
-async function taskFetcher(stage: Stage, files: NonNullable<ProofJob["files"]>, store: Store) {
+async function taskFetcher(stage: Stage, files: NonNullable<ProofJob["files"]>) {
   const [directory, rules] = [join(stage.directory, "cache"), { hosts: {}, loopback: true }];
-  const cache = await openArtifactCache({ directory, bytes_max: 1e10, rules, store });
+  const cache = await openArtifactCache({ directory, bytes_max: 1e10, rules, store: stage.client.files });
   stage.defer(() => cache.close());
   const { signal } = new AbortController();
   return (): Promise<Cost> =>
@@ -36,7 +35,7 @@ const download: Row = {
   target: 1.5,
   async prepare(stage, size) {
     const file = await storedFile(stage, size * 1e6);
-    const fetchFiles = await taskFetcher(stage, { input: file }, stage.client.files);
+    const fetchFiles = await taskFetcher(stage, { input: file });
     return {
       ours: async () => (await fetchFiles()).cpuMs,
       baseline: async () => (await curlDownload(stage, file)).cpuMs,
@@ -44,7 +43,6 @@ const download: Row = {
   },
 };
 
-/** On both sides, a request for a real task stands in for the lookup of each parent's result. */
 const parents: Row = {
   name: "parents-pool",
   against: "the time of 16 downloads at once",
@@ -52,22 +50,15 @@ const parents: Row = {
   unit: "parents",
   target: 1.5,
   async prepare(stage, size) {
-    const { files, tasks } = stage.client;
-    const stored = await Promise.all(Array.from({ length: size }, () => storedFile(stage, 100)));
-    const input = { preimage: ["7", String(Date.now())] };
-    const { task_id } = await stage.direct.tasks.submit("preimage", { input });
-    stage.defer(() => stage.direct.tasks.cancel(task_id));
-    async function result(parent: string) {
-      await tasks.get(task_id);
-      return { task_id: parent, circuit: "part", file: stored[Number(parent)] as StoredFile };
-    }
-    const names = Object.keys(stored);
-    const named = Object.fromEntries(names.map((parent) => [`part_${parent}`, { parent }]));
-    const fetchFiles = await taskFetcher(stage, named, { read: files.read, result });
+    const { files } = stage.client;
+    const ids = (await fileResults(stage, Array(size).fill(100))).map(({ task_id }) => task_id);
+    const named = Object.fromEntries(ids.map((parent, nth) => [`part_${nth}`, { parent }]));
+    const fetchFiles = await taskFetcher(stage, named);
     const script = () =>
-      forEachConcurrently(names, 16, async (parent) =>
-        writeFile(join(stage.directory, parent), await files.bytes((await result(parent)).file.file_id)),
-      );
+      forEachConcurrently(ids, 16, async (parent) => {
+        const { file } = await files.result(parent);
+        await writeFile(join(stage.directory, parent), await files.bytes(file?.file_id ?? ""));
+      });
     return { ours: async () => (await fetchFiles()).ms, baseline: async () => (await timed(script)).ms };
   },
 };

@@ -13,6 +13,8 @@ export interface Row {
   readonly against: string;
   /** The size of the small input, in `unit`. The large input is ten times as large. */
   readonly small: number;
+  /** Replaces `small` at 80 ms, for work that would otherwise spend most of the run waiting. */
+  readonly smallAt80ms?: number;
   readonly unit: string;
   /** The highest acceptable ratio for the large input. */
   readonly target?: number;

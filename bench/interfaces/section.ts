@@ -22,8 +22,9 @@ const ROWS: readonly Row[] = [
 
 function casesOf(row: Row) {
   const links: readonly Link[] = row.isLocal ? ["loopback"] : ["loopback", "80ms"];
-  return Object.entries({ small: row.small, large: 10 * row.small }).flatMap(([scale, size]) =>
+  return Object.entries({ small: 1, large: 10 }).flatMap(([scale, factor]) =>
     links.map((link) => {
+      const size = factor * (link === "80ms" ? (row.smallAt80ms ?? row.small) : row.small);
       const target = scale === "large" ? row.target : undefined;
       return { name: `${row.name}/${scale}/${link}`, row, size, link, target };
     }),

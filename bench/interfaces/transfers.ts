@@ -1,5 +1,5 @@
-/** Uploads and downloads through each client, a backup and plain HTTP. The CLI uses the JavaScript client. */
-import { strictEqual } from "node:assert";
+/** Uploads and downloads through each client, the CLI, a backup and plain HTTP. */
+import { ok, strictEqual } from "node:assert";
 import { hash } from "node:crypto";
 import { once } from "node:events";
 import { createReadStream, createWriteStream, mkdtempSync, rmSync, writeFileSync } from "node:fs";
@@ -15,6 +15,7 @@ import { timed } from "./costs.ts";
 import { CURL_DOWNLOAD, curlDownload, curlUpload } from "./curl.ts";
 import { CLIENTS, startClient } from "./drivers.ts";
 import { seededBytes } from "./inputs.ts";
+import { fileResults } from "./results.ts";
 import type { Row } from "./row.ts";
 import type { Stage } from "./stage.ts";
 
@@ -63,6 +64,27 @@ const upload = (language: Language): Row => ({
     };
   },
 });
+
+/** Subtracts the cost of a tiny download, because other rows measure starting a command. */
+const downloadByCli: Row = {
+  name: "download-cli",
+  against: CURL_DOWNLOAD,
+  small: 10,
+  unit: "MB",
+  target: 2,
+  async prepare(stage, size) {
+    const results = await fileResults(stage, [size * 1e6, 100]);
+    const [large, tiny] = results.toSorted((a, b) => b.file.bytes - a.file.bytes);
+    ok(large && tiny);
+    const save = async (id: string) => (await stage.troika("proof", id, "--out", `${id}.bin`)).cpuMs;
+    // Fill Node's compile cache.
+    await save(tiny.task_id);
+    return {
+      ours: async () => (await save(large.task_id)) - (await save(tiny.task_id)),
+      baseline: async () => (await curlDownload(stage, large.file)).cpuMs,
+    };
+  },
+};
 
 /** Leaves out the export, which would include the files of other rows. */
 const backUpFile: Row = {
@@ -145,6 +167,7 @@ function inProduction({ target: _, ...row }: Row, small: number): Row {
 
 export const TRANSFER_ROWS: readonly Row[] = [
   ...CLIENTS.map(download),
+  downloadByCli,
   backUpFile,
   downloadByHttp,
   ...CLIENTS.map(upload),

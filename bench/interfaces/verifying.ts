@@ -4,7 +4,9 @@
  */
 import { ok } from "node:assert";
 import type { CircuitDefinition } from "../../src/api/circuits.ts";
-import { bbWasm } from "../../src/dashboard/build.ts";
+import { bbWasm, mclWasm } from "../../src/dashboard/build.ts";
+import { curves, installCurve } from "../../src/proofs/curves/index.ts";
+import { onMcl } from "../../src/proofs/curves/mcl.ts";
 import { compileModule } from "../../src/proofs/poseidon/poseidon.ts";
 import { circuitDefinition, registeredVerifier } from "../../src/proofs/registered/index.ts";
 import { installBb } from "../../src/proofs/systems/noir/bb-wasm.ts";
@@ -21,6 +23,16 @@ interface Sample {
   readonly public_inputs: readonly string[];
 }
 
+let mcl: Promise<void> | undefined;
+
+/** Gives this process the same fast curves as the Worker. */
+function useMcl(): Promise<void> {
+  mcl ??= mclWasm().then((wasm) => {
+    for (const curve of curves) installCurve(curve, () => onMcl(curve, compileModule(wasm)));
+  });
+  return mcl;
+}
+
 const signalsOf = (values: readonly string[]) => [{ name: "s", count: values.length }];
 
 function verifyRow(system: string, load: () => Sample | Promise<Sample>): Row {
@@ -35,6 +47,7 @@ function verifyRow(system: string, load: () => Sample | Promise<Sample>): Row {
       const { definition, proof, public_inputs } = await load();
       const circuit = `verify-${system}`;
       await client.circuits.put(circuit, definition as CircuitDefinition);
+      await useMcl();
       const verify = registeredVerifier(circuitDefinition.parse(definition));
       const request = {
         circuit,
@@ -42,7 +55,7 @@ function verifyRow(system: string, load: () => Sample | Promise<Sample>): Row {
         ...(public_inputs.length > 0 && { public_inputs: [...public_inputs] }),
       };
       const remote = async () => ok((await client.circuits.verify(request)).valid);
-      const local = async () => ok(verify({ public_inputs }, { proof, public_inputs }).valid);
+      const local = async () => ok(verify({ public_inputs }, request).valid);
       async function msOf(one: () => Promise<void>): Promise<number> {
         const all = async () => {
           for (let done = 0; done < size; done++) await one();

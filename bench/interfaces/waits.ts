@@ -31,6 +31,7 @@ export const WAIT_ROWS: readonly Row[] = CLIENTS.map((language) => ({
   name: `wait-many-${language}`,
   against: "the time to list them",
   small: 1_500,
+  smallAt80ms: 300,
   unit: "tasks",
   target: 1.5,
   async prepare(stage, size) {
