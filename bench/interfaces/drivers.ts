@@ -18,21 +18,19 @@ export async function startClient(stage: Stage, language: Language) {
   built ??= buildDrivers(removeOnExit(mkdtempSync(join(tmpdir(), "troika-drivers-"))));
   const driver = startDriver((await built)[language], { ...stage.env, HOME: process.env.HOME });
   stage.defer(driver.stop);
-  await driver.run({ do: "list", filter: { tag: "none" } });
+  await driver.run({ do: "list", filter: { status: "assigned", limit: 1 } });
   return async <Value>(operation: Operation) => {
-    const [began, before] = [performance.now(), cpuMsOf(driver.pid ?? 0)];
+    const [began, before] = [performance.now(), cpuClocksOf(driver.pid ?? 0)];
     const value = await driver.run<Value>(operation);
-    return { value, ms: performance.now() - began, cpuMs: cpuMsOf(driver.pid ?? 0) - before };
+    const [ms, after] = [performance.now() - began, cpuClocksOf(driver.pid ?? 0)];
+    return { value, ms, cpuMs: Math.max(after.ticks - before.ticks, after.living - before.living) };
   };
 }
 
-function cpuMsOf(pid: number): number {
-  // Only the ticks include threads that have exited, but they are as coarse as 10 ms.
-  const living = readdirSync(`/proc/${pid}/task`).map((thread) => threadMs(pid, thread));
-  return Math.max(
-    cpuMs(pid),
-    living.reduce((sum, ms) => sum + ms),
-  );
+/** Only the ticks include threads that have exited, but they are as coarse as 10 ms. */
+function cpuClocksOf(pid: number): { readonly ticks: number; readonly living: number } {
+  const threads = readdirSync(`/proc/${pid}/task`).map((thread) => threadMs(pid, thread));
+  return { ticks: cpuMs(pid), living: threads.reduce((sum, ms) => sum + ms) };
 }
 
 function threadMs(pid: number, thread: string): number {

@@ -31,6 +31,7 @@ const download: Row = {
   name: "download-pool",
   against: CURL_DOWNLOAD,
   small: 10,
+  smallAt80ms: 2,
   unit: "MB",
   target: 1.5,
   async prepare(stage, size) {

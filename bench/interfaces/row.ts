@@ -16,7 +16,7 @@ export interface Row {
   /** Replaces `small` at 80 ms, for work that would otherwise spend most of the run waiting. */
   readonly smallAt80ms?: number;
   readonly unit: string;
-  /** The highest acceptable ratio for the large input. */
+  /** The highest acceptable ratio for an input of ten times `small`. */
   readonly target?: number;
   /** Defaults to `single`. */
   readonly cluster?: ClusterKind;

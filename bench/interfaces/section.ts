@@ -25,7 +25,7 @@ function casesOf(row: Row) {
   return Object.entries({ small: 1, large: 10 }).flatMap(([scale, factor]) =>
     links.map((link) => {
       const size = factor * (link === "80ms" ? (row.smallAt80ms ?? row.small) : row.small);
-      const target = scale === "large" ? row.target : undefined;
+      const target = size === 10 * row.small ? row.target : undefined;
       return { name: `${row.name}/${scale}/${link}`, row, size, link, target };
     }),
   );

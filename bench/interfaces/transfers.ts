@@ -37,7 +37,7 @@ const download = (language: Language): Row => ({
   name: `download-${language}`,
   against: CURL_DOWNLOAD,
   unit: "MB",
-  ...(language === "javascript" ? { small: 10, target: 2 } : { small: 2 }),
+  ...(language === "javascript" ? { small: 10, smallAt80ms: 2, target: 2 } : { small: 2 }),
   async prepare(stage, size) {
     const [file, run] = [await storedFile(stage, size * 1e6), await startClient(stage, language)];
     return {
@@ -70,6 +70,7 @@ const downloadByCli: Row = {
   name: "download-cli",
   against: CURL_DOWNLOAD,
   small: 10,
+  smallAt80ms: 2,
   unit: "MB",
   target: 2,
   async prepare(stage, size) {
@@ -91,6 +92,7 @@ const backUpFile: Row = {
   name: "download-backup",
   against: CURL_DOWNLOAD,
   small: 10,
+  smallAt80ms: 2,
   unit: "MB",
   target: 2,
   async prepare(stage, size) {

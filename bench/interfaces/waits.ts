@@ -8,22 +8,26 @@ import { CLIENTS, startClient } from "./drivers.ts";
 import { seededBytes } from "./inputs.ts";
 import type { Row } from "./row.ts";
 
-/** The tasks of each size, which all of these rows share. */
-const finished = new Map<number, readonly string[]>();
+async function changeAll({ tasks }: Client, action: "cancel" | "delete", circuit: string): Promise<void> {
+  for (let remaining = 1; remaining > 0; )
+    ({ remaining } = await tasks.bulk({ action, filter: { circuit } }));
+}
 
-async function cancelledTasks({ tasks }: Client, count: number, tag: string): Promise<readonly string[]> {
+async function cancelledTasks(client: Client, count: number, circuit: string): Promise<readonly string[]> {
+  const { circuits, tasks } = client;
+  await circuits.put(circuit, { system: "external" });
   const ids: string[] = [];
   while (ids.length < count) {
-    const items = Array.from({ length: Math.min(BATCH_ITEMS_MAX, count - ids.length) }, () => {
-      const secret = String(BigInt(`0x${seededBytes(16).toString("hex")}`));
-      return { circuit: "preimage", input: { preimage: ["7", secret] }, tags: [tag] };
-    });
+    const items = Array.from({ length: Math.min(BATCH_ITEMS_MAX, count - ids.length) }, () => ({
+      circuit,
+      input: { nonce: seededBytes(16).toString("hex") },
+    }));
     for (const item of (await tasks.batch(items)).items) {
       if (!("task_id" in item)) throw new Error(item.problem.detail);
       ids.push(item.task_id);
     }
   }
-  while ((await tasks.bulk({ action: "cancel", filter: { tag } })).remaining > 0);
+  await changeAll(client, "cancel", circuit);
   return ids;
 }
 
@@ -35,9 +39,10 @@ export const WAIT_ROWS: readonly Row[] = CLIENTS.map((language) => ({
   unit: "tasks",
   target: 1.5,
   async prepare(stage, size) {
-    const tag = `waited-${size}`;
-    const ids = finished.get(size) ?? (await cancelledTasks(stage.direct, size, tag));
-    finished.set(size, ids);
+    const circuit = `waited-${size}`;
+    const ids = await cancelledTasks(stage.direct, size, circuit);
+    // A filtered list scans all tasks, so leftovers would slow the baseline of later cases.
+    stage.defer(() => changeAll(stage.direct, "delete", circuit));
     const run = await startClient(stage, language);
     async function msOf(operation: Operation): Promise<number> {
       const { value, ms } = await run<readonly unknown[]>(operation);
@@ -46,7 +51,7 @@ export const WAIT_ROWS: readonly Row[] = CLIENTS.map((language) => ({
     }
     return {
       ours: () => msOf({ do: "wait_many", ids, later: [] }),
-      baseline: () => msOf({ do: "list", filter: { tag, limit: LIST_LIMIT_MAX } }),
+      baseline: () => msOf({ do: "list", filter: { circuit, limit: LIST_LIMIT_MAX } }),
     };
   },
 }));
