@@ -78,3 +78,16 @@ test("a command never receives a blank that circom would read as 0", async () =>
     message: expect.stringContaining("input.salt is blank"),
   });
 });
+
+test("a command that reads the input file itself never receives a blank either", async () => {
+  const run = ["sh", "-c", "exit 3", "{file:input}"] as const;
+  const prover = serve({ run: [...run] }, { system: "groth16", artifacts: { wasm: stored("a wasm") } });
+  const prove = (content: string) => prover.prove({ ...TASK, files: { input: stored(content) } });
+  for (const content of ['{"salt":""}', '{"salt":[" "]}', '{"salt":"\\t"}'])
+    await expect(prove(content)).rejects.toMatchObject({
+      code: "invalid-input",
+      message: expect.stringMatching(/input\.salt.* is blank/),
+    });
+  for (const content of ['{"salt":"0"}', 'a format of its own: ""'])
+    await expect(prove(content)).rejects.toMatchObject({ code: "exit-3" });
+});

@@ -1,5 +1,6 @@
 /** Reads a task's `input` file, which supplies private signals in addition to the inline ones. */
 import { constants } from "node:buffer";
+import { createReadStream } from "node:fs";
 import { readFile, stat } from "node:fs/promises";
 import { isDeepStrictEqual } from "node:util";
 import { parseExactJson, parseJson } from "../../../src/api/json-file.ts";
@@ -87,4 +88,22 @@ export async function withInputFile(
   } catch (error) {
     throw error instanceof InvalidField ? new ProverError("invalid-input", error.message) : error;
   }
+}
+
+/**
+ * Parses a file that a command reads itself, but only if it may contain a blank string, because parsing a large
+ * file blocks the pool. Returns undefined otherwise, or if the file isn't JSON.
+ */
+export async function readIfMaybeBlank(path: string): Promise<unknown> {
+  let carried = "";
+  for await (const chunk of createReadStream(path, "latin1")) {
+    const text = carried + chunk;
+    // Escapes and non-ASCII characters can be whitespace too.
+    if (/"\s*"|[\\\x80-\xff]/.test(text))
+      return readInputFile(path).catch((error: unknown) => {
+        if (!(error instanceof InvalidField)) throw error;
+      });
+    carried = text.trimEnd().endsWith('"') ? '"' : "";
+  }
+  return undefined;
 }
