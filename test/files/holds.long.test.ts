@@ -1,6 +1,7 @@
 /** Uploads one file for each of 100,000 tasks on a real cluster, and sends every task twice. */
 import { expect, onTestFinished, test } from "vitest";
 import { createClient, type StoredFile } from "../../src/client/index.ts";
+import { troika } from "../cli/in-process.ts";
 import { ready, startCluster } from "../cluster/harness.ts";
 import { startMemoryBucket } from "../support/memory-bucket.ts";
 import { sha256Of } from "./support.ts";
@@ -37,8 +38,7 @@ test("100,000 resent tasks end exactly their own holds on one file", { timeout: 
     }
   expect(await listed()).toMatchObject([{ holds: 1, task_count: TASKS }]);
 
-  for (const action of ["cancel", "delete"] as const)
-    await tasks.bulk({ action, filter: { circuit: "job" } });
+  for (const action of ["cancel", "delete"]) await troika(action, "--circuit", "job", "--url", cluster.url);
   expect(await listed()).toMatchObject([{ holds: 1, task_count: 0 }]);
   await files.release(unused);
   await expect.poll(() => bucket.objects.size, { timeout: 60_000 }).toBe(0);

@@ -56,4 +56,31 @@ export const files: readonly Mutation[] = [
     after: "endHolds(state, storedIds(task.files), { holds, by });",
     killer: FOREIGN_FILE,
   },
+  {
+    id: "named-hold-ends-twice",
+    fault: "a repeated request ends another upload's hold",
+    file: "src/state-machine/apply/holds.ts",
+    before: 'state.put("keys", keyOf(hold), { ...record, outcome: { ...outcome, held_until: 0 } });',
+    after: "",
+    killer: test(
+      "test/state-machine/holds.test.ts",
+      "a replay ends only the holds that it names, and only once",
+    ),
+  },
+  {
+    id: "fingerprint-omits-files",
+    fault: "a sealed task with another file receives the first task's proof",
+    file: "src/client/sealed.ts",
+    before: "sha256: digest(), extension",
+    after: "extension",
+    killer: test("test/client/fingerprint.test.ts", "any other content gives another task"),
+  },
+  {
+    id: "import-takes-bucket",
+    fault: "an import into a shared bucket lets two clusters delete each other's files",
+    file: "cli/backup/import.ts",
+    before: "if (!flags.reuseBucket)",
+    after: "if (false)",
+    killer: test("test/backup/restore.test.ts", "refuses another cluster's R2 bucket"),
+  },
 ];
