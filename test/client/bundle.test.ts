@@ -18,6 +18,8 @@ test("the client bundles into a small browser script with only the decoder's lib
     metafile: true,
     logLevel: "silent",
   });
-  expect(Object.keys(metafile.inputs).filter((file) => /node_modules\/(?!@exodus\/bytes\/)/.test(file))).toEqual([]);
+  expect(
+    Object.keys(metafile.inputs).filter((file) => /node_modules\/(?!@exodus\/bytes\/)/.test(file)),
+  ).toEqual([]);
   expect(outputFiles[0]?.contents.length).toBeLessThan(BYTES_MAX);
 });

@@ -113,7 +113,9 @@ def requests():
 for task in client.batch("echo", requests()):
     task.wait(60).save("result")
     print(Path("result").read_text())`);
-    expect(printed.trim().split("\n")).toEqual([100, 200, 300].map((n) => `{'order': {'amount': ${n}}} ${n}`));
+    expect(printed.trim().split("\n")).toEqual(
+      [100, 200, 300].map((n) => `{'order': {'amount': ${n}}} ${n}`),
+    );
   });
 
   test("an iterator of parents applies to every batch item that shares it", async () => {

@@ -171,7 +171,10 @@ export const client: readonly Mutation[] = [
     file: "src/client/committed-operations.ts",
     before: "const AHEAD_POLL_MS = 5_000;",
     after: "const AHEAD_POLL_MS = 250;",
-    killer: test("test/client/readers.unit.test.ts", "beyond the end of the log, is told once and polls slowly"),
+    killer: test(
+      "test/client/readers.unit.test.ts",
+      "beyond the end of the log, is told once and polls slowly",
+    ),
   },
   {
     id: "reader-dies-in-outage",
