@@ -1,4 +1,4 @@
-/** Restores the numbers in events and operations, which the client rounds, so that views can show them. */
+/** Restores the spelling of the numbers in events and operations, so that views can show them. */
 import { changesSpelling, withExactNumbers } from "../util/exact-numbers.ts";
 import type { OperationView } from "./operations.ts";
 
@@ -8,7 +8,8 @@ import type { OperationView } from "./operations.ts";
  */
 export function asWritten<Value>(value: Value, text: string | undefined): Value {
   if (text === undefined) return value;
-  return withExactNumbers({ value, text }, changesSpelling) as Value;
+  // Parse the text again, because the client has already replaced the large numbers in `value`.
+  return withExactNumbers({ value: JSON.parse(text), text }, changesSpelling) as Value;
 }
 
 /** Like {@link asWritten}, for an operation from the client. The result has only the API's fields. */

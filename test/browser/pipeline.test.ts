@@ -104,6 +104,9 @@ describe.skipIf(browserMissing() !== undefined)("a pipeline on the dashboard", (
     await page.locator(`.step[aria-current][href$="${failed}"]`).waitFor();
     await tabTo(page, "Retry");
     await press(page, "Enter");
+    await page.getByRole("dialog").getByText("2 later pipeline steps will be reopened").waitFor();
+    await tabTo(page, "Retry the task");
+    await press(page, "Enter");
     await expect.poll(statuses, { timeout: 20_000 }).not.toContain("Failed");
     await client.tasks.bulk({ action: "cancel", filter: { circuit: "block-range" } });
   });

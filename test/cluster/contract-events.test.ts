@@ -282,8 +282,11 @@ describe("?include=system", () => {
     await cluster.fault(leader, "isolate");
     const lost = await isolated.find("the loss", (each) => systemName(each) === "raft.leader_lost");
     expect(lost.id).toBeUndefined();
-    await isolated.find("the partition", (each) => systemName(each) === "partition.detected");
-    await isolated.find("its lost quorum", (each) => JSON.stringify(each).includes('"lost_quorum":true'));
+    const cutOff = await isolated.find("the partition", (each) => systemName(each) === "partition.detected");
+    expect(JSON.parse(cutOff.data).System["partition.detected"]).toMatchObject({
+      node_id: leader,
+      lost_quorum: true,
+    });
     const next = await eventually("another leader", async () => {
       const name = await leaderOf(cluster);
       return name !== leader && name;

@@ -93,6 +93,16 @@ export async function checkVerdict(subject: Subject, { conditions, idle }: Row):
     const write = (retryForMs: number) =>
       client.events.append({ Critical: { Noted: {} } }, { retry_for_ms: retryForMs });
     const check = () => troika("cluster", "--check", "--url", url);
+    if (conditions.every((condition) => condition === "stopped" || condition === "frozen")) {
+      // No replica can describe the cluster, so the CLI fails with the error of the last one that it tried.
+      const seen = { overview: await client.overview(), at: Date.now() };
+      expect(verdictOf(seen, { failure: undefined, leaderless_ms: 0 }).headline).toBe("No quorum");
+      await Promise.all([
+        expect(check()).rejects.toThrow(/stopped|not responding/),
+        expect(write(0)).rejects.toThrow(),
+      ]);
+      return;
+    }
     if (up < 2) {
       // Don't wait for this verdict, because it must be right from the first look.
       expect(await look(client, url)).toMatchObject({

@@ -87,9 +87,7 @@ function Reasons({ task }: Props) {
           under <a href={href("circuits")}>Circuits</a>.
         </p>
       )}
-      {unmatched && (task.waiting?.for !== "worker" || task.requires !== undefined) && (
-        <Unmatched task={task} />
-      )}
+      {unmatched && <Unmatched task={task} />}
       {delayed && (
         <p>This task will not be assigned before {moment(Date.parse(not_before), Date.now(), true)}.</p>
       )}
