@@ -47,6 +47,30 @@ test("a task that is sealed again is a duplicate, and its second upload is delet
   expect((await files.list()).items.filter(({ task_count }) => task_count === 0)).toEqual([]);
 });
 
+test("a duplicate can be sent again, although its upload has been deleted", async () => {
+  const order = { input: { attempt: "timed out" } };
+  const first = await idOf(order);
+  const again = await bodyOf(order);
+  expect([await send(again), await send(again)]).toEqual([first, first]);
+});
+
+test("a sealed body is recognized without the secret, after its file has been erased", async () => {
+  const { circuits, files, tasks, workers } = cluster.client;
+  const { vk_hash } = await circuits.put("proved", { system: "external" });
+  const body = await bodyOf({ circuit: "proved", duplicate_secret: undefined });
+  const taskId = await send(body, "proved");
+  const worker = { worker_id: "w", boot_id: "b" };
+  const offer = { circuits: [{ name: "proved", vk_hash }], recipients: [pools.recipient] };
+  await workers.register({ ...worker, ...offer, max_concurrent_tasks: 1, capabilities: ["files"] });
+  const [lease] = await workers.pull("w", { boot_id: "b", max: 1, wait: 25 });
+  const proof = await files.upload(Buffer.from("result"));
+  await workers.complete(lease?.lease_id ?? "", { worker_id: "w", proof });
+  await expect(files.bytes(body.files?.scan?.file_id ?? "")).rejects.toMatchObject({
+    code: "file-not-found",
+  });
+  expect(await tasks.submit("proved", body)).toMatchObject({ task_id: taskId, status: "cached" });
+});
+
 test("a task that didn't complete is submitted anew", async () => {
   const order = { input: { attempt: "canceled" } };
   const first = await idOf(order);

@@ -18,7 +18,7 @@ import {
 import { backUp, changeCircuit, restore, rotateToken, setUp } from "./operating.ts";
 import { lookAround, searchExport } from "./privacy.ts";
 import { Site } from "./site.ts";
-import { letExpire, resend, resendWithForeignFile, submit } from "./submitting.ts";
+import { letExpire, resealAndResend, resend, resendWithForeignFile, submit } from "./submitting.ts";
 import { changeByTag, changeOne } from "./task-actions.ts";
 import { endLease, pull, restartWorker } from "./workers.ts";
 import { type Move, World } from "./world.ts";
@@ -28,6 +28,7 @@ const WEIGHTS: readonly (readonly [Move, number])[] = [
   [letExpire, 1],
   [resend, 8],
   [resendWithForeignFile, 6],
+  [resealAndResend, 6],
   [restartAndRepeat, 6],
   [loseResponse, 3],
   [overlapCalls, 5],

@@ -68,10 +68,12 @@ export const isFinished = (task: Task): boolean => task.status === "completed" |
 export const isOpen = (task: Task): boolean => !isFinished(task);
 export const parentIdsOf = ({ after = {} }: Content): readonly string[] => Object.values(after);
 
-/** With a fingerprint, the plaintext and the recipient identify a sealed task. Otherwise its envelope does. */
+export const hasFingerprint = ({ sealed }: Content): boolean => sealed?.sealed.fingerprint !== undefined;
+
+/** With a fingerprint, the plaintext and the recipient identify a sealed task. Otherwise its ciphertexts do. */
 function identityOf(content: Content): string {
-  const { recipient, fingerprint } = content.sealed?.sealed ?? {};
-  return JSON.stringify(fingerprint === undefined ? content : { ...content, sealed: recipient });
+  const recipient = content.sealed?.sealed.recipient;
+  return JSON.stringify(hasFingerprint(content) ? { ...content, sealed: recipient, text: "" } : content);
 }
 
 export type Held = Pick<StoredFile, "file_id" | "hold">;

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import type { StoredFile, WriteOptions } from "../../src/client/index.ts";
 import { seal } from "../../src/client/sealed.ts";
-import { CIRCUITS, type Content, parentIdsOf, type Task, TENANTS } from "./model.ts";
+import { CIRCUITS, type Content, hasFingerprint, parentIdsOf, type Task, TENANTS } from "./model.ts";
 import { PRIVATE, rejectionOf, type World } from "./world.ts";
 
 const DAY_MS = 86_400_000;
@@ -31,14 +31,20 @@ export function randomText(world: World): string {
   return world.random.chance(0.6) ? shared : world.unique(shared);
 }
 
-/** Seals the content to either recipient. */
+/** Seals the content to either recipient. The cluster can't decrypt a file, so any new text can be its ciphertext. */
 async function withEnvelope(world: World, content: Content, isRecognized: boolean): Promise<Content> {
   const { circuit, secret, owner } = content;
   const sealing = {
     recipient: world.random.pick(world.recipients),
     ...(isRecognized && { duplicate_secret: owner.repeat(11) }),
   };
-  return { ...content, sealed: await seal(circuit, { input: { secret } }, sealing) };
+  const file = content.text !== undefined && { text: world.unique(`${PRIVATE}ciphertext`) };
+  return { ...content, ...file, sealed: await seal(circuit, { input: { secret } }, sealing) };
+}
+
+export function resealed(world: World, content: Content): Promise<Content> {
+  world.note("seal a task again");
+  return withEnvelope(world, content, true);
 }
 
 /** Returns new content, or sometimes that of an existing task. */
@@ -47,22 +53,20 @@ export async function randomContent(world: World): Promise<Content> {
   const owner = random.pick(TENANTS);
   const own = model.tasks.filter(({ content }) => content.owner === owner);
   const earlier = random.chance(0.3) ? random.pick(own) : undefined;
-  if (earlier?.content.sealed?.sealed.fingerprint !== undefined) {
-    world.note("seal a task again");
-    return withEnvelope(world, earlier.content, true);
-  }
+  if (earlier !== undefined && hasFingerprint(earlier.content)) return resealed(world, earlier.content);
   if (earlier !== undefined) return earlier.content;
-  const base = { owner, circuit: random.pick(CIRCUITS), secret: world.unique(`${PRIVATE}${owner}-input`) };
+  const base = {
+    owner,
+    circuit: random.pick(CIRCUITS),
+    secret: world.unique(`${PRIVATE}${owner}-input`),
+    ...(random.chance(0.5) && { text: randomText(world) }),
+  };
   if (random.chance(0.15)) return withEnvelope(world, base, random.chance(0.7));
   const parents = Array.from({ length: random.chance(0.6) ? random.between(1, 3) : 0 }, () =>
     random.pick(random.chance(0.03) ? model.tasks : own.slice(-10)),
   ).filter((parent) => parent !== undefined);
   const after = Object.fromEntries(parents.map(({ id }, index) => [`parent${index}`, id]));
-  return {
-    ...base,
-    ...(random.chance(0.5) && { text: randomText(world) }),
-    ...(parents.length > 0 && { after }),
-  };
+  return { ...base, ...(parents.length > 0 && { after }) };
 }
 
 /** Returns a submission of this content with random options. */
@@ -124,8 +128,8 @@ function allowedOutcomes(world: World, submission: Submission): readonly string[
   const { state } = world.model;
   const { content, file } = submission;
   const duplicate = world.model.duplicateOf(content);
-  const lacksFile = file !== undefined && !mayUseFile(world, submission) && duplicate?.status !== "completed";
-  const early = lacksFile ? "file-not-found" : duplicate && "cached";
+  const lacksFile = file !== undefined && !mayUseFile(world, submission);
+  const early = duplicate ? "cached" : lacksFile ? "file-not-found" : undefined;
   // A router that hasn't heard of the retirement yet leaves the decision to the state machine.
   if (state.retired.has(content.circuit)) return ["circuit-retired", ...(early ? [early] : [])];
   const lacksParent = parentIdsOf(content).some((id) => state.tasks.get(id)?.content.owner !== content.owner);

@@ -2,8 +2,8 @@
 import assert from "node:assert/strict";
 import { setTimeout as sleep } from "node:timers/promises";
 import { compare } from "./comparison.ts";
-import { isOpen, type Task } from "./model.ts";
-import { randomSubmission, send, settle, submissionOf, upload } from "./submission.ts";
+import { hasFingerprint, isOpen, type Task } from "./model.ts";
+import { randomSubmission, resealed, send, settle, submissionOf, upload } from "./submission.ts";
 import type { Move, World } from "./world.ts";
 
 const DEADLINE_MS = 1_000;
@@ -46,6 +46,18 @@ export const resend: Move = async (world) => {
   const reply = await send(world, submission);
   if (!world.model.storedFiles().has(task.file.file_id))
     world.note(`resend with an erased file: ${reply.outcome}`);
+  settle(world, submission, reply, false);
+};
+
+/** Seals a task again and sends it twice. If it is a duplicate, the first request deletes its new upload. */
+export const resealAndResend: Move = async (world) => {
+  const task = world.random.pick(world.model.tasks.filter((one) => one.file && hasFingerprint(one.content)));
+  if (task === undefined) return;
+  const content = await resealed(world, task.content);
+  const submission = submissionOf(world, content, await upload(world, content));
+  settle(world, submission, await send(world, submission));
+  const reply = await send(world, submission);
+  world.note(`resend a resealed task: ${reply.outcome}`);
   settle(world, submission, reply, false);
 };
 

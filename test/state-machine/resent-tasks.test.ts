@@ -9,7 +9,7 @@ const DAY_MS = 86_400_000;
 const [ann, bob] = [{ owner: "ann" }, { owner: "bob" }];
 const NOT_FOUND = { code: "file-not-found" };
 
-function setUp(v = 19) {
+function setUp(v = 20) {
   const m = Object.assign(new PipelineMachine(), { v });
   m.begin();
   m.join("w", ["files"]);
@@ -57,11 +57,22 @@ test("a batch recognizes a proved task whose file is erased", () => {
   });
 });
 
-test("a missing file is rejected unless the caller has a completed task with that content", () => {
+test.each([
+  [19, NOT_FOUND],
+  [20, { cached: true, task_id: "t", status: "pending" }],
+])("version %i handles an open task that is resent with a missing copy of its file", (v, outcome) => {
+  const { m, upload, send } = setUp(v);
+  const x = upload("x", "1");
+  send("t", { x });
+  expect(send("again", { x: { ...x, file_id: "missing" } })).toMatchObject(outcome);
+  expect(m.records.get("tasks", "t")?.files).toEqual({ x });
+});
+
+test("a missing file is rejected unless the caller has a task with that content", () => {
   const { m, upload, send } = setUp();
   const x = upload("x", "1");
   send("t", { x });
-  expect(send("while-open", { x: { ...x, file_id: "missing" } })).toMatchObject(NOT_FOUND);
+  expect(send("open-of-bob", { x }, bob)).toMatchObject(NOT_FOUND);
   m.prove();
   expect(send("of-bob", { x }, bob)).toMatchObject(NOT_FOUND);
   m.change("delete-task", "t");
@@ -69,11 +80,13 @@ test("a missing file is rejected unless the caller has a completed task with tha
 });
 
 test("a duplicate neither adopts nor releases another owner's file", () => {
-  const { m, upload, send } = setUp();
-  const { file_id, ...content } = upload("of-bob", "1", bob);
-  send("t", { x: { url: "https://example.com/x", ...content } });
-  expect(send("open", { x: { file_id, ...content } })).toMatchObject(NOT_FOUND);
-  m.prove();
-  expect(send("proved", { x: { file_id, ...content } })).toMatchObject({ cached: true });
-  expect(m.records.get("files", file_id)).toMatchObject({ state: "complete", holds: 1, references: [] });
+  for (const v of [19, 20]) {
+    const { m, upload, send } = setUp(v);
+    const { file_id, ...content } = upload("of-bob", "1", bob);
+    send("t", { x: { url: "https://example.com/x", ...content } });
+    expect(send("open", { x: { file_id, ...content } })).toMatchObject(NOT_FOUND);
+    m.prove();
+    expect(send("proved", { x: { file_id, ...content } })).toMatchObject({ cached: true });
+    expect(m.records.get("files", file_id)).toMatchObject({ state: "complete", holds: 1, references: [] });
+  }
 });

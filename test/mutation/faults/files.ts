@@ -44,8 +44,8 @@ export const files: readonly Mutation[] = [
     id: "open-duplicate-adopts-file",
     fault: "resending an open task attaches another owner's file to it",
     file: "src/state-machine/apply/tasks.ts",
-    before: 'first?.status !== "completed") return fileRefusal;',
-    after: "first === undefined) return fileRefusal;",
+    before: "? files : renewedFiles(first, files);",
+    after: "? files : undefined;",
     killer: FOREIGN_FILE,
   },
   {

@@ -528,6 +528,12 @@ export const SCENES: Readonly<Record<string, (machine: Machine) => readonly Hist
     add(machine, "again", { content_hash: "same", files: { data } });
     return undefined;
   },
+  "an open task is resent with a file that is gone"(machine) {
+    add(machine, "t", { content_hash: "same" });
+    const data = { file_id: "gone", sha256: "0".repeat(64), bytes: 1 };
+    add(machine, "again", { content_hash: "same", files: { data } });
+    return undefined;
+  },
   "a task is imported without an input, and then after its input"(machine) {
     const line = (number: number, item: object) =>
       machine.apply({ type: "import-line", export_id: "x", line: number, item: item as ExportLine });
