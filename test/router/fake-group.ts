@@ -119,7 +119,8 @@ export function fakeGroup(leader?: Name): FakeGroup {
           // The call hangs until the test sets this replica's leadership view with `observed`.
           while (!leaderships.has(replica)) await new Promise<void>((resolve) => silent.push(resolve));
           const view = leaderships.get(replica);
-          const result = { name: replica, term: 0, leads: false, ready: false, ...view };
+          const tokens = { founding_id: "f", index: 0, logged: 0, id: replica, voters: view?.voters ?? [] };
+          const result = { name: replica, term: 0, leads: false, ready: false, tokens, ...view };
           return encode({ type: "answer", applied_index: 0, result }) as never;
         }
         calls.push({ at, replica, body });
