@@ -1,9 +1,13 @@
 /**
- * Records what `submit --each --seal` has submitted. Encryption is randomized, so the cluster can't
- * deduplicate sealed inputs, and a rerun would prove them again. The journal has one file per input, which
- * holds the sealed request until we replace it with the task's ID.
+ * Records the tasks of `submit --each --seal --as-file`, in one file per input, so that a rerun doesn't encrypt
+ * and upload their files again.
+ *
+ * Releases up to 0.15.0 recorded every sealed input, and saved its request until they knew the task's ID. Their
+ * tasks have no fingerprints, so only these entries keep a rerun from proving them twice.
  */
 
+import { hash } from "node:crypto";
+import { statSync } from "node:fs";
 import { readFile, rename, writeFile } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import * as z from "zod";
@@ -14,7 +18,7 @@ import { parseExactJson } from "../../src/api/json-file.ts";
 import { encodeBody } from "../../src/client/encode.ts";
 import { ClientError } from "../../src/client/index.ts";
 import type { Sealing } from "../../src/client/sealed.ts";
-import { canonicalJson, sha256Hex } from "../../src/router/util/digest.ts";
+import { canonicalJson } from "../../src/router/util/digest.ts";
 
 /** Error codes that are specific to one input. Any other rejection would affect the remaining inputs too. */
 export const INPUT_REFUSALS: readonly string[] = ["invalid-request", "too-large", "file-not-found"];
@@ -65,30 +69,36 @@ export class Journal {
     return taskId;
   }
 
+  has(digest: string): boolean {
+    return statSync(this.#pathOf(digest), { throwIfNoEntry: false }) !== undefined;
+  }
+
+  /**
+   * Includes the recipients in the name. A task sealed to other keys might never be proved, or we might be
+   * unable to decrypt its result.
+   */
+  #pathOf(digest: string): string {
+    return join(this.#directory, `${hash("sha256", canonicalJson([digest, this.#sealing]))}.sealed`);
+  }
+
   async #continue(digest: string, { prepare, send, isAlive }: Submitting): Promise<string> {
-    // Include the recipients in the name. A task sealed to other keys might never be proved, or we might be
-    // unable to decrypt its result.
-    const path = join(this.#directory, `${await sha256Hex(canonicalJson([digest, this.#sealing]))}.sealed`);
+    const path = this.#pathOf(digest);
     const sendAndRecord = async (request: Sent): Promise<string> => {
       const taskId = await send(request);
       await write(path, { task_id: taskId });
       return taskId;
     };
     const entry = await read(path);
+    // A saved request may be rejected because its files are gone, or because its options were wrong.
     const earlier =
       entry && ("task_id" in entry ? entry.task_id : await sendAndRecord(entry).catch(unlessRefused));
     if (earlier !== undefined && (await isAlive(earlier))) return earlier;
-    const request = await prepare();
-    await write(path, request);
-    return sendAndRecord(request);
+    return sendAndRecord(await prepare());
   }
 }
 
-/**
- * Ignores the error if the cluster rejects a request saved by an earlier run, so that we can build a new one.
- * The old request's files may be gone, or its options may have been wrong.
- */
-function unlessRefused(error: unknown): undefined {
+/** Ignores an error that is specific to one request, so that the caller can build a new one. */
+export function unlessRefused(error: unknown): undefined {
   if (!(error instanceof ClientError && INPUT_REFUSALS.includes(error.code))) throw error;
 }
 

@@ -19,6 +19,8 @@ export interface Input extends Omit<Unparsed, "content"> {
   readonly given: object;
   /** A hash of everything that determines the input's result. */
   readonly digest: string;
+  /** The length of the input's text. */
+  readonly size: number;
   readonly own?: OwnFile | undefined;
 }
 
@@ -115,7 +117,8 @@ export async function planRun(options: PlanOptions): Promise<Plan> {
       return {
         mistake: `${results?.pathOf(name)} already exists, but ${results?.records} has no hash of its input. If you moved the results, move their .troika-each directory too. Otherwise, choose a different --out`,
       };
-    if (found !== "other") return found === "result" ? "saved" : { name, label, place, given, digest, own };
+    if (found === "result") return "saved";
+    if (found !== "other") return { name, label, place, given, digest, size: content?.length ?? 0, own };
     return {
       mistake: `${results?.pathOf(name)} already exists, and isn't the result of the current ${place}. Move it, or choose a different --out`,
     };

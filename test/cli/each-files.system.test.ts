@@ -222,9 +222,10 @@ test("a run started by release 0.4.0 resumes from its saved result and its journ
 
 test("a truncated journal entry fails only its own input, and the message names the file", async () => {
   const out = path("truncated");
-  const inputs = written("truncated.jsonl", '{"n":21}\n{"n":22}');
+  for (const name of ["21", "22"]) written(`cut/${name}`, name);
   const { recipient } = await newIdentity();
-  const flags = ["echo", "--each", inputs, "--out", out, "--seal", recipient, "--tag", "cut", "--no-wait"];
+  const flags = ["echo", "--each", path("cut"), "--as-file", "data", "--out", out];
+  flags.push("--seal", recipient, "--tag", "cut", "--no-wait");
   await submit(...flags);
   const records = `${out}.troika-each`;
   const entry = join(records, readdirSync(records).find((name) => name.endsWith(".sealed")) ?? "");
@@ -234,7 +235,7 @@ test("a truncated journal entry fails only its own input, and the message names 
   expect(printed).toContain("1 of 2 inputs were submitted");
   rmSync(entry);
   expect(await submit(...flags)).toContain("2 of 2 inputs were submitted");
-  expect((await client.tasks.bulk({ action: "cancel", filter: { tag: "cut" } })).changed).toBe(3);
+  expect((await client.tasks.bulk({ action: "cancel", filter: { tag: "cut" } })).changed).toBe(2);
 });
 
 test("tasks retried during the run don't count as failed, and --worker finds them by pool name", async () => {

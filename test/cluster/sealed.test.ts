@@ -234,7 +234,7 @@ test("a sealed task waits for a pool that has its key, and log_sealed_errors log
   expect(lines).toContain("no proof for private");
 });
 
-test("submit --each resumes from its journal without proving anything twice", async () => {
+test("submit --each resumes without proving anything twice", async () => {
   const { troika, at, written, client } = setting;
   const lines = [1, 2, 1].map((n) => `{"n":${n},"secret":"${SECRET}"}`);
   const args = [
@@ -255,19 +255,9 @@ test("submit --each resumes from its journal without proving anything twice", as
   expect(results.map((path) => readFileSync(path, "utf8"))).toEqual(lines.map((line) => line + SECRET));
   expect([setting.runs() - runs, (await client.tasks.list({ tag: "many" })).items.length]).toEqual([2, 2]);
 
-  // Simulate a run that was interrupted after the cluster accepted a task, but before the journal recorded
-  // its ID.
-  const [entry = "", ...others] = globSync(at("many.troika-each", "*.sealed"));
-  const sent = { body: await sealEcho({ input: { n: 3 } }), idempotency_key: "interrupted" };
-  const { task_id } = await client.tasks.submit("echo", sent.body, sent);
-  writeFileSync(entry, JSON.stringify(sent));
   for (const path of results) rmSync(path);
   expect(await troika(...args)).toMatchObject({ code: 0 });
-  expect([JSON.parse(readFileSync(entry, "utf8")), others.length, setting.runs() - runs]).toEqual([
-    { task_id },
-    1,
-    3,
-  ]);
+  expect([globSync(at("many", "*", "result.bin")).sort(), setting.runs() - runs]).toEqual([results, 2]);
 });
 
 test("submit --each --as-file seals each file, leaves the tasks unnamed, and resumes from its journal", async () => {
@@ -283,6 +273,21 @@ test("submit --each --as-file seals each file, leaves the tasks unnamed, and res
   expect(items.map(({ name, sealed_to }) => [name, sealed_to])).toEqual(
     Array(2).fill([undefined, recipient]),
   );
+
+  // Simulate a run of 0.15.0 that was interrupted after the cluster accepted a task, but before the journal
+  // recorded its ID.
+  const runs = setting.runs();
+  const [entry = "", ...others] = globSync(at("of-folder.troika-each", "*.sealed"));
+  const sent = { body: await sealEcho({ input: { n: 3 } }), idempotency_key: "interrupted" };
+  const { task_id } = await client.tasks.submit("echo", sent.body, sent);
+  writeFileSync(entry, JSON.stringify(sent));
+  rmSync(at("of-folder"), { recursive: true });
+  expect(await troika(...args)).toMatchObject({ code: 0 });
+  expect([JSON.parse(readFileSync(entry, "utf8")), others.length, setting.runs() - runs]).toEqual([
+    { task_id },
+    1,
+    1,
+  ]);
 });
 
 test("unsupported uses of sealing are rejected with a reason, and mistakes don't leak the secret", async () => {
