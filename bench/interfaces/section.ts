@@ -3,6 +3,7 @@
  * up to four cases, named like `download-cli/large/80ms`, and `--rows` selects among those names.
  */
 import { type Figure, median, rounded, type Section } from "../figure.ts";
+import { EACH_ROWS } from "./each.ts";
 import { POOL_ROWS } from "./pool.ts";
 import type { Pair, Row } from "./row.ts";
 import { SEALING_ROWS } from "./sealing.ts";
@@ -13,6 +14,7 @@ import { WAIT_ROWS } from "./waits.ts";
 
 const ROWS: readonly Row[] = [
   ...TRANSFER_ROWS,
+  ...EACH_ROWS,
   ...POOL_ROWS,
   ...SEALING_ROWS,
   ...VERIFYING_ROWS,

@@ -8,7 +8,11 @@ import { CLIENTS, startClient } from "./drivers.ts";
 import { seededBytes } from "./inputs.ts";
 import type { Row } from "./row.ts";
 
-async function changeAll({ tasks }: Client, action: "cancel" | "delete", circuit: string): Promise<void> {
+export async function changeAll(
+  { tasks }: Client,
+  action: "cancel" | "delete",
+  circuit: string,
+): Promise<void> {
   for (let remaining = 1; remaining > 0; )
     ({ remaining } = await tasks.bulk({ action, filter: { circuit } }));
 }
