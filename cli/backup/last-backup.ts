@@ -8,7 +8,7 @@ import { fileIdsIn } from "./file-copy.ts";
 import { MANIFEST, manifestOf, readManifest } from "./manifest.ts";
 import { WorkCounts } from "./work-counts.ts";
 
-/** Records which cluster bootstrap the export came from. Release 0.7.0 also reads and writes this file. */
+/** Records which cluster bootstrap the export came from. */
 export const FOUNDING = "founding.json";
 
 export interface LastBackup {

@@ -30,7 +30,6 @@ test("files that the cluster erases during a backup are counted, but raise no wa
   expect(errors).toBe("");
   expect(output).toContain("The cluster erased 1 file while the backup ran");
   expect((await client.cluster.get()).warnings.join()).not.toContain("backup");
-  // Release 0.14.0 knows only `lacking`, and would report any other missing file as damage.
   const manifest = JSON.parse(readFileSync(join(directory, "backup.manifest.json"), "utf8"));
   expect(manifest).toMatchObject({ lacking: [file_id], erased: [file_id] });
   expect((await troika("backup", "--verify", directory)).output).toMatch(

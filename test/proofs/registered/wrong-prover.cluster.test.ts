@@ -80,7 +80,6 @@ test("a pairing failure has its own field, and counts only once for each task", 
     const path = `/api/v1/leases/${await nextLease()}/complete`;
     const { body } = await cluster.post(path, { worker_id: "unpaired", proof: unpairedProof() });
     expect(body).toMatchObject({ code: "proof-invalid", pairing_failed: true });
-    // Pools of 0.14.0 would pause on the first proof with this field.
     expect(body).not.toHaveProperty("wrong_prover");
   }
   expect(await client.tasks.get(task_id)).toMatchObject({
