@@ -55,7 +55,15 @@ export async function changeAll(client: Client, request: BulkRequest, report: Re
     const remaining = isLast
       ? part.remaining
       : Math.max(0, total.remaining - (part.matched - part.remaining));
-    total = { ...total, ...warningsOf(total, part), changed: total.changed + part.changed, remaining };
+    // `part.skipped` also includes other tokens' tasks, which the first count has already covered.
+    const skipped = total.skipped + part.matched - part.remaining - part.changed;
+    total = {
+      ...total,
+      ...warningsOf(total, part),
+      changed: total.changed + part.changed,
+      skipped,
+      remaining,
+    };
     if (isLast) break;
   }
   return total;

@@ -41,7 +41,14 @@ describe.skipIf(browserMissing() !== undefined).for(["R2", "S3"])("the dashboard
       await page.setViewportSize({ width, height: 700 });
       expect(await page.evaluate("document.documentElement.scrollWidth")).toBeLessThanOrEqual(width);
     }
-    await page.getByRole("button", { name: "Delete", exact: true }).click();
+    await page.setViewportSize({ width: 375, height: 700 });
+    const remove = page.getByRole("button", { name: "Delete", exact: true });
+    const [button, note] = [
+      await remove.boundingBox(),
+      await page.getByText("Will be deleted").boundingBox(),
+    ];
+    expect(button?.x).toBeGreaterThanOrEqual((note?.x ?? Number.NaN) + (note?.width ?? 0));
+    await remove.click();
     await page.getByRole("button", { name: "Delete the file" }).click();
     await page.getByText("1 upload that no task uses yet").waitFor({ state: "detached" });
     await page.setViewportSize({ width: 390, height: 700 });

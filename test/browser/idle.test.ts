@@ -46,6 +46,7 @@ describe.skipIf(browserMissing() !== undefined)("the dashboard of an idle cluste
     "tasks",
     "tasks/{id}",
     "circuits",
+    "files",
     "provers",
     "provers/prover-1",
     "cluster",

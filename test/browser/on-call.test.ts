@@ -1,10 +1,11 @@
 /** Tests that the dashboard's screens stay true during incidents, and that its actions do what they announce. */
-import type { Page } from "playwright-core";
+import type { Page, Route } from "playwright-core";
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from "vitest";
 import { type Client, createClient } from "../../src/client/index.ts";
 import { LONG_LEASES } from "../cluster/provers.ts";
 import { browserMissing } from "./browser.ts";
 import { faultlessVisit } from "./faultless-visit.ts";
+import { press, tabTo } from "./keyboard.ts";
 import { openStage, type Stage } from "./stage.ts";
 
 describe.skipIf(browserMissing() !== undefined)("the dashboard on call", () => {
@@ -116,6 +117,18 @@ describe.skipIf(browserMissing() !== undefined)("the dashboard on call", () => {
     await see("1 rare task failed");
   });
 
+  test("a recent failure is listed even if its task was submitted more than a day ago", async () => {
+    await submit("yesterday");
+    await fail("yesterday");
+    const [taskId = ""] = await submit("patient");
+    await fail("patient");
+    const { completed_at = "" } = await client.tasks.get(taskId);
+    await page.clock.setFixedTime(Date.parse(completed_at) + 86_400_000);
+    await page.goto("/dashboard");
+    await see("1 patient task failed");
+    expect(await page.getByText("yesterday task failed").count()).toBe(0);
+  });
+
   test("a row follows its task behind a long history", async () => {
     const [taskId = ""] = await submit("old");
     await fail("old");
@@ -174,6 +187,85 @@ describe.skipIf(browserMissing() !== undefined)("the dashboard on call", () => {
     await click("Back");
     await page.getByRole("button", { name: "Retry", disabled: false }).waitFor();
     await see("3 tasks selected");
+  });
+
+  test("a dialog closes when the user leaves the screen that it asked about", async () => {
+    const [first = "", second = ""] = await submit("left", 2);
+    await page.goto(`/dashboard#/tasks/${first}`);
+    await page.goto(`/dashboard#/tasks/${second}`);
+    await page.getByRole("heading", { name: second }).waitFor();
+    await click("Cancel");
+    await see("Cancel this task?");
+    await page.goBack();
+    await page.getByText(first).waitFor();
+    expect(await page.getByRole("dialog").count()).toBe(0);
+  });
+
+  test.for(["one", "all"])(
+    "a slow dialog about %s of the tasks doesn't open on another screen",
+    async (scope) => {
+      await submit(`slow-${scope}`);
+      await page.goto(`/dashboard#/tasks?circuit=slow-${scope}`);
+      await page.locator("tbody input").check();
+      if (scope === "all") await click("Select all that match");
+      const held = new Promise<Route>((resolve) => void page.route("**/tasks/bulk", resolve));
+      await click("Cancel");
+      const dryRun = await held;
+      await page.getByRole("link", { name: "Workers", exact: true }).click();
+      await page.getByRole("heading", { name: "Workers" }).waitFor();
+      await dryRun.continue();
+      await page.getByText("No task was changed, because you left the screen").waitFor();
+      expect(await page.getByRole("dialog").count()).toBe(0);
+    },
+  );
+
+  test("the keyboard keeps its place when a dialog closes", async () => {
+    await submit("focused");
+    await page.goto("/dashboard#/tasks?circuit=focused");
+    await page.locator("tbody input").check();
+    await tabTo(page, "Cancel");
+    for (const key of ["Escape", "Enter"]) {
+      await press(page, "Enter");
+      await page.locator("dialog :focus", { hasText: "Back" }).waitFor();
+      await press(page, key);
+      await page.locator(".selection :focus", { hasText: "Cancel" }).waitFor();
+    }
+    await press(page, "Enter");
+    await page.locator("dialog :focus").waitFor();
+    await press(page, "Tab", "Enter");
+    await see("1 task was cancelled");
+    await page.locator("main:focus").waitFor();
+  });
+
+  test("Start now doesn't revive a task that was cancelled since the page showed it", async () => {
+    const [taskId = ""] = await submit("withdrawn", 1, { delay_ms: 3_600_000 });
+    await page.goto(`/dashboard#/tasks/${taskId}`);
+    await page.getByRole("button", { name: "Start now" }).waitFor();
+    await click("Live");
+    await client.tasks.cancel(taskId);
+    await click("Start now");
+    await page.locator(".notices").getByText(/task/).waitFor();
+    expect(await client.tasks.get(taskId)).toMatchObject({ status: "cancelled" });
+    await see("The task wasn't started, because its status has changed");
+  });
+
+  test("a task without a worker gives that reason once, and cancelling it mentions no worker", async () => {
+    const [taskId] = await submit("alone");
+    await page.goto(`/dashboard#/tasks/${taskId}`);
+    const note = page.locator(".note.waiting");
+    await note.getByText("See the workers").first().waitFor();
+    expect.soft(await note.locator("p").count()).toBe(1);
+    expect.soft(await note.textContent()).not.toContain("`");
+    await click("Cancel");
+    expect(await page.getByRole("dialog").textContent()).not.toContain("worker");
+  });
+
+  test("a worker whose tasks were deleted isn't said to have had none", async () => {
+    const [taskId = ""] = await submit("forgotten");
+    await fail("forgotten");
+    await client.tasks.delete(taskId);
+    await page.goto("/dashboard#/provers/forgotten");
+    expect(await page.locator(".empty").textContent()).toBe("No recent task was found");
   });
 
   test("all rows look selected once all matching tasks are", async () => {

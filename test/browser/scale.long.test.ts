@@ -81,7 +81,16 @@ describe.skipIf(browserMissing() !== undefined)("the dashboard of a large cluste
     },
   );
 
-  test.for(["", "tasks", "tasks/{id}", "provers", "cluster", "log"])(
+  test.for([
+    "",
+    "tasks",
+    "tasks?status=failed",
+    "tasks/{id}",
+    "provers",
+    "provers/prover-0",
+    "cluster",
+    "log",
+  ])(
     "while the cluster is busy, the view #/%s sends at most two requests every two seconds",
     async (view) => {
       await page.clock.install();

@@ -79,8 +79,22 @@ test("delete fails if it skips a finished task that an open one depends on", asy
     worker_id: "needed",
     proof: await client.files.upload(Buffer.from("r")),
   });
-  const { output, failure } = await failing("delete", "--tag", "needed");
+  const { output, errors, failure } = await failing("delete", "--tag", "needed");
+  expect(errors).toContain("1 task was skipped, because an unfinished task depends on it");
   expect([output, failure]).toMatchObject(["1 matched, 0 deleted, 1 skipped.\n", exitNaming(parent)]);
+});
+
+test("retry says why it skips a task, also in a dry run", async () => {
+  const parent = await submit("step", {});
+  await submit("step", { tags: ["stranded"], after: { parent } });
+  await client.tasks.cancel(parent);
+  await client.tasks.delete(parent);
+  const reason = "skipped, because an earlier step of its pipeline was deleted";
+  expect((await cli("retry", "--tag", "stranded", "--dry-run")).errors).toContain(`1 task will be ${reason}`);
+  expect(await cli("retry", "--tag", "stranded")).toEqual({
+    output: "1 matched, 0 requeued, 1 skipped.\n",
+    errors: expect.stringContaining(`1 task was ${reason}`),
+  });
 });
 
 test("canceling a whole pipeline succeeds, because canceled tasks aren't leftovers", async () => {

@@ -188,7 +188,8 @@ test("the headline shows the problem that blocks the most tasks", () => {
   expect(verdict({ circuits: { other: alone, block } })).toEqual({
     mood: "warning",
     headline: "181 tasks are waiting for a repair",
-    detail: "Every worker for block is failing. The last error on gpu.block: exit-1: no CUDA device",
+    detail:
+      "Every worker for block is failing. The last error on gpu.block: exit-1: no CUDA device. No worker for other.",
   });
   expect(headlineWith(alone, { asleep: true })).toBe("181 tasks are waiting for a repair");
   expect(headlineWith(alone, { degraded: "coordinator-3 is down" })).toBe(
@@ -198,6 +199,19 @@ test("the headline shows the problem that blocks the most tasks", () => {
   expect(headlineWith({ ...alone, waiting: 500, unmatched: 182, slots: 1 })).toBe(
     "No worker matches 182 tasks",
   );
+});
+
+test("a pause doesn't hide a lost pool", () => {
+  const none = { leased: 0, provers: 0, slots: 0 };
+  const circuits = {
+    held: { ...none, waiting: 2, paused: true },
+    gpu: { ...none, waiting: 1, lost_pools: 1 },
+  };
+  expect(verdict({ circuits })).toMatchObject({
+    headline: "held is paused",
+    detail:
+      "2 tasks are waiting until an operator resumes it under Circuits. No worker for gpu: 1 pool was lost.",
+  });
 });
 
 test("doesn't warn about a missing worker for tasks that are scheduled for later", () => {

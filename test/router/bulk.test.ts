@@ -40,6 +40,7 @@ function history(
   callMs: number,
   {
     action = "cancel",
+    unchangeable = new Set<string>(),
     leftovers = (): object => ({ type: "answer", result: { items: [] } }),
     dependents = (): object => ({ found: [], rest: [] }),
   } = {},
@@ -49,7 +50,7 @@ function history(
   const respond = ({ query, command }: Call): object => {
     if (query === undefined) {
       const { task_ids = [] } = command ?? {};
-      const changed = task_ids.filter((taskId) => left.delete(taskId)).length;
+      const changed = task_ids.filter((taskId) => !unchangeable.has(taskId) && left.delete(taskId)).length;
       return {
         type: "applied",
         outcome: { type: "tasks-changed", changed, skipped: task_ids.length - changed },
@@ -114,6 +115,19 @@ it("each request changes at most 10,000 tasks, and returns a cursor that resumes
   expect(second).toMatchObject({ matched: 10_000, changed: 10_000, remaining: 0, next_cursor: "3000" });
   expect(await bulk({ ...CANCEL, cursor: "3000" })).not.toHaveProperty("next_cursor");
   expect(left.size).toBe(0);
+});
+
+it("the CLI counts the tasks that each of its requests has skipped", async () => {
+  const { all } = history(23_000, 1, 1, { unchangeable: new Set(["22000", "5", "6"]) });
+  expect(await all(CANCEL)).toMatchObject({
+    matched: 23_000,
+    changed: 22_997,
+    skipped: 3,
+    warnings: [
+      expect.stringContaining("1 task was skipped"),
+      expect.stringContaining("2 tasks were skipped"),
+    ],
+  });
 });
 
 it("returns 413 if there are too many tasks to count in time, and the CLI falls back to chunks", async () => {

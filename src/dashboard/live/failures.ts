@@ -17,12 +17,17 @@ export async function readFailures(signal: AbortSignal): Promise<Failures> {
   const { tasks, history } = client.peek();
   const from = new Date(Date.now() - RECENT_MS).toISOString();
   const options = { consistency: "stale", signal } as const;
-  const filter = { status: "failed", created_after: from, limit: FAILED_MAX, ...options } as const;
+  // Don't filter by creation time, because a task may fail days after it was submitted.
+  const filter = { status: "failed", limit: FAILED_MAX, ...options } as const;
+  const found = (failed: readonly TaskView[], whole: boolean): Failures => ({
+    tasks: failed.filter(({ completed_at = from }) => completed_at >= from),
+    whole,
+  });
   const { items, next_cursor: cursor } = await tasks.list(filter);
   const counts = overview.peek()?.tasks;
-  if (cursor === undefined || items.length === counts?.failed) return { tasks: items, whole: true };
+  if (cursor === undefined || items.length === counts?.failed) return found(items, true);
   // A token that can't see the counts can't read the history either.
-  if (items.length < FAILED_MAX || counts === undefined) return { tasks: items, whole: false };
+  if (items.length < FAILED_MAX || counts === undefined) return found(items, false);
   // One circuit's failures can fill the page, so look for those of the other circuits separately.
   const { circuits } = await history({ step: "hour", from, ...options });
   const others = circuits.flatMap(({ circuit, failed }) =>
@@ -31,5 +36,5 @@ export async function readFailures(signal: AbortSignal): Promise<Failures> {
       : circuit,
   );
   const pages = await Promise.all(others.map((circuit) => tasks.list({ ...filter, circuit, cursor })));
-  return { tasks: [...items, ...pages.flatMap((page) => page.items)], whole: false };
+  return found([...items, ...pages.flatMap((page) => page.items)], false);
 }

@@ -220,7 +220,7 @@ function describeBlocker(blocker: Blocker, circuits: number, tasks: number): Omi
     case "unmatched":
       return {
         headline: `No worker matches ${plural(tasks, "task")}${absent ? `, and ${absent}` : ""}`,
-        detail: "Connect a worker with the required labels and capabilities. Other tasks are not affected.",
+        detail: "Connect a worker with the required labels and capabilities.",
       };
     case "repair":
       return {
@@ -230,17 +230,22 @@ function describeBlocker(blocker: Blocker, circuits: number, tasks: number): Omi
   }
 }
 
-/** Reports the kind of blocker that affects the most tasks. */
+/** Explains the kind of blocker that affects the most tasks, and names the other kinds. */
 function blockedTasks(overview: Overview): Verdict | undefined {
   const blockers = blockersOf(overview);
-  const [worst] = blockers
-    .map((first) => {
+  const [worst, ...others] = blockers
+    .flatMap((first) => {
       const alike = blockers.filter(({ kind }) => kind === first.kind);
-      return { first, circuits: alike.length, tasks: alike.reduce((sum, { tasks }) => sum + tasks, 0) };
+      const tasks = alike.reduce((sum, { tasks }) => sum + tasks, 0);
+      return first === alike[0] ? { tasks, ...describeBlocker(first, alike.length, tasks) } : [];
     })
     .sort((one, other) => other.tasks - one.tasks);
   if (worst === undefined) return undefined;
-  const { headline, detail } = describeBlocker(worst.first, worst.circuits, worst.tasks);
+  const { headline } = worst;
+  const detail = others.reduce(
+    (text, other) => `${text.replace(/\.$/, "")}. ${other.headline}.`,
+    worst.detail,
+  );
   const { degraded } = overview;
   return {
     mood: "warning",

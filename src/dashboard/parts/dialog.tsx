@@ -2,7 +2,20 @@
 import { signal } from "@preact/signals";
 import type { ComponentChildren } from "preact";
 import { useEffect, useRef } from "preact/hooks";
+import { route } from "../routes.ts";
 import { Button } from "./basics.tsx";
+
+/** The last element outside a dialog to have the focus. It may have lost it by being disabled. */
+let opener: HTMLElement | undefined;
+addEventListener("focusin", ({ target }) => {
+  if (target instanceof HTMLElement && target.closest("dialog") === null) opener = target;
+});
+
+/** Returns the focus to where it was before a dialog opened, or to the view if that place is gone or disabled. */
+function restoreFocus(): void {
+  for (const element of [opener, document.getElementById("main")])
+    if (document.activeElement === document.body) element?.focus({ preventScroll: true });
+}
 
 export function Dialog({
   title,
@@ -17,7 +30,11 @@ export function Dialog({
   readonly children: ComponentChildren;
 }) {
   const element = useRef<HTMLDialogElement>(null);
-  useEffect(() => element.current?.showModal(), []);
+  useEffect(() => {
+    element.current?.showModal();
+    // Wait for the render that enables the button again.
+    return () => void requestAnimationFrame(restoreFocus);
+  }, []);
   return (
     <dialog ref={element} onClose={close} aria-labelledby="dialog-title">
       <h2 id="dialog-title">{title}</h2>
@@ -48,13 +65,18 @@ export function confirm(question: Prompt): Promise<boolean> {
   });
 }
 
+function end(yes: boolean): void {
+  const question = pendingPrompt.peek();
+  pendingPrompt.value = undefined;
+  question?.answer(yes);
+}
+
+// On another screen, "Delete this task?" would seem to be about a different task.
+route.subscribe(() => end(false));
+
 export function Confirmation() {
   const question = pendingPrompt.value;
   if (question === undefined) return null;
-  const end = (yes: boolean): void => {
-    pendingPrompt.value = undefined;
-    question.answer(yes);
-  };
   return (
     <Dialog title={question.title} close={() => end(false)}>
       <p>{question.text}</p>

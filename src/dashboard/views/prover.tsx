@@ -100,7 +100,7 @@ function Tasks({ id, tasks }: { readonly id: string; readonly tasks: readonly Ta
       aside={tasks.length > 0 && <a href={href("tasks", undefined, { worker_id: id })}>All tasks</a>}
     >
       {tasks.length === 0 ? (
-        <Empty title="It has not received a task yet" />
+        <Empty title="No recent task was found" />
       ) : (
         <table class="last-tasks">
           <thead>

@@ -22,7 +22,7 @@ export const actions: Readonly<Record<TaskAction, Words>> = {
     verb: "Cancel",
     doing: "Cancelling",
     done: "cancelled",
-    effect: "Their workers stop at the next heartbeat. Canceled tasks can be retried.",
+    effect: "Any running proof stops at its worker's next heartbeat. The tasks can be retried later.",
     dangerous: true,
   },
   delete: {

@@ -30,7 +30,9 @@ export function UsedBy({ file, brief }: { readonly file: ListedFile; readonly br
       ))}
       {holds > 0 && <div>{plural(holds, "upload")} that no task uses yet</div>}
       {kept_until !== undefined && (
-        <small>Will be deleted at {moment(Date.parse(kept_until), Date.now())}, unless a task uses it</small>
+        <small>
+          Will be deleted after {moment(Date.parse(kept_until), Date.now())}, unless a task uses it
+        </small>
       )}
     </>
   );

@@ -1,6 +1,12 @@
 import type { TaskView } from "../../../api/tasks.ts";
-import { allows, isWaiting, type TaskAction } from "../../../state-machine/task-status.ts";
-import { act } from "../../live/actions.ts";
+import {
+  allows,
+  isLeased,
+  isQueued,
+  isWaiting,
+  type TaskAction,
+} from "../../../state-machine/task-status.ts";
+import { act, notify, warn } from "../../live/actions.ts";
 import { client } from "../../live/session.ts";
 import { sentences } from "../../model/format.ts";
 import { actions } from "../../model/tasks/actions.ts";
@@ -12,10 +18,7 @@ import { changeShown, reportShown } from "../tasks/bulk.ts";
 
 const texts: Readonly<Record<TaskAction, readonly [effect: string, outcome: string]>> = {
   retry: ["It returns to the queue.", "The task is back in the queue"],
-  cancel: [
-    "Its worker stops at the next heartbeat. The task can be retried later.",
-    "The task was cancelled",
-  ],
+  cancel: ["The task can be retried later.", "The task was cancelled"],
   delete: ["Its input and its proof are deleted with it. This cannot be undone.", "The task was deleted"],
 };
 
@@ -32,16 +35,24 @@ export function TaskActions({
 }) {
   const { task_id, status, waiting } = task;
   const start = async (): Promise<void> => {
-    await act("Start", () => client.peek().tasks.retry(task_id), texts.retry[1]);
+    await act("Start", async () => {
+      const { tasks } = client.peek();
+      // The same request would revive a task that has been cancelled, and its earlier steps.
+      if (!isQueued((await tasks.get(task_id)).status))
+        return warn("The task wasn't started, because its status has changed.");
+      await tasks.retry(task_id);
+      notify(texts.retry[1]);
+    });
     await changed();
   };
   const change = async (action: TaskAction): Promise<void> => {
     const { verb, dangerous } = actions[action];
     const [effect, outcome] = texts[action];
+    const stop = isLeased(status) ? ["Its worker stops at the next heartbeat"] : [];
     const done = await changeShown(action, [task], (_, notes) =>
       confirm({
         title: `${verb} this task?`,
-        text: sentences([...notes, effect]),
+        text: sentences([...notes, ...stop, effect]),
         yes: `${verb} the task`,
         dangerous,
       }),

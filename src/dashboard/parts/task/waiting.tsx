@@ -7,6 +7,7 @@ import { count, moment, plural } from "../../model/format.ts";
 import { WAITING } from "../../model/tasks/phases.ts";
 import { href } from "../../routes.ts";
 import { Labels } from "../labels.tsx";
+import { Prose } from "../prose.tsx";
 
 interface Props {
   readonly task: TaskView;
@@ -66,7 +67,8 @@ function Reason({ task }: Props) {
   const { reason, until } = waiting;
   return (
     <p>
-      {reason} {until !== undefined && `It will be tried by ${moment(Date.parse(until), Date.now(), true)}.`}
+      <Prose text={reason} />{" "}
+      {until !== undefined && `It will be tried by ${moment(Date.parse(until), Date.now(), true)}.`}
       {waiting.for === "worker" && <a href={href("provers")}>See the workers</a>}
     </p>
   );
@@ -78,6 +80,8 @@ function Reasons({ task }: Props) {
   if (!isQueued(status)) return <Reason task={task} />;
   const delayed =
     task.waiting?.for !== "retry" && not_before !== undefined && not_before > (overview.value?.now ?? "");
+  // If the circuit has no worker at all, `Reason` already says so.
+  const isRepeated = task.waiting?.for === "worker" && task.requires === undefined;
   return (
     <>
       <Reason task={task} />
@@ -87,7 +91,7 @@ function Reasons({ task }: Props) {
           under <a href={href("circuits")}>Circuits</a>.
         </p>
       )}
-      {unmatched && <Unmatched task={task} />}
+      {unmatched && !isRepeated && <Unmatched task={task} />}
       {delayed && (
         <p>This task will not be assigned before {moment(Date.parse(not_before), Date.now(), true)}.</p>
       )}

@@ -9,6 +9,7 @@ import { plural, sentences } from "../../model/format.ts";
 import { actions } from "../../model/tasks/actions.ts";
 import { changeExactly, countMatches } from "../../model/tasks/bulk.ts";
 import { bulkFilter, type Filter } from "../../model/tasks/filter.ts";
+import { type Route, route } from "../../routes.ts";
 import { confirm } from "../dialog.tsx";
 
 /** The progress of a bulk action that spans several requests. */
@@ -38,6 +39,12 @@ function result(action: TaskAction, changed: number): string {
   return `${changed === 0 ? "No task was" : plural(changed, "task was", "tasks were")} ${actions[action].done}`;
 }
 
+/** Checks whether the user has left the screen while we were preparing a dialog for it, and if so, tells them. */
+function hasLeft(screen: Route): boolean {
+  if (route.peek() !== screen) warn("No task was changed, because you left the screen.");
+  return route.peek() !== screen;
+}
+
 type Shown = Pick<TaskView, "task_id" | "status">;
 
 /**
@@ -54,8 +61,9 @@ export async function changeShown(
 ): Promise<BulkDone | undefined> {
   const { verb, done, dangerous } = actions[action];
   const request = { action, filter: { tasks: shown.map(({ task_id, status }) => ({ task_id, status })) } };
+  const screen = route.peek();
   const plan = await act(verb, () => client.peek().tasks.bulk({ ...request, dry_run: true }));
-  if (plan === undefined) return undefined;
+  if (plan === undefined || hasLeft(screen)) return undefined;
   const { matched, warnings = [] } = plan;
   if (matched === 0) report(`Nothing can be ${done}`, false, warnings);
   if (matched === 0 || ((dangerous || warnings.length > 0) && !(await ask(matched, warnings))))
@@ -101,6 +109,7 @@ export async function changeSelected(action: TaskAction, selected: readonly Show
 export async function changeAll(action: TaskAction, filter: Filter): Promise<boolean> {
   const { verb, done } = actions[action];
   const selection = { action, filter: bulkFilter(filter) };
+  const screen = route.peek();
   let before: readonly string[] = [];
   let [changed, skipped] = [0, 0];
   const [effects, reasons]: [string[], string[]] = [[], []];
@@ -121,7 +130,8 @@ export async function changeAll(action: TaskAction, filter: Filter): Promise<boo
       report(`None of the matching tasks can be ${done}`, false, effects);
       return false;
     }
-    if (total === 0) break;
+    if (total === 0 || (changed > 0 && route.peek() !== screen)) break;
+    if (hasLeft(screen)) return false;
     if (!(await confirmAction(action, total, [...before, ...effects]))) return changed > 0;
     const stopping = new AbortController();
     const onChanged = (count: number): void => {
