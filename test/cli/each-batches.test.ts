@@ -121,10 +121,10 @@ test("a shared file outlives the tasks of the first batch, but not those of the 
 });
 
 test("a batch is limited in bytes", async () => {
-  const lines = Array.from({ length: 7 }, (_, nth) => ({ nth, text: "x".repeat(1_000_000) }));
+  const lines = Array.from({ length: 10 }, (_, nth) => ({ nth, text: "x".repeat(1_000_000) }));
   const { each, open } = await setUp("large", lines, { system: "external" });
-  expect((await each(["--no-wait"])).sent).toMatchObject({ batch: 3, single: 0 });
-  expect(await open()).toBe(7);
+  expect((await each(["--no-wait"])).sent).toMatchObject({ batch: 4, single: 0 });
+  expect(await open()).toBe(10);
 });
 
 test.for([

@@ -10,6 +10,7 @@ import { damagedStorage } from "./damaged-storage.ts";
 import { diskStore } from "./disk-store.ts";
 import { dropIn } from "./drop-in.ts";
 import { durability } from "./durability.ts";
+import { each } from "./each.ts";
 import { elections } from "./elections.ts";
 import { evidence } from "./evidence.ts";
 import { failover } from "./failover.ts";
@@ -71,6 +72,7 @@ export const mutations: readonly Mutation[] = [
   ...replica,
   ...router,
   ...bodyMemory,
+  ...each,
   ...tokens,
   ...access,
   ...proofs,
