@@ -16,6 +16,8 @@ export interface Batch {
 
 /** Leaves room for sealing and for options, within the 5 MiB of a request. */
 const BATCH_CHARACTERS_MAX = 3_500_000;
+/** Above this mean size, so few inputs fit in a batch that concurrent single submissions are faster. */
+export const BATCHED_MEAN_SIZE_MAX = 200_000;
 
 /**
  * Converts a single task's request to an item of a batch. Returns undefined if it has unknown fields, for which

@@ -30,6 +30,8 @@ export interface Plan {
   readonly saved: number;
   /** With `--as-file`, the total size of the files that remain to be submitted. */
   readonly bytes: number;
+  /** The mean {@link Input.size} of the inputs that remain to be submitted. */
+  readonly mean_size: number;
   /** The SHA-256 of each `--file`, keyed by name. */
   readonly hashes: Readonly<Record<string, string>>;
   /**
@@ -124,7 +126,7 @@ export async function planRun(options: PlanOptions): Promise<Plan> {
     };
   }
 
-  const counts = { total: 0, saved: 0, wrong: 0, bytes: 0 };
+  const counts = { total: 0, saved: 0, wrong: 0, bytes: 0, size: 0 };
   const mistakes: string[] = [];
   const warnings = new GroupedWarnings();
   await withProgress(`Checking ${each}`, async (report) => {
@@ -132,8 +134,10 @@ export async function planRun(options: PlanOptions): Promise<Plan> {
       const finding = await examine(unparsed, warnings);
       report(`${++counts.total} inputs`);
       if (finding === "saved") counts.saved++;
-      else if (!("mistake" in finding)) counts.bytes += finding.own?.bytes ?? 0;
-      else if (counts.wrong++ < MISTAKES_SHOWN_MAX) mistakes.push(`${finding.mistake}.`);
+      else if (!("mistake" in finding)) {
+        counts.bytes += finding.own?.bytes ?? 0;
+        counts.size += finding.size;
+      } else if (counts.wrong++ < MISTAKES_SHOWN_MAX) mistakes.push(`${finding.mistake}.`);
     }
   });
   warnings.print();
@@ -144,6 +148,7 @@ export async function planRun(options: PlanOptions): Promise<Plan> {
     total: counts.total,
     saved: counts.saved,
     bytes: counts.bytes,
+    mean_size: counts.size / Math.max(1, counts.total - counts.saved),
     hashes,
     async *remaining(onMistake) {
       for await (const unparsed of inputs()) {

@@ -120,11 +120,19 @@ test("a shared file outlives the tasks of the first batch, but not those of the 
   await eventually("the file is deleted", async () => (await stored()).length === 0);
 });
 
+const largeInputs = (count: number) =>
+  Array.from({ length: count }, (_, nth) => ({ nth, text: "x".repeat(1_000_000) }));
+
 test("a batch is limited in bytes", async () => {
-  const lines = Array.from({ length: 10 }, (_, nth) => ({ nth, text: "x".repeat(1_000_000) }));
-  const { each, open } = await setUp("large", lines, { system: "external" });
+  const { each, open } = await setUp("mixed", [...largeInputs(10), ...inputs(90)], { system: "external" });
   expect((await each(["--no-wait"])).sent).toMatchObject({ batch: 4, single: 0 });
-  expect(await open()).toBe(10);
+  expect(await open()).toBe(100);
+});
+
+test("a run of large inputs sends them alone, because only a few would fit in a batch", async () => {
+  const { each, open } = await setUp("large", largeInputs(4), { system: "external" });
+  expect((await each(["--no-wait"])).sent).toMatchObject({ batch: 0, single: 4 });
+  expect(await open()).toBe(4);
 });
 
 test.for([
