@@ -187,6 +187,21 @@ export function isRoundOver(state: State, task: TaskRecord, failing: Failing, wa
 }
 
 /**
+ * Whether a round that is over should wait for newer workers. A worker that has had its final try gets the task
+ * again only if the others left before their turn, and one of those may have been the only capable one. We allow
+ * half a fault wait for this, so that the task still ends if machines keep coming and going.
+ */
+export function awaitsReplacements(
+  { rules }: State,
+  { overdue_at, workers, failing_ms = 0 }: Failing,
+  workerId: string,
+  waitMs: number,
+): boolean {
+  if (rules < RULE.roundsAwaitReplacements || overdue_at === undefined) return false;
+  return failing_ms < 1.5 * waitMs && workers.some((one) => one.worker_id === workerId && !one.awaited);
+}
+
+/**
  * Excuses a failure that would use up the task's last attempt, if its list of failed workers is incomplete.
  * Normally, a worker that used up an earlier attempt doesn't get the last one, but we can't enforce that once
  * the worker has been dropped from the list. The task then fails through a last round instead.

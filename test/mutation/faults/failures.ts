@@ -201,6 +201,17 @@ export const failures: readonly Mutation[] = [
     killer: incident("a new machine joins every hour while an unprovable task is queued"),
   },
   {
+    id: "round-ignores-replacements",
+    fault: "a task fails because the only capable machine was replaced before its turn",
+    file: "src/state-machine/apply/last-round.ts",
+    before: "failing_ms < 1.5 * waitMs",
+    after: "false",
+    killer: test(
+      "test/state-machine/failures.test.ts",
+      "the last round waits for the replacement of a worker that leaves before its turn",
+    ),
+  },
+  {
     id: "round-leaves-to-newcomers",
     fault: "spot machines pass a task on for ever",
     file: "src/state-machine/scheduling/avoidance.ts",

@@ -489,6 +489,24 @@ export const SCENES: Readonly<Record<string, (machine: Machine) => readonly Hist
     }
     return undefined;
   },
+  "a worker leaves before its turn in the last round"(machine) {
+    for (const workerId of ["a", "b"]) machine.register(workerId, { slots: 1 });
+    machine.submit({ task_id: "t" });
+    const failure = {
+      worker_id: "a",
+      error_code: "e",
+      message: "m",
+      retryable: true,
+      cause: "machine",
+    } as const;
+    for (const nth of range(16)) {
+      if (nth === 8) machine.apply({ type: "remove-worker", worker_id: "b" });
+      for (const leaseId of machine.grant("a", 1))
+        machine.apply({ type: "fail-lease", lease_id: leaseId, ...failure, fault_wait_ms: 5 * MINUTE });
+      machine.pass(2 * MINUTE);
+    }
+    return undefined;
+  },
   "a prefetched task makes way for urgent ones three times"(machine) {
     join(machine, "a");
     for (const taskId of ["u0", "b"]) add(machine, taskId);
