@@ -152,8 +152,8 @@ describe("the metrics after some tasks", () => {
   it("the router counts requests by route and verifications by result", () => {
     const verified = (valid: boolean) =>
       count(leaders, "troika_verification_seconds", `{circuit="merkle",valid="${valid}"}`);
-    // The duplicate proof counts too, because it is verified before it is recognized as a duplicate.
-    expect([verified(true), verified(false)]).toEqual([2, 1]);
+    // The duplicate proof doesn't count, because it only has to match the accepted one.
+    expect([verified(true), verified(false)]).toEqual([1, 1]);
     const labels = '{method="POST",route="/api/v1/leases/:lease_id/complete"}';
     expect(count(leaders, "http_request_duration_seconds", labels)).toBe(3);
   });

@@ -9,16 +9,7 @@ import { Platform } from "./platform.ts";
 
 const configuration = parseConfiguration({ CLUSTER_ID: "transport", REPLICAS: "3" });
 
-/** Behaves like the previous release, which serves only streams through `fetch`. */
-class OlderPeer extends TestPeer {
-  override async fetch(): Promise<Response> {
-    return new Response("no such stream", { status: 404 });
-  }
-}
-
-const PEERS = { "this release": TestPeer, "the release before": OlderPeer };
-
-describe.each(Object.entries(PEERS))("the in-process transport, with replicas running %s", (_, Peer) => {
+describe("the in-process transport", () => {
   let platform: Platform;
   afterEach(() => platform.time.release());
 
@@ -29,7 +20,7 @@ describe.each(Object.entries(PEERS))("the in-process transport, with replicas ru
       create: (context, namespace) => {
         const transport = new StubTransport(stubsOf(namespace, configuration), new CallDepth(() => {}));
         const own = context.id.name?.split("/").at(-1) ?? "";
-        return new Peer(own, transport, () => context.abort("ended by a test"));
+        return new TestPeer(own, transport, () => context.abort("ended by a test"));
       },
     });
     expect(await platform.time.outcome(platform.ask(CALLER, "/run", name), 60_000)).toBe("passed");

@@ -65,7 +65,8 @@ async function proving(shell: string) {
 
 test("after two SIGHUPs and a closed stdout, a pool finishes its proof and deletes the input", async () => {
   const { pool, exited, completed, inputs, finish } = await proving('exec "$@"');
-  expect(inputs()).toHaveLength(1);
+  // The pool also prefetches the second task.
+  await expect.poll(inputs).toHaveLength(2);
   pool.kill("SIGHUP");
   // Breaking out of the loop also closes the pool's stdout, as closing its terminal would.
   for await (const chunk of pool.stdout) if (String(chunk).includes(" draining ")) break;

@@ -166,7 +166,8 @@ test("a command runs as a separate worker, reports progress, can be canceled, an
     proof: { token: "" },
     public_inputs: ["1"],
   });
-  expect(coordinator.registrations[0]).toMatchObject({ max_concurrent_tasks: 2 });
+  // Each of the two slots can prefetch a task.
+  expect(coordinator.registrations[0]).toMatchObject({ max_concurrent_tasks: 4 });
   expect(announced("pool-1")).toEqual([]);
   await eventually("progress is reported", () => coordinator.progress.has(0.37));
   await eventually("the slow one runs", () => remainingProcesses(script).length > 0);

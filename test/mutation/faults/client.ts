@@ -79,7 +79,10 @@ export const client: readonly Mutation[] = [
     file: "src/api/address-fault.ts",
     before: 'protocol === "http:" && !isLoopback(hostname)',
     after: 'protocol === "ws:" && !isLoopback(hostname)',
-    killer: test("test/client/addresses.unit.test.ts", "is rejected as plain HTTP to another machine"),
+    killer: test(
+      "test/client/addresses.unit.test.ts",
+      "%s is rejected as plain HTTP to another machine, even without a token",
+    ),
   },
   {
     id: "new-key-for-repeat",

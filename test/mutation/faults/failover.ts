@@ -191,7 +191,7 @@ export const failover: readonly Mutation[] = [
     killer: table("it returns 200 while one voter and a learner are down"),
   },
   {
-    id: "learners-in-majority",
+    id: "learners-in-unlisted-majority",
     fault: "/readyz answers 503 without one voter and a learner, if no response lists the voters",
     file: FIND_LEADER,
     before: "names.filter(mayVote)",

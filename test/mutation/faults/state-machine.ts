@@ -180,8 +180,8 @@ export const stateMachine: readonly Mutation[] = [
     id: "keys-shared",
     fault: "the idempotency keys of two tokens are the same",
     file: "src/state-machine/apply/idempotency.ts",
-    before: "function keyOf({ scope, key }: ClientKey): string {\n",
-    after: 'function keyOf({ scope, key }: ClientKey): string {\n  if (scope !== "") return key;\n',
+    before: '"scope" | "key">): string {\n',
+    after: '"scope" | "key">): string {\n  if (scope !== "") return key;\n',
     killer: test("test/state-machine/repeated-commands.test.ts", "is valid only in its scope"),
   },
   {

@@ -27,9 +27,9 @@ export const storedData: readonly Mutation[] = [
   {
     id: "key-scope-changed",
     fault: "an idempotency key from before an upgrade isn't recognized",
-    file: "src/router/routes/requests.ts",
-    before: "`${context.token} ${route}`",
-    after: "`${context.token}:${route}`",
+    file: "src/router/request/named-holds.ts",
+    before: "`${token} ${route}`",
+    after: "`${token}:${route}`",
     killer: REPEATED_WRITES,
   },
   {

@@ -40,7 +40,7 @@ const directory = mkdtempSync(join(tmpdir(), "troika-sp1-"));
 
 beforeAll(async () => {
   const entry = new URL("../../support/sp1-worker.ts", import.meta.url);
-  cluster = await startCluster({ variables: { REPLICAS: "1" } }, entry);
+  cluster = await startCluster({ variables: { REPLICAS: "1", INPUT_RETENTION: "until-deleted" } }, entry);
   await ready(cluster);
   client = createClient({ url: cluster.url });
 });
