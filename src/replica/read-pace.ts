@@ -1,6 +1,6 @@
 /**
  * Limits how much a replica returns to readers in one turn of the event loop. Concurrent reads all resume when
- * the leader is confirmed, and their responses would otherwise all be in memory at once.
+ * the leader is confirmed, or when an event arrives, and their responses would otherwise all be in memory at once.
  */
 import type { EventLoop } from "../protocol/event-loop.ts";
 
@@ -29,11 +29,16 @@ export class ReadPace {
     return this.#characters >= TURN_CHARACTERS_MAX;
   }
 
+  /** Waits for the next turn, which earlier readers may use up again. */
+  yield(): Promise<void> {
+    return this.#eventLoop.yield();
+  }
+
   /** Counts the result of a read, and returns it. */
   counted<Result>(result: Result): Result {
     this.#characters += charactersOf(result);
     if (this.mustYield)
-      void this.#eventLoop.yield().then(() => {
+      void this.yield().then(() => {
         this.#characters = 0;
       });
     return result;

@@ -3,11 +3,13 @@
  * when it closes.
  */
 
+import { setImmediate as settled } from "node:timers/promises";
 import { afterEach, beforeEach, describe, expect, test, vi } from "vitest";
 import { type ServerSentEvent, serverSentEvents } from "../../src/client/server-sent-events.ts";
 import { EventLoop } from "../../src/protocol/event-loop.ts";
 import { CLIENT_SLOTS_MAX, ClientSlots } from "../../src/replica/events/client-slots.ts";
 import { EventStreams, HEARTBEAT_MS } from "../../src/replica/events/event-streams.ts";
+import { ReadPace } from "../../src/replica/read-pace.ts";
 import type { Caller } from "../../src/state-machine/index.ts";
 import { Machine } from "../state-machine/machine.ts";
 
@@ -24,7 +26,7 @@ class Listened {
   readonly machine = new Machine();
   synced = Promise.resolve();
   readonly subscribers = new EventStreams({
-    eventLoop: new EventLoop(),
+    pace: new ReadPace(new EventLoop()),
     feed: () => this.machine.coordinator.feed,
     now: Date.now,
     slots: new ClientSlots(),
@@ -57,6 +59,24 @@ async function take(reading: AsyncGenerator<ServerSentEvent>, count: number): Pr
 
 const end = (code: string) => ["end", undefined, JSON.stringify({ code, retryable: true })];
 const ephemeral = (n: number) => JSON.stringify({ Ephemeral: { E: { n } } });
+
+test("a large event is sent to a few streams at a time, and reaches all of them", async () => {
+  const { machine, subscribers } = new Listened();
+  const cursor = machine.coordinator.feed.open("0", false);
+  const body = JSON.stringify("x".repeat(600_000));
+  const received: unknown[] = [];
+  for (let nth = 0; nth < 10; nth++) {
+    const stream = cursor && subscribers.stream(cursor);
+    if (stream) void take(serverSentEvents(stream), 1).then((events) => received.push(...events));
+  }
+  await vi.advanceTimersByTimeAsync(1);
+  machine.apply({ type: "append-event", kind: "N", body, retain: 3 });
+  subscribers.applied();
+  await settled();
+  expect(received).toHaveLength(2);
+  await vi.advanceTimersByTimeAsync(100);
+  expect(received).toEqual(Array(10).fill(["message", "1", expect.stringContaining(body)]));
+});
 
 describe("a stream", () => {
   test("omits other owners' events if its token may read only its own", async () => {

@@ -7,12 +7,12 @@
  */
 
 import type { EphemeralEvent } from "../../protocol/codec.ts";
-import type { EventLoop } from "../../protocol/event-loop.ts";
 import { runAfter } from "../../runtime/timers.ts";
 import type { FeedCursor, FeedReader } from "../../state-machine/index.ts";
 import { type Caller, maySee } from "../../state-machine/owners.ts";
 import { Timeouts } from "../consensus/timeouts.ts";
 import type { Observation } from "../local-events.ts";
+import type { ReadPace } from "../read-pace.ts";
 import type { ClientSlots, WaitResult } from "./client-slots.ts";
 
 /** The interval between heartbeats on a quiet stream. Clients use them to detect an unresponsive replica. */
@@ -46,7 +46,7 @@ export type StreamEnd =
   | "no-leader";
 
 export interface EventStreamsOptions {
-  readonly eventLoop: EventLoop;
+  readonly pace: ReadPace;
   /** Returns the feed of the current state. It is a function because a snapshot may replace the state. */
   readonly feed: () => FeedReader;
   readonly now: () => number;
@@ -156,7 +156,7 @@ export class EventStreams {
       readonly movable?: boolean;
     } = {},
   ): ReadableStream<Uint8Array> | undefined {
-    const { feed, now, eventLoop, slots, appliedIndex } = this.#options;
+    const { feed, now, pace, slots, appliedIndex } = this.#options;
     for (const stream of this.#streams)
       if (now() - stream.takenAt > STALLED_MS) stream.end("subscriber-too-slow");
     if (this.#closed) return undefined;
@@ -172,7 +172,7 @@ export class EventStreams {
       heartbeats: this.#heartbeats,
       feed,
       now,
-      eventLoop,
+      pace,
       cursor,
       id,
       gone,
@@ -229,7 +229,7 @@ class EventStream {
   readonly #now: () => number;
   readonly #onClosed: () => void;
   readonly #heartbeats: Timeouts;
-  readonly #eventLoop: EventLoop;
+  readonly #pace: ReadPace;
   readonly #encoder = new TextEncoder();
   #cursor: FeedCursor;
   /** The last log index known to be durable on this replica. Events from later entries aren't sent yet. */
@@ -244,7 +244,7 @@ class EventStream {
   #preamble: string;
 
   constructor(
-    options: Pick<EventStreamsOptions, "feed" | "now" | "eventLoop"> & {
+    options: Pick<EventStreamsOptions, "feed" | "now" | "pace"> & {
       readonly safe_index: number;
       readonly cursor: FeedCursor;
       readonly id: string | undefined;
@@ -258,7 +258,7 @@ class EventStream {
     this.#now = now;
     this.#onClosed = gone;
     this.#heartbeats = options.heartbeats;
-    this.#eventLoop = options.eventLoop;
+    this.#pace = options.pace;
     this.#cursor = cursor;
     this.reports = cursor.ordinal !== undefined;
     this.by = cursor.by;
@@ -304,8 +304,9 @@ class EventStream {
 
   async #pull(controller: ReadableStreamDefaultController<Uint8Array>): Promise<void> {
     for (;;) {
+      while (this.#pace.mustYield && this.#ended === undefined) await this.#pace.yield();
       this.takenAt = this.#now();
-      const text = this.#next();
+      const text = this.#pace.counted(this.#next());
       if (text !== "") controller.enqueue(this.#encoder.encode(text));
       if (this.#ended !== undefined) {
         controller.close();
@@ -313,7 +314,7 @@ class EventStream {
       }
       if (text !== "") return;
       if (this.#more) {
-        await this.#eventLoop.yield();
+        await this.#pace.yield();
         continue;
       }
       if (!(await this.#waitForEvents())) {
