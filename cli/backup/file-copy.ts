@@ -7,7 +7,7 @@ import { spawn } from "node:child_process";
 import { createHash } from "node:crypto";
 import { once } from "node:events";
 import { type Dirent, lstatSync, readdirSync, readFileSync, rmdirSync, rmSync, statSync } from "node:fs";
-import { readdir, readFile } from "node:fs/promises";
+import { open, readdir } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import { setImmediate, setTimeout as sleep } from "node:timers/promises";
 import { flush } from "../../process/files/flush.ts";
@@ -16,6 +16,7 @@ import { describeError } from "../../process/system-error.ts";
 import { type Client, ClientError } from "../../src/client/index.ts";
 import { type FileRecord, partLength } from "../../src/state-machine/file-records.ts";
 import { megabytes } from "../../src/util/bytes.ts";
+import { chunksIn } from "../system/chunks.ts";
 import { reportingTo, withProgress } from "../terminal/progress.ts";
 import type { RequireSpace } from "./host-reserve.ts";
 
@@ -83,6 +84,15 @@ export function sizeOf(path: string): number | undefined {
   }
 }
 
+async function* chunksAt(path: string): AsyncGenerator<Uint8Array> {
+  const file = await open(path);
+  try {
+    yield* chunksIn(file);
+  } finally {
+    await file.close();
+  }
+}
+
 export type Defect = "missing" | "cut" | "damaged";
 
 /** Rewords a defect for human-readable output. `backup --verify --json` prints the raw value. */
@@ -91,12 +101,12 @@ export const defectText = (defect: string): string => defect.replace(/\bcut\b/, 
 /**
  * Checks a file's copy against the size and hash in its record, and returns the defect, if any. Permission
  * errors are thrown, because the copy may still be intact.
- * @param onPart Called with the contents of each part.
+ * @param onChunk Called with each piece of the contents, which is valid only during the call.
  */
 export async function findDefect(
   directory: string,
   file: FileRecord,
-  onPart?: (bytes: Buffer) => void,
+  onChunk?: (bytes: Uint8Array, part: number) => void,
 ): Promise<Defect | undefined> {
   await yieldSometimes();
   const paths = file.parts.map((_, part) => partPath(directory, file, part));
@@ -105,11 +115,11 @@ export async function findDefect(
     const sizes = paths.map(sizeOf);
     if (sizes.some((size, part) => size !== partLength(file, part)))
       return sizes.every((size) => size === undefined) ? "missing" : "cut";
-    for (const path of paths) {
-      const bytes = file.bytes <= SMALL_BYTES ? readFileSync(path) : await readFile(path);
-      fileHash.update(bytes);
-      onPart?.(bytes);
-    }
+    for (const [part, path] of paths.entries())
+      for await (const bytes of file.bytes <= SMALL_BYTES ? [readFileSync(path)] : chunksAt(path)) {
+        fileHash.update(bytes);
+        onChunk?.(bytes, part);
+      }
   } catch (error) {
     const { code } = error as NodeJS.ErrnoException;
     if (code === "ENOENT") return "missing";

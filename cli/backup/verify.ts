@@ -47,10 +47,10 @@ function linksOf(directory: string, file: FileRecord): string | undefined {
  */
 function sharedCheck(): typeof findDefect {
   const intact = new Set<string>();
-  return async (directory, file, onPart) => {
+  return async (directory, file, onChunk) => {
     const key = linksOf(directory, file);
     if (key !== undefined && intact.has(key)) return undefined;
-    const defect = await findDefect(directory, file, onPart);
+    const defect = await findDefect(directory, file, onChunk);
     if (key !== undefined && defect === undefined) intact.add(key);
     return defect;
   };

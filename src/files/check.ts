@@ -8,7 +8,7 @@ import { _SHA256 } from "@noble/hashes/sha2.js";
 import { bytesToHex, hexToBytes } from "@noble/hashes/utils.js";
 import type { CheckProgress, CheckResult, FileRecord } from "../state-machine/file-records.ts";
 import { PartLost, partKey, type StoredFile } from "./parts.ts";
-import { chunksOf } from "./read-chunks.ts";
+import { chunksOf, largeChunksOf } from "./read-chunks.ts";
 import type { FileStore } from "./store.ts";
 
 /**
@@ -134,6 +134,9 @@ export async function objectHash(store: FileStore, key: string): Promise<string 
   const body = await store.get(key);
   if (body === undefined) return undefined;
   const hash = new crypto.DigestStream("SHA-256");
-  const [digest] = await Promise.all([hash.digest, body.pipeTo(hash)]);
-  return bytesToHex(new Uint8Array(digest));
+  hash.digest.catch(() => undefined);
+  const writer = hash.getWriter();
+  for await (const chunk of largeChunksOf(body)) await writer.write(chunk);
+  await writer.close();
+  return bytesToHex(new Uint8Array(await hash.digest));
 }
